@@ -1,0 +1,76 @@
+"""Fixtures of the system tests: a server, a cluster and a seed."""
+
+import os
+import random
+import shutil
+from pathlib import Path
+
+import pytest
+
+from harness import Cluster, Server
+
+ROOT = Path(__file__).resolve().parents[2]
+SEED = int(os.environ.get("SEED") or random.randrange(1, 2**31))
+
+
+def pytest_addoption(parser):
+    parser.addoption("--rollcall", default=ROOT / "build/asan/rollcall", help="the program to test")
+    parser.addoption(
+        "--release",
+        default=ROOT / "build/rollcall",
+        help="the program without sanitizers, for tests that measure or limit memory",
+    )
+
+
+@pytest.fixture(scope="session")
+def binary(request):
+    return Path(request.config.getoption("--rollcall")).resolve()
+
+
+@pytest.fixture(scope="session")
+def release_binary(request):
+    return Path(request.config.getoption("--release")).resolve()
+
+
+@pytest.fixture
+def seed():
+    """The seed of this run. SEED=N in the environment repeats a run."""
+    print(f"SEED={SEED}")
+    return SEED
+
+
+@pytest.fixture
+def server(binary, tmp_path):
+    """A function that creates and starts a Server. It accepts Server's options and start=False.
+
+    The test fails if a server exits unexpectedly or writes a sanitizer report.
+    """
+    servers = []
+
+    def create(start=True, **options):
+        defaults = {"binary": binary, "directory": tmp_path, "name": f"node{len(servers) + 1}"}
+        created = Server(**{**defaults, **options})
+        servers.append(created)
+        if start:
+            created.start()
+        return created
+
+    yield create
+    faults = [fault for fault in map(Server.close, servers) if fault]
+    for each in servers:
+        print(f"--- log of {each.name}\n{each.log()[-3000:]}")
+    shutil.rmtree(tmp_path, ignore_errors=True)
+    assert not faults, "\n".join(faults)
+
+
+@pytest.fixture
+def cluster(server):
+    """A function that creates and starts a Cluster. It accepts Server's options and start=False."""
+
+    def create(size=3, start=True, **options):
+        created = Cluster(server(start=False, **options) for _ in range(size))
+        if start:
+            created.start()
+        return created
+
+    return create
