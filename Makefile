@@ -310,10 +310,15 @@ packages:
 manifests:
 	helm template rollcall deploy/helm/rollcall > deploy/kubernetes/rollcall.yaml
 
-## make format     clang-format every C file
+## make lint       linters and type checkers, on the files added after 316b969; FILES="a.c b.py" for others
+.PHONY: lint
+lint: unit-deps $(B)/gen/revision.h $(B)/gen/openapi.inc $(B)/gen/console.inc
+	@tests/lint/run $(FILES)
+
+## make format     clang-format the C files added after 316b969, or FILES
 .PHONY: format
 format:
-	clang-format -i $(shell find $(SRC_DIRS) client tests -name '*.[ch]')
+	@tests/lint/run --format $(FILES)
 
 ## make clean      remove build/
 .PHONY: clean
