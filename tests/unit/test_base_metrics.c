@@ -170,12 +170,30 @@ static void threads_add_up_and_leave_their_figures_behind(void **state)
     assert_int_equal(point("t.threads", NULL).count, 2000 * METRICS_THREADS_MAX);
 }
 
+static void add_point(void *to, const struct metric_point *p)
+{
+    *(double *)to += (double)p->total + p->value;
+}
+
+static double sum_of_all_series(void)
+{
+    double sum = 0;
+    struct metrics_interval interval;
+    metrics_read(now_ms, 0, &interval, add_point, &sum);
+    return sum;
+}
+
 static void the_series_id_0_records_nothing(void **state)
 {
     (void)state;
+    const unsigned id = declare(METRIC_COUNTER, "t.after_id_0", NULL);
+    const double before = sum_of_all_series();
     metrics_count(0, 1);
     metrics_observe_ns(0, 1);
     metrics_gauge_set(0, 1);
+    assert_true(sum_of_all_series() == before);
+    metrics_count(id, 1);
+    assert_true(sum_of_all_series() == before + 1);
 }
 
 /* Last: it leaves no room. */
