@@ -199,14 +199,24 @@ size_t reg_watch_count(const struct reg_watch *w)
     return w->count;
 }
 
+static uint64_t any_key(void)
+{
+    return reg_watch_key(REG_W_ANY, slice_of(NULL, 0));
+}
+
+static bool may_be_urgent(const struct reg_watch *w, uint64_t hash)
+{
+    return atomic_load(&w->urgent[place(hash, 0)]) != 0 &&
+           atomic_load(&w->urgent[place(hash, 1)]) != 0;
+}
+
 bool reg_watch_wants(const struct reg_watch *w, const struct reg_changes *c)
 {
-    if (c->all) {
+    if (c->all || may_be_urgent(w, any_key())) {
         return true;
     }
     for (unsigned i = 0; i < c->n_hashes; i++) {
-        if (atomic_load(&w->urgent[place(c->hashes[i], 0)]) != 0 &&
-            atomic_load(&w->urgent[place(c->hashes[i], 1)]) != 0) {
+        if (may_be_urgent(w, c->hashes[i])) {
             return true;
         }
     }
@@ -298,6 +308,7 @@ void reg_watch_fire(struct reg_watch *w, const struct reg_changes *c)
         fire_all(w);
         return;
     }
+    fire(w, any_key(), NOT_PREFIX);
     for (unsigned i = 0; i < c->n_hashes; i++) {
         fire(w, c->hashes[i], NOT_PREFIX);
     }

@@ -91,4 +91,7 @@ bool reg_watch_wants(const struct reg_watch *w, const struct reg_changes *c);
 void reg_watch_fire(struct reg_watch *w, const struct reg_changes *c);
 size_t reg_watch_count(const struct reg_watch *w);
 
+/* A key that every commit touches. It has no name and no index, and can only be subscribed to. */
+#define REG_W_ANY ((enum reg_watch_kind)0)
+
 #endif

@@ -1,7 +1,6 @@
 /* What handlers share: small adapters around the request. */
 #include "api/endpoints/common.h"
 
-#include <assert.h>
 #include <stdio.h>
 
 #include "api/json/json.h"
@@ -169,7 +168,14 @@ void handler_watch(struct api_resource *res, enum reg_watch_kind kind, struct sl
             return; /* a parameter asked for it already */
         }
     }
-    assert(res->n_watch < API_WATCH_MAX);
+    if (res->n_watch == API_WATCH_MAX) {
+        /* The last slot widens to cover its own key and all further ones. The query is evaluated
+         * after every commit, and still returns only when its index has changed. */
+        res->watch[API_WATCH_MAX - 1].kind = REG_W_ANY;
+        res->watch[API_WATCH_MAX - 1].name = slice_of(NULL, 0);
+        res->watch[API_WATCH_MAX - 1].signal = false;
+        return;
+    }
     res->watch[res->n_watch].kind = kind;
     res->watch[res->n_watch].name = name;
     res->n_watch++;
