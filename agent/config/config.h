@@ -168,8 +168,9 @@ struct config {
     bool http2; /* over HTTPS, for clients that offer it */
     struct config_list http_block_endpoints;
     struct config_list http_allow_write_from;
+    struct config_list http_allowed_hosts;
     struct config_map http_response_headers;
-    struct api_access http_access; /* the three above, after config_finish() */
+    struct api_access http_access; /* the four above, after config_finish() */
     bool translate_wan_addrs;
 
     bool external_probe; /* catalog checks of external nodes */

@@ -155,6 +155,7 @@ const struct config_key config_keys[] = {
     LIVE("http_config.block_endpoints", STRINGS, http_block_endpoints),
     LIVE("http_config.allow_write_http_from", STRINGS, http_allow_write_from),
     LIVE("allow_write_http_from", STRINGS, http_allow_write_from),
+    LIVE("http_config.allowed_hosts", STRINGS, http_allowed_hosts),
     LIVE("http_config.response_headers", MAP, http_response_headers),
     QUIET("http_config.use_cache", BOOL),
     LIVE("http_config.http2", BOOL, http2),

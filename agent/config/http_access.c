@@ -97,6 +97,32 @@ static int finish_writers(struct config *c, struct errmsg *e)
     return 0;
 }
 
+static bool host_name_is_valid(const char *name)
+{
+    for (const char *p = name; *p != '\0'; p++) {
+        if (!isalnum((unsigned char)*p) && strchr("-._", *p) == NULL) {
+            return false;
+        }
+    }
+    return name[0] != '\0' && name[0] != '.';
+}
+
+static int finish_hosts(struct config *c, struct errmsg *e)
+{
+    const struct config_list *l = &c->http_allowed_hosts;
+    for (size_t i = 0; i < l->n; i++) {
+        if (strcmp(l->items[i], "*") != 0 && !host_name_is_valid(l->items[i])) {
+            return err_set(e, E_INVAL,
+                           "http_config.allowed_hosts: \"%.64s\" is not a host name (use a full "
+                           "name without scheme or port, such as \"registry.example.com\")",
+                           l->items[i]);
+        }
+    }
+    c->http_access.hosts = l->items;
+    c->http_access.n_hosts = l->n;
+    return 0;
+}
+
 int http_access_finish(struct config *c, struct errmsg *e)
 {
     c->http_access = (struct api_access){
@@ -107,6 +133,10 @@ int http_access_finish(struct config *c, struct errmsg *e)
         /* With one datacenter nothing is to be translated; the header says that it would be. */
         c->http_access.route_headers = SLICE_LIT("X-Consul-Translate-Addresses: true\r\n");
     }
-    int rc = finish_headers(c, e);
+    int rc = finish_hosts(c, e);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = finish_headers(c, e);
     return rc == 0 ? finish_writers(c, e) : rc;
 }

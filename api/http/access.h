@@ -1,5 +1,5 @@
 /* Who may ask what over HTTP, and what every answer carries, by configuration: `http_config`'s
- * block_endpoints, allow_write_http_from and response_headers.
+ * block_endpoints, allow_write_http_from, allowed_hosts and response_headers.
  *
  * Shared by all loops, and changed only while they stand still; owns nothing. Texts:
  * docs/consul.md 2.2. Pure. */
@@ -26,6 +26,8 @@ struct api_access {
     size_t n_blocked;
     const struct access_network *writers; /* none: everybody may write */
     size_t n_writers;
+    const char *const *hosts; /* host names that browsers may use: api/http/rebinding.h */
+    size_t n_hosts;
     struct slice headers;       /* whole lines for every answer */
     struct slice route_headers; /* ... for answers of routes */
 };

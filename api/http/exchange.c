@@ -3,9 +3,11 @@
 #include "api/http/exchange.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #include "api/http/channel.h"
 #include "api/http/read.h"
+#include "api/http/rebinding.h"
 #include "api/http/request.h"
 #include "base/clock.h"
 #include "base/err.h"
@@ -74,12 +76,38 @@ static bool note_head(struct exchange *x, const struct http_head *head)
     return plain;
 }
 
+/* Returns true if the request must be rejected as DNS rebinding, and then sets *@host. With a
+ * default policy of "deny" the web page gains nothing, because it has no token. */
+static bool is_rebinding(struct exchange *x, const struct http_head *head, struct slice *host)
+{
+    struct api_loop *a = x->loop;
+    if (!rebinding_suspected(a->server->access, x->client, head, host)) {
+        return false;
+    }
+    loop_sync(a);
+    return !loop_has_acls(a) || a->acl_mode.allow;
+}
+
+static void reject_host(struct request *r, struct slice host)
+{
+    enum { SHOWN_MAX = 253 }; /* the longest DNS name */
+    char text[SHOWN_MAX + 160];
+    (void)snprintf(text, sizeof text,
+                   "Host \"%.*s\" is not allowed for browser requests over loopback. Use localhost "
+                   "or an IP address, or add the name to http_config.allowed_hosts.",
+                   host.len < SHOWN_MAX ? (int)host.len : SHOWN_MAX, host.p);
+    r->loop->stats.requests++;
+    request_abort(r, 403, text);
+}
+
 int exchange_open(struct exchange *x, const struct http_head *head)
 {
     struct api_loop *a = x->loop;
     x->began_ns = clock_mono_ns();
     x->metric = 0;
-    if (note_head(x, head) && a->server->audit == NULL) {
+    struct slice host;
+    const bool rebinding = is_rebinding(x, head, &host); /* before the response cache is used */
+    if (note_head(x, head) && a->server->audit == NULL && !rebinding) {
         struct answer *kept = read_cached(a, head, x->client);
         if (kept != NULL) {
             a->stats.requests++;
@@ -97,6 +125,9 @@ int exchange_open(struct exchange *x, const struct http_head *head)
         return E_PROTO;
     }
     x->request = r;
+    if (rebinding) {
+        reject_host(r, host);
+    }
     return 0;
 }
 

@@ -185,9 +185,16 @@ def one_host(s: Any) -> None:
 
 @row('A `POST` that a page of another site makes a browser send')
 def foreign_pages_change_nothing(s: Any) -> None:
-    text = b'POST /v1/query HTTP/1.1\r\nHost: a\r\nOrigin: %s\r\nContent-Length: 0\r\n\r\n'
+    text = b'POST /v1/query HTTP/1.1\r\nHost: localhost\r\nOrigin: %s\r\nContent-Length: 0\r\n\r\n'
     assert raw(s, text % b'http://b').startswith('HTTP/1.1 403')
-    assert raw(s, text % b'http://a').startswith('HTTP/1.1 400')
+    assert raw(s, text % b'http://localhost').startswith('HTTP/1.1 400')
+
+
+@row('A browser request over loopback with an unknown host name')
+def dns_rebinding_is_rejected(s: Any) -> None:
+    text = b'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\nUser-Agent: %s\r\n\r\n'
+    assert raw(s, text % b'Mozilla/5.0').startswith('HTTP/1.1 403')
+    assert raw(s, text % b'curl/8').startswith('HTTP/1.1 200')
 
 
 @row('A state that grows without end')
