@@ -1,20 +1,28 @@
-/* Who reads the whole state would have all of it mapped, and look as large as it is. So pages that
- * were read are given back to the page cache as the reading goes on. Header for registry/ only. */
+/* Limits the resident memory of a scan of the whole state.
+ *
+ * A scan touches every page of the mapped state file, and the process would appear as large as the
+ * state. The scan therefore reports its progress, and the mapping is released to the page cache at
+ * intervals. Callers pass byte counts and never addresses, so no other memory can be affected.
+ * Header for registry/ only. */
 #ifndef REGISTRY_PAGES_H_
 #define REGISTRY_PAGES_H_
 
+#include <stddef.h>
 #include <stdint.h>
 
-#include "base/slice.h"
+#include "registry/tables.h"
 
+enum { PAGES_RELEASE_BYTES = 32 * 1024 * 1024 };
+
+/* Initialise @tx and zero the rest. */
 struct pages {
-    uint64_t bytes; /* read since pages were given back last */
-    uintptr_t from;
-    uintptr_t to;
+    struct tx *tx;  /* the transaction of the scan; borrowed */
+    uint64_t bytes; /* read since the last release */
 };
 
-/* @s, which lies in the map of the store, was read, and is not needed any more. Begin with zeros.
- */
-void pages_read(struct pages *p, struct slice s);
+/* Record that the scan has read @bytes more, and release the mapping after every
+ * PAGES_RELEASE_BYTES. Slices of all transactions stay valid: their pages are mapped again on
+ * access. */
+void pages_read(struct pages *p, size_t bytes);
 
 #endif

@@ -1,24 +1,70 @@
-/* Pages are forgotten by address: between the lowest and the highest that was read since the last
- * time. What others read there comes back at its next use, from the page cache. */
+/* LMDB does not report the address of its mapping, so the kernel is asked for the shared mapping
+ * that contains a stored row. MADV_DONTNEED leaves the content of a shared mapping unchanged,
+ * whereas it zeroes private memory. Without /proc nothing is released. */
 #include "registry/pages.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
-#include <unistd.h>
 
-enum { FORGET_EACH = 32 * 1024 * 1024 }; /* bytes read */
+struct mapping {
+    uintptr_t begin, end;
+    bool shared;
+};
 
-void pages_read(struct pages *p, struct slice s)
+/* Parse a line of /proc/self/maps, such as "7f00a000-7f00b000 r--s 00000000 08:01 42 /file". */
+static bool mapping_parse(const char *line, struct mapping *out)
 {
-    uintptr_t from = (uintptr_t)s.p;
-    uintptr_t to = from + s.len;
-    p->from = p->bytes == 0 || from < p->from ? from : p->from;
-    p->to = p->bytes == 0 || to > p->to ? to : p->to;
-    p->bytes += s.len + 1;
-    if (p->bytes < FORGET_EACH) {
+    char *rest;
+    out->begin = (uintptr_t)strtoull(line, &rest, 16);
+    if (*rest != '-') {
+        return false;
+    }
+    out->end = (uintptr_t)strtoull(rest + 1, &rest, 16);
+    out->shared = strlen(rest) > 4 && rest[4] == 's';
+    return true;
+}
+
+/* Find the mapping that contains @address. */
+static bool mapping_find(uintptr_t address, struct mapping *out)
+{
+    FILE *maps = fopen("/proc/self/maps", "re");
+    if (maps == NULL) {
+        return false;
+    }
+    char *line = NULL;
+    size_t size = 0;
+    bool found = false;
+    while (!found && getline(&line, &size, maps) > 0) {
+        found = mapping_parse(line, out) && out->begin <= address && address < out->end;
+    }
+    free(line);
+    (void)fclose(maps); /* it was only read */
+    return found;
+}
+
+static void pages_release(struct tx *tx)
+{
+    struct slice key;
+    struct slice value;
+    struct mapping map;
+    void *cursor = tx_cursor(tx, T_META);
+    const bool any = tx_seek(cursor, slice_of(NULL, 0), &key, &value);
+    tx_cursor_free(cursor);
+    /* A row that a write transaction has changed is on the heap, which is not shared. */
+    if (!any || !mapping_find((uintptr_t)key.p, &map) || !map.shared) {
         return;
     }
-    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
-    uintptr_t first = p->from / page * page;
-    (void)madvise((void *)first, p->to - first, MADV_DONTNEED); /* else they stay: no harm */
-    p->bytes = 0;
+    void *begin = (void *)map.begin; /* NOLINT(performance-no-int-to-ptr): from the kernel */
+    (void)madvise(begin, map.end - map.begin, MADV_DONTNEED); /* on failure the pages stay */
+}
+
+void pages_read(struct pages *p, size_t bytes)
+{
+    p->bytes += bytes;
+    if (p->bytes >= PAGES_RELEASE_BYTES) {
+        p->bytes = 0;
+        pages_release(p->tx);
+    }
 }

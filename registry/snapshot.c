@@ -68,7 +68,7 @@ static bool measure_row(void *arg, unsigned pos, struct slice key, struct slice 
 {
     struct writing *wr = arg;
     (void)pos;
-    pages_read(&wr->pages, key);
+    pages_read(&wr->pages, key.len + value.len);
     wr->rows++;
     wr->size += state_row_size(key, value);
     wr->too_big = wr->too_big || key.len + value.len > STATE_ROW_MAX;
@@ -86,8 +86,7 @@ static bool write_row(void *arg, unsigned pos, struct slice key, struct slice va
 {
     struct writing *wr = arg;
     state_put_row(&wr->piece, pos, key, value);
-    pages_read(&wr->pages, key);
-    pages_read(&wr->pages, value);
+    pages_read(&wr->pages, key.len + value.len);
     if (wr->piece.len >= PIECE) {
         write_piece(wr);
         return archive_writer_good(wr->w) && !atomic_load(&wr->of->cancelled);
@@ -193,7 +192,8 @@ int reg_snapshot_put(struct reg_snapshot *s,
                      const struct reg_snapshot_by *by,
                      struct errmsg *e)
 {
-    struct writing wr = {.of = s, .w = archive_writer_new(sink, by->wall_ns / 1000000000)};
+    struct writing wr = {
+        .of = s, .w = archive_writer_new(sink, by->wall_ns / 1000000000), .pages = {.tx = s->tx}};
     int rc = wr.w == NULL ? E_NOMEM : write_archive(&wr, by);
     archive_writer_free(wr.w);
     buf_fini(&wr.piece);
