@@ -51,7 +51,7 @@ static json_t *shape_entry(const json_t *entry)
 /* "[{...}]" without its brackets. */
 static void entry_of_list(struct buf *b)
 {
-    const char *from = memchr(b->p, '{', b->len);
+    const char *from = b->len == 0 ? NULL : memchr(b->p, '{', b->len);
     while (from != NULL && b->len > 0 && b->p[b->len - 1] != '}') {
         b->len--;
     }

@@ -93,7 +93,9 @@ struct slice past_value_new(struct tx *tx, struct slice s)
     }
     v->next = tx->past_values;
     tx->past_values = v;
-    memcpy(v->p, s.p, s.len);
+    if (s.len > 0) {
+        memcpy(v->p, s.p, s.len);
+    }
     return slice_of(v->p, s.len);
 }
 

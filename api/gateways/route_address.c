@@ -16,7 +16,7 @@ bool route_address_is_ip(struct slice s)
 {
     char text[INET6_ADDRSTRLEN];
     unsigned char bin[sizeof(struct in6_addr)];
-    if (s.len >= sizeof text) {
+    if (s.len == 0 || s.len >= sizeof text) {
         return false;
     }
     memcpy(text, s.p, s.len);

@@ -153,7 +153,7 @@ static struct entry *entry_new(struct cache *c, struct slice key, struct answer 
 void cache_put(struct cache *c, struct slice key, struct answer *a, const struct api_resource *res)
 {
     size_t size = sizeof(struct entry) + key.len + answer_size(a);
-    if (size > c->bytes_max / 8) {
+    if (key.len == 0 || size > c->bytes_max / 8) {
         return;
     }
     struct entry *old = find(c, hash64(c->seed, key), key);
