@@ -49,6 +49,7 @@ static void bump_services_of(void *arg, struct slice node)
 void catalog_settle(struct reg *r)
 {
     names_each(&r->nodes, bump_services_of, r);
+    departed_expire(r);
 }
 
 /* The catalog takes any text for one: the index of a text that no check has any more must not stay.
@@ -137,9 +138,7 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
             delete_instance_checks(r, node, id);
         }
         owner_forget_service(r, &s);
-        if (s.origin == REG_ORIGIN_CLUSTER) {
-            departed_note(&r->departed, &s);
-        }
+        departed_note(r, &s);
         rows_drop_service(r, &s);
         announce_service(r, s.name, reg_list_count(s.tags) > 0);
         index_bump(r, REG_W_NODE, node);
@@ -451,6 +450,14 @@ static void register_check(struct reg *r, const struct reg_register *c, const st
     buf_fini(&keep);
 }
 
+/* Returns true if a client registers a cluster-owned instance for another host. A restore also
+ * registers instances, but on behalf of their original owners. */
+static bool is_from_registrar(const struct reg *r, const struct reg_register *c)
+{
+    return r->decoded.type == REG_CMD_REGISTER && c->service.origin == REG_ORIGIN_CLUSTER &&
+           (c->flags & (REG_REG_OWN_IDS | REG_REG_BY_HOST)) == 0;
+}
+
 static void register_all(struct reg *r, const struct reg_register *c, struct reg_result *out)
 {
     if (!node_allowed(r, c, out) || !checks_allowed(r, c, out) || !ids_free(r, c, out) ||
@@ -470,8 +477,8 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
             owned_take(r, c->node.name, &c->service);
         }
         register_service(r, c->node.name, &c->service);
-        if (c->service.origin == REG_ORIGIN_CLUSTER && (c->flags & REG_REG_OWN_IDS) == 0) {
-            departed_note_registrar(&r->departed, c->service.id);
+        if (is_from_registrar(r, c)) {
+            departed_note_registrar(r, c->service.id);
         }
         if ((c->flags & REG_REG_REPLACE_CHECKS) != 0) {
             out->ok = replace_checks(r, c);

@@ -17,13 +17,13 @@
 /* Two clocks are in the log. wall_ns is the leader's time of day, for dates. It may jump, and each
  * leader has its own; so nothing that lasts a while may end by it. What lasts counts by `passed`,
  * the time since the entry before, which only goes forward: in steps of REG_STEP_NS, at most
- * UINT16_MAX of them, which is more than anything in the state lasts. A new leader that does not
- * know how long ago the last entry was begins with 0: what lasts then takes longer, never less. */
+ * UINT16_MAX of them (17 minutes). A new leader that does not know how long ago the last entry was
+ * begins with 0. In both cases a duration can become longer, never shorter. */
 #define REG_STEP_NS ((int64_t)16000000)
 
 /* What commands are refused or cut short for, beyond their own errors. While a cluster is updated
- * the leader writes the lowest number that all its servers know, so that all decide alike. A new
- * number needs a bit in raft/net/wire_hello.c.
+ * the leader writes the lowest number that all its servers know, so that all decide alike. Servers
+ * announce their number in raft/net/wire_hello.c.
  * 1: txn_goes_on(), REG_REG_FREE_IDS, 16 checks for each session's name.
  * 2: reg_txn_op.free_ids; REG_REG_OWN_IDS; what an entry's owner keeps when others write
  * (registry/owner.h); lock delays and tombstones end by `passed`, before by wall_ns
@@ -36,14 +36,16 @@
  * of routes that older servers do not know (REG_RULES_ROUTES).
  * 5: commands may say who sent them (registry/author.h), and history tells it.
  * 6: an instance that comes back with another port is the same; what is written of one finds it
- * where it has moved (registry/apply_owned.c). */
+ * where it has moved (registry/apply_owned.c).
+ * 7: the record of deregistered IDs is part of the state (registry/departed.h). */
 enum {
-    REG_RULES = 6,
+    REG_RULES = 7,
     REG_RULES_PORTS = 3,
     REG_RULES_PARTS = 4,
     REG_RULES_ROUTES = 4,
     REG_RULES_STORY = 5,
-    REG_RULES_MOVED = 6
+    REG_RULES_MOVED = 6,
+    REG_RULES_DEPARTED = 7
 };
 
 enum {
@@ -93,7 +95,10 @@ enum {
     REG_REG_FREE_IDS = 512,
     /* Refuse (E_BUSY) the id of a cluster-owned instance at another address, and that of a check of
      * one: both are to live, so the sender has to tell them apart (owned.h). */
-    REG_REG_OWN_IDS = 1024
+    REG_REG_OWN_IDS = 1024,
+    /* The sender is the instance's own host, not a registrar (departed.h). REG_REG_OWN_IDS implies
+     * this. Older servers ignore the flag. */
+    REG_REG_BY_HOST = 2048
 };
 
 /* The result's `ok` is false when there was more to do than one command may, and some of it is

@@ -1,14 +1,21 @@
-/* Which hosts had an instance that is gone, and what they called it.
+/* The record of deregistered IDs: which host had a cluster-owned instance, and under which ID.
  *
- * Who asks for "web" from elsewhere than its address may be a registrar, and mean that of any host.
- * But a host that had a "web" of its own means that one, also when it says so twice: its program
- * and its script deregister it, or a request is sent again. It must not take out another's then.
+ * A request for "web" from an address that has no such instance may come from a registrar, which
+ * means the "web" of any host. A host that recently had its own "web" means that instance, even if
+ * it deregisters it twice. Its second request must not remove the instance of another host.
  *
- * An id that a registrar uses for hosts at other addresses says nothing of its own host, which may
- * have had that id before.
+ * There are two kinds of record:
  *
- * Not part of the replicated state: a server remembers what it has applied since its start, the
- * last of it when there is no room. The writer notes, any thread asks, without a lock. */
+ * - A tombstone (address, ID) is written when a cluster-owned instance is removed.
+ * - A registrar mark (ID) is written when a client registers the ID for another address than its
+ *   own. It overrides all tombstones of that ID, because the registrar's host may have one.
+ *
+ * From REG_RULES_DEPARTED on, the records are part of the replicated state. A record expires
+ * DEPARTED_RETENTION_NS after it was last written, by the log clock. Beyond DEPARTED_MAX records
+ * the oldest is evicted. Snapshots do not contain the records, and a restore leaves them unchanged.
+ *
+ * While the cluster has an older server, each server keeps new records in memory, as that server
+ * does. Lookups consult both places. Header for registry/ only. */
 #ifndef REGISTRY_DEPARTED_H_
 #define REGISTRY_DEPARTED_H_
 
@@ -17,18 +24,35 @@
 
 #include "registry/model.h"
 
-enum { DEPARTED_ROWS = 2048, DEPARTED_ROW = 8 };
+struct reg;
+struct tx;
 
-struct departed {
-    _Atomic uint64_t rows[DEPARTED_ROWS][DEPARTED_ROW]; /* hashes of address and id; 0: none */
-    unsigned next; /* the writer's: the place in a row that is used next */
+#define DEPARTED_RETENTION_NS ((int64_t)7 * 24 * 3600 * 1000000000)
+
+enum {
+    DEPARTED_MAX = 65536,          /* records in the replicated state */
+    DEPARTED_EXPIRED_AT_ONCE = 64, /* records that one log entry removes */
+    DEPARTED_ROWS = 2048,          /* buckets in memory */
+    DEPARTED_ROW = 8               /* records in each bucket */
 };
 
-/* The cluster-owned instance @s is gone. */
-void departed_note(struct departed *d, const struct reg_service *s);
-/* Somebody registered @id for another address than his own. */
-void departed_note_registrar(struct departed *d, struct slice id);
-/* Had the host at @address one that it calls @id? */
-bool departed_has(struct departed *d, struct slice address, struct slice id);
+/* The records that were written under older rules. Any thread reads @rows without a lock. */
+struct departed {
+    _Atomic uint64_t rows[DEPARTED_ROWS][DEPARTED_ROW]; /* hashes of address and ID; 0: free */
+    unsigned next;      /* writer: the slot that is overwritten next in a full bucket */
+    bool used;          /* writer: @rows is not empty */
+    int64_t expires_ns; /* writer: when the newest record expires, by the log clock */
+};
+
+/* Writes a tombstone for @s, which is being removed, if it is cluster-owned and has an IP address.
+ * Writer thread, within an entry. */
+void departed_note(struct reg *r, const struct reg_service *s);
+/* Writes a registrar mark for @id. Writer thread, within an entry. */
+void departed_note_registrar(struct reg *r, struct slice id);
+/* Removes expired records. Writer thread, once for each entry. */
+void departed_expire(struct reg *r);
+/* Returns true if the host at @address has a tombstone for @id that no registrar mark overrides.
+ * Any thread, in its own transaction @tx. */
+bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct slice id);
 
 #endif

@@ -310,7 +310,7 @@ bool reg_owned_find_check_of(struct reg_reader *rd,
 
 bool reg_owned_departed(const struct reg_reader *rd, struct slice address, struct slice id)
 {
-    return departed_has(&rd->reg->departed, address, id);
+    return departed_has(rd->reg, rd->tx, address, id);
 }
 
 static bool has_other(struct reg_reader *rd, struct slice node, const struct look *l)

@@ -71,8 +71,8 @@ bool reg_owned_find_check_of(struct reg_reader *rd,
                              struct slice check_id,
                              const struct acl *writer,
                              struct reg_check *out);
-/* Had the host at @address an instance that it calls @id, which is gone? As far as this server
- * remembers: departed.h. */
+/* Had the host at @address an instance that it calls @id, which is gone? The record is limited
+ * in time and size: departed.h. */
 bool reg_owned_departed(const struct reg_reader *rd, struct slice address, struct slice id);
 /* The cluster-owned instance with this id at another address than @address. */
 bool reg_owned_find_other(struct reg_reader *rd,

@@ -192,7 +192,8 @@ void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_
 void apply_check_status(struct reg *r, const struct reg_check_status *c, struct reg_result *out);
 void apply_kv(struct reg *r, const struct reg_kv_op *c, struct reg_result *out);
 void apply_session(struct reg *r, const struct reg_session_op *c, struct reg_result *out);
-/* At the end of an entry: announce the services of nodes that concern them. */
+/* At the end of an entry: announce the services of nodes that concern them, and remove expired
+ * records of deregistered IDs. */
 void catalog_settle(struct reg *r);
 /* A check came to, or left, @status, and the tables already show it. */
 void catalog_announce_status(struct reg *r, struct slice status);

@@ -90,6 +90,7 @@ static void sweep_service(struct reg *r, struct slice record)
     stored_must(reg_service_decode(record, &s), "service");
     news_find(r->tx, s.node, &n);
     owner_forget_service(r, &s);
+    departed_note(r, &s);
     if (r->sweeps_more) {
         routes_note_service(r, &s, NULL);
     }

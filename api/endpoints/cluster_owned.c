@@ -192,6 +192,7 @@ static void settle_service(struct api_req *r, struct reg_register *c, struct adv
         /* They came through several servers, before ids were told apart: it stays where it is. */
         c->node.name = api_copy(r, own.node);
         c->flags &= ~(uint32_t)(REG_REG_NODE | REG_REG_OWN_IDS);
+        c->flags |= REG_REG_BY_HOST;
     } else if (listed || shared) {
         c->service.id = listed ? api_copy(r, own.id) : apart(r, asked);
     }

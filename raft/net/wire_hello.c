@@ -13,7 +13,8 @@ enum {
     HELLO_RULES_3 = 16,
     HELLO_RULES_4 = 32,
     HELLO_RULES_5 = 64,
-    HELLO_RULES_6 = 128, /* the last bit: the next number goes behind copy_at */
+    HELLO_RULES_6 = 128, /* the last bit: a higher number is a byte behind copy_at */
+    HELLO_RULES_IN_FLAGS = 6,
     STATUS_PRISTINE = 1,
     STATUS_LEAVING = 2,
     STATUS_STOPPING = 4,
@@ -64,15 +65,21 @@ void wire_hello_encode(struct buf *out, const struct wire_hello *h)
                        (h->rules >= 5 ? HELLO_RULES_5 : 0) | (h->rules >= 6 ? HELLO_RULES_6 : 0)));
     buf_put_u64(out, h->stream_index);
     bool shares = h->shared[0] != '\0';
-    if (shares || h->resumes || !keyring_nonce_is_none(h->nonce)) {
+    /* An optional field needs all fields before it. Only a stream uses those of the copy. */
+    const bool has_rules = h->rules > HELLO_RULES_IN_FLAGS;
+    const bool has_copy = h->resumes || has_rules;
+    if (shares || has_copy || !keyring_nonce_is_none(h->nonce)) {
         buf_add(out, h->nonce, sizeof h->nonce);
     }
-    if (shares || h->resumes) {
+    if (shares || has_copy) {
         put_text(out, h->shared, sizeof h->shared);
     }
-    if (h->resumes) {
+    if (has_copy) {
         buf_put_u64(out, h->copy_id);
         buf_put_u64(out, h->copy_at);
+    }
+    if (has_rules) {
+        buf_put_u8(out, h->rules);
     }
 }
 
@@ -119,9 +126,13 @@ int wire_hello_decode(struct slice in, struct wire_hello *h)
         }
     }
     if (rd_ok(&rd) && rd_left(&rd) > 0) {
-        h->resumes = true;
+        h->resumes = h->purpose == WIRE_STREAM;
         h->copy_id = rd_u64(&rd);
         h->copy_at = rd_u64(&rd);
+    }
+    if (rd_ok(&rd) && rd_left(&rd) > 0 && h->rules == HELLO_RULES_IN_FLAGS) {
+        const uint8_t rules = rd_u8(&rd);
+        h->rules = rules > h->rules ? rules : h->rules;
     }
     return rd_ok(&rd) && h->purpose <= WIRE_STREAM ? 0 : E_PROTO;
 }

@@ -231,12 +231,13 @@ static void a_hello_comes_back_and_every_part_of_it_is_refused(void **state)
     assert_true(b.len <= FRAME_FIRST_MAX);
     assert_int_equal(decode_hello(buf_slice(&b), &got), 0);
     assert_hello_equal(&got, &h);
-    /* Older versions end before the copy, before the settings, or before the random number. */
-    const size_t without_copy = b.len - 2 * sizeof(uint64_t);
+    /* Older versions end before the rules, the copy, the settings, or the random number. */
+    const size_t without_rules = b.len - 1;
+    const size_t without_copy = without_rules - 2 * sizeof(uint64_t);
     const size_t without_shared = without_copy - strlen(h.shared) - 4;
     for (size_t n = 0; n < b.len; n++) {
-        bool older =
-            n == without_copy || n == without_shared || n == without_shared - KEYRING_NONCE;
+        bool older = n == without_rules || n == without_copy || n == without_shared ||
+                     n == without_shared - KEYRING_NONCE;
         assert_int_equal(decode_hello(slice_of(b.p, n), &got), older ? 0 : E_PROTO);
     }
     buf_add_str(&b, "what a later version says more");
@@ -245,6 +246,25 @@ static void a_hello_comes_back_and_every_part_of_it_is_refused(void **state)
     b.p[0] = WIRE_STREAM + 1;
     assert_int_equal(decode_hello(buf_slice(&b), &got), E_PROTO);
     buf_fini(&b);
+}
+
+/* Up to 6 the number is in the flags, which is all that older versions read. */
+static void a_hello_announces_every_cluster_feature_version(void **state)
+{
+    (void)state;
+    for (unsigned rules = 0; rules <= UINT8_MAX; rules++) {
+        const struct wire_hello h = {.purpose = WIRE_PEER, .raft_id = 1, .rules = (uint8_t)rules};
+        struct wire_hello got;
+        struct buf b = BUF_INIT;
+        wire_hello_encode(&b, &h);
+        assert_int_equal(decode_hello(buf_slice(&b), &got), 0);
+        assert_hello_equal(&got, &h);
+        if (rules > 6) {
+            assert_int_equal(decode_hello(slice_of(b.p, b.len - 1), &got), 0);
+            assert_int_equal(got.rules, 6);
+        }
+        buf_fini(&b);
+    }
 }
 
 static void the_largest_hello_opens_a_connection(void **state)
@@ -391,6 +411,7 @@ int main(void)
         cmocka_unit_test(a_payload_up_to_the_limit_is_sent_and_no_longer_one),
         cmocka_unit_test(a_buffer_that_failed_stays_so),
         cmocka_unit_test(a_hello_comes_back_and_every_part_of_it_is_refused),
+        cmocka_unit_test(a_hello_announces_every_cluster_feature_version),
         cmocka_unit_test(the_largest_hello_opens_a_connection),
         cmocka_unit_test(a_text_that_is_too_long_or_holds_a_nul_is_refused),
         cmocka_unit_test(a_status_comes_back_and_every_part_of_it_is_refused),
