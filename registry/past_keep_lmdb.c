@@ -435,7 +435,7 @@ bool past_forget(struct tx *tx, uint64_t upto, unsigned rows)
     }
     void *c = tx_cursor(tx, T_PAST);
     bool more = tx_seek(c, slice_of(at->p, at->len), &k, &v);
-    while (more && rows-- > 0) {
+    for (unsigned looked = 0; more && looked < rows; looked++) {
         memcpy(at->p, k.p, k.len);
         at->len = k.len;
         if (past_number(k) <= upto) {

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
+#include "registry/history.h"
 #include "registry/story.h"
 #include "tests/support/store.h"
 
@@ -201,6 +202,66 @@ static void a_reader_goes_from_moment_to_moment(void **state)
     test_store_close(&S);
 }
 
+/* Discards the history before @index. The background removal must come to an end. */
+static void trim_history(uint64_t index)
+{
+    enum { STEPS_MAX = 1000 };
+    struct buf cmd = BUF_INIT;
+    reg_command_history(&cmd, &(struct reg_history_op){.verb = REG_HISTORY_FORGET, .index = index});
+    assert_int_equal(test_store_apply(&S, &cmd, INT64_C(1000000) * CHANGES).status, 0);
+    buf_fini(&cmd);
+    for (unsigned i = 0; reg_tidy(S.reg, 0); i++) {
+        assert_true(i < STEPS_MAX);
+    }
+}
+
+/* Trims at consecutive changes. Each kind of change is thus once the oldest that is retained, and
+ * the number of stored versions passes a multiple of the batch size (64). */
+static void trimming_keeps_the_state_at_the_oldest_retained_index(void **state)
+{
+    (void)state;
+    make_history();
+    for (unsigned last = 1; last < n_log - 1; last++) {
+        const uint64_t index = log_of[last].index;
+        trim_history(index);
+        reg_read_begin(S.rd);
+        assert_int_equal(reg_read_at(S.rd, index - 1), E_NOTFOUND);
+        assert_int_equal(reg_read_at(S.rd, index), 0);
+        for (unsigned key = 0; key < KEYS; key++) {
+            assert_key_was(key, value_after(key, last));
+        }
+        reg_read_end(S.rd);
+    }
+    test_store_close(&S);
+}
+
+static uint64_t history_bytes(void)
+{
+    struct reg_history h;
+    reg_read_begin(S.rd);
+    reg_history(S.rd, &h);
+    reg_read_end(S.rd);
+    return h.bytes;
+}
+
+/* New keys add only to the journal, which then needs more batches than the stored versions. */
+static void trimming_removes_a_journal_of_many_batches(void **state)
+{
+    enum { NEW_KEYS = 3000 };
+    uint64_t index = 0;
+    (void)state;
+    make_history();
+    for (unsigned i = 0; i < NEW_KEYS; i++) {
+        char key[400];
+        (void)snprintf(key, sizeof key, "%0390u", i);
+        index = test_put(&S, key, "v").index;
+    }
+    const uint64_t before = history_bytes();
+    trim_history(index);
+    assert_in_range(history_bytes(), 0, before / 10);
+    test_store_close(&S);
+}
+
 static void apply_status(const char *status, const char *output, int64_t ms)
 {
     struct buf cmd = BUF_INIT;
@@ -244,6 +305,8 @@ int main(void)
         cmocka_unit_test(all_changes_are_told_up_and_down),
         cmocka_unit_test(a_key_tells_its_own_story),
         cmocka_unit_test(a_reader_goes_from_moment_to_moment),
+        cmocka_unit_test(trimming_keeps_the_state_at_the_oldest_retained_index),
+        cmocka_unit_test(trimming_removes_a_journal_of_many_batches),
         cmocka_unit_test(a_check_knows_since_when),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
