@@ -118,6 +118,23 @@ static void a_majority_of_the_voters_releases_the_reads_of_the_round(void **stat
     assert_int_equal(r.index, 10);
 }
 
+static void half_of_the_voters_is_not_a_quorum(void **state)
+{
+    (void)state;
+    for (unsigned voters = 2; voters <= 4; voters += 2) {
+        begin(voters);
+        struct read r = a_read();
+        add(&r);
+        for (unsigned id = 2; id <= voters / 2; id++) {
+            answer(id, t.asked, 3);
+        }
+        readindex_tick(&t.r, &t.s);
+        assert_int_equal(r.status, NOT_DONE);
+        answer(voters, t.asked, 3);
+        assert_int_equal(r.status, 0);
+    }
+}
+
 static void answers_of_another_term_or_question_do_not_count(void **state)
 {
     (void)state;
@@ -264,6 +281,7 @@ int main(void)
         cmocka_unit_test(who_does_not_lead_refuses_at_once),
         cmocka_unit_test(a_sole_voter_needs_nobody),
         cmocka_unit_test(a_majority_of_the_voters_releases_the_reads_of_the_round),
+        cmocka_unit_test(half_of_the_voters_is_not_a_quorum),
         cmocka_unit_test(answers_of_another_term_or_question_do_not_count),
         cmocka_unit_test(a_read_that_comes_during_a_round_waits_for_the_next),
         cmocka_unit_test(lost_questions_are_asked_again),
