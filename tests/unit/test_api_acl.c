@@ -115,18 +115,27 @@ static void assert_gets(struct test_client *c,
     }
 }
 
-/* "METHOD target" with @body, as the manager. */
-static const char *manage(struct test_client *c, const char *line, const char *body)
+/* Sends "METHOD target" with the token @secret and @body, and returns the response body. */
+static const char *request_as(struct test_client *c,
+                              const char *line,
+                              const char *secret,
+                              const char *body)
 {
     char text[1024];
     int n = snprintf(text, sizeof text,
-                     "%s HTTP/1.1\r\nHost: a\r\nX-Consul-Token: manager\r\nContent-Length: "
+                     "%s HTTP/1.1\r\nHost: a\r\nX-Consul-Token: %s\r\nContent-Length: "
                      "%zu\r\n\r\n%s",
-                     line, strlen(body), body);
+                     line, secret, strlen(body), body);
     assert_true(n > 0 && (size_t)n < sizeof text);
     assert_int_equal(send(c->fd, text, (size_t)n, 0), n);
     test_client_wait(&t, c);
     return c->body.p;
+}
+
+/* "METHOD target" with @body, as the manager. */
+static const char *manage(struct test_client *c, const char *line, const char *body)
+{
+    return request_as(c, line, "manager", body);
 }
 
 static void what_is_stored_is_checked_as_in_consul(void **state)
@@ -651,6 +660,138 @@ static void each_route_says_whom_it_is_for(void **state)
     }
 }
 
+/* ---- login and logout ---- */
+
+/* The JWT has the single claim exp = 99999999999. Its private key was discarded. */
+static const char login_config[] =
+    "{\"JWTSupportedAlgs\":[\"EdDSA\"],\"JWTValidationPubKeys\":[\"-----BEGIN PUBLIC KEY-----\\n"
+    "MCowBQYDK2VwAyEAZBOHWrhcwRqSYG7SUYd2w3UTlrhQEk90yLcWwWsjtGo=\\n-----END PUBLIC KEY-----\"]}";
+static const char login_body[] =
+    "{\"AuthMethod\":\"ci\",\"BearerToken\":\"eyJhbGciOiJFZERTQSJ9.eyJleHAiOjk5OTk5OTk5OTk5fQ."
+    "tLHYIrr4sH7-Tstk9SLKXwfYKhNzHKX0JFJpr63cNMUKK6rcI830vcd1__xaID4aWO91rGU0AC7FIvKGhsCODw\"}";
+
+static void add_auth_method(const char *name)
+{
+    apply(REG_ACL_CREATE, &(struct reg_acl){.kind = REG_ACL_METHOD,
+                                            .id = slice_str(name),
+                                            .type = SLICE_LIT("jwt"),
+                                            .config = slice_str(login_config)});
+}
+
+static void add_binding_rule(const char *id, const char *method, const char *service)
+{
+    apply(REG_ACL_CREATE, &(struct reg_acl){.kind = REG_ACL_BINDING,
+                                            .id = slice_str(id),
+                                            .method = slice_str(method),
+                                            .type = SLICE_LIT("service"),
+                                            .bind_name = slice_str(service)});
+}
+
+/* Sends "METHOD target" with the token @secret and no body, and returns the status. */
+static int status_as(struct test_client *c, const char *line, const char *secret)
+{
+    (void)request_as(c, line, secret, "");
+    return c->status;
+}
+
+static const char *log_in(struct test_client *c)
+{
+    return request_as(c, "POST /v1/acl/login", "", login_body);
+}
+
+static void login_uses_only_the_binding_rules_of_its_auth_method(void **state)
+{
+    struct test_client c;
+    (void)state;
+    test_client_open(&t, &c);
+    add_auth_method("ci");
+    add_auth_method("staff");
+    add_binding_rule(READER, "staff", "payroll");
+    assert_non_null(strstr(log_in(&c), "no binding rule"));
+    assert_int_equal(c.status, 403);
+    add_binding_rule(TWIN, "ci", "builder");
+    assert_non_null(strstr(log_in(&c), "\"builder\""));
+    assert_null(strstr(c.body.p, "payroll"));
+    test_client_close(&c, false);
+}
+
+static void logout_deletes_only_tokens_that_a_login_created(void **state)
+{
+    struct test_client c;
+    char secret[UUID_LEN + 1];
+    (void)state;
+    test_client_open(&t, &c);
+    assert_int_equal(status_as(&c, "POST /v1/acl/logout", "reader"), 403);
+    assert_int_equal(status_as(&c, "GET /v1/kv/a", "reader"), 200);
+
+    add_auth_method("ci");
+    add_binding_rule(TWIN, "ci", "builder");
+    const char *field = strstr(log_in(&c), "\"SecretID\"");
+    assert_non_null(field);
+    assert_int_equal(sscanf(field, "\"SecretID\":\"%36s", secret), 1);
+    assert_int_equal(status_as(&c, "POST /v1/acl/logout", secret), 200);
+    assert_int_equal(status_as(&c, "GET /v1/acl/token/self", secret), 403);
+    test_client_close(&c, false);
+}
+
+/* ---- instances of different services with the same ID ---- */
+
+/* Registers the server @node, and on it a cluster-owned instance of @service with the ID "w". */
+static void add_server_with_instance(const char *node, const char *service, const char *address)
+{
+    struct buf cmd = BUF_INIT;
+    struct reg_register c = {
+        .flags = REG_REG_NODE | REG_REG_SERVICE,
+        .node = {.name = slice_str(node), .address = SLICE_LIT("10.0.0.9")},
+        .service = {.id = SLICE_LIT("consul"),
+                    .name = SLICE_LIT("consul"),
+                    .origin = REG_ORIGIN_SYSTEM},
+    };
+    reg_command_register(&cmd, &c);
+    assert_int_equal(test_store_apply(&t.store, &cmd, 0).status, 0);
+    c.service = (struct reg_service){.id = SLICE_LIT("w"),
+                                     .name = slice_str(service),
+                                     .address = slice_str(address),
+                                     .origin = REG_ORIGIN_CLUSTER};
+    reg_command_register(&cmd, &c);
+    assert_int_equal(test_store_apply(&t.store, &cmd, 0).status, 0);
+    buf_fini(&cmd);
+}
+
+/* The token may write only "mine". An instance of "theirs" has the same ID and is found first. */
+static void assert_deregisters_own_instance(const char *their_node, const char *their_address)
+{
+    struct test_client c;
+    struct reg_service s;
+    t.server.cluster_owned = true;
+    apply(REG_ACL_UPDATE,
+          &(struct reg_acl){.kind = REG_ACL_POLICY,
+                            .id = slice_str(POLICY),
+                            .name = SLICE_LIT("p"),
+                            .rules = SLICE_LIT("service \"mine\" { policy = \"write\" }")});
+    add_server_with_instance(their_node, "theirs", their_address);
+    add_server_with_instance("two", "mine", "10.1.0.2");
+    test_client_open(&t, &c);
+    assert_int_equal(status_as(&c, "PUT /v1/agent/service/deregister/w", "reader"), 200);
+    test_client_close(&c, false);
+    reg_read_begin(t.store.rd);
+    assert_true(reg_service_find(t.store.rd, slice_str(their_node), SLICE_LIT("w"), &s));
+    assert_false(reg_service_find(t.store.rd, SLICE_LIT("two"), SLICE_LIT("w"), &s));
+    reg_read_end(t.store.rd);
+}
+
+static void a_foreign_instance_on_this_server_does_not_hide_a_writable_one(void **state)
+{
+    (void)state;
+    assert_deregisters_own_instance("one", "10.1.0.1");
+}
+
+static void a_foreign_instance_at_the_client_address_does_not_hide_a_writable_one(void **state)
+{
+    (void)state;
+    assert_deregisters_own_instance("three", "127.0.0.1");
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, start, stop)
 
 int main(void)
@@ -668,6 +809,10 @@ int main(void)
         T(who_waits_is_answered_when_their_rights_change_and_only_then),
         T(who_waits_for_an_object_hears_of_no_other),
         T(an_id_that_was_free_stays_with_who_was_faster),
+        T(login_uses_only_the_binding_rules_of_its_auth_method),
+        T(logout_deletes_only_tokens_that_a_login_created),
+        T(a_foreign_instance_on_this_server_does_not_hide_a_writable_one),
+        T(a_foreign_instance_at_the_client_address_does_not_hide_a_writable_one),
         cmocka_unit_test_setup_teardown(a_silent_server_closes_with_its_cluster, start_silent,
                                         stop),
         cmocka_unit_test_setup_teardown(

@@ -263,6 +263,72 @@ static void bootstrapping_works_once_and_after_a_reset(void **state)
     buf_fini(&cmd);
 }
 
+static int bootstrap_with_reset(const char *id, uint64_t reset)
+{
+    struct buf cmd = BUF_INIT;
+    const struct reg_acl t = {.kind = REG_ACL_TOKEN, .id = slice_str(id)};
+    reg_command_acl(&cmd,
+                    &(struct reg_acl_op){.verb = REG_ACL_BOOTSTRAP, .reset = reset, .object = t});
+    const int status = test_store_apply(&S, &cmd, 0).status;
+    buf_fini(&cmd);
+    return status;
+}
+
+static void a_bootstrap_reset_needs_the_exact_index_and_works_once(void **state)
+{
+    (void)state;
+    const uint64_t index = token(REG_ACL_BOOTSTRAP, TOKEN, "s", NULL, NULL, 0).index;
+    assert_true(index > 1);
+    assert_int_equal(bootstrap_with_reset(OTHER, index - 1), E_DENIED);
+    assert_int_equal(bootstrap_with_reset(OTHER, index + 1), E_DENIED);
+    assert_int_equal(bootstrap_with_reset(OTHER, index), 0);
+    assert_int_equal(bootstrap_with_reset("third", index), E_DENIED);
+}
+
+static void the_recovery_token_must_match_exactly(void **state)
+{
+    static const char *const wrong[] = {"rescu", "rescue2", "rescuE", "Rescue"};
+    struct acl_who *w;
+    (void)state;
+    assert_int_equal(acl_own_set(&C, ACL_OWN_RECOVERY, SLICE_LIT("rescue"), NULL), 0);
+    assert_int_equal(acl_book_find(B, SLICE_LIT("rescue"), 0, &w), 0);
+    acl_who_unref(w);
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        assert_int_equal(acl_book_find(B, slice_str(wrong[i]), 0, &w), E_NOTFOUND);
+    }
+}
+
+static void a_policy_applies_only_in_its_datacenters(void **state)
+{
+    struct buf b = BUF_INIT;
+    struct reg_acl p = {.kind = REG_ACL_POLICY,
+                        .id = slice_str(POLICY),
+                        .name = SLICE_LIT("p"),
+                        .rules = SLICE_LIT("key \"a\" { policy = \"write\" }"),
+                        .datacenters = list_of(&b, (const char *[]){"dc2", "dc10", NULL})};
+    (void)state;
+    assert_int_equal(apply(REG_ACL_CREATE, &p).status, 0);
+    token(REG_ACL_CREATE, TOKEN, "s", POLICY, NULL, 0);
+    assert_may("s", "a", ACL_DENY);
+    buf_reset(&b);
+    p.datacenters = list_of(&b, (const char *[]){"dc2", "dc1", NULL});
+    assert_int_equal(apply(REG_ACL_UPDATE, &p).status, 0);
+    assert_may("s", "a", ACL_WRITE);
+    buf_fini(&b);
+}
+
+static void an_update_keeps_the_secret_and_expiry_of_a_token(void **state)
+{
+    struct acl_who *w;
+    (void)state;
+    token(REG_ACL_CREATE, TOKEN, "s", NULL, NULL, 5000);
+    assert_int_equal(token(REG_ACL_UPDATE, TOKEN, "changed", NULL, NULL, 0).status, 0);
+    assert_int_equal(acl_book_find(B, SLICE_LIT("changed"), 4999, &w), E_NOTFOUND);
+    assert_int_equal(acl_book_find(B, SLICE_LIT("s"), 4999, &w), 0);
+    acl_who_unref(w);
+    assert_int_equal(acl_book_find(B, SLICE_LIT("s"), 5000, &w), E_NOTFOUND);
+}
+
 static void a_reader_sees_only_what_it_reads_for(void **state)
 {
     (void)state;
@@ -413,6 +479,10 @@ int main(void)
         T(names_ids_and_secrets_are_unique),
         T(an_auth_method_takes_its_tokens_along),
         T(bootstrapping_works_once_and_after_a_reset),
+        T(a_bootstrap_reset_needs_the_exact_index_and_works_once),
+        T(the_recovery_token_must_match_exactly),
+        T(a_policy_applies_only_in_its_datacenters),
+        T(an_update_keeps_the_secret_and_expiry_of_a_token),
         T(a_reader_sees_only_what_it_reads_for),
         T(rights_by_accessor_are_kept_until_they_change),
         cmocka_unit_test(where_the_configuration_is_silent_the_cluster_decides),

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/owned.h"
 #include "registry/query.h"
 #include "tests/support/store.h"
 
@@ -384,6 +385,63 @@ static void test_while_a_server_is_older_nobody_owns_anything(void **state)
     S.old_rules = false;
 }
 
+static void register_with_check(const char *node, const struct reg_service *s, const char *check_id)
+{
+    struct buf cmd = BUF_INIT;
+    const struct reg_check k = {.check_id = slice_str(check_id),
+                                .service_id = s->id,
+                                .status = SLICE_LIT("critical"),
+                                .origin = s->origin};
+    reg_command_register(&cmd, &(struct reg_register){.flags = REG_REG_SERVICE,
+                                                      .node.name = slice_str(node),
+                                                      .service = *s,
+                                                      .checks = &k,
+                                                      .n_checks = 1});
+    assert_int_equal(apply(&cmd).status, 0);
+}
+
+static void test_no_registration_replaces_the_entries_of_a_server(void **state)
+{
+    static const uint8_t origins[] = {REG_ORIGIN_CATALOG, REG_ORIGIN_AGENT, REG_ORIGIN_CLUSTER};
+    (void)state;
+    for (size_t i = 0; i < sizeof origins; i++) {
+        struct reg_service s = {
+            .id = SLICE_LIT("consul"), .name = SLICE_LIT("web"), .origin = origins[i]};
+        struct reg_check k;
+        register_with_check("a", &s, "serfHealth");
+        reg_read_begin(S.rd);
+        assert_true(reg_service_find(S.rd, SLICE_LIT("a"), SLICE_LIT("consul"), &s));
+        assert_int_equal(s.origin, REG_ORIGIN_SYSTEM);
+        assert_true(slice_is(s.name, "consul"));
+        assert_true(reg_check_find(S.rd, SLICE_LIT("a"), SLICE_LIT("serfHealth"), &k));
+        assert_int_equal(k.origin, REG_ORIGIN_SYSTEM);
+        assert_true(slice_is(k.status, "passing"));
+        reg_read_end(S.rd);
+    }
+}
+
+static void test_a_service_named_consul_does_not_make_its_node_a_server(void **state)
+{
+    const struct reg_service named = {
+        .id = SLICE_LIT("consul"), .name = SLICE_LIT("consul"), .origin = REG_ORIGIN_CATALOG};
+    const struct reg_service owned = {.id = SLICE_LIT("w"),
+                                      .name = SLICE_LIT("web"),
+                                      .address = SLICE_LIT("10.1.0.1"),
+                                      .origin = REG_ORIGIN_CLUSTER};
+    struct reg_service found;
+    (void)state;
+    assert_int_equal(test_node(&S, "b", "10.0.0.2").status, 0);
+    register_with_check("b", &named, "one");
+    register_with_check("b", &owned, "two");
+    reg_read_begin(S.rd);
+    assert_false(reg_owned_find(S.rd, owned.id, NULL, &found));
+    reg_read_end(S.rd);
+    put_server("b", "id-b");
+    reg_read_begin(S.rd);
+    assert_true(reg_owned_find(S.rd, owned.id, NULL, &found));
+    reg_read_end(S.rd);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -399,6 +457,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_many_checks_are_replaced_in_parts, setup, teardown),
         cmocka_unit_test_setup_teardown(test_only_a_server_changes_its_node, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_registration_replaces_the_entries_of_a_server,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_service_named_consul_does_not_make_its_node_a_server,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_while_a_server_is_older_nobody_owns_anything, setup,
                                         teardown),
     };
