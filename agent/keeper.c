@@ -44,6 +44,7 @@ enum {
     TWIN_MS = 5000,   /* so long another server has had our name, and been heard all the time: */
     TWIN_HEARD_MS = 2000, /* a dead one would be silent, and its name free soon */
     STUCK_MS = 10000,     /* after instances that no server can take: no command each second */
+    ATTEMPTS_MAX = 3,     /* of a pass that a caller waits for */
     STEPS_MAX = 64,       /* of reconcile_plan() in one pass */
     ENDS_MAX = 1000,      /* commands that end maintenance in one pass */
     REHOMES_MAX = 1024 /* commands for one server in one pass, of REG_REHOME_MAX instances each */
@@ -79,6 +80,7 @@ struct keeper {
     bool warned;     /* the failure has been logged */
     bool registered; /* our entries were in the catalog once */
     struct reg_cluster_view view;
+    struct leader_proposer leader; /* for all commands that follow from leading in view.term */
     struct reconcile_step steps[STEPS_MAX];
     /* The thread. */
     pthread_t thread;
@@ -181,12 +183,14 @@ static void keeper_read_acls(struct keeper *k)
 static void keeper_look(struct keeper *k)
 {
     assert(owner_is_here(&k->holder));
+    const uint64_t term = k->view.term;
     k->o.cluster->view(k->o.cluster, &k->view);
+    leader_proposer_init(&k->leader, k->o.proposer, k->view.term);
     reg_reader_sync(k->reader); /* may touch */
     keeper_read_acls(k);
     if (!keeper_leads(&k->view)) {
         k->leading_since_ms = 0;
-    } else if (k->leading_since_ms == 0) {
+    } else if (k->leading_since_ms == 0 || k->view.term != term) {
         k->leading_since_ms = clock_mono_ms();
     }
 }
@@ -286,7 +290,7 @@ static int keeper_write_autopilot(struct keeper *k, struct errmsg *e)
         };
         log_debug("agent.server", "Writing the configured settings of autopilot: reason=unset");
         reg_command_autopilot(&cmd, &a, true, 1);
-        rc = propose_and_wait(k->o.proposer, &cmd, NULL, e);
+        rc = propose_and_wait(&k->leader.proposer, &cmd, NULL, e);
         buf_fini(&cmd);
     }
     k->autopilot_done = rc == 0;
@@ -331,8 +335,8 @@ static int keeper_write_acls(struct keeper *k, struct errmsg *e)
         known.told = true;
         known.allow = k->agreed.allow;
     }
-    int rc =
-        acl_setup_cluster(&k->config, &k->o.sealer, &known, !managed, k->reader, k->o.proposer, e);
+    int rc = acl_setup_cluster(&k->config, &k->o.sealer, &known, !managed, k->reader,
+                               &k->leader.proposer, e);
     if (rc == 0) {
         k->managed_since_ms = k->leading_since_ms;
         k->managed_restored = restored;
@@ -368,7 +372,7 @@ static int keeper_rehome_instances(struct keeper *k,
         if (!reconcile_rehome(&cmd, k->reader, &k->view, s)) {
             break; /* no server can take them: they stay until one can */
         }
-        rc = propose_and_wait(k->o.proposer, &cmd, &result, e);
+        rc = propose_and_wait(&k->leader.proposer, &cmd, &result, e);
         *changed = *changed || (rc == 0 && result.changed);
         buf_fini(&cmd);
     }
@@ -412,7 +416,7 @@ static int keeper_apply_step(struct keeper *k,
     *changed = true;
     keeper_log_step(s);
     reconcile_command(&cmd, s);
-    int rc = propose_and_wait(k->o.proposer, &cmd, NULL, e);
+    int rc = propose_and_wait(&k->leader.proposer, &cmd, NULL, e);
     buf_fini(&cmd);
     return rc;
 }
@@ -448,7 +452,7 @@ static int keeper_end_maintenance(struct keeper *k, struct errmsg *e)
         if (!reg_maintenance_over(k->reader, &k->maintenance, clock_wall_ns(), &cmd)) {
             break;
         }
-        rc = propose_and_wait(k->o.proposer, &cmd, &result, e);
+        rc = propose_and_wait(&k->leader.proposer, &cmd, &result, e);
         free(result.payload);
         if (rc == 0) {
             log_info("agent.server", "Maintenance has ended at its time");
@@ -509,8 +513,9 @@ static int keeper_write(struct keeper *k, struct errmsg *e)
     }
     uint64_t hash = keeper_hash_view(&k->view);
     k->touched = false;
-    bool leads = k->leading_since_ms != 0;
     int rc = keeper_write_own(k, e);
+    keeper_look(k); /* those writes may have waited through a stall or an election */
+    bool leads = k->leading_since_ms != 0;
     keeper_log_acls(k);
     if (rc != 0 && leads && keeper_write_servers(k, e) == 0) {
         rc = keeper_write_own(k, e); /* a server that is gone may have held our name until now */
@@ -530,11 +535,24 @@ static int keeper_write(struct keeper *k, struct errmsg *e)
     return rc;
 }
 
+/* Runs a pass for a caller that waits for it. If this server led and its decisions became stale, it
+ * decides again, so that a slow disk or an election does not fail a start or a reload. */
+static int keeper_write_now(struct keeper *k, struct errmsg *e)
+{
+    for (unsigned attempt = 1;; attempt++) {
+        keeper_look(k);
+        const bool led = k->leading_since_ms != 0;
+        const int rc = keeper_write(k, e);
+        if (rc != E_NOTLEADER || !led || attempt == ATTEMPTS_MAX) {
+            return rc;
+        }
+    }
+}
+
 int keeper_pass(struct keeper *k, struct errmsg *e)
 {
     keeper_lock(k);
-    keeper_look(k);
-    int rc = keeper_write(k, e);
+    int rc = keeper_write_now(k, e);
     keeper_unlock(k);
     return rc;
 }
@@ -544,8 +562,7 @@ int keeper_update(struct keeper *k, const struct config *config, struct errmsg *
     keeper_lock(k);
     k->config = *config;
     k->unsynced = true;
-    keeper_look(k);
-    int rc = keeper_write(k, e);
+    int rc = keeper_write_now(k, e);
     keeper_unlock(k);
     return rc;
 }

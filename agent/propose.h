@@ -13,4 +13,16 @@ int propose_and_wait(struct reg_proposer *proposer,
                      struct reg_result *out,
                      struct errmsg *e);
 
+/* A proposer for the decisions of a leader. It binds each command to the term in which the leader
+ * looked at the cluster, and refuses commands with E_NOTLEADER once that look is out of date. */
+struct leader_proposer {
+    struct reg_proposer proposer; /* pass this to the code that decides */
+    struct reg_proposer *next;
+    uint64_t term;
+    uint64_t until_ms;
+};
+
+/* Prepares @leader for decisions that are based on the state of the cluster now, in @term. */
+void leader_proposer_init(struct leader_proposer *leader, struct reg_proposer *next, uint64_t term);
+
 #endif

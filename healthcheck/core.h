@@ -95,12 +95,14 @@ struct hc_check {
     struct hc_threshold threshold;
     struct hc_ttl ttl;
     uint64_t lost_mark;    /* for hc_schedule_owed(): since the last report */
+    uint64_t stalled_ns;   /* hc_stalled_ns() when the TTL timer was set */
     struct hc_timer timer; /* next run, or expiry of the TTL */
     struct hc_timer flush; /* when a changed output is due */
     struct hc_run *run;
     struct hc_socket *resting;  /* a connection to the target between two runs; may be NULL */
     struct list ready;          /* waits for a free run */
     uint64_t critical_since_ns; /* 0: it is not critical, or not by a result of ours */
+    uint64_t critical_stalled_ns; /* hc_stalled_ns() at that time */
     struct hc_proposal *proposal;
     struct list want;            /* waits for a proposal */
     struct list waiters;         /* TTL updates that the next proposal carries */
@@ -113,6 +115,7 @@ struct hc_check {
 struct hc_run {
     struct hc_probe probe;
     uint64_t began_ns;
+    uint64_t lost_ns; /* of the schedule, when it began */
     struct hc *hc;
     struct hc_check *check; /* NULL: the check is gone, or another now */
     bool slow;              /* so the check was when it began */
@@ -157,7 +160,7 @@ struct hc {
     bool aliases_touched;        /* what an alias follows changed */
     struct reg_sub sub_sessions; /* REG_W_SESSIONS */
     bool sessions_touched;
-    bool leases_run; /* `leading`, as the thread last saw it */
+    uint64_t leases_term; /* the term in which this server leads and keeps leases; 0: it does not */
     struct hc_leases leases;
     /* External checks. */
     struct reg_sub sub_nodes;   /* REG_W_NODES */
@@ -195,6 +198,8 @@ struct hc {
     uint64_t spread; /* where the last new check began in its interval, of 2^64 */
     bool stopping;
     struct hc_timer reap;
+    uint64_t reap_term;       /* the term in which the current round of reaping decides */
+    uint64_t reap_stalled_ns; /* hc_stalled_ns() at the last round */
     struct buf scratch;
     struct buf text;
     /* Start-up: the thread reports here. */
@@ -221,6 +226,9 @@ void hc_state_close(struct hc *hc);
 void hc_state_turn(struct hc *hc);
 /* Begin to end: requests are refused, runs canceled; nothing new starts from here on. */
 void hc_state_stop(struct hc *hc);
+
+/* Returns the total time for which this server was stalled, including a stall in progress. */
+uint64_t hc_stalled_ns(const struct hc *hc);
 
 /* ---- requests.c ---- */
 

@@ -16,6 +16,7 @@ struct hc_lease {
     struct hc_leases *set;
     uint64_t ttl_ns;
     uint64_t generation; /* of the list that had it last */
+    uint64_t stalled_ns; /* set->stalled_ns() when the timer was set */
     bool over;
     struct hc_timer timer;
     size_t id_len;
@@ -92,9 +93,20 @@ static bool leases_grow(struct hc_leases *set)
     return true;
 }
 
+static uint64_t leases_stalled_ns(struct hc_leases *set)
+{
+    return set->stalled_ns == NULL ? 0 : set->stalled_ns(set);
+}
+
 static void on_due(struct hc_timer *timer, uint64_t now_ns)
 {
     struct hc_lease *lease = container_of(timer, struct hc_lease, timer);
+    const uint64_t extension_ns =
+        hc_stall_extension(&lease->stalled_ns, leases_stalled_ns(lease->set), 2 * lease->ttl_ns);
+    if (extension_ns > 0 && !lease->over) {
+        hc_schedule_set(lease->set->schedule, &lease->timer, now_ns + extension_ns);
+        return;
+    }
     lease->over = true;
     hc_schedule_set(lease->set->schedule, &lease->timer, now_ns + AGAIN_NS);
     lease->set->expired(lease->set, id_of(lease));
@@ -102,6 +114,7 @@ static void on_due(struct hc_timer *timer, uint64_t now_ns)
 
 static void restart(struct hc_lease *lease, uint64_t now_ns)
 {
+    lease->stalled_ns = leases_stalled_ns(lease->set);
     hc_schedule_set(lease->set->schedule, &lease->timer, now_ns + 2 * lease->ttl_ns);
 }
 

@@ -23,6 +23,9 @@ struct hc_leases {
     struct hc_schedule *schedule;
     /* The session @id has run out. The set must not be changed meanwhile. */
     void (*expired)(struct hc_leases *set, struct slice id);
+    /* Returns the total time for which this server was stalled and could not accept renewals. A
+     * lease is extended by the stalls since its last renewal. NULL after hc_leases_init(). */
+    uint64_t (*stalled_ns)(struct hc_leases *set);
     /* Private: by id, chained, 2^n heads. */
     struct hc_lease **heads;
     size_t n_heads;

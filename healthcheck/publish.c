@@ -144,6 +144,10 @@ void hc_publish(struct hc_check *check, enum reg_status status, struct slice out
         check->critical_since_ns = 0;
     } else if (check->critical_since_ns == 0) {
         check->critical_since_ns = hc_loop_now();
+        check->critical_stalled_ns = hc_stalled_ns(check->hc);
+    }
+    if (check->proposal != NULL) { /* do not write an outdated status after a stall */
+        atomic_store(&check->proposal->rp.perishable, check->proposal->status != status);
     }
     if (check->hc->options.discard_output) {
         output.len = 0;
@@ -418,6 +422,7 @@ void hc_end_session(struct hc *hc, struct slice id)
     }
     const struct reg_session_op cmd = {.verb = REG_SESSION_DESTROY, .session.id = id};
     reg_command_session(&proposal->rp.cmd, &cmd);
+    proposal->rp.term = hc->leases_term;
     (void)proposal_submit(hc, proposal); /* likewise */
 }
 
@@ -431,7 +436,11 @@ static void reap_service(struct hc_check *check)
                                     ? check->deregister_after_ns
                                     : hc->options.deregister_min_ns);
     if (check->deregister_after_ns <= 0 || check->service_id.len == 0 ||
-        check->critical_since_ns == 0 || hc_loop_now() - check->critical_since_ns <= after ||
+        check->critical_since_ns == 0) {
+        return;
+    }
+    const uint64_t stalled_ns = hc->reap_stalled_ns - check->critical_stalled_ns;
+    if (hc_loop_now() - check->critical_since_ns <= after + stalled_ns ||
         hc->n_proposals >= HC_PROPOSALS_MAX) {
         return; /* if there was only no room for a proposal: the next round takes it */
     }
@@ -445,13 +454,24 @@ static void reap_service(struct hc_check *check)
              (int)check->service_id.len, check->service_id.p, (int)check->id.len, check->id.p);
     const struct reg_deregister cmd = {.node = check->node, .service_id = check->service_id};
     reg_command_deregister(&proposal->rp.cmd, &cmd);
+    proposal->rp.term = hc->reap_term;
+    atomic_store(&proposal->rp.perishable, true); /* the service may recover during a stall */
     (void)proposal_submit(hc, proposal); /* refused: the next round tries again */
 }
 
 void hc_on_reap(struct hc_timer *timer, uint64_t now_ns)
 {
     struct hc *hc = container_of(timer, struct hc, reap);
-    hc_checks_each(hc, reap_service);
+    const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
+    const uint64_t stalled_ns = hc_stalled_ns(hc);
+    /* After a stall the results may be out of date, and a store that lags may lack a new
+     * registration. In both cases a later round decides. */
+    const bool current = stalled_ns == hc->reap_stalled_ns && !status.lags;
+    hc->reap_stalled_ns = stalled_ns;
+    hc->reap_term = status.term;
+    if (current && status.term != 0) {
+        hc_checks_each(hc, reap_service);
+    }
     hc_schedule_set(&hc->loop.schedule, &hc->reap, now_ns + (uint64_t)hc->options.reap_interval_ns);
 }
 

@@ -90,8 +90,10 @@ static void run_finish_check(struct hc_run *run, uint64_t now)
         next = now + run_spread_ns(hc, (uint64_t)check->interval_ns);
         check->moved = false;
     }
-    hc_schedule_set(&hc->loop.schedule, &check->timer, next);
-    if (probe->canceled) {
+    /* A response that waited through a stall says nothing about the target now: probe again. */
+    const bool stale = hc->loop.schedule.lost_ns - run->lost_ns >= (uint64_t)REG_STALL_MS * 1000000;
+    hc_schedule_set(&hc->loop.schedule, &check->timer, stale ? now : next);
+    if (probe->canceled || stale) {
         return;
     }
     run_log_result(run, took);
@@ -143,6 +145,7 @@ static struct hc_run *run_take(struct hc *hc)
         hc_probe_init(&run->probe, &hc->loop, on_probe_done);
     }
     run->began_ns = hc_loop_now();
+    run->lost_ns = hc->loop.schedule.lost_ns;
     metrics_gauge_add(hc->metrics.running, 1);
     list_push(&hc->running, &run->link);
     hc->n_running++;
@@ -240,7 +243,10 @@ static void on_expired(struct hc_timer *timer, uint64_t now_ns)
 {
     struct hc_check *check = container_of(timer, struct hc_check, timer);
     uint64_t owed = hc_schedule_owed(&check->hc->loop.schedule, &check->lost_mark);
-    if (owed > 0) { /* this thread stood still: reports may wait unread */
+    const uint64_t extension_ns =
+        hc_stall_extension(&check->stalled_ns, hc_stalled_ns(check->hc), check->ttl.ttl_ns);
+    owed = extension_ns > owed ? extension_ns : owed;
+    if (owed > 0) { /* this thread or the server was stalled: reports may wait unread */
         hc_schedule_set(&check->hc->loop.schedule, timer, now_ns + owed);
         return;
     }
@@ -261,6 +267,7 @@ int hc_ttl_set(struct hc_check *check, enum reg_status status, struct slice outp
     int rc = hc_ttl_update(&check->ttl, output, (size_t)check->output_max, hc_loop_now(), text);
     if (rc == 0) {
         check->lost_mark = check->hc->loop.schedule.lost_ns;
+        check->stalled_ns = hc_stalled_ns(check->hc);
         hc_schedule_set(&check->hc->loop.schedule, &check->timer, check->ttl.due_ns);
         hc_publish(check, status, buf_slice(text));
     }
@@ -276,6 +283,7 @@ static void check_start_ttl(struct hc_check *check)
     (void)rc;
     hc_ttl_init(&check->ttl, view.probe.ttl_ns, hc_loop_now());
     check->lost_mark = schedule->lost_ns;
+    check->stalled_ns = hc_stalled_ns(check->hc);
     hc_timer_init(&check->timer, on_expired);
     hc_schedule_set(schedule, &check->timer, check->ttl.due_ns);
 }

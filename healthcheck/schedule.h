@@ -59,4 +59,14 @@ void hc_schedule_woke(struct hc_schedule *schedule, uint64_t by_ns, uint64_t now
  * overload puts an end off for ever. @mark holds lost_ns of the beginning. */
 uint64_t hc_schedule_owed(const struct hc_schedule *schedule, uint64_t *mark);
 
+/* Returns the time by which a deadline moves because the server was stalled, at most @max_ns.
+ * @stalled_ns is the total of all stalls. *@mark_ns is that total when the deadline was set, and is
+ * updated. */
+static inline uint64_t hc_stall_extension(uint64_t *mark_ns, uint64_t stalled_ns, uint64_t max_ns)
+{
+    const uint64_t extension_ns = stalled_ns - *mark_ns;
+    *mark_ns = stalled_ns;
+    return extension_ns < max_ns ? extension_ns : max_ns;
+}
+
 #endif

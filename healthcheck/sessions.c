@@ -17,9 +17,15 @@ static void on_expired(struct hc_leases *set, struct slice id)
     }
 }
 
+static uint64_t sessions_stalled_ns(struct hc_leases *set)
+{
+    return hc_stalled_ns(container_of(set, struct hc, leases));
+}
+
 void hc_sessions_init(struct hc *hc)
 {
     hc_leases_init(&hc->leases, &hc->loop.schedule, on_expired);
+    hc->leases.stalled_ns = sessions_stalled_ns;
 }
 
 /* 0, or why the lease of @session cannot be kept; logged. Sessions without a TTL have none. */
@@ -39,7 +45,7 @@ void hc_sessions_read(struct hc *hc)
     struct reg_iter it;
     struct reg_session session;
     uint64_t now_ns = hc_loop_now();
-    if (!hc->leases_run) {
+    if (hc->leases_term == 0) {
         return;
     }
     hc_leases_begin(&hc->leases);
@@ -55,11 +61,14 @@ void hc_sessions_read(struct hc *hc)
 
 void hc_sessions_lead(struct hc *hc)
 {
-    bool leading = atomic_load(&hc->leading);
-    if (leading == hc->leases_run) {
+    const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
+    const bool leading = atomic_load(&hc->leading) && status.leads;
+    /* Compare terms: this server may have lost and regained leadership since the last turn. */
+    const uint64_t term = leading ? status.term : 0;
+    if (term == hc->leases_term) {
         return;
     }
-    hc->leases_run = leading;
+    hc->leases_term = term;
     hc_leases_fini(&hc->leases); /* of an earlier time of leading, which count no more */
     if (leading) {
         hc_sessions_read(hc);
@@ -70,7 +79,7 @@ int hc_session_renew(struct hc *hc, struct slice id)
 {
     struct reg_session session;
     uint64_t now_ns = hc_loop_now();
-    if (!hc->leases_run) {
+    if (hc->leases_term == 0) {
         return E_NOTLEADER;
     }
     reg_reader_sync(hc->reader); /* may touch */

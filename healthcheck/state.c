@@ -215,6 +215,11 @@ void hc_state_stop(struct hc *hc)
     hc_leases_fini(&hc->leases);
 }
 
+uint64_t hc_stalled_ns(const struct hc *hc)
+{
+    return reg_proposer_status(hc->options.proposer).stalls.total_ms * 1000000;
+}
+
 void hc_state_turn(struct hc *hc)
 {
     assert(owner_is_here(&hc->loop.owner));

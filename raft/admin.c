@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 
 static bool admin_names_server(const struct reg_server *x,
@@ -256,6 +257,7 @@ void admin_call_forget(struct repl *repl, struct peer_call *call, struct slice b
 int admin_submit(struct reg_cluster *self, struct reg_cluster_req *req)
 {
     struct repl *repl = container_of(self, struct repl, cluster);
+    req->submitted_ms = clock_mono_ms();
     return queue_push(&repl->members.in, &req->reply.link);
 }
 

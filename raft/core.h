@@ -14,6 +14,7 @@
  *     keys.c       the join secrets of all servers
  *     install.c    a state that is received, and streams that are sent
  *     view.c       what other threads may know: repl_info(), the cluster view
+ *     status.c     the term and the stalls of the core, for threads that propose commands
  *     retire.c     this server is about to stop
  *
  * After each event everything that may have become possible is tried, in core_step(). */
@@ -37,6 +38,7 @@
 #include "raft/proposer.h"
 #include "raft/readindex.h"
 #include "raft/repl.h"
+#include "raft/stall.h"
 
 enum {
     CORE_BEAT_MS = 50,     /* core_step() runs this often even when nothing happens */
@@ -85,6 +87,7 @@ struct propose {
     struct list applied;      /* committed by the leader, not yet applied here: struct forward */
     unsigned forwards;        /* calls under way */
     uint64_t retry_ms;        /* no forwarding before this */
+    uint64_t scan_ms;         /* when all waiting proposals are next checked for staleness */
     struct reg_proposal hash; /* of the state: proposed now and then by the leader */
     bool hash_busy;
     struct reg_proposal sweep; /* so that rows are swept while nobody writes */
@@ -92,6 +95,17 @@ struct propose {
     struct passing passing;
     uint64_t entries; /* proposed since start */
     uint64_t commands;
+};
+
+struct status {
+    uint64_t goal_index; /* the commit index at @goal_ms, which the store has to reach */
+    uint64_t goal_ms;
+    /* Shared, under the lock. Only the core writes. */
+    pthread_mutex_t lock;
+    struct stall_detector stalls;
+    uint64_t term;
+    bool leads;
+    bool lags;
 };
 
 struct own_keys {
@@ -231,6 +245,7 @@ struct repl {
     uint64_t waiting_ms; /* when it says next that there is no leader; 0: there is one */
     bool closed;         /* raft_close() was called */
     struct propose propose;
+    struct status status;
     struct vetting vetting;
     struct reads reads;
     struct renews renews;
@@ -298,6 +313,22 @@ struct list *propose_claim(void *arg, uint64_t index, unsigned *n);
 void propose_call(struct repl *repl, struct peer_call *call, uint64_t from, struct slice body);
 /* Everything that waits is refused. */
 void propose_refuse(struct repl *repl, int status);
+
+/* ---- status.c ---- */
+
+void status_init(struct repl *repl);
+void status_fini(struct repl *repl);
+/* Records a step of the core and publishes the status. */
+void status_step(struct repl *repl);
+void status_read(struct reg_proposer *self, struct reg_proposer_status *out); /* any thread */
+/* Returns the term of the current leader, or 0 if no leader is known. */
+uint64_t status_term(struct repl *repl);
+/* Returns true if this server leads and its store has applied all entries of earlier terms. */
+bool status_leads_with_store(struct repl *repl);
+/* Returns true if a call from another server may have waited through a stall of this server. */
+bool status_is_draining(const struct repl *repl);
+/* Returns true if a request has waited for the hold timeout since @submitted_ms. */
+bool status_is_overdue(const struct repl *repl, uint64_t submitted_ms);
 
 /* ---- vetting.c: no bytes of another server may end this one ---- */
 

@@ -171,6 +171,7 @@ void core_step(struct repl *repl)
         return;
     }
     repl->stepping = true;
+    status_step(repl);
     own_keys_step(repl); /* who is told that it leads writes what is sealed */
     core_track_leadership(repl);
     if (atomic_load(&repl->stopping)) {
@@ -264,11 +265,20 @@ void core_on_message(void *arg, struct raft_message *message)
     }
 }
 
+/* Returns true for a call that must not take effect after its sender has given up. After a stall
+ * such calls are refused, because their age is unknown. A sender that still waits tries again. */
+static bool core_call_may_be_late(const struct repl *repl, uint8_t kind)
+{
+    const bool writes =
+        kind == CALL_PROPOSE || kind == CALL_ADMIN || kind == CALL_TTL || kind == CALL_REPORT;
+    return writes && status_is_draining(repl);
+}
+
 void core_on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t kind, struct slice body)
 {
     struct repl *repl = arg;
     assert(owner_is_here(&repl->owner));
-    if (repl->closed || atomic_load(&repl->stopping)) {
+    if (repl->closed || atomic_load(&repl->stopping) || core_call_may_be_late(repl, kind)) {
         peers_answer(call, E_NOTLEADER, slice_of(NULL, 0));
         return;
     }

@@ -459,7 +459,12 @@ void members_step(struct repl *repl)
     (void)queue_take(&members->in, &taken); /* how many does not matter */
     while ((link = list_pop(&taken)) != NULL) {
         struct reg_reply *rep = container_of(link, struct reg_reply, link);
-        admin_serve(repl, container_of(rep, struct reg_cluster_req, reply));
+        struct reg_cluster_req *request = container_of(rep, struct reg_cluster_req, reply);
+        if (status_is_overdue(repl, request->submitted_ms)) {
+            members_reply(request, NULL, E_TIMEOUT, "timed out in a stalled server; try again");
+        } else {
+            admin_serve(repl, request);
+        }
     }
     members_hand_over(repl);
     retire_step(repl);

@@ -1,6 +1,7 @@
 /* Commands, from their arrival at any server to their answer. The leader joins them into log
  * entries, one entry at a time. Another server sends them to the leader. While there is no leader
- * they wait, up to hold_ms.
+ * they wait, up to hold_ms. propose_expire() runs before a command leaves `waiting` in either
+ * direction, so a command that is too old or belongs to another term never does.
  *
  *     in ─► waiting ─┬─ leads ──► flight ─► library ─► state machine ─► sender
  *                    └─ follows ─► CALL_PROPOSE ─► leader's `waiting` ... ─► applied here ─► sender
@@ -22,7 +23,11 @@
 #include "registry/history.h"
 #include "registry/warmup.h"
 
+static_assert(PROPOSER_PERISHABLE_MAX_MS + REG_STALL_MS < CORE_CALL_MS,
+              "the leader drops a forwarded command before its sender gives up");
+
 enum {
+    MS_NS = 1000000,
     RETRY_MS = 20,         /* and up to as much again: before asking a leader anew */
     APPLIED_WAIT_MS = 5000 /* a committed command is answered after this, applied here or not */
 };
@@ -48,7 +53,7 @@ int propose_push(struct reg_proposer *self, struct reg_proposal *proposal)
     if (proposal->cmd.len > REG_COMMAND_SIZE_MAX) {
         return E_TOOBIG;
     }
-    proposal->give_up_ms = 0;
+    proposal->submitted_ms = clock_mono_ms();
     return queue_push(&repl->propose.in, &proposal->reply.link);
 }
 
@@ -88,32 +93,35 @@ static void propose_dequeue(struct repl *repl)
     list_splice(&propose->waiting.waiting, &taken);
 }
 
-static bool propose_is_remote(const struct repl *repl, const struct reg_proposal *proposal)
-{
-    return proposal->reply.to == &repl->propose.remote;
-}
-
-/* This server does not lead. Each proposal may wait for hold_ms from now on, and is refused when
- * that is over. Those of other servers are refused at once: their server looks for the leader
- * itself. */
+/* Refuses the stale proposals among those that the next entry or call would contain. Once a beat it
+ * checks all that wait. */
 static void propose_expire(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
-    uint64_t now = core_now_ms(repl);
-    struct list *at = propose->waiting.waiting.next;
-    while (at != &propose->waiting.waiting) {
-        struct reg_proposal *proposal = propose_from_link(at);
-        at = at->next;
-        if (proposal->give_up_ms == 0) {
-            proposal->give_up_ms = now + repl->options.hold_ms;
-        }
-        if (propose_is_remote(repl, proposal) || proposal->give_up_ms <= now ||
-            core_retired(repl)) {
-            list_remove(&proposal->reply.link);
-            propose->waiting.count--;
-            propose_answer(proposal, E_NOTLEADER);
-        }
+    const bool leads = repl->running && raft_state(&repl->raft) == RAFT_LEADER;
+    const struct proposer_state state = {
+        .now_ms = core_now_ms(repl),
+        .term = status_term(repl),
+        .hold_ms = repl->options.hold_ms,
+        .progress_ms = leads ? propose->flight.began_ns / MS_NS : 0,
+    };
+    size_t n = REG_BATCH_COMMANDS_MAX;
+    if (state.now_ms >= propose->scan_ms) {
+        propose->scan_ms = state.now_ms + CORE_BEAT_MS;
+        n = SIZE_MAX;
     }
+    struct list stale;
+    list_init(&stale);
+    proposer_drop_stale(&propose->waiting, &state, n, &stale);
+    propose_answer_all(&stale, E_NOTLEADER);
+}
+
+/* Queues a command that only this leader may append, and only in its current term. */
+static void propose_in_term(struct repl *repl, struct reg_proposal *proposal)
+{
+    proposal->term = repl->raft.current_term;
+    proposal->submitted_ms = core_now_ms(repl);
+    proposer_add(&repl->propose.waiting, proposal);
 }
 
 void propose_refuse(struct repl *repl, int status)
@@ -235,7 +243,7 @@ static void propose_hash(struct repl *repl)
         .reply = {.to = &propose->remote, .done = on_hash_proposed}, .cmd = cmd};
     list_init(&propose->hash.reply.link);
     propose->hash_busy = true;
-    proposer_add(&propose->waiting, &propose->hash);
+    propose_in_term(repl, &propose->hash);
 }
 
 static void on_sweep_proposed(struct reg_reply *reply)
@@ -265,7 +273,7 @@ static void propose_sweep(struct repl *repl)
         .reply = {.to = &propose->remote, .done = on_sweep_proposed}, .cmd = cmd};
     list_init(&propose->sweep.reply.link);
     propose->sweep_busy = true;
-    proposer_add(&propose->waiting, &propose->sweep);
+    propose_in_term(repl, &propose->sweep);
 }
 
 static void propose_as_leader(struct repl *repl)
@@ -586,7 +594,9 @@ void propose_call(struct repl *repl, struct peer_call *call, uint64_t from, stru
     }
     for (unsigned i = 0; i < remote->n; i++) {
         if (!remote->at[i].refused) {
-            proposer_add(&propose->waiting, &remote->at[i].proposal);
+            /* After a stall it goes back to its sender, which knows whether it is still valid. */
+            atomic_store(&remote->at[i].proposal.perishable, true);
+            propose_in_term(repl, &remote->at[i].proposal);
         }
     }
     if (remote->left == 0) {
@@ -606,6 +616,7 @@ void propose_step(struct repl *repl)
     if (!list_empty(&propose->applied)) {
         propose_answer_applied(repl);
     }
+    propose_expire(repl);
     if (repl->running && raft_state(&repl->raft) == RAFT_LEADER) {
         propose_as_leader(repl);
         return;
@@ -613,7 +624,9 @@ void propose_step(struct repl *repl)
     if (repl->running) {
         passing_listen(&propose->passing, raft_last_index(&repl->raft), clock_mono_ns());
     }
-    propose_expire(repl); /* first, so that what others sent is never sent on */
+    if (core_retired(repl)) {
+        propose_refuse(repl, E_NOTLEADER);
+    }
     uint64_t leader = core_leader(repl);
     bool may = leader != 0 && core_now_ms(repl) >= propose->retry_ms;
     while (may && propose->forwards < CORE_FORWARDS_MAX && propose->waiting.count > 0) {
@@ -621,6 +634,7 @@ void propose_step(struct repl *repl)
         propose_to_leader(repl, leader);
         may = propose->forwards > before;
         propose_dequeue(repl);
+        propose_expire(repl);
     }
 }
 
@@ -630,6 +644,8 @@ void propose_init(struct repl *repl)
     queue_init(&propose->in, repl->options.queue_max, core_wake, repl);
     queue_init(&propose->remote, (size_t)-1, core_wake, repl);
     proposer_init(&propose->waiting);
+    status_init(repl);
+    repl->proposer.status = status_read;
     list_init(&propose->flight.batch.proposals);
     list_init(&propose->applied);
 }
@@ -646,4 +662,5 @@ void propose_fini(struct repl *repl)
     (void)reg_replies_run(&propose->remote);
     queue_fini(&propose->remote);
     queue_fini(&propose->in);
+    status_fini(repl);
 }

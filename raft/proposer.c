@@ -43,6 +43,44 @@ void proposer_put_back(struct proposer *proposer, struct list *proposals, size_t
     proposer->count += n;
 }
 
+static bool proposer_is_stale(struct reg_proposal *proposal, const struct proposer_state *state)
+{
+    const uint64_t submitted_ms = proposal->submitted_ms;
+    const uint64_t hold_ms = state->term == 0 ? state->hold_ms : reg_hold_limit_ms(state->hold_ms);
+    if (proposal->term != 0 && proposal->term != state->term) {
+        return true;
+    }
+    if (state->now_ms >= submitted_ms + hold_ms) {
+        return true;
+    }
+    if (!atomic_load(&proposal->perishable)) {
+        return false;
+    }
+    /* A long queue that keeps moving is not a stall. */
+    const uint64_t moved_ms = state->progress_ms > submitted_ms ? state->progress_ms : submitted_ms;
+    return state->now_ms >= moved_ms + REG_STALL_MS ||
+           state->now_ms >= submitted_ms + PROPOSER_PERISHABLE_MAX_MS;
+}
+
+void proposer_drop_stale(struct proposer *proposer,
+                         const struct proposer_state *state,
+                         size_t n,
+                         struct list *stale)
+{
+    struct list *at = proposer->waiting.next;
+    while (at != &proposer->waiting && n > 0) {
+        struct list *link = at;
+        at = at->next;
+        if (proposer_is_stale(proposer_from_link(link), state)) {
+            list_remove(link);
+            list_push(stale, link);
+            proposer->count--;
+        } else {
+            n--;
+        }
+    }
+}
+
 /* One command of an entry: its first bytes, and the others. */
 struct proposer_piece {
     char head[5];

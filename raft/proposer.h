@@ -25,6 +25,18 @@ struct proposer_batch {
     size_t len;
 };
 
+/* A perishable proposal never waits longer than this. Commands that another server forwarded are
+ * perishable, and that server reports an unknown outcome after CORE_CALL_MS. */
+enum { PROPOSER_PERISHABLE_MAX_MS = 7000 };
+
+/* The state of the server that decides whether a waiting proposal is still valid. */
+struct proposer_state {
+    uint64_t now_ms;
+    uint64_t term;        /* term of the current leader; 0: no leader is known */
+    uint64_t hold_ms;     /* rpc_hold_timeout */
+    uint64_t progress_ms; /* on the leader, when it started its last entry; otherwise 0 */
+};
+
 void proposer_init(struct proposer *proposer);
 void proposer_add(struct proposer *proposer, struct reg_proposal *proposal);
 /* The oldest proposal, out of the queue; NULL when none waits. */
@@ -32,6 +44,13 @@ struct reg_proposal *proposer_take(struct proposer *proposer);
 
 /* Proposals that were taken and could not be used: they are the oldest again, in their order. */
 void proposer_put_back(struct proposer *proposer, struct list *proposals, size_t n);
+
+/* Moves the proposals that are no longer valid to @stale; struct reg_proposal has the rules. Stops
+ * after @n valid proposals. Call it before proposals are joined into an entry or forwarded. */
+void proposer_drop_stale(struct proposer *proposer,
+                         const struct proposer_state *state,
+                         size_t n,
+                         struct list *stale);
 
 /* Join the oldest proposals into an entry stamped @wall_ns, to be applied by @rules (REG_RULES);
  * commands say who sent them if these allow it. At least one must wait. Returns 0: the

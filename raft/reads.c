@@ -186,9 +186,10 @@ void reads_call_term(struct repl *repl, struct peer_call *call)
 static void reads_renew_lease(struct repl *repl)
 {
     uint64_t voters[FOLLOWERS_MAX];
-    bool leads = core_leads(repl) && !repl->members.transferring;
+    bool leads = status_leads_with_store(repl) && !repl->members.transferring;
     uint64_t until = 0;
-    if (leads) {
+    /* A response that waited through a stall does not show that its sender still follows. */
+    if (leads && !status_is_draining(repl)) {
         unsigned n = core_voters(repl, voters);
         uint64_t heard = followers_majority(&repl->guard.followers, repl->raft.current_term,
                                             repl->raft.id, core_now_ms(repl), voters, n);

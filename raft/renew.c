@@ -40,6 +40,7 @@ int renew_submit(struct reg_prober *self, struct reg_probe_req *req)
     if (!renew_is_elsewhere(repl, req)) {
         return repl->local_prober->submit(repl->local_prober, req);
     }
+    req->submitted_ms = clock_mono_ms();
     return queue_push(&repl->renews.in, &req->reply.link);
 }
 
@@ -130,7 +131,7 @@ static bool renew_try(struct repl *repl, struct renew_wait *w)
     if (w->q->op == REG_PROBE_REQ_TTL) {
         return renew_ask(repl, w, renew_host_of(repl, w->q->node));
     }
-    if (core_leads(repl)) {
+    if (status_leads_with_store(repl)) {
         if (repl->local_prober->submit(repl->local_prober, w->q) == 0) {
             free(w); /* the prober answers */
         } else {
@@ -175,6 +176,8 @@ void renew_step(struct repl *repl)
         struct renew_wait *w = container_of(link, struct renew_wait, link);
         if (atomic_load(&repl->stopping)) {
             renew_finish(w, E_CANCELED);
+        } else if (w->q->op == REG_PROBE_REQ_TTL && status_is_overdue(repl, w->q->submitted_ms)) {
+            renew_finish(w, renew_expired(w)); /* it could overwrite a newer report */
         } else if (renew_try(repl, w)) {
             continue;
         } else if (w->until_ms <= core_now_ms(repl)) {
@@ -229,7 +232,7 @@ static int renew_decode(struct renew_remote *m, uint8_t kind)
 
 void renew_call(struct repl *repl, struct peer_call *call, uint8_t kind, struct slice body)
 {
-    bool ours = repl->local_prober != NULL && (kind != CALL_RENEW || core_leads(repl));
+    bool ours = repl->local_prober != NULL && (kind != CALL_RENEW || status_leads_with_store(repl));
     struct renew_remote *m = ours ? calloc(1, sizeof *m) : NULL;
     int status = E_NOTLEADER;
     if (m != NULL) {

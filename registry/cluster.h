@@ -111,6 +111,7 @@ struct reg_cluster_req {
      * whatever is not 0. */
     int code;
     struct errmsg why;
+    uint64_t submitted_ms; /* set by raft/ */
 };
 
 struct reg_cluster {

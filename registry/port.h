@@ -11,6 +11,8 @@
 #ifndef REGISTRY_PORT_H_
 #define REGISTRY_PORT_H_
 
+#include <stdatomic.h>
+
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/queue.h"
@@ -28,7 +30,18 @@ struct reg_reply {
 /* Drain @q: calls done() of each reply. Returns how many. */
 size_t reg_replies_run(struct queue *q);
 
-/* One command on its way through the log. */
+/* A server that makes no progress for this long is stalled. */
+enum { REG_STALL_MS = 1000 };
+
+/* Returns how long a request may wait in a server that has a leader, given rpc_hold_timeout. A very
+ * short timeout must not fail a write that only waits for the previous log entry. */
+static inline uint64_t reg_hold_limit_ms(uint64_t hold_ms)
+{
+    return hold_ms > REG_STALL_MS ? hold_ms : REG_STALL_MS;
+}
+
+/* One command on its way through the log. A command that has waited for the hold timeout is refused
+ * with E_NOTLEADER. */
 struct reg_proposal {
     struct reg_reply reply;
     struct buf cmd; /* one encoded command; owned by whoever made the proposal, freed by them */
@@ -36,7 +49,28 @@ struct reg_proposal {
      * in time): surely not applied. E_UNKNOWN: it may be applied yet. E_CANCELED: shutting down. */
     int status;
     struct reg_result result;
-    uint64_t give_up_ms; /* raft/'s own: when it stops waiting for a leader */
+    /* The Raft term in which a server decided on this command; 0 for a client's command. Only the
+     * leader of that term accepts it. Otherwise it is refused with E_NOTLEADER. */
+    uint64_t term;
+    /* True: the command is also refused after a stall of REG_STALL_MS. The sender may set this
+     * while the proposal is pending, when a newer decision replaces it. */
+    atomic_bool perishable;
+    uint64_t submitted_ms; /* set by the proposer */
+};
+
+/* The stalls of this server, in the time of clock_mono_ms(). */
+struct reg_stalls {
+    uint64_t total_ms; /* sum of all stalls; never decreases */
+    uint64_t began_ms; /* the latest stall; both are 0 if there was none */
+    uint64_t ended_ms; /* the current time while it lasts */
+};
+
+struct reg_proposer_status {
+    uint64_t term;    /* term of the current leader; 0: no leader is known */
+    bool leads;       /* this server is that leader */
+    bool lags;        /* the store is more than REG_STALL_MS behind the leader's commit index */
+    uint64_t hold_ms; /* rpc_hold_timeout */
+    struct reg_stalls stalls;
 };
 
 struct reg_proposer {
@@ -46,7 +80,19 @@ struct reg_proposer {
     /* Any thread: bytes of log that this server keeps, also in memory, until its next checkpoint is
      * made. Who proposes very much waits while that is a lot. NULL in tests. */
     uint64_t (*backlog)(struct reg_proposer *self);
+    /* Any thread. May be NULL; call it through reg_proposer_status(). */
+    void (*status)(struct reg_proposer *self, struct reg_proposer_status *out);
 };
+
+/* Returns the status of @proposer. A proposer without one always leads and never stalls. */
+static inline struct reg_proposer_status reg_proposer_status(struct reg_proposer *proposer)
+{
+    struct reg_proposer_status status = {.term = 1, .leads = true};
+    if (proposer->status != NULL) {
+        proposer->status(proposer, &status);
+    }
+    return status;
+}
 
 /* A read that may not be stale asks first. Any number of reads may share one request. */
 struct reg_read_barrier_req {
@@ -98,6 +144,7 @@ struct reg_probe_req {
     struct reg_live_check *live;
     size_t n_live;
     struct buf text;
+    uint64_t submitted_ms; /* set by raft/ */
 };
 
 struct reg_prober {

@@ -27,6 +27,8 @@ struct exchange_ways {
     void (*abort)(struct exchange *x);
     /* Its client has owed something for too long, or the memory is needed: end it with a word. */
     void (*expire)(struct exchange *x);
+    /* Returns the socket of the connection. May be NULL. */
+    const uv_tcp_t *(*socket)(const struct exchange *x);
 };
 
 struct exchange {

@@ -11,6 +11,7 @@
 #include "api/http/audit.h"
 #include "api/http/authorize.h"
 #include "api/http/exchange.h"
+#include "api/http/overdue.h"
 #include "api/http/request.h"
 #include "api/json/json.h"
 #include "base/clock.h"
@@ -183,6 +184,18 @@ void request_busy(struct api_req *r)
     api_reply_error(r, 503, "rate limit exceeded, try again later or against a different server");
 }
 
+/* Fails a write that has waited in a stalled server for the hold timeout. Its client has probably
+ * given up and sent newer writes to another server. Returns true if the request was failed. */
+static bool refuse_overdue(struct request *r)
+{
+    static const struct reg_result none;
+    if (!request_is_overdue(r)) {
+        return false;
+    }
+    api_reply_proposal_error(&r->pub, E_NOTLEADER, &none);
+    return true;
+}
+
 void api_propose(struct api_req *pub,
                  struct buf *cmd,
                  void (*done)(struct api_req *r, int status, const struct reg_result *result))
@@ -196,6 +209,9 @@ void api_propose(struct api_req *pub,
     const char *refusal = capacity_refusal(&r->loop->capacity, buf_slice(cmd));
     if (refusal != NULL) {
         api_reply_error(pub, 507, "%s", refusal);
+        return;
+    }
+    if (refuse_overdue(r)) {
         return;
     }
     sign(r, cmd);
@@ -261,6 +277,9 @@ void api_probe(struct api_req *pub,
     struct request *r = request_of(pub);
     struct reg_prober *prober = r->loop->server->prober;
     assert(r->pending == 0 && r->in_call);
+    if (q->op == REG_PROBE_REQ_TTL && refuse_overdue(r)) {
+        return;
+    }
     r->probe = *q;
     if (q->op == REG_PROBE_REQ_TTL) {
         r->probe.by = author(r, api_alloc(pub, ACCESS_TEXT));
@@ -298,6 +317,9 @@ void api_cluster(struct api_req *pub,
     struct request *r = request_of(pub);
     struct reg_cluster *cluster = r->loop->server->cluster;
     assert(r->pending == 0 && r->in_call && cluster != NULL);
+    if (refuse_overdue(r)) {
+        return;
+    }
     r->cluster = *q;
     r->cluster.reply = (struct reg_reply){.to = r->loop->replies, .done = on_cluster};
     list_init(&r->cluster.reply.link);

@@ -34,6 +34,7 @@ static struct world {
     pthread_mutex_t lock; /* what follows; the keeper may have a thread */
     struct reg_cluster_view view;
     unsigned proposals;
+    uint64_t term; /* of the last proposal */
     int refuse; /* what proposals are answered, if not 0 */
 } w;
 
@@ -43,6 +44,7 @@ static int propose(struct reg_proposer *self, struct reg_proposal *p)
     struct buf copy = BUF_INIT;
     pthread_mutex_lock(&w.lock);
     w.proposals++;
+    w.term = p->term;
     p->status = w.refuse;
     if (w.refuse == 0) {
         buf_add_slice(&copy, buf_slice(&p->cmd));
@@ -313,6 +315,25 @@ static void the_leader_keeps_the_health_of_all_servers(void **state)
     assert_string_equal(health("c"), "");
     assert_false(has_service("c", "consul"));
     assert_int_equal(cost(k), 0);
+    keeper_stop(k);
+}
+
+static void leader_decisions_carry_the_term_and_own_entries_do_not(void **state)
+{
+    (void)state;
+    struct keeper *k = keeper(0, &w.config);
+    w.view.term = 7;
+    pass(k);
+    assert_true(w.proposals > 0);
+    assert_int_equal(w.term, 0);
+    others_register();
+    w.view.servers[1].status = REG_SERVER_FAILED;
+    assert_int_equal(cost(k), 1);
+    assert_int_equal(w.term, 7);
+    w.view.term = 9;
+    w.view.servers[1].status = REG_SERVER_LEFT;
+    assert_int_equal(cost(k), 1);
+    assert_int_equal(w.term, 9);
     keeper_stop(k);
 }
 
@@ -727,6 +748,7 @@ int main(void)
         T(one_definition_that_somebody_deregistered_stays_away_until_a_reload),
         T(a_reload_that_failed_is_made_up_for),
         T(the_leader_keeps_the_health_of_all_servers),
+        T(leader_decisions_carry_the_term_and_own_entries_do_not),
         T(what_clients_registered_comes_back_with_the_node),
         T(instances_move_before_their_host_is_critical),
         T(what_nobody_can_take_is_not_tried_all_the_time),

@@ -866,6 +866,148 @@ static void targets_that_hang_together_are_all_noticed(void **state)
     }
 }
 
+/* ---- terms and stalls: server 0 alone, with a log that the test reads and never commits ---- */
+
+static struct reg_proposer_status status;
+
+static void read_status(struct reg_proposer *self, struct reg_proposer_status *out)
+{
+    (void)self;
+    *out = status;
+}
+
+static void open_leader(void)
+{
+    open_world(1);
+    status = (struct reg_proposer_status){.term = 7, .leads = true};
+    w.servers[0].proposer.status = read_status;
+    tell(&w.servers[0], true);
+}
+
+/* Runs server 0 for @ns. Returns its first pending proposal, or NULL. */
+static struct reg_proposal *run_leader(uint64_t ns)
+{
+    for (uint64_t end_ns = w.now + ns; w.now < end_ns; w.now += STEP) {
+        turn(&w.servers[0]);
+    }
+    return w.n_log == 0 ? NULL : w.log[0].p;
+}
+
+/* Runs server 0 for @ns and commits its check results. Returns the first proposal that is bound to
+ * a term, or NULL. */
+static struct reg_proposal *next_decision(uint64_t ns)
+{
+    for (uint64_t end_ns = w.now + ns; w.now < end_ns;) {
+        (void)run_leader(STEP);
+        for (; w.n_log > 0; w.n_log--) {
+            struct reg_proposal *p = w.log[w.n_log - 1].p;
+            if (p->term != 0) {
+                return p;
+            }
+            p->result = apply(&p->cmd);
+            (void)answer(p, 0);
+        }
+    }
+    return NULL;
+}
+
+static void create_session(uint64_t ttl_ns)
+{
+    struct buf cmd = BUF_INIT;
+    const struct reg_session_op create = {
+        .verb = REG_SESSION_CREATE,
+        .session = {.id = SLICE_LIT("6f0bdf20-3c1b-4d2e-9a5e-0d1c2b3a4f5e"),
+                    .node = slice_str(w.servers[0].name),
+                    .ttl_ns = (int64_t)ttl_ns}};
+    reg_command_session(&cmd, &create);
+    assert_int_equal(apply(&cmd).status, 0);
+    buf_fini(&cmd);
+}
+
+static void session_leases_belong_to_a_term_and_exclude_stalls(void **state)
+{
+    (void)state;
+    open_leader();
+    create_session(5 * SECOND);
+    assert_null(next_decision(9 * SECOND));
+    status.term = 9; /* leadership was lost and regained between two turns */
+    tell(&w.servers[0], true);
+    assert_null(next_decision(9 * SECOND));
+    status.stalls.total_ms = 4000;
+    assert_null(next_decision(4 * SECOND));
+    const struct reg_proposal *destroy = next_decision(2 * SECOND);
+    assert_non_null(destroy);
+    assert_int_equal(destroy->term, 9);
+    close_world();
+}
+
+static void ttl_checks_exclude_stalls_and_mark_outdated_results(void **state)
+{
+    (void)state;
+    open_leader();
+    const struct reg_probe ttl = {.kind = REG_PROBE_TTL, .ttl_ns = (int64_t)(10 * SECOND)};
+    own("ttl", 200, &ttl, 0);
+    assert_null(next_decision(9 * SECOND));
+    status.stalls.total_ms = 4000;
+    assert_null(run_leader(4 * SECOND));
+    struct reg_proposal *critical = run_leader(2 * SECOND);
+    assert_non_null(critical);
+    assert_false(atomic_load(&critical->perishable));
+    struct hc *hc = w.servers[0].hc;
+    struct hc_check *check = hc_check_find(hc, hc->node, SLICE_LIT("ttl"));
+    assert_int_equal(hc_ttl_set(check, REG_PASSING, SLICE_LIT("alive")), 0);
+    assert_true(atomic_load(&critical->perishable));
+    close_world();
+}
+
+static void probe_result_from_before_a_stall_is_discarded(void **state)
+{
+    (void)state;
+    open_leader();
+    struct hc *hc = w.servers[0].hc;
+    const struct reg_probe http = {.kind = REG_PROBE_HTTP,
+                                   .target = SLICE_LIT("0"),
+                                   .interval_ns = (int64_t)SECOND,
+                                   .timeout_ns = (int64_t)SECOND};
+    own(w.targets[0].id, 100, &http, 0);
+    assert_null(next_decision(5 * SECOND));
+    const struct hc_check *check = hc_check_find(hc, hc->node, slice_str(w.targets[0].id));
+    while (check->run != NULL) {
+        (void)run_leader(STEP);
+    }
+    w.targets[0].up = false;
+    while (check->run == NULL) {
+        (void)run_leader(STEP);
+    }
+    w.targets[0].up = true;
+    w.now += 10 * SECOND;
+    assert_null(run_leader(5 * SECOND));
+    close_world();
+}
+
+static void critical_service_is_deregistered_only_on_current_knowledge(void **state)
+{
+    (void)state;
+    open_leader();
+    const struct reg_probe ttl = {.kind = REG_PROBE_TTL,
+                                  .ttl_ns = (int64_t)SECOND,
+                                  .deregister_after_ns = (int64_t)(60 * SECOND)};
+    own("ttl", 200, &ttl, 0);
+    assert_null(next_decision(45 * SECOND)); /* rounds are 30 s apart */
+    status.stalls.total_ms = 40000;
+    assert_null(next_decision(60 * SECOND)); /* at 90 s it was critical for 49 s */
+    status.lags = true;
+    assert_null(next_decision(30 * SECOND));
+    status.lags = false;
+    status.stalls.total_ms += REG_STALL_MS;
+    assert_null(next_decision(30 * SECOND));
+    struct reg_proposal *deregister = next_decision(30 * SECOND);
+    assert_non_null(deregister);
+    assert_int_equal(deregister->term, 7);
+    assert_true(atomic_load(&deregister->perishable));
+    close_world();
+}
+
 int main(int argc, char **argv)
 {
     first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : first_seed;
@@ -873,6 +1015,10 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(checks_outlive_servers_and_tell_the_truth),
         cmocka_unit_test(targets_that_hang_together_are_all_noticed),
+        cmocka_unit_test(session_leases_belong_to_a_term_and_exclude_stalls),
+        cmocka_unit_test(ttl_checks_exclude_stalls_and_mark_outdated_results),
+        cmocka_unit_test(probe_result_from_before_a_stall_is_discarded),
+        cmocka_unit_test(critical_service_is_deregistered_only_on_current_knowledge),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

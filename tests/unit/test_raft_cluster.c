@@ -946,6 +946,40 @@ static void a_renewal_goes_to_the_leader(void **state)
     assert_int_equal(ask_prober(other_than(l), &q), E_NOTFOUND);
 }
 
+/* Proposes a write of @key as a decision of @term. */
+static int decide(struct server *s, uint64_t term, const char *key)
+{
+    struct reg_proposal p = {.reply = {.to = &s->replies, .done = on_done}, .term = term};
+    struct list got;
+    list_init(&got);
+    reg_command_kv(&p.cmd, &(struct reg_kv_op){
+                               .verb = REG_KV_SET, .key = slice_str(key), .value = SLICE_LIT("1")});
+    struct reg_proposer *proposer = repl_proposer(s->repl);
+    assert_int_equal(proposer->propose(proposer, &p), 0);
+    (void)queue_wait(&s->replies, &got);
+    buf_fini(&p.cmd);
+    return p.status;
+}
+
+static void a_decision_is_valid_only_in_its_term(void **state)
+{
+    (void)state;
+    form_three();
+    struct server *first = leader();
+    const uint64_t term = info(first).term;
+    assert_int_equal(reg_proposer_status(repl_proposer(first->repl)).term, term);
+    assert_int_equal(decide(first, term, "by-leader"), 0);
+    assert_int_equal(decide(other_than(first), term, "by-follower"), 0);
+    assert_int_equal(administer(first, REG_CLUSTER_TRANSFER, ""), 0);
+    struct server *second = leader();
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(decide(&servers[i], term, "late"), E_NOTLEADER);
+    }
+    assert_int_equal(set(second, "last", "1"), 0);
+    assert_true(holds(second, "by-leader", "1") && holds(second, "by-follower", "1"));
+    assert_false(holds(second, "late", "1"));
+}
+
 /* An argument names the tests to run: "*state*". */
 int main(int argc, char **argv)
 {
@@ -981,6 +1015,7 @@ int main(int argc, char **argv)
         T(an_empty_server_gets_the_state),
         T(a_report_goes_to_the_server_that_has_the_check),
         T(a_renewal_goes_to_the_leader),
+        T(a_decision_is_valid_only_in_its_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
