@@ -3,6 +3,7 @@
   registers   linearizable, each by itself, consistent reads only
   sets        nothing acknowledged is missing, nothing comes back or from nowhere
   locks       linearizable; no two sessions hold one at once
+  sessions    none is gone within its TTL of an acknowledged renewal, unless it was destroyed
   indexes     a value has one ModifyIndex; ModifyIndexes grow with time; what one connection, or
               consistent reads one after the other, are told never goes back
 
@@ -195,6 +196,15 @@ def check_locks(h, budget=None):
     return wrong
 
 
+def check_sessions(h):
+    """A renewal that returned 404 (FAIL with the result False) shows that its session is gone."""
+    ends = session_ends(h)
+    return [f'session {op.key} was valid until {ends[op.key][0]:.3f}, but is gone: {op}'
+            for op in h.ops
+            if op.kind == 'renew' and op.state == FAIL and op.result is False
+            and op.key in ends and op.end < ends[op.key][0]]
+
+
 # ---- indexes ----
 
 def check_value_indexes(h):
@@ -266,5 +276,6 @@ def check(h, budget=None):
         'reads show what was written': check_known_values(h),
         'nothing acknowledged is lost': check_sets(h),
         'locks exclude': check_locks(h, budget),
+        'renewed sessions survive': check_sessions(h),
         'indexes only grow': values + check_index_order(h, index_of) + check_told_indexes(h),
     }

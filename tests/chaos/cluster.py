@@ -17,6 +17,7 @@ EX_SOFTWARE = 70
 SMALL_DISK_MIB = 512
 HERE = os.path.dirname(os.path.abspath(__file__))
 TRANSPORT = (OSError, http.client.HTTPException)
+TRANSIENT = (b'No cluster leader', b'leadership lost', b'raft is already shutdown')
 
 
 class Broken(Exception):
@@ -32,6 +33,11 @@ def request(host, method, path, body=None, timeout=5.0):
         return r.status, r.read(), r.headers
     finally:
         conn.close()
+
+
+def is_transient(status, body):
+    """Is this an error that a correct cluster may return during a fault?"""
+    return status in (503, 507) or status == 500 and any(text in body for text in TRANSIENT)
 
 
 def compile_shim(source, out):
@@ -137,10 +143,10 @@ class Node:
             self.proc.send_signal(signal.SIGCONT)
         self.paused = False
 
-    def steer(self, clock_s=0, stall=False):
+    def steer(self, clock_s=0, stall=False, hold=False):
         """What the shim is to do from now on."""
         with open(self.control, 'r+b' if os.path.exists(self.control) else 'wb') as f:
-            f.write(struct.pack('=qQQ', int(clock_s * 1e9), int(stall), 0))
+            f.write(struct.pack('=qQQ', int(clock_s * 1e9), int(stall), int(hold)))
 
     # ---- what it says ----
 
@@ -187,7 +193,7 @@ class Cluster:
         self.shim, self.fault_shim = (os.path.join(self.shims.name, f) for f in ('shim.so', 'fault.so'))
         self.config = os.path.join(self.dir, 'agent.json')
         with open(self.config, 'w') as f:
-            json.dump({'raft_snapshot_threshold': 1000,
+            json.dump({'raft_snapshot_threshold': 1000, 'session_ttl_min': '1s',
                        'ports': {'grpc': -1, 'https': -1}, **(config or {})}, f)
         compile_shim(os.path.join(HERE, 'shim.c'), self.shim)
         compile_shim(os.path.join(HERE, '..', 'crash', 'fault.c'), self.fault_shim)

@@ -8,7 +8,8 @@ import os
 import struct
 import time
 
-from cluster import EX_SOFTWARE, TRANSPORT, Broken, request
+from cluster import EX_SOFTWARE, TRANSPORT, Broken, is_transient, request
+from workload import HOLDER_TTL_S
 
 SEGMENT_HEADER = 48
 SECTOR = 512
@@ -17,7 +18,7 @@ BULK_KEYS, BULK_VALUE = 96, 192 * 1024      # 18 MiB: more than a server keeps o
 
 
 class Skip(Exception):
-    """This fault cannot be had here."""
+    """This machine lacks a feature that the fault needs. An error from a server is never a skip."""
 
 
 def some(c, rnd, n):
@@ -29,7 +30,10 @@ def names(nodes):
 
 
 def the_leader(c, rnd):
-    return c.leader(5.0) or rnd.choice(c.nodes)
+    leader = c.leader()
+    if leader is None:
+        raise Broken('no majority names a leader at /v1/status/leader')
+    return leader
 
 
 def majority(c):
@@ -112,8 +116,8 @@ def transfer(c, rnd):
             status, body, _ = request(leader.host, 'POST', '/v1/operator/raft/transfer-leader')
         except TRANSPORT:
             continue
-        if status == 404 and not done:
-            raise Skip('no operator/raft/transfer-leader')
+        if status not in (200, 500):            # 500: the transfer timed out, or met an election
+            raise Broken(f'transfer-leader returned {status}: {body[:200]}')
         done += status == 200 and json.loads(body).get('Success') is True
         time.sleep(rnd.uniform(0.2, 1.0))
     if not done:
@@ -312,6 +316,25 @@ def disk_stalls(c, rnd):
     return f'{n.name}'
 
 
+def disks_recover(rnd, victims):
+    """Block every sync of the victims for longer than a session's lease (twice its TTL)."""
+    for n in victims:
+        n.steer(hold=True)
+    held = 2 * HOLDER_TTL_S + rnd.uniform(2.0, 5.0)
+    time.sleep(held)
+    for n in victims:
+        n.steer()
+    return f'{names(victims)} for {held:.1f} s'
+
+
+def leader_disk_recovers(c, rnd):
+    return disks_recover(rnd, [the_leader(c, rnd)])
+
+
+def some_disks_recover(c, rnd):
+    return disks_recover(rnd, some(c, rnd, rnd.randrange(1, c.net.n + 1)))
+
+
 def fall_behind(c, rnd):
     """One is away while the others write more than they keep of the log: it needs the whole state."""
     n = rnd.choice(c.nodes)
@@ -321,10 +344,15 @@ def fall_behind(c, rnd):
         host = rnd.choice(others(c, n)).host
         try:
             value = struct.pack('=I', k) * (BULK_VALUE // 4)
-            sent += request(host, 'PUT', f'/v1/kv/bulk/{k % 8}', value)[0] == 200
+            status, body, _ = request(host, 'PUT', f'/v1/kv/bulk/{k % 8}', value)
         except TRANSPORT:
             continue
+        if status != 200 and not is_transient(status, body):
+            raise Broken(f'a write returned {status}: {body[:200]}')
+        sent += status == 200
     n.start()
+    if not sent:
+        raise Broken(f'no write was accepted while {n.name} was down')
     return f'{n.name} missed {sent} values of {BULK_VALUE >> 10} KiB'
 
 
@@ -366,6 +394,8 @@ FAULTS = {
     'disk says full': disk_enospc,
     'torn tail': torn_tail,
     'disk stalls': disk_stalls,
+    'leader disk hangs': leader_disk_recovers,
+    'some disks hang': some_disks_recover,
     'fall behind': fall_behind,
     'clock jump': clock_jump,
 }

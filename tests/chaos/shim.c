@@ -1,11 +1,14 @@
 /* Preloaded into a server of the chaos tests: moves its wall clock, and stops it inside a sync.
  *
- *     CHAOS_CONTROL=FILE    24 bytes: i64 nanoseconds to add to the wall clock | u64 stall | u64 0
+ *     CHAOS_CONTROL=FILE    24 bytes: i64 nanoseconds to add to the wall clock | u64 stall | u64
+ * hold
  *
  * FILE is mapped, so what the test writes to it counts at once. While `stall` is not 0, the next
  * fdatasync() of a file named *.log never returns; before it stops, FILE.stalled tells "LO HI
  * PATH": the bytes of the file that were written since its last sync. If the process is killed
- * then, a power failure could have left anything in those bytes, and in no others. */
+ * then, a power failure could have left anything in those bytes, and in no others.
+ *
+ * While `hold` is not 0, every fsync() and fdatasync() waits. They complete when it is 0 again. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -25,7 +28,7 @@ enum { FDS = 4096, PATH_SIZE = 4096 };
 struct control {
     _Atomic int64_t offset_ns;
     _Atomic uint64_t stall;
-    uint64_t reserved;
+    _Atomic uint64_t hold;
 };
 
 /* What was written to a descriptor and not synced yet; one thread writes a file at a time. */
@@ -41,6 +44,7 @@ typedef ssize_t (*pwritev_fn)(int, const struct iovec *, int, off_t);
 typedef int (*fd_fn)(int);
 static pwritev_fn real_pwritev;
 static fd_fn real_fdatasync;
+static fd_fn real_fsync;
 static fd_fn real_close;
 
 int clock_gettime(clockid_t id, struct timespec *ts);
@@ -49,6 +53,7 @@ time_t time(time_t *out);
 ssize_t pwritev(int fd, const struct iovec *iov, int n, off_t at);
 ssize_t pwritev64(int fd, const struct iovec *iov, int n, off_t at);
 int fdatasync(int fd);
+int fsync(int fd);
 int close(int fd);
 
 /* A pointer to data and one to a function are the same size on every system that has dlsym(). */
@@ -62,6 +67,7 @@ __attribute__((constructor)) static void begin(void)
 {
     find("pwritev", &real_pwritev, sizeof real_pwritev);
     find("fdatasync", &real_fdatasync, sizeof real_fdatasync);
+    find("fsync", &real_fsync, sizeof real_fsync);
     find("close", &real_close, sizeof real_close);
     const char *path = getenv("CHAOS_CONTROL");
     int fd = path == NULL ? -1 : open(path, O_RDWR | O_CLOEXEC);
@@ -157,8 +163,23 @@ static void stall(int fd, const struct unsynced *u)
     }
 }
 
+static void wait_while_held(void)
+{
+    const struct timespec pause = {.tv_nsec = 10000000};
+    while (atomic_load(&control->hold) != 0) {
+        (void)nanosleep(&pause, NULL); /* an interrupted sleep only looks earlier */
+    }
+}
+
+int fsync(int fd)
+{
+    wait_while_held();
+    return real_fsync(fd);
+}
+
 int fdatasync(int fd)
 {
+    wait_while_held();
     struct unsynced *u = fd >= 0 && fd < FDS ? &unsynced[fd] : NULL;
     if (u != NULL && u->hi > 0 && atomic_load(&control->stall) != 0) {
         stall(fd, u);

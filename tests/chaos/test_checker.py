@@ -222,6 +222,24 @@ class Search(unittest.TestCase):
         self.assertIn('given up', checker.check_registers(h, budget=500)[0])
 
 
+class Sessions(unittest.TestCase):
+    RENEWED = op('renew', 's', None, 10, 11)
+
+    @staticmethod
+    def not_found(start, end):
+        return op('renew', 's', None, start, end, False, FAIL)
+
+    def test_a_session_that_is_gone_within_its_ttl_is_found(self):
+        h = history(self.RENEWED, self.not_found(12, 13), ttl={'s': 5})
+        self.assertEqual(flagged(h), {'renewed sessions survive'})
+
+    def test_a_session_may_be_gone_after_its_ttl_or_a_destroy(self):
+        for ops in ([self.not_found(14, 16)],
+                    [op('destroy', 's', None, 11, 0, state=UNKNOWN), self.not_found(12, 13)],
+                    [op('renew', 's', None, 12, 13, None, FAIL)]):
+            self.assertEqual(flagged(history(self.RENEWED, *ops, ttl={'s': 5})), set())
+
+
 if __name__ == '__main__':
     begin = time.monotonic()
     suite = unittest.defaultTestLoader.loadTestsFromModule(sys.modules['__main__'])

@@ -8,12 +8,15 @@ import sys
 import tempfile
 import time
 import unittest
+from unittest import mock
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import cluster                                                 # noqa: E402
 import faults                                                  # noqa: E402
 import sandbox                                                 # noqa: E402
+import workload                                                # noqa: E402
+from history import History                                    # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BOXED = False
@@ -188,6 +191,34 @@ class Shim(unittest.TestCase):
             self.steer(0, stall)
             p = self.start(SYNC, os.path.join(self.dir.name, name))
             self.assertEqual(p.communicate('\n')[0], 'before\nafter\n')
+
+    def test_a_held_sync_returns_only_after_its_release(self):
+        p = self.start(SYNC, os.path.join(self.dir.name, 'vote'))
+        self.assertEqual(p.stdout.readline(), 'before\n')
+        with open(self.control, 'r+b', buffering=0) as f:
+            f.write(struct.pack('=qQQ', 0, 0, 1))
+            with self.assertRaises(subprocess.TimeoutExpired):
+                p.communicate('\n', timeout=0.3)
+            os.pwrite(f.fileno(), bytes(24), 0)
+        self.assertEqual(p.communicate()[0], 'after\n')
+
+
+class ErrorResponses(unittest.TestCase):
+    def test_an_error_from_transfer_leader_is_a_failure(self):
+        for status in (403, 404, 405, 500):
+            with mock.patch('faults.request', return_value=(status, b'', {})), \
+                    mock.patch('time.sleep'), self.assertRaises(cluster.Broken):
+                faults.transfer(mock.Mock(), random.Random(1))
+
+    def test_a_client_keeps_errors_that_no_fault_explains(self):
+        for status, body, errors in ((404, b'', 1), (400, b'', 1), (500, b'other', 1),
+                                     (500, b'leadership lost', 0), (500, b'No cluster leader', 0)):
+            client = workload.Client('c', ['host'], History(), workload.Counter(), '', 1, 0.1)
+            with mock.patch('http.client.HTTPConnection') as connection:
+                connection().getresponse.return_value = mock.Mock(
+                    status=status, headers={}, read=mock.Mock(return_value=body))
+                client.ask('write', 'k', 'v', 'PUT', 'kv/k', b'v')
+            self.assertEqual(len(client.errors), errors, (status, body))
 
 
 class Damage(unittest.TestCase):

@@ -9,13 +9,15 @@ import json
 import random
 import threading
 import time
+import traceback
 import urllib.parse
 
-from cluster import HTTP, TRANSPORT
+from cluster import HTTP, TRANSPORT, is_transient
 from history import CONSISTENT, DEFAULT, FAIL, OK, STALE, UNKNOWN
 
 GENERATION, REGISTERS, LOCKS = 1600, 4, 2
 TTL_S, RENEW_S = 10, 3
+HOLDER_TTL_S = 2
 CLIENT_NODE = 'chaos-clients'     # sessions hang on it: it has no check that a fault could touch
 REFUSED = (b'No cluster leader', b'invalid session', b'rate limit exceeded')
 
@@ -50,19 +52,26 @@ class Client(threading.Thread):
         self.session, self.ttl, self.renewed, self.held = None, False, 0.0, set()
         self.left = []                    # sessions without TTL that were given up, not destroyed
         self.odd = {}                     # answers that are neither yes nor a known no -> count
+        self.errors = []                  # responses that no fault explains; each fails the run
         self.over = threading.Event()
 
     def run(self):
-        while not self.over.is_set():
-            p = self.rnd.random()
-            if p < 0.55:
-                self.register()
-            elif p < 0.78:
-                self.set()
-            else:
-                self.lock()
-            self.over.wait(self.rnd.expovariate(1 / self.pause_s))
+        try:
+            while not self.over.is_set():
+                self.step()
+                self.over.wait(self.rnd.expovariate(1 / self.pause_s))
+        except Exception:                 # a client that ends early must fail the run
+            self.errors.append(traceback.format_exc())
         self.hang_up()
+
+    def step(self):
+        p = self.rnd.random()
+        if p < 0.55:
+            self.register()
+        elif p < 0.78:
+            self.set()
+        else:
+            self.lock()
 
     # ---- the connection ----
 
@@ -105,7 +114,8 @@ class Client(threading.Thread):
         except TRANSPORT:
             self.move()
             return UNKNOWN, 0, b'', None
-        if r.status in (200, 404):
+        may_be_absent = method == 'GET' or path.startswith('session/renew/')
+        if r.status == 200 or r.status == 404 and may_be_absent:
             return OK, r.status, text, int(index) if index else None
         if r.status == 503 or any(t in text for t in REFUSED):
             state = FAIL
@@ -113,6 +123,8 @@ class Client(threading.Thread):
             state = UNKNOWN
             what = f'{r.status} {text[:60].decode(errors="replace").strip()}'
             self.odd[what] = self.odd.get(what, 0) + 1
+            if not is_transient(r.status, text):
+                self.errors.append(f'{method} /v1/{path}: {what}')
         self.move()
         return state, r.status, text, None
 
@@ -126,7 +138,7 @@ class Client(threading.Thread):
                 result = read(status, text) if read else text.strip() == b'true'
             except ValueError as e:
                 result, state = None, UNKNOWN
-                self.odd[f'unreadable: {e}'] = self.odd.get(f'unreadable: {e}', 0) + 1
+                self.errors.append(f'{method} /v1/{path}: unreadable response: {e}')
         self.history.done(op, state, result, index)
         return op
 
@@ -213,18 +225,18 @@ class Client(threading.Thread):
 
     # ---- sessions ----
 
-    def open_session(self):
+    def open_session(self, ttl_s=None):
         """A new session; one whose id did not reach us holds nothing."""
-        ttl = self.rnd.random() < 0.5
+        ttl = ttl_s or (TTL_S if self.rnd.random() < 0.5 else None)
         body = {'Node': CLIENT_NODE, 'Checks': [], 'NodeChecks': [], 'LockDelay': '0s',
-                'Behavior': 'release', **({'TTL': f'{TTL_S}s'} if ttl else {})}
+                'Behavior': 'release', **({'TTL': f'{ttl}s'} if ttl else {})}
         op = self.history.begin(self.name, 'renew', 'new session')
         state, _, text, _ = self.send(op, 'PUT', 'session/create', json.dumps(body))
         if state == OK:
             self.session, self.ttl, self.held = json.loads(text)['ID'], ttl, set()
             op.key, self.renewed = self.session, op.start
             if ttl:
-                self.history.ttl[self.session] = TTL_S
+                self.history.ttl[self.session] = ttl
         self.history.done(op, state, True if state == OK else None)
 
     def renew(self):
@@ -242,6 +254,26 @@ class Client(threading.Thread):
             if op.state != OK and not self.ttl:
                 self.left.append(self.session)
         self.session = None
+
+
+class Holder(Client):
+    """A client that keeps one session with a short TTL, and a lock, for as long as it can."""
+
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.timeout_s = HOLDER_TTL_S / 4       # it leaves a stalled server in time to renew
+
+    def step(self):
+        key = f'{self.prefix}l/held/{self.counter.last // GENERATION}'
+        if self.session is None:
+            self.open_session(HOLDER_TTL_S)
+        elif time.monotonic() > self.renewed + HOLDER_TTL_S / 8:
+            self.renew()
+        elif key in self.held:
+            self.holder(key, CONSISTENT)
+        elif self.ask('acquire', key, self.session, 'PUT',
+                      f'kv/{key}?acquire={self.session}').result:
+            self.held.add(key)
 
 
 def prepare(host):
@@ -279,7 +311,8 @@ def forget(host, prefix, sessions):
     try:
         for path in [f'/v1/session/destroy/{s}' for s in sessions]:
             conn.request('PUT', path)
-            conn.getresponse().read()
+            if conn.getresponse().read().strip() != b'true':
+                return False
         conn.request('DELETE', f'/v1/kv/{urllib.parse.quote(prefix)}?recurse')
         return conn.getresponse().read().strip() == b'true'
     except TRANSPORT:
