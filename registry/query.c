@@ -13,6 +13,7 @@
 #include "registry/live.h"
 #include "registry/past.h"
 #include "registry/reader.h"
+#include "registry/visibility.h"
 
 static_assert((int)REG_KEY_MAX >= (int)KEY_SIZE, "a prefix fits");
 
@@ -22,6 +23,13 @@ static bool get(struct reg_reader *rd, enum table t, const struct key *k, struct
 {
     assert(reader_reads(rd));
     return live_get(rd->tx, t, key_slice(k), v);
+}
+
+/* Return @visible, and record for reg_read_hid() that a record was filtered out. */
+static bool passes_filter(struct reg_reader *rd, bool visible)
+{
+    rd->hid = rd->hid || !visible;
+    return visible;
 }
 
 bool reg_node_find(struct reg_reader *rd, struct slice name, struct reg_node *out)
@@ -75,7 +83,7 @@ bool reg_service_find(struct reg_reader *rd,
         return false;
     }
     stored_must(reg_service_decode(v, out), "service");
-    return true;
+    return passes_filter(rd, reg_instance_is_visible(rd->as, out->name, out->node));
 }
 
 bool reg_check_find(struct reg_reader *rd,
@@ -90,7 +98,7 @@ bool reg_check_find(struct reg_reader *rd,
         return false;
     }
     stored_must(reg_check_decode(v, out), "check");
-    return true;
+    return passes_filter(rd, reg_check_is_visible(rd->as, out));
 }
 
 bool reg_kv_find(struct reg_reader *rd, struct slice key, struct reg_kv *out)
@@ -278,6 +286,18 @@ bool reg_instances_next(struct reg_iter *it, struct reg_service *out)
     struct slice v;
     while (step_record(it, T_SERVICES, &v)) {
         stored_must(reg_service_decode(v, out), "service");
+        if (passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool reg_instances_next_on_any_node(struct reg_iter *it, struct reg_service *out)
+{
+    struct slice v;
+    while (step_record(it, T_SERVICES, &v)) {
+        stored_must(reg_service_decode(v, out), "service");
         if (shows(it->rd, ACL_SERVICE, out->name)) {
             return true;
         }
@@ -337,8 +357,7 @@ bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
             (it->only_status.p != NULL && !slice_ieq(it->only_status, out->status))) {
             continue;
         }
-        if (shows(it->rd, ACL_NODE, out->node) &&
-            (out->service_name.len == 0 || shows(it->rd, ACL_SERVICE, out->service_name))) {
+        if (passes_filter(it->rd, reg_check_is_visible(it->rd->as, out))) {
             return true;
         }
     }

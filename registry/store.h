@@ -171,9 +171,9 @@ uint64_t reg_reader_seen(const struct reg_reader *rd);
 
 void reg_read_begin(struct reg_reader *rd);
 void reg_read_end(struct reg_reader *rd);
-/* Until reg_read_end() only what @as may read is there: nodes and sessions, found or iterated over,
- * and what else there are iterators for. Other records, found by their id, are the caller's to
- * check. NULL: all. Returns what counted before. */
+/* Until reg_read_end() iterators and the lookups of nodes, instances, checks and sessions return
+ * only records that @as can read (visibility.h). The caller checks other records that it looks up,
+ * such as keys. NULL: no filter. Returns the previous value. */
 const struct acl *reg_read_as(struct reg_reader *rd, const struct acl *as);
 /* Was anything left out for that? */
 bool reg_read_hid(const struct reg_reader *rd);

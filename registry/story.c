@@ -3,6 +3,7 @@
 #include "registry/story.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/log.h"
 #include "registry/grave.h"
@@ -10,6 +11,7 @@
 #include "registry/past.h"
 #include "registry/past_rows.h"
 #include "registry/reader.h"
+#include "registry/visibility.h"
 
 struct reg_story {
     struct reg_reader *rd;
@@ -175,21 +177,33 @@ static bool story_row(struct reg_story *s,
     return exists;
 }
 
-static bool record_shows(struct reg_reader *rd, enum reg_kind kind, const struct reg_record *x)
+static bool record_is_visible(const struct acl *acl, enum reg_kind kind, const struct reg_record *x)
 {
     switch (kind) {
         case REG_KIND_NODE:
-            return shows(rd, ACL_NODE, x->node.name);
+            return acl_may(acl, ACL_NODE, x->node.name, ACL_READ);
         case REG_KIND_SERVICE:
-            return shows(rd, ACL_NODE, x->service.node) && shows(rd, ACL_SERVICE, x->service.name);
+            return reg_instance_is_visible(acl, x->service.name, x->service.node);
         case REG_KIND_CHECK:
-            return shows(rd, ACL_NODE, x->check.node) &&
-                   (x->check.service_name.len == 0 ||
-                    shows(rd, ACL_SERVICE, x->check.service_name));
+            return reg_check_is_visible(acl, &x->check);
         case REG_KIND_KV:
-            return shows(rd, ACL_KEY, x->kv.key);
+            return acl_may(acl, ACL_KEY, x->kv.key, ACL_READ);
     }
     return false;
+}
+
+/* Erase one side of a change if the reader cannot see it. An ID can be reused by another service,
+ * so one side can be visible while the other is not. */
+static void filter_side(struct reg_reader *rd,
+                        enum reg_kind kind,
+                        bool *exists,
+                        struct reg_record *record)
+{
+    if (*exists && !record_is_visible(rd->as, kind, record)) {
+        *exists = false;
+        memset(record, 0, sizeof *record);
+        reg_read_hide(rd);
+    }
 }
 
 /* Rows that went with many others were dead before they went: by whose hand? */
@@ -235,8 +249,9 @@ static bool story_tell(struct reg_story *s,
         by = story_burier(s, kind, key, number);
     }
     out->by = story_author(by);
-    return (out->existed && record_shows(s->rd, kind, &out->before)) ||
-           (out->exists && record_shows(s->rd, kind, &out->after));
+    filter_side(s->rd, kind, &out->existed, &out->before);
+    filter_side(s->rd, kind, &out->exists, &out->after);
+    return out->existed || out->exists;
 }
 
 static bool story_wants(const struct reg_story *s,

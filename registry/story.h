@@ -2,8 +2,8 @@
  * was before, what came of it, and whose doing it was.
  *
  * It is read between reg_read_begin() and reg_read_end(), up to the moment that the reader is at
- * (history.h), as far back as history goes. It yields only what the caller may see, before or after
- * the change (reg_read_as()). */
+ * (history.h), as far back as history goes. A record that the caller cannot see (reg_read_as()) is
+ * reported as absent, separately for the state before and the state after the change. */
 #ifndef REGISTRY_STORY_H_
 #define REGISTRY_STORY_H_
 

@@ -81,8 +81,8 @@ static struct event acl_event(struct api_req *r, const struct reg_acl_change *c)
         .to = REG_STATES,
         .why = buf_slice(why),
         .by = by,
-        .server =
-            slice_eq(by, c->by.address) ? api_copy(r, who_machine(&c->by)) : slice_of(NULL, 0),
+        .server = slice_eq(by, c->by.address) ? api_copy(r, who_visible_machine(r, &c->by))
+                                              : slice_of(NULL, 0),
         .text = buf_slice(text),
         .count = 1,
     };

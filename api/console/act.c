@@ -134,6 +134,16 @@ void act_send(struct api_req *r)
     api_propose(r, cmd, on_act_sent);
 }
 
+void act_reply_not_found(struct api_req *r, const char *text)
+{
+    const char *denial = api_denial_any(r, ACL_NODE);
+    if (denial != NULL) {
+        api_reply_denied(r, denial);
+        return;
+    }
+    api_reply_error(r, 404, "%s", text);
+}
+
 /* ---- what it would do ---- */
 
 void act_preview(struct api_req *r, api_render_fn render)

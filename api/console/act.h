@@ -46,6 +46,10 @@ const struct reg_txn_op *act_op(const struct act *a, unsigned i);
 /* Send the operations, then call done(). */
 void act_send(struct api_req *r);
 
+/* Respond to an act that matches no visible instance: 403 if the token cannot read any node, or
+ * else 404 with @text. */
+void act_reply_not_found(struct api_req *r, const char *text);
+
 /* Answer what the act would change, and who would be hurt. @after: would @s be in answers then? */
 void act_preview(struct api_req *r, api_render_fn render);
 void act_render_preview(struct api_req *r,

@@ -2,6 +2,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/json/json.h"
+#include "registry/visibility.h"
 
 enum { NAMES = 8, NAMES_MAX = 100 };
 
@@ -93,7 +94,7 @@ static void complete_services(struct api_req *r, const struct complete *c, struc
     struct slice last = {NULL, 0};
     uint64_t n = 0;
     reg_all_instances(r->reader, &it);
-    while (n < c->limit && reg_instances_next(&it, &s)) {
+    while (n < c->limit && reg_instances_next_on_any_node(&it, &s)) {
         if (!slice_ieq(s.name, last) && complete_fits(c, s.name)) {
             json_str(j, s.name);
             n++;

@@ -64,7 +64,7 @@ static void deregister_run(struct api_req *r)
     a->what = "Deregistered service";
     a->done = deregister_done;
     if (n == 0) {
-        api_reply_error(r, 404, "There is no such instance that could be deregistered");
+        act_reply_not_found(r, "There is no such instance that could be deregistered");
     } else if (n > ACT_MAX) {
         api_reply_error(r, 400, "These are more than %d instances: name some by IDs", ACT_MAX);
     } else {

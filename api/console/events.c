@@ -153,7 +153,7 @@ static void events_gather(struct api_req *r, const struct events_ask *ask, struc
         }
         reg_story_after(story);
         e.by = who_did(r, &c.by);
-        e.server = slice_eq(e.by, c.by.address) ? who_machine(&c.by) : slice_of(NULL, 0);
+        e.server = slice_eq(e.by, c.by.address) ? who_visible_machine(r, &c.by) : slice_of(NULL, 0);
         if (event_is_asked(ask, &e, e.by) ||
             (ask->by.len > 0 && event_is_asked(ask, &e, c.by.accessor))) {
             event_list_add(list, r, &e);

@@ -13,6 +13,7 @@
 #include "api/gateways/route_render.h"
 #include "api/json/json.h"
 #include "base/http_client.h"
+#include "registry/visibility.h"
 
 enum {
     SHOWN = 200, /* instances in an answer, unless ?limit= says otherwise */
@@ -76,7 +77,7 @@ void explain_find(struct api_req *r, struct api_resource *res)
     }
     res->private_body = true; /* whose rights it is about, and who falls silent, has no index */
     reg_instances(r->reader, &it, x.service);
-    const bool exists = reg_instances_next(&it, &any);
+    const bool exists = reg_instances_next_on_any_node(&it, &any); /* as in catalog/services */
     reg_iter_end(&it);
     res->is_long = true; /* for who is gone */
     if (!api_is_long_read(r)) {
@@ -109,12 +110,8 @@ static void explain_gather(struct explain *x, struct explain_rows *rows)
 {
     struct reg_iter it;
     struct reg_service s;
-    struct reg_node node;
     reg_instances(x->r->reader, &it, x->service);
     while (reg_instances_next(&it, &s)) {
-        if (!reg_node_find(x->r->reader, s.node, &node)) {
-            continue; /* not for the caller, as in other answers */
-        }
         const struct explain_row row = {s.node, s.id, explain_judge(x, &s)};
         for (unsigned i = 0; i < (unsigned)row.stage; i++) {
             rows->left[i]++;

@@ -18,6 +18,7 @@
 #include "registry/history.h"
 #include "registry/ports.h"
 #include "registry/story.h"
+#include "registry/visibility.h"
 #include "registry/warmup.h"
 
 /* ---- whose answer ---- */
@@ -233,8 +234,7 @@ enum explain_stage explain_judge(const struct explain *x, const struct reg_servi
     if (x->tag.len > 0 && !reg_list_has(s->tags, x->tag, x->as != EXPLAIN_GATEWAY)) {
         return STAGE_TAG;
     }
-    if (x->judges_rights && (!acl_may(x->seer, ACL_SERVICE, s->name, ACL_READ) ||
-                             !acl_may(x->seer, ACL_NODE, s->node, ACL_READ))) {
+    if (x->judges_rights && !reg_instance_is_visible(x->seer, s->name, s->node)) {
         return STAGE_SEEN;
     }
     if (x->as == EXPLAIN_DNS && !explain_is_in_dns(x, s)) {

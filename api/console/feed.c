@@ -114,6 +114,7 @@ static void *feed_open(struct api_channel *c, struct api_req *r, struct slice na
     f->watch = reg_reader_watch(r->reader);
     f->target.query = name_read(slice_of(f->name, name.len));
     f->target.acl = api_channel_acl(c);
+    f->target.listing = key_listing_of(r->server, f->target.acl, f->target.query.prefix);
     f->target.out = api_channel_out(c);
     f->target.mark = on_mark;
     const struct feed_query *q = &f->target.query;
@@ -195,7 +196,9 @@ static void feed_start(struct api_req *r, struct buf *out)
         .target = {.query = name_read(s->name), .acl = r->acl, .out = out, .mark = on_start_mark},
         .start = s};
     struct feed_target *t = &x.target;
+    t->listing = key_listing_of(r->server, r->acl, t->query.prefix);
     api_start_unmark(s);
+    (void)reg_read_as(r->reader, NULL); /* so that hidden changes count towards the limit */
     if (start_missed(r, s, t)) {
         feed_end(t, s->upto);
         return;
@@ -269,6 +272,7 @@ static bool may_follow(struct api_req *r, const struct feed_query *q)
                        : q->service.len > 0 ? api_denial(r, ACL_SERVICE, q->service, ACL_READ)
                                             : NULL;
     text = text == NULL && q->keys ? api_denial_any(r, ACL_KEY) : text;
+    text = text == NULL && q->keys ? key_listing_denial(r, q->prefix) : text;
     if (text != NULL) {
         api_reply_denied(r, text);
     }

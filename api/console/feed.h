@@ -9,6 +9,7 @@
 #ifndef API_CONSOLE_FEED_H_
 #define API_CONSOLE_FEED_H_
 
+#include "api/endpoints/key_listing.h"
 #include "api/json/json.h"
 #include "base/list.h"
 #include "registry/condition.h"
@@ -27,6 +28,7 @@ struct feed_target {
     struct list link;
     struct feed_query query;
     const struct acl *acl; /* what they may see; NULL: everything */
+    struct key_listing listing; /* of query.prefix */
     struct buf *out;
     /* All up to @index is in @out; may be NULL. */
     void (*mark)(struct feed_target *t, uint64_t index);
@@ -41,7 +43,10 @@ void feed_end(struct feed_target *t, uint64_t index);
 void feed_end_if_open(struct feed_target *t, uint64_t index);
 
 /* Lines without their last bracket. */
-void feed_put_instance(struct buf *b, struct reg_reader *rd, const struct reg_service *s);
+void feed_put_instance(struct buf *b,
+                       struct reg_reader *rd,
+                       const struct reg_service *s,
+                       const struct reg_condition *c);
 void feed_put_instance_gone(struct buf *b, const struct reg_service *s);
 void feed_put_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n);
 void feed_put_node_gone(struct buf *b, struct slice name);

@@ -3,6 +3,7 @@
 #include "registry/maintenance.h"
 #include "registry/service_names.h"
 #include "registry/story.h"
+#include "registry/visibility.h"
 
 enum {
     TOLD = 32,        /* instances that are told once for a change, whatever it wrote of them */
@@ -69,8 +70,25 @@ static bool teller_note(struct teller *x, struct slice node, struct slice id)
 
 /* ---- instances ---- */
 
+/* Send @t a line of its own, based only on the checks that it can see. */
+static void tell_instance_filtered(struct teller *x,
+                                   struct feed_target *t,
+                                   const struct reg_service *s)
+{
+    struct buf object = BUF_INIT;
+    struct reg_condition c;
+    const struct acl *as = reg_read_as(x->rd, t->acl);
+    reg_condition(x->rd, s, &c);
+    feed_put_instance(&object, x->rd, s, &c);
+    (void)reg_read_as(x->rd, as);
+    feed_add(t, buf_slice(&object));
+    t->out->failed = t->out->failed || !buf_ok(&object);
+    buf_fini(&object);
+}
+
 static void tell_instance(struct teller *x, const struct reg_service *s, bool exists)
 {
+    struct reg_condition c = {.checked = false};
     buf_reset(&x->object);
     for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
         struct feed_target *t = container_of(l, struct feed_target, link);
@@ -78,13 +96,19 @@ static void tell_instance(struct teller *x, const struct reg_service *s, bool ex
             continue;
         }
         if (x->object.len == 0 && exists) {
-            feed_put_instance(&x->object, x->rd, s);
+            reg_condition(x->rd, s, &c);
+            feed_put_instance(&x->object, x->rd, s, &c);
         } else if (x->object.len == 0) {
             feed_put_instance_gone(&x->object, s);
         }
+        x->lines++;
+        /* A check keeps its service name when another service reuses the instance ID. */
+        if (c.checked && !reg_check_is_visible(t->acl, &c.by)) {
+            tell_instance_filtered(x, t, s);
+            continue;
+        }
         feed_add(t, buf_slice(&x->object));
         t->out->failed = t->out->failed || !buf_ok(&x->object);
-        x->lines++;
     }
 }
 
@@ -172,6 +196,7 @@ static bool says_the_same(const struct reg_check *a, const struct reg_check *b)
 {
     const enum reg_state state = reg_state_of_check(b);
     return reg_state_of_check(a) == state && slice_eq(a->service_id, b->service_id) &&
+           slice_ieq(a->service_name, b->service_name) &&
            (state == REG_IS_PASSING || slice_eq(reg_check_line(a), reg_check_line(b)));
 }
 

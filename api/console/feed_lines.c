@@ -1,5 +1,6 @@
 #include "api/console/feed.h"
 #include "api/json/render.h"
+#include "registry/visibility.h"
 
 /* ---- lines ---- */
 
@@ -71,11 +72,13 @@ static void put_instance_id(struct json *j, const struct reg_service *s)
     json_put_str(j, "Node", s->node);
 }
 
-void feed_put_instance(struct buf *b, struct reg_reader *rd, const struct reg_service *s)
+void feed_put_instance(struct buf *b,
+                       struct reg_reader *rd,
+                       const struct reg_service *s,
+                       const struct reg_condition *c)
 {
     struct json j = line_begin(b, "instance");
     struct reg_node n;
-    struct reg_condition c;
     const bool own = s->address.len > 0;
     put_instance_id(&j, s);
     json_put_str(&j, "Address", !own && reg_node_find(rd, s->node, &n) ? n.address : s->address);
@@ -89,8 +92,7 @@ void feed_put_instance(struct buf *b, struct reg_reader *rd, const struct reg_se
     json_put_i64(&j, "Passing", s->weight_passing);
     json_put_i64(&j, "Warning", s->weight_warning);
     json_obj_end(&j);
-    reg_condition(rd, s, &c);
-    put_condition(&j, &c);
+    put_condition(&j, c);
 }
 
 void feed_put_instance_gone(struct buf *b, const struct reg_service *s)
@@ -144,8 +146,7 @@ bool feed_wants_instance(const struct feed_target *t, const struct reg_service *
 {
     const bool asked =
         t->query.catalog || (t->query.service.len > 0 && slice_ieq(t->query.service, s->name));
-    return asked && acl_may(t->acl, ACL_SERVICE, s->name, ACL_READ) &&
-           acl_may(t->acl, ACL_NODE, s->node, ACL_READ);
+    return asked && reg_instance_is_visible(t->acl, s->name, s->node);
 }
 
 bool feed_wants_node(const struct feed_target *t, struct slice name)
@@ -156,7 +157,7 @@ bool feed_wants_node(const struct feed_target *t, struct slice name)
 bool feed_wants_key(const struct feed_target *t, struct slice key)
 {
     return t->query.keys && slice_starts(key, t->query.prefix) &&
-           acl_may(t->acl, ACL_KEY, key, ACL_READ);
+           key_listing_includes(&t->listing, key);
 }
 
 /* ---- everything ---- */
@@ -190,7 +191,9 @@ static void tell_instances(struct feed_target *t, struct reg_reader *rd, struct 
         reg_instances(rd, &it, t->query.service);
     }
     while (reg_instances_next(&it, &s)) {
-        feed_put_instance(object, rd, &s);
+        struct reg_condition c;
+        reg_condition(rd, &s, &c);
+        feed_put_instance(object, rd, &s, &c);
         tell_object(t, object);
     }
     reg_iter_end(&it);
@@ -202,8 +205,10 @@ static void tell_keys(struct feed_target *t, struct reg_reader *rd, struct buf *
     struct reg_kv e;
     reg_kvs(rd, &it, t->query.prefix, slice_of(NULL, 0));
     while (reg_kvs_next(&it, &e)) {
-        feed_put_key(object, &e);
-        tell_object(t, object);
+        if (feed_wants_key(t, e.key)) {
+            feed_put_key(object, &e);
+            tell_object(t, object);
+        }
     }
     reg_iter_end(&it);
 }

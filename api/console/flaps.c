@@ -10,6 +10,9 @@ static int flaps_order(const void *a, const void *b)
 {
     const struct trail_change *x = a;
     const struct trail_change *y = b;
+    if (x->service != y->service) {
+        return x->service > y->service ? 1 : -1;
+    }
     return x->instance != y->instance ? (x->instance > y->instance) - (x->instance < y->instance)
                                       : (x->index < y->index) - (x->index > y->index);
 }
@@ -69,7 +72,8 @@ struct flap *flaps_of(struct trail *t,
     const size_t count = flaps_sort(&changes);
     const struct trail_change *c = (const struct trail_change *)(const void *)changes.p;
     for (size_t i = 0, end; i < count; i = end) {
-        for (end = i + 1; end < count && c[end].instance == c[i].instance;) {
+        for (end = i + 1;
+             end < count && c[end].instance == c[i].instance && c[end].service == c[i].service;) {
             end++;
         }
         if (end - i >= FLAPS_MIN) {

@@ -76,7 +76,7 @@ static unsigned gone_gather(struct api_req *r,
             .id = api_copy(r, s->id),
             .node = api_copy(r, s->node),
             .by = by,
-            .server = is_address ? api_copy(r, who_machine(&c.by)) : slice_of(NULL, 0),
+            .server = is_address ? api_copy(r, who_visible_machine(r, &c.by)) : slice_of(NULL, 0),
             .ms = c.ms,
             .way = gone_way(r->reader, story, &c.by, s)};
     }

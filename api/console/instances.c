@@ -52,7 +52,7 @@ static void instances_add(struct api_req *r, struct walk *w, const struct reg_se
         w->known = reg_node_find(r->reader, s->node, &w->node);
     }
     if (!w->known) {
-        return; /* the caller may not see it */
+        return; /* the node is being deleted */
     }
     reg_condition(r->reader, s, &row.now);
     buf_reset(w->address);

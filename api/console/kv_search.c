@@ -93,6 +93,7 @@ void kv_search_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     uint64_t found = 0;
     uint64_t keys = 0;
+    uint64_t searched = 0;
     uint64_t bytes = 0;
     (void)kv_search_parse(r, &q); /* find has refused what is wrong */
     json_arr(&j);
@@ -104,6 +105,7 @@ void kv_search_render(struct api_req *r, struct buf *out)
         if (!handler_lists_key(r, e.key)) {
             continue;
         }
+        searched++;
         const bool by_key = kv_search_in(&q, e.key) != NULL;
         const char *at = by_key ? NULL : kv_search_in(&q, e.value);
         bytes += e.value.len;
@@ -119,7 +121,8 @@ void kv_search_render(struct api_req *r, struct buf *out)
     json_arr_end(&j);
     if (more) {
         struct buf *text = api_buf(r);
-        buf_printf(text, "%llu keys were looked at, and there are more", (unsigned long long)keys);
+        buf_printf(text, "%llu keys were looked at, and there are more",
+                   (unsigned long long)searched);
         api_set_header(r, "X-Rollcall-Cut", buf_slice(text));
     }
 }

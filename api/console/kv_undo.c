@@ -6,6 +6,7 @@
 #include "api/console/handlers.h"
 #include "api/console/who.h"
 #include "api/endpoints/common.h"
+#include "api/endpoints/key_listing.h"
 #include "base/moment.h"
 #include "registry/story.h"
 
@@ -102,12 +103,13 @@ static void undo_find_since(struct api_req *r, struct undo *u, uint64_t from)
     const bool recurse = api_flag(r, "recurse");
     struct reg_change c;
     unsigned looked = 0;
+    const struct key_listing listing = key_listing_of(r->server, r->acl, r->tail);
     struct reg_story *story = reg_story_up(r->reader, from);
     reg_story_only(story, 1U << REG_KIND_KV);
     reg_story_keys(story, slice_of(r->tail.p, r->tail.len < PREFIX_MAX ? r->tail.len : PREFIX_MAX));
     while (u->status == 0 && (recurse || u->n == 0) && reg_story_next(story, &c)) {
         const struct slice key = c.exists ? c.after.kv.key : c.before.kv.key;
-        if (!recurse && !slice_eq(key, r->tail)) {
+        if (recurse ? !key_listing_includes(&listing, key) : !slice_eq(key, r->tail)) {
             continue;
         }
         if (++looked > CHANGES_MAX || u->n > KEYS_MAX) {
@@ -268,6 +270,11 @@ void kv_undo_put(struct api_req *r)
 {
     if (r->tail.len == 0 && !api_flag(r, "recurse")) {
         api_reply_error(r, 400, "Missing key name");
+        return;
+    }
+    const char *denial = api_flag(r, "recurse") ? key_listing_denial(r, r->tail) : NULL;
+    if (denial != NULL) {
+        api_reply_denied(r, denial);
         return;
     }
     api_await_fresh(r, false, undo_run);

@@ -96,7 +96,7 @@ static void lane_take(struct lane_checks *c, const struct lanes *l, struct reg_i
     struct reg_check k;
     while (reg_checks_next(it, &k)) {
         const struct trail_change *first;
-        const size_t n = lane_find(l, picture_id(k.node, k.check_id), &first);
+        const size_t n = lane_find(l, trail_check_id(&k), &first);
         if (n > 0 && c->n < LANE_CHECKS_MAX) {
             c->at[c->n++] = (struct lane_check){first, first + n, (enum reg_state)first->from};
         } else if (reg_state_of_check(&k) > c->rest) {
@@ -180,7 +180,7 @@ static void put_told(struct api_req *r, struct json *j, const struct lane_turn *
     bool found = false;
     while (!found && reg_story_next(s, &c) && c.index == t->by->index) {
         const struct reg_check *k = c.exists ? &c.after.check : &c.before.check;
-        found = c.kind == REG_KIND_CHECK && picture_id(k->node, k->check_id) == t->by->check;
+        found = c.kind == REG_KIND_CHECK && trail_check_id(k) == t->by->check;
     }
     const struct slice none = {NULL, 0};
     put_turn(j, t->by->ms, t->state, found && c.exists ? reg_check_line(&c.after.check) : none,

@@ -43,6 +43,7 @@ static void live_through(const struct trail_change *x,
     for (; low < n && s[low].of == x->node; low++) {
         struct spell own = s[low];
         own.of = x->instance;
+        own.service = x->service;
         own.from_ms = own.from_ms > from_ms ? own.from_ms : from_ms;
         own.to_ms = own.to_ms < to_ms ? own.to_ms : to_ms;
         if (own.from_ms <= own.to_ms) {

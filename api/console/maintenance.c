@@ -147,7 +147,7 @@ static void maintenance_run(struct api_req *r)
     a->what = a->in.enable ? "Entered maintenance mode" : "Left maintenance mode";
     a->done = maintenance_done;
     if (n == 0) {
-        api_reply_error(r, 404, "There is no such instance");
+        act_reply_not_found(r, "There is no such instance");
     } else if (n > ACT_MAX) {
         api_reply_error(r, 400, "These are more than %d instances: name some by IDs", ACT_MAX);
     } else {

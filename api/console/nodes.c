@@ -66,15 +66,14 @@ static void add_to_node(struct node_row *n,
     }
 }
 
-/* Instances on nodes that the caller may not see have no row. */
 static void sum_up(const struct node_map *m, const struct picture *p, const struct acl *acl)
 {
     for (uint32_t i = 0; i < p->n; i++) {
         const struct picture_service *s = p->services[i];
-        const bool seen = acl_may(acl, ACL_SERVICE, s->name, ACL_READ);
-        for (uint32_t k = 0; seen && k < s->n; k++) {
+        for (uint32_t k = 0; k < s->n; k++) {
             struct node_row *n = *node_place_of(m, s->instances[k].node);
-            if (n != NULL) {
+            if (n != NULL && view_includes(acl, s, &s->instances[k])) {
+                n->sum.filtered = acl != NULL;
                 add_to_node(n, s, &s->instances[k]);
             }
         }
@@ -91,7 +90,7 @@ static void nodes_find(struct api_req *r, struct api_resource *res)
 /* Why the node fails, else an instance on it. */
 static struct slice node_why(const struct node_row *n)
 {
-    return n->why.len > 0 || n->sum.by == NULL ? n->why : picture_why(n->sum.s, n->sum.by);
+    return n->why.len > 0 || n->sum.by == NULL ? n->why : view_why(&n->sum);
 }
 
 static uint32_t node_failing(const struct node_row *n)

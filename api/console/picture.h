@@ -24,6 +24,7 @@ struct picture_instance {
     uint8_t state;    /* enum reg_state */
     bool unchecked;   /* it has no check, nor has its node */
     bool recovered;   /* it passes, and did not before */
+    bool inherited;   /* picture_why() is from a check of a service that had this ID earlier */
 };
 
 /* All instances of one name. */

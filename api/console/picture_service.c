@@ -64,6 +64,8 @@ void service_maker_look(struct service_maker *m, struct reg_reader *rd, const st
         .name = picture_add_text(&m->text, s->id),
         .state = (uint8_t)c.state,
         .unchecked = !c.checked,
+        .inherited =
+            c.why.len > 0 && c.by.service_name.len > 0 && !slice_ieq(c.by.service_name, s->name),
         .recovered = c.state == REG_IS_PASSING && c.checked && c.index > c.by.create_index};
     buf_add(&m->instances, &i, sizeof i);
 }

@@ -253,8 +253,10 @@ static void remedy_for_machine(struct api_req *r, const struct reg_service *s, s
 {
     static const char *const names[] = {"Node"};
     struct reg_service server;
+    const struct acl *as = reg_read_as(r->reader, NULL); /* agent/members shows this, too */
     const bool is_server = reg_service_find(r->reader, s->node, SLICE_LIT("consul"), &server) &&
                            server.origin == REG_ORIGIN_SYSTEM;
+    (void)reg_read_as(r->reader, as);
     buf_add_str(out->text, "It comes back when the machine ");
     buf_add_slice(out->text, s->node);
     buf_add_str(out->text, is_server ? ", or its agent, runs again" : " is reported alive again");

@@ -39,11 +39,12 @@ static struct buf *gateways_of(struct api_req *r)
     struct reg_iter it;
     struct gateway_record g;
     unsigned seen = 0;
-    const struct acl *as = reg_read_as(r->reader, NULL); /* who may read routes may know it */
+    const struct acl *as = reg_read_as(r->reader, NULL); /* reports need service:read instead */
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, asked_ms(r) * 1000000, &g)) {
         struct gateway_has has = {.name = g.name};
-        if (handler_uint(g.raw[REPORT_INDEX], &has.index)) {
+        if (acl_may(r->acl, ACL_SERVICE, g.name, ACL_READ) &&
+            handler_uint(g.raw[REPORT_INDEX], &has.index)) {
             buf_add(list, &has, sizeof has);
         }
     }

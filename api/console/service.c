@@ -48,7 +48,7 @@ static void put_reads(struct api_req *r, struct json *j, const struct view *v)
             json_put_cstr(j, "State", reg_state_name(other.state));
             json_put_u64(j, "Healthy", other.healthy);
             json_put_u64(j, "Total", other.total);
-            json_put_str(j, "Why", service_why(&other));
+            json_put_str(j, "Why", view_why(&other));
             json_obj_end(j);
         }
     }
@@ -86,8 +86,8 @@ static void list_service(struct api_req *r, struct listing *l, const struct view
         {.number = v->healthy},
         {.number = v->total},
         {.number = (int64_t)v->by->index}, /* it rises with time */
-        {.text = service_why(v)},
-        {.text = v->s->owner},
+        {.text = view_why(v)},
+        {.text = service_contact_of(r, v).owner},
         {.number = readers},
         {.number = last_ms},
         {.number = listing_is_by(r, "Routes") ? service_routes(r, v) : 0},

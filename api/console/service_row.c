@@ -15,9 +15,20 @@ int64_t service_since(struct api_req *r, const struct view *v)
     return v->by->since_ms != 0 ? v->by->since_ms : reg_time_of(r->reader, v->by->index);
 }
 
-struct slice service_why(const struct view *v)
+struct service_contact service_contact_of(struct api_req *r, const struct view *v)
 {
-    return picture_why(v->s, v->by);
+    struct service_contact contact = {.owner = {NULL, 0}};
+    struct reg_service s;
+    if (v->total == v->s->n) {
+        return (struct service_contact){.owner = v->s->owner, .notes = v->s->notes};
+    }
+    /* The picture's values may be those of a hidden instance. Both fields are optional. */
+    if (reg_service_find(r->reader, picture_node_name(v->s, v->first),
+                         picture_instance_id(v->s, v->first), &s)) {
+        (void)reg_map_get(s.meta, "owner", &contact.owner);
+        (void)reg_map_get(s.meta, "notes", &contact.notes);
+    }
+    return contact;
 }
 
 /* Is @id an instance that the caller sees? */
@@ -25,8 +36,7 @@ static bool service_shows(const struct api_req *r, const struct view *v, uint64_
 {
     for (uint32_t i = 0; r->acl != NULL && i < v->s->n; i++) {
         if (v->s->instances[i].id == id) {
-            return acl_check(r->acl, ACL_NODE, picture_node_name(v->s, &v->s->instances[i]),
-                             ACL_READ);
+            return view_includes(r->acl, v->s, &v->s->instances[i]);
         }
     }
     return r->acl == NULL;
@@ -189,7 +199,7 @@ static void put_cause(struct json *j, const struct picture_service *cause)
 static void put_why(struct json *j, const struct view *v, uint32_t flaps)
 {
     char text[96];
-    const struct slice why = service_why(v);
+    const struct slice why = view_why(v);
     if (flaps == 0 || why.len > 0) {
         json_put_str(j, "Why", why);
     } else {
@@ -218,8 +228,9 @@ void service_members(struct api_req *r,
     put_why(j, v, flaps);
     json_put_u64(j, "Flaps", flaps);
     put_cause(j, service_cause(r, p, v));
-    json_put_str(j, "Owner", v->s->owner);
-    json_put_str(j, "Notes", v->s->notes);
+    const struct service_contact contact = service_contact_of(r, v);
+    json_put_str(j, "Owner", contact.owner);
+    json_put_str(j, "Notes", contact.notes);
     put_readers(r, j, v);
     json_put_u64(j, "Routes", service_routes(r, v));
 }

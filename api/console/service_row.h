@@ -26,6 +26,12 @@ const struct picture_service *service_cause(struct api_req *r,
                                             const struct picture *p,
                                             const struct view *v);
 
+/* The Meta values "owner" and "notes" of the first visible instance. Either may be empty. */
+struct service_contact {
+    struct slice owner, notes;
+};
+struct service_contact service_contact_of(struct api_req *r, const struct view *v);
+
 /* All members of the object, of which there is an open one; Marks has at most @marks digits. */
 void service_members(struct api_req *r,
                      struct json *j,
@@ -35,7 +41,5 @@ void service_members(struct api_req *r,
 /* How many clients read it, and when one did last, in Unix ms; 0: it is not known. */
 unsigned service_readers(struct api_req *r, const struct view *v, int64_t *last_ms);
 unsigned service_routes(struct api_req *r, const struct view *v);
-/* What a search looks through beside the name: why it is as it is. */
-struct slice service_why(const struct view *v);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "api/console/listings.h"
 #include "api/endpoints/common.h"
+#include "api/endpoints/key_listing.h"
 #include "registry/held.h"
 
 struct session_row {
@@ -57,10 +58,10 @@ static void sessions_each(struct api_req *r, struct listing *l)
     struct reg_iter it;
     struct reg_kv e;
     struct reg_session s;
+    const struct key_listing listing = key_listing_of(r->server, r->acl, slice_of(NULL, 0));
     reg_held(r->reader, &it);
     while (reg_held_next(&it, &e)) {
-        if (acl_may(r->acl, ACL_KEY, e.key, ACL_READ) &&
-            reg_session_find(r->reader, e.session, &s)) {
+        if (key_listing_includes(&listing, e.key) && reg_session_find(r->reader, e.session, &s)) {
             sessions_add(l, e.key, &s);
             buf_add(held, &s.id, sizeof s.id);
         }

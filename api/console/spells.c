@@ -6,6 +6,7 @@
 
 #include "api/console/asked.h"
 #include "api/console/pictures.h"
+#include "api/console/view.h"
 #include "registry/history.h"
 #include "registry/service_names.h"
 
@@ -32,7 +33,8 @@ static void add_spells(struct buf *to,
                        const struct trail_change *c,
                        size_t n)
 {
-    struct spell s = {.of = c->instance != 0 ? c->instance : c->node, .to_ms = q->to_ms};
+    struct spell s = {
+        .of = c->instance != 0 ? c->instance : c->node, .service = c->service, .to_ms = q->to_ms};
     for (size_t i = 0; i < n && (i == 0 || c[i].index != 0); i++) {
         s.state = (enum reg_state)c[i].to;
         s.from_ms = c[i].ms;
@@ -77,7 +79,7 @@ static void take_present(struct reg_reader *rd, struct buf *out)
         while (reg_checks_next(&it, &c)) {
             const bool bound = c.service_id.len > 0;
             const struct trail_change x = {.ms = reg_since_of(&c).ms,
-                                           .check = picture_id(c.node, c.check_id),
+                                           .check = trail_check_id(&c),
                                            .instance = bound ? picture_id(c.node, c.service_id) : 0,
                                            .node = picture_node(c.node),
                                            .service = bound ? picture_node(c.service_name) : 0,
@@ -107,18 +109,22 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* The ids of all instances that the caller sees, sorted. */
+/* Collect the sorted hashes of all visible instances and of their service names. */
 static void take_seen(struct api_req *r, struct buf *out)
 {
     const struct picture *p = asked_picture(r);
     for (uint32_t i = 0; i < p->n; i++) {
         const struct picture_service *s = p->services[i];
-        const bool may = acl_may(r->acl, ACL_SERVICE, s->name, ACL_READ);
-        for (uint32_t k = 0; may && k < s->n; k++) {
+        const uint64_t name = picture_node(s->name);
+        const size_t before = out->len;
+        for (uint32_t k = 0; k < s->n; k++) {
             const struct picture_instance *x = &s->instances[k];
-            if (acl_may(r->acl, ACL_NODE, picture_node_name(s, x), ACL_READ)) {
+            if (view_includes(r->acl, s, x)) {
                 buf_add(out, &x->id, sizeof x->id);
             }
+        }
+        if (out->len > before) {
+            buf_add(out, &name, sizeof name);
         }
     }
     if (out->len > sizeof(uint64_t)) {
@@ -135,7 +141,8 @@ static void keep_seen(struct api_req *r, struct buf *spells)
     const size_t ids = seen->len / sizeof s->of;
     size_t n = 0;
     for (size_t i = 0; i < spells->len / sizeof *s; i++) {
-        if (ids > 0 && bsearch(&s[i].of, seen->p, ids, sizeof s->of, by_number) != NULL) {
+        if (ids > 0 && bsearch(&s[i].of, seen->p, ids, sizeof s->of, by_number) != NULL &&
+            bsearch(&s[i].service, seen->p, ids, sizeof s->of, by_number) != NULL) {
             s[n++] = s[i];
         }
     }

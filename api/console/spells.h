@@ -10,6 +10,7 @@
 
 struct spell {
     uint64_t of; /* picture_id() of the instance */
+    uint64_t service; /* picture_node() of the name that the instance had at the time */
     int64_t from_ms, to_ms;
     enum reg_state state; /* critical, away or warning, by one of its checks */
 };

@@ -100,18 +100,21 @@ uint64_t trail_begin_index(const struct trail *t)
 
 /* ---- growing ---- */
 
-static void trail_add_check(struct buf *to, const struct reg_change *c)
+uint64_t trail_check_id(const struct reg_check *c)
 {
-    const struct reg_check *k = c->exists ? &c->after.check : &c->before.check;
-    const enum reg_state from = c->existed ? reg_state_of_check(&c->before.check) : REG_IS_PASSING;
-    const enum reg_state now = c->exists ? reg_state_of_check(&c->after.check) : REG_IS_PASSING;
-    if (from == now && c->exists == c->existed) {
-        return;
-    }
+    return picture_id(c->node, c->check_id) + picture_node(c->service_name);
+}
+
+static void trail_add_transition(struct buf *to,
+                                 const struct reg_change *c,
+                                 const struct reg_check *k,
+                                 enum reg_state from,
+                                 enum reg_state now)
+{
     const bool bound = k->service_id.len > 0;
     const struct trail_change x = {.index = c->index,
                                    .ms = c->ms,
-                                   .check = picture_id(k->node, k->check_id),
+                                   .check = trail_check_id(k),
                                    .instance = bound ? picture_id(k->node, k->service_id) : 0,
                                    .node = picture_node(k->node),
                                    .service = bound ? picture_node(k->service_name) : 0,
@@ -119,6 +122,26 @@ static void trail_add_check(struct buf *to, const struct reg_change *c)
                                    .from = (uint8_t)from,
                                    .to = (uint8_t)now};
     buf_add(to, &x, sizeof x);
+}
+
+static void trail_add_check(struct buf *to, const struct reg_change *c)
+{
+    const struct reg_check *was = &c->before.check;
+    const struct reg_check *is = &c->after.check;
+    const enum reg_state from = c->existed ? reg_state_of_check(was) : REG_IS_PASSING;
+    const enum reg_state now = c->exists ? reg_state_of_check(is) : REG_IS_PASSING;
+    if (c->existed && c->exists && slice_ieq(was->service_name, is->service_name)) {
+        if (from != now) {
+            trail_add_transition(to, c, is, from, now);
+        }
+        return;
+    }
+    if (c->existed) {
+        trail_add_transition(to, c, was, from, REG_IS_PASSING);
+    }
+    if (c->exists) {
+        trail_add_transition(to, c, is, REG_IS_PASSING, now);
+    }
 }
 
 static void trail_add_life(struct buf *to,

@@ -19,13 +19,17 @@ enum trail_kind { TRAIL_CHECK, TRAIL_CAME, TRAIL_WENT };
 struct trail_change {
     uint64_t index;
     int64_t ms;
-    uint64_t check;    /* a hash of node and id; 0 where an instance came or went */
+    uint64_t check;    /* trail_check_id(); 0 where an instance came or went */
     uint64_t instance; /* picture_id(); 0: it is a check of the node, and counts for all on it */
     uint64_t node;     /* picture_node() */
     uint64_t service;  /* picture_node() of its name; 0: none */
     uint8_t kind;      /* enum trail_kind */
     uint8_t from, to;  /* of a check: enum reg_state; the same where one that passes came or went */
 };
+
+/* Return a hash of the node, the check ID and the service name. A check ID that another service
+ * reuses is thus a different check, and does not inherit the earlier service's history. */
+uint64_t trail_check_id(const struct reg_check *c);
 
 struct trail;
 struct trail *trail_new(void);      /* NULL: no memory */

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "registry/visibility.h"
+
 enum { VIEW_QUICK_MAX = 5000 /* instances whose rights are looked up on a loop */ };
 
 static const enum reg_state worst_first[REG_STATES] = {REG_IS_CRITICAL, REG_IS_AWAY, REG_IS_WARNING,
@@ -21,22 +23,35 @@ static bool is_earlier(const struct picture_instance *a, const struct picture_in
     return a->state == REG_IS_PASSING ? a->index > b->index : a->index < b->index;
 }
 
+bool view_includes(const struct acl *acl,
+                   const struct picture_service *s,
+                   const struct picture_instance *x)
+{
+    return acl == NULL || reg_instance_is_visible(acl, s->name, picture_node_name(s, x));
+}
+
+struct slice view_why(const struct view *v)
+{
+    if (v->filtered && v->by->inherited) {
+        return SLICE_LIT("a check of the service that previously had this ID is not passing");
+    }
+    return picture_why(v->s, v->by);
+}
+
 bool view_of(struct view *v, const struct picture_service *s, const struct acl *acl)
 {
     const struct picture_instance *first[REG_STATES] = {NULL};
     const struct picture_instance *before = NULL;
     bool seen = true;
-    *v = (struct view){.s = s};
-    if (!acl_may(acl, ACL_SERVICE, s->name, ACL_READ)) {
-        return false;
-    }
+    *v = (struct view){.s = s, .filtered = acl != NULL};
     for (uint32_t i = 0; i < s->n; i++) {
         const struct picture_instance *x = &s->instances[i];
         if (acl != NULL && (before == NULL || before->node != x->node)) {
-            seen = acl_check(acl, ACL_NODE, picture_node_name(s, x), ACL_READ);
+            seen = view_includes(acl, s, x);
         }
         before = x;
         if (seen) {
+            v->first = v->first == NULL ? x : v->first;
             v->count[x->state]++;
             v->total++;
             v->unchecked += x->unchecked ? 1 : 0;

@@ -11,12 +11,21 @@ struct view {
     const struct picture_service *s;
     const struct picture_instance *by; /* of those in the worst state the one that came to it first;
                                           while all pass, last: it tells since when, and why */
+    const struct picture_instance *first; /* the first visible instance */
+    bool filtered;                        /* ACLs apply to this view */
     uint32_t count[REG_STATES];
     uint32_t total, healthy; /* with a warning an instance still answers */
     uint32_t unchecked;
     const struct picture_instance *recovered; /* the last one that did; NULL: none */
     enum reg_state state; /* the worst there is; maintenance only if nothing else is */
 };
+
+/* Return true if @acl can see the instance @x of @s. */
+bool view_includes(const struct acl *acl,
+                   const struct picture_service *s,
+                   const struct picture_instance *x);
+/* Return the reason for the state of v->by. The text lives as long as the picture. */
+struct slice view_why(const struct view *v);
 
 /* Count what may be seen by @acl, which may be NULL: everybody. False: nothing of it. */
 bool view_of(struct view *v, const struct picture_service *s, const struct acl *acl);

@@ -29,6 +29,16 @@ struct slice who_machine(const struct reg_author *by)
     return url_is_loopback(by->address) ? by->server : slice_of(NULL, 0);
 }
 
+static struct slice who_visible_node(const struct api_req *r, struct slice node)
+{
+    return acl_may(r->acl, ACL_NODE, node, ACL_READ) ? node : slice_of(NULL, 0);
+}
+
+struct slice who_visible_machine(const struct api_req *r, const struct reg_author *by)
+{
+    return who_visible_node(r, who_machine(by));
+}
+
 /* Each machine has its own services at a loopback address, so none is named. */
 static struct slice who_service(struct api_req *r, const struct reg_author *by)
 {
@@ -75,6 +85,6 @@ void who_write(struct api_req *r, const struct reg_author *by, struct json *j)
     who_put(j, "By", who_did(r, by));
     who_put(j, "Address", by->address);
     who_put(j, "Accessor", who_reads_acls(r) ? by->accessor : slice_of(NULL, 0));
-    who_put(j, "Server", by->server);
+    who_put(j, "Server", who_visible_node(r, by->server));
     who_put(j, "Note", by->note);
 }

@@ -14,6 +14,8 @@ bool who_reads_acls(const struct api_req *r);
 struct slice who_did(struct api_req *r, const struct reg_author *by);
 /* A loopback address says nothing without its machine: the server that was asked; else empty. */
 struct slice who_machine(const struct reg_author *by);
+/* Return who_machine() if the caller can read that node, or else an empty slice. */
+struct slice who_visible_machine(const struct api_req *r, const struct reg_author *by);
 /* The members By, Address, Accessor (for those who may read ACLs), Server and Note, but for those
  * that are empty. */
 void who_write(struct api_req *r, const struct reg_author *by, struct json *j);

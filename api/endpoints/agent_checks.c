@@ -7,6 +7,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/json/filter_types.h"
 #include "api/json/render.h"
+#include "registry/visibility.h"
 
 /* ---- reading ---- */
 
@@ -15,13 +16,6 @@ struct own {
     struct reg_probe_req live;
     const struct filter *filter; /* NULL: none */
 };
-
-/* One's own: here a service's checks need no access to its node. */
-static bool shows(const struct api_req *r, const struct reg_check *c)
-{
-    return c->service_name.len > 0 ? acl_may(r->acl, ACL_SERVICE, c->service_name, ACL_READ)
-                                   : acl_may(r->acl, ACL_NODE, c->node, ACL_READ);
-}
 
 /* Those of @it, which it ends, by the ids that @services tells. False: one was hidden. */
 static bool render_checks(struct api_req *r,
@@ -36,7 +30,7 @@ static bool render_checks(struct api_req *r,
         if (!reg_origin_is_agent(c.origin)) {
             continue;
         }
-        if (!shows(r, &c)) {
+        if (!reg_check_is_visible_on_any_node(r->acl, &c)) {
             all = false;
             continue;
         }
@@ -59,6 +53,7 @@ static void render_own(struct api_req *r, struct buf *out)
     struct reg_service s;
     struct reg_iter it;
     bool hid = false;
+    (void)reg_read_as(r->reader, NULL); /* render_checks() applies the agent's weaker rule */
     json_obj(&j);
     own_services(r, &services);
     if (services.host.len == 0) {

@@ -7,6 +7,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/json/render.h"
 #include "registry/maintenance.h"
+#include "registry/visibility.h"
 
 /* From best to worst. */
 enum verdict { PASSING, WARNING, CRITICAL, MAINTENANCE };
@@ -62,7 +63,9 @@ static enum verdict judge(struct api_req *r,
             live_apply(r, live, &c);
             enum verdict v = verdict_of(&c);
             worst = v > worst ? v : worst;
-            render_agent_health_check(&j, &c);
+            if (own == 0 || reg_check_is_visible_on_any_node(r->acl, &c)) {
+                render_agent_health_check(&j, &c);
+            }
         }
         reg_iter_end(&it);
     }
@@ -167,6 +170,7 @@ static void render_by_name(struct api_req *r, struct buf *out)
     struct reg_service s;
     enum verdict worst = PASSING;
     bool found = false;
+    (void)reg_read_as(r->reader, NULL); /* as in Consul, service:read includes the node's checks */
     json_arr(&j);
     own_services(r, &own);
     while (own_services_next(&own, &s)) {

@@ -177,6 +177,7 @@ static void agent_counts(struct api_req *r, struct counts *n)
     struct reg_service s;
     struct reg_check c;
     *n = (struct counts){0};
+    (void)reg_read_as(r->reader, NULL); /* as in Consul, agent:read includes these totals */
     reg_node_services(r->reader, &it, handler_node(r));
     while (reg_node_services_next(&it, &s)) {
         n->services += reg_origin_is_agent(s.origin) ? 1 : 0;

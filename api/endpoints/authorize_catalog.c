@@ -3,6 +3,7 @@
 #include "api/endpoints/authorize_catalog.h"
 
 #include "registry/owned.h"
+#include "registry/visibility.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -274,9 +275,7 @@ bool authorize_shows(const struct api_req *r, uint8_t kind, struct slice record)
                    acl_check(r->acl, ACL_SERVICE, s.name, ACL_READ);
         case REG_TXN_CHECK:
             return reg_check_decode(record, &c) == 0 &&
-                   (c.service_name.len > 0
-                        ? acl_check(r->acl, ACL_SERVICE, c.service_name, ACL_READ)
-                        : acl_check(r->acl, ACL_NODE, c.node, ACL_READ));
+                   reg_check_is_visible_on_any_node(r->acl, &c);
     }
     return false;
 }

@@ -7,6 +7,7 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter_types.h"
 #include "api/json/render.h"
+#include "registry/visibility.h"
 
 /* The node of the current row. */
 struct row_node {
@@ -146,7 +147,7 @@ void catalog_services_render(struct api_req *r, struct buf *out)
     struct reg_iter it;
     json_obj(&j);
     reg_all_instances(r->reader, &it);
-    while (reg_instances_next(&it, &view.service)) {
+    while (reg_instances_next_on_any_node(&it, &view.service)) {
         if (needs_node) {
             if (!row_node(r, &row, view.service.node)->passes) {
                 continue;

@@ -9,6 +9,7 @@
 #include "api/json/json.h"
 #include "api/json/regex.h"
 #include "base/rand.h"
+#include "registry/visibility.h"
 
 /* What Consul's gossip can carry: an event's name, and its form on the wire. */
 enum { EVENT_WIRE_FIXED = 13 + 1 + 3 + 39 + 2 + 2 + 2 + 2 };
@@ -184,7 +185,7 @@ static bool finds_service(struct api_req *r, const struct reg_event *e, uint32_t
     struct reg_iter it;
     struct reg_service s;
     reg_node_services(r->reader, &it, handler_node(r));
-    while (!found && *steps > 0 && reg_node_services_next(&it, &s)) {
+    while (!found && *steps > 0 && reg_instances_next_on_any_node(&it, &s)) {
         found =
             reg_origin_is_agent(s.origin) &&
             (regex_search_within(name, s.name, steps) || regex_search_within(name, s.id, steps)) &&

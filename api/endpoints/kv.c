@@ -5,6 +5,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/key_listing.h"
 #include "api/json/render.h"
 
 /* ---- reading ---- */
@@ -44,8 +45,8 @@ void kv_find(struct api_req *r, struct api_resource *res)
 {
     struct reg_kv e;
     if (api_flag(r, "keys") || api_flag(r, "recurse")) {
-        bool lists = r->acl != NULL && r->server->acl->key_list;
-        if (!lists || api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_LIST))) {
+        const bool listable = !key_listing_of(r->server, r->acl, r->tail).check_each_key;
+        if (listable || api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_LIST))) {
             find_below(r, res);
         }
         return;

@@ -8,6 +8,7 @@
  * without it: many look for services of other hosts there. */
 #include "api/endpoints/common.h"
 #include "registry/owned.h"
+#include "registry/visibility.h"
 
 bool own_is_by_host(struct api_req *r)
 {
@@ -36,7 +37,7 @@ void own_services(struct api_req *r, struct own_services *own)
 
 bool own_services_next(struct own_services *own, struct reg_service *s)
 {
-    while (reg_instances_next(&own->it, s)) {
+    while (reg_instances_next_on_any_node(&own->it, s)) {
         if (own->host.len > 0 ? s->origin == REG_ORIGIN_CLUSTER : reg_origin_is_agent(s->origin)) {
             return true;
         }

@@ -168,7 +168,6 @@ static void discovery_render(struct api_req *r, struct buf *out)
     const struct kind *k = discovery_kind_of(r);
     struct slice known = {NULL, 0};
     struct json j = json_to(out);
-    (void)reg_read_as(r->reader, r->acl);
     (void)api_param(r, "version", &known);
     const struct slice version = discovery_version_of(r, k);
     r->type = "application/json";

@@ -1,4 +1,6 @@
 /* GET /v1/routes and below, but for renderings (route_render.c). */
+#include <stdio.h>
+
 #include "api/endpoints/common.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_backend.h"
@@ -8,6 +10,7 @@
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
 #include "registry/route_import.h"
+#include "registry/visibility.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -258,6 +261,31 @@ void routes_errors_find(struct api_req *r, struct api_resource *res)
     res->is_long = t == NULL || t->n > ROUTES_LONG;
 }
 
+/* Return true if @e may be about an instance that the caller cannot see. The stored error names
+ * the instance only by its ID, in the form that registry/route_merge.c writes. */
+static bool error_is_hidden(struct api_req *r, const struct reg_route_error *e)
+{
+    struct reg_iter it;
+    struct reg_service s;
+    char instance[ROUTE_ID_MAX];
+    bool hidden = false;
+    if (r->acl == NULL) {
+        return false;
+    }
+    const struct acl *as = reg_read_as(r->reader, NULL);
+    reg_instances(r->reader, &it, e->service);
+    while (!hidden && reg_instances_next(&it, &s)) {
+        if (reg_instance_is_visible(r->acl, s.name, s.node)) {
+            continue;
+        }
+        (void)snprintf(instance, sizeof instance, "instance %.*s,", (int)s.id.len, s.id.p);
+        hidden = slice_starts(e->where, slice_str(instance));
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(r->reader, as);
+    return hidden;
+}
+
 void routes_errors_render(struct api_req *r, struct buf *out)
 {
     struct json j = json_to(out);
@@ -267,6 +295,10 @@ void routes_errors_render(struct api_req *r, struct buf *out)
     reg_route_errors(r->reader, &it);
     while (reg_route_errors_next(&it, &e)) {
         if (!r->server->route_imports && route_where_is_import(e.where)) {
+            continue;
+        }
+        if (error_is_hidden(r, &e)) {
+            reg_read_hide(r->reader);
             continue;
         }
         json_obj(&j);

@@ -284,6 +284,7 @@ struct answer *read_render(struct request *r, api_render_fn render)
     struct api_req *pub = &r->pub;
     struct answer body = {.body = BUF_INIT}; /* its head depends on what is rendered */
     reg_read_begin(pub->reader);
+    (void)reg_read_as(pub->reader, pub->acl);
     evaluate_bound(r);
     bool whole = evaluate_render_body(r, &body, render, true) && !reg_read_cut(pub->reader) &&
                  !evaluate_filter_spent(r);

@@ -1,0 +1,28 @@
+#include "api/endpoints/key_listing.h"
+
+#include "api/endpoints/common.h"
+#include "registry/visibility.h"
+
+struct key_listing key_listing_of(const struct api_server *server,
+                                  const struct acl *acl,
+                                  struct slice prefix)
+{
+    const bool list_policy = acl != NULL && server->acl->key_list;
+    return (struct key_listing){.acl = acl,
+                                .check_each_key = !reg_keys_are_listable(acl, list_policy, prefix)};
+}
+
+bool key_listing_includes(const struct key_listing *listing, struct slice key)
+{
+    return acl_may(listing->acl, ACL_KEY, key, ACL_READ) &&
+           reg_keys_are_listable(listing->acl, listing->check_each_key, key);
+}
+
+const char *key_listing_denial(struct api_req *r, struct slice prefix)
+{
+    if (!key_listing_of(r->server, r->acl, prefix).check_each_key ||
+        acl_check_any(r->acl, ACL_KEY, ACL_LIST)) {
+        return NULL;
+    }
+    return api_denial(r, ACL_KEY, prefix, ACL_LIST);
+}

@@ -1,0 +1,23 @@
+/* The key listing rule (registry/visibility.h) for requests that name a prefix. */
+#ifndef API_ENDPOINTS_KEY_LISTING_H_
+#define API_ENDPOINTS_KEY_LISTING_H_
+
+#include "api/http/endpoint.h"
+
+/* A listing of the keys below a prefix, as one token sees it. The pointers are borrowed. */
+struct key_listing {
+    const struct acl *acl;
+    bool check_each_key; /* the token cannot list the whole prefix */
+};
+
+struct key_listing key_listing_of(const struct api_server *server,
+                                  const struct acl *acl,
+                                  struct slice prefix);
+
+/* Return true if the listing includes @key, which starts with the listing's prefix. */
+bool key_listing_includes(const struct key_listing *listing, struct slice key);
+
+/* Return the text of a 403 response if the caller cannot list any key at all, or else NULL. */
+const char *key_listing_denial(struct api_req *r, struct slice prefix);
+
+#endif
