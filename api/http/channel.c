@@ -35,6 +35,9 @@ static struct channel_mark *marks_room(struct channel_mark *marks,
 
 void api_channel_mark(struct api_channel *c, uint64_t index)
 {
+    if (!buf_ok(&c->out)) {
+        return;
+    }
     c->marks = marks_room(c->marks, c->n_marks, 1, &c->marks_max);
     c->marks[c->n_marks++] = (struct channel_mark){index, c->out.len};
 }
@@ -65,6 +68,105 @@ size_t channel_marks_end(const struct channel_mark *marks, unsigned n, uint64_t 
     return low == 0 ? 0 : marks[low - 1].end;
 }
 
+/* ---- text that a look writes ---- */
+
+static size_t shared_size(const struct channel_shared *s)
+{
+    return sizeof *s + answer_size(s->answer);
+}
+
+/* Return a reference to a shared text equal to @text. */
+static struct channel_shared *shared_get(struct api_channels *all, struct slice text)
+{
+    struct channel_shared *s = all->last_shared;
+    if (s == NULL || !slice_eq(buf_slice(&s->answer->body), text)) {
+        s = must(calloc(1, sizeof *s));
+        s->answer = channel_copy(text);
+        all->bytes += shared_size(s);
+        all->last_shared = s;
+    }
+    s->refs++;
+    return s;
+}
+
+static void inserts_free(struct api_channels *all, struct channel_insert *inserts, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        struct channel_shared *s = inserts[i].shared;
+        if (--s->refs == 0) {
+            all->last_shared = all->last_shared == s ? NULL : all->last_shared;
+            all->bytes -= shared_size(s);
+            answer_unref(s->answer);
+            free(s);
+        }
+    }
+    free(inserts);
+}
+
+/* Move the inserts of the current look out of @c. The caller frees them with inserts_free(). */
+static struct channel_insert *inserts_take(struct api_channel *c, unsigned *n)
+{
+    size_t len;
+    void *inserts = buf_take(&c->inserts, &len);
+    *n = (unsigned)(len / sizeof(struct channel_insert));
+    return len == 0 ? inserts : must(realloc(inserts, len));
+}
+
+/* Discard the text of the current look. */
+static void channel_written(struct api_channel *c)
+{
+    unsigned n;
+    struct channel_insert *inserts = inserts_take(c, &n);
+    inserts_free(c->all, inserts, n);
+    buf_fini(&c->out);
+    free(c->marks);
+    c->marks = NULL;
+    c->n_marks = c->marks_max = 0;
+    c->all->pending -= c->pending;
+    c->pending = 0;
+}
+
+static size_t channel_buffers_size(const struct api_channel *c)
+{
+    return c->out.cap + c->inserts.cap + c->marks_max * sizeof *c->marks;
+}
+
+/* Count the growth of the buffers of @c since the last call. */
+static void channel_weigh(struct api_channel *c)
+{
+    c->all->pending += channel_buffers_size(c) - c->pending;
+    c->pending = channel_buffers_size(c);
+}
+
+void api_channel_add(struct api_channel *c, struct slice text)
+{
+    struct api_channels *all = c->all;
+    const size_t share = CHANNELS_PENDING_BYTES / all->n;
+    if (!buf_ok(&c->out)) {
+        return;
+    }
+    if (text.len < CHANNEL_SHARED_MIN) {
+        buf_add_slice(&c->out, text);
+    } else {
+        const struct channel_insert insert = {c->out.len, shared_get(all, text)};
+        buf_add(&c->inserts, &insert, sizeof insert);
+        (void)must(buf_ok(&c->inserts) ? c : NULL);
+        all->pending_shared += insert.shared->refs == 1 ? text.len : 0;
+    }
+    channel_weigh(c);
+    /* A channel within its share is not made to pay for the others. */
+    const bool is_large = c->pending > share || text.len >= CHANNEL_SHARED_MIN;
+    if (is_large && all->pending + all->pending_shared > CHANNELS_PENDING_BYTES) {
+        channel_written(c);
+        c->out.failed = true;
+    }
+}
+
+bool api_channel_is_full(const struct api_channel *c)
+{
+    return c->all->pending + c->all->pending_shared >= CHANNELS_PENDING_BYTES / 4;
+}
+
 /* ---- parts ---- */
 
 static struct channel_part *part_of(struct list *l)
@@ -77,10 +179,24 @@ static uint64_t part_last(const struct channel_part *p)
     return p->marks[p->n_marks - 1].index;
 }
 
-/* The memory that it takes. */
+/* The memory that it takes, without shared texts. */
 static size_t part_size(const struct channel_part *p)
 {
-    return sizeof *p + answer_size(p->answer) + p->marks_max * sizeof *p->marks;
+    return sizeof *p + answer_size(p->answer) + p->marks_max * sizeof *p->marks +
+           p->n_inserts * sizeof *p->inserts;
+}
+
+/* Add @p to the totals of its channel and its loop. */
+static void part_count(struct api_channel *c, const struct channel_part *p)
+{
+    c->bytes += part_size(p) + p->shared_cost;
+    c->all->bytes += part_size(p);
+}
+
+static void part_uncount(struct api_channel *c, const struct channel_part *p)
+{
+    c->bytes -= part_size(p) + p->shared_cost;
+    c->all->bytes -= part_size(p);
 }
 
 /* An empty text that may have @room bytes. */
@@ -100,9 +216,16 @@ struct answer *channel_copy(struct slice text)
 }
 
 /* Add what was written to the last part, where there is room for it. */
-static void part_add(struct channel_part *p, const struct api_channel *c)
+static void part_add(struct channel_part *p, struct api_channel *c)
 {
     const size_t before = p->answer->body.len;
+    assert(p->n_inserts == 0 && (before == 0 || c->inserts.len == 0));
+    p->inserts = inserts_take(c, &p->n_inserts);
+    for (unsigned i = 0; i < p->n_inserts; i++) {
+        const struct channel_shared *s = p->inserts[i].shared;
+        p->shared_len += s->answer->body.len;
+        p->shared_cost += shared_size(s) / s->refs;
+    }
     p->marks = marks_room(p->marks, p->n_marks, c->n_marks, &p->marks_max);
     for (unsigned i = 0; i < c->n_marks; i++) {
         p->marks[p->n_marks++] = (struct channel_mark){c->marks[i].index, before + c->marks[i].end};
@@ -117,7 +240,8 @@ static void log_drop(struct api_channel *c)
 {
     struct channel_part *p = part_of(list_pop(&c->log));
     c->begin = part_last(p);
-    c->bytes -= part_size(p);
+    part_uncount(c, p);
+    inserts_free(c->all, p->inserts, p->n_inserts);
     answer_unref(p->answer);
     free(p->marks);
     free(p);
@@ -132,9 +256,10 @@ static size_t log_spare(const struct api_channel *c)
 /* The last part, with room for @need bytes. @most: what the log may take. */
 static struct channel_part *log_room(struct api_channel *c, size_t need, size_t most)
 {
-    if (!list_empty(&c->log)) {
+    const bool alone = c->inserts.len > 0;
+    if (!alone && !list_empty(&c->log)) {
         struct channel_part *last = part_of(c->log.prev);
-        if (need <= last->answer->body.cap - last->answer->body.len) {
+        if (last->n_inserts == 0 && need <= last->answer->body.cap - last->answer->body.len) {
             return last;
         }
     }
@@ -142,19 +267,10 @@ static struct channel_part *log_room(struct api_channel *c, size_t need, size_t 
     room = (room < most ? room : most) / 4;
     room = room < PART_MAX ? room : PART_MAX;
     struct channel_part *p = must(calloc(1, sizeof *p));
-    p->answer = text_new(need > room ? need : room);
+    p->answer = text_new(alone || need > room ? need : room);
     list_push(&c->log, &p->link);
-    c->bytes += part_size(p);
+    part_count(c, p);
     return p;
-}
-
-/* What was written is taken. */
-static void channel_written(struct api_channel *c)
-{
-    buf_fini(&c->out);
-    free(c->marks);
-    c->marks = NULL;
-    c->n_marks = c->marks_max = 0;
 }
 
 static void channel_drop_sign(struct api_channel *c)
@@ -165,7 +281,7 @@ static void channel_drop_sign(struct api_channel *c)
 
 bool channel_cut(struct api_channel *c, uint64_t now_ms)
 {
-    const size_t share = CHANNELS_BYTES / c->all->n;
+    const size_t share = CHANNELS_LOG_BYTES / c->all->n;
     const size_t most = share < CHANNEL_BYTES ? share : CHANNEL_BYTES;
     if (c->n_marks == 0) {
         assert(c->out.len == 0);
@@ -173,16 +289,39 @@ bool channel_cut(struct api_channel *c, uint64_t now_ms)
     }
     (void)must(buf_ok(&c->out) ? c : NULL);
     struct channel_part *p = log_room(c, c->out.len, most);
-    c->bytes -= part_size(p);
+    part_uncount(c, p);
     part_add(p, c);
     p->added_ms = now_ms;
-    c->bytes += part_size(p);
-    while (c->bytes > most && c->log.next != &p->link) { /* the last stays, however long it is */
+    part_count(c, p);
+    c->all->unsent += c->out.len + p->shared_len;
+    while (c->bytes > CHANNEL_BYTES && c->log.next != &p->link) { /* see channels_trim() */
         log_drop(c);
     }
     channel_written(c);
     channel_drop_sign(c);
     return true;
+}
+
+/* Shorten the logs that exceed @most bytes, until the total is within its limit. */
+static void channels_trim_to(struct api_channels *all, size_t most, bool keep_newest)
+{
+    for (struct list *l = all->list.next; l != &all->list && all->bytes > CHANNELS_LOG_BYTES;
+         l = l->next) {
+        struct api_channel *c = container_of(l, struct api_channel, link);
+        while (c->bytes > most && all->bytes > CHANNELS_LOG_BYTES &&
+               !(keep_newest && c->log.next == c->log.prev)) {
+            log_drop(c);
+        }
+    }
+}
+
+void channels_trim(struct api_channels *all)
+{
+    const size_t share = all->n == 0 ? 0 : CHANNELS_LOG_BYTES / all->n;
+    channels_trim_to(all, share, true);
+    channels_trim_to(all, 0, true); /* a shared text stays until its last channel drops it */
+    channels_trim_to(all, share, false);
+    channels_trim_to(all, 0, false);
 }
 
 void channel_cut_sign(struct api_channel *c)
@@ -228,7 +367,7 @@ enum channel_place channel_seek(struct api_channel *c, uint64_t at, struct chann
     }
     for (struct list *l = c->log.prev; l != &c->log && part_last(part_of(l)) > at; l = l->prev) {
         p = part_of(l);
-        left += p->answer->body.len;
+        left += p->answer->body.len + p->shared_len;
     }
     if (p == NULL) {
         return CHANNEL_END;
@@ -238,6 +377,12 @@ enum channel_place channel_seek(struct api_channel *c, uint64_t at, struct chann
                                   .begin = begin,
                                   .end = p->answer->body.len,
                                   .left = left - begin,
-                                  .upto = part_last(p)};
+                                  .upto = part_last(p),
+                                  .inserts = p->inserts,
+                                  .n_inserts = p->n_inserts};
+    for (; text->n_inserts > 0 && text->inserts->offset < begin; text->n_inserts--) {
+        text->left -= text->inserts->shared->answer->body.len;
+        text->inserts++;
+    }
     return CHANNEL_FOUND;
 }

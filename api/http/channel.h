@@ -11,6 +11,10 @@
  * that lacks more is too slow: it gets everything anew. Looks follow each other the later the more
  * clients there are, up to CHANNEL_PACE_MS, so that several changes leave in one write.
  *
+ * CHANNELS_BYTES covers the logs (CHANNELS_LOG_BYTES) and the text that a look is writing (twice
+ * CHANNELS_PENDING_BYTES). Long text is stored once for all channels, as a *shared text*. Starts,
+ * and text that a client is being sent, count as client memory (api/http/client_memory.h).
+ *
  * channel.c is the log, channels.c all of a loop, follow.c their clients. One loop only. */
 #ifndef API_HTTP_CHANNEL_H_
 #define API_HTTP_CHANNEL_H_
@@ -23,6 +27,9 @@ struct request;
 enum {
     CHANNEL_BYTES = 1024 * 1024,
     CHANNELS_BYTES = 32 * 1024 * 1024,
+    CHANNELS_LOG_BYTES = CHANNELS_BYTES / 2,
+    CHANNELS_PENDING_BYTES = CHANNELS_BYTES / 4,
+    CHANNEL_SHARED_MIN = 2048, /* bytes; shorter text is copied to each channel */
     CHANNEL_KEEP = 256,
     CHANNEL_KEEP_MS = 10000,      /* a browser comes back after some 5 s */
     CHANNEL_START_KEEP_MS = 1000, /* what one client got first serves another */
@@ -42,6 +49,29 @@ struct api_channels {
     uint64_t tail;         /* everything up to this index was told */
     uint64_t next_look_ms; /* not before */
     bool touched;
+    size_t bytes;          /* of all logs and shared texts */
+    size_t pending;        /* bytes of the buffers that the current look writes to */
+    size_t pending_shared; /* ... and of the shared texts that it has created */
+    size_t unsent;         /* bytes of the last look that ready clients have not been sent yet */
+    struct channel_shared *last_shared; /* the newest; borrowed, may be NULL */
+};
+
+/* Text that several channels refer to. */
+struct channel_shared {
+    struct answer *answer; /* the text is its body */
+    unsigned refs;
+};
+
+/* A shared text that belongs before byte @offset of a channel's own text. */
+struct channel_insert {
+    size_t offset;
+    struct channel_shared *shared;
+};
+
+/* The same for a client, which holds the text even after the logs have dropped it. */
+struct follower_insert {
+    size_t offset;
+    struct answer *answer;
 };
 
 struct channel_mark {
@@ -57,6 +87,10 @@ struct channel_part {
     uint64_t added_ms;     /* when the last of it was */
     struct channel_mark *marks;
     unsigned n_marks, marks_max;
+    struct channel_insert *inserts; /* a part that has any is never extended */
+    unsigned n_inserts;
+    size_t shared_len;  /* of their texts */
+    size_t shared_cost; /* this channel's share of their memory */
 };
 
 /* What comes next for a client. */
@@ -65,6 +99,8 @@ struct channel_text {
     size_t begin, end;     /* in its body */
     size_t left;           /* from there to the end of the log */
     uint64_t upto;         /* who has it knows all up to here */
+    const struct channel_insert *inserts; /* from @begin on; borrowed */
+    unsigned n_inserts;
 };
 
 /* What a client gets first. */
@@ -91,6 +127,8 @@ struct api_channel {
     struct buf out;     /* what is being written, and the marks in it */
     struct channel_mark *marks;
     unsigned n_marks, marks_max;
+    struct buf inserts;       /* of struct channel_insert, in @out */
+    size_t pending;           /* its part of all->pending */
     struct list log;          /* of parts, the oldest first */
     uint64_t begin;           /* it has all that came behind this index */
     size_t bytes;             /* of memory that it takes */
@@ -105,6 +143,7 @@ struct api_channel {
     struct list sign; /* all->signs */
     uint64_t told_ms; /* when it told something last */
     bool touched;
+    bool behind; /* it was touched, and the looks since then have not reached the newest change */
 };
 
 /* A client of a channel. */
@@ -119,11 +158,15 @@ struct follower {
     struct answer *text;         /* that it is being sent, and will be to the end: part of a line is
                                     none; NULL: nothing */
     size_t offset, end;          /* of the rest, in its body */
+    struct follower_insert *inserts; /* in that text; NULL: none */
+    unsigned n_inserts, next_insert;
+    size_t insert_sent;          /* bytes of the next one */
     uint64_t at;                 /* it knows all up to this mark when it has the text; it may be of
                                     another server, and yet to come here */
     uint32_t n_signs;            /* the last sign of life that it needs no more */
     uint8_t count_in_s;          /* when it is counted as a reader again */
     uint8_t early_s;             /* for how long it has known more than this server */
+    bool missed;                 /* it is to get a start with the changes after @at */
     bool anew;                   /* it is to get everything */
 };
 
@@ -131,7 +174,10 @@ struct follower {
 
 /* Take what was written into the log, at the time @now_ms. False: there was nothing. */
 bool channel_cut(struct api_channel *c, uint64_t now_ms);
-/* The same for a sign of life. */
+/* Drop the oldest text until the logs of @all take at most CHANNELS_LOG_BYTES. Channels that exceed
+ * an equal share lose text first. */
+void channels_trim(struct api_channels *all);
+/* As channel_cut(), for a sign of life. */
 void channel_cut_sign(struct api_channel *c);
 /* Forget all; from now on it has what comes behind the index @begin. */
 void channel_reset(struct api_channel *c, uint64_t begin);

@@ -118,17 +118,22 @@ static void channel_renew(struct api_channel *c)
 static void channels_take(struct api_channels *all, int rc, uint64_t upto)
 {
     const bool told = rc == 0 || rc == E_AGAIN;
+    const bool partial = rc == E_AGAIN || upto < reg_reader_seen(all->loop->reader);
     uint64_t n = 0;
     all->tail = upto;
+    all->pending_shared = 0;
     for (struct list *l = all->list.next; l != &all->list; l = l->next) {
         struct api_channel *c = container_of(l, struct api_channel, link);
-        if (told) {
+        if (told && buf_ok(&c->out)) {
             n += channel_cut(c, uv_now(all->loop->uv)) ? channel_wake(c) : 0;
-        } else if (c->touched || c->n_marks > 0) {
+        } else if (c->touched || c->behind || c->out.len > 0 || c->inserts.len > 0 ||
+                   !buf_ok(&c->out)) {
             channel_renew(c);
         }
+        c->behind = partial && (c->behind || c->touched);
         c->touched = false;
     }
+    channels_trim(all);
     uint64_t wait_ms = n / CHANNEL_PACE_CLIENTS;
     wait_ms = wait_ms < CHANNEL_PACE_MS ? wait_ms : CHANNEL_PACE_MS;
     if (rc == E_AGAIN && wait_ms < CHANNEL_AGAIN_MS) {
@@ -146,7 +151,8 @@ void channels_look(struct api_channels *all, bool at_once)
         all->tail = seen > all->tail ? seen : all->tail;
         return;
     }
-    if (!at_once && uv_now(a->uv) < all->next_look_ms) {
+    /* Looks must not outrun sending, or the logs would drop text that clients are ready for. */
+    if (!at_once && (uv_now(a->uv) < all->next_look_ms || all->unsent > 0)) {
         return;
     }
     uint64_t upto = all->tail;
@@ -214,6 +220,7 @@ void channels_turn(struct api_loop *a)
          i++) {
         sent += follower_go_on(container_of(l, struct follower, link));
     }
+    all->unsent = list_empty(&all->ready) || sent >= all->unsent ? 0 : all->unsent - sent;
     loop_schedule(a);
 }
 
@@ -226,7 +233,9 @@ static bool follower_holds(struct api_loop *a, const struct follower *f)
 /* Another server may have told it more than this one has yet. */
 static void follower_wait_early(struct follower *f)
 {
-    const bool early = f->start == NULL && f->at > f->channel->all->tail;
+    const struct api_channels *all = f->channel->all;
+    const bool early =
+        f->start == NULL && f->at > all->tail && f->at > reg_reader_seen(all->loop->reader);
     f->early_s = early ? (uint8_t)(f->early_s + 1) : 0;
     if (f->early_s > CHANNELS_EARLY_S) {
         f->anew = true;

@@ -404,6 +404,9 @@ void api_try_fresh(struct api_req *r, api_call_fn then);
 /* The same for a call that only reads, as fresh as its parameters ask for (?stale, ?consistent,
  * ?max_stale); what they say wrong is answered 400. api_consistency() tells what came of it. */
 void api_await_read(struct api_req *r, api_call_fn then);
+/* Run @then, now or later, when @bytes are reserved for the result of a write. The reservation
+ * lasts until the request ends. If too many requests wait, @r is answered 503. */
+void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then);
 /* Consul reads these parameters for some writes, too, and has no use for them there. False: they
  * are wrong, and the request was answered 400. */
 bool api_read_options_good(struct api_req *r);
@@ -497,7 +500,13 @@ void api_start_mark(struct api_start *s, uint64_t index, size_t end);
 void api_start_unmark(struct api_start *s);
 /* What is written there goes out when it is marked. */
 struct buf *api_channel_out(struct api_channel *c);
+/* Append @text to that buffer. Long text that several channels append in a row is stored once. If
+ * the memory of the loop's channels is exhausted, the buffer fails and the clients of @c are sent
+ * everything anew. More text must follow before the next mark. */
+void api_channel_add(struct api_channel *c, struct slice text);
 void api_channel_mark(struct api_channel *c, uint64_t index);
+/* True when the channels of the loop hold so much new text that the look must end at this mark. */
+bool api_channel_is_full(const struct api_channel *c);
 /* There is something new, or may be. */
 void api_channel_touch(struct api_channel *c);
 

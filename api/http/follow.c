@@ -22,13 +22,26 @@ enum {
     FOLLOW_BEHIND = 16 * 1024, /* beside a short start: to share it costs less than to make one */
 };
 
+/* Texts count as client memory while a start or a client holds them. */
+static struct answer *text_hold(const struct api_channel *c, struct answer *text)
+{
+    return answer_hold(text, &c->all->loop->client_memory.bytes);
+}
+
+static void text_release(const struct api_channel *c, struct answer *text)
+{
+    if (text != NULL) {
+        answer_release(text, &c->all->loop->client_memory.bytes);
+    }
+}
+
 /* ---- starts ---- */
 
 static void start_unref(struct channel_start *s)
 {
     if (s != NULL && --s->refs == 0) {
         list_remove(&s->link);
-        answer_unref(s->answer);
+        text_release(s->channel, s->answer);
         free(s->job.marks);
         free(s);
     }
@@ -55,10 +68,30 @@ void follow_retire_starts(struct api_channel *c, uint64_t now_ms)
 }
 
 /* The text of @answer. Many short ones are there at once when all clients come. */
-static struct answer *start_text(struct answer *answer)
+static struct answer *start_text(const struct channel_start *s, struct answer *answer)
 {
-    return answer->body.len > FOLLOW_COPY ? answer_ref(answer)
-                                          : channel_copy(buf_slice(&answer->body));
+    if (answer->body.len > FOLLOW_COPY) {
+        return text_hold(s->channel, answer);
+    }
+    struct answer *copy = text_hold(s->channel, channel_copy(buf_slice(&answer->body)));
+    answer_unref(copy);
+    return copy;
+}
+
+/* Drop a client's reference to @s. A start that no client needs is kept for later clients only
+ * while memory is plentiful, because closing slow clients would not free it. */
+static void start_leave(struct channel_start *s)
+{
+    if (s == NULL) {
+        return;
+    }
+    const struct client_memory *memory = &s->channel->all->loop->client_memory;
+    if (s->refs == 2 && s->answer != NULL && !list_empty(&s->link) &&
+        memory->bytes > memory->max / 4) {
+        list_remove(&s->link);
+        s->refs--; /* the list's */
+    }
+    start_unref(s);
 }
 
 static void on_start(struct request *r,
@@ -73,7 +106,7 @@ static void on_start(struct request *r,
     const bool good = answer != NULL && answer->status == 200;
     struct list *l;
     (void)g, (void)res, (void)touched;
-    s->answer = good ? start_text(answer) : NULL;
+    s->answer = good ? start_text(s, answer) : NULL;
     s->made_ms = uv_now(all->loop->uv);
     while (good && (l = list_pop(&s->waiting)) != NULL) {
         list_push(&all->ready, l);
@@ -159,14 +192,18 @@ static void follower_start(struct follower *f, uint64_t from)
     struct channel_start *s = start_find(c, from);
     s = s != NULL ? s : start_new(c, from, f->x);
     f->start = s;
-    f->anew = false;
-    list_push(s->answer == NULL && !list_empty(&s->link) ? &s->waiting : &c->all->ready, &f->link);
+    f->anew = f->missed = false;
+    if (s->answer == NULL && !list_empty(&s->link)) {
+        list_push(&s->waiting, &f->link);
+    } else {
+        list_push(c->all->ready.next, &f->link); /* first: send it before the next is rendered */
+    }
 }
 
 /* What it was to get is not for it. */
 static void follower_start_again(struct follower *f, uint64_t from)
 {
-    start_unref(f->start);
+    start_leave(f->start);
     f->start = NULL;
     f->at = from;
     follower_start(f, from);
@@ -177,11 +214,32 @@ static void follower_start_again(struct follower *f, uint64_t from)
 /* @f is to get this. */
 static void follower_set_text(struct follower *f, const struct channel_text *t)
 {
-    f->text = answer_ref(t->answer);
+    f->text = text_hold(f->channel, t->answer);
+    f->inserts = t->n_inserts == 0 ? NULL : must(calloc(t->n_inserts, sizeof *f->inserts));
+    f->n_inserts = t->n_inserts;
+    f->channel->all->loop->client_memory.bytes += f->n_inserts * sizeof *f->inserts;
+    for (unsigned i = 0; i < t->n_inserts; i++) {
+        f->inserts[i] = (struct follower_insert){
+            t->inserts[i].offset, text_hold(f->channel, t->inserts[i].shared->answer)};
+    }
     f->offset = t->begin;
     f->end = t->end;
     f->at = t->upto;
     f->n_signs = f->channel->n_signs; /* it lives */
+}
+
+/* Release the text of @f, whether or not it was sent. */
+static void follower_drop_text(struct follower *f)
+{
+    for (unsigned i = f->next_insert; i < f->n_inserts; i++) {
+        text_release(f->channel, f->inserts[i].answer);
+    }
+    f->channel->all->loop->client_memory.bytes -= f->n_inserts * sizeof *f->inserts;
+    free(f->inserts);
+    f->inserts = NULL;
+    f->n_inserts = f->next_insert = 0;
+    text_release(f->channel, f->text);
+    f->text = NULL;
 }
 
 /* Its start is there. False: @f needs nothing of it. */
@@ -197,7 +255,7 @@ static bool follower_take_start(struct follower *f)
         follower_set_text(f, &t);
     }
     f->start = NULL;
-    start_unref(s);
+    start_leave(s);
     return needs;
 }
 
@@ -222,22 +280,52 @@ static bool follower_take(struct follower *f)
     return true;
 }
 
-/* Send the next part of its text. */
+/* Advance *@offset towards @end of @text by one write, and return the bytes passed. */
+static struct slice text_piece(const struct answer *text, size_t *offset, size_t end)
+{
+    const size_t left = end - *offset;
+    const struct slice piece =
+        slice_of(text->body.p + *offset, left < FOLLOW_PIECE ? left : FOLLOW_PIECE);
+    *offset += piece.len;
+    return piece;
+}
+
+/* Take the next piece of the text of @f. Returns a reference to the text that contains it. */
+static struct answer *follower_next_piece(struct follower *f, struct slice *piece)
+{
+    const struct follower_insert *insert =
+        f->next_insert < f->n_inserts ? &f->inserts[f->next_insert] : NULL;
+    if (insert == NULL || f->offset < insert->offset) {
+        struct answer *own = answer_ref(f->text);
+        *piece = text_piece(own, &f->offset, insert == NULL ? f->end : insert->offset);
+        if (f->offset == f->end) {
+            follower_drop_text(f);
+        }
+        return own;
+    }
+    struct answer *shared = answer_ref(insert->answer);
+    *piece = text_piece(shared, &f->insert_sent, shared->body.len);
+    if (f->insert_sent == shared->body.len) {
+        text_release(f->channel, shared);
+        f->insert_sent = 0;
+        f->next_insert++;
+    }
+    return shared;
+}
+
+/* Send the next part of its text. @f may be gone afterwards. */
 static size_t follower_send(struct follower *f)
 {
-    struct answer *text = answer_ref(f->text); /* @f may be gone afterwards */
-    const size_t left = f->end - f->offset;
-    const size_t n = left < FOLLOW_PIECE ? left : FOLLOW_PIECE;
-    const struct slice part = slice_of(text->body.p + f->offset, n);
-    f->offset += n;
-    if (n == left) {
-        answer_unref(f->text);
-        f->text = NULL;
-    }
-    list_push(&f->channel->all->ready, &f->link); /* there may be more */
+    struct slice part;
+    struct answer *text = follower_next_piece(f, &part);
+    /* Finish a text in memory before the next client takes one. A client that cannot take the rest
+     * then owes it, and can be closed when memory is short. */
+    struct list *ready = &f->channel->all->ready;
+    const bool first = f->text != NULL && f->text->body.home == NULL && f->inserts == NULL;
+    list_push(first ? ready->next : ready, &f->link); /* there may be more */
     exchange_stream_share(f->x, text, part);
     answer_unref(text);
-    return n;
+    return part.len;
 }
 
 uint64_t follower_known(const struct follower *f)
@@ -259,8 +347,8 @@ size_t follower_go_on(struct follower *f)
     if (f->text != NULL) {
         return follower_send(f);
     }
-    if (f->anew) {
-        follower_start_again(f, 0);
+    if (f->anew || f->missed) {
+        follower_start_again(f, f->anew ? 0 : f->at);
         return 0;
     }
     if (f->start != NULL && f->start->answer == NULL) {
@@ -296,8 +384,8 @@ void follower_leave(struct exchange *x)
         list_remove(&f->link);
         list_remove(&f->all);
         f->channel->n_clients--;
-        start_unref(f->start);
-        answer_unref(f->text);
+        start_leave(f->start);
+        follower_drop_text(f);
         acl_who_unref(f->who);
         free(f);
     }
@@ -345,12 +433,9 @@ void api_follow(struct api_req *pub,
     x->follower = f;
     x->ways->waits(x, true);
     struct channel_text next;
-    if (from == 0) {
-        follower_start(f, 0);
-    } else if (channel_seek(c, from, &next) == CHANNEL_GONE) {
-        follower_start(f, from);
-    } else {
-        list_push(&all->ready, &f->link);
-    }
+    /* Its start is rendered in channels_turn(), which limits the work and memory of one turn. */
+    f->anew = from == 0;
+    f->missed = from != 0 && channel_seek(c, from, &next) == CHANNEL_GONE;
+    list_push(&all->ready, &f->link);
     loop_schedule(r->loop);
 }

@@ -18,13 +18,16 @@ static struct api_channels all = {.n = 1};
 static void channel_begin(struct api_channel *c, uint64_t begin)
 {
     *c = (struct api_channel){.all = &all, .begin = begin};
+    list_push(&all.list, &c->link);
     list_init(&c->log);
 }
 
 static void channel_end(struct api_channel *c)
 {
     channel_reset(c, 0);
+    list_remove(&c->link);
     assert_int_equal(c->bytes, 0);
+    assert_true(!list_empty(&all.list) || (all.bytes == 0 && all.pending == 0));
 }
 
 static void write_mark(struct api_channel *c, const char *text, uint64_t index)
@@ -120,8 +123,6 @@ static void the_log_takes_no_more_memory_than_it_may(void **state)
         {1, 2, CHANNEL_BYTES},
         {1, 300, CHANNEL_BYTES},
         {1, CHANNEL_BYTES / 4, CHANNEL_BYTES},
-        {1000, 300, CHANNELS_BYTES / 1000},
-        {10000, 300, CHANNELS_BYTES / 10000},
     };
     struct api_channel c;
     (void)state;
@@ -163,6 +164,123 @@ static void the_newest_text_stays_however_long_it_is(void **state)
     assert_int_equal(c.begin, 20);
     assert_string_not_equal(next_text(&c, 20), "");
     channel_end(&c);
+}
+
+enum { MANY = 400 };
+
+static struct api_channel many[MANY];
+
+static void many_begin(void)
+{
+    all.n = MANY;
+    for (size_t i = 0; i < MANY; i++) {
+        channel_begin(&many[i], 0);
+    }
+}
+
+static void many_end(void)
+{
+    for (size_t i = 0; i < MANY; i++) {
+        channel_end(&many[i]);
+    }
+    all.n = 1;
+    all.pending_shared = 0;
+}
+
+/* Add a change of @lines lines of @size bytes to the first @n channels, as one look does. */
+static void many_write(size_t n, uint64_t index, size_t lines, size_t size)
+{
+    char *text = malloc(size);
+    assert_non_null(text);
+    memset(text, 'x', size);
+    memcpy(text, &index, sizeof index);
+    for (size_t i = 0; i < lines * n; i++) {
+        api_channel_add(&many[i % n], slice_of(text, size));
+        assert_true(all.bytes + all.pending <= CHANNELS_BYTES);
+    }
+    free(text);
+    for (size_t i = 0; i < n; i++) {
+        write_mark(&many[i], "\n", index);
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (buf_ok(&many[i].out)) {
+            assert_true(channel_cut(&many[i], 0));
+        } else {
+            channel_reset(&many[i], index);
+        }
+    }
+    all.pending_shared = 0;
+    channels_trim(&all);
+    assert_true(all.bytes <= CHANNELS_LOG_BYTES);
+}
+
+static void long_text_is_stored_once_for_all_channels(void **state)
+{
+    enum { SIZE = 100000, CHANGES = 20 };
+    struct channel_text first, last;
+    (void)state;
+    many_begin();
+    for (uint64_t index = 1; index <= CHANGES; index++) {
+        many_write(MANY, index, 1, SIZE);
+    }
+    for (uint64_t at = 0; at < CHANGES; at++) {
+        assert_int_equal(channel_seek(&many[0], at, &first), CHANNEL_FOUND);
+        assert_int_equal(channel_seek(&many[MANY - 1], at, &last), CHANNEL_FOUND);
+        assert_int_equal(first.left, (CHANGES - at) * (SIZE + 1));
+        assert_int_equal(first.n_inserts, 1);
+        assert_ptr_equal(first.inserts->shared, last.inserts->shared);
+        assert_memory_equal(first.inserts->shared->answer->body.p, &first.upto, sizeof first.upto);
+    }
+    many_end();
+}
+
+static void seek_skips_shared_text_before_the_mark(void **state)
+{
+    static char text[CHANNEL_SHARED_MIN];
+    struct api_channel c;
+    struct channel_text t;
+    (void)state;
+    channel_begin(&c, 0);
+    for (uint64_t index = 1; index <= 3; index++) {
+        text[0] = (char)index;
+        api_channel_add(&c, slice_of(text, sizeof text));
+        write_mark(&c, "\n", index);
+    }
+    assert_true(channel_cut(&c, 0));
+    for (uint64_t at = 0; at < 3; at++) {
+        assert_int_equal(channel_seek(&c, at, &t), CHANNEL_FOUND);
+        assert_int_equal(t.n_inserts, 3 - at);
+        assert_int_equal(t.inserts->offset, t.begin);
+        assert_int_equal(t.inserts->shared->answer->body.p[0], at + 1);
+    }
+    channel_end(&c);
+    all.pending_shared = 0;
+}
+
+static void all_channels_together_stay_within_the_limit(void **state)
+{
+    static const struct {
+        uint64_t changes;
+        size_t lines, size;
+    } rows[] = {
+        {60, 1, CHANNEL_SHARED_MIN - 1},  /* copies in each log */
+        {2, 128, CHANNEL_SHARED_MIN - 1}, /* copies in one change */
+        {40, 1, 500000},                  /* shared texts */
+    };
+    struct channel_text t;
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct api_channel *quiet = &many[MANY - 1];
+        many_begin();
+        write_mark(quiet, "kept\n", 1);
+        assert_true(channel_cut(quiet, 0));
+        for (uint64_t index = 1; index <= rows[i].changes; index++) {
+            many_write(MANY - 1, index, rows[i].lines, rows[i].size);
+        }
+        assert_int_equal(channel_seek(&many[0], 0, &t), CHANNEL_GONE);
+        assert_string_equal(next_text(quiet, 0), "kept\n");
+        many_end();
+    }
 }
 
 static void who_knows_a_part_of_a_start_gets_the_rest(void **state)
@@ -283,11 +401,15 @@ int main(void)
         cmocka_unit_test(what_was_told_stays_where_it_is),
         cmocka_unit_test(the_log_takes_no_more_memory_than_it_may),
         cmocka_unit_test(the_newest_text_stays_however_long_it_is),
+        cmocka_unit_test(long_text_is_stored_once_for_all_channels),
+        cmocka_unit_test(seek_skips_shared_text_before_the_mark),
+        cmocka_unit_test(all_channels_together_stay_within_the_limit),
         cmocka_unit_test(who_knows_a_part_of_a_start_gets_the_rest),
         cmocka_unit_test(a_sign_of_life_is_in_no_log),
         cmocka_unit_test(what_all_have_stays_for_a_while),
         cmocka_unit_test(what_is_told_anew_leaves_no_place),
         cmocka_unit_test(the_loop_is_never_woken_at_once),
     };
+    list_init(&all.list);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
