@@ -47,6 +47,7 @@ struct answer *answer_hold(struct answer *a, uint64_t *held)
 {
     if (a->n_senders++ == 0) {
         a->held = answer_size(a);
+        a->held_total = held;
         *held += a->held;
     }
     return answer_ref(a);
@@ -121,6 +122,20 @@ void answer_pack(struct answer *a, struct gzipper *z)
     compress_body(z, buf_slice(&a->body), &a->gzip);
     if (a->gzip.len == 0 || a->gzip.len >= a->body.len) {
         buf_fini(&a->gzip);
+        return;
+    }
+    char *trimmed = a->gzip.home == NULL ? realloc(a->gzip.p, a->gzip.len) : NULL;
+    if (trimmed != NULL) {
+        a->gzip.p = trimmed;
+        a->gzip.cap = a->gzip.len;
+    }
+    const size_t added = size_of(&a->gzip);
+    if (a->n_senders > 0) {
+        a->held += added;
+        *a->held_total += added;
+    }
+    if (a->cached_total != NULL) {
+        *a->cached_total += added;
     }
 }
 

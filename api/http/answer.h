@@ -37,6 +37,8 @@ struct answer {
     bool gzip_tried;
     unsigned n_senders; /* connections that have not taken it yet */
     size_t held;        /* ... and what it costs meanwhile */
+    uint64_t *held_total;   /* that counts @held */
+    uint64_t *cached_total; /* of the cache that has it; NULL: none has */
 };
 
 /* Empty, one reference, status 200; NULL without memory. */
@@ -60,7 +62,8 @@ struct gzipper;
 struct gzipper *gzipper_new(void);
 void gzipper_free(struct gzipper *z);
 
-/* Make the compressed form, unless it would not be shorter or there is no room for it. */
+/* Make the compressed form, unless it would not be shorter or there is no room for it. Its size is
+ * added to the totals that count @a. */
 void answer_pack(struct answer *a, struct gzipper *z);
 /* The body to send to a client that accepts gzip or not; *@packed says which it is. Packs what is
  * not too long for a serving loop; falls back to the plain body. */

@@ -17,7 +17,6 @@ struct entry {
     struct cache *cache;
     uint64_t hash;
     struct answer *answer;
-    size_t size;
     uint64_t until_ms; /* 0: as long as nothing is touched */
     struct reg_sub subs[API_WATCH_MAX];
     unsigned n_subs;
@@ -47,6 +46,12 @@ struct cache *cache_new(struct reg_watch *watch, uint64_t bytes_max)
     return c;
 }
 
+/* The size grows when the answer is compressed: answer_pack() adds that to the cache's total. */
+static size_t entry_size(const struct entry *e)
+{
+    return sizeof *e + e->key_len + answer_size(e->answer);
+}
+
 static void drop(struct entry *e)
 {
     struct cache *c = e->cache;
@@ -60,8 +65,9 @@ static void drop(struct entry *e)
     for (unsigned i = 0; i < e->n_subs; i++) {
         reg_watch_remove(c->watch, &e->subs[i]);
     }
-    assert(c->bytes >= e->size);
-    c->bytes -= e->size;
+    assert(c->bytes >= entry_size(e));
+    c->bytes -= entry_size(e);
+    e->answer->cached_total = NULL;
     answer_unref(e->answer);
     free(e);
 }
@@ -91,8 +97,17 @@ static struct entry *find(struct cache *c, uint64_t hash, struct slice key)
     return NULL;
 }
 
+/* Drop the least recently used entries until @more bytes fit. */
+static void make_room(struct cache *c, size_t more)
+{
+    while (c->bytes + more > c->bytes_max && !list_empty(&c->used)) {
+        drop(container_of(c->used.next, struct entry, used));
+    }
+}
+
 struct answer *cache_find(struct cache *c, struct slice key)
 {
+    make_room(c, 0);
     struct entry *e = find(c, hash64(c->seed, key), key);
     if (e != NULL && e->until_ms != 0 && clock_mono_ms() > e->until_ms) {
         drop(e);
@@ -136,33 +151,29 @@ static struct entry *entry_new(struct cache *c, struct slice key, struct answer 
     if (e == NULL) {
         return NULL;
     }
-    *e = (struct entry){.cache = c,
-                        .hash = hash64(c->seed, key),
-                        .answer = answer_ref(a),
-                        .size = sizeof *e + key.len + answer_size(a),
-                        .key_len = key.len};
+    *e = (struct entry){
+        .cache = c, .hash = hash64(c->seed, key), .answer = answer_ref(a), .key_len = key.len};
+    a->cached_total = &c->bytes;
     memcpy(e->key, key.p, key.len);
     struct entry **bucket = &c->buckets[e->hash % BUCKETS];
     e->next = *bucket;
     *bucket = e;
     list_push(&c->used, &e->used);
-    c->bytes += e->size;
+    c->bytes += entry_size(e);
     return e;
 }
 
 void cache_put(struct cache *c, struct slice key, struct answer *a, const struct api_resource *res)
 {
     size_t size = sizeof(struct entry) + key.len + answer_size(a);
-    if (key.len == 0 || size > c->bytes_max / 8) {
+    if (key.len == 0 || a->cached_total != NULL || size > c->bytes_max / 8) {
         return;
     }
     struct entry *old = find(c, hash64(c->seed, key), key);
     if (old != NULL) {
         drop(old);
     }
-    while (c->bytes + size > c->bytes_max && !list_empty(&c->used)) {
-        drop(container_of(c->used.next, struct entry, used));
-    }
+    make_room(c, size);
     struct entry *e = entry_new(c, key, a);
     if (e == NULL) {
         return;

@@ -19,8 +19,9 @@ void cache_clear(struct cache *c);
 
 /* The entry under @key, borrowed; NULL when there is none. */
 struct answer *cache_find(struct cache *c, struct slice key);
-/* Keep @a (one more reference) under @key until a key of @res is touched, or its time is over. Keeps nothing when memory
- * is short, @key is empty, or @a alone is above an eighth of the limit. */
+/* Keep @a (one more reference) under @key until a key of @res is touched, or its time is over.
+ * Keeps nothing when memory is short, @key is empty, @a is cached already, or @a alone is above an
+ * eighth of the limit. */
 void cache_put(struct cache *c, struct slice key, struct answer *a, const struct api_resource *res);
 
 uint64_t cache_hits(const struct cache *c);
