@@ -4,8 +4,7 @@
 #define REGISTRY_APPLY_TXN_H_
 
 #include "registry/state.h"
-
-enum { TXN_RESULTS_MAX = 16 * 1024 * 1024 /* bytes; more is an error */ };
+#include "registry/txn_read.h"
 
 struct txn {
     struct reg *r; /* NULL: a reader's, whose operations change nothing */

@@ -6,6 +6,8 @@
 
 #include "registry/store.h"
 
+enum { TXN_RESULTS_MAX = 16 * 1024 * 1024 /* bytes; more is an error */ };
+
 /* Would @op change nothing, whatever there is? So does one of a verb that nobody knows. */
 bool reg_txn_reads(const struct reg_txn_op *op);
 

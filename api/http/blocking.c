@@ -24,6 +24,7 @@ struct group {
     struct list dirty_link;
     struct list waking_link;
     struct answer *answer; /* for those in waking */
+    size_t answer_bytes;   /* its part of blocking->answer_bytes */
     struct acl_who *who;
     struct reg_sub subs[API_WATCH_MAX];
     unsigned n_subs;
@@ -52,6 +53,7 @@ struct blocking {
     struct list signalled;
     uint64_t room_us; /* when the next signal may go out */
     struct list waking;
+    size_t answer_bytes;  /* of the groups in @waking */
     struct waiter **heap; /* by deadline, the earliest first */
     uint32_t n;
     uint32_t cap;
@@ -261,6 +263,17 @@ static void unsubscribe(struct group *g)
     g->n_subs = 0;
 }
 
+/* Replace the answer for the waiters that are being woken. @answer may be NULL. */
+static void set_answer(struct group *g, struct answer *answer)
+{
+    struct answer *old = g->answer;
+    g->blocking->answer_bytes -= g->answer_bytes;
+    g->answer = answer == NULL ? NULL : answer_ref(answer);
+    g->answer_bytes = answer == NULL ? 0 : answer_size(answer);
+    g->blocking->answer_bytes += g->answer_bytes;
+    answer_unref(old);
+}
+
 static void free_if_unused(struct group *g)
 {
     if (g->pins > 0 || !list_empty(&g->waiters) || !list_empty(&g->waking)) {
@@ -278,7 +291,7 @@ static void free_if_unused(struct group *g)
     list_remove(&g->dirty_link);
     list_remove(&g->waking_link);
     unsubscribe(g);
-    answer_unref(g->answer);
+    set_answer(g, NULL);
     acl_who_unref(g->who);
     free(g);
 }
@@ -421,9 +434,7 @@ void group_set(struct group *g, uint64_t index, struct answer *answer, bool all)
         return;
     }
     g->owes = false;
-    answer_ref(answer);
-    answer_unref(g->answer); /* those still being woken get the newer answer */
-    g->answer = answer;
+    set_answer(g, answer); /* those still being woken get the newer answer */
     g->wake_all = all;
     list_splice(&g->waking, &g->waiters);
     if (list_empty(&g->waking_link)) {
@@ -507,8 +518,7 @@ struct group *blocking_take_signalled(struct blocking *b, uint64_t now_ms)
 static void end_waking(struct group *g)
 {
     list_remove(&g->waking_link);
-    answer_unref(g->answer);
-    g->answer = NULL;
+    set_answer(g, NULL);
     free_if_unused(g);
 }
 
@@ -562,6 +572,11 @@ bool blocking_has_work(const struct blocking *b, uint64_t now_ms)
 {
     return !list_empty(&b->dirty) || !list_empty(&b->waking) ||
            (!list_empty(&b->signalled) && blocking_has_room(b, now_ms));
+}
+
+size_t blocking_answer_bytes(const struct blocking *b)
+{
+    return b->answer_bytes;
 }
 
 size_t blocking_count(const struct blocking *b)

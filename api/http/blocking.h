@@ -107,5 +107,7 @@ uint64_t blocking_deadline(const struct blocking *b);
 /* True when one of the three has something. */
 bool blocking_has_work(const struct blocking *b, uint64_t now_ms);
 size_t blocking_count(const struct blocking *b);
+/* The memory of the answers whose waiters have not all been handed out yet. */
+size_t blocking_answer_bytes(const struct blocking *b);
 
 #endif

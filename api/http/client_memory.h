@@ -1,7 +1,7 @@
 /* For api/ only: the memory that one loop holds for its clients.
  *
  * It holds heads and bodies that are not complete, answers that clients do not take, and writes on
- * their way to the log. A connection *owes* when it has more than CLIENT_MEMORY_FREE of the first,
+ * their way to the log. A connection *owes* when it has more than CLIENT_MEMORY_OWED of the first,
  * or an answer that it does not take. When all together is more than the loop may hold, the
  * connection that has owed longest is closed: a crowd of slow clients cannot take the memory from
  * quick ones.
@@ -14,7 +14,10 @@
 
 #include "base/list.h"
 
-enum { CLIENT_MEMORY_FREE = 64 * 1024 /* bytes */ };
+enum {
+    CLIENT_MEMORY_FREE = 64 * 1024, /* bytes of a small write */
+    CLIENT_MEMORY_OWED = 2048       /* bytes: the default limit divided by the most connections */
+};
 
 /* What one connection holds; embedded by it. */
 struct client_held {
@@ -27,12 +30,15 @@ struct client_memory {
     uint64_t bytes;    /* of all */
     uint64_t writing;  /* ... of writes on their way to the log */
     uint64_t max;
+    uint64_t reserved;     /* for results of writes (reserve.c); not a part of @bytes */
+    struct list reserving; /* requests that wait for a reservation */
 };
 
 static inline void client_memory_init(struct client_memory *all, uint64_t max)
 {
     list_init(&all->owing);
-    all->bytes = all->writing = 0;
+    list_init(&all->reserving);
+    all->bytes = all->writing = all->reserved = 0;
     all->max = max;
 }
 
@@ -55,6 +61,19 @@ static inline void client_memory_hold(struct client_memory *all,
 static inline bool client_memory_exceeded(const struct client_memory *all)
 {
     return all->bytes > all->max;
+}
+
+/* Connections are closed once per turn of the loop. Within a turn, each source of work may add this
+ * many bytes. */
+static inline uint64_t client_memory_burst(const struct client_memory *all)
+{
+    return all->max / 8;
+}
+
+/* True when the limit is exceeded by more than the bursts of a normal turn. */
+static inline bool client_memory_overrun(const struct client_memory *all)
+{
+    return all->bytes > all->max + all->max / 2;
 }
 
 /* May a write of @bytes be held on its way to the log? Who writes little is in the way of other

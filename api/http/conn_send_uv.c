@@ -195,6 +195,7 @@ struct long_send {
 static void long_send_free(struct long_send *l)
 {
     leave(l->conn, l->answer);
+    l->conn->loop->client_memory.bytes -= l->sealed.cap;
     buf_fini(&l->sealed);
     free(l);
 }
@@ -207,6 +208,8 @@ static bool seal_piece(struct long_send *l, struct slice parts[PARTS])
     struct buf was = l->sealed;
     l->sealed = *sealed;
     *sealed = was;
+    l->conn->loop->client_memory.bytes += l->sealed.cap;
+    l->conn->loop->client_memory.bytes -= was.cap;
     buf_reset(sealed);
     return ok;
 }

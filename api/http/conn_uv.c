@@ -91,7 +91,9 @@ static void weigh(struct conn *c)
 {
     size_t held =
         (c->in == NULL ? 0 : c->in->cap) + (c->x.request == NULL ? 0 : c->x.request->body.cap);
-    bool owes = c->n_writes > 0 || (held > CLIENT_MEMORY_FREE && c->state != CONN_BUSY);
+    bool large =
+        held > CLIENT_MEMORY_OWED || (c->x.request != NULL && request_is_large(c->x.request));
+    bool owes = c->n_writes > 0 || (large && c->state != CONN_BUSY);
     if (c->state != CONN_CLOSED) {
         client_memory_hold(&c->loop->client_memory, &c->x.client_held, held, owes);
     }
@@ -284,6 +286,7 @@ static void stream_out(struct conn *c)
     conn_send(c);
     if (c->state != CONN_CLOSED && c->n_writes > 0) {
         conn_wait(c, loop_seconds(c->loop->opts.send_ms));
+        weigh(c);
     }
 }
 
@@ -409,7 +412,7 @@ static void begin(struct conn *c, const struct http_head *head)
         refuse_guest(c);
         return;
     }
-    int rc = exchange_open(&c->x, head);
+    int rc = request_is_admitted(c->loop, head) ? exchange_open(&c->x, head) : E_NOMEM;
     if (rc != 0) {
         refuse(c, rc == E_NOMEM ? 503 : 400,
                rc == E_NOMEM ? "503 Service Unavailable" : "400 Bad Request");
@@ -669,6 +672,10 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
         receive_sealed(c, in);
     } else {
         receive(c, in);
+    }
+    /* One turn reads from many sockets: do not wait for its end. */
+    if (client_memory_overrun(&c->loop->client_memory)) {
+        conn_relieve(c->loop);
     }
 }
 

@@ -128,7 +128,10 @@ void read_barrier_turn(struct api_loop *a)
     if (list_empty(&g->released)) {
         return;
     }
-    for (int i = 0; i < LOOP_WAKES_PER_TURN && !list_empty(&g->released); i++) {
+    const uint64_t held_max = a->client_memory.bytes + client_memory_burst(&a->client_memory);
+    for (int i = 0;
+         i < LOOP_WAKES_PER_TURN && !list_empty(&g->released) && a->client_memory.bytes <= held_max;
+         i++) {
         struct request *r = read_barrier_request(g->released.next);
         void (*after)(struct request * r, int status) = r->wait.after;
         int status = r->wait.status;
@@ -174,6 +177,29 @@ static void on_call(struct request *r, int status)
     assert(status == r->wait.status);
     r->pending = 1; /* as any reply that a call waited for */
     request_go_on(r, read_barrier_go_on);
+}
+
+int read_barrier_suspend(struct request *r, struct list *queue, void (*then)(struct api_req *r))
+{
+    struct read_barrier *g = &r->loop->read_barrier;
+    assert(r->pending == 0 && r->in_call);
+    if (g->n >= READ_BARRIER_WAITING_MAX) {
+        return E_FULL;
+    }
+    list_push(queue, &r->wait.link);
+    r->wait.after = on_call;
+    r->wait.status = 0;
+    r->passed = then;
+    r->pending = 1;
+    g->n++;
+    return 0;
+}
+
+void read_barrier_resume(struct request *r)
+{
+    list_remove(&r->wait.link);
+    list_push(&r->loop->read_barrier.released, &r->wait.link);
+    loop_schedule(r->loop);
 }
 
 static void read_barrier_go_on_anyway(struct request *r)

@@ -17,6 +17,7 @@
 #include "registry/port.h"
 
 struct api_loop;
+struct api_req;
 struct request;
 
 enum { READ_BARRIER_WAITING_MAX = 65536 };
@@ -56,6 +57,10 @@ bool read_barrier_filled(struct api_loop *a);
 int read_barrier_wait(struct request *r,
                       bool consistent,
                       void (*after)(struct request *r, int status));
+/* Let the call @r wait in @queue, linked by r->wait.link, for something other than the leader.
+ * @then runs in a later turn after read_barrier_resume(). Returns 0, or E_FULL if too many wait. */
+int read_barrier_suspend(struct request *r, struct list *queue, void (*then)(struct api_req *r));
+void read_barrier_resume(struct request *r);
 /* @r goes away: it waits no longer. Harmless when it does not wait. */
 void read_barrier_leave(struct request *r);
 /* Answer @r, which may not go on because of @status. */

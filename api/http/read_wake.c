@@ -181,25 +181,33 @@ void read_recheck_rights(struct api_loop *a)
     }
 }
 
+/* False while so many answers wait to be sent that no further group may be evaluated. */
+static bool parked_has_memory(const struct api_loop *a)
+{
+    return blocking_answer_bytes(a->blocking) <= client_memory_burst(&a->client_memory);
+}
+
 void read_wake_turn(struct api_loop *a)
 {
     loop_sync(a);
     read_recheck_rights(a);
     struct group *g;
-    for (int i = 0; i < LOOP_LOOKS_PER_TURN && (g = blocking_take_dirty(a->blocking)) != NULL;
+    for (int i = 0; i < LOOP_LOOKS_PER_TURN && parked_has_memory(a) &&
+                    (g = blocking_take_dirty(a->blocking)) != NULL;
          i++) {
         parked_evaluate(a, g);
         group_unpin(g);
     }
     loop_sync(a);
     uint64_t now_ms = uv_now(a->uv);
-    for (int i = 0;
-         i < LOOP_LOOKS_PER_TURN && (g = blocking_take_signalled(a->blocking, now_ms)) != NULL;
+    for (int i = 0; i < LOOP_LOOKS_PER_TURN && parked_has_memory(a) &&
+                    (g = blocking_take_signalled(a->blocking, now_ms)) != NULL;
          i++) {
         parked_evaluate(a, g);
         group_unpin(g);
     }
-    for (int i = 0; i < LOOP_WAKES_PER_TURN; i++) {
+    const uint64_t held_max = a->client_memory.bytes + client_memory_burst(&a->client_memory);
+    for (int i = 0; i < LOOP_WAKES_PER_TURN && a->client_memory.bytes <= held_max; i++) {
         struct answer *answer;
         /* First the overdue ones: the rights of their clients may have changed, so that the answer
          * for the others of their group is not for them. */

@@ -206,6 +206,8 @@ static void reset(struct request *r)
 {
     run_ends(r);
     free_bufs(r);
+    r->loop->client_memory.bytes -= r->head_bytes;
+    r->head_bytes = 0;
     while (r->blocks != NULL) {
         struct block *next = r->blocks->next;
         free(r->blocks);
@@ -408,6 +410,18 @@ static uint64_t body_limit(const struct request *r)
                                                       : server->body_max;
 }
 
+bool request_is_admitted(const struct api_loop *a, const struct http_head *head)
+{
+    if (!client_memory_overrun(&a->client_memory)) {
+        return true;
+    }
+    size_t bytes = 2 * head->target.len; /* as it came, and decoded */
+    for (unsigned i = 0; i < head->n_fields; i++) {
+        bytes += sizeof head->fields[i] + head->fields[i].name.len + head->fields[i].value.len;
+    }
+    return bytes <= CLIENT_MEMORY_OWED;
+}
+
 int request_open(struct request *r, const struct http_head *head)
 {
     struct target t;
@@ -424,6 +438,10 @@ int request_open(struct request *r, const struct http_head *head)
     if (target_split(target, &t) != 0 || open_target(r, &t) != 0) {
         return E_PROTO;
     }
+    for (const struct block *b = r->blocks; b != NULL; b = b->next) {
+        r->head_bytes += b->size;
+    }
+    r->loop->client_memory.bytes += r->head_bytes;
     r->pub.token = find_token(r);
     r->pub.has_length = head->length > 0;
     r->body_announced = head->chunked ? 0 : head->length;

@@ -18,6 +18,12 @@ struct filter;
 
 enum { REQUEST_BLOCK = 2048 };
 
+/* Memory for the result of a write: api_await_memory(). */
+struct request_reservation {
+    size_t bytes;
+    bool granted;
+};
+
 struct request {
     struct api_req pub;
     struct list link; /* loop->requests */
@@ -41,6 +47,8 @@ struct request {
     struct slice missing_rule; /* would have granted what was denied last; may be empty */
     struct block *blocks;      /* the arena beyond `first` */
     size_t first_used;
+    size_t head_bytes; /* of @blocks, for the copy of the head; counted as client memory */
+    struct request_reservation reservation;
     struct list bufs;
     struct request_end *ends;              /* api_at_end(), in the arena */
     void (*authorized)(struct request *r); /* what follows authorize_request() */
@@ -85,9 +93,17 @@ void request_tick(struct api_loop *a);
 /* The client is gone: nobody will see the answer. Frees @r unless a reply is outstanding. */
 void request_detach(struct request *r);
 
+/* False if @head is large and client memory is far over its limit. A request that waits for the
+ * server cannot be closed to free memory, so it is refused beforehand. */
+bool request_is_admitted(const struct api_loop *a, const struct http_head *head);
 /* Take in the head: method, target, parameters, endpoint, limit of the body; what is kept is
  * copied. E_PROTO: the target is malformed: 400. */
 int request_open(struct request *r, const struct http_head *head);
+/* True when @r holds enough of an unfinished request to be closed for it if memory is short. */
+static inline bool request_is_large(const struct request *r)
+{
+    return r->head_bytes + r->body.cap > CLIENT_MEMORY_OWED;
+}
 /* As request_open() for a query that was parked under @target. */
 void request_reopen(struct request *r, struct slice target);
 /* The body is complete: answer, now or later. May free @r. */

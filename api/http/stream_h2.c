@@ -326,7 +326,9 @@ void h2_stream_begin(struct h2_stream *s, bool whole)
     }
     int rc = 0;
     if (status == 0) {
-        rc = exchange_open(&s->x, head);
+        /* One read can hold thousands of requests, and no stream is closed until it is done. */
+        const bool floods = client_memory_overrun(&a->client_memory) && !list_empty(&s->h2->fresh);
+        rc = !floods && request_is_admitted(a, head) ? exchange_open(&s->x, head) : E_NOMEM;
         status = rc == 0 ? 0 : rc == E_NOMEM ? 503 : 400;
         text = rc == E_NOMEM ? "503 Service Unavailable" : "400 Bad Request";
     } else {
@@ -345,6 +347,7 @@ void h2_stream_begin(struct h2_stream *s, bool whole)
         return;
     }
     s->coming = true;
+    stream_hold(s, 0, request_is_large(s->x.request));
     stream_wait(s, exchange_patience_s(&s->x));
     if (!request_too_long(s->x.request, head->length) && head->expect_continue) {
         static const char name[] = ":status", value[] = "100";
@@ -365,7 +368,7 @@ void h2_stream_body(struct h2_stream *s, struct slice bytes)
     if (!buf_ok(&r->body)) {
         (void)request_too_long(r, r->body_max + 1);
     } else if (!request_spools(r) || request_spool(r)) {
-        stream_hold(s, r->body.cap, r->body.cap > CLIENT_MEMORY_FREE);
+        stream_hold(s, r->body.cap, request_is_large(r));
         s->deadline_s = stream_now_s(s) + exchange_patience_s(&s->x);
     }
 }
