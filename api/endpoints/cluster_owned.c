@@ -178,6 +178,12 @@ static bool is_of_client(struct api_req *r, const struct reg_service *s)
     return reg_rules(r->server->store) >= 2 && owned_is_of_client(r, s);
 }
 
+/* Return true if agent/service/ID shows @s to the caller. */
+static bool is_readable(const struct api_req *r, const struct reg_service *s)
+{
+    return acl_may(r->acl, ACL_SERVICE, s->name, ACL_READ);
+}
+
 /* The instance has an id: the one that it is listed with, or a free one. */
 static void settle_service(struct api_req *r, struct reg_register *c, struct advice *a)
 {
@@ -197,7 +203,8 @@ static void settle_service(struct api_req *r, struct reg_register *c, struct adv
         c->service.id = listed ? api_copy(r, own.id) : apart(r, asked);
     }
     if (shared && !slice_eq(c->service.id, asked)) {
-        advise_shared_id(a, asked, other.address, c->service.id);
+        const struct slice at = is_readable(r, &other) ? other.address : SLICE_LIT("another host");
+        advise_shared_id(a, asked, at, c->service.id);
     }
 }
 
@@ -225,7 +232,8 @@ void owned_tell_apart(struct api_req *r,
         if (!slice_eq(was.address, address)) {
             advise_shared_id(a, c->service.id, was.address, slice_of(NULL, 0));
         }
-    } else if (reg_owned_find_other(r->reader, address, c->service.id, &was)) {
+    } else if (reg_owned_find_other(r->reader, address, c->service.id, &was) &&
+               is_readable(r, &was)) {
         advise_doubtful_id(a, c->service.id, was.address);
     }
     (void)reg_read_as(r->reader, as);
@@ -263,19 +271,22 @@ bool owned_ambiguous(struct api_req *r, struct slice asked, struct slice host, s
         buf_add_char(text, '@');
         buf_add_slice(text, s.address);
     }
-    (void)reg_read_as(r->reader, as);
-    reg_read_end(r->reader);
     struct rd it = rd_of(buf_slice(ids));
     bool several = rd_left(&it) > 0;
-    for (unsigned n = 0; rd_left(&it) > 0; n++) {
+    for (unsigned n = 0; n <= SHOWN_MAX && rd_left(&it) > 0;) {
         struct slice next = rd_bytes(&it);
-        if (n < SHOWN_MAX) {
+        if (!reg_owned_find(r->reader, next, NULL, &s) || !is_readable(r, &s)) {
+            continue;
+        }
+        if (n++ < SHOWN_MAX) {
             buf_add_str(text, ", ");
             buf_add_slice(text, next);
-        } else if (n == SHOWN_MAX) {
+        } else {
             buf_add_str(text, " ...");
         }
     }
+    (void)reg_read_as(r->reader, as);
+    reg_read_end(r->reader);
     if (several) {
         api_reply_error(r, 409,
                         "Several hosts have a service with the ID \"%.*s\". Say which one: %.*s",

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "api/endpoints/key_listing.h"
 #include "api/json/json.h"
 #include "registry/route_import.h"
 
@@ -283,7 +284,7 @@ bool handler_of_peer(const struct api_req *r)
 
 bool handler_lists_key(const struct api_req *r, struct slice key)
 {
-    return r->acl == NULL || !r->server->acl->key_list || acl_check(r->acl, ACL_KEY, key, ACL_LIST);
+    return !key_listing_of(r->server, r->acl, key).check_each_key;
 }
 
 bool handler_tags(const struct api_req *r, struct reg_list tags)
