@@ -364,6 +364,11 @@ static void conn_abort(struct exchange *x)
 
 static void conn_expire(struct exchange *x);
 
+static const uv_tcp_t *conn_socket(const struct exchange *x)
+{
+    return &conn_of(x)->tcp;
+}
+
 static const struct exchange_ways http1 = {.protocol = "HTTP/1.1",
                                            .answer = conn_answer,
                                            .waits = conn_waits,
@@ -373,7 +378,8 @@ static const struct exchange_ways http1 = {.protocol = "HTTP/1.1",
                                            .stream_end = conn_stream_end,
                                            .stream_ready = conn_stream_ready,
                                            .abort = conn_abort,
-                                           .expire = conn_expire};
+                                           .expire = conn_expire,
+                                           .socket = conn_socket};
 
 /* The bytes are no request: say so as Go's net/http does, and end. */
 static void refuse(struct conn *c, int status, const char *text)

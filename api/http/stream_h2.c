@@ -238,6 +238,11 @@ static void stream_expire(struct exchange *x)
     }
 }
 
+static const uv_tcp_t *stream_socket(const struct exchange *x)
+{
+    return &stream_of(x)->h2->conn->tcp;
+}
+
 static const struct exchange_ways http2 = {.answer = stream_answer,
                                            .waits = stream_waits,
                                            .stream = stream_stream,
@@ -246,7 +251,8 @@ static const struct exchange_ways http2 = {.answer = stream_answer,
                                            .stream_end = stream_end,
                                            .stream_ready = stream_ready,
                                            .abort = stream_abort,
-                                           .expire = stream_expire};
+                                           .expire = stream_expire,
+                                           .socket = stream_socket};
 
 /* ---- from its head to its end ---- */
 
