@@ -2,7 +2,6 @@
 #include "agent/acl_setup.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 
 #include "agent/propose.h"
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/log.h"
 #include "base/rand.h"
 #include "registry/acl_book.h"
@@ -28,26 +28,6 @@ static const char *const names[ACL_OWN_TOKENS] = {
 
 /* ---- the file ---- */
 
-static int acl_setup_write_file(const char *path, const char *text, struct errmsg *e)
-{
-    char fresh[PATH_MAX + 8];
-    (void)snprintf(fresh, sizeof fresh, "%s.tmp", path); /* fits */
-    int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    size_t n = strlen(text);
-    bool good = fd >= 0 && write(fd, text, n) == (ssize_t)n && fsync(fd) == 0;
-    int sys = errno;
-    if (fd >= 0 && close(fd) != 0 && good) {
-        good = false;
-        sys = errno;
-    }
-    if (good && rename(fresh, path) != 0) {
-        good = false;
-        sys = errno;
-    }
-    return good ? 0
-                : err_set(e, err_from_errno(sys), "cannot write \"%s\": %s", path, strerror(sys));
-}
-
 /* acl_config.keep */
 static int acl_setup_keep_tokens(void *arg, const struct acl_config *c, struct errmsg *e)
 {
@@ -60,8 +40,9 @@ static int acl_setup_keep_tokens(void *arg, const struct acl_config *c, struct e
     }
     char *text = json_dumps(root, JSON_INDENT(2));
     json_decref(root);
+    struct durable_file file = {.path = s->tokens};
     int rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-                          : acl_setup_write_file(s->tokens, text, e);
+                          : durable_replace(&file, slice_str(text), e);
     if (text != NULL) {
         explicit_bzero(text, strlen(text));
     }

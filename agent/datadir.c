@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/log.h"
 
 static int datadir_fail(struct errmsg *e, const char *what, const char *path)
@@ -33,7 +34,7 @@ static int make_path(const char *path, struct errmsg *e)
         }
         memcpy(part, path, i);
         part[i] = '\0';
-        if (mkdir(part, i == n ? 0700 : 0755) != 0 && errno != EEXIST) {
+        if (durable_mkdir(part, i == n ? 0700 : 0755) != 0) {
             return datadir_fail(e, "create", part);
         }
     }
@@ -158,6 +159,10 @@ int datadir_open(struct datadir *d, const char *path, struct errmsg *e)
     }
     rc = rc == 0 ? make_child(d->raft, e) : rc;
     rc = rc == 0 ? make_child(d->state, e) : rc;
+    /* At every start: an earlier one may have been killed between creating an entry and this. */
+    if (rc == 0 && !d->temporary && durable_sync_dir(d->path) != 0) {
+        rc = datadir_fail(e, "sync", d->path);
+    }
     if (rc != 0) {
         datadir_close(d);
     }
@@ -207,22 +212,21 @@ static int read_id(const char *file, char out[UUID_LEN + 1], struct errmsg *e)
     return 0;
 }
 
+static int datadir_store(const char *path, const char *text, struct errmsg *e)
+{
+    struct durable_file file = {.path = path, .suffix = ".new"};
+    const int rc = durable_replace(&file, slice_str(text), e);
+    if (rc != 0) {
+        err_prefix(e, "data directory");
+    }
+    return rc;
+}
+
 static int write_id(const char *file, const char *id, struct errmsg *e)
 {
-    char temporary[PATH_MAX + 8];
-    (void)snprintf(temporary, sizeof temporary, "%s.new", file);
-    FILE *f = fopen(temporary, "we");
-    if (f == NULL) {
-        return datadir_fail(e, "write", temporary);
-    }
-    bool ok = fprintf(f, "%s\n", id) > 0;
-    ok = fflush(f) == 0 && ok;
-    ok = fsync(fileno(f)) == 0 && ok;
-    ok = fclose(f) == 0 && ok;
-    if (!ok || rename(temporary, file) != 0) {
-        return datadir_fail(e, "write", file);
-    }
-    return 0;
+    char line[UUID_LEN + 2];
+    (void)snprintf(line, sizeof line, "%s\n", id); /* it fits */
+    return datadir_store(file, line, e);
 }
 
 int datadir_node_id(const struct datadir *d,
@@ -249,18 +253,16 @@ int datadir_node_id(const struct datadir *d,
     return strcmp(out, stored) == 0 ? 0 : write_id(file, out, e);
 }
 
-bool datadir_wants_own_name(const struct datadir *d)
+int datadir_wants_own_name(const struct datadir *d, bool *wants, struct errmsg *e)
 {
     char id[PATH_MAX];
     char mark[PATH_MAX];
     (void)snprintf(id, sizeof id, "%s/node-id", d->path); /* both fit */
     (void)snprintf(mark, sizeof mark, "%s/own-name", d->path);
     if (access(id, F_OK) != 0 && errno == ENOENT) {
-        int fd = open(mark, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-        if (fd >= 0) {
-            (void)close(fd); /* it is empty */
-        }
-        return true;
+        *wants = true;
+        return datadir_store(mark, "", e);
     }
-    return access(mark, F_OK) == 0;
+    *wants = access(mark, F_OK) == 0;
+    return 0;
 }

@@ -40,6 +40,6 @@ int datadir_node_id(const struct datadir *d,
 /* Must this server have a name of its own? Call it before datadir_node_id(). Those that began under
  * a version that only warned go on with the name of another: a cluster that lives with it must not
  * end by an upgrade. */
-bool datadir_wants_own_name(const struct datadir *d);
+int datadir_wants_own_name(const struct datadir *d, bool *wants, struct errmsg *e);
 
 #endif

@@ -252,9 +252,9 @@ static int process_serve(const struct config_sources *from,
     struct daemon_identity id;
     struct daemon *d = NULL;
     sigset_t set;
-    bool own_name = datadir_wants_own_name(dir);
-    int rc = daemon_identify(&id, c, dir, e);
-    if (rc != 0) {
+    bool own_name = false;
+    int rc = datadir_wants_own_name(dir, &own_name, e);
+    if (rc != 0 || (rc = daemon_identify(&id, c, dir, e)) != 0) {
         return rc;
     }
     (void)sigemptyset(&set); /* none of these can fail for the signals named */

@@ -17,6 +17,7 @@
 #include <zlib.h>
 
 #include "api/json/json.h"
+#include "base/durable.h"
 #include "base/duration.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -212,6 +213,22 @@ static void remove_folder(int dir, const char *path)
     (void)rmdir(path);                    /* somebody may have put something there */
 }
 
+/* Makes the captured files durable. Returns 0, or 1 after printing an error. */
+static int sync_captured(int dir, const char *path)
+{
+    bool good = true;
+    for (size_t i = 0; good && i <= SOURCES; i++) {
+        const int fd =
+            openat(dir, i < SOURCES ? sources[i].file : "index.json", O_RDONLY | O_CLOEXEC);
+        good = fd < 0 ? errno == ENOENT : fsync(fd) == 0;
+        if (fd >= 0) {
+            (void)close(fd); /* only synced */
+        }
+    }
+    good = good && durable_sync_dir(path) == 0 && durable_sync_parent(path) == 0;
+    return good ? 0 : cli_error("==> cannot write %s: %s", path, strerror(errno));
+}
+
 /* @path.tar.gz of all files, under the folder's own name. Returns 0, or 1 after a complaint. */
 static int pack_folder(int dir, const char *path, const char *archive)
 {
@@ -225,6 +242,7 @@ static int pack_folder(int dir, const char *path, const char *archive)
         good = good && pack_file(out, dir, folder, sources[i].file);
     }
     good = good && gzwrite(out, end, sizeof end) == (int)sizeof end;
+    good = good && gzflush(out, Z_FINISH) == Z_OK && durable_sync_file(fd, archive) == 0;
     int sys = errno;
     good = out != NULL && gzclose(out) == Z_OK && good;
     if (good) {
@@ -332,6 +350,9 @@ static int debug_capture(const struct cli_call *call,
     if (status == 0) {
         capture_followed(call, dir, duration / DEBUG_SECOND_NS);
         status = write_index(call, dir, version, duration);
+    }
+    if (status == 0 && !pack) {
+        status = sync_captured(dir, path);
     }
     if (status == 0 && pack) {
         status = pack_folder(dir, path, archive.p);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/durable.h"
 #include "cli/acl.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -30,7 +31,8 @@ static const struct flag login_flags[] = {
 static int keep_secret(const char *path, const char *secret)
 {
     FILE *f = fopen(path, "we");
-    bool good = f != NULL && fputs(secret, f) >= 0;
+    bool good = f != NULL && fputs(secret, f) >= 0 && fflush(f) == 0 &&
+                durable_sync_file(fileno(f), path) == 0;
     good = (f == NULL || fclose(f) == 0) && good;
     return good ? 0 : cli_error("Cannot write '%s': %s", path, strerror(errno));
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/rand.h"
 #include "cli/certificate.h"
 #include "cli/command.h"
@@ -36,7 +37,8 @@ static int save(const char *path, struct buf *text, mode_t mode)
     if (fd < 0) {
         return cli_error(errno == EEXIST ? "%s already exists." : "cannot write %s", path);
     }
-    bool ok = write(fd, text->p, text->len) == (ssize_t)text->len && fsync(fd) == 0;
+    bool ok =
+        write(fd, text->p, text->len) == (ssize_t)text->len && durable_sync_file(fd, path) == 0;
     ok = close(fd) == 0 && ok;
     return ok ? 0 : cli_error("cannot write %s", path);
 }

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "cli/command.h"
 #include "cli/input.h"
 
@@ -102,24 +103,12 @@ static int replace_file(const char *path, const struct buf *text)
 {
     struct stat st;
     char real[PATH_MAX]; /* it may be a link into a folder of such files */
-    char name[PATH_MAX];
+    struct errmsg e;
     if (realpath(path, real) == NULL || stat(real, &st) != 0) {
         return cli_error("cannot find %s: %s", path, strerror(errno));
     }
-    int n = snprintf(name, sizeof name, "%s.XXXXXX", real);
-    int fd = n > 0 && (size_t)n < sizeof name ? mkstemp(name) : -1;
-    FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
-    bool good = f != NULL && fchmod(fd, st.st_mode & 07777) == 0 &&
-                (fchown(fd, st.st_uid, st.st_gid) == 0 || geteuid() != 0) &&
-                fwrite(text->p, 1, text->len, f) == text->len;
-    good = f != NULL && fclose(f) == 0 && good && rename(name, real) == 0;
-    if (!good) {
-        (void)cli_error("cannot write %s: %s", path, strerror(errno));
-        if (fd >= 0) {
-            (void)unlink(name); /* it is of no use */
-        }
-    }
-    return good ? 0 : 1;
+    struct durable_file file = {.path = real, .suffix = ".rollcall-new", .access = &st};
+    return durable_replace(&file, buf_slice(text), &e) == 0 ? 0 : cli_error("%s", e.text);
 }
 
 /* Take the lines of @hook out of @text. Returns whether there were any. */

@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "cli/child_posix.h"
 
 const char *gateway_check_of(const char *format)
@@ -128,22 +129,6 @@ static int file_write_fresh(const struct gateway_file *f, struct slice text, str
     return rc;
 }
 
-/* Let the new name be on the disk. */
-static void sync_folder(const struct gateway_file *f)
-{
-    const char *slash = strrchr(f->target.p, '/');
-    const size_t n = slash == NULL ? 0 : (size_t)(slash - f->target.p) + 1;
-    struct buf folder = BUF_INIT;
-    buf_add(&folder, f->target.p, n);
-    file_add_name(&folder, ".", "");
-    const int fd = buf_ok(&folder) ? open(folder.p, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    if (fd >= 0) {
-        (void)fsync(fd); /* not every file system can; either file is a good one */
-        (void)close(fd); /* only read from */
-    }
-    buf_fini(&folder);
-}
-
 /* ---- checking ---- */
 
 /* @f->check with the new file's name, quoted if it needs that. */
@@ -224,8 +209,10 @@ int gateway_file_put(struct gateway_file *f, struct slice text, struct errmsg *e
     }
     if (rc != 0) {
         (void)unlink(f->fresh.p); /* it may have gone already */
-    } else {
-        sync_folder(f);
+    }
+    /* Also after a failed check, which has put the previous file back. */
+    if (durable_sync_parent(f->target.p) != 0 && rc == 0) {
+        rc = file_fault(f->target.p, e);
     }
     return rc;
 }

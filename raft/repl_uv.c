@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "raft/identity.h"
@@ -81,7 +82,7 @@ static int repl_start_peers(struct repl *repl, struct errmsg *e)
 
 static int repl_open_dir(struct repl *repl, struct errmsg *e)
 {
-    if (mkdir(repl->dir, 0700) != 0 && errno != EEXIST) {
+    if (durable_mkdir(repl->dir, 0700) != 0) {
         return err_set(e, err_from_errno(errno), "cannot make %s: %s", repl->dir, strerror(errno));
     }
     repl->lock_fd = open(repl->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

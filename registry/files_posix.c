@@ -1,5 +1,3 @@
-/* A small file is replaced in four steps: a temporary file, its sync, the new name, the sync of the
- * directory. */
 #include "registry/files.h"
 
 #include <errno.h>
@@ -9,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/log.h"
 
 int file_fail(struct errmsg *e, const char *doing, const char *path)
@@ -28,25 +27,20 @@ bool file_exists(const char *path)
     return access(path, F_OK) == 0;
 }
 
-static int sync_opened(const char *path, int flags, struct errmsg *e)
+int file_sync_dir(const char *dir, struct errmsg *e)
 {
-    int fd = open(path, flags | O_CLOEXEC);
+    return durable_sync_dir(dir) == 0 ? 0 : file_fail(e, "sync", dir);
+}
+
+int file_sync(const char *path, struct errmsg *e)
+{
+    int fd = open(path, O_RDWR | O_CLOEXEC);
     if (fd < 0) {
         return file_fail(e, "open", path);
     }
     int rc = fsync(fd) == 0 ? 0 : file_fail(e, "sync", path);
     (void)close(fd); /* synced, or failed */
     return rc;
-}
-
-int file_sync_dir(const char *dir, struct errmsg *e)
-{
-    return sync_opened(dir, O_RDONLY | O_DIRECTORY, e);
-}
-
-int file_sync(const char *path, struct errmsg *e)
-{
-    return sync_opened(path, O_RDWR, e);
 }
 
 static int copy_bytes(int in, int out)
@@ -86,45 +80,21 @@ int file_link(const char *from, const char *to, struct errmsg *e)
     return link(from, to) == 0 ? 0 : copy_file(from, to, e);
 }
 
-static int write_new(const char *path, struct slice bytes, struct errmsg *e)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return file_fail(e, "create", path);
-    }
-    errno = ENOSPC; /* what a short write means */
-    int rc = write(fd, bytes.p, bytes.len) == (ssize_t)bytes.len && fsync(fd) == 0
-                 ? 0
-                 : file_fail(e, "write", path);
-    (void)close(fd); /* synced, or failed */
-    return rc;
-}
-
 int file_store(const char *dir, const char *name, struct slice bytes, struct errmsg *e)
 {
     char path[FILE_PATH_SIZE];
-    char tmp[FILE_PATH_SIZE];
     struct errmsg why;
     int rc = file_join(path, dir, name, e);
-    if (rc == 0 && snprintf(tmp, sizeof tmp, "%s.tmp", path) >= (int)sizeof tmp) {
-        rc = err_set(e, E_TOOBIG, "path too long: \"%s\"", path);
-    }
     if (rc != 0) {
         return rc;
     }
-    rc = write_new(tmp, bytes, e);
-    if (rc == 0 && rename(tmp, path) != 0) {
-        rc = file_fail(e, "rename to", path);
-    }
-    if (rc != 0) {
-        (void)unlink(tmp); /* what stays is overwritten the next time */
-        return rc;
-    }
-    if (file_sync_dir(dir, &why) != 0) { /* either may be there after a crash */
+    struct durable_file file = {.path = path};
+    rc = durable_replace(&file, bytes, &why);
+    if (rc != 0 && file.renamed) { /* either may be there after a crash */
         log_fatal("registry", "A file cannot be replaced, ending: path=%s error=\"%s\"", path,
                   why.text);
     }
-    return 0;
+    return rc == 0 ? 0 : err_set(e, rc, "%s", why.text);
 }
 
 int file_load(const char *dir,

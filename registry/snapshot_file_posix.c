@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "registry/snapshot.h"
 #include "registry/snapshot_file.h"
 
@@ -72,8 +73,9 @@ int snapshot_file_add(struct snapshot_file *f, struct slice bytes, struct errmsg
     }
     f->len += bytes.len;
     if (f->len - f->flushed >= FLUSH_EACH) {
-        (void)sync_file_range(f->fd, (off_t)f->flushed, (off_t)(f->len - f->flushed),
-                              SYNC_FILE_RANGE_WRITE); /* what fails shows when it is synced */
+        if (durable_writeback(f->fd, f->flushed, f->len - f->flushed, SYNC_FILE_RANGE_WRITE) != 0) {
+            return write_failed(f, errno, e);
+        }
         f->flushed = f->len;
     }
     int rc = archive_reader_feed(f->reader, bytes, e);
@@ -111,22 +113,6 @@ void snapshot_file_drop(struct snapshot_file *f)
     }
 }
 
-/* The new name must outlive a power cut, too. */
-static int sync_folder_of(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char *dir = slash == NULL   ? strdup(".")
-                : slash == path ? strdup("/")
-                                : strndup(path, (size_t)(slash - path));
-    int fd = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
-    if (fd >= 0) {
-        (void)close(fd); /* only synced */
-    }
-    free(dir);
-    return rc == EINVAL ? 0 : rc; /* some file systems have nothing to sync there */
-}
-
 int snapshot_file_keep(struct snapshot_file *f, struct archive_meta *meta, struct errmsg *e)
 {
     uint64_t rows;
@@ -139,11 +125,8 @@ int snapshot_file_keep(struct snapshot_file *f, struct archive_meta *meta, struc
         rc = err_set(e, err_from_errno(errno), "Error renaming \"%s\" to \"%s\": %s", f->name,
                      f->path, strerror(errno));
     } else {
-        int sys = sync_folder_of(f->path);
-        rc = sys == 0 ? 0 : write_failed(f, sys, e);
-        if (rc != 0) {
-            (void)unlink(f->path); /* it might be gone after a power cut */
-        }
+        /* The file stays after a failure: it is complete, and may have replaced an older one. */
+        rc = durable_sync_parent(f->path) == 0 ? 0 : write_failed(f, errno, e);
         (void)close(f->fd); /* synced */
         snapshot_file_free(f);
         return rc;
@@ -188,7 +171,7 @@ static int64_t newest_before(DIR *d, int64_t limit)
 
 int snapshot_folder_make(const char *dir, struct errmsg *e)
 {
-    return mkdir(dir, 0700) == 0 || errno == EEXIST
+    return durable_mkdir(dir, 0700) == 0
                ? 0
                : err_set(e, err_from_errno(errno), "cannot make the folder \"%s\": %s", dir,
                          strerror(errno));

@@ -46,8 +46,9 @@ int audit_file_open(struct audit_file *f, int64_t now_ns, struct errmsg *e)
 
 void audit_file_close(struct audit_file *f)
 {
-    if (f->fd >= 0) {
-        (void)close(f->fd); /* what could be written was */
+    if (f->fd >= 0 && close(f->fd) != 0) { /* NFS reports failed writes here */
+        log_error("audit", "Audit records may be lost, as closing the file failed: error=\"%s\"",
+                  strerror(errno));
     }
     f->fd = -1;
 }

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
+
 static int posix_open(const char *path, int flags, mode_t mode)
 {
     return open(path, flags | O_CLOEXEC, mode);
@@ -39,19 +41,6 @@ static off_t posix_data(int fd, off_t at)
     return errno == ENXIO ? posix_size(fd) : at;
 }
 
-static int posix_sync_dir(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return -1;
-    }
-    int rc = fsync(fd);
-    int sys = errno;
-    (void)close(fd); /* read only: nothing to lose */
-    errno = sys;
-    return rc;
-}
-
 const struct file_ops file_ops_posix = {
     .open = posix_open,
     .close = close,
@@ -64,7 +53,7 @@ const struct file_ops file_ops_posix = {
     .data = posix_data,
     .rename = rename,
     .unlink = unlink,
-    .sync_dir = posix_sync_dir,
+    .sync_dir = durable_sync_dir,
 };
 
 /* Drop @done bytes from the front of the parts; returns how many parts are used up. */
@@ -128,25 +117,6 @@ int file_read(const struct file_ops *ops, int fd, void *p, size_t n, uint64_t at
     return 0;
 }
 
-static int replace_write(const struct file_ops *ops, const char *tmp, const void *p, size_t n)
-{
-    int fd = ops->open(tmp, O_WRONLY | O_CREAT | O_TRUNC, 0600);
-    if (fd < 0) {
-        return err_from_errno(errno);
-    }
-    char *bytes = NULL;
-    memcpy(&bytes, &p, sizeof bytes); /* iov_base is not const; pwritev only reads */
-    struct iovec iov = {bytes, n};
-    int rc = file_write_all(ops, fd, &iov, 1, 0, NULL);
-    if (rc == 0 && ops->fdatasync(fd) != 0) {
-        rc = err_from_errno(errno);
-    }
-    if (ops->close(fd) != 0 && rc == 0) {
-        rc = err_from_errno(errno);
-    }
-    return rc;
-}
-
 int file_replace(const struct file_ops *ops,
                  const char *dir,
                  const char *name,
@@ -154,22 +124,19 @@ int file_replace(const struct file_ops *ops,
                  size_t n,
                  struct errmsg *e)
 {
-    char tmp[4096];
     char path[4096];
-    if ((size_t)snprintf(tmp, sizeof tmp, "%s/%s.tmp", dir, name) >= sizeof tmp) {
+    if ((size_t)snprintf(path, sizeof path, "%s/%s", dir, name) >= sizeof path) {
         return err_set(e, E_INVAL, "the path %s is too long", dir);
     }
-    (void)snprintf(path, sizeof path, "%s/%s", dir, name); /* shorter than tmp */
-    int rc = replace_write(ops, tmp, p, n);
-    if (rc != 0) {
-        (void)ops->unlink(tmp); /* a leftover is overwritten next time */
-        return err_set(e, rc, "cannot write %s: %s", tmp, err_text(rc));
-    }
-    if (ops->rename(tmp, path) != 0 || ops->sync_dir(dir) != 0) {
-        rc = err_from_errno(errno);
-        return err_set(e, rc, "cannot replace %s: %s", path, err_text(rc));
-    }
-    return 0;
+    const struct durable_calls calls = {.open = ops->open,
+                                        .pwritev = ops->pwritev,
+                                        .sync = ops->fdatasync,
+                                        .close = ops->close,
+                                        .rename = ops->rename,
+                                        .unlink = ops->unlink,
+                                        .sync_dir = ops->sync_dir};
+    struct durable_file file = {.path = path, .calls = &calls};
+    return durable_replace(&file, slice_of(p, n), e);
 }
 
 int file_slurp(const struct file_ops *ops,

@@ -2,7 +2,6 @@
 #include "raft/net/keyring_file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
@@ -10,11 +9,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
+
 int keyring_file_read(const char *path, struct keyring_keys *keys, struct errmsg *e)
 {
     json_error_t why;
     if (access(path, F_OK) != 0) {
-        return E_NOTFOUND;
+        return errno == ENOENT
+                   ? E_NOTFOUND
+                   : err_set(e, err_from_errno(errno), "cannot read %s: %s", path, strerror(errno));
     }
     json_t *list = json_load_file(path, 0, &why);
     int rc = json_is_array(list) && json_array_size(list) > 0 ? 0 : E_INVAL;
@@ -32,28 +35,18 @@ static int fail(struct errmsg *e, const char *path)
     return err_set(e, err_from_errno(errno), "cannot write %s: %s", path, strerror(errno));
 }
 
-static bool put(int fd, const struct buf *text)
-{
-    return buf_ok(text) && write(fd, text->p, text->len) == (ssize_t)text->len && fsync(fd) == 0;
-}
-
 int keyring_file_write(const char *path, const struct keyring_keys *keys, struct errmsg *e)
 {
-    char temporary[PATH_MAX];
+    char directory[PATH_MAX];
     struct buf text = BUF_INIT;
-    int n = snprintf(temporary, sizeof temporary, "%s", path);
-    char *slash = n > 0 && n < PATH_MAX - 8 ? strrchr(temporary, '/') : NULL;
+    int n = snprintf(directory, sizeof directory, "%s", path);
+    char *slash = n > 0 && n < PATH_MAX - 8 ? strrchr(directory, '/') : NULL;
     if (slash == NULL) {
         return err_set(e, E_INVAL, "%s: not a path for a file", path);
     }
     *slash = '\0';
-    if (mkdir(temporary, 0700) != 0 && errno != EEXIST) {
-        return fail(e, temporary);
-    }
-    (void)snprintf(temporary, sizeof temporary, "%s.new", path); /* its length was looked at */
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return fail(e, temporary);
+    if (durable_mkdir(directory, 0700) != 0) {
+        return fail(e, directory);
     }
     for (unsigned i = 0; i < keys->n; i++) {
         char key[KEYRING_TEXT];
@@ -65,11 +58,12 @@ int keyring_file_write(const char *path, const struct keyring_keys *keys, struct
         explicit_bzero(key, sizeof key);
     }
     buf_add_str(&text, "]\n");
-    bool ok = put(fd, &text);
-    ok = close(fd) == 0 && ok;
+    struct durable_file file = {.path = path, .suffix = ".new"};
+    const int rc = buf_ok(&text) ? durable_replace(&file, buf_slice(&text), e)
+                                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     if (text.p != NULL) {
         explicit_bzero(text.p, text.cap);
     }
     buf_fini(&text);
-    return ok && rename(temporary, path) == 0 ? 0 : fail(e, path);
+    return rc;
 }

@@ -1,0 +1,60 @@
+/* File operations whose result survives a power failure.
+ *
+ * A new name is durable only after its directory is synced, so code that creates, renames or
+ * replaces a file or directory that must persist uses these functions. They keep no state and may
+ * be called from any thread. Except for durable_replace(), they return 0, or -1 and set errno. */
+#ifndef BASE_DURABLE_H_
+#define BASE_DURABLE_H_
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
+
+#include "base/err.h"
+#include "base/slice.h"
+
+/* The system calls of durable_replace(). The Raft log supplies its own to inject faults. */
+struct durable_calls {
+    int (*open)(const char *path, int flags, mode_t mode);
+    ssize_t (*pwritev)(int fd, const struct iovec *iov, int n, off_t at);
+    int (*sync)(int fd);
+    int (*close)(int fd);
+    int (*rename)(const char *from, const char *to);
+    int (*unlink)(const char *path);
+    int (*sync_dir)(const char *path);
+};
+
+struct durable_file {
+    const char *path;
+    const char *suffix;                /* of the temporary file; NULL: ".tmp" */
+    const struct stat *access;         /* mode and owner to copy; NULL: mode 0600 */
+    const struct durable_calls *calls; /* NULL: the real system calls */
+    bool renamed;                      /* result: the path names the new content */
+};
+
+/* Creates or replaces @file with @content: writes and syncs a temporary file, renames it, and syncs
+ * the directory. After a crash the file has either its old or its new content.
+ *
+ * After an error the file is unchanged, unless file->renamed is set. In that case the directory
+ * sync failed, and a crash may bring the old content back. */
+int durable_replace(struct durable_file *file, struct slice content, struct errmsg *e);
+
+/* Syncs the directory @path. Succeeds on a file system that has no directory sync. */
+int durable_sync_dir(const char *path);
+
+/* Syncs the directory that contains @path. */
+int durable_sync_parent(const char *path);
+
+/* Syncs the file @path, which is open as @fd, and its directory. Does nothing for a pipe, a
+ * terminal or a device. */
+int durable_sync_file(int fd, const char *path);
+
+/* Creates the directory @path and syncs its parent. Succeeds if @path already exists. */
+int durable_mkdir(const char *path, mode_t mode);
+
+/* Calls sync_file_range(), and succeeds where that call is unsupported or forbidden. A failure
+ * means that data was lost: the kernel reports a write error once, so a later fsync() succeeds. */
+int durable_writeback(int fd, uint64_t at, uint64_t size, unsigned flags);
+
+#endif
