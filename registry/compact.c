@@ -95,7 +95,12 @@ static int compact_copy(struct compact *c, struct errmsg *e)
         rc = compact_copy_to(c->reg, fd, block, e);
     }
     free(block);
-    (void)close(fd); /* synced later */
+    if (close(fd) != 0 && rc == 0) { /* a later sync would not report this error again */
+        rc = file_fail(e, "write", path);
+    }
+    if (rc == 0) {
+        rc = file_sync_dir(c->reg->dir, e); /* before a checkpoint names the file */
+    }
     return rc == 0 ? tables_open(&c->to, path, c->reg->map_size, c->reg->readers_max + READERS_OWN,
                                  false, e)
                    : rc;

@@ -79,7 +79,7 @@ static int open_received(struct reg *r, const char *path, struct fresh *f, struc
     if (rc != 0) {
         return rc;
     }
-    if ((rc = file_link(path, f->path, e)) != 0 ||
+    if ((rc = file_link(path, f->path, e)) != 0 || (rc = file_sync_dir(r->dir, e)) != 0 ||
         (rc = checkpoint_name_file(&f->c, r->dir, number, e)) != 0 ||
         (rc = tables_open(&f->tables, f->path, r->map_size, r->readers_max + READERS_OWN, false,
                           e)) != 0 ||

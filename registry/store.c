@@ -106,6 +106,10 @@ static int open_state(struct reg *r, struct errmsg *e)
     if (rc != 0 || (rc = undo_open(&r->undo, r->dir, e)) != 0 || (rc = open_tables(r, e)) != 0) {
         return rc;
     }
+    rc = file_sync_dir(r->dir, e); /* any of these files may be new */
+    if (rc != 0) {
+        return rc;
+    }
     bool other_version = r->durable.tables != TABLE_COUNT;
     if (other_version) {
         derived_renew(r->tables);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/durable.h"
 #include "registry/tables_lmdb.h"
 
 enum { ROOTS = 2, PIECE = 8 * 1024 * 1024, REST_MAX_NS = 100 * 1000 * 1000 };
@@ -108,40 +109,62 @@ uint64_t tables_on_disk(struct tables *t)
     return fstat(tables_fd(t), &st) == 0 ? (uint64_t)st.st_blocks * BLOCK : 0;
 }
 
-/* Begin and end writing one piece after another. A file system that cannot do that is no failure:
- * the sync that follows writes it all. */
-static int write_pieces(int fd, uint64_t from, uint64_t size)
+static int write_piece_at(int fd, uint64_t at)
 {
     const unsigned all =
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    for (uint64_t at = from; at < from + size; at += PIECE) {
-        uint64_t began_ns = clock_mono_ns();
-        if (sync_file_range(fd, (off_t)at, PIECE, all) != 0) {
-            return errno == EIO || errno == ENOSPC ? errno : 0;
-        }
-        uint64_t took_ns = clock_mono_ns() - began_ns;
-        const struct timespec rest = {.tv_nsec =
-                                          (long)(took_ns < REST_MAX_NS ? took_ns : REST_MAX_NS)};
-        if (took_ns > REST_MAX_NS / 1000) { /* there was something to write */
-            (void)nanosleep(&rest, NULL);   /* a shorter one does no harm */
-        }
+    return durable_writeback(fd, at, PIECE, all) == 0 ? 0 : errno;
+}
+
+/* Leaves the disk to the log for as long as the piece begun at @began_ns took. */
+static void rest_after_piece(uint64_t began_ns)
+{
+    uint64_t took_ns = clock_mono_ns() - began_ns;
+    const struct timespec rest = {.tv_nsec = (long)(took_ns < REST_MAX_NS ? took_ns : REST_MAX_NS)};
+    if (took_ns > REST_MAX_NS / 1000) { /* there was something to write */
+        (void)nanosleep(&rest, NULL);   /* a shorter one does no harm */
     }
-    return 0;
 }
 
 int disk_write(int fd, uint64_t at, uint64_t size)
 {
-    return tables_code(write_pieces(fd, at, size));
+    int sys = 0;
+    for (uint64_t done = 0; sys == 0 && done < size; done += PIECE) {
+        const uint64_t began_ns = clock_mono_ns();
+        sys = write_piece_at(fd, at + done);
+        rest_after_piece(began_ns);
+    }
+    return tables_code(sys);
 }
 
+/* The kernel reports a write error to one call only, and two threads can make a checkpoint. The
+ * lock and the saved error keep one thread's sync from succeeding after the other got the error. */
 int tables_write(struct tables *t)
 {
-    return disk_write(tables_fd(t), 0, tables_extent(t));
+    const uint64_t size = tables_extent(t);
+    int sys = 0;
+    for (uint64_t at = 0; sys == 0 && at < size; at += PIECE) {
+        pthread_mutex_lock(&t->sync_lock);
+        const uint64_t began_ns = clock_mono_ns();
+        if (t->sync_error == 0) {
+            t->sync_error = write_piece_at(tables_fd(t), at);
+        }
+        sys = t->sync_error;
+        pthread_mutex_unlock(&t->sync_lock);
+        rest_after_piece(began_ns);
+    }
+    return tables_code(sys);
 }
 
 int tables_sync(struct tables *t)
 {
-    return tables_code(mdb_env_sync(t->env, 1));
+    pthread_mutex_lock(&t->sync_lock);
+    if (t->sync_error == 0) {
+        t->sync_error = mdb_env_sync(t->env, 1);
+    }
+    const int sys = t->sync_error;
+    pthread_mutex_unlock(&t->sync_lock);
+    return tables_code(sys);
 }
 
 int tables_copy(struct tables *t, int fd, struct errmsg *e)

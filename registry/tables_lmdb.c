@@ -152,6 +152,7 @@ int tables_open(struct tables **out,
     atomic_init(&t->copies, 0);
     atomic_init(&t->written, 0);
     (void)pthread_mutex_init(&t->tail_lock, NULL); /* fails only for attributes */
+    (void)pthread_mutex_init(&t->sync_lock, NULL);
     int rc = mdb_env_create(&t->env);
     if (rc == 0) {
         rc = mdb_env_set_mapsize(t->env, map_size);
@@ -202,6 +203,7 @@ void tables_unref(struct tables *t)
         past_pending_fini(&t->past);
         past_tail_fini(t);
         pthread_mutex_destroy(&t->tail_lock);
+        pthread_mutex_destroy(&t->sync_lock);
         free(t);
     }
 }

@@ -37,6 +37,8 @@ struct tables {
     MDB_env *env;
     atomic_uint refs;
     MDB_dbi dbi[TABLE_COUNT];
+    pthread_mutex_t sync_lock; /* serializes the calls that can report a write error */
+    int sync_error;            /* the first such error; it is permanent */
     /* tables_aside_lmdb.c; the writer's alone. */
     MDB_dbi aside[TABLE_COUNT]; /* 0: not open */
     uint64_t aside_number;      /* whose they are */

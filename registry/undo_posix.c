@@ -196,12 +196,31 @@ int undo_keep(struct undo *u, int from, struct errmsg *e)
 
 /* ---- putting back ---- */
 
-/* The group at u->end, read into @in. False: there is none, or it is not whole. */
-static bool read_group(const struct undo *u, struct buf *in, uint32_t *n)
+/* Reads @size bytes at @at. Returns false at the end of the file, or after setting *@sys. */
+static bool undo_read(const struct undo *u, char *to, size_t size, uint64_t at, int *sys)
+{
+    while (size > 0) {
+        const ssize_t n = pread(u->fd, to, size, (off_t)at);
+        if (n < 0 && errno == EINTR) {
+            continue;
+        }
+        if (n <= 0) {
+            *sys = n < 0 ? errno : 0;
+            return false;
+        }
+        to += n;
+        size -= (size_t)n;
+        at += (uint64_t)n;
+    }
+    return true;
+}
+
+/* The group at u->end, read into @in. False: there is none, it is not whole, or *@sys is set. */
+static bool read_group(const struct undo *u, struct buf *in, uint32_t *n, int *sys)
 {
     buf_reset(in);
     char *to = buf_reserve(in, GROUP_HEAD + (size_t)GROUP_PAGES * u->page_size);
-    if (to == NULL || pread(u->fd, to, GROUP_HEAD, (off_t)u->end) != GROUP_HEAD) {
+    if (to == NULL || !undo_read(u, to, GROUP_HEAD, u->end, sys)) {
         return false;
     }
     struct rd r = rd_of(slice_of(to, GROUP_HEAD));
@@ -212,7 +231,7 @@ static bool read_group(const struct undo *u, struct buf *in, uint32_t *n)
         return false;
     }
     size_t size = (size_t)*n * u->page_size;
-    if (pread(u->fd, to + GROUP_HEAD, size, (off_t)(u->end + GROUP_HEAD)) != (ssize_t)size) {
+    if (!undo_read(u, to + GROUP_HEAD, size, u->end + GROUP_HEAD, sys)) {
         return false;
     }
     bool whole = true;
@@ -234,7 +253,7 @@ int undo_restore(struct undo *u,
     uint32_t n;
     int sys = 0;
     undo_begin(u, salt, root);
-    while (sys == 0 && read_group(u, &in, &n)) {
+    while (sys == 0 && read_group(u, &in, &n, &sys)) {
         struct rd r = rd_of(slice_of(in.p + GROUP_FIXED, GROUP_HEAD - GROUP_FIXED));
         for (uint32_t i = 0; i < n && sys == 0; i++) {
             uint64_t page = rd_u64(&r);
