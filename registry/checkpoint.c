@@ -40,7 +40,9 @@ static int pin_new(struct reg *r, struct tx **out, struct checkpoint *c, struct 
     int rc = checkpoint_hold(r->tables, &pin, e);
     if (rc == 0) {
         rc = tables_root(pin, &c->root);
-        rc = rc == 0 ? 0 : err_set(e, rc, "cannot read the root page: %s", err_text(rc));
+        rc = rc == 0 ? 0
+                     : err_set(e, rc, "cannot extend the state file or read its root page: %s",
+                               err_text(rc));
     }
     turn_give(&r->turn);
     if (rc == 0 && tx_get(pin, T_META, state_key, &v)) {

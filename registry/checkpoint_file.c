@@ -123,7 +123,7 @@ int checkpoint_inspect(const char *path,
     if (stat(path, &st) == 0 && st.st_size == 0) { /* to LMDB that is a file yet to be made */
         return err_set(e, E_CORRUPT, "\"%s\" is empty", path);
     }
-    int rc = tables_open(&t, path, (uint64_t)16 << 30, 4, true, e);
+    int rc = tables_open(&t, path, TABLES_MAP_FILE, 4, true, e);
     if (rc != 0) {
         return rc;
     }

@@ -39,7 +39,9 @@ int file_load(const char *dir,
 /* Which file it is: a copy, also one that keeps all times, is another one. */
 struct file_id {
     uint64_t inode;
-    int64_t born_ns; /* 0: the file system does not tell */
+    /* The birth time. Without one, the inode's generation number, which also differs between files
+     * that get the same inode. 0: the file system has neither. */
+    int64_t born_ns;
 };
 int file_identify(const char *path, struct file_id *out, struct errmsg *e);
 

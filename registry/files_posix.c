@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -117,16 +119,32 @@ int file_load(const char *dir,
     return rc;
 }
 
+/* Returns 0 if the file system has no generation numbers. */
+static int64_t inode_generation(const char *path)
+{
+    long generation = 0; /* The request is declared with a long, but file systems store an int. */
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    const bool known = ioctl(fd, FS_IOC_GETVERSION, &generation) == 0;
+    (void)close(fd); /* only read */
+    return known ? generation : 0;
+}
+
 int file_identify(const char *path, struct file_id *out, struct errmsg *e)
 {
-    struct statx st;
-    if (statx(AT_FDCWD, path, 0, STATX_INO | STATX_BTIME, &st) != 0) {
+    struct stat st;
+    struct statx more; /* statx() may omit any field, and some container runtimes forbid it. */
+    if (stat(path, &st) != 0) {
         return file_fail(e, "look at", path);
     }
-    bool born = (st.stx_mask & STATX_BTIME) != 0;
-    *out = (struct file_id){
-        .inode = st.stx_ino,
-        .born_ns = born ? st.stx_btime.tv_sec * 1000000000 + st.stx_btime.tv_nsec : 0,
-    };
+    *out = (struct file_id){.inode = st.st_ino};
+    if (statx(AT_FDCWD, path, 0, STATX_BTIME, &more) == 0 && (more.stx_mask & STATX_BTIME) != 0) {
+        out->born_ns = more.stx_btime.tv_sec * 1000000000 + more.stx_btime.tv_nsec;
+    }
+    if (out->born_ns == 0) {
+        out->born_ns = inode_generation(path);
+    }
     return 0;
 }

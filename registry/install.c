@@ -62,12 +62,14 @@ static void install_drop_fresh(struct reg *r, struct fresh *f)
 static int make_ours(struct fresh *f, struct errmsg *e)
 {
     derived_renew(f->tables);
-    int rc = tables_sync(f->tables);
+    int rc = checkpoint_hold(f->tables, &f->pin, e);
     if (rc != 0) {
+        return rc;
+    }
+    if ((rc = tables_root(f->pin, &f->c.root)) != 0 || (rc = tables_sync(f->tables)) != 0) {
         return err_set(e, rc, "cannot sync \"%s\": %s", f->path, err_text(rc));
     }
-    rc = checkpoint_hold(f->tables, &f->pin, e);
-    return rc == 0 ? tables_root(f->pin, &f->c.root) : rc;
+    return 0;
 }
 
 /* A second name: the one that it was received under must stay until all is well. */

@@ -73,8 +73,7 @@ static int go_back(struct reg *r, struct errmsg *e)
     if (rc != 0 || own) {
         return rc;
     }
-    rc = checkpoint_verify(r->dir, c, e);
-    return rc == 0 ? checkpoint_go_back(r, e) : rc;
+    return checkpoint_verify(r->dir, c, e);
 }
 
 static int open_tables(struct reg *r, struct errmsg *e)

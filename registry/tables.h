@@ -58,14 +58,19 @@ struct tables; /* the environment; any thread may hold a reference */
 struct tx;
 
 /* Open the file @path (made when missing); the caller has the first reference. @read_only: for
- * inspecting a copy that nobody writes to (no lock file). A file that ends before its last page is
+ * inspecting a copy that nobody writes to (no lock file). A file that lacks a page in use is
  * E_CORRUPT: reading it would end the process. A process must not open a file twice. */
+enum { TABLES_MAP_FILE = 1 }; /* as @map_size: LMDB then maps just the existing pages */
 int tables_open(struct tables **out,
                 const char *path,
                 uint64_t map_size,
                 unsigned readers_max,
                 bool read_only,
                 struct errmsg *e);
+
+/* Checks that every page is either in use once or listed as free once. It reads all pages in use,
+ * and nobody may write meanwhile. E_CORRUPT, E_NOMEM, E_IO. */
+int tables_check_pages(struct tables *t, struct errmsg *e);
 
 /* What leads to all that one transaction sees: the head of its root page. While a reader stays at
  * that transaction none of its pages is written again, so whoever puts the root back finds it
@@ -77,7 +82,8 @@ struct tables_root {
     uint32_t page_size;
     char head[ROOT_HEAD];
 };
-/* That of @tx, a reader's, which has begun. No write may have been committed since. E_IO. */
+/* That of @tx, a reader's, which has begun. No write may have been committed since, or be under
+ * way. Also extends the file to its last page, which LMDB may not have written. E_IO, E_NOSPACE. */
 int tables_root(struct tx *tx, struct tables_root *out);
 /* Make @root the newest transaction of the file @fd, which is not open otherwise. Returns errno. */
 int tables_go_back(int fd, const struct tables_root *root);
@@ -170,7 +176,7 @@ bool tx_any(struct tx *tx, enum table t, struct slice prefix);
  * @durable, or later, with what is between the two in "undo": give the place of free pages back to
  * the disk, at least @run side by side (1 to 256), until @until_ns (monotonic) or some ms later. It
  * begins at the page *@next, which moves on, in the end to UINT64_MAX; *@given rises by the bytes.
- * E_UNSUPPORTED: files have no holes here; E_NOMEM, E_IO. */
+ * E_UNSUPPORTED: files have no holes here, or the readers are unknown; E_NOMEM, E_IO. */
 int tables_give_back(struct tables *t,
                      uint64_t durable,
                      uint64_t run,

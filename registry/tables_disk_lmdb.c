@@ -31,11 +31,25 @@ uint64_t tx_number(const struct tx *tx)
     return mdb_txn_id(tx->txn);
 }
 
+/* A complete file opens without a page audit, and older versions accept no other copy. */
+static int extend_to_last_page(struct tables *t)
+{
+    struct stat st;
+    const off_t size = (off_t)tables_extent(t);
+    if (fstat(tables_fd(t), &st) != 0 ||
+        (st.st_size < size && ftruncate(tables_fd(t), size) != 0)) {
+        return errno;
+    }
+    return 0;
+}
+
 int tables_root(struct tx *tx, struct tables_root *out)
 {
     MDB_stat st;
+    unsigned flags = 0;
     int rc = mdb_env_stat(tx->t->env, &st);
-    if (rc != 0) {
+    if (rc != 0 || (rc = mdb_env_get_flags(tx->t->env, &flags)) != 0 ||
+        ((flags & MDB_RDONLY) == 0 && (rc = extend_to_last_page(tx->t)) != 0)) {
         return tables_code(rc);
     }
     out->txn = tx_number(tx);
@@ -75,6 +89,8 @@ void tx_freed(struct tx *tx,
     tables_must(mdb_cursor_open(tx->txn, 0, &c), "read (free pages)");
     int rc = mdb_cursor_get(c, &key, &value, MDB_SET_RANGE);
     for (; rc == 0; rc = mdb_cursor_get(c, &key, &value, MDB_NEXT)) {
+        const bool sized = key.mv_size == sizeof txn && value.mv_size >= sizeof txn;
+        tables_must(sized ? 0 : MDB_CORRUPTED, "read (free pages)");
         memcpy(&txn, key.mv_data, sizeof txn);
         if (txn > to) {
             break;
@@ -82,6 +98,7 @@ void tx_freed(struct tx *tx,
         size_t n;
         const char *at = value.mv_data;
         memcpy(&n, at, sizeof n);
+        tables_must(n < value.mv_size / sizeof n ? 0 : MDB_CORRUPTED, "read (free pages)");
         for (size_t i = 1; i <= n; i++) {
             size_t page;
             memcpy(&page, at + i * sizeof page, sizeof page);

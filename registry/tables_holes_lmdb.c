@@ -6,25 +6,47 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "registry/tables_lmdb.h"
 
 enum { RUN_MAX = 256 /* pages at once: some ms */ };
 
-/* One line of LMDB's list of readers: process, thread, transaction. */
+struct reader_list {
+    uint64_t oldest; /* UINT64_MAX: no active reader so far */
+    bool heading;    /* has been seen */
+    bool unknown;    /* a line had another format */
+};
+
+/* The list has a heading, then a line for each reader: process, thread, and transaction or "-". */
 static int on_reader(const char *line, void *arg)
 {
-    uint64_t *oldest = arg;
-    int pid;
-    size_t thread;
-    size_t txn;
-    if (sscanf(line, "%d %zx %zu", &pid, &thread, &txn) == 3 && txn < *oldest) {
-        *oldest = txn;
+    struct reader_list *list = arg;
+    char txn[20];
+    int end = 0;
+    if (!list->heading) {
+        (void)sscanf(line, " pid thread txnid %n", &end); /* end shows whether it matched */
+        list->heading = true;
+    } else if (sscanf(line, " %*[0-9] %*[0-9a-f] %19[0-9] %n", txn, &end) == 1) {
+        const uint64_t number = strtoull(txn, NULL, 10);
+        list->oldest = number < list->oldest ? number : list->oldest;
+    } else {
+        (void)sscanf(line, " %*[0-9] %*[0-9a-f] - %n", &end); /* likewise */
     }
+    list->unknown = list->unknown || end == 0 || line[end] != '\0';
     return 0;
+}
+
+bool tables_oldest_reader(struct tables *t, uint64_t *txn)
+{
+    struct reader_list list = {.oldest = UINT64_MAX};
+    const int rc = mdb_reader_list(t->env, on_reader, &list);
+    *txn = list.oldest;
+    return rc >= 0 && !list.unknown && list.oldest != UINT64_MAX;
 }
 
 /* A bit for each page. */
@@ -59,12 +81,16 @@ static int find_free(struct tables *t, uint64_t durable, uint64_t pages, struct 
     memset(bits, 0, pages / 8 + 1);
     f->count = pages;
     tx_read_begin(tx);
-    uint64_t oldest = tx_number(tx);
-    if (mdb_reader_list(t->env, on_reader, &oldest) >= 0 && oldest > 0) {
+    uint64_t oldest;
+    const bool known = tables_oldest_reader(t, &oldest) && oldest <= tx_number(tx);
+    if (known && oldest > 0) {
         tx_freed(tx, 0, oldest == durable ? oldest : oldest - 1, on_free, f);
     }
     tx_read_free(tx);
-    return 0;
+    if (!known) {
+        log_warn("registry", "Not punching holes: LMDB's reader list has an unknown format");
+    }
+    return known ? 0 : E_UNSUPPORTED;
 }
 
 /* 0, or errno. */

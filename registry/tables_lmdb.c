@@ -114,7 +114,8 @@ static int open_tables(struct tables *t, bool read_only)
     return mdb_txn_commit(txn);
 }
 
-/* The tree may lie anywhere up to the last page that the root page names. */
+/* A file may end before its last page, but only if all missing pages are free. Reading a missing
+ * page through the mapping would end the process with SIGBUS. */
 static int check_complete(struct tables *t)
 {
     MDB_envinfo info;
@@ -130,7 +131,7 @@ static int check_complete(struct tables *t)
         return errno;
     }
     uint64_t pages = (uint64_t)info.me_last_pgno + 1;
-    return pages <= (uint64_t)file.st_size / st.ms_psize ? 0 : MDB_CORRUPTED;
+    return pages <= (uint64_t)file.st_size / st.ms_psize ? 0 : tables_audit(t);
 }
 
 static int load_sums(struct tables *t, struct errmsg *e);
@@ -166,7 +167,7 @@ int tables_open(struct tables **out,
     if (rc == 0) {
         rc = mdb_env_open(t->env, path, flags, 0600);
     }
-    if (rc == 0 && read_only) {
+    if (rc == 0) {
         rc = check_complete(t);
     }
     if (rc == 0) {
@@ -185,6 +186,12 @@ int tables_open(struct tables **out,
     }
     *out = t;
     return 0;
+}
+
+int tables_check_pages(struct tables *t, struct errmsg *e)
+{
+    const int rc = tables_audit(t);
+    return rc == 0 ? 0 : err_set(e, tables_code(rc), "page audit: %s", mdb_strerror(rc));
 }
 
 struct tables *tables_ref(struct tables *t)

@@ -77,6 +77,11 @@ struct tx {
 
 /* One of our codes for one of LMDB's, or for an errno. */
 int tables_code(int rc);
+/* tables_audit_lmdb.c: tables_check_pages() with one of LMDB's codes. It needs only t->env. */
+int tables_audit(struct tables *t);
+/* Sets *@txn to the oldest transaction that any reader uses. The caller must have an active reader.
+ * Returns false if LMDB's reader list has an unknown format. */
+bool tables_oldest_reader(struct tables *t, uint64_t *txn);
 /* The row is about to be written; or more than a row. */
 void follow_row(struct tables *t, enum table in, struct slice key);
 void follow_lost(struct tables *t);
