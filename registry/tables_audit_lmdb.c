@@ -5,6 +5,7 @@
  * The file is read with pread() and every offset is checked, so a damaged file cannot cause a
  * crash. The structs below are version 1 of LMDB's file format, with 64-bit page numbers. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -85,8 +86,11 @@ static int audit_claim(struct page_audit *a, uint64_t page, bool in_use)
 static int audit_overflow(struct page_audit *a, uint64_t first, uint64_t size)
 {
     struct page_header header = {0};
-    int rc = audit_claim(a, first, true);
-    if (rc != 0 || (rc = audit_read(a, &header, sizeof header, first * a->page_size)) != 0) {
+    if (audit_claim(a, first, true) != 0) {
+        return MDB_CORRUPTED;
+    }
+    int rc = audit_read(a, &header, sizeof header, first * a->page_size);
+    if (rc != 0) {
         return rc;
     }
     if (header.number != first || (header.flags & PAGE_KINDS) != PAGE_OVERFLOW ||
@@ -119,6 +123,26 @@ static int audit_free_record(struct page_audit *a, uint64_t at, uint64_t size)
     return rc;
 }
 
+static uint64_t child_page(struct node_header node)
+{
+    return (uint64_t)node.flags << 32 | node.size;
+}
+
+/* Starts reading all children of the branch @page, which may be scattered over the file. */
+static void audit_prefetch(const struct page_audit *a, const char *page, size_t offsets_end)
+{
+    uint16_t offset;
+    struct node_header node;
+    for (size_t at = sizeof(struct page_header); at < offsets_end; at += sizeof offset) {
+        memcpy(&offset, page + at, sizeof offset);
+        if (offset + sizeof node <= a->page_size) {
+            memcpy(&node, page + offset, sizeof node);
+            (void)posix_fadvise(a->fd, (off_t)(child_page(node) * a->page_size),
+                                (off_t)a->page_size, POSIX_FADV_WILLNEED); /* only a hint */
+        }
+    }
+}
+
 static int audit_tree(struct page_audit *a, enum tree_kind kind, uint64_t number, unsigned depth);
 
 /* Follows the node at @offset of @page, whose header has been checked. */
@@ -135,10 +159,13 @@ static int audit_node(struct page_audit *a,
     }
     memcpy(&header, page, sizeof header);
     memcpy(&node, page + offset, sizeof node);
-    if ((header.flags & PAGE_BRANCH) != 0) {
-        return audit_tree(a, kind, (uint64_t)node.flags << 32 | node.size, depth + 1);
-    }
     const uint64_t value = offset + sizeof node + node.key_size;
+    if (value > a->page_size) {
+        return MDB_CORRUPTED;
+    }
+    if ((header.flags & PAGE_BRANCH) != 0) {
+        return audit_tree(a, kind, child_page(node), depth + 1);
+    }
     uint64_t value_in_file = header.number * a->page_size + value;
     if (value + (node.flags == NODE_OVERFLOW ? sizeof(uint64_t) : node.size) > a->page_size) {
         return MDB_CORRUPTED;
@@ -181,6 +208,9 @@ static int audit_page(struct page_audit *a,
         header.offsets_end > a->page_size) {
         return MDB_CORRUPTED;
     }
+    if (page_kind == PAGE_BRANCH) {
+        audit_prefetch(a, page, header.offsets_end);
+    }
     int rc = 0;
     uint16_t offset;
     for (size_t at = sizeof header; rc == 0 && at < header.offsets_end; at += sizeof offset) {
@@ -217,14 +247,14 @@ int tables_audit(struct tables *t)
     MDB_stat st;
     struct stat file;
     struct meta_page meta = {0};
-    int rc = mdb_env_info(t->env, &info);
-    if (rc != 0 || (rc = mdb_env_stat(t->env, &st)) != 0) {
-        return rc;
+    if (mdb_env_info(t->env, &info) != 0 || mdb_env_stat(t->env, &st) != 0) {
+        return EINVAL; /* They fail only without an environment. */
     }
     if (fstat(tables_fd(t), &file) != 0) {
         return errno;
     }
-    if (st.ms_psize < PAGE_SIZE_MIN || st.ms_psize > PAGE_SIZE_MAX) {
+    if (st.ms_psize < PAGE_SIZE_MIN || st.ms_psize > PAGE_SIZE_MAX ||
+        st.ms_psize % PAGE_SIZE_MIN != 0) {
         return MDB_CORRUPTED;
     }
     struct page_audit a = {.fd = tables_fd(t),
@@ -233,7 +263,7 @@ int tables_audit(struct tables *t)
                            .pages = (uint64_t)info.me_last_pgno + 1,
                            .file_pages = (uint64_t)file.st_size / st.ms_psize,
                            .claimed = META_PAGES};
-    rc = audit_read(&a, &meta, sizeof meta, a.txn % META_PAGES * a.page_size);
+    int rc = audit_read(&a, &meta, sizeof meta, a.txn % META_PAGES * a.page_size);
     if (rc != 0) {
         return rc;
     }

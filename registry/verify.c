@@ -34,9 +34,9 @@ static int verify_file(void *path, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    rc = verify_sums(t, e);
+    rc = tables_check_pages(t, e); /* First: it finds most damage without the risk of a crash. */
     if (rc == 0) {
-        rc = tables_check_pages(t, e);
+        rc = verify_sums(t, e);
     }
     tables_unref(t);
     return rc;
