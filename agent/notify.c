@@ -2,11 +2,15 @@
 #include "agent/notify.h"
 
 #include <errno.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -30,5 +34,50 @@ void notify(const char *state)
     }
     if (fd >= 0) {
         (void)close(fd); /* a datagram socket keeps nothing back */
+    }
+}
+
+/* ---- extending the start timeout ---- */
+
+enum { EXTEND_FIRST_S = 1, EXTEND_EVERY_S = 5, EXTEND_TOTAL_S = 3600 };
+
+static struct {
+    pthread_t thread;
+    sem_t started;
+    bool running;
+} extender;
+
+static void *extend_timeout(void *arg)
+{
+    struct timespec due;
+    (void)clock_gettime(CLOCK_MONOTONIC, &due); /* cannot fail for this clock */
+    const time_t end = due.tv_sec + EXTEND_TOTAL_S;
+    due.tv_sec += EXTEND_FIRST_S;
+    while (due.tv_sec < end && sem_clockwait(&extender.started, CLOCK_MONOTONIC, &due) != 0) {
+        notify("EXTEND_TIMEOUT_USEC=60000000");
+        due.tv_sec += EXTEND_EVERY_S;
+    }
+    return arg;
+}
+
+void notify_start_begin(void)
+{
+    if (getenv("NOTIFY_SOCKET") == NULL) {
+        return;
+    }
+    (void)sem_init(&extender.started, 0, 0); /* cannot fail for these arguments */
+    const int rc = pthread_create(&extender.thread, NULL, extend_timeout, NULL);
+    extender.running = rc == 0;
+    if (rc != 0) {
+        log_warn("agent", "Cannot extend the start timeout: error=\"%s\"", strerror(rc));
+    }
+}
+
+void notify_start_end(void)
+{
+    if (extender.running) {
+        (void)sem_post(&extender.started); /* neither call can fail */
+        (void)pthread_join(extender.thread, NULL);
+        extender.running = false;
     }
 }

@@ -264,8 +264,10 @@ static int process_serve(const struct config_sources *from,
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     banner_print(c, &id);
     warn_of_exposure(c);
+    notify_start_begin();
     rc = daemon_start(&d, c, dir, &id, leaving_ask, leaving_answered, reload_ask,
                       own_name ? process_end_twin : NULL, e);
+    notify_start_end();
     if (rc != 0) {
         return rc;
     }

@@ -154,6 +154,12 @@ spec:
             httpGet: {path: /v1/status/ready, port: http, scheme: HTTP}
             periodSeconds: 2
             timeoutSeconds: 2
+          # The port stays closed while a restored state is verified. This allows an hour for it.
+          startupProbe:
+            httpGet: {path: /v1/status/leader, port: http, scheme: HTTP}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
           livenessProbe:
             httpGet: {path: /v1/status/leader, port: http, scheme: HTTP}
             periodSeconds: 10

@@ -217,6 +217,12 @@ spec:
             httpGet: {path: /v1/status/ready, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
+          # The port stays closed while a restored state is verified. This allows an hour for it.
+          startupProbe:
+            httpGet: {path: /v1/status/leader, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
           livenessProbe:
             httpGet: {path: /v1/status/leader, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
             periodSeconds: 10
