@@ -2,6 +2,7 @@
 #include "agent/daemon.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
@@ -19,6 +20,8 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/rates.h"
+#include "registry/mapping.h"
+#include "registry/selftest.h"
 
 /* Time limits of daemon_retire(). */
 enum { HANDOVER_MS = 3000, SPARE_MS = 8000, LEAVE_MS = 5000 };
@@ -182,11 +185,37 @@ static void on_leader(void *arg, bool leader)
     }
 }
 
+static int start_mapping(struct daemon *d, struct errmsg *e)
+{
+    const int rc = mapping_fit(&d->map_size, e);
+    if (rc != 0) {
+        return rc;
+    }
+    const uint64_t state = (uint64_t)d->config->state_max;
+    const uint64_t history = (uint64_t)d->config->history_max;
+    const uint64_t state_fit = mapping_state_max(d->map_size, state);
+    const uint64_t history_fit = mapping_history_max(d->map_size, history);
+    if (state_fit < state || history_fit < history) {
+        log_warn("agent",
+                 "The address space limit (ulimit -v, LimitAS=) lowers the size limits: "
+                 "limits.state_max_size=%" PRIu64 " history.max_size=%" PRIu64,
+                 state_fit, history_fit);
+    }
+    return 0;
+}
+
+static int check_lmdb(struct daemon *d, struct errmsg *e)
+{
+    return selftest_lmdb(d->dir->state, e);
+}
+
 static int start_store(struct daemon *d, struct errmsg *e)
 {
-    const struct reg_options store = {.dir = d->dir->state,
-                                      .history_bytes = (uint64_t)d->config->history_max,
-                                      .history_ms = d->config->history_ns / 1000000};
+    const struct reg_options store = {
+        .dir = d->dir->state,
+        .map_size = d->map_size,
+        .history_bytes = mapping_history_max(d->map_size, (uint64_t)d->config->history_max),
+        .history_ms = d->config->history_ns / 1000000};
     bool v6 = strchr(d->id->address, ':') != NULL;
     (void)snprintf(d->raft_address, sizeof d->raft_address, v6 ? "[%s]:%u" : "%s:%u",
                    d->id->address,
@@ -423,12 +452,14 @@ static const struct part {
     int (*start)(struct daemon *d, struct errmsg *e);
     void (*stop)(struct daemon *d);
 } parts[] = {
+    {"address space", start_mapping, NULL},
     {"TTLs", start_ttls, stop_ttls},
     {"counters", start_counters, stop_counters},
     {"pictures", start_pictures, stop_pictures},
     {"certificates", start_identities, stop_identities},
     /* Before the store: a port that is taken is told at once. */
     {"look at ports", probe_ports, NULL},
+    {"LMDB self-test", check_lmdb, NULL}, /* forks, so before the parts that start threads */
     {"ACLs", start_acl, stop_acl},
     {"audit trail", start_audit, stop_audit},
     {"keyring", start_keyring, stop_keyring}, /* the other servers are spoken to with it */

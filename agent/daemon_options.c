@@ -13,6 +13,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/version.h"
+#include "registry/mapping.h"
 
 /* Bodies other than KV values: far above any registration, far below what could hurt. */
 enum { BODY_MAX = 1024 * 1024 };
@@ -86,7 +87,7 @@ void daemon_permit(struct daemon *d, const struct config *c)
     d->server.access = &d->access;
     request_limits_set(d->requests, &o);
     d->server.limits = strcmp(c->limits_mode, "disabled") == 0 ? NULL : d->requests;
-    d->server.state_max = (uint64_t)c->state_max;
+    d->server.state_max = mapping_state_max(d->map_size, (uint64_t)c->state_max);
     d->server.live_max = (uint64_t)c->live_max;
     d->server.dns_only_passing = c->dns_only_passing;
     d->server.dns_udp_answers = (unsigned)c->dns_udp_answer_limit;

@@ -55,6 +55,7 @@ struct daemon {
     struct server_keys server_keys;
     struct token_secrets *secrets; /* NULL: only hashes are stored */
     struct authority authority;
+    uint64_t map_size; /* of the state file: registry/mapping.h */
     struct reg *store;
     struct repl *repl;
     struct prober_relay prober;

@@ -18,6 +18,7 @@
 
 #include "base/log.h"
 #include "registry/checkpoint.h"
+#include "registry/mapping.h"
 #include "registry/reader.h"
 
 char *reg_incoming_path(const struct reg *r)
@@ -146,8 +147,9 @@ int reg_install(struct reg *r, const char *path, struct errmsg *e)
     assert(r->tx == NULL);
     struct state s;
     struct fresh f = {.tables = NULL};
-    int rc = checkpoint_inspect(path, &s, NULL, e);
-    if (rc != 0) {
+    struct tables_root root;
+    int rc = checkpoint_inspect(path, &s, &root, e);
+    if (rc != 0 || (rc = mapping_check(r->map_size, root.pages * root.page_size, e)) != 0) {
         return rc;
     }
     if (s.index < r->state.index || s.raft_index < r->state.raft_index) {

@@ -17,6 +17,7 @@
 #include "registry/checkpoint.h"
 #include "registry/demand_parts.h"
 #include "registry/history_keep.h"
+#include "registry/mapping.h"
 #include "registry/reader.h"
 #include "registry/restore.h"
 #include "registry/routes.h"
@@ -25,9 +26,6 @@
 #include "registry/warmup.h"
 
 enum { READERS_DEFAULT = 126 };
-/* Only addresses. What a transaction frees can be used by the next at the earliest, and not while
- * somebody reads: to restore an archive, or to delete everything, takes a multiple of the state. */
-#define MAP_SIZE_DEFAULT ((uint64_t)64 << 30)
 
 /* The state row of a fresh or existing file. */
 static int load_state(struct reg *r, struct errmsg *e)
@@ -81,6 +79,9 @@ static int open_tables(struct reg *r, struct errmsg *e)
     char path[FILE_PATH_SIZE];
     struct tables *t = NULL;
     int rc = data_prepare(r->dir, &r->durable, e);
+    if (rc == 0) {
+        rc = mapping_check(r->map_size, r->durable.root.pages * r->durable.root.page_size, e);
+    }
     bool is_new = r->durable.number == 0;
     r->durable.number = is_new ? 1 : r->durable.number;
     rc = rc == 0 && !is_new ? go_back(r, e) : rc;
@@ -163,7 +164,7 @@ int reg_open(struct reg **out, const struct reg_options *o, struct errmsg *e)
     r->at_once_max_us = SWEEP_AT_ONCE_US;
     r->few = SWEEP_FEW;
     r->sweep_us = SWEEP_US;
-    r->map_size = o->map_size != 0 ? o->map_size : MAP_SIZE_DEFAULT;
+    r->map_size = o->map_size != 0 ? o->map_size : MAPPING_MAX;
     r->readers_max = o->readers_max != 0 ? o->readers_max : READERS_DEFAULT;
     r->history_bytes = o->history_bytes;
     r->history_ms = o->history_ms;
