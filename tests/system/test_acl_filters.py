@@ -180,3 +180,12 @@ def test_key_list_policy(server):
     # Consul filters get-tree by key:read only, whatever enable_key_list_policy says.
     tree = node.put("/v1/txn", [{"KV": {"Verb": "get-tree", "Key": "a/"}}], token=reader)
     assert [result["KV"]["Key"] for result in tree["Results"]] == ["a/unlisted"]
+
+
+def test_reverse_dns_finds_only_visible_instances(node):
+    register(node, "open", "web", "web-1", Address="10.1.1.1")
+    register(node, "closed", "web", "web-2", Address="10.2.2.2")
+    token = node.create_token(WEB_ON_OPEN)
+    for name, found in (("1.1.1.10", True), ("2.2.2.10", False)):
+        response = node.request("GET", f"/v1/x/dns?name={name}.in-addr.arpa&type=PTR", token=token)
+        assert (response.status, "web.service" in response.text) == (200, found)
