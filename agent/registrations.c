@@ -1,5 +1,6 @@
-/* They are packed as commands, each behind its length: a service with its checks, then the checks
- * of the node itself. */
+/* They are packed as commands, each behind its length: the checks of the node itself, then each
+ * service with its checks. The node's checks come first, so that no service is restored as healthy
+ * on a node that is in maintenance, even if the server stops halfway. */
 #include "agent/registrations.h"
 
 #include <stdlib.h>
@@ -62,6 +63,10 @@ static void registrations_gather(struct registrations *r, struct reg_reader *rd,
     struct reg_iter it;
     struct reg_service s;
     struct buf checks = BUF_INIT;
+    registrations_checks(rd, node, slice_of(NULL, 0), &checks);
+    if (checks.len > 0) {
+        registrations_pack(r, node, NULL, &checks);
+    }
     reg_node_services(rd, &it, node);
     while (r->commands.len < NOTED_MAX && reg_node_services_next(&it, &s)) {
         if (s.origin == REG_ORIGIN_AGENT) {
@@ -71,11 +76,6 @@ static void registrations_gather(struct registrations *r, struct reg_reader *rd,
         }
     }
     reg_iter_end(&it);
-    buf_reset(&checks);
-    registrations_checks(rd, node, slice_of(NULL, 0), &checks);
-    if (checks.len > 0) {
-        registrations_pack(r, node, NULL, &checks);
-    }
     buf_fini(&checks);
 }
 
