@@ -10,6 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/escape.h"
 #include "base/http_socket.h"
 
 enum { PROGRESS_S = 120, TOKEN_MAX = 4096, PIECE_SIZE = 256 * 1024 };
@@ -646,6 +647,17 @@ const char *http_cure(struct http_answer *a)
     return a->cure;
 }
 
+/* Returns true for Consul's list of errors, "2 errors occurred:", which has a line for each. In any
+ * other error body a line feed is part of a quoted name. */
+static bool is_error_list(struct slice body)
+{
+    size_t digits = 0;
+    while (digits < body.len && body.p[digits] >= '0' && body.p[digits] <= '9') {
+        digits++;
+    }
+    return digits > 0 && slice_starts(slice_from(body, digits), SLICE_LIT(" error"));
+}
+
 /* 0 for 200; else the error that says what came instead, and the body is gone. */
 static int must_be_ok(struct http_answer *a, struct errmsg *e)
 {
@@ -655,9 +667,14 @@ static int must_be_ok(struct http_answer *a, struct errmsg *e)
     while (a->body.len > 0 && strchr(" \r\n", a->body.p[a->body.len - 1]) != NULL) {
         a->body.len--;
     }
-    int rc = err_set(e, E_INVAL, "Unexpected response code: %d (%.*s)%s", a->status,
-                     (int)(a->body.len < ERRMSG_SIZE ? a->body.len : ERRMSG_SIZE), a->body.p,
-                     http_cure(a));
+    const struct slice body =
+        slice_of(a->body.p, a->body.len < ERRMSG_SIZE ? a->body.len : ERRMSG_SIZE);
+    struct buf reason = BUF_INIT;
+    escape_add(&reason, body, is_error_list(body) ? ESCAPE_LINES : ESCAPE_FIELD);
+    buf_add_char(&reason, '\0');
+    int rc = err_set(e, E_INVAL, "Unexpected response code: %d (%s)%s", a->status,
+                     buf_ok(&reason) ? reason.p : "", http_cure(a));
+    buf_fini(&reason);
     buf_fini(&a->body);
     return rc;
 }

@@ -16,6 +16,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/escape.h"
 
 enum { EX_SOFTWARE_STATUS = 70 };
 
@@ -110,23 +111,17 @@ static void put_str(struct line *l, const char *s)
     }
 }
 
-/* Bytes with control characters (and for JSON quotes and backslashes) escaped. */
+/* Appends @s with unsafe characters escaped. A character that would be cut at the end of the line
+ * is replaced with dots. A JSON line needs two more bytes for its closing quote and brace. */
 static void put_escaped(struct line *l, struct slice s, bool json)
 {
-    static const char hex[] = "0123456789abcdef";
-    for (size_t i = 0; i < s.len; i++) {
-        unsigned char c = (unsigned char)s.p[i];
-        if (c == '\n') {
-            put_str(l, "\\n");
-        } else if (c < 0x20 || c == 0x7f) {
-            put_str(l, json ? "\\u00" : "\\x");
-            put(l, hex[c >> 4]);
-            put(l, hex[c & 15]);
-        } else {
-            if (json && (c == '"' || c == '\\')) {
-                put(l, '\\');
-            }
-            put(l, (char)c);
+    const size_t limit = LOG_LINE_MAX - (json ? 3 : 1);
+    char scratch[ESCAPE_SIZE];
+    while (s.len > 0) {
+        const struct slice safe = escape_next(&s, json ? ESCAPE_JSON : ESCAPE_FIELD, scratch);
+        const bool fits = l->len + safe.len <= limit;
+        for (size_t i = 0; i < safe.len; i++) {
+            put(l, fits ? safe.p[i] : '.');
         }
     }
 }

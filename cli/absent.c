@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/escape.h"
 #include "base/suggest.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -82,8 +83,11 @@ void absent_tell(const struct http_client *c, const char *kind, const char *name
     } else if (strcmp(meant, name) == 0) {
         (void)cli_error("Nothing is remembered of the %s \"%s\" in that time", kind, name);
     } else {
-        (void)cli_error("Nothing is remembered of a %s \"%s\". Did you mean \"%s\"?", kind, name,
-                        meant);
+        struct buf shown = BUF_INIT;
+        escape_add(&shown, slice_str(meant), ESCAPE_FIELD);
+        (void)cli_error("Nothing is remembered of a %s \"%s\". Did you mean \"%.*s\"?", kind, name,
+                        (int)shown.len, shown.p);
+        buf_fini(&shown);
     }
     free(meant);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/acl.h"
 #include "cli/api_call.h"
 #include "cli/input.h"
@@ -119,15 +120,18 @@ static void show_item(struct buf *out, const json_t *item)
         if (name[0] == '\0') {
             continue;
         }
-        buf_printf(out, "%s%s%s (%s: ", name, variable[0] != '\0' ? " " : "", variable,
+        struct buf line = BUF_INIT;
+        buf_printf(&line, "%s%s%s (%s: ", name, variable[0] != '\0' ? " " : "", variable,
                    i == 1 ? "Datacenter" : "Datacenters");
         for (size_t k = 0; k < json_array_size(dcs); k++) {
-            buf_printf(out, "%s%s", k > 0 ? ", " : "", json_string_value(json_array_get(dcs, k)));
+            buf_printf(&line, "%s%s", k > 0 ? ", " : "", json_string_value(json_array_get(dcs, k)));
         }
-        buf_printf(out, "%s)\n", json_array_size(dcs) > 0 ? "" : dc[0] != '\0' ? dc : "all");
+        buf_printf(&line, "%s)", json_array_size(dcs) > 0 ? "" : dc[0] != '\0' ? dc : "all");
+        escape_line(out, "%.*s", (int)line.len, line.p);
+        buf_fini(&line);
         return;
     }
-    buf_printf(out, "%s - %s\n", answer_str(item, "ID"), answer_str(item, "Name"));
+    escape_line(out, "%s - %s", answer_str(item, "ID"), answer_str(item, "Name"));
 }
 
 /* "2026-12-23T22:38:05.5Z" as Go prints a time. */
@@ -192,7 +196,7 @@ static void show_object(struct buf *out,
     const char *indent = listed && a->heading != NULL ? "   " : "";
     int width = listed && a->width == 15 ? 14 : a->width; /* as Consul has lists of methods */
     if (indent[0] != '\0') {
-        buf_printf(out, "%s:\n", answer_str(o, a->heading));
+        escape_line(out, "%s:", answer_str(o, a->heading));
     }
     for (const struct line *l = a->lines; l < a->lines + 16 && l->key != NULL; l++) {
         const json_t *v = json_object_get(o, l->key);
@@ -212,8 +216,11 @@ static void show_object(struct buf *out,
             }
         } else {
             buf_printf(out, "%s%s:%*s", indent, l->label, width - 1 - (int)strlen(l->label), "");
-            show_value(out, l, v);
+            struct buf value = BUF_INIT;
+            show_value(&value, l, v);
+            escape_add(out, buf_slice(&value), ESCAPE_FIELD);
             buf_add_char(out, '\n');
+            buf_fini(&value);
         }
     }
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/table.h"
@@ -72,7 +73,7 @@ static int datacenters_run(struct cli_call *call)
     if (rc == 0) {
         for (size_t i = 0; i < json_array_size(root); i++) {
             const char *name = json_string_value(json_array_get(root, i));
-            buf_printf(&out, "%s\n", name == NULL ? "" : name);
+            escape_line(&out, "%s", name == NULL ? "" : name);
         }
         rc = cli_print(&out);
     }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 
@@ -19,8 +20,9 @@ static void dig_add_records(struct buf *out, const json_t *records)
 {
     for (size_t i = 0; i < json_array_size(records); i++) {
         const json_t *r = json_array_get(records, i);
-        buf_printf(out, "%s\t%lld\tIN\t%s\t%s\n", answer_str(r, "Name"), answer_int(r, "TTL"),
-                   answer_str(r, "Type"), answer_str(r, "Data"));
+        escape_add(out, slice_str(answer_str(r, "Name")), ESCAPE_FIELD);
+        buf_printf(out, "\t%lld\tIN\t%s\t", answer_int(r, "TTL"), answer_str(r, "Type"));
+        escape_line(out, "%s", answer_str(r, "Data"));
     }
 }
 

@@ -1,6 +1,7 @@
 /* explain: which instances are in an answer, and why the others are not. */
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/moment.h"
@@ -75,15 +76,6 @@ static void explain_add_table(struct buf *out, const json_t *root)
     table_fini(&t);
 }
 
-/* A line of text as it is, but for what would mean something to the terminal: names may hold it. */
-static void explain_add_line(struct buf *out, const char *text)
-{
-    for (; *text != '\0'; text++) {
-        buf_add_char(out, (unsigned char)*text < ' ' || *text == 0x7f ? ' ' : *text);
-    }
-    buf_add_char(out, '\n');
-}
-
 /* What brings them back; what is the same for many is said once. */
 static void explain_add_fixes(struct buf *out, const json_t *root)
 {
@@ -96,15 +88,10 @@ static void explain_add_fixes(struct buf *out, const json_t *root)
         if (*fix == '\0' || (*command == '\0' && strcmp(fix, last) == 0)) {
             continue;
         }
-        struct buf line = BUF_INIT;
-        buf_printf(&line, "%s: %s", answer_str(one, "ID"), fix);
-        buf_add_char(&line, '\0');
         buf_add_str(out, "\n");
-        explain_add_line(out, buf_ok(&line) ? line.p : fix);
-        buf_fini(&line);
+        escape_line(out, "%s: %s", answer_str(one, "ID"), fix);
         if (*command != '\0') {
-            buf_add_str(out, "    ");
-            explain_add_line(out, command);
+            escape_line(out, "    %s", command);
         }
         last = fix;
     }
@@ -141,7 +128,7 @@ static void explain_add_gone(struct buf *out, const json_t *root)
     }
     if (*answer_str(root, "Undo") != '\0') {
         buf_add_str(out, "\nTo bring back what was deregistered by mistake:\n    ");
-        explain_add_line(out, answer_str(root, "Undo"));
+        escape_line(out, "%s", answer_str(root, "Undo"));
     }
 }
 
@@ -149,14 +136,17 @@ static void explain_pretty(struct buf *out, const json_t *root)
 {
     const long long shown = (long long)json_array_size(json_object_get(root, "Instances"));
     const long long total = answer_int(root, "Total");
-    buf_printf(out, "%lld of %lld instances of %s are in the answer to\n    %s\n\n",
-               answer_int(root, "In"), total, answer_str(root, "Service"), answer_str(root, "Ask"));
+    escape_line(out, "%lld of %lld instances of %s are in the answer to", answer_int(root, "In"),
+                total, answer_str(root, "Service"));
+    escape_line(out, "    %s", answer_str(root, "Ask"));
+    buf_add_str(out, "\n");
     explain_add_table(out, root);
     if (shown < total) {
         buf_printf(out, "... and %lld more\n", total - shown);
     }
     if (*answer_str(root, "Note") != '\0') {
-        buf_printf(out, "\n%s\n", answer_str(root, "Note"));
+        buf_add_str(out, "\n");
+        escape_line(out, "%s", answer_str(root, "Note"));
     }
     explain_add_fixes(out, root);
     explain_add_gone(out, root);
@@ -196,8 +186,10 @@ static void explain_add_calm(struct buf *out, const json_t *root)
             break;
         }
         const char *name = json_string_value(json_array_get(one, 0));
-        buf_printf(out, "%s%s (%lld of %lld healthy)", i == 0 ? " yet. Not all well: " : ", ",
-                   name == NULL ? "" : name, (long long)json_integer_value(json_array_get(one, 2)),
+        buf_add_str(out, i == 0 ? " yet. Not all well: " : ", ");
+        escape_add(out, slice_str(name == NULL ? "" : name), ESCAPE_FIELD);
+        buf_printf(out, " (%lld of %lld healthy)",
+                   (long long)json_integer_value(json_array_get(one, 2)),
                    (long long)json_integer_value(json_array_get(one, 3)));
     }
     buf_add_str(out, "\n");

@@ -61,7 +61,7 @@ static int feed_take(void *arg, struct slice piece)
     const char *line;
     while ((line = memchr(from, '\n', (size_t)(end - from))) != NULL) {
         const struct slice one = slice_of(from, (size_t)(line - from));
-        if (feed_note(o, one) && fwrite(one.p, 1, one.len + 1, stdout) != one.len + 1) {
+        if (feed_note(o, one) && !cli_write_lines(slice_of(one.p, one.len + 1))) {
             exit(0); /* nobody reads on: `feed | head` is done */
         }
         from = line + 1;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/input.h"
@@ -107,7 +108,7 @@ static int add_entry(struct buf *out, const struct get_values *v, const json_t *
         table_fini(&t);
         buf_add_str(out, "Value            "); /* as wide as ModifyIndex and its gap */
     } else if (v->recurse) {
-        buf_add_str(out, json_string_value(json_object_get(entry, "Key")));
+        escape_add(out, slice_str(json_string_value(json_object_get(entry, "Key"))), ESCAPE_FIELD);
         buf_add_char(out, ':');
     }
     int rc = kv_add_shown(out, v, entry);
@@ -115,6 +116,7 @@ static int add_entry(struct buf *out, const struct get_values *v, const json_t *
     return rc;
 }
 
+/* Prints values unchanged and keys escaped. */
 static int print_answer(const struct get_values *v, const json_t *root)
 {
     struct buf out = BUF_INIT;
@@ -122,8 +124,7 @@ static int print_answer(const struct get_values *v, const json_t *root)
     for (size_t i = 0; rc == 0 && i < json_array_size(root); i++) {
         const json_t *item = json_array_get(root, i);
         if (v->keys) {
-            buf_add_str(&out, json_is_string(item) ? json_string_value(item) : "");
-            buf_add_char(&out, '\n');
+            escape_line(&out, "%s", json_is_string(item) ? json_string_value(item) : "");
         } else if (json_is_string(json_object_get(item, "Key"))) {
             if (v->detailed && i > 0) {
                 buf_add_char(&out, '\n');
@@ -133,8 +134,8 @@ static int print_answer(const struct get_values *v, const json_t *root)
             rc = E_PROTO;
         }
     }
-    int status =
-        rc == 0 ? cli_print(&out) : cli_error("Error! The agent's answer could not be understood");
+    int status = rc == 0 ? cli_print_raw(&out)
+                         : cli_error("Error! The agent's answer could not be understood");
     buf_fini(&out);
     return status;
 }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/absent.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -56,9 +57,11 @@ static void kv_history_add_value(struct table *t, const json_t *version)
         buf_add_str(&text, "(deleted)");
     } else {
         const char *s = json_string_value(value);
-        for (size_t i = 0; s[i] != '\0' && i < VALUE_SHOWN; i++) {
-            buf_add_char(&text, (unsigned char)s[i] < ' ' ? ' ' : s[i]);
+        size_t n = strnlen(s, VALUE_SHOWN);
+        while (n > 0 && ((unsigned char)s[n] & 0xc0) == 0x80) {
+            n--; /* do not cut a UTF-8 sequence */
         }
+        buf_add(&text, s, n);
         buf_add_str(&text, strlen(s) > VALUE_SHOWN ? "..." : "");
     }
     table_add(t, buf_slice(&text));
@@ -151,7 +154,7 @@ static int kv_undo_tell(const struct kv_undo_values *v, const struct http_answer
     const json_t *keys = json_object_get(root, "Keys");
     for (size_t i = 0; i < json_array_size(keys); i++) {
         const json_t *k = json_array_get(keys, i);
-        buf_printf(&out, "%s %s\n", answer_str(k, "Act"), answer_str(k, "Key"));
+        escape_line(&out, "%s %s", answer_str(k, "Act"), answer_str(k, "Key"));
     }
     if (json_array_size(keys) == 0) {
         buf_add_str(&out, "All is as it was already\n");

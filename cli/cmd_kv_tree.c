@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "api/json/json.h"
+#include "base/escape.h"
 #include "base/json_member.h"
 #include "base/text.h"
 #include "cli/api_call.h"
@@ -183,7 +184,7 @@ static int read_tree_entry(const struct import_values *v,
 static void tell_imported(struct buf *out, const struct buf *key)
 {
     buf_add_str(out, "Imported: ");
-    buf_add_slice(out, buf_slice(key));
+    escape_add(out, buf_slice(key), ESCAPE_FIELD);
     buf_add_char(out, '\n');
 }
 

@@ -1,6 +1,7 @@
 /* maint: take a node or a service out of all answers for a while. */
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 
@@ -36,11 +37,16 @@ static void add_maintenance(struct buf *out, const json_t *check, const char *no
     static const char service[] = "_service_maintenance:";
     const char *id = answer_str(check, "CheckID");
     if (strcmp(id, "_node_maintenance") == 0) {
-        buf_printf(out, "Node:\n  Name:   %s\n  Reason: %s\n\n", node, answer_str(check, "Notes"));
+        buf_add_str(out, "Node:\n");
+        escape_line(out, "  Name:   %s", node);
     } else if (strncmp(id, service, sizeof service - 1) == 0) {
-        buf_printf(out, "Service:\n  ID:     %s\n  Reason: %s\n\n", answer_str(check, "ServiceID"),
-                   answer_str(check, "Notes"));
+        buf_add_str(out, "Service:\n");
+        escape_line(out, "  ID:     %s", answer_str(check, "ServiceID"));
+    } else {
+        return;
     }
+    escape_line(out, "  Reason: %s", answer_str(check, "Notes"));
+    buf_add_char(out, '\n');
 }
 
 static int list_maintenance(const struct cli_call *call)

@@ -1,8 +1,11 @@
 /* monitor: the agent's log as it comes. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cli/command.h"
+
+enum { MONITOR_PENDING_MAX = 4 * 1024 * 1024 };
 
 struct monitor_values {
     const char *level;
@@ -17,12 +20,24 @@ static const struct flag monitor_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
+/* Prints complete lines, because a piece may end within a character. @arg holds the rest. */
 static int print_piece(void *arg, struct slice piece)
 {
-    (void)arg;
-    if (fwrite(piece.p, 1, piece.len, stdout) != piece.len || fflush(stdout) != 0) {
+    struct buf *rest = arg;
+    buf_add_slice(rest, piece);
+    if (!buf_ok(rest)) {
+        return E_NOMEM;
+    }
+    const char *last = rest->len == 0 ? NULL : memrchr(rest->p, '\n', rest->len);
+    if (last == NULL) {
+        return 0;
+    }
+    const size_t n = (size_t)(last + 1 - rest->p);
+    if (!cli_write_lines(slice_of(rest->p, n)) || fflush(stdout) != 0) {
         exit(0); /* nobody reads on: `monitor | head` is done */
     }
+    rest->len -= n;
+    memmove(rest->p, rest->p + n, rest->len);
     return 0;
 }
 
@@ -44,10 +59,12 @@ static int monitor_run(struct cli_call *call)
     http_escape_query(&path, slice_str(v->level == NULL ? "info" : v->level));
     buf_add_str(&path, v->json ? "&logjson" : "");
     buf_add_char(&path, '\0');
-    const struct http_transfer lines = {.take = print_piece, .idle = wait_on};
+    struct buf rest = {.max = MONITOR_PENDING_MAX};
+    const struct http_transfer lines = {.take = print_piece, .idle = wait_on, .arg = &rest};
     struct http_answer a = {.status = 0};
     int rc = buf_ok(&path) ? http_transfer(&call->client, "GET", path.p, &lines, &a, &e) : E_NOMEM;
     buf_fini(&path);
+    buf_fini(&rest);
     buf_fini(&a.body);
     if (rc == E_EOF) {
         return cli_error(

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/table.h"
@@ -396,7 +397,7 @@ static const char *bool_text(const json_t *o, const char *key)
 static void operator_add_server(struct buf *out, const char *id, const json_t *s)
 {
     buf_printf(out, "   %s\n", id);
-    buf_printf(out, "      Name:            %s\n", answer_str(s, "Name"));
+    escape_line(out, "      Name:            %s", answer_str(s, "Name"));
     buf_printf(out, "      Address:         %s\n", answer_str(s, "Address"));
     buf_printf(out, "      Version:         %s\n", answer_str(s, "Version"));
     buf_printf(out, "      Status:          %s\n", answer_str(s, "Status"));
@@ -412,7 +413,7 @@ static void operator_add_server(struct buf *out, const char *id, const json_t *s
     json_t *value;
     json_object_foreach((json_t *)(uintptr_t)meta, key, value)
     {
-        buf_printf(out, "         \"%s\": \"%s\"\n", key, answer_str(meta, key));
+        escape_line(out, "         \"%s\": \"%s\"", key, answer_str(meta, key));
     }
 }
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/table.h"
@@ -129,13 +130,13 @@ static void pretty_match(struct buf *out, const json_t *root)
     const char *path = answer_str(root, "Path"); /* an older server does not tell */
     buf_add_str(out, "\n");
     if (*path != '\0') {
-        buf_printf(out, "The service sees %s\n", path);
+        escape_line(out, "The service sees %s", path);
     }
     buf_add_str(out, json_array_size(instances) == 0 ? "No instance passes its checks.\n" : "");
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *one = json_array_get(instances, i);
-        buf_printf(out, "%s  %s:%lld\n", answer_str(one, "ID"), answer_str(one, "Address"),
-                   answer_int(one, "Port"));
+        escape_line(out, "%s  %s:%lld", answer_str(one, "ID"), answer_str(one, "Address"),
+                    answer_int(one, "Port"));
     }
 }
 

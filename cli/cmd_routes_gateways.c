@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/duration.h"
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/table.h"
@@ -43,16 +44,13 @@ static void add_reason(struct buf *out, const json_t *gateway, const char *key, 
     if (!json_is_object(newer)) {
         return;
     }
-    buf_printf(out, "\n%s %s the routes of index %lld:\n", answer_str(gateway, "Name"), what,
-               answer_int(newer, "Index"));
+    buf_add_char(out, '\n');
+    escape_line(out, "%s %s the routes of index %lld:", answer_str(gateway, "Name"), what,
+                answer_int(newer, "Index"));
     const char *line = answer_str(newer, "Error");
     while (*line != '\0') {
         const size_t n = strcspn(line, "\n");
-        buf_add_str(out, "    ");
-        for (size_t i = 0; i < n; i++) {
-            buf_add_char(out, (unsigned char)line[i] < ' ' ? ' ' : line[i]);
-        }
-        buf_add_char(out, '\n');
+        buf_printf(out, "    %.*s\n", (int)n, line);
         line += n + (line[n] == '\n' ? 1 : 0);
     }
 }

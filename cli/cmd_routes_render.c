@@ -6,6 +6,7 @@
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/gateway_watch.h"
+#include "cli/terminal.h"
 
 struct render_values {
     const char *service, *gateway, *endpoints, *listen, *auth_by, *unprotected,
@@ -160,7 +161,8 @@ static int print_once(const struct cli_call *call, const char *path)
     if (gateway_rendering(&call->client, "GET", path, slice_str(""), NULL, &a, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
-    const int status = cli_print(&a.body);
+    /* A gateway needs the exact bytes. */
+    const int status = terminal_width() > 0 ? cli_print(&a.body) : cli_print_raw(&a.body);
     buf_fini(&a.body);
     return status;
 }

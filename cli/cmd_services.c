@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "agent/config/config.h"
+#include "base/escape.h"
 #include "base/text.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -406,7 +407,7 @@ static int deregister_one(const struct cli_call *call, const json_t *definition)
     }
     buf_fini(&a.body);
     struct buf out = BUF_INIT;
-    buf_printf(&out, "Deregistered service: %s\n", id);
+    escape_line(&out, "Deregistered service: %s", id);
     int status = cli_print(&out);
     buf_fini(&out);
     return status;

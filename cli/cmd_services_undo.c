@@ -1,6 +1,7 @@
 /* services undo: instances that were deregistered come back. */
 #include <stdlib.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 
@@ -19,7 +20,7 @@ static int undo_tell(const struct http_answer *a)
     json_t *root = json_loadb(a->body.p, a->body.len, 0, NULL);
     const json_t *ids = json_object_get(root, "Restored");
     for (size_t i = 0; i < json_array_size(ids); i++) {
-        buf_printf(&out, "Registered again: %s\n", json_string_value(json_array_get(ids, i)));
+        escape_line(&out, "Registered again: %s", json_string_value(json_array_get(ids, i)));
     }
     const int status = cli_print(&out);
     buf_fini(&out);

@@ -278,7 +278,7 @@ static int decode_row(void *arg, unsigned table, struct slice key, struct slice 
     if (rc == 0 && !buf_ok(&d->line)) {
         rc = E_NOMEM;
     }
-    return rc != 0 ? rc : fwrite(d->line.p, 1, d->line.len, stdout) == d->line.len ? 0 : E_IO;
+    return rc != 0 ? rc : cli_write_lines(buf_slice(&d->line)) ? 0 : E_IO;
 }
 
 /* Read the archive to its end, with or without printing its rows. */

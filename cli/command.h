@@ -53,10 +53,18 @@ void cli_command_usage(struct buf *out, const char *program, const struct cli_co
 
 /* ---- output.c ---- */
 
-/* Write to standard output; returns 0, or 1 when it cannot be written. */
+/* Writes text or JSON to standard output, escaped as ESCAPE_LINES (base/escape.h). Returns 0, or 1
+ * when it cannot be written. Line feeds are kept, so add the server's text to @out with
+ * escape_line() or a table. */
 int cli_print(const struct buf *out);
 int cli_print_text(const char *text);
-/* Write one line to standard error; returns 1, the exit status of a failed command. */
+/* As cli_print(), but writes @out unchanged. Only for data that programs need byte for byte. */
+int cli_print_raw(const struct buf *out);
+/* Writes complete lines of a stream, escaped as by cli_print(). Does not flush standard output and
+ * reports nothing. Returns false when they cannot be written. */
+bool cli_write_lines(struct slice lines);
+/* Writes a message and a line feed to standard error, escaped as by cli_print(). Returns 1, the
+ * exit status of a failed command. */
 int cli_error(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 /* The same for wrong arguments, with the line that shows the right ones. */

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/escape.h"
+
 enum { TABLE_NARROW = 14 /* columns are not made narrower than that */ };
 
 void table_init(struct table *t, unsigned columns, unsigned gap)
@@ -30,9 +32,11 @@ static size_t width_of(const char *cell)
 void table_add(struct table *t, struct slice cell)
 {
     size_t start = t->cells.len;
-    for (size_t i = 0; i < cell.len; i++) {
-        unsigned char c = (unsigned char)cell.p[i];
-        buf_add_char(&t->cells, c < 0x20 || c == 0x7f ? ' ' : cell.p[i]);
+    char scratch[ESCAPE_SIZE];
+    while (cell.len > 0) {
+        const unsigned char c = (unsigned char)cell.p[0];
+        const struct slice safe = escape_next(&cell, ESCAPE_FIELD, scratch);
+        buf_add_slice(&t->cells, c < 0x20 || c == 0x7f ? SLICE_LIT(" ") : safe);
     }
     buf_add_char(&t->cells, '\0');
     if (!buf_ok(&t->cells)) {
