@@ -24,6 +24,7 @@ static void reservation_end(void *arg)
     memory->reserved -= r->reservation.granted ? r->reservation.bytes : 0;
     r->reservation = (struct request_reservation){.bytes = 0};
     while (!list_empty(&memory->reserving)) {
+        /* NOLINTNEXTLINE(bugprone-casting-through-void): container_of() */
         struct request *next = container_of(memory->reserving.next, struct request, wait.link);
         if (!reservation_fits(memory, next->reservation.bytes)) {
             return;
@@ -33,20 +34,20 @@ static void reservation_end(void *arg)
     }
 }
 
-void api_await_memory(struct api_req *pub, size_t bytes, api_call_fn then)
+void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then)
 {
-    struct request *r = request_of(pub);
-    struct client_memory *memory = &r->loop->client_memory;
-    if (bytes == 0 || r->reservation.granted) {
-        then(pub);
+    struct request *request = request_of(r);
+    struct client_memory *memory = &request->loop->client_memory;
+    if (bytes == 0 || request->reservation.granted) {
+        then(r);
         return;
     }
-    r->reservation.bytes = bytes;
-    api_at_end(pub, reservation_end, r);
+    request->reservation.bytes = bytes;
+    api_at_end(r, reservation_end, request);
     if (list_empty(&memory->reserving) && reservation_fits(memory, bytes)) {
-        reservation_grant(r);
-        then(pub);
-    } else if (read_barrier_suspend(r, &memory->reserving, then) != 0) {
-        request_busy(pub);
+        reservation_grant(request);
+        then(r);
+    } else if (read_barrier_suspend(request, &memory->reserving, then) != 0) {
+        request_busy(r);
     }
 }
