@@ -70,7 +70,14 @@ static void on_touched(struct reg_sub *sub)
 
 static void on_mark(struct feed_target *t, uint64_t index)
 {
-    api_channel_mark(container_of(t, struct feed, target)->channel, index);
+    struct api_channel *c = container_of(t, struct feed, target)->channel;
+    api_channel_mark(c, index);
+    t->full = api_channel_is_full(c);
+}
+
+static void on_add(struct feed_target *t, struct slice object)
+{
+    api_channel_add(container_of(t, struct feed, target)->channel, object);
 }
 
 static bool feed_watch(struct feed *f, enum reg_watch_kind kind, struct slice name)
@@ -117,6 +124,7 @@ static void *feed_open(struct api_channel *c, struct api_req *r, struct slice na
     f->target.listing = key_listing_of(r->server, f->target.acl, f->target.query.prefix);
     f->target.out = api_channel_out(c);
     f->target.mark = on_mark;
+    f->target.add = on_add;
     const struct feed_query *q = &f->target.query;
     bool good = true;
     if (q->catalog) {
@@ -141,7 +149,7 @@ static void *feed_open(struct api_channel *c, struct api_req *r, struct slice na
 static void feed_add_target(void *own, void *arg)
 {
     struct feed *f = own;
-    f->target.open = false;
+    f->target.open = f->target.full = false;
     list_push(arg, &f->target.link);
 }
 

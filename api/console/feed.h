@@ -32,6 +32,9 @@ struct feed_target {
     struct buf *out;
     /* All up to @index is in @out; may be NULL. */
     void (*mark)(struct feed_target *t, uint64_t index);
+    /* Append an object to @out; NULL: copy it there. */
+    void (*add)(struct feed_target *t, struct slice object);
+    bool full; /* set by @mark: no further change may be told now */
     bool open; /* a line has no end yet, as it may be the last of its change */
 };
 

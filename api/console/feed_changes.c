@@ -18,6 +18,7 @@ struct teller {
     uint64_t told[TOLD];
     unsigned n_told;
     unsigned lines;
+    bool full; /* a target takes no further change */
     struct buf object;
     int rc;
 };
@@ -30,7 +31,9 @@ static void teller_end(struct teller *x)
         return;
     }
     for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
-        feed_end_if_open(container_of(l, struct feed_target, link), x->index);
+        struct feed_target *t = container_of(l, struct feed_target, link);
+        feed_end_if_open(t, x->index);
+        x->full = x->full || t->full;
     }
     x->index = 0;
 }
@@ -289,11 +292,12 @@ int feed_tell(struct list *targets,
     struct reg_story *s = reg_story_up(rd, from);
     reg_story_only(s, feed_kinds(targets));
     while (x.rc == 0 && reg_story_next(s, &c)) {
-        if (n++ >= changes && c.index != x.index) {
-            *upto = x.index; /* all of that change was told */
+        const uint64_t previous = x.index;
+        teller_begin(&x, c.index);
+        if ((n++ >= changes || x.full) && c.index != previous) {
+            *upto = previous; /* all of that change was told */
             break;
         }
-        teller_begin(&x, c.index);
         reg_story_after(s);
         on_change(&x, &c);
     }

@@ -16,7 +16,11 @@ void feed_add(struct feed_target *t, struct slice object)
 {
     close_line(t);
     buf_add_str(t->out, t->query.events ? "data: " : "");
-    buf_add_slice(t->out, object);
+    if (t->add != NULL) {
+        t->add(t, object);
+    } else {
+        buf_add_slice(t->out, object);
+    }
     t->open = true;
 }
 

@@ -376,6 +376,25 @@ static void propose_txn(struct api_req *r)
     api_propose(r, cmd, on_applied);
 }
 
+/* The largest size of the values that @t can return. */
+static size_t values_max(const struct api_req *r, const struct txn *t)
+{
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < t->n; i++) {
+        const struct reg_txn_op *op = &t->ops[i];
+        if (op->kind != REG_TXN_KV) {
+            continue;
+        }
+        if (op->kv.verb == REG_KV_GET_TREE) {
+            return TXN_RESULTS_MAX;
+        }
+        if (op->kv.verb == REG_KV_GET || op->kv.verb == REG_KV_GET_OR_EMPTY) {
+            bytes += r->server->kv_value_max;
+        }
+    }
+    return bytes < TXN_RESULTS_MAX ? (size_t)bytes : TXN_RESULTS_MAX;
+}
+
 void txn_put(struct api_req *r)
 {
     struct decode_array ops;
@@ -396,5 +415,5 @@ void txn_put(struct api_req *r)
     if (t->n == 1) {
         handler_delete_in_parts(r, &t->ops[0]);
     }
-    propose_txn(r);
+    api_await_memory(r, values_max(r, t), propose_txn);
 }

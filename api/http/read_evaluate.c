@@ -57,7 +57,9 @@ static void evaluate_add_headers(const struct request *r,
  * file. */
 static void evaluate_open_body(struct request *r, struct buf *b)
 {
-    b->max = ANSWER_LOOP_MAX;
+    /* When memory is short, longer bodies wait for the thread, which renders one at a time. */
+    const bool is_short = r->long_read == NULL && client_memory_overrun(&r->loop->client_memory);
+    b->max = is_short ? CLIENT_MEMORY_OWED : ANSWER_LOOP_MAX;
     if (r->long_read != NULL) {
         int fd;
         b->max = LONG_BODY_MAX;
