@@ -19,6 +19,11 @@ struct proposal {
 
 static uint64_t last_id;
 
+uint64_t clients_next_id(void)
+{
+    return ++last_id;
+}
+
 static void on_applied(struct raft_apply *req, int status, void *result)
 {
     struct proposal *p = req->data;
@@ -33,7 +38,7 @@ static void on_applied(struct raft_apply *req, int status, void *result)
 }
 
 /* The entries are of different sizes, so that torn and trimmed logs are too. */
-static void propose(struct server *s, const struct command *c)
+void clients_propose(struct server *s, const struct command *c)
 {
     struct proposal *p = must(raft_calloc(1, sizeof *p));
     size_t len = sizeof *c + 8 * below(10);
@@ -61,7 +66,7 @@ void clients_pump(struct server *s)
     }
     struct command c = s->queue[0];
     memmove(s->queue, s->queue + 1, --s->n_queue * sizeof s->queue[0]);
-    propose(s, &c);
+    clients_propose(s, &c);
 }
 
 static void on_write(struct event *e, bool alive)
@@ -99,7 +104,7 @@ bool client_write(void)
         return false;
     }
     struct write *write = must(calloc(1, sizeof *write));
-    write->command = kv_command(++last_id);
+    write->command = kv_command(clients_next_id());
     plan(&write->event, leader, between(0, 3 * MS), on_write);
     return true;
 }

@@ -139,6 +139,9 @@ static void sync_begin(struct server *s)
     if (w.now < d->slow_until) {
         delay += between(5 * MS, one_in(3) ? 3 * SECOND : 500 * MS);
     }
+    if (w.now < d->stalled_until) {
+        delay += d->stalled_until - w.now;
+    }
     const struct op *last = container_of(d->syncing.prev, struct op, link);
     if (last->kind == OP_SNAPSHOT && fault(FAULT_SLOW_DISK) && one_in(3)) {
         delay += below(3 * SECOND); /* it cleans up */

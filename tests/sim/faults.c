@@ -184,7 +184,11 @@ static void happen(enum fault f)
             crash();
             break;
         case FAULT_PAUSE:
+            if (w.sessions && s->asleep_until > w.now) {
+                break; /* see faults_heal() */
+            }
             s->asleep_until = w.now + between(50 * MS, one_in(3) ? 6 * SECOND : SECOND);
+            s->paused_until = s->asleep_until;
             trace(s, "sleeps until %.3f", (double)s->asleep_until / 1e6);
             break;
         case FAULT_CUT:
@@ -276,10 +280,15 @@ void faults_heal(void)
     for (unsigned i = 0; i < w.n_servers; i++) {
         struct server *s = w.servers[i];
         s->disk.slow_until = 0;
+        s->disk.stalled_until = 0;
         s->disk.latency = 2 * MS;
         s->disk.fail_next_sync = false;
         s->disk.fail_next_vote = false;
-        s->asleep_until = s->asleep_until < w.now ? s->asleep_until : w.now;
+        /* Events that were postponed stay postponed. If a stall ended early, they would arrive
+         * late at a running server, and sessions.c assumes a network without such delays. */
+        if (!w.sessions && s->asleep_until > w.now) {
+            s->asleep_until = w.now;
+        }
         s->start_at = w.now;
     }
 }

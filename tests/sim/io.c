@@ -167,6 +167,9 @@ static bool vote_write(struct server *s)
     if (w.now < d->slow_until && s->asleep_until < w.now) {
         s->asleep_until = w.now + between(MS, 700 * MS);
     }
+    if (w.now < d->stalled_until && s->asleep_until < d->stalled_until) {
+        s->asleep_until = d->stalled_until;
+    }
     bool failed = d->fail_next_vote;
     d->fail_next_vote = false;
     return failed;

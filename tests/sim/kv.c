@@ -5,8 +5,6 @@
 #include "base/hash.h"
 #include "tests/sim/sim.h"
 
-enum { SET, COMPARE_AND_SET, APPEND, COMMANDS };
-
 static uint64_t mix(uint64_t h, uint64_t v)
 {
     return hash64_mix((h ^ v) * UINT64_C(0x9e3779b97f4a7c15) + 1);
@@ -15,10 +13,32 @@ static uint64_t mix(uint64_t h, uint64_t v)
 struct command kv_command(uint64_t id)
 {
     return (struct command){.id = id,
-                            .what = (uint8_t)below(COMMANDS),
+                            .what = (uint8_t)below(REGISTER_COMMANDS),
                             .key = (uint8_t)below(KEYS),
                             .value = below(4),
                             .expect = below(4)};
+}
+
+struct command kv_session_command(enum command_kind kind, unsigned slot, uint64_t session)
+{
+    return (struct command){
+        .id = clients_next_id(), .what = (uint8_t)kind, .key = (uint8_t)slot, .value = session};
+}
+
+static void kv_apply_session(struct kv *kv, const struct command *c)
+{
+    uint64_t *session = &kv->session[c->key % SESSIONS];
+    if (*session != c->value) {
+        return;
+    }
+    if (c->what == SESSION_CREATE) {
+        *session = c->id;
+    } else if (c->what == SESSION_DESTROY) {
+        kv->holder = kv->holder == *session ? 0 : kv->holder;
+        *session = 0;
+    } else if (kv->holder == 0) {
+        kv->holder = *session;
+    }
 }
 
 void kv_apply(struct kv *kv, uint64_t index, uint64_t term, const void *data, size_t len)
@@ -33,6 +53,8 @@ void kv_apply(struct kv *kv, uint64_t index, uint64_t term, const void *data, si
         *v = c.value;
     } else if (c.what == APPEND) {
         *v = mix(*v, c.value);
+    } else if (c.what >= REGISTER_COMMANDS) {
+        kv_apply_session(kv, &c);
     }
     kv->chain = mix(mix(mix(kv->chain, index), c.id), hash64(0, slice_of(data, len)));
     kv->applied = index;

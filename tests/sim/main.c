@@ -3,6 +3,8 @@
  *     sim --seed N [--trace]            one seed, here
  *     sim --from N --count M            M seeds; the first words of each failure
  *     --without-guard S1                take a rule of the guard away (all: the bare library)
+ *     --sessions                        add sessions, a lock and stalled disks (sessions.c); its
+ *                                       rules TERM, STALL and HOLD can be taken away, too
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -16,8 +18,10 @@
 
 enum { STUCK_S = 120 /* real seconds for one seed */ };
 
-static const char *const rule_names[RULES] = {"S1",  "S2",  "S3", "S4", "S5", "S7",
-                                              "S14", "S16", "L2", "L3", "all"};
+static const char *const rule_names[RULES] = {"S1",  "S2", "S3", "S4",  "S5",   "S7",    "S14",
+                                              "S16", "L2", "L3", "all", "TERM", "STALL", "HOLD"};
+
+static bool with_sessions;
 
 /* ---- one seed ---- */
 
@@ -66,14 +70,16 @@ static void settle(void)
     for (;;) {
         (void)world_step(until);
         const struct server *leader = leader_now();
-        if (leader != NULL && check_last_acked() > before && all_have(leader, check_last_acked())) {
+        if (leader != NULL && check_last_acked() > before && all_have(leader, check_last_acked()) &&
+            sessions_all_expired()) {
             check_end(leader);
             return;
         }
         if (w.now >= until) {
             show_servers();
-            violated("liveness: %s",
-                     leader == NULL ? "nobody leads" : "a write does not reach all");
+            violated("liveness: %s", leader == NULL            ? "nobody leads"
+                                     : !sessions_all_expired() ? "a session does not expire"
+                                                               : "a write does not reach all");
         }
         if (w.now >= next) {
             next = w.now + 200 * MS;
@@ -96,6 +102,10 @@ static void run(uint64_t seed, bool trace_it, unsigned without_rules)
     uint64_t until = w.now + between(8 * SECOND, one_in(3) ? 120 * SECOND : 40 * SECOND);
     clients_start();
     faults_start(until);
+    w.sessions = with_sessions;
+    if (with_sessions) {
+        sessions_start();
+    }
     while (world_step(until)) {
     }
     settle();
@@ -118,9 +128,9 @@ static void summary(uint64_t seed)
 {
     printf("seed %" PRIu64
            " ok: servers=%u acked=%u reads=%u elections=%u crashes=%u installs=%u changes=%u "
-           "transfers=%u lost=%u seconds=%.1f\n",
+           "transfers=%u lost=%u renewed=%u expired=%u seconds=%.1f\n",
            seed, w.n_servers, w.acked, w.reads, w.elections, w.crashes, w.installs, w.changes,
-           w.transfers, w.lost, (double)(w.now - 10 * SECOND) / 1e6);
+           w.transfers, w.lost, w.renewed, w.expired, (double)(w.now - 10 * SECOND) / 1e6);
 }
 
 /* Returns whether it held. */
@@ -163,6 +173,8 @@ int main(int argc, char **argv)
             tracing = true;
         } else if (strcmp(argv[i], "--verbose") == 0) {
             verbose = true;
+        } else if (strcmp(argv[i], "--sessions") == 0) {
+            with_sessions = true;
         } else if (strcmp(argv[i], "--seed") == 0 || strcmp(argv[i], "--from") == 0) {
             from = strtoull(value, NULL, 10);
             i++;
@@ -175,7 +187,7 @@ int main(int argc, char **argv)
         } else {
             (void)fprintf(stderr,
                           "usage: sim [--seed N [--trace]] [--from N --count M [--verbose]]"
-                          " [--without-guard RULE]...\n");
+                          " [--sessions] [--without-guard RULE]...\n");
             return 2;
         }
     }

@@ -103,6 +103,7 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **
     }
     kv_apply(kv, index, term, buf->base, buf->len);
     check_state(kv, "applies");
+    sessions_check(kv);
     return 0;
 }
 
@@ -223,6 +224,7 @@ void server_die(struct server *s, bool power)
     s->life++;
     s->start_at = w.now + between(20 * MS, 4 * SECOND);
     reads_died(s);
+    sessions_died(s);
     disk_crash(s, power);
     net_server_died(server_place(s));
     entrymap_fini(&s->entries);
@@ -240,6 +242,9 @@ static void settle(struct server *s)
 {
     if (!without(RULE_ALL)) {
         guard_tell_commit(&s->guard, term_of, s);
+    }
+    if (w.sessions) {
+        sessions_step(s);
     }
     clients_pump(s);
     reads_step(s);
@@ -307,6 +312,8 @@ static void begin(struct server *s)
     s->known_cap = 0;
     s->up = true;
     s->asleep_until = 0;
+    s->paused_until = 0;
+    sessions_init(s);
     io_init(s);
     s->fsm = (struct raft_fsm){
         .version = 1, .apply = on_apply, .snapshot = on_snapshot, .restore = on_restore};

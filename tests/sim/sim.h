@@ -17,15 +17,19 @@
 #include "base/list.h"
 #include "base/rand.h"
 #include "base/slice.h"
+#include "healthcheck/lease.h"
 #include "raft/forming.h"
 #include "raft/guard.h"
 #include "raft/log/compat.h"
 #include "raft/log/entrymap.h"
+#include "raft/proposer.h"
 #include "raft/readindex.h"
+#include "raft/stall.h"
 
 enum {
     SERVERS_MAX = 10, /* in the life of a cluster, those that come later included */
     KEYS = 8,
+    SESSIONS = 3,
     QUEUE_MAX = 16, /* commands that wait at a leader */
     ELECTION_MS = 500,
     HEARTBEAT_MS = 100,
@@ -78,6 +82,10 @@ enum rule {
     RULE_L2,
     RULE_L3,
     RULE_ALL,
+    /* Not the guard's; they matter with --sessions: */
+    RULE_TERM,  /* a leader's decision is valid only in its term */
+    RULE_STALL, /* a stall of the leader extends the leases */
+    RULE_HOLD,  /* a command waits no longer than the hold timeout */
     RULES
 };
 
@@ -88,13 +96,14 @@ struct world {
     bool trace;
     unsigned without; /* bits of enum rule */
     unsigned faults;  /* bits of enum fault */
+    bool sessions;    /* sessions.c runs, too */
     bool healing;     /* no faults any more */
     jmp_buf died;     /* where a server goes that ends in the middle of something */
     struct server *running;
     unsigned n_servers;
     struct server *servers[SERVERS_MAX];
     /* Counts for the summary: that something happened at all. */
-    unsigned acked, reads, elections, crashes, installs, changes, transfers, lost;
+    unsigned acked, reads, elections, crashes, installs, changes, transfers, lost, renewed, expired;
 };
 extern struct world w;
 
@@ -119,9 +128,20 @@ void violated(const char *fmt, ...) __attribute__((format(printf, 1, 2), noretur
 
 /* ---- kv.c: the state machine ---- */
 
+enum command_kind {
+    SET,
+    COMPARE_AND_SET,
+    APPEND,
+    REGISTER_COMMANDS,
+    /* `key` is the slot of a session, and `value` is its id. */
+    SESSION_CREATE = REGISTER_COMMANDS,
+    SESSION_DESTROY,
+    LOCK_ACQUIRE
+};
+
 struct command {
     uint64_t id;  /* of the command; never twice */
-    uint8_t what; /* set, compare and set, append */
+    uint8_t what; /* enum command_kind */
     uint8_t key;
     uint8_t pad[6];
     uint64_t value;
@@ -133,9 +153,12 @@ struct kv {
     uint64_t chain; /* hash of all commands and their places */
     uint64_t last;  /* id of the last command */
     uint64_t value[KEYS];
+    uint64_t session[SESSIONS]; /* id of the command that created it; 0: none */
+    uint64_t holder;            /* the session that holds the lock; 0: none */
 };
 void kv_apply(struct kv *kv, uint64_t index, uint64_t term, const void *data, size_t len);
 struct command kv_command(uint64_t id);
+struct command kv_session_command(enum command_kind kind, unsigned slot, uint64_t session);
 
 /* ---- disk.c ---- */
 
@@ -181,6 +204,8 @@ struct disk {
     /* Ill. */
     uint64_t latency; /* of a sync, typical, microseconds */
     uint64_t slow_until;
+    uint64_t stalled_since; /* no write completes between these two times */
+    uint64_t stalled_until;
     bool fail_next_sync;
     bool fail_next_vote;
 };
@@ -230,6 +255,24 @@ struct known_entry {
     uint64_t chain;
 };
 
+/* A command of sessions.c that waits in a server. */
+struct pending {
+    struct reg_proposal proposal;
+    struct command command;
+    uint64_t sent_at; /* when it was first submitted, to any server */
+    bool used;
+};
+
+struct server_sessions {
+    struct pending pending[QUEUE_MAX];
+    struct proposer proposer;
+    struct stall_detector stalls;
+    uint64_t led_term;    /* the term in which it leads, as the core last published it; or 0 */
+    uint64_t leases_term; /* the same, as the health checker last saw it */
+    struct hc_schedule schedule;
+    struct hc_leases leases;
+};
+
 struct server {
     raft_id id; /* its place + 1 */
     char address[24];
@@ -239,7 +282,8 @@ struct server {
     bool leaving; /* it says so */
     bool founder; /* begins with the first configuration */
     unsigned life;
-    uint64_t asleep_until;
+    uint64_t asleep_until; /* the core does not run until then */
+    uint64_t paused_until; /* nor does any other thread */
     uint64_t start_at;  /* when it is not up */
     int64_t skew_ppm;   /* of its clock */
     struct list memory; /* what the library took */
@@ -270,6 +314,7 @@ struct server {
     struct list waiting; /* reads that wait for the state machine */
     struct list all_reads;
     uint64_t voters[CONFIGURATION_MAX];
+    struct server_sessions sessions;
     /* As steward. */
     struct raft_change change;
     struct raft_transfer transfer;
@@ -325,6 +370,9 @@ void clients_start(void);
 void clients_pump(struct server *s); /* after each event */
 /* Propose where somebody believes the leader is; false when nobody is believed to lead. */
 bool client_write(void);
+/* Appends @c to the log of the leader @s, which has no entry in flight. */
+void clients_propose(struct server *s, const struct command *c);
+uint64_t clients_next_id(void);
 void reads_init(struct server *s);
 void reads_start(struct server *s);
 void reads_step(struct server *s); /* after each event */
@@ -338,6 +386,14 @@ const struct raft_server *member_of(const struct server *s, raft_id id); /* NULL
 
 void faults_start(uint64_t until);
 void faults_heal(void);
+
+/* sessions.c */
+void sessions_start(void);
+void sessions_init(struct server *s);
+void sessions_died(struct server *s);
+void sessions_step(struct server *s);     /* after each event */
+void sessions_check(const struct kv *kv); /* after each applied command */
+bool sessions_all_expired(void);
 
 void check_init(void);
 /* The hash of the log of @s up to @index, which was appended just now. */
