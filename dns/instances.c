@@ -206,8 +206,9 @@ static void chased_add(struct lookup *lookup,
                        unsigned n,
                        uint32_t from)
 {
+    const uint16_t type = lookup->ask->plain ? DNS_TYPE_ANY : lookup->ask->type;
     for (unsigned i = 0; i < n; i++) {
-        if (lookup->ask->plain || dns_place_fits(&places[i], lookup->ask->type)) {
+        if (dns_place_fits(&places[i], type)) {
             chased_add_one(lookup, part, &places[i], from);
         }
     }

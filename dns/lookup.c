@@ -522,7 +522,8 @@ static void servers_add(struct lookup *lookup)
         room = dns_plan_unit_add(lookup->builder, &rr);
         struct dns_place places[DNS_PLACES_MAX];
         unsigned n = dns_places_node(&in.node, DNS_TYPE_ANY, places);
-        for (unsigned i = 0; room && i < n && places[0].kind != DNS_PLACE_HOST; i++) {
+        const bool has_ip = places[0].kind == DNS_PLACE_V4 || places[0].kind == DNS_PLACE_V6;
+        for (unsigned i = 0; room && has_ip && i < n; i++) {
             struct dns_rr glue = lookup_rr_address(lookup, &places[i], DNS_REF_TARGET);
             dns_plan_unit_more(lookup->builder, DNS_PART_ADDRESS, &glue);
         }

@@ -476,6 +476,33 @@ static void the_zone_tells_its_authority_and_servers(void **state)
     world_free(w);
 }
 
+static void a_name_server_without_an_address_has_no_glue(void **state)
+{
+    (void)state;
+    struct world *w = world_of_web();
+    node_put(w, "node1", "", NULL, NULL);
+    ask_one(w, "consul", NS, "NOERROR qr aa\n= " SERVER);
+    world_free(w);
+}
+
+static void an_alias_to_a_node_without_an_address_has_no_address_record(void **state)
+{
+    (void)state;
+    struct world *w = world_of_web();
+    node_put(w, "bare", "", NULL, NULL);
+    service_put(w, &(struct service){.node = "bare", .id = "b", .name = "bare", .port = 1});
+    node_put(w, "a", "bare.node.consul", NULL, NULL);
+    node_put(w, "b", "bare.service.consul", NULL, NULL);
+    const struct ask asks[] = {
+        {"a.node.consul", A, "NOERROR qr aa\n= a.node.consul. 0 CNAME bare.node.consul.\n", 0, 0},
+        {"b.node.consul", A, "NOERROR qr aa\n= b.node.consul. 0 CNAME bare.service.consul.\n", 0,
+         0},
+    };
+    ASK_ALL(w, asks);
+    ASK_ALL_PLAIN(w, asks);
+    world_free(w);
+}
+
 static void a_server_with_a_critical_node_is_no_name_server(void **state)
 {
     (void)state;
@@ -1196,6 +1223,8 @@ int main(void)
         cmocka_unit_test(applications_get_the_answers_of_consul),
         cmocka_unit_test(names_outside_of_the_zone_are_refused),
         cmocka_unit_test(the_zone_tells_its_authority_and_servers),
+        cmocka_unit_test(a_name_server_without_an_address_has_no_glue),
+        cmocka_unit_test(an_alias_to_a_node_without_an_address_has_no_address_record),
         cmocka_unit_test(a_server_with_a_critical_node_is_no_name_server),
         cmocka_unit_test(health_decides_who_is_handed_out_and_with_which_weight),
         cmocka_unit_test(only_passing_leaves_warnings_out),
