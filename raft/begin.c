@@ -178,6 +178,21 @@ static bool begin_has_asked(struct repl *repl, const struct forming *forming)
     return since != 0 && (forming->n > 1 || core_now_ms(repl) >= since + ALONE_MS);
 }
 
+/* The members have announced a configuration that is not valid. Bootstrap waits until an operator
+ * has corrected it. */
+static void begin_warn_duplicate_address(struct repl *repl)
+{
+    enum { WARN_MS = 10000 };
+    const uint64_t now = core_now_ms(repl);
+    if (repl->members.formed_ms != 0 && now < repl->members.formed_ms + WARN_MS) {
+        return;
+    }
+    repl->members.formed_ms = now;
+    log_error("raft",
+              "Cannot bootstrap the cluster, two servers advertise the same address. Give each "
+              "server its own advertise_addr or ports.server");
+}
+
 void begin_form_cluster(struct repl *repl)
 {
     struct forming forming;
@@ -192,6 +207,11 @@ void begin_form_cluster(struct repl *repl)
         return;
     }
     int rc = begin_make_configuration(repl, &forming, &conf);
+    if (rc == RAFT_DUPLICATEADDRESS) {
+        raft_configuration_close(&conf);
+        begin_warn_duplicate_address(repl);
+        return;
+    }
     if (rc == 0) {
         identity_of(&conf, cluster);
         log_info("raft", "All expected servers are here, forming a cluster: servers=%u", forming.n);
