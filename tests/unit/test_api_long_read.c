@@ -265,16 +265,26 @@ static void a_client_that_goes_leaves_nothing_behind(void **state)
         test_api_turn(&t, &turns);
         api_loop_stats(t.loop, &s);
     }
+    assert_int_equal(s.connections, 1);
+    assert_int_equal(s.parked, 0);
+    assert_false(t.loop->long_read_at_work);
     test_client_open(&t, &c);
 }
 
-/* teardown() ends the loop, which waits for the thread. */
+/* The loop waits for the thread, and has no subscription left when it has stopped. */
 static void the_loop_may_stop_meanwhile(void **state)
 {
     (void)state;
     test_client_send(&c, "GET /v1/kv/a?recurse");
     test_client_send(&other, "GET /v1/kv/a?recurse&pretty");
     until_long_read();
+    unsigned turns = 0;
+    test_api_begin_stop(&t);
+    assert_false(t.stopped);
+    while (!t.stopped) {
+        test_api_turn(&t, &turns);
+    }
+    assert_int_equal(reg_watch_count(reg_reader_watch(t.reader)), 0);
 }
 
 /* By another spelling of its name a parameter comes twice; the second is not looked at before the
