@@ -45,13 +45,18 @@ static int gather_checks(struct api_req *r,
 {
     struct decode_memory m = handler_memory(r);
     unsigned room = d->checks.n + 1;
+    if (d->checks.n + (d->check != NULL ? 1 : 0) > REG_CHECKS_MAX) {
+        e->status = 400;
+        return err_set(&e->text, E_INVAL, "A registration cannot have more than %d checks",
+                       REG_CHECKS_MAX);
+    }
     struct reg_check *checks = api_alloc(r, room * sizeof *checks);
     const struct define_catalog_check *items = d->checks.items;
     if (d->check != NULL &&
         define_catalog_check(&m, d->check, d->node, &checks[c->n_checks++], e) != 0) {
         return E_INVAL;
     }
-    for (unsigned i = 0; i < d->checks.n && c->n_checks < DECODE_OBJECTS_MAX; i++) {
+    for (unsigned i = 0; i < d->checks.n; i++) {
         if (define_catalog_check(&m, &items[i], d->node, &checks[c->n_checks++], e) != 0) {
             return E_INVAL;
         }
