@@ -128,7 +128,9 @@ static uint64_t index_of_service(struct tx *tx,
                                  uint64_t stored)
 {
     struct key k = {.len = name.len};
-    stored_must(name.len < sizeof k.p ? 0 : E_CORRUPT, "index of a service");
+    if (name.len >= sizeof k.p) {
+        return 0; /* from a forged archive: no instance can have this name */
+    }
     if (name.len > 0) {
         memcpy(k.p, name.p, name.len);
     }

@@ -134,6 +134,9 @@ static uint64_t count_services(struct tx *tx)
     }
     void *c = tx_cursor(tx, T_SERVICE_INDEX);
     for (bool more = tx_seek(c, slice_of(NULL, 0), &k, &v); more; more = tx_next(c, &k, &v)) {
+        if (k.len >= KEY_SIZE) {
+            continue; /* from a forged archive: no instance can have this name */
+        }
         struct key name = {.len = k.len};
         memcpy(name.p, k.p, k.len);
         key_separator(&name);

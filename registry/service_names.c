@@ -48,7 +48,8 @@ bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out)
         more = it->started ? tx_next(it->cursor, &out->key, &value)
                            : tx_seek(it->cursor, slice_of(NULL, 0), &out->key, &value);
         it->started = true;
-        if (more && (!tx_lags(tx) || name_lives(tx, out->key))) {
+        /* A forged archive may contain a name that is too long to be part of an instance's key. */
+        if (more && out->key.len < KEY_SIZE && (!tx_lags(tx) || name_lives(tx, out->key))) {
             out->changed = name_changed(it->rd, out->key);
             return true;
         }
