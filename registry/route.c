@@ -5,6 +5,8 @@
 #include "registry/live.h"
 #include "registry/past.h"
 #include "registry/reader.h"
+#include "registry/route_check.h"
+#include "registry/route_json.h"
 #include "registry/scan.h"
 
 enum { VERSION = 1, TAIL = 1 + 8 + 4 + 8 + 8 };
@@ -154,6 +156,32 @@ uint16_t reg_route_method(struct slice name)
 
 /* ---- look-ups ---- */
 
+static bool hosts_are_valid(struct reg_list hosts)
+{
+    struct rd it = reg_list_iter(hosts);
+    struct slice host;
+    while (reg_list_next(&it, &host)) {
+        if (route_check_host(host, NULL) != 0) {
+            return false;
+        }
+    }
+    return reg_list_valid(hosts) && reg_list_count(hosts) <= ROUTE_HOSTS_MAX;
+}
+
+/* Checks the properties on which matching and rendering rely for their memory accesses. A past
+ * version needs this, because it may come from a snapshot archive and not from route_merge.c. */
+static bool route_is_well_formed(const struct reg_route *r)
+{
+    struct rj_value plugins;
+    if (r->plugins.len > 0 && (!rj_parse(r->plugins, &plugins) || plugins.type != RJ_OBJECT)) {
+        return false;
+    }
+    return route_check_path(r->path, (enum route_match)r->match, NULL) == 0 &&
+           slice_starts(r->path, r->strip) &&
+           (r->rewrite.len == 0 || route_check_part(r->rewrite, "rewrite", NULL) == 0) &&
+           hosts_are_valid(r->hosts) && reg_list_valid(r->scopes) && reg_list_valid(r->labels);
+}
+
 /* While rows lag there may be routes whose key, or whose last instance, lies in a grave, or went
  * with a restore. Of the past it is not known whether they did. */
 static bool route_is_left(struct tx *tx, const struct reg_route *r)
@@ -162,6 +190,9 @@ static bool route_is_left(struct tx *tx, const struct reg_route *r)
     struct reg_kv unused;
     if (!tx_lags(tx) && tx_went_back(tx) == 0) {
         return true;
+    }
+    if (tx_went_back(tx) != 0 && !route_is_well_formed(r)) {
+        return false;
     }
     if (r->source != ROUTE_KV) {
         key_reset(&k);
