@@ -11,6 +11,7 @@
 #include "api/gateways/route_regex.h"
 #include "api/http/endpoint.h"
 #include "base/hash.h"
+#include "registry/snapshot.h"
 
 enum { EXACT = 0xff }; /* a byte that no path holds, behind the whole path */
 
@@ -22,6 +23,7 @@ struct entry {
 struct table {
     struct route_table pub;
     struct api_kept kept; /* its version is the index the table was made at */
+    uint64_t restored;    /* reg_restored_index(): a restore gives past indexes other contents */
     struct reg_route *routes;
     struct entry *entries;
     unsigned *buckets; /* entry + 1 */
@@ -345,8 +347,10 @@ static struct table *make(struct api_req *r, uint64_t use, const struct route_sw
 const struct route_table *route_table(struct api_req *r)
 {
     uint64_t use = reg_index(r->reader, REG_W_ROUTE_USE, slice_of(NULL, 0));
+    const uint64_t restored = reg_restored_index(r->reader);
     struct api_kept *kept = api_kept(r);
-    if (kept != NULL && kept->version == use) {
+    if (kept != NULL && kept->version == use &&
+        container_of(kept, struct table, kept)->restored == restored) {
         return &container_of(kept, struct table, kept)->pub;
     }
     struct table *t = make(r, use, NULL);
@@ -354,6 +358,7 @@ const struct route_table *route_table(struct api_req *r)
         api_kept_unref(t == NULL ? NULL : &t->kept);
         return NULL;
     }
+    t->restored = restored;
     api_keep(r, &t->kept);
     return &t->pub;
 }
