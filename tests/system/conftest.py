@@ -22,6 +22,21 @@ def pytest_addoption(parser):
     )
 
 
+def pytest_unconfigure(config):
+    """Print the results in the format that tests/run reads."""
+    stats = getattr(config.pluginmanager.get_plugin("terminalreporter"), "stats", None)
+    if not stats or config.option.collectonly:
+        return
+    failed = stats.get("failed", []) + stats.get("error", [])
+    for report in stats.get("skipped", []):
+        print(f"skip {report.nodeid}: {report.longrepr[2].removeprefix('Skipped: ')}")
+    for report in failed:
+        crash = getattr(report.longrepr, "reprcrash", None)
+        message = crash.message.partition("\n")[0] if crash else "error"
+        print(f"FAIL {report.nodeid} ({report.when}): {message}")
+    print(f"{len(stats.get('passed', []))} passed, {len(failed)} failed")
+
+
 @pytest.fixture(scope="session")
 def binary(request):
     return Path(request.config.getoption("--rollcall")).resolve()
