@@ -43,7 +43,7 @@ struct node {
     struct peers *p;
     uint64_t id;
     unsigned messages;
-    unsigned short last_type;
+    unsigned last_type;
     struct raft_message last;
     char last_address[WIRE_ADDRESS];
     size_t last_bytes; /* of the entries */
