@@ -6,9 +6,11 @@ two seconds; /silent says nothing for that long; a web socket is given its own l
 from __future__ import annotations
 
 import base64
+import errno
 import hashlib
 import http.server
 import os
+import socket
 import ssl
 import subprocess
 import threading
@@ -108,6 +110,20 @@ class Service:
                                                      do_handshake_on_connect=False)
         self.port = self.server.server_port
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
+
+    def listen_on_ipv6(self) -> None:
+        """Also listen on ::1, because a gateway may use either address of localhost."""
+        class Server(http.server.ThreadingHTTPServer):
+            address_family = socket.AF_INET6
+
+        try:
+            server = Server(('::1', self.port), self.server.RequestHandlerClass)
+        except OSError as e:
+            if e.errno in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):    # the machine has no IPv6
+                return
+            raise
+        server.handle_error = self.server.handle_error      # type: ignore[method-assign]
+        threading.Thread(target=server.serve_forever, daemon=True).start()
 
 
 class GrpcService:
