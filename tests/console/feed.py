@@ -2,6 +2,7 @@
 import contextlib
 import http.client
 import json
+import os
 import random
 import subprocess
 import threading
@@ -176,7 +177,7 @@ def same_changes(a: Reader, b: Reader, seed: int) -> None:
 
 def test_follows_through_breaks(binary: str) -> None:
     """readers that break off at random and go on at other servers know what the servers answer"""
-    seed = random.randrange(1 << 30)
+    seed = int(os.environ.get('SEED') or random.randrange(1 << 30))
     rnd, errors, end = random.Random(seed), [], [0]  # type: ignore[var-annotated]
     with cluster(binary) as agents:
         readers = [Reader(q) for q in ('service=web', 'service=api', 'service=WEB', '', 'key=k/', 'service=web&key=k/1')]

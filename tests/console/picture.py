@@ -1,6 +1,7 @@
 """The live picture: who needs somebody, lists, search. One server with a small shop on it."""
 import calendar
 import json
+import os
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -204,7 +205,7 @@ def told(server: Server, path: str) -> Any:
 
 def the_past(binary: str) -> None:
     """a moment of the past is answered as it was then, from wherever one comes"""
-    seed = random.randrange(1 << 30)
+    seed = int(os.environ.get('SEED') or random.randrange(1 << 30))
     rng = random.Random(seed)
     paths = ['/v1/x/overview', '/v1/x/list/services', '/v1/x/list/nodes', '/v1/x/list/instances?service=web',
              '/v1/x/service/web']

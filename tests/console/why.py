@@ -309,7 +309,7 @@ def compare(p: Place, where: object) -> None:
 
 def agrees(binary: str) -> None:
     """for random catalogs, what is called "in" is what HTTP, DNS and a gateway's configuration hold"""
-    seed = random.randrange(1 << 32)
+    seed = int(os.environ.get('SEED') or random.randrange(1 << 32))
     rng = random.Random(seed)
     for only_passing in (False, True):
         with place(binary, {'dns_config': {'only_passing': only_passing}}) as p:
