@@ -113,13 +113,10 @@ def play(package: str, folder: str) -> None:
     assert tests, f'{package}.test has no tests'
     log = os.path.join(story.LOGS, f'go-api-{package}')
     got = results(package, folder, tests, log + '.log')
-    # Some have races of their own: Go's HTTP/2 client now and then says "could not be established" instead of the alert.
-    if again := [name for name in tests if got.get(name) != 'PASS']:
-        got |= results(package, folder, again, log + '-again.log')
     for name in tests:
         how = got.get(name, 'no result')
         TOLD.failed += how != 'PASS'
-        print(f'ok   go-api: {name}' if how == 'PASS' else f'FAIL go-api: {name}: {how}, see {log}-again.log', flush=True)
+        print(f'ok   go-api: {name}' if how == 'PASS' else f'FAIL go-api: {name}: {how}, see {log}.log', flush=True)
 
 
 TOLD = story.Story('go-api')

@@ -38,15 +38,14 @@ def accepted():
     return steps, faults
 
 
-def replay(binary, names=None):
+def replay(binary):
     # One serving thread: each keeps answers of its own, so X-Cache would depend on which one the
     # connection reaches.
     env = dict(os.environ, ROLLCALL_SERVING_THREADS='1')
     with tempfile.TemporaryDirectory() as d:
         out = os.path.join(d, 'out.json')
         subprocess.run([sys.executable, os.path.join(HERE, 'replay.py'), '--bin', binary,
-                        '--threshold', '0', '--json', out]
-                       + (['--scenario', *names] if names else []),
+                        '--threshold', '0', '--json', out],
                        check=False, env=env)
         with open(out) as f:
             return json.load(f)['scenarios']
@@ -68,11 +67,7 @@ def main():
     allowed, faults = accepted()
     table = replay(binary)
     if not update:
-        # A busy machine can make a timing scenario late: once more, alone.
         want = lines_of(LIST)
-        late = [n for n in want if n in table and trouble(table[n], allowed.get(n, set()))]
-        if late:
-            table.update(replay(binary, late))
     passing = sorted(n for n in table if not trouble(table[n], allowed.get(n, set())))
     if update:
         with open(LIST, 'w') as f:
