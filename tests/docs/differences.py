@@ -3,7 +3,7 @@
 
 A row of that page, or of one of MORE, is named here by its first cell. ASKED and the functions below ask a server what the row says of
 Rollcall; ELSEWHERE names the test that shows it, by words in its file; so does accepted.txt for recordings of Consul. A row that is
-named and gone fails, as does one that no longer holds. What has no test is counted as skipped; -v names it."""
+named and gone fails, as does one that no longer holds. Rows without a test are counted in a note; -v names them."""
 import io
 import json
 import os
@@ -838,7 +838,7 @@ def main() -> int:
         TESTS.setdefault(name, []).append(asks)
     others = shown()
     rows += [name for page in MORE for name in rows_of(page) if name in TESTS or name in others]
-    count = {'ok': 0, 'FAIL': 0, 'skip': 0}
+    count = {'ok': 0, 'FAIL': 0, 'none': 0}
 
     def tell(what: str, name: str, why: str = '') -> None:
         count[what] += 1
@@ -861,8 +861,9 @@ def main() -> int:
             except Exception as e:  # noqa: BLE001
                 tell('FAIL', name, f'{type(e).__name__}: {e}'[:700])
             else:
-                tell('ok' if name in TESTS or name in others else 'skip', name)
-    print(f'{count["ok"]} passed, {count["FAIL"]} failed, {count["skip"]} skipped')
+                tell('ok' if name in TESTS or name in others else 'none', name)
+    print(f'note: {count["none"]} rows have no test')
+    print(f'{count["ok"]} passed, {count["FAIL"]} failed')
     return 1 if count['FAIL'] else 0
 
 

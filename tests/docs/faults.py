@@ -26,6 +26,7 @@ def main() -> int:
     for name, text in PAGES.items():
         if why and not text.startswith('```'):
             skipped += 1
+            print(f'skip the test of pages finds {name}: {why}')
             continue
         with tempfile.NamedTemporaryFile('w', suffix='.md') as f:
             f.write(text)
