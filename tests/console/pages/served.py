@@ -124,7 +124,7 @@ def the_library(s: Stand) -> None:
     assert faults == [], faults
 
 
-TOOLS = {'AXE': ('axe-core@4', 'axe-core/axe.min.js'), 'ESLINT': ('eslint@9', '.bin/eslint'), 'TSC': ('typescript@5', '.bin/tsc')}
+TOOLS = {'AXE': ('axe-core@4.14.1', 'axe-core/axe.min.js'), 'ESLINT': ('eslint@9.39.5', '.bin/eslint'), 'TSC': ('typescript@5.9.3', '.bin/tsc')}
 
 
 @functools.cache
