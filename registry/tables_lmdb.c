@@ -572,7 +572,7 @@ static bool cursor_get(void *cursor,
                        struct slice *found,
                        struct slice *value)
 {
-    MDB_val v;
+    MDB_val v = {0, NULL}; /* LMDB returns success without a value on some damaged pages */
     int rc = mdb_cursor_get(cursor, &k, &v, op);
     if (rc == MDB_NOTFOUND) {
         return false;
