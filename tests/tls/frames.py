@@ -31,6 +31,15 @@ def hello(purpose, nonce=b'', datacenter='dc1'):
                  struct.pack('<IBQ', 0, 0, 0) + nonce)
 
 
+def nonce_of(body):
+    """Return the nonce of a HELLO. Optional fields may follow it."""
+    at = 0
+    for fixed in (25, 0, 0, 0, 6):  # the bytes before each of the five texts
+        at += fixed
+        at += 4 + struct.unpack_from('<I', body, at)[0]
+    return body[at + 13:at + 45]
+
+
 class Line:
     """One connection, by frames."""
 
