@@ -15,7 +15,9 @@ LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmd
                  libnghttp2-dev libc-ares-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 TEST_PACKAGES := clang lld libclang-rt-dev libcmocka-dev python3 curl openssl bind9-dnsutils nodejs npm \
-                 iproute2 busybox
+                 iproute2 busybox python3-pytest python3-venv e2fsprogs xz-utils procps mount git
+# The test runner starts with these, and installs the other packages while it builds the program.
+RUNNER_PACKAGES := python3-minimal libpython3-stdlib
 # Real clients and gateways of tests/clients, tests/dns, tests/gateways and tests/routes; what this Debian lacks is skipped there.
 CLIENT_PACKAGES := patroni postgresql python3-consul victoria-metrics nginx \
                    libnginx-mod-http-lua lua-cjson knot-dnsutils ldnsutils python3-dnspython \
@@ -89,7 +91,7 @@ FORCE:
 define variant
 $(B)/$(1)/%.o: %.c | deps $(B)/gen/revision.h
 	@mkdir -p $$(@D)
-	$$(Q)$(2) $$(BASE_CFLAGS) $(3) -c $$< -o $$@
+	$$(Q)$(2) $$(BASE_CFLAGS) $(3) $$(LAST_CFLAGS) -c $$< -o $$@
 $(B)/$(1)/api/endpoints/openapi.o: $(B)/gen/openapi.inc
 $(B)/$(1)/api/http/page.o: $(B)/gen/console.inc
 $(B)/$(1)/libserver.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(filter-out $$(MAIN),$$(SRCS)))
@@ -110,6 +112,13 @@ $(eval $(call variant,obj,$(CC),-O2 -D_FORTIFY_SOURCE=2))
 $(eval $(call variant,asan,$(CC),-O1 -g1 -fsanitize=address$(comma)undefined -fno-sanitize-recover=all))
 $(eval $(call variant,tsan,$(CC),-O1 -g1 -fsanitize=thread))
 $(eval $(call variant,fuzz,$(CLANG),-O1 -g1 -fsanitize=fuzzer-no-link$(comma)address$(comma)undefined -fno-sanitize-recover=all))
+$(eval $(call variant,clang,$(CLANG),-O0 -g1))
+# The counters live in a mapped file, so that a server that is killed or confined still reports them.
+COVERAGE_FLAGS := -O0 -g1 -fprofile-instr-generate -fcoverage-mapping -fprofile-update=atomic -mllvm -runtime-counter-relocation \
+                  -Qunused-arguments
+$(eval $(call variant,coverage,$(CLANG),$(COVERAGE_FLAGS)))
+# Unit tests compile in a third of the time without optimization. gcc then lacks the value ranges for one warning.
+$(B)/asan/tests/unit/%.o $(B)/fuzz/tests/unit/%.o: LAST_CFLAGS := -O0 -Wno-format-truncation
 # Those of finished objects, as another make may be writing the others.
 -include $(patsubst %.o,%.d,$(shell find $(B) -path $(B)/debian -prune -o -type f -name '*.o' -print 2>/dev/null))
 
@@ -166,10 +175,21 @@ client: $(B)/$(CLIENT_SO) $(B)/librollcall.a $(EXAMPLES:client/examples/%.c=$(B)
 run: all
 	$(B)/rollcall agent -dev $(ARGS)
 
-## make test       ... and run everything that must hold (below 20 minutes on 2 cores)
-.PHONY: test
-test: deps
-	@tests/run
+## make test       build, then run the unit tests and the quick system tests (at most 10 minutes on 2 cores)
+## make test-long  the slow suites: chaos, fuzzing, thread sanitizer, deployments, the other Debian release
+.PHONY: test test-long runner-deps
+test: runner-deps
+	@tests/run quick
+test-long: runner-deps
+	@tests/run long
+runner-deps:
+	@deploy/install-packages $(PACKAGES) $(RUNNER_PACKAGES)
+
+## make coverage   line and branch coverage of the suites of `make test`, by folder; ARGS="unit" for some suites
+.PHONY: coverage
+coverage: runner-deps
+	@deploy/install-packages $(TEST_PACKAGES) llvm
+	@tests/coverage/run $(ARGS)
 
 # UNIT_TREE=obj: without the sanitizers, which takes a third of the time.
 UNIT_TREE ?= asan
@@ -182,6 +202,11 @@ tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/test_raft_cluster \
 		$(B)/tsan/tests/unit/test_registry_give_back $(B)/tsan/tests/unit/test_registry_readers \
 		$(B)/tsan/tests/unit/test_registry_demand \
 		$(patsubst %,$(B)/tsan/tests/unit/test_client_%,calls tasks tls)
+
+# Everything that `make test` runs.
+.PHONY: test-bins
+test-bins: test-deps
+	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood client-worker asan/rollcall sim)
 
 ## make unit       unit tests under ASan and UBSan
 .PHONY: unit
@@ -213,11 +238,10 @@ test-docs: test-deps
 	@$(MAKE) $(B)/rollcall client
 	@tests/docs/run $(B)/rollcall $(ARGS)
 
-## make test-all   ... and what takes longer: packages for both Debian releases, arm64, all sanitizers there, Go's tests, Spring,
-##                 gateways of other versions
+## make test-all   both levels, then packages for both Debian releases, arm64, Go's tests, Spring, other gateway versions
 .PHONY: test-all
-test-all: test
-	@tests/run packages cross go_api spring gateways_all pods balancers seeds image_whole bench_all
+test-all: runner-deps
+	@tests/run quick long extra
 
 ## make bench      print figures beside their targets; ARGS="--quick 'kv-*'" for some of them
 .PHONY: bench

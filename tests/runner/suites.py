@@ -1,0 +1,164 @@
+"""The table of test suites, and the builds that they need.
+
+A suite is a command. It prints a line that starts with "FAIL " for each failed test, a line that
+starts with "skip " for each skipped test, and "N passed, N failed" last. A suite belongs to a part
+(the word before the first "-" of its name, unless it names another) and to a level.
+"""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+QUICK = "quick"  # make test
+LONG = "long"  # make test-long
+EXTRA = "extra"  # make test-all
+
+FOREGROUND = "foreground"  # mostly waits for servers, which must respond in time
+BACKGROUND = "background"  # only computes, so it runs at a low priority
+EXCLUSIVE = "exclusive"  # needs the whole machine, so it runs after all other suites
+
+# The make targets of each build. Builds run one at a time, in this order.
+BUILDS = {
+    "program": "{bin} client build/bench-load build/dns-flood build/client-worker",
+    "sanitized": "{tree}/rollcall",
+    "unit": "unit-bins UNIT_TREE={tree_name}",
+    "sim": "build/sim",
+    "tsan": "tsan-bins",
+    "fuzz": "fuzz-bins",
+}
+
+
+@dataclass(frozen=True)
+class Suite:
+    name: str
+    level: str
+    command: str  # {bin} is the optimized program, and {tree} the sanitized object tree
+    build: str = "program"
+    output: str = "counted"  # or "cmocka", or "status" for a command that is a single test
+    pool: str = FOREGROUND
+    part: str = ""
+
+    def selected_by(self, word):
+        return word in (self.name, self.level, self.part or self.name.split("-")[0])
+
+
+PYTEST = "/usr/bin/python3 -m pytest -q --rollcall {tree}/rollcall --release {bin}"
+TSAN = "env 'TSAN_OPTIONS=suppressions=tests/tsan/suppressions.txt exitcode=66'"
+TSAN_UNIT_TESTS = [
+    "test_raft_cluster",
+    "test_registry_give_back",
+    "test_registry_readers",
+    "test_registry_demand",
+    "test_client_calls",
+    "test_client_tasks",
+    "test_client_tls",
+]
+BENCH = "tests/bench/run {bin} --quick"
+BENCH_CASES = "start kv-* health-* dns-srv watch-* feed-* held-keys history-* routes-match"
+
+# Within a level, the suites that take longest come first, because suites start in this order.
+SUITES = [
+    Suite("conformance", QUICK, "python3 tests/conformance/check.py {bin}"),
+    Suite("acl-matrix", QUICK, "tests/acl/matrix.py {bin}"),
+    Suite("acl-story", QUICK, "tests/acl/story.py {bin}"),
+    Suite("acl-bypass", QUICK, "tests/acl/bypass.py {bin}"),
+    Suite("console-api", QUICK, "tests/console/run {bin}"),
+    Suite("docs-pages", QUICK, "tests/docs/run {bin}"),
+    Suite("docs-keys", QUICK, "python3 tests/docs/check_config.py {bin}"),
+    Suite("docs-differences", QUICK, "tests/docs/differences.py {bin}"),
+    Suite("docs-faults", QUICK, "tests/docs/faults.py {bin}"),
+    Suite("dns", QUICK, "tests/dns/run {bin} parsers hostile fresh names"),
+    Suite("gateways-table", QUICK, "tests/gateways/run -debian {bin}"),
+    Suite("routes", QUICK, "tests/routes/run {bin}"),
+    Suite("snapshots", QUICK, "tests/snapshots/run {bin}"),
+    Suite("health-failover", QUICK, "tests/health/run {bin}"),
+    Suite("health-owners", QUICK, "tests/health/owners {bin}"),
+    Suite("crash-kills", QUICK, "tests/crash/run {bin}"),
+    Suite("crash-formats", QUICK, "tests/crash/formats {bin}"),
+    Suite("crash-copies", QUICK, "tests/crash/copies {bin}"),
+    Suite("crash-volumes", QUICK, "tests/crash/volumes {bin}"),
+    Suite("history", QUICK, "tests/history/run {bin}"),
+    Suite("truth", QUICK, "tests/truth/run {bin} 1"),
+    Suite("commands", QUICK, "tests/commands/run {bin}"),
+    Suite("tls", QUICK, "tests/tls/run {bin}"),
+    Suite("config", QUICK, "tests/config/run {bin}"),
+    Suite("watches", QUICK, "tests/watches/run {bin}"),
+    Suite("rules", QUICK, "tests/rules/run {bin}"),
+    Suite("client-install", QUICK, "tests/client/install"),
+    Suite("client-https", QUICK, "tests/client/https {bin}"),
+    Suite("tree", QUICK, "tests/tree/run", pool=BACKGROUND),
+    Suite("sim", QUICK, "tests/sim/run 1000", "sim", pool=BACKGROUND),
+    Suite("chaos", LONG, "tests/chaos/run {bin} 120"),
+    Suite("console-page", LONG, "tests/console/page {bin}"),
+    Suite("clients", LONG, "tests/clients/run {bin}"),
+    Suite("deploy-files", LONG, "tests/deploy/run {bin}"),
+    Suite("gateways-odd", LONG, "tests/gateways/odd -debian {bin}"),
+    Suite("dns-clients", LONG, "tests/dns/run {bin} forwarders gateways"),
+    Suite("dns-load", LONG, "tests/dns/run {bin} load", pool=EXCLUSIVE),
+    Suite("chaos-checker", LONG, "tests/chaos/test_checker.py"),
+    Suite("chaos-faults", LONG, "tests/chaos/test_faults.py"),
+    Suite("operations", LONG, "tests/operations/run {bin}"),
+    Suite("operations-space", LONG, "tests/operations/space {bin}"),
+    Suite("client-failover", LONG, "tests/client/run {bin}"),
+    Suite("e2e", LONG, "tests/e2e/run {bin}"),
+    Suite("attacks", LONG, "tests/attacks/run {bin}"),
+    Suite("health-roaming", LONG, "tests/health/roaming {bin}"),
+    Suite("health-haproxy", LONG, "tests/health/roaming {bin} haproxy 1 1"),
+    Suite("health-nginx", LONG, "tests/health/roaming {bin} nginx 1 1"),
+    Suite("health-cut", LONG, "tests/health/cut {bin}"),
+    Suite("health-hostile", LONG, "tests/health/hostile {bin}"),
+    Suite("health-leases", LONG, "tests/health/leases {bin}"),
+    Suite("deploy-containers", LONG, "tests/deploy/containers {bin}"),
+    Suite("deploy-alerts", LONG, "tests/deploy/alerts {bin}"),
+    Suite("deploy-dashboard", LONG, "tests/deploy/dashboard {bin}"),
+    Suite("deploy-systemd", LONG, "tests/deploy/systemd {bin}"),
+    Suite("deploy-pods", LONG, "tests/deploy/pods {bin}"),
+    Suite("image", LONG, "tests/deploy/image"),
+    Suite("bench", LONG, f"{BENCH} {BENCH_CASES}", output="status"),
+    Suite("debian-build", LONG, "tests/debian/run {bin} build", pool=BACKGROUND),
+    Suite("debian-test", LONG, "tests/debian/run {bin} test", pool=EXCLUSIVE),
+    Suite("sim-long", LONG, "tests/sim/run 5000 1001", "sim", pool=BACKGROUND),
+    Suite("fuzz", LONG, "tests/fuzz/run build/fuzz/tests/fuzz 5", "fuzz", pool=BACKGROUND),
+    Suite("tsan", LONG, "tests/tsan/run build/tsan/rollcall", "tsan"),
+    *(
+        Suite(f"tsan-{test}", LONG, f"{TSAN} build/tsan/tests/unit/{test}", "tsan", "cmocka")
+        for test in TSAN_UNIT_TESTS
+    ),
+    Suite("packages", EXTRA, "sh -c 'make packages && tests/debian/packages'"),
+    Suite(
+        "cross",
+        EXTRA,
+        "env SYSTEM=bookworm-cross deploy/on-debian bookworm tests/debian/cross",
+        output="status",
+    ),
+    Suite("go_api", EXTRA, "env CLIENT_SECONDS=1500 tests/clients/run {bin} go-api-all"),
+    Suite("spring", EXTRA, "env CLIENT_SECONDS=900 tests/clients/run {bin} spring"),
+    Suite("gateways_all-table", EXTRA, "tests/gateways/run {bin}"),
+    Suite("gateways_all-pages", EXTRA, "tests/gateways/pages {bin}"),
+    Suite("gateways_all-same", EXTRA, "tests/gateways/same {bin}"),
+    Suite("gateways_all-odd", EXTRA, "tests/gateways/odd -count=10000 {bin}"),
+    Suite("pods", EXTRA, "tests/deploy/pods {bin} --all"),
+    Suite("balancers-haproxy", EXTRA, "tests/health/roaming {bin} haproxy"),
+    Suite("balancers-nginx", EXTRA, "tests/health/roaming {bin} nginx"),
+    Suite("seeds", EXTRA, "{tree}/tests/unit/test_registry_sweep 100 40", "unit", "status"),
+    Suite("image_whole", EXTRA, "tests/deploy/image --whole"),
+    Suite("bench_all", EXTRA, f"{BENCH} [!kr]* kv-* routes-*", output="status"),
+]
+
+
+def unit_suites():
+    for path in sorted(Path("tests/unit").glob("test_*.c")):
+        command = "{tree}/tests/unit/" + path.stem
+        yield Suite(path.stem, QUICK, command, "unit", "cmocka", pool=BACKGROUND, part="unit")
+
+
+def system_suites():
+    """Yield a suite for each pytest file, and a second one if the file has tests marked as long."""
+    for path in sorted(Path("tests/system").glob("test_*.py")):
+        name = path.stem.replace("test_", "system-", 1)
+        yield Suite(name, QUICK, f"{PYTEST} -m 'not long' {path}", "sanitized")
+        if "pytest.mark.long" in path.read_text():
+            yield Suite(f"{name}-long", LONG, f"{PYTEST} -m long {path}", "sanitized")
+
+
+def all_suites():
+    return [*SUITES, *system_suites(), *unit_suites()]
