@@ -9,6 +9,7 @@ import re
 import select
 import socket
 import ssl
+import struct
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +20,7 @@ import pytest
 
 import http2
 from feed_client import Subscriber, checksum
-from harness import until
+from harness import TIMEOUT_S, until
 from server import free_ports
 
 HELD_MIB, CACHE_MIB, FEED_MIB = 8, 16, 32
@@ -47,6 +48,7 @@ def connect():
             client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1000)  # small kernel buffers
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            client.settimeout(TIMEOUT_S)
             client.connect(("127.0.0.1", port))
             if context:
                 client = sockets.enter_context(context.wrap_socket(client))
@@ -250,3 +252,20 @@ def test_transactions_that_write_and_return_large_results(limited):
 
     with growth_below(node, 32), ThreadPoolExecutor(together.parties) as pool:
         assert set(pool.map(run, range(together.parties))) == {(200, 10)}
+
+
+def test_abandoned_transactions_release_their_reservations(server, connect):
+    node = server(config={"serving_threads": 1, "limits": {"http_max_held_size": HELD_MIB << 20}})
+    body = b'[{"KV":{"Verb":"set","Key":"a"}},{"KV":{"Verb":"get-tree","Key":"a"}}]'
+    head = b"PUT /v1/txn HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % len(body)
+    clients = [connect(node.http_port, b"") for _ in range(60)]
+    for client in clients:
+        client.sendall(head + body)
+    for client in clients[::2]:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        client.close()
+    for client in clients[1::2]:
+        assert client.recv(12) == b"HTTP/1.1 200"
+    for client in clients[1::2]:
+        client.sendall(head + body)
+    node.stop()
