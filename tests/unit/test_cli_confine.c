@@ -74,7 +74,11 @@ static void *nothing(void *arg)
 static int work_on(void)
 {
     pthread_t thread;
-    return fork() >= 0 && getppid() > 0 && pthread_create(&thread, NULL, nothing, NULL) == 0 &&
+    const pid_t child = fork();
+    if (child == 0) {
+        _exit(0); /* another thread may have held a lock of the sanitizer during the fork */
+    }
+    return child > 0 && getppid() > 0 && pthread_create(&thread, NULL, nothing, NULL) == 0 &&
                    pthread_join(thread, NULL) == 0
                ? FINE
                : 1;
