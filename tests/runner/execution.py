@@ -9,13 +9,13 @@ import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
-from runner.suites import BACKGROUND, BUILDS, EXCLUSIVE, EXTRA, FOREGROUND, QUICK, Suite
+from runner.suites import BACKGROUND, BUILDS, EXCLUSIVE, EXTRA, FOREGROUND, LONG, QUICK, Suite
 from runner.verdict import FAULT_REPORT, Verdict, judge, may_retry
 
 CORES = len(os.sched_getaffinity(0))
 # Most suites wait for servers or the disk, so more of them run than there are cores.
 SLOTS = {"build": 1, "packages": 1, FOREGROUND: CORES + 1, BACKGROUND: CORES + 1, EXCLUSIVE: 1}
-LIMIT_S = 1800
+LIMITS_S = {QUICK: 900, LONG: 1800, EXTRA: 7200}  # after which a command counts as hung
 GRACE_S = 10
 PACKAGES = "install-packages"
 
@@ -41,8 +41,7 @@ class Run:
                 process_group=0,
             )
         self.groups.add(process.pid)
-        limit_s = LIMIT_S * (4 if suite.level == EXTRA else 1)
-        watchdog = threading.Timer(limit_s, terminate, [[process.pid]])
+        watchdog = threading.Timer(LIMITS_S[suite.level], on_timeout, [suite, process.pid])
         watchdog.start()
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
@@ -108,17 +107,22 @@ class Run:
 
 def plan(suites):
     """Yield a job (suite, pool, names of its prerequisites) for each build and each suite."""
-    yield Suite(PACKAGES, QUICK, "make -s test-deps", output="status"), "packages", []
+    yield Suite(PACKAGES, LONG, "make -s test-deps", output="status"), "packages", []
     wanted = {"program"} | {suite.build for suite in suites}
     for name, targets in BUILDS.items():
         if name in wanted:
             first = name == "program"
             command = f"make -s -j{CORES} {targets}"
             priority = FOREGROUND if first else BACKGROUND
-            build = Suite(f"build-{name}", QUICK, command, output="status", pool=priority)
+            build = Suite(f"build-{name}", LONG, command, output="status", pool=priority)
             yield build, "build", [] if first else [PACKAGES, "build-program"]
     for suite in suites:
         yield suite, suite.pool, [PACKAGES, f"build-{suite.build}"]
+
+
+def on_timeout(suite, group):
+    print(f"{suite.name} did not finish within {LIMITS_S[suite.level]} s", flush=True)
+    terminate([group])
 
 
 def terminate(groups):
