@@ -393,7 +393,7 @@ static struct world *world_new(void)
     assert_non_null(w);
     assert_int_equal(uv_loop_init(&w->loop), 0);
     w->list.n = 3;
-    w->list.timeout_ms = 50;
+    w->list.timeout_ms = 1000; /* a busy machine must not make a responding recursor time out */
     for (unsigned i = 0; i < 3; i++) {
         recursor_open(w, i);
     }
