@@ -9,12 +9,12 @@ import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
-from runner.suites import BACKGROUND, BUILDS, EXCLUSIVE, EXTRA, FOREGROUND, LONG, QUICK, Suite
+from runner.suites import BUILDS, COMPUTING, EXCLUSIVE, EXTRA, LONG, QUICK, WAITING, Suite
 from runner.verdict import FAULT_REPORT, Verdict, judge, may_retry
 
 CORES = len(os.sched_getaffinity(0))
 # Most suites wait for servers or the disk, so more of them run than there are cores.
-SLOTS = {"build": 1, "packages": 1, FOREGROUND: CORES + 1, BACKGROUND: CORES + 1, EXCLUSIVE: 1}
+SLOTS = {"build": 1, "packages": 1, WAITING: CORES + 1, COMPUTING: CORES + 1, EXCLUSIVE: 1}
 LIMITS_S = {QUICK: 900, LONG: 1800, EXTRA: 7200}  # after which a command counts as hung
 GRACE_S = 10
 PACKAGES = "install-packages"
@@ -34,7 +34,7 @@ class Run:
         command = shlex.split(suite.command.format(**self.variables))
         with log_path.open("wb") as log:
             process = subprocess.Popen(
-                ["nice", "-n", "10" if suite.pool == BACKGROUND else "0", *command],
+                command,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -111,10 +111,9 @@ def plan(suites):
     wanted = {"program"} | {suite.build for suite in suites}
     for name, targets in BUILDS.items():
         if name in wanted:
-            first = name == "program"
-            command = f"make -s -j{CORES} {targets}"
-            priority = FOREGROUND if first else BACKGROUND
-            build = Suite(f"build-{name}", LONG, command, output="status", pool=priority)
+            first = name == "program"  # later builds run beside suites, which have priority
+            command = f"nice -n {0 if first else 10} make -s -j{CORES} {targets}"
+            build = Suite(f"build-{name}", LONG, command, output="status")
             yield build, "build", [] if first else [PACKAGES, "build-program"]
     for suite in suites:
         yield suite, suite.pool, [PACKAGES, f"build-{suite.build}"]

@@ -12,8 +12,8 @@ QUICK = "quick"  # make test
 LONG = "long"  # make test-long
 EXTRA = "extra"  # make test-all
 
-FOREGROUND = "foreground"  # mostly waits for servers, which must respond in time
-BACKGROUND = "background"  # only computes, so it runs at a low priority
+WAITING = "waiting"  # mostly waits for servers
+COMPUTING = "computing"  # mostly computes; runs under nice if it never waits for a timer
 EXCLUSIVE = "exclusive"  # needs the whole machine, so it runs after all other suites
 
 # The make targets of each build. Builds run one at a time, in this order.
@@ -34,14 +34,14 @@ class Suite:
     command: str  # {bin} is the optimized program, and {tree} the sanitized object tree
     build: str = "program"
     output: str = "counted"  # or "cmocka", or "status" for a command that is a single test
-    pool: str = FOREGROUND
+    pool: str = WAITING
     part: str = ""
 
     def selected_by(self, word):
         return word in (self.name, self.level, self.part or self.name.split("-")[0])
 
 
-PYTEST = "/usr/bin/python3 -m pytest -q --rollcall {tree}/rollcall --release {bin}"
+PYTEST = "/usr/bin/python3 -m pytest -q --rollcall={tree}/rollcall --release={bin}"
 TSAN = "env 'TSAN_OPTIONS=suppressions=tests/tsan/suppressions.txt exitcode=66'"
 TSAN_UNIT_TESTS = [
     "test_raft_cluster",
@@ -85,8 +85,8 @@ SUITES = [
     Suite("rules", QUICK, "tests/rules/run {bin}"),
     Suite("client-install", QUICK, "tests/client/install"),
     Suite("client-https", QUICK, "tests/client/https {bin}"),
-    Suite("tree", QUICK, "tests/tree/run", pool=BACKGROUND),
-    Suite("sim", QUICK, "tests/sim/run 1000", "sim", pool=BACKGROUND),
+    Suite("tree", QUICK, "tests/tree/run", pool=COMPUTING),
+    Suite("sim", QUICK, "nice tests/sim/run 1000", "sim", pool=COMPUTING),
     Suite("chaos", LONG, "tests/chaos/run {bin} 120"),
     Suite("console-page", LONG, "tests/console/page {bin}"),
     Suite("clients", LONG, "tests/clients/run {bin}"),
@@ -114,10 +114,10 @@ SUITES = [
     Suite("deploy-pods", LONG, "tests/deploy/pods {bin}"),
     Suite("image", LONG, "tests/deploy/image"),
     Suite("bench", LONG, f"{BENCH} {BENCH_CASES}", output="status"),
-    Suite("debian-build", LONG, "tests/debian/run {bin} build", pool=BACKGROUND),
+    Suite("debian-build", LONG, "nice tests/debian/run {bin} build", pool=COMPUTING),
     Suite("debian-test", LONG, "tests/debian/run {bin} test", pool=EXCLUSIVE),
-    Suite("sim-long", LONG, "tests/sim/run 5000 1001", "sim", pool=BACKGROUND),
-    Suite("fuzz", LONG, "tests/fuzz/run build/fuzz/tests/fuzz 5", "fuzz", pool=BACKGROUND),
+    Suite("sim-long", LONG, "nice tests/sim/run 5000 1001", "sim", pool=COMPUTING),
+    Suite("fuzz", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", "fuzz", pool=COMPUTING),
     Suite("tsan", LONG, "tests/tsan/run build/tsan/rollcall", "tsan"),
     *(
         Suite(f"tsan-{test}", LONG, f"{TSAN} build/tsan/tests/unit/{test}", "tsan", "cmocka")
@@ -148,7 +148,7 @@ SUITES = [
 def unit_suites():
     for path in sorted(Path("tests/unit").glob("test_*.c")):
         command = "{tree}/tests/unit/" + path.stem
-        yield Suite(path.stem, QUICK, command, "unit", "cmocka", pool=BACKGROUND, part="unit")
+        yield Suite(path.stem, QUICK, command, "unit", "cmocka", pool=COMPUTING, part="unit")
 
 
 def system_suites():
