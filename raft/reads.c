@@ -188,12 +188,14 @@ static void reads_renew_lease(struct repl *repl)
     uint64_t voters[FOLLOWERS_MAX];
     bool leads = status_leads_with_store(repl) && !repl->members.transferring;
     uint64_t until = 0;
-    /* A response that waited through a stall does not show that its sender still follows. */
-    if (leads && !status_is_draining(repl)) {
+    if (leads) {
         unsigned n = core_voters(repl, voters);
         uint64_t heard = followers_majority(&repl->guard.followers, repl->raft.current_term,
                                             repl->raft.id, core_now_ms(repl), voters, n);
-        until = heard == 0 ? 0 : heard + repl->options.election_ms * LEASE_TENTHS / 10;
+        /* A response that waited through a stall does not show that its sender still follows. */
+        if (heard != 0 && !stall_is_draining(&repl->status.stalls, heard)) {
+            until = heard + repl->options.election_ms * LEASE_TENTHS / 10;
+        }
     }
     atomic_store_explicit(&repl->reads.lease_ms, until, memory_order_release);
     atomic_store_explicit(&repl->reads.sole, leads && core_sole_voter(repl), memory_order_release);
