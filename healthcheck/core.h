@@ -82,6 +82,7 @@ struct hc_check {
     uint8_t found;   /* enum reg_status */
     bool denied;     /* a script that this server may not run */
     bool moved;      /* it came from another server and has not run here */
+    bool discarded;  /* the result of its last run was discarded because of a stall */
     bool quick;      /* its last run took less than HC_QUICK_NS */
     /* The newest result. The text is here only while the store does not have it. */
     enum reg_status status;

@@ -90,8 +90,11 @@ static void run_finish_check(struct hc_run *run, uint64_t now)
         next = now + run_spread_ns(hc, (uint64_t)check->interval_ns);
         check->moved = false;
     }
-    /* A response that waited through a stall says nothing about the target now: probe again. */
-    const bool stale = hc->loop.schedule.lost_ns - run->lost_ns >= (uint64_t)REG_STALL_MS * 1000000;
+    /* A response that waited through a stall says nothing about the target now: probe again.
+     * The next result is always used. Otherwise an overloaded server would never report one. */
+    const uint64_t lost_ns = hc->loop.schedule.lost_ns - run->lost_ns;
+    const bool stale = !check->discarded && lost_ns >= (uint64_t)REG_STALL_MS * 1000000;
+    check->discarded = stale;
     hc_schedule_set(&hc->loop.schedule, &check->timer, stale ? now : next);
     if (probe->canceled || stale) {
         return;

@@ -985,6 +985,30 @@ static void probe_result_from_before_a_stall_is_discarded(void **state)
     close_world();
 }
 
+/* A CPU quota makes every turn late, and the delays of one long probe add up to a stall. */
+static void a_throttled_server_reports_a_target_that_hangs(void **state)
+{
+    (void)state;
+    open_leader();
+    struct hc *hc = w.servers[0].hc;
+    const struct reg_probe http = {.kind = REG_PROBE_HTTP,
+                                   .target = SLICE_LIT("0"),
+                                   .interval_ns = (int64_t)SECOND,
+                                   .timeout_ns = (int64_t)(10 * SECOND)};
+    own(w.targets[0].id, 100, &http, 0);
+    assert_null(next_decision(5 * SECOND));
+    const struct hc_check *check = hc_check_find(hc, hc->node, slice_str(w.targets[0].id));
+    assert_int_equal(check->status, REG_PASSING);
+    w.targets[0].up = false;
+    w.targets[0].hangs = true;
+    for (const uint64_t end_ns = w.now + 30 * SECOND; w.now < end_ns;) {
+        hc_schedule_woke(&hc->loop.schedule, w.now - 50 * MS, w.now);
+        assert_null(next_decision(100 * MS));
+    }
+    assert_int_equal(check->status, REG_CRITICAL);
+    close_world();
+}
+
 static void critical_service_is_deregistered_only_on_current_knowledge(void **state)
 {
     (void)state;
@@ -1018,6 +1042,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(session_leases_belong_to_a_term_and_exclude_stalls),
         cmocka_unit_test(ttl_checks_exclude_stalls_and_mark_outdated_results),
         cmocka_unit_test(probe_result_from_before_a_stall_is_discarded),
+        cmocka_unit_test(a_throttled_server_reports_a_target_that_hangs),
         cmocka_unit_test(critical_service_is_deregistered_only_on_current_knowledge),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
