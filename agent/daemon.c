@@ -241,7 +241,7 @@ static void stop_store(struct daemon *d)
 static int on_replayed(void *arg, struct errmsg *e)
 {
     struct daemon *d = arg;
-    int rc = registrations_note(&d->registrations, d->store, d->id->node_id);
+    int rc = registrations_note(&d->registrations, d->store, d->id->node_id, d->dir->path);
     return rc == 0 ? 0 : err_set(e, rc, "cannot read registrations: %s", err_text(rc));
 }
 

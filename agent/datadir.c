@@ -52,17 +52,9 @@ static int make_path(const char *path, struct errmsg *e)
 /* Is nothing in the directory but what a server makes there? */
 static bool datadir_is_ours(const char *path)
 {
-    static const char *const names[] = {".",
-                                        "..",
-                                        "lock",
-                                        "node-id",
-                                        "own-name",
-                                        "raft",
-                                        "state",
-                                        "serf",
-                                        "acl-tokens.json",
-                                        "lost+found",
-                                        "acl-bootstrap-reset"};
+    static const char *const names[] = {
+        ".",    "..",    "lock", "node-id",         "own-name",   "registrations",
+        "raft", "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset"};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {

@@ -222,7 +222,7 @@ static int keeper_put_back(struct keeper *k, uint64_t index, bool fresh, struct 
                                     k->o.proposer, &done, e);
     }
     if (rc == 0 && done) {
-        registrations_free(k->o.registrations);
+        registrations_finish(k->o.registrations);
         k->o.registrations = NULL;
     }
     return rc;

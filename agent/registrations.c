@@ -3,9 +3,12 @@
  * on a node that is in maintenance, even if the server stops halfway. */
 #include "agent/registrations.h"
 
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "agent/propose.h"
+#include "agent/registrations_file.h"
 #include "base/log.h"
 #include "registry/query.h"
 
@@ -18,6 +21,7 @@ struct registrations {
     struct buf commands;
     size_t at;        /* in @commands: the next one */
     uint64_t created; /* the node's CreateIndex */
+    char path[PATH_MAX];
 };
 
 /* Append the checks of @service_id (empty: the node's) to @out, as they begin anew. */
@@ -79,7 +83,27 @@ static void registrations_gather(struct registrations *r, struct reg_reader *rd,
     buf_fini(&checks);
 }
 
-int registrations_note(struct registrations **out, struct reg *store, const char *node_id)
+/* Adds the registrations that an earlier start did not finish, or else saves those of @r. */
+static void registrations_persist(struct registrations *r, const char *node_id)
+{
+    struct buf saved = BUF_INIT;
+    uint64_t created = 0;
+    /* If the state still has the node that the file describes, the state is more recent. */
+    if (registrations_file_read(r->path, node_id, &created, &saved) && created != r->created) {
+        buf_add_slice(&r->commands, buf_slice(&saved)); /* last, so that newer ones win */
+        r->created = created;
+    } else if (r->commands.len == 0) {
+        registrations_file_remove(r->path);
+    } else if (buf_ok(&r->commands)) {
+        registrations_file_write(r->path, node_id, r->created, buf_slice(&r->commands));
+    }
+    buf_fini(&saved);
+}
+
+int registrations_note(struct registrations **out,
+                       struct reg *store,
+                       const char *node_id,
+                       const char *dir)
 {
     struct reg_reader *rd;
     struct reg_node n;
@@ -97,6 +121,8 @@ int registrations_note(struct registrations **out, struct reg *store, const char
     }
     reg_read_end(rd);
     reg_reader_close(rd);
+    (void)snprintf(r->path, sizeof r->path, "%s/registrations", dir); /* fits: agent/datadir.h */
+    registrations_persist(r, node_id);
     rc = buf_ok(&r->commands) ? 0 : E_NOMEM;
     if (rc != 0 || r->commands.len == 0) {
         registrations_free(r);
@@ -112,6 +138,12 @@ void registrations_free(struct registrations *r)
         buf_fini(&r->commands);
         free(r);
     }
+}
+
+void registrations_finish(struct registrations *r)
+{
+    registrations_file_remove(r->path);
+    registrations_free(r);
 }
 
 bool registrations_lost(const struct registrations *r, uint64_t index)
@@ -140,6 +172,30 @@ static bool registrations_missing(struct reg_reader *reader,
     return !there && (n > 0 || (c->flags & REG_REG_SERVICE) != 0);
 }
 
+/* A rejected registration is skipped, because it would block the others at every start. It is tried
+ * again only if its node is missing. */
+static int registrations_propose(const struct reg_register *c,
+                                 struct reg_reader *reader,
+                                 struct reg_proposer *proposer,
+                                 struct errmsg *e)
+{
+    struct buf cmd = BUF_INIT;
+    struct reg_result result = {.status = 0};
+    struct reg_node node;
+    reg_command_register(&cmd, c);
+    const int rc = propose_and_wait(proposer, &cmd, &result, e);
+    buf_fini(&cmd);
+    reg_read_begin(reader);
+    const bool rejected = result.status != 0 && reg_node_find(reader, c->node.name, &node);
+    reg_read_end(reader);
+    if (!rejected) {
+        return rc;
+    }
+    log_warn("agent", "Cannot restore a registration, skipping it: service=%.*s error=\"%s\"",
+             (int)c->service.id.len, c->service.id.len == 0 ? "" : c->service.id.p, result.text);
+    return 0;
+}
+
 static int registrations_write(struct slice command,
                                const char *node,
                                struct reg_reader *reader,
@@ -148,7 +204,9 @@ static int registrations_write(struct slice command,
 {
     enum { HEAD = 5 }; /* length and type: registry/command.h */
     struct reg_register c;
-    struct buf cmd = BUF_INIT;
+    if (command.len < HEAD) {
+        return err_set(e, E_CORRUPT, "%s", err_text(E_CORRUPT));
+    }
     struct reg_check *checks = calloc(REG_CHECKS_MAX, sizeof *checks);
     int rc = checks == NULL ? E_NOMEM
                             : reg_register_decode(slice_of(command.p + HEAD, command.len - HEAD),
@@ -160,10 +218,8 @@ static int registrations_write(struct slice command,
     c.node.name = slice_str(node); /* it may have another name now */
     c.checks = checks;
     if (registrations_missing(reader, &c, checks)) {
-        reg_command_register(&cmd, &c);
-        rc = propose_and_wait(proposer, &cmd, NULL, e);
+        rc = registrations_propose(&c, reader, proposer, e);
     }
-    buf_fini(&cmd);
     free(checks);
     return rc;
 }

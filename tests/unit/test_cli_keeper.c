@@ -378,7 +378,7 @@ static struct keeper *keeper_after_start(struct reg_read_barrier *read_barrier)
         .cluster = &w.cluster,
         .read_barrier = read_barrier,
     };
-    assert_int_equal(registrations_note(&o.registrations, w.store.reg, ids[0]), 0);
+    assert_int_equal(registrations_note(&o.registrations, w.store.reg, ids[0], w.store.dir), 0);
     assert_int_equal(keeper_new(&k, &o, &e), 0);
     return k;
 }
