@@ -47,6 +47,9 @@ int checkpoint_load(const char *dir, struct checkpoint *c, struct errmsg *e);
 int checkpoint_hold(struct tables *t, struct tx **pin, struct errmsg *e);
 /* Put the data file back to how it was at r->durable. E_CORRUPT; E_IO ... */
 int checkpoint_go_back(struct reg *r, struct errmsg *e);
+/* Returns true if a backup was copied over the checkpoint file. The data file then has its old
+ * identity, but other content. */
+bool checkpoint_is_overwritten(const char *dir);
 /* Is the data file of @c the one that @c was made for? A copy is not. */
 bool checkpoint_is_own(const char *dir, const struct checkpoint *c);
 /* verify.c: the data file of @c is a copy, and was put back. If it is intact, store

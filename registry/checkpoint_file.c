@@ -35,12 +35,19 @@ int checkpoint_name_file(struct checkpoint *c, const char *dir, uint64_t number,
     return rc == 0 ? file_identify(path, &c->id, e) : rc;
 }
 
+bool checkpoint_is_overwritten(const char *dir)
+{
+    char path[FILE_PATH_SIZE];
+    return file_join(path, dir, NAME, NULL) == 0 && file_is_overwritten(path);
+}
+
 bool checkpoint_is_own(const char *dir, const struct checkpoint *c)
 {
     char path[FILE_PATH_SIZE];
     struct file_id id;
     return data_path(path, dir, c->number, NULL) == 0 && file_identify(path, &id, NULL) == 0 &&
-           id.inode == c->id.inode && id.born_ns == c->id.born_ns && id.born_ns != 0;
+           id.inode == c->id.inode && id.born_ns == c->id.born_ns && id.born_ns != 0 &&
+           !checkpoint_is_overwritten(dir);
 }
 
 int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg *e)
@@ -65,6 +72,10 @@ int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg 
                                            : err_set(e, E_NOMEM, "out of memory");
     buf_fini(&body);
     buf_fini(&all);
+    char path[FILE_PATH_SIZE];
+    if (rc == 0 && file_join(path, dir, NAME, NULL) == 0) {
+        file_mark_original(path);
+    }
     return rc;
 }
 

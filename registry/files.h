@@ -45,4 +45,11 @@ struct file_id {
 };
 int file_identify(const char *path, struct file_id *out, struct errmsg *e);
 
+/* Sets the modification time of @path to its birth time. The file must not be written again. After
+ * a failure or a crash, file_is_overwritten() may return true for it. */
+void file_mark_original(const char *path);
+/* Returns true if the content of the marked file @path was replaced in place, as cp does. Returns
+ * false if the file system has no birth times. */
+bool file_is_overwritten(const char *path);
+
 #endif

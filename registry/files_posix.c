@@ -148,3 +148,30 @@ int file_identify(const char *path, struct file_id *out, struct errmsg *e)
     }
     return 0;
 }
+
+/* Returns true if @path has a birth time, which it stores in *@born, and a different mtime. */
+static bool modified_apart_from_birth(const char *path, struct timespec *born)
+{
+    const unsigned times = STATX_BTIME | STATX_MTIME;
+    struct statx st;
+    if (statx(AT_FDCWD, path, 0, times, &st) != 0 || (st.stx_mask & times) != times) {
+        return false;
+    }
+    *born = (struct timespec){.tv_sec = st.stx_btime.tv_sec, .tv_nsec = st.stx_btime.tv_nsec};
+    const bool known = born->tv_sec != 0 || born->tv_nsec != 0;
+    return known && (st.stx_mtime.tv_sec != born->tv_sec || st.stx_mtime.tv_nsec != born->tv_nsec);
+}
+
+void file_mark_original(const char *path)
+{
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
+    if (modified_apart_from_birth(path, &times[1])) {
+        (void)utimensat(AT_FDCWD, path, times, 0); /* a failure only causes a verification */
+    }
+}
+
+bool file_is_overwritten(const char *path)
+{
+    struct timespec born;
+    return modified_apart_from_birth(path, &born);
+}

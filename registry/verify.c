@@ -50,7 +50,8 @@ static int verify_adopt(const char *dir, const char *path, struct checkpoint *c,
     if (rc != 0 || (rc = file_identify(path, &next.id, e)) != 0) {
         return rc;
     }
-    if (next.id.inode == c->id.inode && next.id.born_ns == c->id.born_ns) {
+    if (next.id.inode == c->id.inode && next.id.born_ns == c->id.born_ns &&
+        !checkpoint_is_overwritten(dir)) {
         return 0;
     }
     rc = checkpoint_store(dir, &next, e);

@@ -28,7 +28,8 @@ static char Data_path[128];
 static struct system_faults {
     int writeback_error; /* of the next sync_file_range() only, as in the kernel */
     bool no_birth_time;
-    long generation; /* 0: the file system has none */
+    time_t birth_time_s; /* of all files; 0: the real one */
+    long generation;     /* 0: the file system has none */
 } System;
 
 /* These definitions replace the C library's in this program. Syncs are skipped for speed. */
@@ -58,6 +59,10 @@ int statx(int dir, const char *path, int flags, unsigned mask, struct statx *out
 {
     const int rc = (int)syscall(SYS_statx, dir, path, flags, mask, out);
     out->stx_mask &= System.no_birth_time ? ~STATX_BTIME : ~0U;
+    if (System.birth_time_s != 0) {
+        out->stx_mask |= STATX_BTIME;
+        out->stx_btime = (struct statx_timestamp){.tv_sec = System.birth_time_s};
+    }
     return rc;
 }
 
@@ -259,6 +264,39 @@ static void without_a_birth_time_the_inode_generation_identifies_the_file(void *
     assert_int_equal(c.number, 1);
 }
 
+/* Overwrites the checkpoint file in place, as cp does, and gives it the modification time @mtime.
+ */
+static void overwrite_checkpoint(struct timespec mtime)
+{
+    char path[128];
+    char bytes[1024];
+    (void)snprintf(path, sizeof path, "%s/checkpoint", S.dir);
+    const int fd = open(path, O_RDWR);
+    const ssize_t size = pread(fd, bytes, sizeof bytes, 0);
+    assert_true(size > 0);
+    assert_int_equal(pwrite(fd, bytes, (size_t)size, 0), size);
+    assert_int_equal(close(fd), 0);
+    assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[]){mtime, mtime}, 0), 0);
+}
+
+/* The data file keeps its identity, and the checkpoint of the backup names that identity. */
+static void a_backup_that_is_copied_over_the_files_is_verified_once(void **state)
+{
+    (void)state;
+    System.birth_time_s = data_stat().st_mtime;
+    const time_t mtimes[] = {System.birth_time_s - 3600, System.birth_time_s + 3600};
+    for (size_t i = 0; i < 2; i++) { /* cp -a keeps the time of the backup, and cp does not. */
+        close_store(true);
+        const struct checkpoint c = stored_checkpoint();
+        assert_true(checkpoint_is_own(S.dir, &c));
+        overwrite_checkpoint((struct timespec){.tv_sec = mtimes[i]});
+        assert_false(checkpoint_is_own(S.dir, &c));
+        test_store_reopened(&S);
+        assert_all_keys();
+        assert_true(checkpoint_is_own(S.dir, &c));
+    }
+}
+
 static void on_free_page(void *pages, uint64_t page)
 {
     buf_add(pages, &page, sizeof page);
@@ -390,6 +428,7 @@ int main(void)
         STORE_TEST(a_truncated_file_is_refused_at_every_start),
         STORE_TEST(a_copy_is_verified_in_place_and_only_once),
         STORE_TEST(without_a_birth_time_the_inode_generation_identifies_the_file),
+        STORE_TEST(a_backup_that_is_copied_over_the_files_is_verified_once),
         STORE_TEST(a_copy_whose_free_list_names_a_used_page_is_refused),
         STORE_TEST(the_page_audit_handles_arbitrary_damage),
         STORE_TEST(a_write_error_ends_the_process_before_the_checkpoint),
