@@ -1,5 +1,6 @@
 /* services undo: instances that were deregistered come back. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/escape.h"
 #include "cli/api_call.h"
@@ -30,7 +31,7 @@ static int undo_tell(const struct http_answer *a)
 
 static int services_undo_run(struct cli_call *call)
 {
-    struct http_answer a;
+    struct http_answer a = {.status = 0};
     struct errmsg e;
     if (call->n_args < 2) {
         return cli_misuse(
@@ -46,6 +47,11 @@ static int services_undo_run(struct cli_call *call)
     }
     const int rc = http_call_ok(&call->client, "PUT", "/v1/x/deregister", slice_str(text), &a, &e);
     free(text);
+    if (strcmp(a.rights.filtered, "true") == 0) {
+        (void)cli_error(
+            "Warning: instances on nodes that the token cannot read were not restored. "
+            "Use a token with node:read on their nodes.");
+    }
     if (rc != 0) {
         return cli_error("Error! Nothing came back: %s", e.text);
     }

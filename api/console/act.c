@@ -7,6 +7,7 @@
 #include "api/json/json.h"
 #include "base/date.h"
 #include "registry/route.h"
+#include "registry/visibility.h"
 
 static const struct decode_field act_fields[] = {
     DECODE_FIELD("Service", STR, struct act_in, service),
@@ -76,6 +77,51 @@ const struct reg_txn_op *act_op(const struct act *a, unsigned i)
     return (const struct reg_txn_op *)(const void *)a->ops->p + i;
 }
 
+bool act_op_is_visible(const struct api_req *r, const struct reg_txn_op *op)
+{
+    const struct act *a = r->user;
+    const struct slice node = op->kind == REG_TXN_NODE      ? op->node.name
+                              : op->kind == REG_TXN_SERVICE ? op->service.node
+                                                            : op->check.node;
+    return reg_instance_is_visible(r->acl, a->in.service, node);
+}
+
+/* Count the visible operations among the first @n. */
+static unsigned act_count_visible(const struct api_req *r, unsigned n)
+{
+    unsigned visible = 0;
+    for (unsigned i = 0; i < n; i++) {
+        visible += act_op_is_visible(r, act_op(r->user, i));
+    }
+    return visible;
+}
+
+void act_mark_filtered(struct api_req *r)
+{
+    api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
+}
+
+const char *act_replacement_denial(struct api_req *r)
+{
+    const struct act *a = r->user;
+    const char *denial = NULL;
+    reg_read_begin(r->reader);
+    for (unsigned i = 0; denial == NULL && i < a->n; i++) {
+        const struct reg_txn_op *op = act_op(a, i);
+        struct reg_check old;
+        if (op->kind != REG_TXN_CHECK || op->verb != REG_TXN_SET ||
+            !reg_check_find(r->reader, op->check.node, op->check.check_id, &old) ||
+            slice_eq(old.service_id, op->check.service_id)) {
+            continue;
+        }
+        denial = old.service_name.len > 0
+                     ? api_denial_stored(r, ACL_SERVICE, old.service_name, ACL_WRITE)
+                     : api_denial_stored(r, ACL_NODE, old.node, ACL_WRITE);
+    }
+    reg_read_end(r->reader);
+    return denial;
+}
+
 static void on_act_sent(struct api_req *r, int status, const struct reg_result *result)
 {
     struct act *a = r->user;
@@ -86,7 +132,7 @@ static void on_act_sent(struct api_req *r, int status, const struct reg_result *
     } else if (!result->ok && !one) {
         api_reply_error(r, 409,
                         "Somebody else changed this service meanwhile: %u of %u steps are done",
-                        a->sent, a->n);
+                        act_count_visible(r, a->sent), act_count_visible(r, a->n));
     } else {
         a->sent += one ? 1 : a->sending;
         act_send(r);
@@ -132,16 +178,6 @@ void act_send(struct api_req *r)
     cmd->failed = cmd->failed || !buf_ok(a->ops);
     api_log_as(r, a->what, "service", a->in.service);
     api_propose(r, cmd, on_act_sent);
-}
-
-void act_reply_not_found(struct api_req *r, const char *text)
-{
-    const char *denial = api_denial_any(r, ACL_NODE);
-    if (denial != NULL) {
-        api_reply_denied(r, denial);
-        return;
-    }
-    api_reply_error(r, 404, "%s", text);
 }
 
 /* ---- what it would do ---- */
@@ -198,6 +234,9 @@ void act_render_preview(struct api_req *r,
         left += means ? after(r, &s) : well;
     }
     reg_iter_end(&it);
+    if (reg_read_hid(r->reader) && r->who->anonymous) {
+        act_mark_filtered(r); /* api_reply_render() adds the header only for other tokens */
+    }
     json_obj(&j);
     json_put_u64(&j, "Changes", changes);
     json_put_u64(&j, "HealthyNow", healthy);

@@ -46,9 +46,14 @@ const struct reg_txn_op *act_op(const struct act *a, unsigned i);
 /* Send the operations, then call done(). */
 void act_send(struct api_req *r);
 
-/* Respond to an act that matches no visible instance: 403 if the token cannot read any node, or
- * else 404 with @text. */
-void act_reply_not_found(struct api_req *r, const char *text);
+/* Return true if the response may name and count @op. An act needs only service:write, so it also
+ * changes instances on nodes that the token cannot read. */
+bool act_op_is_visible(const struct api_req *r, const struct reg_txn_op *op);
+/* Add the header that marks the response as filtered by ACLs. Call it at most once. */
+void act_mark_filtered(struct api_req *r);
+/* Return the text of a 403 response if an operation would replace a check of a service or node that
+ * the token cannot write, or else NULL. Call it outside a read transaction. */
+const char *act_replacement_denial(struct api_req *r);
 
 /* Answer what the act would change, and who would be hurt. @after: would @s be in answers then? */
 void act_preview(struct api_req *r, api_render_fn render);

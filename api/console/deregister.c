@@ -3,6 +3,7 @@
 #include "api/console/handlers.h"
 #include "api/console/lost.h"
 #include "api/json/json.h"
+#include "registry/visibility.h"
 
 /* ---- away ---- */
 
@@ -24,11 +25,13 @@ static unsigned deregister_plan(struct api_req *r, struct act *a)
     struct reg_iter it;
     struct reg_service s;
     unsigned n = 0;
+    bool hidden = false;
     reg_read_begin(r->reader);
     (void)reg_read_as(r->reader, r->acl);
     reg_instances(r->reader, &it, a->in.service);
-    while (n <= ACT_MAX && reg_instances_next(&it, &s)) {
+    while (n <= ACT_MAX && reg_instances_next_on_any_node(&it, &s)) {
         if (act_means(a, s.node, s.id) && s.origin != REG_ORIGIN_SYSTEM && n++ < ACT_MAX) {
+            hidden = hidden || !reg_instance_is_visible(r->acl, s.name, s.node);
             act_add(a, &(struct reg_txn_op){.kind = REG_TXN_SERVICE,
                                             .verb = REG_TXN_DELETE,
                                             .service = {.origin = s.origin,
@@ -38,6 +41,9 @@ static unsigned deregister_plan(struct api_req *r, struct act *a)
     }
     reg_iter_end(&it);
     reg_read_end(r->reader);
+    if (hidden) {
+        act_mark_filtered(r);
+    }
     return n;
 }
 
@@ -50,7 +56,9 @@ static void deregister_done(struct api_req *r)
     json_key(&j, "Removed");
     json_arr(&j);
     for (unsigned i = 0; i < a->n; i++) {
-        json_str(&j, act_op(a, i)->service.id);
+        if (act_op_is_visible(r, act_op(a, i))) {
+            json_str(&j, act_op(a, i)->service.id);
+        }
     }
     json_arr_end(&j);
     json_obj_end(&j);
@@ -64,7 +72,7 @@ static void deregister_run(struct api_req *r)
     a->what = "Deregistered service";
     a->done = deregister_done;
     if (n == 0) {
-        act_reply_not_found(r, "There is no such instance that could be deregistered");
+        api_reply_error(r, 404, "There is no such instance that could be deregistered");
     } else if (n > ACT_MAX) {
         api_reply_error(r, 400, "These are more than %d instances: name some by IDs", ACT_MAX);
     } else {
@@ -108,6 +116,9 @@ static bool deregister_lacks(struct api_req *r,
     const bool of_service = op->kind == REG_TXN_SERVICE;
     const struct slice host = of_service ? op->service.node : op->check.node;
     const struct slice id = of_service ? op->service.id : op->check.service_id;
+    if (!of_service && id.len == 0 && !acl_may(r->acl, ACL_NODE, host, ACL_WRITE)) {
+        return false; /* a node check affects every service on the node */
+    }
     bool known = reg_node_find(r->reader, host, &node);
     for (unsigned i = 0; !known && i < a->n && act_op(a, i)->kind == REG_TXN_NODE; i++) {
         known = slice_ieq(act_op(a, i)->node.name, host); /* it comes back, too */
@@ -141,14 +152,14 @@ static unsigned deregister_plan_undo(struct api_req *r, struct act *a, struct sl
     return homeless;
 }
 
-/* NULL, or why the caller may not bring back the nodes that are missing. */
+/* NULL, or why the caller may not restore the missing nodes or replace existing checks. */
 static const char *deregister_denial(struct api_req *r, const struct act *a)
 {
     const char *denial = NULL;
     for (unsigned i = 0; denial == NULL && i < a->n && act_op(a, i)->kind == REG_TXN_NODE; i++) {
         denial = api_denial_stored(r, ACL_NODE, act_op(a, i)->node.name, ACL_WRITE);
     }
-    return denial;
+    return denial != NULL ? denial : act_replacement_denial(r);
 }
 
 static void on_lost_found(struct api_req *r, void *arg)
@@ -161,6 +172,9 @@ static void on_lost_found(struct api_req *r, void *arg)
     const char *denial = deregister_denial(r, a);
     a->what = "Registered service again";
     a->done = deregister_undone;
+    if (lost->hidden) {
+        act_mark_filtered(r);
+    }
     if (!buf_ok(records)) {
         api_reply_error(r, 503, "No memory to look for them");
     } else if (records->len == 0) {

@@ -7,6 +7,7 @@
 #include "api/console/gone.h"
 #include "base/hash.h"
 #include "registry/story.h"
+#include "registry/visibility.h"
 
 enum {
     CHANGES_MAX = 5000000, /* that are looked at: some seconds */
@@ -75,6 +76,10 @@ static void lost_take_service(struct lost_walk *w,
     if (gone_elsewhere(rd, s, &other)) {
         return; /* it only moved */
     }
+    if (!reg_instance_is_visible(w->lost->as, s->name, s->node)) {
+        w->lost->hidden = true;
+        return;
+    }
     *seat = (struct lost_seat){.id = id, .index = c->index};
     seat = lost_seat(w, lost_id(s->node, slice_of(NULL, 0)));
     *seat = (struct lost_seat){
@@ -95,7 +100,7 @@ static void lost_keep(struct buf *to, uint64_t of, uint64_t index, const struct 
 static void lost_take_node(struct lost_walk *w, const struct reg_change *c)
 {
     const struct reg_node *node = &c->before.node;
-    if (w->nodes.len > NODES_ROOM) {
+    if (w->nodes.len > NODES_ROOM || !acl_may(w->lost->as, ACL_NODE, node->name, ACL_READ)) {
         return;
     }
     buf_reset(&w->record);
@@ -107,6 +112,9 @@ static void lost_take_check(struct lost_walk *w, const struct reg_change *c)
 {
     const struct reg_check *check = &c->before.check;
     const struct act *a = w->lost->act;
+    if (!reg_check_is_visible(w->lost->as, check)) {
+        return;
+    }
     if ((check->service_id.len == 0 && w->checks.len < NODES_ROOM) ||
         (slice_ieq(check->service_name, a->in.service) &&
          act_means(a, check->node, check->service_id))) {
@@ -182,8 +190,7 @@ void lost_find(void *arg)
         return;
     }
     reg_read_begin(rd);
-    (void)reg_read_as(rd, lost->as);
-    lost_walk(&w, rd);
+    lost_walk(&w, rd); /* unfiltered: a filter would report a reused ID as a deregistration */
     reg_read_end(rd);
     reg_reader_close(rd);
     lost_add_nodes(&w);

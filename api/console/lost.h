@@ -13,6 +13,7 @@ struct lost {
     /* Found: u8 enum reg_txn_kind and the record as buf_put_bytes() writes it, nodes before
      * instances before checks. Empty: nothing is remembered. */
     struct buf records;
+    bool hidden; /* a matching instance was skipped, because @as cannot read its node */
 };
 
 /* Look for the newest change by which each went, for the checks that went with it, and for its

@@ -6,6 +6,7 @@
 #include "api/console/handlers.h"
 #include "base/clock.h"
 #include "registry/story.h"
+#include "registry/visibility.h"
 
 static const char by_default[] =
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default "
@@ -95,9 +96,10 @@ static void maintenance_end(struct api_req *r, struct act *a, const struct reg_s
 {
     struct reg_iter it;
     struct reg_check c;
+    const struct acl *as = reg_read_as(r->reader, NULL);
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (a->n < ACT_MAX && reg_checks_next(&it, &c)) {
-        if (reg_is_maintenance(&c)) {
+        if (reg_is_maintenance(&c) && reg_check_is_visible_on_any_node(r->acl, &c)) {
             act_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
                                             .verb = REG_TXN_DELETE,
                                             .check = {.origin = c.origin,
@@ -106,6 +108,7 @@ static void maintenance_end(struct api_req *r, struct act *a, const struct reg_s
         }
     }
     reg_iter_end(&it);
+    (void)reg_read_as(r->reader, as);
 }
 
 /* The operations for all that are meant. Returns how many instances these are. */
@@ -114,14 +117,16 @@ static unsigned maintenance_plan(struct api_req *r, struct act *a)
     struct reg_iter it;
     struct reg_service s;
     unsigned n = 0;
+    bool hidden = false;
     reg_read_begin(r->reader);
     (void)reg_read_as(r->reader, r->acl);
     reg_instances(r->reader, &it, a->in.service);
-    while (n <= ACT_MAX && reg_instances_next(&it, &s)) {
+    while (n <= ACT_MAX && reg_instances_next_on_any_node(&it, &s)) {
         if (!act_means(a, s.node, s.id)) {
             continue;
         }
         n++;
+        hidden = hidden || !reg_instance_is_visible(r->acl, s.name, s.node);
         if (!a->in.enable) {
             maintenance_end(r, a, &s);
         } else if (a->n < ACT_MAX) {
@@ -132,6 +137,9 @@ static unsigned maintenance_plan(struct api_req *r, struct act *a)
     }
     reg_iter_end(&it);
     reg_read_end(r->reader);
+    if (hidden) {
+        act_mark_filtered(r);
+    }
     return n;
 }
 
@@ -144,12 +152,15 @@ static void maintenance_run(struct api_req *r)
 {
     struct act *a = r->user;
     const unsigned n = maintenance_plan(r, a);
+    const char *denial = act_replacement_denial(r);
     a->what = a->in.enable ? "Entered maintenance mode" : "Left maintenance mode";
     a->done = maintenance_done;
     if (n == 0) {
-        act_reply_not_found(r, "There is no such instance");
+        api_reply_error(r, 404, "There is no such instance");
     } else if (n > ACT_MAX) {
         api_reply_error(r, 400, "These are more than %d instances: name some by IDs", ACT_MAX);
+    } else if (denial != NULL) {
+        api_reply_denied(r, denial);
     } else {
         act_send(r);
     }
