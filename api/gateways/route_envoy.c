@@ -5,6 +5,9 @@
  * What a rendering takes as parameters stands in the file that Envoy starts with, as it can only
  * post: node.metadata.rollcall. */
 #include "api/gateways/route_envoy.h"
+
+#include <stdlib.h>
+
 #include "api/endpoints/common.h"
 #include "api/gateways/gateway_write.h"
 #include "api/gateways/handlers.h"
@@ -72,12 +75,68 @@ static const struct decode_field fields[] = {
 static const struct decode_object discovery_request = {
     "DiscoveryRequest", sizeof(struct discovery), fields, 3, false, true};
 
-/* Of two parameters of one name the first counts. */
-static void discovery_add_param(struct api_req *r, struct slice name, struct slice value)
+/* Return the part of a resource name before "@". */
+static struct slice resource_cluster(struct slice name)
 {
-    if (r->n_params < API_PARAMS_MAX) {
-        r->params[r->n_params++] = (struct api_param){name, value};
+    const char *at = name.len == 0 ? NULL : memchr(name.p, '@', name.len);
+    return at == NULL ? name : slice_of(name.p, (size_t)(at - name.p));
+}
+
+/* Order names by cluster, then by their position in the request. */
+static int resource_order(const void *a, const void *b)
+{
+    const struct slice *x = a;
+    const struct slice *y = b;
+    const int order = slice_cmp(resource_cluster(*x), resource_cluster(*y));
+    return order != 0 ? order : (x->p > y->p) - (x->p < y->p);
+}
+
+struct envoy_resources envoy_resources_of(struct api_req *r)
+{
+    const struct decode_memory memory = handler_memory(r);
+    struct envoy_resources resources = {.n = 0};
+    struct discovery d = {.version = {NULL, 0}};
+    struct errmsg e;
+    if (decode_body(&memory, r->body, &discovery_request, &d, &e) != 0) {
+        return resources; /* routes_envoy() has already refused such a body */
     }
+    struct rd it = reg_list_iter(d.names);
+    resources.names = api_alloc(r, (reg_list_count(d.names) + 1) * sizeof *resources.names);
+    while (reg_list_next(&it, &resources.names[resources.n])) {
+        resources.n++;
+    }
+    qsort(resources.names, resources.n, sizeof *resources.names, resource_order);
+    return resources;
+}
+
+bool envoy_resources_find(const struct envoy_resources *resources,
+                          struct slice cluster,
+                          struct slice *name)
+{
+    size_t low = 0;
+    for (size_t high = resources->n; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (slice_cmp(resource_cluster(resources->names[middle]), cluster) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    if (low == resources->n || !slice_eq(resource_cluster(resources->names[low]), cluster)) {
+        return false;
+    }
+    *name = resources->names[low];
+    return true;
+}
+
+/* Of two parameters of one name the first counts. Return false if there are too many. */
+static bool discovery_add_param(struct api_req *r, struct slice name, struct slice value)
+{
+    if (r->n_params == API_PARAMS_MAX) {
+        return false;
+    }
+    r->params[r->n_params++] = (struct api_param){name, value};
+    return true;
 }
 
 /* The service whose instances the cluster @name has: what stands before "..", with route_name()
@@ -103,33 +162,35 @@ static struct slice discovery_service_of(struct api_req *r, struct slice name)
     return slice_of(out, n);
 }
 
-static void discovery_add_params(struct api_req *r, const struct kind *k, const struct discovery *d)
+/* Return false if the parameters exceed API_PARAMS_MAX. */
+static bool discovery_add_params(struct api_req *r, const struct kind *k, const struct discovery *d)
 {
     struct rd it = reg_list_iter(d->names);
     struct slice name;
     struct slice value;
     const bool endpoints = k->format.render == route_to_envoy_endpoints;
-    discovery_add_param(r, SLICE_LIT("version"), d->version);
+    bool fits = discovery_add_param(r, SLICE_LIT("version"), d->version);
     if (endpoints) {
-        discovery_add_param(r, SLICE_LIT("endpoints"), SLICE_LIT("inline"));
+        fits = discovery_add_param(r, SLICE_LIT("endpoints"), SLICE_LIT("inline"));
     }
     if (endpoints && reg_list_count(d->names) == 1 && reg_list_next(&it, &name)) {
-        discovery_add_param(r, SLICE_LIT("service"), discovery_service_of(r, name));
+        fits = discovery_add_param(r, SLICE_LIT("service"), discovery_service_of(r, name));
     }
     it = reg_list_iter(d->names);
-    while (reg_list_next(&it, &name)) {
-        discovery_add_param(r, SLICE_LIT(ENVOY_RESOURCE), name);
+    if (reg_list_next(&it, &name)) { /* envoy_resources_of() reads the others */
+        fits = discovery_add_param(r, SLICE_LIT(ENVOY_RESOURCE), name);
     }
     if (d->node != NULL) {
-        discovery_add_param(r, SLICE_LIT(ENVOY_NODE), d->node->id);
+        fits = discovery_add_param(r, SLICE_LIT(ENVOY_NODE), d->node->id);
     }
     if (d->node == NULL || d->node->metadata == NULL) {
-        return;
+        return fits;
     }
     it = reg_list_iter(d->node->metadata->rollcall);
-    while (reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
-        discovery_add_param(r, name, value);
+    while (fits && reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
+        fits = discovery_add_param(r, name, value);
     }
+    return fits;
 }
 
 /* ---- the answer ---- */
@@ -225,7 +286,14 @@ void routes_envoy(struct api_req *r)
     if (!handler_decode(r, &discovery_request, &d)) {
         return;
     }
-    discovery_add_params(r, k, &d);
+    if (!discovery_add_params(r, k, &d)) {
+        api_reply_error(r, 400,
+                        "node.metadata.rollcall: too many entries. A request can have %d "
+                        "parameters, including its query string and up to 5 that the server adds. "
+                        "Remove unused entries.",
+                        API_PARAMS_MAX);
+        return;
+    }
     const char *fault = route_render_fault(r);
     if (fault == NULL && !route_query_parse(r, &res, &q)) {
         fault = res.error;

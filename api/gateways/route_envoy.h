@@ -18,6 +18,20 @@
 
 #define ENVOY_TYPE(name) "type.googleapis.com/envoy." name
 
+/* The resource_names of a discovery request, sorted. There can be too many to be parameters. */
+struct envoy_resources {
+    struct slice *names;
+    size_t n;
+};
+
+/* Read the names from the body of the discovery request @r, which owns the result. */
+struct envoy_resources envoy_resources_of(struct api_req *r);
+/* Find the first name that requests the endpoints of @cluster, which is given without "@rollcall".
+ * Return false if there is none. */
+bool envoy_resources_find(const struct envoy_resources *resources,
+                          struct slice cluster,
+                          struct slice *name);
+
 /* A member that is an object, or an array: left open. */
 void envoy_open(struct json *j, const char *key);
 void envoy_open_list(struct json *j, const char *key);

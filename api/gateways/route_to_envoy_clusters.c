@@ -183,10 +183,12 @@ void route_to_envoy_endpoints(struct rendering *g, struct buf *out)
     struct json j = json_to(out);
     struct slice name;
     const bool all = !api_param(g->r, ENVOY_RESOURCE, &name);
+    const struct envoy_resources resources = envoy_resources_of(g->r);
     json_arr(&j);
     for (unsigned i = 0; i < g->n_upstreams; i++) {
         const struct route_upstream *u = &g->upstreams[i];
-        if (!all && !envoy_is_asked(g->r, u, &name)) {
+        if (!all && !envoy_is_asked(g->r, u, &name) &&
+            !envoy_resources_find(&resources, u->name, &name)) {
             continue;
         }
         json_obj(&j);
