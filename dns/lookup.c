@@ -13,6 +13,7 @@
 #include "registry/acl_mode.h"
 #include "registry/demand.h"
 #include "registry/prepared_token.h"
+#include "registry/visibility.h"
 
 enum {
     ALIASES_MAX = 16,   /* instances with a host name: the answer has one of so many, at random */
@@ -188,7 +189,7 @@ static void lookup_note_demand(struct lookup *lookup, struct slice name)
     struct reg_iter it;
     struct reg_service any;
     reg_instances(lookup->rd, &it, name);
-    if (reg_instances_next(&it, &any)) {
+    if (reg_instances_next_on_any_node(&it, &any)) {
         lookup->subject = demand_learn(lookup->rd, any.name);
     }
     reg_iter_end(&it);

@@ -7,6 +7,7 @@
 #include "api/console/words.h"
 #include "base/date.h"
 #include "base/suggest.h"
+#include "registry/visibility.h"
 
 /* The node, or the service whose instance has that id: *@of. */
 static bool explain_names_other(struct api_req *r, struct slice name, struct buf *text)
@@ -65,7 +66,7 @@ static void explain_suggest(struct api_req *r, struct slice name, struct buf *te
     char best[64] = "";
     char part[64] = "";
     reg_all_instances(r->reader, &it);
-    while (reg_instances_next(&it, &s)) {
+    while (reg_instances_next_on_any_node(&it, &s)) {
         char word[sizeof best];
         if (slice_ieq(s.name, last) || s.name.len >= sizeof word) {
             continue;

@@ -6,6 +6,7 @@
 #include "api/endpoints/key_listing.h"
 #include "api/json/json.h"
 #include "registry/route_import.h"
+#include "registry/visibility.h"
 
 static void *alloc_from_request(void *arg, size_t n)
 {
@@ -233,7 +234,7 @@ void handler_service_resource(struct api_req *r, struct api_resource *res)
     struct reg_service any;
     handler_resource(r, res, REG_W_SERVICE, r->tail);
     reg_instances(r->reader, &it, r->tail);
-    if (!reg_instances_next(&it, &any)) {
+    if (!reg_instances_next_on_any_node(&it, &any)) {
         handler_signal(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
     }
     reg_iter_end(&it);

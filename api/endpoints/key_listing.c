@@ -9,19 +9,25 @@ struct key_listing key_listing_of(const struct api_server *server,
 {
     const bool list_policy = acl != NULL && server->acl->key_list;
     return (struct key_listing){.acl = acl,
+                                .prefix_len = prefix.len,
                                 .check_each_key = !reg_keys_are_listable(acl, list_policy, prefix)};
 }
 
 bool key_listing_includes(const struct key_listing *listing, struct slice key)
 {
     return acl_may(listing->acl, ACL_KEY, key, ACL_READ) &&
-           reg_keys_are_listable(listing->acl, listing->check_each_key, key);
+           (key.len == listing->prefix_len ||
+            reg_keys_are_listable(listing->acl, listing->check_each_key, key));
 }
 
 const char *key_listing_denial(struct api_req *r, struct slice prefix)
 {
     if (!key_listing_of(r->server, r->acl, prefix).check_each_key ||
         acl_check_any(r->acl, ACL_KEY, ACL_LIST)) {
+        return NULL;
+    }
+    const bool is_folder = prefix.len == 0 || prefix.p[prefix.len - 1] == '/';
+    if (!is_folder && acl_may(r->acl, ACL_KEY, prefix, ACL_READ)) {
         return NULL;
     }
     return api_denial(r, ACL_KEY, prefix, ACL_LIST);

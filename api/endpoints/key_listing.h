@@ -7,6 +7,7 @@
 /* A listing of the keys below a prefix, as one token sees it. The pointers are borrowed. */
 struct key_listing {
     const struct acl *acl;
+    size_t prefix_len;
     bool check_each_key; /* the token cannot list the whole prefix */
 };
 
@@ -14,10 +15,12 @@ struct key_listing key_listing_of(const struct api_server *server,
                                   const struct acl *acl,
                                   struct slice prefix);
 
-/* Return true if the listing includes @key, which starts with the listing's prefix. */
+/* Return true if the listing includes @key, which starts with the listing's prefix. A key that
+ * equals the prefix needs only key:read, because the request already names it. */
 bool key_listing_includes(const struct key_listing *listing, struct slice key);
 
-/* Return the text of a 403 response if the caller cannot list any key at all, or else NULL. */
+/* Return the text of a 403 response if the caller cannot list any key at all and @prefix is not the
+ * name of a single readable key, or else NULL. */
 const char *key_listing_denial(struct api_req *r, struct slice prefix);
 
 #endif

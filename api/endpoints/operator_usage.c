@@ -5,6 +5,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/json/json.h"
+#include "registry/visibility.h"
 
 /* Kinds of instances of a mesh, in Consul's order; natives are no kind of their own. */
 static const char *const kinds[] = {"api-gateway",     "connect-native", "connect-proxy",
@@ -21,7 +22,7 @@ static void count(struct api_req *r, struct usage *u)
     struct reg_iter it;
     struct reg_service s;
     reg_all_instances(r->reader, &it);
-    while (reg_instances_next(&it, &s)) {
+    while (reg_instances_next_on_any_node(&it, &s)) {
         for (int i = 0; i < KINDS; i++) {
             u->kinds[i] += slice_is(s.kind, kinds[i]) ? 1 : 0;
         }

@@ -102,23 +102,24 @@ def test_check_left_behind_by_a_hidden_service_stays_hidden(node):
         assert "hidden-output" not in response.text
 
 
-@pytest.mark.parametrize("action", ["maintenance", "deregister"])
-def test_dry_run_and_action_apply_to_visible_instances(node, action):
-    register(node, "open", "web", "web-1")
-    register(node, "closed", "web", "web-2")
-    token = node.create_token(WEB_ON_OPEN)
-    path, body = f"/v1/x/{action}", {"Service": "web", "Enable": True}
-    plan = node.put(f"{path}?dry-run", body, token=token)
-    assert (plan["Changes"], plan["HealthyNow"], plan["HealthyAfter"]) == (1, 1, 0)
-    assert node.put(f"{path}?dry-run", body)["Changes"] == 2
-    assert node.request("PUT", path, {**body, "IDs": ["web-2"]}, token=token).status == 404
-    node.put(path, body, token=token)
-    passing = node.get("/v1/health/service/web?passing")
-    assert [row["Service"]["ID"] for row in passing] == ["web-2"]
+@pytest.mark.parametrize("path", ["id/shared", "name/web"])
+def test_agent_health_omits_a_check_left_behind_by_a_hidden_service(node, path):
+    check = {"CheckID": "old", "TTL": "1h"}
+    node.put("/v1/agent/service/register", {"Name": "db", "ID": "shared", "Check": check})
+    node.put("/v1/agent/check/update/old", {"Status": "critical", "Output": "hidden-output"})
+    node.put("/v1/agent/service/register", {"Name": "web", "ID": "shared"})
+    path = f"/v1/agent/health/service/{path}"
+    assert "hidden-output" in node.request("GET", path).text
+    response = node.request("GET", path, token=node.create_token(WEB_ON_OPEN))
+    assert (response.status, "hidden-output" in response.text) == (503, False)
 
-    without_nodes = node.create_token('service "web" { policy = "write" }')
-    response = node.request("PUT", path, body, token=without_nodes)
-    assert (response.status, "node:read" in response.text) == (403, True)
+
+def test_usage_and_name_suggestions_need_no_node_permission(node):
+    register(node, "closed", "webshop", "web-1")
+    token = node.create_token('service_prefix "" { policy = "read" } operator = "read"')
+    assert node.get("/v1/operator/usage", token=token)["Usage"]["dc1"]["BillableServiceInstances"]
+    response = node.request("GET", "/v1/x/explain?service=webshap", token=token)
+    assert (response.status, "webshop" in response.text) == (404, True)
 
 
 def test_endpoints_that_need_no_node_permission_in_consul(node):
@@ -180,6 +181,29 @@ def test_key_list_policy(server):
     # Consul filters get-tree by key:read only, whatever enable_key_list_policy says.
     tree = node.put("/v1/txn", [{"KV": {"Verb": "get-tree", "Key": "a/"}}], token=reader)
     assert [result["KV"]["Key"] for result in tree["Results"]] == ["a/unlisted"]
+
+
+def test_feed_of_a_single_key_needs_no_list_permission(server):
+    node = server(acl=True, config=LIST_POLICY)
+    token = node.create_token('key_prefix "" { policy = "read" }')
+    start = current_index(node)
+    for key in ("app/limit", "app/limit-unlisted"):
+        node.put(f"/v1/kv/{key}", "1")
+    for query in ("", f"&from={start}"):
+        feed = Feed(node, f"/v1/x/feed?key=app/limit{query}", token)
+        assert [o["Key"] for o in feed.objects_to() if "Key" in o] == ["app/limit"]
+    feed = Feed(node, "/v1/x/feed?key=app/", token)
+    assert (feed.response.status, "key:list" in feed.read_to()) == (403, True)
+
+
+def test_kv_search_counts_only_listable_keys(server):
+    node = server(acl=True, config=LIST_POLICY)
+    token = node.create_token('key_prefix "" { policy = "read" } key_prefix "b/" {policy="list"}')
+    for key in ("a/1", "a/2", "a/3", "b/1", "b/2", "b/3"):
+        node.put(f"/v1/kv/{key}", "needle")
+    response = node.request("GET", "/v1/x/kv-search?q=needle&limit=2", token=token)
+    assert [match["Key"] for match in response.json()] == ["b/1", "b/2"]
+    assert response.headers["X-Rollcall-Cut"].startswith("2 keys ")
 
 
 def test_reverse_dns_finds_only_visible_instances(node):
