@@ -4,13 +4,16 @@ The endpoints come from the server's OpenAPI document, which test_api_openapi co
 endpoint table. docs/access-control.md lists the exceptions that allowed_markers() implements.
 """
 
+import itertools
 import json
 import random
 import re
 from collections import defaultdict
+from urllib.parse import unquote
 
 import pytest
 
+from acl_dns import questions, resolve, response_text, set_dns_token
 from acl_feed import Feed
 from acl_requests import Requests
 from acl_state import SERVER_NAME, State, markers_in
@@ -37,7 +40,7 @@ class Subject:
         self.written = set()
 
     def allowed_markers(self, state, target, body=None, at=None):
-        token, request = self.token, f"{target} {json.dumps(body)}"
+        token, request = self.token, f"{unquote(target)} {json.dumps(body)}"
         allowed = token.visible(at)
         allowed |= {route for route, service in state.routes.items() if service in allowed}
         allowed |= markers_in(request) | self.written
@@ -91,6 +94,22 @@ def probe(state, requests, subject, operations, leaks):
                 break  # no parameter can change this
 
 
+def probe_dns(state, subject, leaks):
+    """Query the DNS port with the subject's token as the DNS token."""
+    server, visible = state.server, subject.token.visible()
+    set_dns_token(server, server.token)
+    for _, name, record_type, _ in questions(state):  # fill the response cache with hidden data
+        resolve(server, name, record_type)
+    set_dns_token(server, subject.token.secret)
+    for (kind, name, record_type, about), tcp in itertools.product(questions(state), (False, True)):
+        response = resolve(server, name, record_type, tcp)
+        text = response_text(response)
+        allowed = visible | markers_in(name)
+        if response.answer:  # any answer confirms that the name, tag or address exists
+            text, allowed = f"{text} {about}", visible | (allowed - {about})
+        leaks.check(f"DNS {kind} {record_type}", f"DNS {name} {record_type}", text, allowed)
+
+
 def check_visibility(server, seed, list_policy, n_tokens):
     rng = random.Random(seed)
     node = server(
@@ -115,6 +134,7 @@ def check_visibility(server, seed, list_policy, n_tokens):
     for subject in subjects:
         assert state.routes.keys() - subject.allowed_markers(state, ""), "nothing is hidden"
         probe(state, requests, subject, reads, leaks)
+        probe_dns(state, subject, leaks)
     for subject in subjects:
         for token in (subject.token, subject.on_any_node):  # earlier subjects have written
             token.observe_catalog(state.index())
@@ -134,6 +154,21 @@ def test_no_endpoint_shows_hidden_markers(server, seed, list_policy):
 @pytest.mark.parametrize("variant", range(2))
 def test_no_endpoint_shows_hidden_markers_to_several_tokens(server, seed, variant):
     check_visibility(server, seed + 2 + variant, list_policy=variant == 0, n_tokens=4)
+
+
+def test_generated_dns_queries_return_markers(server):
+    """A kind of query that never returns data is not covered by the tests above."""
+    node = server(name=SERVER_NAME, acl=True)
+    state = State(node, random.Random(1))
+    state.build()
+    set_dns_token(node, node.token)
+    answered = set()
+    for kind, name, record_type, _ in questions(state):
+        response = resolve(node, name, record_type)
+        if response.answer and markers_in(response_text(response)) - markers_in(name):
+            answered.add(f"{kind} {record_type}")
+    assert answered >= {"service A", "service SRV", "query A", "query SRV", "tag A"}
+    assert answered >= {"node A", "node TXT", "address PTR", "server SRV"}
 
 
 def test_generated_requests_reach_every_endpoint(server):
