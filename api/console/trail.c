@@ -195,21 +195,25 @@ static void trail_go_on(struct trail *t, struct reg_reader *rd)
     t->top = reg_read_index(rd);
 }
 
-/* What is too much is forgotten, oldest first. */
+/* Drop the oldest changes above TRAIL_MAX. Changes with the same index are dropped together.
+ * Trimming `since` moves memory, so it is halved to make that rare. */
 static void trail_trim(struct trail *t)
 {
     if (trail_count(t) <= TRAIL_MAX) {
         return;
     }
-    buf_fini(&t->before);
-    const size_t drop = length(&t->since) / 2 * sizeof(struct trail_change);
-    if (length(&t->since) > TRAIL_MAX / 2) {
-        t->since.len -= drop;
-        memmove(t->since.p, t->since.p + drop, t->since.len);
+    const size_t recent = length(&t->since);
+    const struct trail_change *cut = trail_at(t, recent > TRAIL_MAX ? TRAIL_MAX / 2 : TRAIL_MAX);
+    t->bottom = cut->index;
+    t->bottom_ms = cut->ms;
+    const size_t keep = trail_find(t, t->bottom);
+    if (keep >= recent) {
+        t->before.len = (keep - recent) * sizeof *cut;
+        return;
     }
-    const struct trail_change *first = trail_at(t, trail_count(t) - 1);
-    t->bottom = first->index - 1;
-    t->bottom_ms = first->ms;
+    buf_fini(&t->before);
+    t->since.len = keep * sizeof *cut;
+    memmove(t->since.p, t->since.p + (recent - keep) * sizeof *cut, t->since.len);
 }
 
 /* Where it is to reach: behind the change @index, or with 0 behind @from_ms; by @most changes. */
@@ -232,6 +236,9 @@ static void trail_go_back(struct trail *t,
     int64_t last_ms = t->bottom_ms;
     bool more = reg_story_next(s, &c);
     for (size_t n = 0; more && c.index > index && (n < most || c.index == last); n++) {
+        if (c.index != last && trail_count(t) >= TRAIL_MAX) {
+            break; /* one row can add two changes */
+        }
         last = c.index;
         last_ms = c.ms;
         trail_add(&t->before, &c);
