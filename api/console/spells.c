@@ -27,9 +27,11 @@ static void add_spell(struct buf *to, const struct spell_query *q, struct spell 
     }
 }
 
-/* What one check went through: @c are its @n changes, the newest first. */
+/* What one check went through: @c are its @n changes, the newest first. The state before the
+ * oldest change is assumed from @known_ms on. */
 static void add_spells(struct buf *to,
                        const struct spell_query *q,
+                       int64_t known_ms,
                        const struct trail_change *c,
                        size_t n)
 {
@@ -43,14 +45,19 @@ static void add_spells(struct buf *to,
         s.state = (enum reg_state)c[i].from;
     }
     if (c->index != 0) { /* before the first that is known */
-        s.from_ms = q->from_ms;
+        s.from_ms = known_ms;
         add_spell(to, q, s);
     }
 }
 
 /* ---- what there is ---- */
 
-static bool spells_changes(struct api_req *r, const struct spell_query *q, struct buf *out)
+/* Append the changes in the queried time. If history has older changes than the trail, *@known_ms
+ * is the start of the trail. Otherwise it is the start of the query. */
+static bool spells_changes(struct api_req *r,
+                           const struct spell_query *q,
+                           struct buf *out,
+                           int64_t *known_ms)
 {
     const uint64_t last = reg_read_index(r->reader);
     struct trail *trail = pictures_trail(r->server->pictures);
@@ -62,7 +69,9 @@ static bool spells_changes(struct api_req *r, const struct spell_query *q, struc
             buf_add(out, trail_at(trail, i), sizeof(struct trail_change));
         }
     }
+    const int64_t begin_ms = trail_begin_ms(trail);
     trail_unlock(trail);
+    *known_ms = trail_has(trail, 0) ? q->from_ms : begin_ms;
     return true;
 }
 
@@ -154,7 +163,8 @@ bool spells_of(struct api_req *r, const struct spell_query *q, struct buf *out)
     struct buf *changes = api_buf(r);
     struct buf *nodes = api_buf(r); /* spells of nodes */
     const uint64_t service = picture_node(q->service);
-    if (!spells_changes(r, q, changes)) {
+    int64_t known_ms;
+    if (!spells_changes(r, q, changes, &known_ms)) {
         return false;
     }
     take_present(r->reader, changes);
@@ -168,9 +178,9 @@ bool spells_of(struct api_req *r, const struct spell_query *q, struct buf *out)
             end++;
         }
         if (c[i].check != 0 && c[i].instance == 0) {
-            add_spells(nodes, q, &c[i], end - i);
+            add_spells(nodes, q, known_ms, &c[i], end - i);
         } else if (c[i].check != 0 && (q->service.len == 0 || c[i].service == service)) {
-            add_spells(out, q, &c[i], end - i);
+            add_spells(out, q, known_ms, &c[i], end - i);
         }
     }
     if (nodes->len > 0) {
