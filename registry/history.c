@@ -259,8 +259,19 @@ static void purge(struct reg *r, const struct reg_history_op *c, struct floor f)
         past_purge(r->tx, T_KV, key_slice(&k), c->index, REG_PURGE_VERSIONS, erase_value);
     } else if (c->verb == REG_HISTORY_PURGE_TOKEN) {
         acl_id_key(&k, REG_ACL_TOKEN, c->key);
-        past_purge_plain(r->tx, T_ACL, key_slice(&k), erase_name);
+        past_purge_plain(r->tx, T_ACL, key_slice(&k), c->index, erase_name);
     }
+}
+
+uint64_t reg_purge_token_next(struct reg_reader *rd, struct slice accessor, uint64_t index)
+{
+    struct key k;
+    struct floor f;
+    if (!floor_get(rd->tx, &f)) {
+        return 0;
+    }
+    acl_id_key(&k, REG_ACL_TOKEN, accessor);
+    return past_purge_plain_next(rd->tx, T_ACL, key_slice(&k), index);
 }
 
 /* Servers may remember different things, or nothing, so nothing of that is in the result. */

@@ -15,7 +15,9 @@ enum reg_history_verb {
     REG_HISTORY_FORGET = 1, /* all that was before the change @index; a leader's */
     /* What @key said before the change @index, in REG_PURGE_VERSIONS versions. */
     REG_HISTORY_PURGE_KEY,
-    REG_HISTORY_PURGE_TOKEN /* the name of the token with the accessor @key, in all versions */
+    /* The name of the token with the accessor @key, in a limited number of the versions that
+     * ended at or before the change @index. 0 selects the newest versions. */
+    REG_HISTORY_PURGE_TOKEN
 };
 enum { REG_PURGE_VERSIONS = 100 };
 struct reg_history_op {
@@ -25,6 +27,9 @@ struct reg_history_op {
 };
 void reg_command_history(struct buf *b, const struct reg_history_op *c);
 int reg_history_op_decode(struct slice body, struct reg_history_op *c); /* 0 or E_CORRUPT */
+/* Return the index for the REG_HISTORY_PURGE_TOKEN that follows the applied one with @index, or 0
+ * if no version is left. Call it between reg_read_begin() and reg_read_end(). */
+uint64_t reg_purge_token_next(struct reg_reader *rd, struct slice accessor, uint64_t index);
 /* On the leader, any thread: is there too much, or too old a past? Then @cmd gets the command. */
 bool reg_history_due(struct reg *r, struct buf *cmd);
 

@@ -82,8 +82,15 @@ void past_purge(struct tx *tx,
                 uint64_t number,
                 unsigned versions,
                 past_erase_fn erase);
-/* The same for all versions of a row of a table without stamps (past_rows.h). */
-void past_purge_plain(struct tx *tx, enum table t, struct slice key, past_erase_fn erase);
+/* The same for a row of a table without stamps (past_rows.h). It erases a limited number of the
+ * versions that ended at or before the change @from. 0 selects the newest versions. */
+void past_purge_plain(struct tx *tx,
+                      enum table t,
+                      struct slice key,
+                      uint64_t from,
+                      past_erase_fn erase);
+/* Return the @from that continues after past_purge_plain(@from), or 0 if no version is left. */
+uint64_t past_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from);
 
 /* The writer: look at some @rows of what is kept, from where the last call ended, and forget what
  * ended at @upto or before. True: all of that is forgotten. */

@@ -149,12 +149,30 @@ void past_purge(struct tx *tx,
     buf_fini(&p.value);
 }
 
+static uint64_t purge_plain_first(struct tx *tx, enum table t, struct slice key, uint64_t from)
+{
+    return past_went(tx, t, key, from > 0 && from < PAST_NUMBER_MAX ? from : PAST_NUMBER_MAX);
+}
+
+uint64_t past_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from)
+{
+    uint64_t number = purge_plain_first(tx, t, key, from);
+    for (unsigned n = 0; number > 0 && n < PURGE_PLAIN_MAX; n++) {
+        number = past_went(tx, t, key, number - 1);
+    }
+    return number;
+}
+
 /* Its versions are all in T_PAST. */
-void past_purge_plain(struct tx *tx, enum table t, struct slice key, past_erase_fn erase)
+void past_purge_plain(struct tx *tx,
+                      enum table t,
+                      struct slice key,
+                      uint64_t from,
+                      past_erase_fn erase)
 {
     struct purge p = {.tx = tx, .table = t, .key = key, .erase = erase};
     past_flush(tx);
-    uint64_t number = past_went(tx, t, key, PAST_NUMBER_MAX);
+    uint64_t number = purge_plain_first(tx, t, key, from);
     for (unsigned n = 0; number > 0 && n < PURGE_PLAIN_MAX; n++) {
         struct past_key k;
         struct slice was;

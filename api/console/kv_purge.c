@@ -94,10 +94,30 @@ void kv_history_delete(struct api_req *r)
     }
 }
 
+static void purge_token_sent(struct api_req *r, int status, const struct reg_result *result);
+
+static void purge_token_send(struct api_req *r)
+{
+    const struct purge *p = r->user;
+    struct buf *cmd = api_buf(r);
+    reg_command_history(cmd,
+                        &(struct reg_history_op){
+                            .verb = REG_HISTORY_PURGE_TOKEN, .index = p->next, .key = r->tail});
+    api_propose(r, cmd, purge_token_sent);
+}
+
 static void purge_token_sent(struct api_req *r, int status, const struct reg_result *result)
 {
+    struct purge *p = r->user;
     if (status != 0 || result->status != 0) {
         api_reply_proposal_error(r, status, result);
+        return;
+    }
+    reg_read_begin(r->reader);
+    p->next = reg_purge_token_next(r->reader, r->tail, p->next);
+    reg_read_end(r->reader);
+    if (p->next != 0) {
+        purge_token_send(r);
     } else {
         api_reply_json(r, SLICE_LIT("true"));
     }
@@ -105,10 +125,8 @@ static void purge_token_sent(struct api_req *r, int status, const struct reg_res
 
 void who_delete(struct api_req *r)
 {
-    struct buf *cmd = api_buf(r);
     if (purge_begin(r) && api_allowed(r, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
-        reg_command_history(
-            cmd, &(struct reg_history_op){.verb = REG_HISTORY_PURGE_TOKEN, .key = r->tail});
-        api_propose(r, cmd, purge_token_sent);
+        r->user = api_alloc(r, sizeof(struct purge));
+        purge_token_send(r);
     }
 }
