@@ -48,6 +48,7 @@ struct restoring {
     struct buf header_body;
     /* While proposing: */
     bool proposing;
+    bool logged_wait; /* the wait for a checkpoint is logged once */
     uint64_t id;
     uint64_t rows;
     uint64_t pieces;
@@ -147,6 +148,11 @@ static int await_checkpoint(struct restoring *w)
     const uint64_t max = w->server->backlog_max > 0 ? w->server->backlog_max : BACKLOG_MAX;
     uint64_t until_ms = clock_mono_ms() + BACKLOG_MS;
     while (p->backlog != NULL && p->backlog(p) > max) {
+        if (!w->logged_wait) {
+            w->logged_wait = true;
+            log_info("agent", "The restore is waiting for a checkpoint: log_mb=%llu",
+                     (unsigned long long)(p->backlog(p) >> 20));
+        }
         if (clock_mono_ms() >= until_ms) {
             return err_set(&w->e, E_FULL,
                            "failed to restore the snapshot: the log has grown to %llu MB, and no "
