@@ -152,11 +152,13 @@ def unit_suites():
 
 
 def system_suites():
-    """Yield a suite for each pytest file, and a second one if the file has tests marked as long."""
+    """Yield a suite for the quick tests of each pytest file, and another for its long tests."""
     for path in sorted(Path("tests/system").glob("test_*.py")):
         name = path.stem.replace("test_", "system-", 1)
-        yield Suite(name, QUICK, f"{PYTEST} -m 'not long' {path}", "sanitized")
-        if "pytest.mark.long" in path.read_text():
+        text = path.read_text()
+        if "\npytestmark = pytest.mark.long\n" not in text:
+            yield Suite(name, QUICK, f"{PYTEST} -m 'not long' {path}", "sanitized")
+        if "pytest.mark.long" in text:
             yield Suite(f"{name}-long", LONG, f"{PYTEST} -m long {path}", "sanitized")
 
 

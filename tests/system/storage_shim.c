@@ -1,6 +1,7 @@
-/* Preloaded by test_storage.py. It appends each call that creates a name or syncs a file to the
+/* Preloaded by the storage tests. It appends each call that creates a name or syncs a file to the
  * file $SHIM_TRACE. While the file $SHIM_FAIL exists, directory syncs fail. While the file
- * $SHIM_STALL exists, syncs of the state directory block. */
+ * $SHIM_STALL exists, syncs of the state directory block. While the file $SHIM_STALL_CHECKPOINT
+ * exists, syncs of the state file block. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -42,6 +43,9 @@ static int trace_sync(int fd)
     }
     const char *name = strrchr(path, '/');
     while (name != NULL && strcmp(name, "/state") == 0 && switched_on("SHIM_STALL")) {
+        (void)usleep(10000);
+    }
+    while (name != NULL && strstr(name, ".mdb") != NULL && switched_on("SHIM_STALL_CHECKPOINT")) {
         (void)usleep(10000);
     }
     if (S_ISDIR(st.st_mode) && switched_on("SHIM_FAIL")) {
