@@ -269,8 +269,8 @@ void core_on_message(void *arg, struct raft_message *message)
  * such calls are refused, because their age is unknown. A sender that still waits tries again. */
 static bool core_call_may_be_late(const struct repl *repl, uint8_t kind)
 {
-    const bool writes =
-        kind == CALL_PROPOSE || kind == CALL_ADMIN || kind == CALL_TTL || kind == CALL_REPORT;
+    const bool writes = kind == CALL_PROPOSE || kind == CALL_ADMIN || kind == CALL_KEYS ||
+                        kind == CALL_TTL || kind == CALL_REPORT;
     return writes && status_is_draining(repl);
 }
 

@@ -289,6 +289,7 @@ static void reports_and_operator_requests_of_peers_are_refused_after_a_stall(voi
     assert_int_equal(call_core(CALL_TTL, ttl), E_NOTLEADER);
     assert_int_equal(call_core(CALL_REPORT, report), E_NOTLEADER);
     assert_int_equal(call_core(CALL_ADMIN, admin), E_NOTLEADER);
+    assert_int_equal(call_core(CALL_KEYS, admin), E_NOTLEADER);
     assert_int_equal(probed, 0);
     assert_int_equal(call_core(CALL_RENEW, SLICE_LIT("session")), 0); /* A late one is harmless. */
     record_stall(now_ms - STALL_DRAIN_MS);
