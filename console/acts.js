@@ -16,7 +16,7 @@ function rehearse(act, body) {
   const me = own(`rehearse ${act} ${JSON.stringify(body)}`, () => {
     const it = { dry: /** @type {any} */ (null), error: '' };
     void request('PUT', `x/${act}?dry-run`, body).then((a) => {
-      it.dry = a.status === 200 ? a.body : null;
+      it.dry = a.status === 200 ? { ...a.body, filtered: a.filtered } : null;
       it.error = a.error?.Message || '';
       draw();
     });
@@ -28,6 +28,7 @@ function rehearse(act, body) {
 function preview(dry, error, back) {
   if (error) return html`<div class="preview risky"><p>${error}</p></div>`;
   if (!dry) return html`<div class="preview"></div>`;
+  if (dry.filtered) return preview(null, 'This also changes instances that your token cannot read.', back);
   const readers = dry.Readers || [];
   const left = dry.HealthyAfter;
   if (back) return html`<div class="preview"><p>${count(dry.Changes, 'instance')} may be asked again.</p></div>`;

@@ -10,7 +10,7 @@ import { iso, past, SECOND } from './time.js';
 import { draw, drawing } from './view.js';
 
 /** @typedef {{ Status: number, Message: string, Needs?: string }} Trouble */
-/** @typedef {{ status: number, body: any, error?: Trouble, index: string }} Answer */
+/** @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean }} Answer */
 
 let secret = '';
 /** Whose the token is: what /v1/acl/token/self says; null without one. @type {any} */
@@ -65,6 +65,7 @@ export async function request(method, path, body, { signal, file, token } = {}) 
       body: blob || (json && text ? JSON.parse(text) : text),
       error: needs ? { Status: 403, Message: 'Your token may not see this.', Needs: needs } : undefined,
       index,
+      filtered: r.headers.has('X-Consul-Results-Filtered-By-Acls'),
     };
   } catch {
     if (!signal?.aborted) lost();

@@ -44,6 +44,27 @@ def logging_in(s: Stand) -> None:
 
 
 @test
+def hidden_instances(s: Stand) -> None:
+    """the maintenance dialog warns when it changes instances that the token cannot read"""
+    for node in ('shown', 'hidden'):
+        s.call('PUT', 'catalog/register', {'Node': node, 'Address': '10.0.0.1', 'Service': {'Service': 'split', 'Port': 1}})
+    policy = s.call('PUT', 'acl/policy', {'Name': 'split', 'Rules': 'service "split" { policy = "write" } node "shown" { policy = "read" }'})
+    token = s.call('PUT', 'acl/token', {'Policies': [{'Name': 'split'}]})
+    s.fresh('#/login')
+    s.fill('input[type=password]', token['SecretID'])
+    s.browser.key('Enter')
+    s.sees('You are logged in as')
+    s.go('#/service/split', 'shown')
+    s.browser.wait('document.querySelector("[data-maintenance]")')
+    s.browser.key('m')
+    s.sees('instances that your token cannot read', 'dialog')
+    s.call('DELETE', f'acl/token/{token["AccessorID"]}')
+    s.call('DELETE', f'acl/policy/{policy["ID"]}')
+    for node in ('shown', 'hidden'):
+        s.call('PUT', 'catalog/deregister', {'Node': node})
+
+
+@test
 def policies(s: Stand) -> None:
     """a policy is written with suggestions, compared, saved and taken back"""
     log_in(s)
