@@ -146,6 +146,7 @@ struct told {
     uint64_t at_ms;
     uint64_t leader;
     uint64_t proposal;
+    uint64_t commit_index; /* a server that connects catches up to this index before it serves */
     bool pristine;
     bool leaving;
     bool stopping;

@@ -423,14 +423,16 @@ static void members_tell_status(struct repl *repl)
     const struct told now = {.at_ms = core_now_ms(repl),
                              .leader = members_leader_to_tell(repl),
                              .proposal = repl->members.proposal,
+                             .commit_index = repl->running ? repl->raft.commit_index : 0,
                              .pristine = !repl->running,
                              .leaving = atomic_load(&repl->members.leaving),
                              .stopping = atomic_load(&repl->members.stopping),
                              .idle = !repl->members.serves};
     struct told *last = &repl->members.told;
     if (now.at_ms < last->at_ms + CORE_BEAT_MS && now.leader == last->leader &&
-        now.proposal == last->proposal && now.pristine == last->pristine &&
-        now.leaving == last->leaving && now.stopping == last->stopping && now.idle == last->idle) {
+        now.proposal == last->proposal && now.commit_index == last->commit_index &&
+        now.pristine == last->pristine && now.leaving == last->leaving &&
+        now.stopping == last->stopping && now.idle == last->idle) {
         return;
     }
     *last = now;
