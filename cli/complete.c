@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/console/remedy.h"
 #include "base/durable.h"
 #include "cli/command.h"
 #include "cli/input.h"
@@ -95,7 +96,19 @@ void complete_words(struct buf *out, const char *line)
 
 void complete_hook(struct buf *out, const char *binary, const char *program)
 {
-    buf_printf(out, "complete -o bashdefault -o default -C %s %s\n", binary, program);
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@:,";
+    buf_add_str(out, "complete -o bashdefault -o default -C ");
+    if (binary[strspn(binary, plain)] == '\0') {
+        buf_add_str(out, binary);
+    } else { /* The shell parses the command twice: in this line, and for each completion. */
+        struct buf command = BUF_INIT;
+        remedy_word(&command, slice_str(binary));
+        remedy_word(out, buf_slice(&command));
+        out->failed = out->failed || !buf_ok(&command);
+        buf_fini(&command);
+    }
+    buf_printf(out, " %s\n", program);
 }
 
 /* Write @text in the place of the file @path, as it was. */
