@@ -4,6 +4,7 @@ import fcntl
 import os
 import pty
 import re
+import shlex
 import struct
 import subprocess
 import termios
@@ -179,7 +180,7 @@ def without_indexes(x: Any) -> Any:
 
 def shell(binary: str, address: str, command: str) -> str:
     """Copied into a shell, it does what it says."""
-    command = command.strip().replace('curl ', 'curl -sS -f ', 1).replace('rollcall ', binary + ' ', 1)
+    command = command.strip().replace('curl ', 'curl -sS -f ', 1).replace('rollcall ', shlex.quote(binary) + ' ', 1)
     done = subprocess.run(['sh', '-c', command], capture_output=True, text=True, timeout=30, check=False, env={
         'PATH': os.environ['PATH'], 'CONSUL_HTTP_ADDR': address})
     assert done.returncode == 0, (command, done.stdout, done.stderr)

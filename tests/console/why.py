@@ -6,6 +6,7 @@ import os
 import random
 import re
 import signal
+import shlex
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -110,7 +111,7 @@ def instance_in_maintenance(p: Place) -> None:
 def follow(p: Place, said: str) -> None:
     """Do what it says: the command is meant to be copied."""
     command = next(line.strip() for line in said.splitlines() if line.startswith(('    curl -X', '    rollcall ')))
-    command = command.replace('curl ', 'curl -sS -f ', 1).replace('rollcall ', p.server.binary + ' ', 1)
+    command = command.replace('curl ', 'curl -sS -f ', 1).replace('rollcall ', shlex.quote(p.server.binary) + ' ', 1)
     done = subprocess.run(['sh', '-c', command], capture_output=True, text=True, timeout=30, check=False, env={
         'PATH': os.environ['PATH'], 'CONSUL_HTTP_ADDR': f'127.0.0.1:{p.server.http_port}'})
     assert done.returncode == 0, (command, done.stdout, done.stderr)
