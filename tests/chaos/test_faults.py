@@ -266,6 +266,8 @@ if __name__ == '__main__':
     suite = unittest.defaultTestLoader.loadTestsFromModule(sys.modules['__main__'])
     result = unittest.TextTestRunner(verbosity=2).run(suite)
     bad, skipped = len(result.failures) + len(result.errors), len(result.skipped)
+    for test, why in result.skipped:
+        print(f'skip {test.id()}: {why}')
     print(f'{result.testsRun - bad - skipped} passed, {bad} failed'
           + (f', {skipped} skipped' if skipped else ''))
     sys.exit(1 if bad else 0)

@@ -40,10 +40,11 @@ def succeeds(command):
 
 CONDITIONS = {
     "always": lambda: True,
-    "debian-12": lambda: platform.freedesktop_os_release().get("VERSION_ID") == "12",
     "debian-13": lambda: platform.freedesktop_os_release().get("VERSION_ID") == "13",
     "unprivileged": lambda: os.geteuid() != 0 or not succeeds("unshare --mount --net true"),
     "no-namespaces": lambda: not succeeds("unshare --user --map-root-user --mount --net true"),
+    "no-loop-devices": lambda: not os.access("/dev/loop-control", os.W_OK),
+    "no-ipv6": lambda: not succeeds("ip -6 address show dev lo | grep -q ::1"),
     "no-micromamba": lambda: not shutil.which("micromamba"),
     "one-core": lambda: len(os.sched_getaffinity(0)) < 2,
 }
