@@ -177,7 +177,7 @@ bool channel_cut(struct api_channel *c, uint64_t now_ms);
 /* Drop the oldest text until the logs of @all take at most CHANNELS_LOG_BYTES. Channels that exceed
  * an equal share lose text first. */
 void channels_trim(struct api_channels *all);
-/* As channel_cut(), for a sign of life. */
+/* As channel_cut(), for a heartbeat. */
 void channel_cut_sign(struct api_channel *c);
 /* Forget all; from now on it has what comes behind the index @begin. */
 void channel_reset(struct api_channel *c, uint64_t begin);

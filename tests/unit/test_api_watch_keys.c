@@ -19,7 +19,7 @@ static void on_touched(struct reg_sub *sub)
     touches++;
 }
 
-/* Returns whether a change of the service @name wakes a query that waits for the keys of @res. */
+/* Returns whether a change of the service @name wakes a blocking query for the keys of @res. */
 static bool wakes(const struct api_resource *res, const char *name)
 {
     struct reg_sub subs[API_WATCH_MAX];

@@ -6,7 +6,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 
 const STEP_SECONDS = 75; // no step may hang the run
 
-// How much of something: `make test` plays the short form, `make e2e` the full one.
+// How much of something: `make test-long` plays the short form, `make e2e` the full one.
 const scaled = (short, full) => (process.env.E2E_FULL === '1' ? full : short);
 
 // For steps that are played `n` times: how their names end.
