@@ -14,15 +14,16 @@ CLANG    ?= clang
 LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmdb-dev libssl-dev \
                  libnghttp2-dev libc-ares-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
-TEST_PACKAGES := clang lld libclang-rt-dev libcmocka-dev python3 curl openssl bind9-dnsutils nodejs npm \
-                 iproute2 busybox python3-pytest python3-venv e2fsprogs xz-utils procps mount git
+TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
+                 e2fsprogs xz-utils procps mount
 # The test runner starts with these, and installs the other packages while it builds the program.
 RUNNER_PACKAGES := python3-minimal libpython3-stdlib
-# Real clients and gateways of tests/clients, tests/dns, tests/gateways and tests/routes; what this Debian lacks is skipped there.
-CLIENT_PACKAGES := patroni postgresql python3-consul victoria-metrics nginx \
-                   libnginx-mod-http-lua lua-cjson knot-dnsutils ldnsutils python3-dnspython \
-                   haproxy unbound bind9 dnsmasq-base prometheus knot caddy python3-jsonschema python3-yaml xfsprogs chromium \
-                   buildah
+# Real clients and gateways. A test that lacks one of them fails, unless tests/expected-skips.txt lists it.
+CLIENT_PACKAGES := victoria-metrics nginx libnginx-mod-http-lua lua-cjson knot-dnsutils ldnsutils python3-dnspython \
+                   haproxy prometheus caddy python3-jsonschema python3-yaml xfsprogs
+# What only the suites outside of `make test` need.
+LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base knot \
+                 chromium buildah
 
 WARN := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
         -Wold-style-definition -Wimplicit-fallthrough -Wformat=2 -Wcast-qual -Wwrite-strings \
@@ -188,7 +189,7 @@ runner-deps:
 ## make coverage   line and branch coverage of the suites of `make test`, by folder; ARGS="unit" for some suites
 .PHONY: coverage
 coverage: runner-deps
-	@deploy/install-packages $(TEST_PACKAGES) llvm
+	@deploy/install-packages $(TEST_PACKAGES) libclang-rt-dev llvm
 	@tests/coverage/run $(ARGS)
 
 # UNIT_TREE=obj: without the sanitizers, which takes a third of the time.
@@ -205,7 +206,7 @@ tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/test_raft_cluster \
 
 # Everything that `make test` runs.
 .PHONY: test-bins
-test-bins: test-deps
+test-bins: quick-deps
 	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood client-worker asan/rollcall sim)
 
 ## make unit       unit tests under ASan and UBSan
@@ -354,10 +355,12 @@ print-libraries:
 	@echo $(LIBRARIES)
 
 # Installing is skipped, and silent, when nothing is missing.
-.PHONY: deps unit-deps test-deps
+.PHONY: deps unit-deps quick-deps test-deps
 deps:
 	@deploy/install-packages $(PACKAGES)
 unit-deps:
-	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES)
-test-deps:
+	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) libclang-rt-dev
+quick-deps:
 	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) --optional $(CLIENT_PACKAGES)
+test-deps:
+	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) --optional $(CLIENT_PACKAGES) $(LONG_PACKAGES)

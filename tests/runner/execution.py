@@ -14,7 +14,7 @@ from runner.verdict import FAULT_REPORT, Verdict, judge, may_retry
 
 CORES = len(os.sched_getaffinity(0))
 # Most suites wait for servers or the disk, so more of them run than there are cores.
-SLOTS = {"build": 1, "packages": 1, WAITING: CORES + 1, COMPUTING: CORES + 1, EXCLUSIVE: 1}
+SLOTS = {"build": 1, "packages": 1, WAITING: CORES + 2, COMPUTING: CORES + 1, EXCLUSIVE: 1}
 LIMITS_S = {QUICK: 900, LONG: 1800, EXTRA: 7200}  # after which a command counts as hung
 GRACE_S = 10
 PACKAGES = "install-packages"
@@ -107,7 +107,8 @@ class Run:
 
 def plan(suites):
     """Yield a job (suite, pool, names of its prerequisites) for each build and each suite."""
-    yield Suite(PACKAGES, LONG, "make -s test-deps", output="status"), "packages", []
+    packages = "quick-deps" if all(suite.level == QUICK for suite in suites) else "test-deps"
+    yield Suite(PACKAGES, LONG, f"make -s {packages}", output="status"), "packages", []
     wanted = {"program"} | {suite.build for suite in suites}
     for name, targets in BUILDS.items():
         if name in wanted:

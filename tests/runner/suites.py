@@ -92,6 +92,7 @@ SUITES = [
     Suite("clients", LONG, "tests/clients/run {bin}"),
     Suite("deploy-files", LONG, "tests/deploy/run {bin}"),
     Suite("gateways-odd", LONG, "tests/gateways/odd -debian {bin}"),
+    Suite("tls-npm", LONG, "tests/tls/run {bin} npm"),
     Suite("dns-clients", LONG, "tests/dns/run {bin} forwarders gateways"),
     Suite("dns-load", LONG, "tests/dns/run {bin} load", pool=EXCLUSIVE),
     Suite("chaos-checker", LONG, "tests/chaos/test_checker.py"),
@@ -146,7 +147,8 @@ SUITES = [
 
 
 def unit_suites():
-    for path in sorted(Path("tests/unit").glob("test_*.c")):
+    """Yield a suite for each unit test. The largest, which tend to take longest, come first."""
+    for path in sorted(Path("tests/unit").glob("test_*.c"), key=lambda path: -path.stat().st_size):
         command = "{tree}/tests/unit/" + path.stem
         yield Suite(path.stem, QUICK, command, "unit", "cmocka", pool=COMPUTING, part="unit")
 

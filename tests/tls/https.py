@@ -14,7 +14,7 @@ import threading
 import uuid
 
 import frames
-from kit import BIN, PATIENCE_S, ROOT, Agent, check, context, count, curl, run, shown, until
+from kit import BIN, PATIENCE_S, ROOT, Agent, check, context, curl, run, shown, until
 from server import free_ports
 
 
@@ -205,12 +205,15 @@ def clients(pki, port):
     r = run(BIN, 'members', f'-http-addr=https://127.0.0.1:{port}', '-tls-server-name=server.dc1.consul',
             '-ca-file=' + pki.ca, '-client-cert=' + pki.client[0], '-client-key=' + pki.client[1])
     check('... also by flags', 'alive' in r.stdout, r.stderr)
-    if run(os.path.join(ROOT, 'tests', 'e2e', 'install')).returncode != 0:
-        count['skipped'] += 1
-        print('skip the npm package cannot be installed')
-        return
-    r = run('node', '-e', NPM, '--', str(port), pki.ca, *pki.client,
-            env={'NODE_PATH': os.path.join(ROOT, 'build', 'e2e', 'node_modules')})
+
+
+def part_npm(pki):
+    """Needs the npm registry, so it runs only when it is named."""
+    subprocess.run([os.path.join(ROOT, 'tests', 'e2e', 'install')], check=True)
+    port, = free_ports(1)
+    with Agent('npm', ports={'https': port}, tls={'https': pki.stanza(pki.server, verify_incoming=True)}):
+        r = run('node', '-e', NPM, '--', str(port), pki.ca, *pki.client,
+                env={'NODE_PATH': os.path.join(ROOT, 'build', 'e2e', 'node_modules')})
     check('the npm client speaks it', r.stdout == 'over tls 1\n', r.stdout + r.stderr)
 
 
