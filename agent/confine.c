@@ -19,6 +19,7 @@
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <sched.h>
 #include <signal.h>
 #include <stddef.h>
@@ -173,10 +174,13 @@ static const char *name_of(int number)
     return number == SYS_clone ? "clone" : "of another kind of machine";
 }
 
+static sem_t refusing; /* posted when the thread of refuse_calls() runs */
+
 /* Logs and refuses one call after the other, for as long as the process lives. */
 static void *refuse_calls(void *arg)
 {
     int fd = (int)(intptr_t)arg;
+    (void)sem_post(&refusing); /* cannot fail */
     for (;;) {
         struct seccomp_notif call = {0};
         if (ioctl(fd, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) {
@@ -207,12 +211,15 @@ static bool deny_by_name(void)
     sigset_t before;
     (void)sigfillset(&all); /* signals are for the main thread, which has not blocked them yet */
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    (void)sem_init(&refusing, 0, 0); /* cannot fail for these arguments */
     int rc = pthread_create(&thread, NULL, refuse_calls, (void *)(intptr_t)fd);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (rc != 0) {
         (void)close(fd);
         return true;
     }
+    /* A starting thread can hold an allocator lock, which isolate_run() must not copy. */
+    (void)TEMP_FAILURE_RETRY(sem_wait(&refusing));
     (void)pthread_setname_np(thread, "denied-calls"); /* for the eye only */
     (void)pthread_detach(thread);                     /* fails only for a thread that is none */
     return true;

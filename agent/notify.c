@@ -43,6 +43,7 @@ enum { EXTEND_FIRST_S = 1, EXTEND_EVERY_S = 5, EXTEND_TOTAL_S = 3600 };
 
 static struct {
     pthread_t thread;
+    sem_t thread_runs;
     sem_t started;
     bool running;
 } extender;
@@ -50,6 +51,7 @@ static struct {
 static void *extend_timeout(void *arg)
 {
     struct timespec due;
+    (void)sem_post(&extender.thread_runs);      /* cannot fail */
     (void)clock_gettime(CLOCK_MONOTONIC, &due); /* cannot fail for this clock */
     const time_t end = due.tv_sec + EXTEND_TOTAL_S;
     due.tv_sec += EXTEND_FIRST_S;
@@ -66,11 +68,15 @@ void notify_start_begin(void)
         return;
     }
     (void)sem_init(&extender.started, 0, 0); /* cannot fail for these arguments */
+    (void)sem_init(&extender.thread_runs, 0, 0);
     const int rc = pthread_create(&extender.thread, NULL, extend_timeout, NULL);
     extender.running = rc == 0;
     if (rc != 0) {
         log_warn("agent", "Cannot extend the start timeout: error=\"%s\"", strerror(rc));
+        return;
     }
+    /* A starting thread can hold an allocator lock, which isolate_run() must not copy. */
+    (void)TEMP_FAILURE_RETRY(sem_wait(&extender.thread_runs));
 }
 
 void notify_start_end(void)
