@@ -104,10 +104,14 @@ class Server:
         """Wait until the server has a leader and is registered in the catalog."""
 
         def ready():
-            assert self.running, f"{self.name} exited at start:\n{self.log()[-3000:]}"
+            assert self.running, f"{self.name} exited at start"
             return self.request("GET", f"/v1/catalog/node/{self.name}").text.startswith("{")
 
-        until(f"{self.name} to become ready", ready)
+        try:
+            until(f"{self.name} to become ready", ready)
+        except AssertionError as error:
+            error.add_note(self.log()[-3000:])
+            raise
 
     @property
     def running(self):
