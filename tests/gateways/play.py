@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from table import Request
 
 PATIENCE = 10.0     # seconds for one answer
-SAMPLE = 80         # requests that show how a gateway shares them out
+SAMPLE = 400        # requests; Caddy chooses at random, and this puts the rounding limits 5.8 standard deviations away
 TOKENS = itertools.count()
 
 Got = str | int
