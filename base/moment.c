@@ -36,7 +36,9 @@ static bool moment_age(struct slice s, int64_t *ns)
         n = n * 10 + (s.p[i] - '0');
     }
     if (i > 0 && i < s.len && (s.p[i] == 'd' || s.p[i] == 'w')) {
-        n *= (s.p[i] == 'w' ? 7 : 1) * DAY_S * NS_IN_S;
+        if (__builtin_mul_overflow(n, (s.p[i] == 'w' ? 7 : 1) * DAY_S * NS_IN_S, &n)) {
+            return false;
+        }
         s = slice_from(s, i + 1);
     } else {
         n = 0;
@@ -45,8 +47,7 @@ static bool moment_age(struct slice s, int64_t *ns)
     if ((n == 0 || s.len > 0) && duration_parse(s, ns) != 0) {
         return false;
     }
-    *ns = n + (*ns < 0 ? -*ns : *ns);
-    return true;
+    return *ns < 0 ? !__builtin_sub_overflow(n, *ns, ns) : !__builtin_add_overflow(n, *ns, ns);
 }
 
 /* ---- times ---- */
@@ -135,12 +136,16 @@ static char *moment_take_zone(char *p, enum moment_zone here, struct moment *m)
     return zone;
 }
 
+/* Returns INT64_MAX for a time that does not fit in 64 bits of nanoseconds. */
 static int64_t moment_join(const struct moment *m, int days, enum moment_zone zone)
 {
     struct tm tm = m->tm;
     tm.tm_mday += days;
     const int64_t s =
         m->has_zone || zone == MOMENT_UTC ? timegm(&tm) - (int64_t)m->east_s : mktime(&tm);
+    if (s <= INT64_MIN / NS_IN_S || s >= INT64_MAX / NS_IN_S) {
+        return INT64_MAX;
+    }
     return s * NS_IN_S + m->fraction_ns;
 }
 
@@ -167,7 +172,7 @@ static bool moment_time(struct slice s, int64_t now_ns, enum moment_zone zone, i
         days--;
     }
     *ns = moment_join(&m, days, zone);
-    return true;
+    return *ns != INT64_MAX;
 }
 
 bool moment_parse(struct slice s, int64_t now_ns, enum moment_zone zone, int64_t *ns)

@@ -61,3 +61,9 @@ def test_bootstrap_waits_while_two_servers_advertise_one_address(server):
     second.start()
     first.wait_ready()
     assert len(first.get("/v1/status/peers")) == 2
+
+
+def test_times_that_overflow_are_refused(server):
+    node = server()
+    for time in ("9999-12-31T23:59:59Z", "0001-01-01", "-99999w", "-99999d2562047h"):
+        assert node.request("GET", f"/v1/catalog/nodes?at={time}").status == 400, time
