@@ -53,7 +53,7 @@ bool checkpoint_is_overwritten(const char *dir);
 /* Is the data file of @c the one that @c was made for? A copy is not. */
 bool checkpoint_is_own(const char *dir, const struct checkpoint *c);
 /* verify.c: the data file of @c is a copy, and was put back. If it is intact, store
- * @c again with the identity of this file. E_CORRUPT with the cure; E_NOSPACE ... */
+ * @c again with the identity of this file. E_CORRUPT with a recovery hint; E_NOSPACE ... */
 int checkpoint_verify(const char *dir, struct checkpoint *c, struct errmsg *e);
 /* r->durable is stored, and r->pin at it: keep its pages from now on. After a restart some were put
  * back already. Under the lock, where others run. */

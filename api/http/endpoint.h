@@ -405,7 +405,7 @@ void api_try_fresh(struct api_req *r, api_call_fn then);
  * ?max_stale); what they say wrong is answered 400. api_consistency() tells what came of it. */
 void api_await_read(struct api_req *r, api_call_fn then);
 /* Run @then, now or later, when @bytes are reserved for the result of a write. The reservation
- * lasts until the request ends. If too many requests wait, @r is answered 503. */
+ * lasts until the request ends. If too many requests wait, the server returns 503. */
 void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then);
 /* Consul reads these parameters for some writes, too, and has no use for them there. False: they
  * are wrong, and the request was answered 400. */
