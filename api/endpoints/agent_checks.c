@@ -163,8 +163,8 @@ static void register_check(struct api_req *r)
     } else {
         handler_to_own_node(r, &c); /* the command says that there is no such service */
     }
-    authorize_ids(r, &c);
-    if (!authorize_change(r, authorize_agent_probe(r, c.node.name, check))) {
+    if (!authorize_change(r, authorize_agent_probe(r, c.node.name, check)) ||
+        !authorize_change(r, authorize_ids(r, &c))) {
         return;
     }
     struct buf *cmd = api_buf(r);

@@ -141,8 +141,8 @@ void agent_service_register(struct api_req *r)
     c.checks = checks;
     struct advice a = {.reap_min_ns = r->server->reap_min_ns};
     owned_tell_apart(r, &c, checks, &a);
-    authorize_ids(r, &c);
-    if (!authorize_change(r, authorize_agent_register(r, &c))) {
+    if (!authorize_change(r, authorize_agent_register(r, &c)) ||
+        !authorize_change(r, authorize_ids(r, &c))) {
         return;
     }
     api_log_as(r, "Synced service", "service", c.service.id);

@@ -90,28 +90,45 @@ static const char *authorize_taken_check(struct api_req *r, struct slice node, s
                            : api_denial(r, ACL_NODE, node, ACL_WRITE);
 }
 
-/* Does the registration want an id that another service has? */
-static bool takes_id(struct api_req *r, const struct reg_register *c)
+/* Returns a denial if @c uses the ID of a service or check that the token may not replace. Sets
+ * *@replaces if it uses any such ID. Both results come from one read of the state: with two reads,
+ * an ID that is deregistered between them would count as replaceable without a permission check. */
+static const char *authorize_replacement(struct api_req *r,
+                                         const struct reg_register *c,
+                                         bool *replaces)
 {
     struct reg_service s;
     struct reg_check k;
+    const char *denial = NULL;
     reg_read_begin(r->reader);
-    bool takes = (c->flags & REG_REG_SERVICE) != 0 &&
-                 reg_service_find(r->reader, c->node.name, c->service.id, &s) &&
-                 !slice_ieq(s.name, c->service.name);
-    for (unsigned i = 0; !takes && i < c->n_checks; i++) {
-        takes = reg_check_find(r->reader, c->node.name, c->checks[i].check_id, &k) &&
-                !slice_eq(k.service_id, c->checks[i].service_id);
+    *replaces = (c->flags & REG_REG_SERVICE) != 0 &&
+                reg_service_find(r->reader, c->node.name, c->service.id, &s) &&
+                !slice_ieq(s.name, c->service.name);
+    if (*replaces) {
+        denial = api_denial_stored(r, ACL_SERVICE, s.name, ACL_WRITE);
+    }
+    for (unsigned i = 0; denial == NULL && i < c->n_checks; i++) {
+        if (reg_check_find(r->reader, c->node.name, c->checks[i].check_id, &k) &&
+            !slice_eq(k.service_id, c->checks[i].service_id)) {
+            *replaces = true;
+            denial = k.service_name.len > 0
+                         ? api_denial_stored(r, ACL_SERVICE, k.service_name, ACL_WRITE)
+                         : api_denial(r, ACL_NODE, c->node.name, ACL_WRITE);
+        }
     }
     reg_read_end(r->reader);
-    return takes;
+    return denial;
 }
 
-void authorize_ids(struct api_req *r, struct reg_register *c)
+const char *authorize_ids(struct api_req *r, struct reg_register *c)
 {
-    if (r->acl != NULL && !takes_id(r, c)) {
-        c->flags |= REG_REG_FREE_IDS;
+    bool replaces = false;
+    if (r->acl == NULL) {
+        return NULL;
     }
+    const char *denial = authorize_replacement(r, c, &replaces);
+    c->flags |= replaces ? 0 : (uint32_t)REG_REG_FREE_IDS;
+    return denial;
 }
 
 static const char *authorize_check(struct api_req *r, struct slice node, const struct reg_check *c)
@@ -208,7 +225,7 @@ static bool brings_service(const struct reg_txn_op *ops, unsigned n, const struc
 }
 
 /* As authorize_ids(), for what @op registers. */
-static void authorize_op_ids(struct api_req *r, struct reg_txn_op *op)
+static const char *authorize_op_ids(struct api_req *r, struct reg_txn_op *op)
 {
     struct reg_register c = {.flags = 0};
     if (op->kind == REG_TXN_SERVICE) {
@@ -220,19 +237,15 @@ static void authorize_op_ids(struct api_req *r, struct reg_txn_op *op)
         c.checks = &op->check;
         c.n_checks = 1;
     }
-    op->free_ids = !takes_id(r, &c);
+    const char *denial = authorize_ids(r, &c);
+    op->free_ids = (c.flags & REG_REG_FREE_IDS) != 0;
+    return denial;
 }
 
-const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned n)
+static const char *authorize_op(struct api_req *r, struct reg_txn_op *ops, unsigned n)
 {
     struct reg_txn_op *op = &ops[n - 1];
     bool deletes = op->verb == REG_TXN_DELETE || op->verb == REG_TXN_DELETE_CAS;
-    if (r->acl == NULL || (op->kind != REG_TXN_KV && op->verb <= REG_TXN_GET)) {
-        return NULL;
-    }
-    if (!deletes && (op->kind == REG_TXN_SERVICE || op->kind == REG_TXN_CHECK)) {
-        authorize_op_ids(r, op);
-    }
     switch ((enum reg_txn_kind)op->kind) {
         case REG_TXN_KV:
             return authorize_kv(r, &op->kv);
@@ -253,6 +266,18 @@ const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned
                            : authorize_check(r, op->check.node, &op->check);
     }
     return NULL;
+}
+
+const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned n)
+{
+    struct reg_txn_op *op = &ops[n - 1];
+    if (r->acl == NULL || (op->kind != REG_TXN_KV && op->verb <= REG_TXN_GET)) {
+        return NULL;
+    }
+    const char *denial = authorize_op(r, ops, n);
+    bool registers = (op->kind == REG_TXN_SERVICE || op->kind == REG_TXN_CHECK) &&
+                     op->verb != REG_TXN_DELETE && op->verb != REG_TXN_DELETE_CAS;
+    return denial == NULL && registers ? authorize_op_ids(r, op) : denial;
 }
 
 bool authorize_shows(const struct api_req *r, uint8_t kind, struct slice record)

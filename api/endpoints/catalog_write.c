@@ -111,8 +111,8 @@ void catalog_register(struct api_req *r)
     }
     c.flags |= writes_node(r, d, &c.node) ? REG_REG_NODE : 0;
     go_to_host(r, &c);
-    authorize_ids(r, &c);
-    if (authorize_change(r, authorize_register(r, &c))) {
+    if (authorize_change(r, authorize_register(r, &c)) &&
+        authorize_change(r, authorize_ids(r, &c))) {
         handler_advise(r, &c);
         handler_register(r, &c, handler_on_true);
     }
