@@ -37,15 +37,18 @@
  * 5: commands may say who sent them (registry/author.h), and history tells it.
  * 6: an instance that comes back with another port is the same; what is written of one finds it
  * where it has moved (registry/apply_owned.c).
- * 7: the record of deregistered IDs is part of the state (registry/departed.h). */
+ * 7: the record of deregistered IDs is part of the state (registry/departed.h).
+ * 8: handling of partly working servers: confirmed probe failures, cluster-owned sessions, restores
+ * that keep live registrations, removal of superseded instances. */
 enum {
-    REG_RULES = 7,
+    REG_RULES = 8,
     REG_RULES_PORTS = 3,
     REG_RULES_PARTS = 4,
     REG_RULES_ROUTES = 4,
     REG_RULES_STORY = 5,
     REG_RULES_MOVED = 6,
-    REG_RULES_DEPARTED = 7
+    REG_RULES_DEPARTED = 7,
+    REG_RULES_DEGRADED = 8
 };
 
 enum {
