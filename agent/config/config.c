@@ -181,6 +181,8 @@ void config_init(struct config *c, bool dev)
         .check_update_interval_ns = 300 * SECOND,
         .check_output_max = 4096,
         .check_deregister_min_ns = 60 * SECOND,
+        .dns_allow_stale = true,
+        .dns_max_stale_ns = INT64_C(87600) * 3600 * SECOND,
         .dns_udp_answer_limit = 3,
         .dns_recursor_timeout_ns = 2 * SECOND,
         .dns_node_meta_txt = true,

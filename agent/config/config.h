@@ -99,6 +99,7 @@ struct config {
     bool bootstrap; /* after config_finish() also when bootstrap_expect is 1 */
     bool founds;    /* after config_finish(): it was so before, so this server asks nobody */
     int64_t bootstrap_expect;
+    bool bootstrap_strict; /* with bootstrap_expect 1, every join address must respond */
     uint32_t expect; /* after config_finish(): servers that begin a cluster; 0: join one */
     struct config_list retry_join;
     struct config_list start_join;
@@ -176,6 +177,7 @@ struct config {
     bool external_probe; /* catalog checks of external nodes */
     bool route_imports;
     const char *registration_scope; /* "cluster", "host" or "node", after config_finish() */
+    bool unique_service_ids;
     bool enable_script_checks;
     bool enable_local_script_checks;
     bool agent_tls_for_checks;
@@ -185,6 +187,8 @@ struct config {
     bool discard_check_output;
     int64_t check_deregister_min_ns;
 
+    bool dns_allow_stale;
+    int64_t dns_max_stale_ns; /* not validated: releases accepted any duration */
     int64_t dns_node_ttl_ns;
     struct config_ttls dns_service_ttl;
     bool dns_only_passing;

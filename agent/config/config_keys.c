@@ -87,6 +87,7 @@ const struct config_key config_keys[] = {
     /* Cluster. */
     USED("bootstrap", BOOL, bootstrap),
     USED("bootstrap_expect", INT, bootstrap_expect),
+    USED("bootstrap_strict", BOOL, bootstrap_strict),
     USED("retry_join", STRINGS, retry_join),
     USED("start_join", STRINGS, start_join),
     QUIET("retry_interval", DURATION),
@@ -176,8 +177,8 @@ const struct config_key config_keys[] = {
 
     /* DNS. */
     OBJECT("dns_config"),
-    QUIET("dns_config.allow_stale", BOOL),
-    QUIET("dns_config.max_stale", DURATION),
+    LIVE("dns_config.allow_stale", BOOL, dns_allow_stale),
+    LIVE("dns_config.max_stale", DURATION, dns_max_stale_ns),
     LIVE("dns_config.node_ttl", DURATION, dns_node_ttl_ns),
     LIVE("dns_config.service_ttl", TTLS, dns_service_ttl),
     LIVE("dns_config.enable_truncate", SWITCH, dns_enable_truncate),
@@ -202,6 +203,7 @@ const struct config_key config_keys[] = {
     /* Checks. */
     COMMON("external_probe", BOOL, external_probe),
     COMMON("registration_scope", STRING, registration_scope),
+    COMMON("unique_service_ids", BOOL, unique_service_ids),
     COMMON("route_imports", BOOL, route_imports),
     USED("enable_script_checks", BOOL, enable_script_checks),
     USED("enable_local_script_checks", BOOL, enable_local_script_checks),
