@@ -1,4 +1,4 @@
-"""Fixtures of the system tests: a server, a cluster and a seed."""
+"""Fixtures of the system tests: a server, a cluster, a network and a seed."""
 
 import os
 import random
@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness import Cluster, Server
+from network import Network, enter_network_namespace, enter_user_namespace
 
 ROOT = Path(__file__).resolve().parents[2]
 SEED = int(os.environ.get("SEED") or random.randrange(1, 2**31))
@@ -20,6 +21,11 @@ def pytest_addoption(parser):
         default=ROOT / "build/rollcall",
         help="the program without sanitizers, for tests that measure or limit memory",
     )
+
+
+def pytest_collection_finish(session):
+    if any("network" in item.fixturenames for item in session.items):
+        enter_user_namespace()
 
 
 def pytest_unconfigure(config):
@@ -89,3 +95,13 @@ def cluster(server):
         return created
 
     return create
+
+
+@pytest.fixture
+def network(server):
+    """A Network whose links can be cut. Later tests of the process stay in its namespace."""
+    if not enter_network_namespace():
+        pytest.skip("cannot create a network namespace")
+    created = Network(server)
+    yield created
+    created.close()

@@ -54,9 +54,13 @@ class Server:
     config is merged into the configuration file; change self.config before a restart to alter it.
     acl=True enables ACLs with default deny, and requests then use the management token.
     env is added to the environment. prefix is a command that runs the program, such as prlimit.
+    host is the address at which the server listens.
     """
 
-    def __init__(self, binary, directory, name, config=None, acl=False, env=None, prefix=()):
+    def __init__(
+        self, binary, directory, name, config=None, acl=False, env=None, prefix=(), host="127.0.0.1"
+    ):
+        self.host = host
         self.binary, self.name, self.env, self.prefix = str(binary), name, env or {}, prefix
         self.directory = directory / name
         self.directory.mkdir()
@@ -70,8 +74,8 @@ class Server:
             "bootstrap_expect": 1,
             "node_name": name,
             "data_dir": str(self.data_dir),
-            "bind_addr": "127.0.0.1",
-            "client_addr": "127.0.0.1",
+            "bind_addr": host,
+            "client_addr": host,
             "ports": {"http": self.http_port, "dns": self.dns_port, "server": self.server_port},
         }
         if acl:
@@ -112,6 +116,10 @@ class Server:
         except AssertionError as error:
             error.add_note(self.log()[-3000:])
             raise
+
+    @property
+    def server_address(self):
+        return f"{self.host}:{self.server_port}"
 
     @property
     def running(self):
@@ -156,17 +164,23 @@ class Server:
             return f"{self.name} exited unexpectedly with status {status}:\n{log[-3000:]}"
         return None
 
-    def request(self, method, path, body=None, token=..., headers=None, timeout_s=TIMEOUT_S):
+    def request(
+        self, method, path, body=None, token=..., headers=None, timeout_s=TIMEOUT_S, source=None
+    ):
         """Send one request on the calling thread's keep-alive connection. It is never repeated.
 
         A body that is not bytes or str is sent as JSON. token=None sends no token.
+        source is the local address from which the request is sent.
         """
         if body is not None and not isinstance(body, bytes):
             body = (body if isinstance(body, str) else json.dumps(body)).encode()
         token = self.token if token is ... else token
         headers = {**({"X-Consul-Token": token} if token else {}), **(headers or {})}
         connection = self._connections.setdefault(
-            threading.get_ident(), http.client.HTTPConnection("127.0.0.1", self.http_port)
+            (threading.get_ident(), source),
+            http.client.HTTPConnection(
+                self.host, self.http_port, source_address=(source, 0) if source else None
+            ),
         )
         connection.timeout = timeout_s
         if connection.sock:
@@ -204,7 +218,7 @@ class Server:
         """Return the environment in which a command talks to this server."""
         return {
             **os.environ,
-            "CONSUL_HTTP_ADDR": f"127.0.0.1:{self.http_port}",
+            "CONSUL_HTTP_ADDR": f"{self.host}:{self.http_port}",
             "CONSUL_HTTP_TOKEN": (self.token if token is ... else token) or "",
         }
 
@@ -227,7 +241,7 @@ class Cluster(list):
     """A list of servers that form one cluster."""
 
     def start(self):
-        addresses = [f"127.0.0.1:{server.server_port}" for server in self]
+        addresses = [server.server_address for server in self]
         for server in self:
             server.config.update(bootstrap_expect=len(self), retry_join=addresses)
             server.start(wait=False)
@@ -240,7 +254,7 @@ class Cluster(list):
 
         def agreed():
             leaders = {server.get("/v1/status/leader") for server in servers}
-            return next((s for s in servers if leaders == {f"127.0.0.1:{s.server_port}"}), None)
+            return next((s for s in servers if leaders == {s.server_address}), None)
 
         return until("a leader", agreed)
 
