@@ -22,6 +22,8 @@
     X("bind", "bind_addr", NOTE, "address", "Address for traffic inside the cluster.")            \
     X("bootstrap", "bootstrap", NOTE_BOOL, NULL, "Start a cluster of one server.")                \
     X("bootstrap-expect", "bootstrap_expect", NOTE, "number", "Servers that begin the cluster.")  \
+    X("bootstrap-strict", "bootstrap_strict", NOTE_BOOL, NULL,                                    \
+      "With -bootstrap-expect=1, bootstrap only after every join address has responded.")         \
     X("check_output_max_size", "check_output_max_size", NOTE, "bytes",                            \
       "How much of a check's output is kept.")                                                    \
     X("client", "client_addr", NOTE, "address",                                                   \

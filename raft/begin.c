@@ -10,6 +10,8 @@
 
 enum {
     FORM_MS = 300,
+    ABSENT_MS = 5000,       /* the wait for join addresses that refuse connections */
+    UNREACHABLE_MS = 20000, /* the wait for join addresses that cannot be reached */
     ALONE_MS = 3000 /* after all who are to be asked have answered: other servers may begin now,
                      * too, and a name may not lead to them yet */
 };
@@ -97,6 +99,7 @@ static void begin_decide(struct repl *repl, struct forming *out)
         .member = !identity_is_none(repl->self.cluster),
         .expect = repl->options.expect,
         .proposal = repl->members.proposal,
+        .name = repl->self.name,
     };
     const struct peer *peer;
     for (unsigned i = 0; n < FORMING_SERVERS_MAX && (peer = peers_at(repl->peers, i)) != NULL;
@@ -109,6 +112,7 @@ static void begin_decide(struct repl *repl, struct forming *out)
                 .member = begin_is_member(peer),
                 .expect = peer->hello.expect,
                 .proposal = peer->status.forming,
+                .name = peer->hello.name,
             };
         }
     }
@@ -166,16 +170,34 @@ void begin_offer_configuration(struct repl *repl)
     buf_fini(&body);
 }
 
-/* A server that expects no other one begins nothing before it knows that there is no cluster to
- * join: every address that it was given must have answered. One that does not may be a server with
- * data, so no time limit takes the place of its answer. */
+/* Returns whether no join address has had an outcome after @worst for @wait_ms. */
+static bool begin_has_waited(struct repl *repl, enum peers_outcome worst, uint64_t wait_ms)
+{
+    const uint64_t since = peers_asked_all(repl->peers, worst);
+    return since != 0 && core_now_ms(repl) >= since + wait_ms;
+}
+
+/* Returns whether a server with bootstrap_expect 1 may assume that there is no cluster to join. An
+ * address that does not respond may belong to a stopped server with data, so a strict server waits
+ * for it without a limit. */
 static bool begin_has_asked(struct repl *repl, const struct forming *forming)
 {
-    if (repl->options.expect != 1) {
+    if (repl->options.expect != 1 ||
+        begin_has_waited(repl, PEERS_RESPONDED, forming->n > 1 ? 0 : ALONE_MS)) {
         return true;
     }
-    uint64_t since = peers_asked_all(repl->peers);
-    return since != 0 && (forming->n > 1 || core_now_ms(repl) >= since + ALONE_MS);
+    return !repl->options.strict && (begin_has_waited(repl, PEERS_ABSENT, ABSENT_MS) ||
+                                     begin_has_waited(repl, PEERS_UNREACHABLE, UNREACHABLE_MS));
+}
+
+void begin_log_join_wait(const struct repl *repl)
+{
+    if (repl->options.expect == 1 && !repl->options.strict) {
+        log_info("raft",
+                 "This server bootstraps a new cluster if its join addresses refuse connections "
+                 "for %u s or are unreachable for %u s. Set bootstrap_strict to prevent this",
+                 (unsigned)ABSENT_MS / 1000, (unsigned)UNREACHABLE_MS / 1000);
+    }
 }
 
 /* The members have announced a configuration that is not valid. Bootstrap waits until an operator

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/hash.h"
 
@@ -53,6 +54,21 @@ static bool forming_cluster_exists(const struct forming_server *servers, unsigne
     return false;
 }
 
+/* Returns whether a live server with a smaller id has the node name of @server. */
+static bool forming_name_is_taken(const struct forming_server *server,
+                                  const struct forming_server *servers,
+                                  unsigned n)
+{
+    for (unsigned i = 0; server->name != NULL && i < n; i++) {
+        const struct forming_server *other = &servers[i];
+        if (other->alive && other->expect == server->expect && other->id < server->id &&
+            other->name != NULL && strcasecmp(other->name, server->name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Those that could begin together with us, ascending. */
 static unsigned forming_candidates(uint64_t ids[FORMING_SERVERS_MAX],
                                    uint32_t expect,
@@ -61,7 +77,8 @@ static unsigned forming_candidates(uint64_t ids[FORMING_SERVERS_MAX],
 {
     unsigned found = 0;
     for (unsigned i = 0; i < n; i++) {
-        if (servers[i].alive && servers[i].expect == expect) {
+        if (servers[i].alive && servers[i].expect == expect &&
+            !forming_name_is_taken(&servers[i], servers, n)) {
             ids[found++] = servers[i].id;
         }
     }

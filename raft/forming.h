@@ -10,7 +10,8 @@
  * that began alone would be two clusters.
  * A server that knows of a cluster that exists already (a server that is a member of one) proposes
  * nothing: it waits to be taken in. So servers that know different parts of the whole wait until
- * they agree, and none begins alone.
+ * they agree, and none begins alone. Of servers that share a node name, only the one with the
+ * smallest id is considered, because the catalog has one node for each name.
  *
  * Later. The leader takes in servers that introduce themselves, gives a vote to those that have
  * been healthy long enough, and takes dead ones out, one step at a time (Consul's autopilot).
@@ -40,6 +41,7 @@ struct forming_server {
     bool member;   /* belongs to a cluster already */
     uint32_t expect;
     uint64_t proposal; /* the hash it told; 0: none */
+    const char *name;  /* the node name; NULL if it is unknown */
 };
 
 struct forming {

@@ -244,6 +244,7 @@ static unsigned view_list_waiting(const struct repl *repl, struct waiting_server
             .voter = view_is_voter(repl, peer->raft_id),
             .member = peer->has_hello && !identity_is_none(peer->hello.cluster),
             .expect = peer->hello.expect,
+            .empty = peer->state == PEER_ALIVE && peer->has_status && peer->status.pristine,
         };
     }
     return n;
@@ -262,8 +263,11 @@ void view_tell_waiting(struct repl *repl)
     }
     repl->waiting_ms = now + WAITING_MS;
     struct waiting_server servers[PEERS_MAX];
+    uint64_t voters[FOLLOWERS_MAX];
     const struct waiting waiting = {.has_log = repl->running,
                                     .voter = view_is_voter(repl, repl->options.id),
+                                    .n_voters = core_voters(repl, voters),
+                                    .name = repl->self.name,
                                     .expect = repl->options.expect,
                                     .servers = servers,
                                     .n = view_list_waiting(repl, servers)};

@@ -2,6 +2,8 @@
  * without one it needs those that begin with it, or a cluster that takes it in. */
 #include "raft/waiting.h"
 
+#include <strings.h>
+
 enum { NAMED_MAX = 8 }; /* servers in one list */
 
 typedef bool (*waiting_fn)(const struct waiting *w, const struct waiting_server *s);
@@ -30,6 +32,23 @@ static bool expects_another(const struct waiting *w, const struct waiting_server
     return s->alive && s->expect != w->expect;
 }
 
+static bool is_empty(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->empty && !s->voter;
+}
+
+/* Returns whether @s is alive, and this server or another live one has its node name. */
+static bool shares_name(const struct waiting *w, const struct waiting_server *s)
+{
+    bool shared = w->name != NULL && strcasecmp(w->name, s->name) == 0;
+    for (unsigned i = 0; !shared && i < w->n; i++) {
+        const struct waiting_server *other = &w->servers[i];
+        shared = other != s && other->alive && strcasecmp(other->name, s->name) == 0;
+    }
+    return s->alive && shared;
+}
+
 static unsigned count(const struct waiting *w, waiting_fn which)
 {
     unsigned n = 0;
@@ -55,7 +74,9 @@ static void put_servers(struct buf *out, const struct waiting *w, waiting_fn whi
         }
         buf_add_str(out, n == 1 ? "" : how ? "; " : ", ");
         put_name(out, s);
-        if (how && s->alive) {
+        if (how && w->has_log && is_empty(w, s)) {
+            buf_add_str(out, " is running without data");
+        } else if (how && s->alive) {
             buf_add_str(out, " is there");
         } else if (how) {
             buf_printf(out, " is not reached: %s", s->why[0] == '\0' ? "it is silent" : s->why);
@@ -75,7 +96,17 @@ static void tell_votes(struct buf *out, const struct waiting *w)
         voters += w->servers[i].voter ? 1 : 0;
         alive += w->servers[i].voter && w->servers[i].alive ? 1 : 0;
     }
+    voters = w->n_voters > voters ? w->n_voters : voters;
     const unsigned needed = voters / 2 + 1;
+    if (alive < needed && count(w, is_empty) > 0) {
+        buf_printf(out, " waits_for=\"a quorum: %u of %u voters have their data, %u are needed; ",
+                   alive, voters, needed);
+        put_servers(out, w, is_empty, false);
+        buf_add_str(out,
+                    " returned without data\" cure=\"restore their data directories; if the data "
+                    "is lost, stop this server and run: rollcall operator recover\"");
+        return;
+    }
     if (alive >= needed) {
         buf_printf(
             out,
@@ -133,6 +164,11 @@ void waiting_tell(struct buf *out, const struct waiting *w)
                     " to take this server in\" cure=\"see that it has a leader (rollcall operator "
                     "raft list-peers); to begin a cluster without it, stop its servers and restart "
                     "this one\"");
+    } else if (w->expect > 1 && count(w, shares_name) > 0) {
+        buf_add_str(out, " waits_for=\"unique node names; another server has the name of ");
+        put_servers(out, w, shares_name, false);
+        buf_add_str(out,
+                    "\" cure=\"give each server its own node_name or -node=NAME, and restart it\"");
     } else if (w->expect == 1) {
         buf_add_str(
             out,

@@ -17,11 +17,14 @@ struct waiting_server {
     bool voter;  /* in the configuration of this server's log */
     bool member; /* it belongs to a cluster */
     uint32_t expect;
+    bool empty; /* it is alive and has no data */
 };
 
 struct waiting {
     bool has_log; /* this server belongs to a cluster */
     bool voter;
+    unsigned n_voters; /* in the configuration; @servers may lack some of them */
+    const char *name;  /* of this server; may be NULL */
     uint32_t expect;
     const struct waiting_server *servers;
     unsigned n;

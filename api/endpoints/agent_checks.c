@@ -175,6 +175,9 @@ static void register_check(struct api_req *r)
 
 void agent_check_register(struct api_req *r)
 {
+    if (handler_refuse_duplicate_name(r)) {
+        return;
+    }
     struct define_check *d = api_alloc(r, sizeof *d);
     struct reg_check *check = api_alloc(r, sizeof *check);
     if (!handler_decode(r, &define_check_body, d)) {

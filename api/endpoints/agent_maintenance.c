@@ -133,7 +133,7 @@ static void set_maintenance(struct api_req *r)
 
 void agent_node_maintenance(struct api_req *r)
 {
-    if (owned_behind(r, agent_node_maintenance)) {
+    if (handler_refuse_duplicate_name(r) || owned_behind(r, agent_node_maintenance)) {
         return;
     }
     struct wish *w = api_alloc(r, sizeof *w);

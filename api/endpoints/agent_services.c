@@ -117,7 +117,7 @@ static void on_registered(struct api_req *r, int status, const struct reg_result
 void agent_service_register(struct api_req *r)
 {
     struct define_service *d = api_alloc(r, sizeof *d);
-    if (!handler_decode(r, &define_service_body, d)) {
+    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_body, d)) {
         return;
     }
     struct decode_memory m = handler_memory(r);

@@ -343,6 +343,28 @@ void handler_to_own_node(struct api_req *r, struct reg_register *c)
     }
 }
 
+bool handler_refuse_duplicate_name(struct api_req *r)
+{
+    struct reg_node n;
+    reg_read_begin(r->reader);
+    const bool own = reg_node_find(r->reader, handler_node(r), &n) &&
+                     slice_ieq(n.id, slice_str(r->server->node_id));
+    reg_read_end(r->reader);
+    const struct reg_cluster_view *view = own ? NULL : handler_cluster(r);
+    for (unsigned i = 0; view != NULL && i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (!s->self && s->status == REG_SERVER_ALIVE &&
+            slice_ieq(slice_str(s->name), handler_node(r))) {
+            api_reply_error(r, 503,
+                            "The server at %s has the same node name as this one (%s). Give each "
+                            "server its own node_name",
+                            s->address, s->name);
+            return true;
+        }
+    }
+    return false;
+}
+
 bool handler_bool(struct slice s, bool *out)
 {
     static const char *const words[2][6] = {{"0", "f", "F", "false", "FALSE", "False"},

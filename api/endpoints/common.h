@@ -99,6 +99,9 @@ struct slice handler_node(const struct api_req *r);
  * because the cluster has just got its leader, the command brings it along; what else belongs to
  * it is written by the agent soon after. */
 void handler_to_own_node(struct api_req *r, struct reg_register *c);
+/* Responds with 503 and returns true if this server's node name belongs to another live server.
+ * Registrations would otherwise be listed at the address of that server. */
+bool handler_refuse_duplicate_name(struct api_req *r);
 /* Go's strconv.ParseBool. False when @s is none of its words. */
 bool handler_bool(struct slice s, bool *out);
 

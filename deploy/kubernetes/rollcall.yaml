@@ -125,6 +125,7 @@ spec:
             - agent
             - -server
             - -bootstrap-expect=$(SERVERS)
+            - -bootstrap-strict # a new pod never starts a second cluster
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
             - -client=0.0.0.0 # on a pod of IPv6 this is :: too

@@ -17,10 +17,12 @@ enum { CENSUS_PAUSE_MS = 500 };
 
 static void census_go_on(struct peers *p);
 
-static void census_miss(struct census *census)
+void census_note(struct census *census, enum peers_outcome outcome)
 {
-    census->whole = false;
-    census->since_ms = 0;
+    census->worst = outcome > census->worst ? outcome : census->worst;
+    for (unsigned i = 0; i < outcome; i++) {
+        census->since_ms[i] = 0;
+    }
 }
 
 static void on_asked(void *arg, int status, const char *text)
@@ -28,8 +30,8 @@ static void on_asked(void *arg, int status, const char *text)
     struct peers *p = arg;
     (void)text; /* the row has it */
     assert(p->census.asked > 0);
-    if (status != 0) {
-        census_miss(&p->census);
+    if (status != 0) { /* dial_failed() has noted the cause of a failed connection */
+        census_note(&p->census, status == E_FULL ? PEERS_OCCUPIED : PEERS_ABSENT);
     }
     if (--p->census.asked == 0) {
         census_go_on(p);
@@ -67,7 +69,7 @@ static void census_ask(struct peers *p, struct addrinfo *all, uint16_t port)
             continue;
         }
         if (n++ == PEERS_MAX) {
-            census_miss(&p->census); /* nobody can know them all */
+            census_note(&p->census, PEERS_OCCUPIED); /* nobody can know them all */
             return;
         }
         census_set_port(a->ai_addr, port);
@@ -86,7 +88,7 @@ static void on_census_resolved(uv_getaddrinfo_t *req, int status, struct addrinf
         struct address a;
         int rc = address_parse(p, census->names[census->next++], &a);
         if (status != 0 || rc != 0 || all == NULL) {
-            census_miss(census);
+            census_note(census, status == UV_EAI_NONAME ? PEERS_ABSENT : PEERS_UNREACHABLE);
         } else {
             census_ask(p, all, a.port);
         }
@@ -101,11 +103,11 @@ static void on_census_resolved(uv_getaddrinfo_t *req, int status, struct addrinf
 static void census_end_round(struct census *census)
 {
     uint64_t now_ms = clock_mono_ms();
-    if (census->whole && census->since_ms == 0) {
-        census->since_ms = now_ms;
+    for (unsigned i = census->worst; i < PEERS_OCCUPIED; i++) {
+        census->since_ms[i] = census->since_ms[i] == 0 ? now_ms : census->since_ms[i];
     }
     census->next = 0;
-    census->whole = true;
+    census->worst = PEERS_RESPONDED;
     census->due_ms = now_ms + CENSUS_PAUSE_MS;
 }
 
@@ -127,7 +129,7 @@ static void census_go_on(struct peers *p)
         census->resolving = true;
         p->pending++;
     } else { /* without memory: the next round tries again */
-        census_miss(census);
+        census_note(census, PEERS_OCCUPIED);
         census_end_round(census);
     }
 }
@@ -136,15 +138,15 @@ void census_add(struct peers *p, const char *name)
 {
     assert(p->census.n < PEERS_MAX);
     (void)snprintf(p->census.names[p->census.n++], WIRE_ADDRESS, "%s", name); /* it fits */
-    p->census.whole = true;
 }
 
-uint64_t peers_asked_all(struct peers *p)
+uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst)
 {
+    assert(worst < PEERS_OCCUPIED);
     assert(owner_is_here(&p->owner));
     struct census *census = &p->census;
     if (!census->resolving && census->asked == 0 && clock_mono_ms() >= census->due_ms) {
         census_go_on(p);
     }
-    return census->since_ms;
+    return census->since_ms[worst];
 }

@@ -77,11 +77,11 @@ static bool may_tell(struct peers *p, const char *key)
 
 static void tell_twin(struct peers *p, const struct wire_hello *h)
 {
-    if (strcmp(p->self.name, h->name) == 0 && may_tell(p, h->node_id)) {
-        log_warn("raft",
-                 "Two servers have the same name, so only one is in the catalog: give the other "
-                 "another node_name: name=%s address=%s other_address=%s",
-                 h->name, p->self.host, h->host);
+    if (strcasecmp(p->self.name, h->name) == 0 && may_tell(p, h->node_id)) {
+        log_error("raft",
+                  "Two servers have the same name and cannot be in one cluster. Give each its own "
+                  "node_name or -node=NAME: name=%s address=%s other_address=%s",
+                  h->name, p->self.host, h->host);
     }
 }
 

@@ -119,12 +119,12 @@ struct logged {
 struct census {
     char names[PEERS_MAX][WIRE_ADDRESS];
     unsigned n;
-    unsigned next;     /* in this round */
-    unsigned asked;    /* joins that have no answer yet */
-    bool resolving;    /* a name is being looked up */
-    bool whole;        /* everybody in this round has answered so far */
-    uint64_t since_ms; /* since when they all do; 0: they do not */
-    uint64_t due_ms;   /* when the next round begins */
+    unsigned next;                     /* in this round */
+    unsigned asked;                    /* joins that have no answer yet */
+    bool resolving;                    /* a name is being looked up */
+    enum peers_outcome worst;          /* in this round so far */
+    uint64_t since_ms[PEERS_OCCUPIED]; /* the results of peers_asked_all() */
+    uint64_t due_ms;                   /* when the next round begins */
     uv_getaddrinfo_t req;
 };
 
@@ -252,6 +252,8 @@ void dial_joins_end(struct peers *p, struct row *r, int status, const char *text
 
 /* @name, "host:port", is one of those to be asked. At most PEERS_MAX. */
 void census_add(struct peers *p, const char *name);
+/* Records the outcome of an address in the current round. */
+void census_note(struct census *census, enum peers_outcome outcome);
 
 /* ---- peers_conn_uv.c ---- */
 

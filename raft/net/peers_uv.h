@@ -127,10 +127,18 @@ void peers_join(struct peers *p,
                 const char *address,
                 void (*done)(void *arg, int status, const char *text),
                 void *arg);
-/* Since when (clock_mono_ms()) has each address that the options name led to this server, or to one
- * that welcomes us? 0: some do not. They are asked again and again, in rounds that begin with a
- * call of this: it is for a server that begins a cluster only where there is none to join. */
-uint64_t peers_asked_all(struct peers *p);
+/* The result of asking a join address, from the most to the least certain that it has no cluster.
+ */
+enum peers_outcome {
+    PEERS_RESPONDED,   /* this server, or one that accepts us and reports its cluster */
+    PEERS_ABSENT,      /* the connection is refused, or the name does not exist */
+    PEERS_UNREACHABLE, /* no connection for another reason: timeout, no route, no resolver */
+    PEERS_OCCUPIED     /* a program accepts the connection, but rejects us or does not respond */
+};
+/* Returns the time (clock_mono_ms()) since which no join address has had an outcome after @worst,
+ * or 0 if one has. @worst is not PEERS_OCCUPIED. The addresses are asked in rounds, which calls of
+ * this function start. */
+uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst);
 /* It has left for good: PEER_LEFT if it is not alive; @prune: out of the table, too. False: no such
  * server, or it is alive. If it is never heard again, that only seemed so: then this counts as soon
  * as it has failed, as servers do not notice a death at the same time. */

@@ -172,6 +172,7 @@ spec:
             - agent
             - -server
             - -bootstrap-expect=$(SERVERS)
+            - -bootstrap-strict # a new pod never starts a second cluster
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
             {{- if contains "DualStack" ($service.ipFamilyPolicy | default "") }}
