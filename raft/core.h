@@ -15,6 +15,8 @@
  *     install.c    a state that is received, and streams that are sent
  *     view.c       what other threads may know: repl_info(), the cluster view
  *     status.c     the term and the stalls of the core, for threads that propose commands
+ *     freshness.c  the age of the store, for stale reads
+ *     disk.c       nearly full disks
  *     retire.c     this server is about to stop
  *
  * After each event everything that may have become possible is tried, in core_step(). */
@@ -106,6 +108,20 @@ struct status {
     uint64_t term;
     bool leads;
     bool lags;
+};
+
+struct freshness {
+    uint64_t goal_index; /* the commit index at @goal_ms, the time of a contact with the leader */
+    uint64_t goal_ms;
+    atomic_uint_fast64_t confirmed_ms; /* shared: the latest goal that was reached; 0: none */
+    atomic_bool has_leader;            /* shared */
+};
+
+struct disk {
+    bool low;             /* nearly full */
+    uint64_t check_ms;    /* time of the next measurement */
+    uint64_t warn_ms;     /* time of the next warning */
+    uint64_t transfer_ms; /* earliest time of the next leadership transfer */
 };
 
 struct own_keys {
@@ -248,6 +264,8 @@ struct repl {
     struct propose propose;
     struct status status;
     struct vetting vetting;
+    struct freshness freshness;
+    struct disk disk;
     struct reads reads;
     struct renews renews;
     struct members members;
@@ -324,12 +342,26 @@ void status_step(struct repl *repl);
 void status_read(struct reg_proposer *self, struct reg_proposer_status *out); /* any thread */
 /* Returns the term of the current leader, or 0 if no leader is known. */
 uint64_t status_term(struct repl *repl);
+/* Returns the highest commit index that this server has heard of. */
+uint64_t status_commit_index(struct repl *repl);
 /* Returns true if this server leads and its store has applied all entries of earlier terms. */
 bool status_leads_with_store(struct repl *repl);
 /* Returns true if a call from another server may have waited through a stall of this server. */
 bool status_is_draining(const struct repl *repl);
 /* Returns true if a request has waited for the hold timeout since @submitted_ms. */
 bool status_is_overdue(const struct repl *repl, uint64_t submitted_ms);
+
+/* ---- freshness.c ---- */
+
+void freshness_step(struct repl *repl);
+struct reg_freshness freshness_read(struct reg_read_barrier *self); /* any thread */
+
+/* ---- disk.c ---- */
+
+void disk_step(struct repl *repl);
+/* Sets `disks_full` of @view, and `not_settled` if a voter's disk is nearly full. Readiness is not
+ * affected, so call it after ready_judge(). */
+void disk_judge(struct reg_cluster_view *view);
 
 /* ---- vetting.c: no bytes of another server may end this one ---- */
 

@@ -439,6 +439,7 @@ static void members_tell_status(struct repl *repl)
     struct wire_status status = {.pristine = now.pristine,
                                  .leaving = now.leaving,
                                  .stopping = now.stopping,
+                                 .disk_low = repl->disk.low,
                                  .departs = repl->options.departs,
                                  .idle = now.idle,
                                  .forming = now.proposal,
@@ -468,6 +469,7 @@ void members_step(struct repl *repl)
             admin_serve(repl, request);
         }
     }
+    disk_step(repl);
     members_hand_over(repl);
     retire_step(repl);
     if (repl->peers == NULL) {

@@ -383,6 +383,7 @@ void reads_step(struct repl *repl)
     uint64_t voters[FOLLOWERS_MAX];
     reads_renew_lease(repl);
     reads_track_filled(repl);
+    freshness_step(repl);
     reads_dequeue(repl);
     reads_answer_applied(repl);
     if (core_leads(repl)) {

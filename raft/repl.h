@@ -114,7 +114,7 @@ struct repl_info {
     uint64_t last_index; /* last log entry */
     uint64_t commit_index;
     uint64_t applied_index;   /* applied to the store */
-    uint64_t last_contact_ms; /* since the leader was heard; 0 on the leader */
+    uint64_t last_contact_ms; /* the age of the store: struct reg_freshness */
     uint64_t snapshot_index;
     uint64_t entries, commands, syncs; /* since start: log entries, commands in them, fdatasyncs */
     unsigned peers;                    /* servers in the configuration */

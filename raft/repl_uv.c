@@ -283,7 +283,11 @@ static struct repl *repl_new(const struct repl_options *options)
     repl->lock_fd = -1;
     repl->proposer = (struct reg_proposer){.propose = propose_push, .backlog = propose_backlog};
     repl->read_barrier = (struct reg_read_barrier){
-        .open = reads_open, .filled = reads_filled, .submit = reads_submit};
+        .open = reads_open,
+        .filled = reads_filled,
+        .submit = reads_submit,
+        .freshness = freshness_read,
+    };
     repl->cluster = (struct reg_cluster){.view = view_cluster, .submit = admin_submit};
     repl->prober.submit = renew_submit;
     propose_init(repl);

@@ -23,8 +23,7 @@ uint64_t status_term(struct repl *repl)
     return leads || core_leader(repl) != 0 ? repl->raft.current_term : 0;
 }
 
-/* Returns the highest commit index that this server has heard of. */
-static uint64_t status_commit_index(struct repl *repl)
+uint64_t status_commit_index(struct repl *repl)
 {
     const uint64_t leader = core_leader(repl);
     const struct peer *peer = leader == 0 ? NULL : peers_find(repl->peers, leader);

@@ -37,7 +37,6 @@ void view_publish(struct repl *repl)
     const struct peer *peer = repl->peers == NULL ? NULL : peers_find(repl->peers, id);
     address = peer != NULL && peer->address[0] != '\0' ? peer->address : address;
     view_log_leader(repl, id, address);
-    uint64_t heard = repl->guard.last_leader_ms;
     pthread_mutex_lock(&repl->lock);
     struct repl_info *info = &repl->info;
     info->state = repl->running ? (int)raft_state(&repl->raft) : RAFT_FOLLOWER;
@@ -48,7 +47,6 @@ void view_publish(struct repl *repl)
     info->term = repl->raft.current_term;
     info->last_index = repl->running ? raft_last_index(&repl->raft) : 0;
     info->commit_index = repl->raft.commit_index;
-    info->last_contact_ms = info->leader || heard == 0 ? 0 : core_now_ms(repl) - heard;
     info->snapshot_index = repl->io.snapshot_index;
     info->entries = repl->propose.entries;
     info->commands = repl->propose.commands;
@@ -62,6 +60,7 @@ void repl_info(struct repl *repl, struct repl_info *out)
     *out = repl->info;
     pthread_mutex_unlock(&repl->lock);
     out->applied_index = fsm_committed(&repl->machine.fsm);
+    out->last_contact_ms = freshness_read(&repl->read_barrier).age_ms;
     out->syncs = logstore_syncs(repl->io.store);
 }
 
@@ -122,6 +121,7 @@ static void view_fill_server(struct repl *repl,
     view_copy_text(server->address, sizeof server->address, configured_address(repl, member->id));
     if (server->self) {
         view_fill_hello(server, &repl->self);
+        server->disk_low = repl->disk.low;
         view_copy_text(server->address, sizeof server->address, repl->address);
         server->status =
             atomic_load(&repl->members.leaving) ? REG_SERVER_LEAVING : REG_SERVER_ALIVE;
@@ -135,6 +135,7 @@ static void view_fill_server(struct repl *repl,
         server->status =
             peer->state == PEER_UNKNOWN ? REG_SERVER_FAILED : (enum reg_server_status)peer->state;
         server->idle = peer->status.idle || peer->status.pristine;
+        server->disk_low = peer->has_status && peer->status.disk_low;
         server->last_contact_ms =
             peer->heard_ms == 0 || peer->heard_ms > now ? 0 : now - peer->heard_ms;
     } else {
@@ -213,6 +214,7 @@ void view_rebuild(struct repl *repl)
         ready_judge(view, &(struct ready_state){.filled = reads_filled(&repl->read_barrier),
                                                 .non_voter = repl->options.non_voter,
                                                 .serves = repl->members.serves});
+    disk_judge(view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;
     pthread_mutex_unlock(&repl->lock);

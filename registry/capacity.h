@@ -12,6 +12,9 @@ struct reg_capacity {
 
 /* Bytes free on the disk of @r; UINT64_MAX: unknown. Any thread. */
 uint64_t capacity_disk(const struct reg *r);
+/* Returns the free disk space, in bytes, that a state of @state bytes needs. With less, the disk is
+ * nearly full. */
+uint64_t capacity_disk_needed(uint64_t state);
 /* Some microseconds. Not inside a read bracket. */
 void reg_capacity(struct reg_reader *rd, struct reg_capacity *out);
 

@@ -41,6 +41,7 @@ struct reg_server {
     bool voter;
     bool stopping;            /* it said last that it stops, and may come back */
     bool idle;                /* no clients are sent to it yet */
+    bool disk_low;            /* its disk is nearly full */
     bool healthy;             /* in autopilot's sense */
     int64_t stable_since_ns;  /* wall clock: since when `healthy` is what it is */
     uint64_t last_contact_ms; /* since it was heard; 0 for ourselves */
@@ -51,6 +52,7 @@ struct reg_server {
 struct reg_cluster_view {
     bool healthy;               /* every configured server is, and there is a leader */
     unsigned failure_tolerance; /* voters that may still fail */
+    bool disks_full;            /* the quorum depends on a server whose disk is nearly full */
     uint64_t leader_id;         /* 0: unknown */
     uint64_t term;
     unsigned n;

@@ -103,6 +103,15 @@ struct reg_read_barrier_req {
     int status;
 };
 
+/* The age of a store that no leader has confirmed since the server started. It equals Consul's
+ * default of dns_config.max_stale (87600h), so it exceeds every shorter limit. */
+#define REG_AGE_UNKNOWN_MS (UINT64_C(87600) * 3600 * 1000)
+
+struct reg_freshness {
+    uint64_t age_ms; /* since the store last held every committed entry; 0 under a leader's lease */
+    bool has_leader;
+};
+
 struct reg_read_barrier {
     /* True: this store may answer at once, no request is needed. Any thread; no lock is taken. */
     bool (*open)(struct reg_read_barrier *self, bool consistent);
@@ -112,6 +121,8 @@ struct reg_read_barrier {
     bool (*filled)(struct reg_read_barrier *self);
     /* Any thread. 0: accepted. E_FULL, E_CANCELED. */
     int (*submit)(struct reg_read_barrier *self, struct reg_read_barrier_req *q);
+    /* Returns how stale the store may be. Any thread; no lock is taken. */
+    struct reg_freshness (*freshness)(struct reg_read_barrier *self);
 };
 
 /* The newest output of one check, which may be ahead of the store (outputs alone are written only

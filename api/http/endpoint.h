@@ -374,6 +374,8 @@ void api_set_header(struct api_req *r, const char *name, struct slice value);
 void api_propose(struct api_req *r,
                  struct buf *cmd,
                  void (*done)(struct api_req *r, int status, const struct reg_result *result));
+/* Returns false if api_propose() would reject @cmd with 507. For writes that a request can skip. */
+bool api_has_capacity(struct api_req *r, const struct buf *cmd);
 /* The usual answer for a failed proposal: 500 "No cluster leader", 500 outcome unknown, or
  * result->text with 500; with 403 if the command denied it. */
 void api_reply_proposal_error(struct api_req *r, int status, const struct reg_result *result);

@@ -92,6 +92,7 @@ struct api_loop {
     uint64_t long_read_round; /* of the last that it had */
     unsigned n_long_reads;
     bool long_read_at_work;
+    bool has_waiters_ahead; /* read_recheck_ahead() has work */
     bool packs; /* some client takes gzip */
     struct list requests_free;
     unsigned n_requests_free;

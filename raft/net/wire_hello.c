@@ -19,6 +19,7 @@ enum {
     STATUS_LEAVING = 2,
     STATUS_STOPPING = 4,
     STATUS_DEPARTS = 8,
+    STATUS_DISK_LOW = 128,
     STATUS_IDLE = 16
 };
 
@@ -148,7 +149,7 @@ void wire_status_encode(struct buf *out, const struct wire_status *s)
     buf_put_u8(out,
                (uint8_t)((s->pristine ? STATUS_PRISTINE : 0) | (s->leaving ? STATUS_LEAVING : 0) |
                          (s->stopping ? STATUS_STOPPING : 0) | (s->departs ? STATUS_DEPARTS : 0) |
-                         (s->idle ? STATUS_IDLE : 0)));
+                         (s->disk_low ? STATUS_DISK_LOW : 0) | (s->idle ? STATUS_IDLE : 0)));
     buf_put_u64(out, s->forming);
     buf_put_u32(out, s->n_known);
     for (unsigned i = 0; i < s->n_known; i++) {
@@ -170,6 +171,7 @@ int wire_status_decode(struct slice in, struct wire_status *s)
     s->pristine = (flags & STATUS_PRISTINE) != 0;
     s->leaving = (flags & STATUS_LEAVING) != 0;
     s->stopping = (flags & STATUS_STOPPING) != 0;
+    s->disk_low = (flags & STATUS_DISK_LOW) != 0;
     s->departs = (flags & STATUS_DEPARTS) != 0;
     s->idle = (flags & STATUS_IDLE) != 0;
     s->forming = rd_u64(&rd);
