@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/raft_id.h"
+#include "registry/cluster_session.h"
 #include "registry/command.h"
 
 static const struct slice check_id = {"serfHealth", 10};
@@ -73,6 +74,28 @@ static struct verdict reconcile_judge(const struct reg_server *s, uint64_t led_m
     return (struct verdict){false, RECONCILE_PASSING, ""};
 }
 
+static bool reconcile_is_linked_to_health(const struct reg_session *session)
+{
+    return reg_list_has(session->node_checks, check_id, false);
+}
+
+/* Returns true while a failed server may still return in time to keep the sessions that are linked
+ * to its serfHealth check. */
+static bool reconcile_spares_sessions(struct reg_reader *rd,
+                                      const struct reg_server *s,
+                                      struct slice node)
+{
+    return s != NULL && s->status == REG_SERVER_FAILED && s->last_contact_ms > 0 &&
+           s->last_contact_ms < RECONCILE_SESSION_GRACE_MS &&
+           reg_node_has_session(rd, node, reconcile_is_linked_to_health);
+}
+
+/* Returns true if @node has cluster-owned instances or sessions. */
+static bool reconcile_needs_rehome(struct reg_reader *rd, struct slice node)
+{
+    return reg_owned_any(rd, node) || reg_node_has_session(rd, node, reg_session_is_movable);
+}
+
 /* Does the catalog say so already? */
 static bool reconcile_is_stored(struct reg_reader *rd, struct slice node, enum reconcile_act act)
 {
@@ -136,10 +159,11 @@ unsigned reconcile_plan(struct reg_reader *rd,
         if (s == NULL && reconcile_name_taken(view, node.name)) {
             v = (struct verdict){true, RECONCILE_CRITICAL, "succeeded"};
         }
-        if (v.due && v.act != RECONCILE_PASSING && reg_owned_any(rd, node.name)) {
+        if (v.due && v.act != RECONCILE_PASSING && reconcile_needs_rehome(rd, node.name)) {
             reconcile_add_step(&steps[n++], RECONCILE_REHOME, node.name, v.reason);
         }
-        if (v.due && n < max && !reconcile_is_stored(rd, node.name, v.act)) {
+        if (v.due && n < max && !reconcile_is_stored(rd, node.name, v.act) &&
+            !reconcile_spares_sessions(rd, s, node.name)) {
             reconcile_add_step(&steps[n++], v.act, node.name, v.reason);
         }
     }

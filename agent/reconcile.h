@@ -12,7 +12,8 @@
  *
  * Only nodes that servers registered themselves count (service "consul" of origin
  * REG_ORIGIN_SYSTEM). Cluster-owned instances of a server that fails or goes move to the others
- * first (registry/owned.h), so that none of them is ever seen on a critical node. */
+ * first (registry/owned.h), so that none of them is ever seen on a critical node. Cluster-owned
+ * sessions (registry/cluster_session.h) move with the same command. */
 #ifndef AGENT_RECONCILE_H_
 #define AGENT_RECONCILE_H_
 
@@ -25,6 +26,9 @@ enum {
      * to lead. Before, it may still be connecting, and a check that is critical even for a moment
      * ends sessions. */
     RECONCILE_UNHEARD_MS = 5000,
+    /* If sessions are linked to the serfHealth check of a failed server, the check becomes critical
+     * only after this long without contact. Consul's failure detection takes about as long. */
+    RECONCILE_SESSION_GRACE_MS = 5000,
     /* A server of the catalog that nobody knows is gone for good after this. */
     RECONCILE_UNKNOWN_MS = 30000
 };

@@ -14,6 +14,7 @@
 #include "registry/owner.h"
 #include "registry/place.h"
 #include "registry/rows.h"
+#include "registry/session_parts.h"
 #include "registry/sweep.h"
 #include "registry/warmup.h"
 
@@ -170,6 +171,7 @@ static void delete_node(struct reg *r, struct slice name)
     struct buf keep = BUF_INIT;
     struct reg_node n;
     if (rows_keep_node(r, name, &keep, &n)) {
+        sessions_evacuate(r, n.name);
         if (r->rules >= 3) { /* older servers announce in the other order */
             sessions_end_of_node(r, n.name);
         }

@@ -6,6 +6,7 @@
 #include "registry/owner.h"
 #include "registry/place.h"
 #include "registry/rows.h"
+#include "registry/session_parts.h"
 #include "registry/sweep.h"
 #include "registry/warmup.h"
 
@@ -250,6 +251,7 @@ void owned_rename(struct reg *r, struct slice from, struct slice to)
     along_find(r, from, 0, &along);
     along_move(r, from, to, &along);
     along_free(&along);
+    sessions_rename(r, from, to);
     rows_instance_check_ids(r, from, none, &checks); /* those of the node itself */
     struct rd it = rd_of(buf_slice(&checks));
     while (rd_left(&it) > 0) {
@@ -276,17 +278,20 @@ static void rename_begin(struct reg *r, const struct reg_node *n)
     }
 }
 
-/* Move the next instances of @from to the node @n. False: there are few or none left, and nothing
- * was done. */
+/* Moves the next instances of @from to the node @n, or else its next cluster-owned sessions.
+ * Returns false if so few are left that the caller can finish the rename. */
 static bool rename_some(struct reg *r, struct slice from, const struct reg_node *n)
 {
     struct along along;
     along_find(r, from, RENAME_MAX, &along);
-    const bool more = along.more;
+    bool more = along.more;
     if (more) {
         rename_begin(r, n);
         along_move(r, from, n->name, &along);
         place_put(r, PLACE_RENAMING, from, buf_slice(&along.last));
+    } else if (sessions_rename_batch(r, from, n->name)) {
+        rename_begin(r, n);
+        more = true;
     }
     along_free(&along);
     return more;
@@ -427,7 +432,7 @@ void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *
         struct slice id = rd_bytes(&it);
         move_instance(r, c->node, rd_bytes(&it), id);
     }
-    out->ok = p.more;
+    out->ok = p.more || sessions_rehome(r, c);
     buf_fini(&place);
     buf_fini(&p.last);
     buf_fini(&p.moves);

@@ -264,9 +264,7 @@ void session_put(struct reg *r, const struct reg_session *s)
 
 /* ---- moving ---- */
 
-/* The session lives on the node @to from now on. False: a check that it hangs on is not there, or
- * is critical; nothing was changed. */
-static bool move_session(struct reg *r, struct slice id, struct slice to)
+bool session_move(struct reg *r, struct slice id, struct slice to)
 {
     struct reg_result refusal;
     struct key k;
@@ -304,7 +302,7 @@ void sessions_follow_check(struct reg *r, struct slice from, struct slice to, st
     key_id(&k, check_id);
     key_separator(&k);
     while (session_first_under(r, T_SESSION_BY_CHECK, &k, id)) { /* each turn takes a row out */
-        if (!move_session(r, slice_of(id, sizeof id), to)) {
+        if (!session_move(r, slice_of(id, sizeof id), to)) {
             session_end(r, slice_of(id, sizeof id));
         }
     }
@@ -312,17 +310,19 @@ void sessions_follow_check(struct reg *r, struct slice from, struct slice to, st
 
 static void create(struct reg *r, const struct reg_session *asked, struct reg_result *out)
 {
-    if (!create_allowed(r, asked, out)) {
-        return;
-    }
+    struct buf node = BUF_INIT;
     struct reg_session s = *asked;
-    while (tx_lags(r->tx) && !ended_sweep(r, s.id)) { /* one with this id has ended just now */
+    s.node = session_initial_node(r, asked, &node);
+    if (create_allowed(r, &s, out)) {
+        while (tx_lags(r->tx) && !ended_sweep(r, s.id)) { /* one with this id has ended just now */
+        }
+        s.create_index = r->state.index;
+        s.modify_index = r->state.index;
+        session_put(r, &s);
+        index_bump(r, REG_W_SESSIONS, none);
+        session_began(r, &s);
     }
-    s.create_index = r->state.index;
-    s.modify_index = r->state.index;
-    session_put(r, &s);
-    index_bump(r, REG_W_SESSIONS, none);
-    session_began(r, &s);
+    buf_fini(&node);
 }
 
 void apply_session(struct reg *r, const struct reg_session_op *c, struct reg_result *out)

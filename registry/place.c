@@ -3,11 +3,10 @@
 
 #include "registry/sweep.h"
 
-static const struct slice kinds[PLACES] = {[PLACE_RENAMING] = {"renaming", 8},
-                                           [PLACE_RENAMED_TO] = {"renamed", 7},
-                                           [PLACE_REHOMING] = {"rehoming", 8},
-                                           [PLACE_SERVICES] = {"del-services", 12},
-                                           [PLACE_CHECKS] = {"del-checks", 10}};
+static const struct slice kinds[PLACES] = {
+    [PLACE_RENAMING] = {"renaming", 8},  [PLACE_RENAMED_TO] = {"renamed", 7},
+    [PLACE_REHOMING] = {"rehoming", 8},  [PLACE_SERVICES] = {"del-services", 12},
+    [PLACE_CHECKS] = {"del-checks", 10}, [PLACE_SESSIONS] = {"move-sessions", 13}};
 
 static struct slice place_key(struct key *k, enum place p, struct slice node)
 {

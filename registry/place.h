@@ -15,6 +15,7 @@ enum place {
     PLACE_REHOMING,   /* REG_CMD_REHOME */
     PLACE_SERVICES,   /* owner_delete(): services, then checks */
     PLACE_CHECKS,
+    PLACE_SESSIONS, /* cluster_session_move.c: the next session to examine */
     PLACES
 };
 

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "registry/addresses.h"
+#include "registry/cluster_session.h"
 #include "registry/ended.h"
 #include "registry/live.h"
 #include "registry/past.h"
@@ -114,6 +115,13 @@ bool reg_kv_find(struct reg_reader *rd, struct slice key, struct reg_kv *out)
     return ended_view(rd->tx, out, &unused);
 }
 
+static bool shows_session(struct reg_reader *rd, const struct reg_session *s)
+{
+    const bool visible = reg_session_is_allowed(rd->as, s, ACL_READ);
+    rd->hid = rd->hid || !visible;
+    return visible;
+}
+
 bool reg_session_find(struct reg_reader *rd, struct slice id, struct reg_session *out)
 {
     struct key k;
@@ -124,7 +132,7 @@ bool reg_session_find(struct reg_reader *rd, struct slice id, struct reg_session
         return false;
     }
     stored_must(reg_session_decode(v, out), "session");
-    return shows(rd, ACL_SESSION, out->node);
+    return shows_session(rd, out);
 }
 
 /* ---- ranges ---- */
@@ -484,7 +492,7 @@ bool reg_sessions_next(struct reg_iter *it, struct reg_session *out)
     struct slice v;
     while (step_record(it, T_SESSIONS, &v)) {
         stored_must(reg_session_decode(v, out), "session");
-        if (shows(it->rd, ACL_SESSION, out->node)) {
+        if (shows_session(it->rd, out)) {
             return true;
         }
     }

@@ -5,6 +5,7 @@
 #include "api/json/render.h"
 #include "api/json/session_body.h"
 #include "base/rand.h"
+#include "registry/cluster_session.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -91,11 +92,17 @@ static bool reply_refused(struct api_req *r, int status, const struct reg_result
     return status != 0 || result->status != 0;
 }
 
+/* A decoded session/create request. */
+struct creation {
+    struct reg_session session;
+    bool names_node_checks;
+};
+
 static void create(struct api_req *r);
 
 static void on_created(struct api_req *r, int status, const struct reg_result *result)
 {
-    const struct reg_session *s = r->user;
+    const struct creation *creation = r->user;
     bool missing = status == 0 && result->status == E_NOTFOUND;
     if ((missing && owned_not_found(r, create)) || reply_refused(r, status, result)) {
         return;
@@ -104,7 +111,7 @@ static void on_created(struct api_req *r, int status, const struct reg_result *r
     struct json j = json_to(b);
     json_obj(&j);
     json_key(&j, "ID");
-    json_str(&j, s->id);
+    json_str(&j, creation->session.id);
     json_obj_end(&j);
     api_reply_json(r, buf_slice(b));
 }
@@ -156,10 +163,50 @@ static struct reg_list listed(struct api_req *r, struct reg_list list, bool pair
     return reg_list_end(&out);
 }
 
+/* Returns true if the client does not depend on this server's machine. That includes every client
+ * behind an HTTP proxy: the header may name a loopback address of another machine, and the proxy
+ * can send the renewals to any server. */
+static bool is_remote_client(struct api_req *r)
+{
+    return api_header(r, "X-Forwarded-For").len > 0 || owned_is(r, api_client(r));
+}
+
+/* Returns true if every service check of @s belongs to a cluster-owned instance on its node. */
+static bool has_only_cluster_owned_checks(struct api_req *r, const struct reg_session *s)
+{
+    struct rd it = reg_list_iter(s->service_checks);
+    struct slice id;
+    struct slice ns;
+    struct reg_check check;
+    struct reg_service service;
+    bool owned = true;
+    reg_read_begin(r->reader);
+    const struct acl *as = reg_read_as(r->reader, NULL);
+    while (owned && reg_list_next(&it, &id) && reg_list_next(&it, &ns)) {
+        owned = reg_check_find(r->reader, s->node, id, &check) &&
+                reg_service_find(r->reader, s->node, check.service_id, &service) &&
+                service.origin == REG_ORIGIN_CLUSTER;
+    }
+    (void)reg_read_as(r->reader, as);
+    reg_read_end(r->reader);
+    return owned;
+}
+
+/* Returns true if @s, which names no node checks, is to be cluster-owned. Clients often copy Node
+ * from agent/self, so naming a server there makes no difference. */
+static bool belongs_to_cluster(struct api_req *r, const struct reg_session *s)
+{
+    return s->ttl_ns > 0 && r->server->cluster_owned &&
+           reg_rules(r->server->store) >= REG_RULES_DEGRADED && is_remote_client(r) &&
+           (slice_ieq(s->node, handler_node(r)) || owned_may_have_moved(r, s->node)) &&
+           has_only_cluster_owned_checks(r, s);
+}
+
 /* Checks of a service live where it does, which the caller need not know: so does the session. */
 static void create(struct api_req *r)
 {
-    const struct reg_session *s = r->user;
+    const struct creation *creation = r->user;
+    const struct reg_session *s = &creation->session;
     struct reg_session_op op = {.verb = REG_SESSION_CREATE, .session = *s};
     if (has_checks_of_services(s) && owned_behind(r, create)) {
         return; /* these ids may have been another host's */
@@ -170,9 +217,15 @@ static void create(struct api_req *r)
     if (slice_eq(op.session.node, s->node)) {
         seek_host(r, op.session.node_checks, false, &op.session.node);
     }
-    if (api_allowed(r, ACL_SESSION, op.session.node, ACL_WRITE)) {
-        propose(r, &op, on_created);
+    if (!api_allowed(r, ACL_SESSION, op.session.node, ACL_WRITE)) {
+        return;
     }
+    if (!creation->names_node_checks && belongs_to_cluster(r, &op.session) &&
+        reg_session_make_cluster_owned(&op.session, api_buf(r)) != 0) {
+        api_reply_error(r, 500, "Cannot create the session: %s", err_text(E_NOMEM));
+        return;
+    }
+    propose(r, &op, on_created);
 }
 
 void session_create(struct api_req *r)
@@ -181,18 +234,23 @@ void session_create(struct api_req *r)
     struct define_session_rules rules = {.node = handler_node(r),
                                          .ttl_min_ns = r->server->session_ttl_min_ns};
     struct define_error e;
-    struct reg_session *session = api_alloc(r, sizeof *session);
+    struct creation *creation = api_alloc(r, sizeof *creation);
     /* As Consul: a body without a length in the head is not looked at. */
     struct slice body = r->has_length ? r->body : none;
-    if (define_session(&m, &rules, body, session, &e) != 0) {
+    if (define_session(&m, &rules, body, &creation->session, &creation->names_node_checks, &e) !=
+        0) {
         handler_refuse(r, &e);
         return;
     }
     char *id = api_alloc(r, UUID_LEN + 1);
     uuid_make(id);
-    session->id = slice_of(id, UUID_LEN);
-    r->user = session;
-    create(r);
+    creation->session.id = slice_of(id, UUID_LEN);
+    r->user = creation;
+    if (creation->session.ttl_ns > 0 && reg_rules(r->server->store) < REG_RULES_DEGRADED) {
+        api_await_fresh(r, false, create); /* a new server may not know the feature version yet */
+    } else {
+        create(r);
+    }
 }
 
 static void on_destroyed(struct api_req *r, int status, const struct reg_result *result)
@@ -212,7 +270,8 @@ static bool may_end(struct api_req *r)
         return true;
     }
     reg_read_begin(r->reader);
-    if (reg_session_find(r->reader, r->tail, &s)) {
+    if (reg_session_find(r->reader, r->tail, &s) &&
+        !reg_session_is_allowed(r->acl, &s, ACL_WRITE)) {
         node = api_copy(r, s.node);
     }
     reg_read_end(r->reader);

@@ -3,6 +3,7 @@
 #include "api/json/render.h"
 
 #include "api/json/decode.h"
+#include "registry/cluster_session.h"
 #include "registry/ports.h"
 
 static void str(struct json *j, const char *key, struct slice s)
@@ -346,7 +347,7 @@ static void render_service_checks(struct json *j, struct reg_list l)
     struct rd it = reg_list_iter(l);
     struct slice id;
     struct slice ns;
-    if (reg_list_absent(l)) {
+    if (reg_list_absent(l) || reg_list_count(l) == 1) { /* 1: see registry/cluster_session.h */
         json_nil(j);
         return;
     }
@@ -372,7 +373,11 @@ void render_session(struct json *j, const struct reg_session *s)
     json_cstr(j, s->behavior == REG_SESSION_DELETE ? "delete" : "release");
     str(j, "TTL", s->ttl);
     json_key(j, "NodeChecks");
-    if (reg_list_absent(s->node_checks)) {
+    if (reg_session_shows_default_check(s)) {
+        json_arr(j);
+        json_cstr(j, "serfHealth");
+        json_arr_end(j);
+    } else if (reg_list_absent(s->node_checks)) {
         json_nil(j);
     } else {
         render_strings(j, s->node_checks);

@@ -175,10 +175,12 @@ int define_session(const struct decode_memory *m,
                    const struct define_session_rules *rules,
                    struct slice body,
                    struct reg_session *s,
+                   bool *names_node_checks,
                    struct define_error *e)
 {
+    const struct reg_list default_checks = serf_health(m);
     struct body d = {
-        .node = rules->node, .lock_delay_ns = 15 * SECOND_NS, .node_checks = serf_health(m)};
+        .node = rules->node, .lock_delay_ns = 15 * SECOND_NS, .node_checks = default_checks};
     struct errmsg why;
     if (body.len > 0 && decode_body(m, body, &body_object, &d, &why) != 0) {
         return define_refuse(e, 400, "Request decode failed: %s", why.text);
@@ -194,6 +196,8 @@ int define_session(const struct decode_memory *m,
                               .lock_delay_ns = lock_delay(d.lock_delay_ns),
                               .node_checks = node_checks(m, &d),
                               .service_checks = service_checks(m, &d.service_checks)};
+    *names_node_checks =
+        reg_list_count(s->node_checks) > 0 && s->node_checks.raw.p != default_checks.raw.p;
     int rc = check_behavior(d.behavior, &s->behavior, e);
     return rc != 0 ? rc : check_ttl(rules, d.ttl, &s->ttl_ns, e);
 }

@@ -15,11 +15,13 @@ struct define_session_rules {
 };
 
 /* Decode and check @body, which may be empty: all defaults. @s lacks its id. Returns 0, or E_INVAL
- * with @e set to status and text. */
+ * with @e set to status and text. *@names_node_checks is set to true if the node checks of @s come
+ * from the body, and to false if @s has only the default check or none. */
 int define_session(const struct decode_memory *m,
                    const struct define_session_rules *rules,
                    struct slice body,
                    struct reg_session *s,
+                   bool *names_node_checks,
                    struct define_error *e);
 
 #endif

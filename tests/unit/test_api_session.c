@@ -22,7 +22,8 @@ static int define(struct test_memory *mem,
     struct decode_memory m = test_memory(mem);
     const struct define_session_rules rules = {.node = SLICE_LIT("node1"),
                                                .ttl_min_ns = 10 * SECOND};
-    return define_session(&m, &rules, slice_str(body), s, e);
+    bool names_node_checks;
+    return define_session(&m, &rules, slice_str(body), s, &names_node_checks, e);
 }
 
 static void sessions_are_shown_with_consuls_defaults(void **state)

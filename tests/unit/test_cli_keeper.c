@@ -545,6 +545,34 @@ static void a_server_does_not_contradict_the_leader_about_itself(void **state)
     keeper_stop(k);
 }
 
+static void short_outage_keeps_sessions_that_are_linked_to_the_server(void **state)
+{
+    (void)state;
+    struct reconcile_step steps[4];
+    struct buf cmd = BUF_INIT;
+    struct buf checks = BUF_INIT;
+    struct reg_list_builder list;
+    others_register();
+    w.view.servers[1].status = REG_SERVER_FAILED;
+    w.view.servers[1].last_contact_ms = RECONCILE_SESSION_GRACE_MS - 1;
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 1); /* it has no sessions */
+
+    reg_list_begin(&list, &checks);
+    reg_list_add(&list, SLICE_LIT("serfHealth"));
+    const struct reg_session session = {.id = SLICE_LIT("11111111-1111-1111-1111-111111111111"),
+                                        .node = SLICE_LIT("b"),
+                                        .node_checks = reg_list_end(&list)};
+    reg_command_session(&cmd, &(struct reg_session_op){REG_SESSION_CREATE, session});
+    assert_int_equal(test_store_apply(&w.store, &cmd, 1).status, 0);
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 0);
+
+    w.view.servers[1].last_contact_ms = RECONCILE_SESSION_GRACE_MS;
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 1);
+    assert_int_equal(steps[0].act, RECONCILE_CRITICAL);
+    buf_fini(&checks);
+    buf_fini(&cmd);
+}
+
 static void servers_that_nobody_knows_are_given_time(void **state)
 {
     (void)state;
@@ -755,6 +783,7 @@ int main(void)
         T(an_instance_that_registers_again_does_not_wait_for_the_leader),
         T(a_follower_leaves_the_health_of_others_alone),
         T(a_server_does_not_contradict_the_leader_about_itself),
+        T(short_outage_keeps_sessions_that_are_linked_to_the_server),
         T(servers_that_nobody_knows_are_given_time),
         T(new_servers_take_over_the_nodes_of_lost_ones),
         T(what_others_registered_as_consul_is_theirs),
