@@ -254,6 +254,12 @@ static bool checks_allowed(struct reg *r, const struct reg_register *c, struct r
     return true;
 }
 
+/* Returns whether the sender of @c was authorized to replace the row created at @create_index. */
+static bool may_replace(const struct reg_register *c, uint64_t create_index)
+{
+    return (c->flags & REG_REG_REPLACE_AUTHORIZED) != 0 && create_index <= c->authorized_index;
+}
+
 /* What somebody else registered since the sender was vetted stays his. What this very command has
  * written, a transaction, is its own. */
 static bool ids_free(struct reg *r, const struct reg_register *c, struct reg_result *out)
@@ -266,12 +272,14 @@ static bool ids_free(struct reg *r, const struct reg_register *c, struct reg_res
         return true;
     }
     if (named && rows_find_service(r, c->node.name, c->service.id, &s) &&
-        s.modify_index != r->state.index && !slice_ieq(s.name, c->service.name)) {
+        !may_replace(c, s.create_index) && s.modify_index != r->state.index &&
+        !slice_ieq(s.name, c->service.name)) {
         taken = c->service.id;
     }
     for (unsigned i = 0; taken.len == 0 && i < c->n_checks; i++) {
         if (rows_find_check(r, c->node.name, c->checks[i].check_id, &k) &&
-            k.modify_index != r->state.index && !slice_eq(k.service_id, c->checks[i].service_id)) {
+            !may_replace(c, k.create_index) && k.modify_index != r->state.index &&
+            !slice_eq(k.service_id, c->checks[i].service_id)) {
             taken = c->checks[i].check_id;
         }
     }

@@ -63,6 +63,9 @@ void reg_command_register(struct buf *b, const struct reg_register *c)
         reg_check_encode(b, &c->checks[i]);
         put_u32_at(b, mark, (uint32_t)(b->len - mark - 4));
     }
+    if ((c->flags & REG_REG_REPLACE_AUTHORIZED) != 0) {
+        buf_put_u64(b, c->authorized_index);
+    }
     reg_command_end(b, at);
 }
 
@@ -317,6 +320,7 @@ int reg_register_decode(struct slice body,
         }
     }
     c->checks = checks;
+    c->authorized_index = (c->flags & REG_REG_REPLACE_AUTHORIZED) != 0 ? rd_u64(&r) : 0;
     return rd_done(&r) ? 0 : E_CORRUPT;
 }
 

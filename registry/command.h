@@ -96,6 +96,9 @@ enum {
     /* Refuse the id of a service that has another name, and that of another service's check:
      * whoever may write only this one was vetted when the id was free. */
     REG_REG_FREE_IDS = 512,
+    /* With REG_REG_FREE_IDS: the sender may replace services and checks that were created up to
+     * @authorized_index. Servers before REG_RULES_DEGRADED cannot decode such a command. */
+    REG_REG_REPLACE_AUTHORIZED = 1 << 24,
     /* Refuse (E_BUSY) the id of a cluster-owned instance at another address, and that of a check of
      * one: both are to live, so the sender has to tell them apart (owned.h). */
     REG_REG_OWN_IDS = 1024,
@@ -112,7 +115,8 @@ struct reg_register {
     struct reg_node node;       /* .name is always needed */
     struct reg_service service; /* .node is ignored: it is node.name */
     const struct reg_check *checks;
-    unsigned n_checks; /* at most 1024 */
+    unsigned n_checks;         /* at most 1024 */
+    uint64_t authorized_index; /* 0 without REG_REG_REPLACE_AUTHORIZED */
 };
 
 struct reg_deregister {

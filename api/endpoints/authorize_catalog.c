@@ -126,8 +126,14 @@ const char *authorize_ids(struct api_req *r, struct reg_register *c)
     if (r->acl == NULL) {
         return NULL;
     }
+    const uint64_t index = reg_published_index(r->server->store); /* at most that of the read */
     const char *denial = authorize_replacement(r, c, &replaces);
-    c->flags |= replaces ? 0 : (uint32_t)REG_REG_FREE_IDS;
+    if (!replaces) {
+        c->flags |= REG_REG_FREE_IDS;
+    } else if (reg_rules(r->server->store) >= REG_RULES_DEGRADED) {
+        c->flags |= REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED;
+        c->authorized_index = index;
+    }
     return denial;
 }
 
@@ -238,7 +244,7 @@ static const char *authorize_op_ids(struct api_req *r, struct reg_txn_op *op)
         c.n_checks = 1;
     }
     const char *denial = authorize_ids(r, &c);
-    op->free_ids = (c.flags & REG_REG_FREE_IDS) != 0;
+    op->free_ids = (c.flags & (REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED)) == REG_REG_FREE_IDS;
     return denial;
 }
 

@@ -18,9 +18,9 @@ const char *authorize_agent_probe(struct api_req *r, struct slice node, const st
 /* Is this result of a transaction for the caller? */
 bool authorize_shows(const struct api_req *r, uint8_t kind, struct slice record);
 
-/* Authorizes the replacement of other services' IDs, and returns NULL or the denial. If @c replaces
- * none, sets REG_REG_FREE_IDS, so that the command fails if another service registers one of its
- * IDs first. Every registration needs this call in addition to its own authorization. */
+/* Authorizes the replacement of other services' IDs, and returns NULL or the denial. Sets flags in
+ * @c, so that the command fails if another service registers one of its IDs after this call.
+ * Every registration needs this call in addition to its own authorization. */
 const char *authorize_ids(struct api_req *r, struct reg_register *c);
 /* A registration with the agent, which may move the service here from another server. */
 const char *authorize_agent_register(struct api_req *r, const struct reg_register *c);

@@ -279,6 +279,19 @@ def nobody_takes_an_id_while_it_is_registered(d):
             d.must('PUT', '/agent/service/deregister/late')
 
 
+def replacing_one_id_does_not_permit_replacing_another(d):
+    """The thief's registration replaces its own check, and races for the ID of another service."""
+    thief, owner = (d.token(write('service', name)) for name in ('mover', 'prompt'))
+    check = {'CheckID': 'moved', 'TTL': '1h'}
+    with rush(d, '/agent/service/register', {'Name': 'mover', 'Check': check}, thief), \
+            rush(d, '/agent/service/register', {'Name': 'mover', 'ID': 'prompt', 'Check': check}, thief):
+        for _ in range(100):
+            status, text, _ = d.ask('PUT', '/agent/service/register', {'Name': 'prompt'}, owner)
+            assert status in (200, 403), text
+            assert status == 403 or d.names('prompt')
+            d.ask('PUT', '/agent/service/deregister/prompt')
+
+
 def a_query_is_not_named_to_who_may_not_read_it(d):
     made = d.must('POST', '/query', {'Name': 'plans', 'Service': {'Service': 'db'}})['ID']
     mine = d.token(SEES)
