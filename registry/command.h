@@ -76,6 +76,8 @@ enum reg_command_type {
     REG_CMD_TXN,                /* several operations: all or none */
     REG_CMD_PREPARED,           /* a prepared query: registry/prepared.h */
     REG_CMD_REHOME = 24,        /* the instances of a dead server move: registry/owned.h */
+    REG_CMD_MOVE = 25,          /* one instance moves to another server: registry/move.h */
+    REG_CMD_UPTIME = 26,        /* advances the deregistration timers: registry/uptime.h */
     REG_CMD_AUTOPILOT = 32,     /* registry/autopilot.h */
     REG_CMD_STATE_HASH,         /* what the leader's state is: registry/statehash.h */
     REG_CMD_ACL,                /* tokens, policies and the like: registry/acl_object.h */

@@ -9,6 +9,7 @@
 #include "base/err.h"
 #include "base/rand.h"
 #include "registry/author.h"
+#include "registry/uptime.h"
 
 #define SESSION_TTL_MAX_NS ((int64_t)24 * 3600 * 1000000000)
 
@@ -44,6 +45,10 @@ int reg_decode(struct reg_decoded *d, uint8_t type, struct slice body)
             return reg_txn_decode(body, &d->txn, d->room.ops);
         case REG_CMD_PREPARED:
             return reg_prepared_op_decode(body, &d->prepared);
+        case REG_CMD_MOVE:
+            return reg_move_decode(body, &d->move);
+        case REG_CMD_UPTIME:
+            return reg_uptime_decode(body, &d->uptime_step_max_ms);
         case REG_CMD_REHOME:
             return reg_rehome_decode(body, &d->rehome);
         case REG_CMD_HISTORY:

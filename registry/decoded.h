@@ -12,6 +12,7 @@
 #include "registry/coord.h"
 #include "registry/event.h"
 #include "registry/history.h"
+#include "registry/move.h"
 #include "registry/owned.h"
 #include "registry/prepared.h"
 #include "registry/statehash.h"
@@ -29,6 +30,8 @@ struct reg_decoded {
         struct reg_txn txn;
         struct reg_prepared_op prepared;
         struct reg_rehome rehome;
+        struct reg_move move;
+        uint32_t uptime_step_max_ms;
         struct reg_autopilot_op autopilot;
         struct state_claim claim;
         struct reg_acl_op acl;

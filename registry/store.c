@@ -23,6 +23,7 @@
 #include "registry/routes.h"
 #include "registry/rows.h"
 #include "registry/sweep.h"
+#include "registry/uptime.h"
 #include "registry/warmup.h"
 
 enum { READERS_DEFAULT = 126 };
@@ -262,6 +263,12 @@ static void apply_decoded(struct reg *r, const struct reg_decoded *c, struct reg
             break;
         case REG_CMD_HISTORY:
             apply_history(r, &c->history, out);
+            break;
+        case REG_CMD_MOVE:
+            apply_move(r, &c->move, out);
+            break;
+        case REG_CMD_UPTIME:
+            apply_uptime(r, c->uptime_step_max_ms);
             break;
         case REG_CMD_REHOME:
             apply_rehome(r, &c->rehome, out);
