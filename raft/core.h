@@ -39,6 +39,7 @@
 #include "raft/passing.h"
 #include "raft/proposer.h"
 #include "raft/readindex.h"
+#include "raft/remote_probe.h"
 #include "raft/repl.h"
 #include "raft/stall.h"
 
@@ -65,7 +66,8 @@ enum core_call {
     CALL_TTL,         /* check id, status, output, as buf_put_bytes() => i32 code */
     CALL_KEYS,        /* sealed: u8 op, key => sealed: keys; or a text why not */
     CALL_OWN_KEYS,    /* keys => the leader's keys (own_keys.c) */
-    CALL_REPORT       /* as CALL_TTL, then accessor, address and server of who reports it */
+    CALL_REPORT,      /* as CALL_TTL, then accessor, address and server of who reports it */
+    CALL_PROBE = 16   /* query => result, both as in healthcheck/remote.h */
 };
 
 /* The entry in flight, which is proposed and not applied yet: at most one (L1, C1). */
@@ -268,6 +270,7 @@ struct repl {
     struct disk disk;
     struct reads reads;
     struct renews renews;
+    struct remote_probes remote_probes;
     struct members members;
     struct install install;
     struct own_keys own_keys;

@@ -159,6 +159,7 @@ static void core_step_stopping(struct repl *repl)
     reads_refuse(repl, E_CANCELED);
     admin_refuse(repl, E_CANCELED);
     renew_step(repl);
+    remote_probes_step(repl);
     install_step(repl);
     core_stop_when_quiet(repl);
 }
@@ -181,6 +182,7 @@ void core_step(struct repl *repl)
         propose_step(repl);
         reads_step(repl);
         renew_step(repl);
+        remote_probes_step(repl);
         members_step(repl);
         if (core_leads(repl) && repl->peers != NULL && !repl->propose.flight.busy) {
             guard_tell_commit(&repl->guard, core_term_of, repl);
@@ -296,6 +298,9 @@ void core_on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t kind
         case CALL_TTL:
         case CALL_REPORT:
             renew_call(repl, call, kind, body);
+            return;
+        case CALL_PROBE:
+            remote_probes_call(repl, call, body);
             return;
         case CALL_FORM:
             begin_call_form(repl, call, body);

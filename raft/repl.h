@@ -15,6 +15,7 @@
 #include "registry/port.h"
 #include "registry/store.h"
 
+struct reg_remote_prober;
 struct repl;
 
 struct repl_options {
@@ -103,6 +104,8 @@ struct reg_cluster *repl_cluster(struct repl *repl);
  * goes to that server's; RENEW, whose leases the leader keeps, goes to the leader's. To be called
  * once, before requests come. */
 struct reg_prober *repl_prober(struct repl *repl, struct reg_prober *local);
+/* Returns the interface that sends probe queries to other servers. @local runs their queries. */
+struct reg_remote_prober *repl_remote_prober(struct repl *repl, struct reg_remote_prober *local);
 
 /* A snapshot of where replication stands. Any thread. */
 struct repl_info {

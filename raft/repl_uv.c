@@ -293,6 +293,7 @@ static struct repl *repl_new(const struct repl_options *options)
     propose_init(repl);
     reads_init(repl);
     renew_init(repl);
+    remote_probes_init(repl);
     members_init(repl);
     install_init(repl);
     atomic_init(&repl->stopping, false);
@@ -315,6 +316,7 @@ static void repl_free(struct repl *repl)
     reg_decoded_free(repl->vetting.room);
     reads_fini(repl);
     renew_fini(repl);
+    remote_probes_fini(repl);
     members_fini(repl);
     pthread_mutex_destroy(&repl->lock);
     pthread_cond_destroy(&repl->changed);
@@ -580,6 +582,7 @@ void repl_stop(struct repl *repl)
     queue_close(&repl->propose.in);
     queue_close(&repl->reads.in);
     queue_close(&repl->renews.in);
+    queue_close(&repl->remote_probes.in);
     queue_close(&repl->members.in);
     atomic_store(&repl->stopping, true);
     core_wake(repl);
