@@ -147,6 +147,12 @@ class Node:
         """What the shim is to do from now on."""
         with open(self.control, 'r+b' if os.path.exists(self.control) else 'wb') as f:
             f.write(struct.pack('=qQQ', int(clock_s * 1e9), int(stall), int(hold)))
+            f.truncate(32)                      # the last 8 bytes belong to the shim
+
+    def held_syncs(self):
+        """Return the number of syncs that steer(hold=True) has blocked."""
+        with open(self.control, 'rb') as f:
+            return struct.unpack('=24xQ', f.read())[0]
 
     # ---- what it says ----
 

@@ -1,14 +1,15 @@
 /* Preloaded into a server of the chaos tests: moves its wall clock, and stops it inside a sync.
  *
- *     CHAOS_CONTROL=FILE    24 bytes: i64 nanoseconds to add to the wall clock | u64 stall | u64
- * hold
+ *     CHAOS_CONTROL=FILE    i64 nanoseconds to add to the wall clock | u64 stall | u64 hold |
+ *                           u64 held
  *
  * FILE is mapped, so what the test writes to it counts at once. While `stall` is not 0, the next
  * fdatasync() of a file named *.log never returns; before it stops, FILE.stalled tells "LO HI
  * PATH": the bytes of the file that were written since its last sync. If the process is killed
  * then, a power failure could have left anything in those bytes, and in no others.
  *
- * While `hold` is not 0, every fsync() and fdatasync() waits. They complete when it is 0 again. */
+ * While `hold` is not 0, every fsync() and fdatasync() waits. They complete when it is 0 again.
+ * The shim counts those calls in `held`. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -29,6 +30,7 @@ struct control {
     _Atomic int64_t offset_ns;
     _Atomic uint64_t stall;
     _Atomic uint64_t hold;
+    _Atomic uint64_t held;
 };
 
 /* What was written to a descriptor and not synced yet; one thread writes a file at a time. */
@@ -166,6 +168,9 @@ static void stall(int fd, const struct unsynced *u)
 static void wait_while_held(void)
 {
     const struct timespec pause = {.tv_nsec = 10000000};
+    if (atomic_load(&control->hold) != 0) {
+        atomic_fetch_add(&control->held, 1);
+    }
     while (atomic_load(&control->hold) != 0) {
         (void)nanosleep(&pause, NULL); /* an interrupted sleep only looks earlier */
     }

@@ -1,0 +1,101 @@
+"""Processes that compete for locks during one fault: `rollcall lock` and the C library."""
+
+import contextlib
+import subprocess
+import threading
+from pathlib import Path
+
+from environment import BALANCER, ROOT
+from invariants import Hold
+
+from cluster import HTTP
+
+SHORT_HOLD_MS, WHOLE_FAULT_MS = 1500, 600_000
+RESTART_PAUSE_S = 1.0
+LIBRARIES = ["-lhttp_parser", "-ljansson", "-lssl", "-lcrypto", "-pthread"]
+
+
+def compile_holder(library, directory):
+    program = Path(directory, "lock_holder")
+    source = Path(__file__).with_name("lock_holder.c")
+    flags = ["-std=c11", "-D_GNU_SOURCE", f"-I{ROOT}/client"]
+    subprocess.run(["gcc", *flags, "-o", program, source, library, *LIBRARIES], check=True)
+    return program
+
+
+class LockContest:
+    """Three locks with new keys, and their holders.
+
+    The locks "command" and "library" are held through the target of the fault for as long as
+    possible, while a second holder waits behind the balancer. The lock "busy" changes its holder
+    every few seconds.
+    """
+
+    def __init__(self, cluster, program, number):
+        self.cluster, self.program, self.prefix = cluster, program, f"locks/{number}/"
+        self.stop_file = Path(cluster.dir, "stop-holders")
+        self.stop_file.unlink(missing_ok=True)
+        self.stopping, self.mutex = threading.Event(), threading.Lock()
+        self.threads, self.processes, self.holds = [], set(), []
+        self.acquired = set()  # the locks that have had a holder
+
+    def start_first_holders(self, target):
+        self._start("command", "command", [target.host], WHOLE_FAULT_MS)
+        self._start("library", "library", [target.host], WHOLE_FAULT_MS)
+        self._start("busy", "command", self.cluster.net.hosts, SHORT_HOLD_MS)
+
+    def all_acquired(self):
+        return len(self.acquired) == 3
+
+    def start_competitors(self):
+        self._start("command", "command", [BALANCER], WHOLE_FAULT_MS)
+        self._start("library", "library", [BALANCER], WHOLE_FAULT_MS)
+        self._start("busy", "command", [BALANCER], SHORT_HOLD_MS)
+        self._start("busy", "library", self.cluster.net.hosts[::-1], SHORT_HOLD_MS)
+
+    def stop(self):
+        """Stop all holders and return their holds."""
+        self.stop_file.touch()
+        with self.mutex:
+            self.stopping.set()
+            processes = list(self.processes)
+        for process in processes:
+            process.terminate()
+        for process in processes:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(10)
+            process.kill()
+        for thread in self.threads:
+            thread.join()
+        return self.holds
+
+    def _start(self, lock, client, hosts, hold_ms):
+        addresses, key = ",".join(f"{host}:{HTTP}" for host in hosts), self.prefix + lock
+        command = [self.program, str(hold_ms), self.stop_file]
+        if client == "command":
+            options = ["-shell=false", f"-http-addr={addresses}"]
+            command = [self.cluster.binary, "lock", *options, key, *command]
+        else:
+            command += [addresses, f"{key}/.lock"]
+        arguments = (lock, f"the {client} at {addresses}", command)
+        self.threads.append(threading.Thread(target=self._compete, args=arguments, daemon=True))
+        self.threads[-1].start()
+
+    def _compete(self, lock, holder, command):
+        while True:
+            with self.mutex, open(Path(self.cluster.dir, "holders.log"), "ab") as log:
+                if self.stopping.is_set():
+                    return
+                process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log)
+                self.processes.add(process)
+            times = []
+            with process:
+                for line in process.stdout:
+                    if line.startswith(b"held "):
+                        times[1:] = [int(line.split()[1]) / 1e9]
+                        self.acquired.add(lock)
+            with self.mutex:
+                self.processes.remove(process)
+                if times:
+                    self.holds.append(Hold(self.prefix + lock, holder, times[0], times[-1]))
+            self.stopping.wait(RESTART_PAUSE_S)

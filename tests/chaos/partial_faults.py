@@ -1,0 +1,198 @@
+"""The partial faults. Each affects one server or one link, so the cluster keeps its quorum.
+
+A fault is a function of a Scene. It applies the fault, waits, verifies that the fault had an
+effect, and returns a description. The caller repairs the network, the clocks and the syncs.
+"""
+
+import email.utils
+import os
+import random
+import time
+from dataclasses import dataclass
+
+import sandbox
+from environment import RESOLVER, SERVICE_ADDRESSES
+from faults import apart, others
+from partial_workload import call, call_until_ok, until
+
+from cluster import EX_SOFTWARE, RPC, Broken
+
+LEADER, FOLLOWER = "leader", "follower"
+# The longest partition outlasts the lease (30 s) and the lock delay (15 s) of `rollcall lock`.
+PARTITION_S = (14, 30, 50)
+CLOCK_OFFSETS_S = (600, 3600, 86400)
+DISK_MIB = 4096  # the limit of a tmpfs; servers shorten their history on a much smaller disk
+NEARLY_FULL_BYTES = 50 << 20
+
+
+@dataclass
+class Scene:
+    cluster: object
+    workload: object
+    random: random.Random
+    leader: object
+    target: object
+
+
+def require(condition, description):
+    if not condition:
+        raise Broken(f"the fault had no effect: {description}")
+
+
+def wait_until_settled(cluster):
+    """Wait as an operator does before restarting the next server."""
+    for server in cluster.nodes:
+        call_until_ok(server.host, "GET", "/v1/status/settled")
+
+
+def interrupt_traffic(scene, counter, name, apply):
+    """Verify that the counter grows for the target before apply(), and does not grow after it."""
+    host, duration_s = scene.target.host, scene.random.uniform(9, 13)
+    before = counter[host]
+    until(lambda: counter[host] > before, f"{scene.target.name} sends {name}")
+    apply()
+    time.sleep(duration_s / 2)
+    before = counter[host]
+    time.sleep(duration_s / 2)
+    require(counter[host] == before, f"{name} of {scene.target.name} still succeed")
+
+
+def services_unreachable(scene):
+    net = scene.cluster.net
+    modes = [("packets dropped", net.drop), ("no route", net.remove_route)]
+    mode, block = scene.random.choice(modes)
+    probes = scene.workload.services.probes
+    interrupt_traffic(scene, probes, "probes", lambda: block(scene.target, SERVICE_ADDRESSES))
+    return mode
+
+
+def resolver_unreachable(scene):
+    net, services, target = scene.cluster.net, scene.workload.services, scene.target
+    modes = {
+        "packets dropped": lambda: net.drop(target, [RESOLVER]),
+        "no route": lambda: net.remove_route(target, [RESOLVER]),
+        "SERVFAIL": lambda: services.refused_clients.add(target.host),
+    }
+    mode = scene.random.choice(list(modes))
+    try:
+        interrupt_traffic(scene, services.lookups, "lookups", modes[mode])
+    finally:
+        services.refused_clients.clear()
+    return mode
+
+
+def link_cut(scene):
+    """Cut the link between the target and a follower. The third server reaches both."""
+    net, target = scene.cluster.net, scene.target
+    peer = scene.random.choice(others(scene.cluster, target, scene.leader))
+    until(lambda: net.connects(target, peer.host, RPC, 5), "the link works before the cut")
+    if target is scene.leader:  # one of the two has no leader afterwards
+        scene.workload.impaired.update((target, peer))
+    net.cut(apart([target], [peer]))
+    time.sleep(scene.random.uniform(12, 15))
+    require(not net.connects(target, peer.host, RPC, 1), f"{target.name} reaches {peer.name}")
+    return f"from {peer.name}"
+
+
+def partition(scene):
+    """Cut the target off from the other servers. Clients and services still reach it."""
+    cluster, target = scene.cluster, scene.target
+    scene.workload.impaired.add(target)
+    cluster.net.cut(apart([target], others(cluster, target)))
+    time.sleep(scene.random.choice(PARTITION_S))
+    require(not target.accepts(1.0), f"{target.name} accepts writes")
+    return "from both other servers"
+
+
+def disk_stalled(scene):
+    target = scene.target
+    scene.workload.impaired.add(target)
+    before = target.held_syncs()
+    target.steer(hold=True)
+    until(lambda: target.held_syncs() > before, f"a sync of {target.name} blocks")
+    time.sleep(scene.random.choice((12, 24)))  # longer than a TTL, or than a session's lease
+    return "syncs block"
+
+
+def resize_disk(server, size):
+    sandbox.sh("mount", "-o", f"remount,size={size}", server.data)
+
+
+def disk_full(scene):
+    """Shrink the target's file system. Without any free space, the server may exit."""
+    target, free = scene.target, scene.random.choice((0, NEARLY_FULL_BYTES))
+    scene.workload.impaired.add(target)
+    if free == 0:
+        target.may_end = (EX_SOFTWARE,)
+    try:
+        disk = os.statvfs(target.data)
+        resize_disk(target, (disk.f_blocks - disk.f_bfree) * disk.f_frsize + free)
+        disk = os.statvfs(target.data)
+        require(disk.f_bavail * disk.f_frsize <= free + (16 << 20), "the disk has free space")
+        time.sleep(scene.random.uniform(11, 14))
+    finally:
+        resize_disk(target, DISK_MIB << 20)
+    return f"{free >> 20} MiB free" + ("" if target.running else ", the server exited")
+
+
+def clock_offset_s(server):
+    date = call(server.host, "GET", "/v1/status/leader")[2].get("Date")
+    return email.utils.parsedate_to_datetime(date).timestamp() - time.time() if date else None
+
+
+def clock_jump(scene):
+    """Set the target's wall clock ahead and behind, in either order."""
+    target = scene.target
+    offset_s = scene.random.choice(CLOCK_OFFSETS_S) * scene.random.choice((-1, 1))
+    for step_s in (offset_s, -offset_s):
+        target.steer(clock_s=step_s)
+
+        def has_jumped(step_s=step_s):
+            seen_s = clock_offset_s(target)
+            return seen_s is not None and abs(seen_s - step_s) < 60
+
+        until(has_jumped, f"the Date header of {target.name} is off by {step_s} s")
+        time.sleep(scene.random.uniform(3, 5))
+    return f"{offset_s:+} s, then {-offset_s:+} s"
+
+
+def rolling_restart(scene):
+    """Restart every server with several seconds of downtime, the target first."""
+    cluster, kill = scene.cluster, scene.random.random() < 1 / 3
+    for server in (scene.target, *scene.random.sample(others(cluster, scene.target), 2)):
+        scene.workload.impaired.add(server)
+        if kill:
+            server.kill()
+        else:
+            server.stop()
+        require(call(server.host, "GET", "/v1/status/leader")[0] == 0, f"{server.name} responds")
+        time.sleep(scene.random.uniform(4, 8))
+        server.start()
+        wait_until_settled(cluster)
+        scene.workload.impaired.discard(server)
+    return "SIGKILL" if kill else "SIGTERM"
+
+
+FAULTS = {
+    "services-unreachable": services_unreachable,
+    "resolver-unreachable": resolver_unreachable,
+    "link-cut": link_cut,
+    "partition": partition,
+    "disk-stalled": disk_stalled,
+    "disk-full": disk_full,
+    "clock-jump": clock_jump,
+    "rolling-restart": rolling_restart,
+}
+
+
+def schedule(seed, kinds, roles):
+    """Yield (kind, role, random generator) without end.
+
+    Each pass has every kind once, in a new order. A kind changes its role from pass to pass.
+    """
+    generator = random.Random(seed)
+    turns = {kind: generator.randrange(len(roles)) for kind in kinds}
+    while True:
+        for kind in generator.sample(kinds, len(kinds)):
+            turns[kind] += 1
+            yield kind, roles[turns[kind] % len(roles)], random.Random(generator.getrandbits(62))
