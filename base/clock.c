@@ -3,10 +3,12 @@
 
 #include <time.h>
 
+#include "base/clock_boot.h"
+
 static int64_t read_ns(clockid_t id)
 {
     struct timespec ts = {0};
-    (void)clock_gettime(id, &ts); /* cannot fail for these two clocks on Linux */
+    (void)clock_gettime(id, &ts); /* cannot fail for these clocks on Linux */
     return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
 }
 
@@ -18,6 +20,11 @@ uint64_t clock_mono_ns(void)
 uint64_t clock_mono_ms(void)
 {
     return clock_mono_ns() / 1000000;
+}
+
+uint64_t clock_boot_ms(void)
+{
+    return (uint64_t)read_ns(CLOCK_BOOTTIME) / 1000000;
 }
 
 int64_t clock_wall_ns(void)

@@ -17,8 +17,8 @@
 
 enum { CONNECT_MS = 10000, HEAD_MAX = 16384, IDLE_MS = 1000 };
 
-/* Connect within CONNECT_MS. Returns 0 or the errno value of the failure. */
-static int connect_in_time(int fd, const struct addrinfo *a)
+/* Connect within @limit_ms. Returns 0 or the errno value of the failure. */
+static int connect_in_time(int fd, const struct addrinfo *a, int limit_ms)
 {
     if (connect(fd, a->ai_addr, a->ai_addrlen) == 0) {
         return 0;
@@ -29,7 +29,7 @@ static int connect_in_time(int fd, const struct addrinfo *a)
     struct pollfd p = {.fd = fd, .events = POLLOUT};
     int n;
     do {
-        n = poll(&p, 1, CONNECT_MS);
+        n = poll(&p, 1, limit_ms);
     } while (n < 0 && errno == EINTR);
     if (n <= 0) {
         return n == 0 ? ETIMEDOUT : errno;
@@ -39,13 +39,13 @@ static int connect_in_time(int fd, const struct addrinfo *a)
     return getsockopt(fd, SOL_SOCKET, SO_ERROR, &why, &len) == 0 ? why : errno;
 }
 
-static int dial_one(const struct addrinfo *a, int *out)
+static int dial_one(const struct addrinfo *a, int limit_ms, int *out)
 {
     int fd = socket(a->ai_family, a->ai_socktype | SOCK_CLOEXEC | SOCK_NONBLOCK, a->ai_protocol);
     if (fd < 0) {
         return errno;
     }
-    int why = connect_in_time(fd, a);
+    int why = connect_in_time(fd, a, limit_ms);
     int flags = fcntl(fd, F_GETFL);
     if (why == 0 && (flags < 0 || fcntl(fd, F_SETFL, flags & ~O_NONBLOCK) != 0)) {
         why = errno;
@@ -75,7 +75,7 @@ static const char *dial_text(int why)
     }
 }
 
-static int dial(const char *host, const char *port, int *fd, struct errmsg *e)
+static int dial(const char *host, const char *port, int limit_ms, int *fd, struct errmsg *e)
 {
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
@@ -89,7 +89,7 @@ static int dial(const char *host, const char *port, int *fd, struct errmsg *e)
     }
     int why = ECONNREFUSED;
     for (const struct addrinfo *a = list; a != NULL; a = a->ai_next) {
-        why = dial_one(a, fd);
+        why = dial_one(a, limit_ms, fd);
         if (why == 0) {
             break;
         }
@@ -111,7 +111,7 @@ static int dial_unix(const char *path, int *fd, struct errmsg *e)
                                .ai_socktype = SOCK_STREAM,
                                .ai_addr = (struct sockaddr *)&to,
                                .ai_addrlen = sizeof to};
-    int why = dial_one(&a, fd);
+    int why = dial_one(&a, CONNECT_MS, fd);
     return why == 0 ? 0
                     : err_set(e, E_CONN, "dial unix %s: connect: %s", path,
                               why == ECONNREFUSED ? "connection refused" : strerror(why));
@@ -182,14 +182,14 @@ void http_add_proxy_user(struct buf *out, const struct url *proxy)
     buf_fini(&user);
 }
 
-static int dial_proxy(const struct url *proxy, int *fd, struct errmsg *e)
+static int dial_proxy(const struct url *proxy, int limit_ms, int *fd, struct errmsg *e)
 {
     char host[URL_HOST_MAX + 1];
     char port[8];
     memcpy(host, proxy->host.p, proxy->host.len); /* url_parse() keeps to that length */
     host[proxy->host.len] = '\0';
     (void)snprintf(port, sizeof port, "%u", (unsigned)proxy->port); /* fits */
-    int rc = dial(host, port, fd, e);
+    int rc = dial(host, port, limit_ms, fd, e);
     if (rc != 0) {
         err_prefix(e, "proxyconnect tcp");
     }
@@ -254,9 +254,11 @@ static int shake_hands(struct http_socket *s, const struct http_target *to, stru
 int http_socket_open(struct http_socket *s, const struct http_target *to, struct errmsg *e)
 {
     *s = (struct http_socket){.fd = -1, .pipe = {.send = send_all, .receive = receive_some}};
-    int rc = to->proxy != NULL    ? dial_proxy(to->proxy, &s->fd, e)
+    const bool hurried = to->progress_s > 0 && to->progress_s < CONNECT_MS / 1000;
+    const int limit_ms = hurried ? to->progress_s * 1000 : CONNECT_MS;
+    int rc = to->proxy != NULL    ? dial_proxy(to->proxy, limit_ms, &s->fd, e)
              : to->host[0] == '/' ? dial_unix(to->host, &s->fd, e)
-                                  : dial(to->host, to->port, &s->fd, e);
+                                  : dial(to->host, to->port, limit_ms, &s->fd, e);
     rc = rc == 0 ? limit_time(s->fd, to->progress_s, e) : rc;
     if (rc == 0) {
         keepalive_set(s->fd); /* who waits for long hears of a machine that has gone */

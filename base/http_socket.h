@@ -27,8 +27,9 @@ struct http_target {
 /* Append Proxy-Authorization, if @proxy names a user. */
 void http_add_proxy_user(struct buf *out, const struct url *proxy);
 
-/* Connect, within 10 s for each address, and shake hands. E_CONN, E_DENIED, E_PROTO, E_NOMEM: @e
- * reads like Go's client ("dial tcp ...: connect: connection refused"); nothing is open then. */
+/* Connect, within 10 s or a shorter progress_s for each address, and shake hands. E_CONN, E_DENIED,
+ * E_PROTO, E_NOMEM: @e reads like Go's client ("dial tcp ...: connect: connection refused");
+ * nothing is open then. */
 int http_socket_open(struct http_socket *s, const struct http_target *to, struct errmsg *e);
 void http_socket_close(struct http_socket *s);
 

@@ -3,26 +3,30 @@
  *     this process ──► helper: takes the lock, says so, watches it; its end is the lock's end
  *                  └─► the program, once the lock is ours
  *
- * So one place waits for all that may happen, and no request can hold up the news that the lock is
- * lost or that somebody wants an end. */
+ * This process makes no request while the program runs. It reads the time of the last renewal from
+ * shared memory and enforces the lease (kv_lock.h), so a request that hangs cannot delay it. If
+ * this process is killed, the helper kills the program. */
 #include <errno.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
+#include "base/clock_boot.h"
 #include "base/duration.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
 #include "cli/kv_lock.h"
+#include "cli/process_tree.h"
 
-enum { GRACE_MS = 5000, STATUS_CHILD = 2 };
+enum { GRACE_MS = 5000, TICK_MS = 100, STATUS_CHILD = 2 };
 
 struct lock_values {
     const char *n, *monitor_retry, *name, *timeout, *try;
@@ -40,8 +44,8 @@ static const struct flag lock_flags_table[] = {
     {"try", FLAG_STRING, offsetof(struct lock_values, try), "duration",
      "The old name of -timeout."},
     {"monitor-retry", FLAG_STRING, offsetof(struct lock_values, monitor_retry), "number",
-     "How often in turn a server may fail to answer, a second apart, before the lock counts as "
-     "lost; 3 unless given."},
+     "Give up the lock after this many consecutive retries, one second apart, in which every "
+     "address fails. By default, retry until the lease expires."},
     {"pass-stdin", FLAG_BOOL, offsetof(struct lock_values, pass_stdin), NULL,
      "Let the program read our standard input."},
     {"child-exit-code", FLAG_BOOL, offsetof(struct lock_values, child_exit_code), NULL,
@@ -51,13 +55,21 @@ static const struct flag lock_flags_table[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
+/* The memory that this process shares with the helper. */
+struct lock_shared {
+    struct kv_lock_lease lease;
+    _Atomic pid_t program; /* 0: not running */
+};
+
 /* One run. A pid of 0: it does not run. */
 struct lock_run {
     const struct cli_call *call;
     struct kv_lock lock;
     int64_t timeout_ms;
     pid_t helper;
-    pid_t child;
+    pid_t parent; /* of the helper */
+    struct lock_shared *shared;
+    struct process_tree tree;
     int child_status;
     bool ended; /* somebody wants an end */
 };
@@ -77,14 +89,36 @@ static void lock_tell(const struct lock_run *r, const char *text)
 
 /* ---- the helper ---- */
 
-static void help_forever(struct lock_run *r, int out, pid_t parent)
+/* Waits until the parent has died, then kills the program and exits, so that the session expires
+ * and the program does not outlive it. */
+static void *guard_program(void *arg)
+{
+    const struct lock_run *r = arg;
+    sigset_t death;
+    (void)sigemptyset(&death); /* these cannot fail */
+    (void)sigaddset(&death, SIGHUP);
+    while (getppid() == r->parent) {
+        (void)sigwaitinfo(&death, NULL); /* the condition is tested again */
+    }
+    struct process_tree tree = {.program = atomic_load(&r->shared->program)};
+    (void)process_tree_signal(&tree, SIGSTOP); /* so that no process forks during the next pass */
+    (void)process_tree_signal(&tree, SIGKILL);
+    _exit(0);
+}
+
+static void help_forever(struct lock_run *r, int out)
 {
     struct lock_report report = {.rc = 0};
-    sigset_t none;
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* a lock whose owner is gone must end */
-    (void)sigemptyset(&none);               /* cannot fail */
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    if (getppid() == parent) {
+    pthread_t guard;
+    sigset_t blocked;
+    /* Signals for the whole process group must not stop renewals while the program exits. */
+    (void)sigemptyset(&blocked); /* these cannot fail */
+    (void)sigaddset(&blocked, SIGHUP);
+    (void)sigaddset(&blocked, SIGQUIT);
+    (void)sigaddset(&blocked, SIGPIPE);
+    (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
+    (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
+    if (pthread_create(&guard, NULL, guard_program, r) == 0) {
         report.rc = kv_lock_take(&r->lock, r->timeout_ms, &report.why);
         ssize_t n = write(out, &report, sizeof report);
         if (n == (ssize_t)sizeof report && report.rc == 0) {
@@ -98,14 +132,14 @@ static void help_forever(struct lock_run *r, int out, pid_t parent)
 static int start_helper(struct lock_run *r, int *in)
 {
     int ends[2];
-    pid_t parent = getpid();
+    r->parent = getpid();
     if (pipe(ends) != 0) {
         return cli_error("Lock setup failed: %s", strerror(errno));
     }
     r->helper = fork();
     if (r->helper == 0) {
         (void)close(ends[0]); /* the other's */
-        help_forever(r, ends[1], parent);
+        help_forever(r, ends[1]);
     }
     (void)close(ends[1]); /* the helper's */
     *in = ends[0];
@@ -139,30 +173,36 @@ static bool lock_reap(struct lock_run *r)
         any = true;
         if (pid == r->helper) {
             r->helper = 0;
-        } else if (pid == r->child) {
-            r->child = 0;
+        } else if (pid == r->tree.program) {
+            r->tree.program = 0;
+            atomic_store(&r->shared->program, 0);
             r->child_status = status;
         }
     }
     return any;
 }
 
-/* Wait for an end or another signal, @ms at most (-1: for ever), and note what it tells. The signal
- * of an end may have been taken while we waited for the lock, so look before. */
-static void lock_event(struct lock_run *r, const sigset_t *set, int64_t ms)
+/* Waits up to TICK_MS for a process to exit or for a signal. Returns SIGINT or SIGTERM if one was
+ * received, otherwise 0. SIGCHLD may have been consumed earlier, so it reaps before it waits. */
+static int lock_event(struct lock_run *r, const sigset_t *set)
 {
-    const struct timespec t = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+    const struct timespec tick = {.tv_nsec = TICK_MS * 1000000L};
     if (lock_reap(r)) {
-        return;
+        return 0;
     }
-    int sig = ms < 0 ? sigwaitinfo(set, NULL) : sigtimedwait(set, NULL, &t);
-    if (sig == SIGINT || sig == SIGTERM) {
-        r->ended = true;
-        if (r->child > 0) {
-            (void)kill(r->child, sig); /* it may have ended by itself */
-        }
+    int sig = sigtimedwait(set, NULL, &tick);
+    sig = sig == SIGINT || sig == SIGTERM ? sig : 0;
+    r->ended = r->ended || sig != 0;
+    if (sig == SIGINT && r->tree.program > 0) {
+        (void)kill(r->tree.program, sig); /* it may have ended by itself */
     }
     (void)lock_reap(r); /* the caller looks at @r */
+    return sig;
+}
+
+static bool lease_is_older(const struct lock_run *r, uint64_t age_ms)
+{
+    return atomic_load(&r->shared->lease.renewed_ms) + age_ms <= clock_boot_ms();
 }
 
 /* Until the helper has said how it went. Returns 0 when the lock is ours. */
@@ -191,19 +231,20 @@ static int await_lock(struct lock_run *r, const sigset_t *set)
                            n == (ssize_t)sizeof report ? report.why.text : err_text(E_UNKNOWN));
 }
 
-/* End the program: first it is asked to. */
+/* Stops the program and its descendants. SIGKILL follows SIGTERM after the grace period, or earlier
+ * if another holder could start before then. */
 static void end_child(struct lock_run *r, const sigset_t *set)
 {
-    uint64_t end = clock_mono_ms() + GRACE_MS;
-    if (r->child > 0) {
-        (void)kill(r->child, SIGTERM); /* it may have ended by itself */
-    }
-    while (r->child > 0) {
-        uint64_t now = clock_mono_ms();
-        if (now >= end) {
-            (void)kill(r->child, SIGKILL); /* the same */
+    const uint64_t kill_ms = clock_boot_ms() + GRACE_MS;
+    int sig = SIGTERM;
+    while (process_tree_signal(&r->tree, sig) > 0 || r->tree.program > 0) {
+        if (sig != SIGKILL &&
+            (clock_boot_ms() >= kill_ms || lease_is_older(r, KV_LOCK_STOPPED_MS))) {
+            sig = SIGKILL;
+            continue;
         }
-        lock_event(r, set, now >= end ? -1 : (int64_t)(end - now));
+        const int received = lock_event(r, set);
+        sig = sig == SIGKILL ? SIGKILL : received == SIGTERM ? SIGTERM : 0;
     }
 }
 
@@ -219,19 +260,30 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     struct errmsg e;
     char why[64];
     lock_tell(r, "Starting handler\n");
-    if (child_start(&c, &r->child, &e) != 0) {
-        r->child = 0;
+    process_tree_init(&r->tree);
+    int rc = lease_is_older(r, KV_LOCK_LEASE_MS)
+                 ? err_set(&e, E_TIMEOUT, "the lease expired before the program could start")
+                 : child_start(&c, &r->tree.program, &e);
+    if (rc != 0) {
         (void)cli_error("Error starting handler: %s", e.text);
         return STATUS_CHILD;
     }
-    while (r->child > 0 && r->helper > 0 && !r->ended) {
-        lock_event(r, set, -1);
+    atomic_store(&r->shared->program, r->tree.program);
+    bool expired = false;
+    while (r->tree.program > 0 && r->helper > 0 && !r->ended && !expired) {
+        (void)lock_event(r, set); /* it sets r->ended */
+        expired = lease_is_older(r, KV_LOCK_LEASE_MS);
     }
-    bool killed = r->child > 0;
-    if (killed) {
+    const bool killed = r->tree.program > 0;
+    if (killed || r->ended) {
+        /* Print afterwards: a full pipe on standard output must not delay the signals. */
+        end_child(r, set);
         lock_tell(r,
                   r->ended ? "Shutdown triggered, killing child\n" : "Lock lost, killing child\n");
-        end_child(r, set);
+        if (expired) {
+            (void)cli_error("Lock lost: no server renewed the session for %d s",
+                            KV_LOCK_LEASE_MS / 1000);
+        }
     } else {
         lock_tell(r, "Child terminated, releasing lock\n");
     }
@@ -275,7 +327,7 @@ static int lock_setup(struct lock_run *r)
     const struct lock_values *v = r->call->values;
     const char *timeout = v->timeout != NULL ? v->timeout : v->try;
     int64_t ns = 0;
-    r->lock = (struct kv_lock){.client = r->call->client, .n = 1, .retries = 3};
+    r->lock = (struct kv_lock){.client = r->call->client, .n = 1, .retries = UINT64_MAX};
     if (!lock_number(v->n, &r->lock.n) || r->lock.n == 0 || r->lock.n > INT32_MAX) {
         return cli_error("Lock holder limit must be positive");
     }
@@ -329,9 +381,19 @@ static int lock_run(struct cli_call *call)
     (void)sigaddset(&set, SIGCHLD);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
-    if (lock_setup(&r) != 0 || open_lock(&r) != 0) {
+    if (lock_setup(&r) != 0) {
         return 1;
     }
+    r.shared =
+        mmap(NULL, sizeof *r.shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (r.shared == MAP_FAILED) {
+        return cli_error("Lock setup failed: %s", strerror(errno));
+    }
+    r.lock.lease = &r.shared->lease; /* mapped until the process exits */
+    if (open_lock(&r) != 0) {
+        return 1;
+    }
+    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, waitpid() reports no exit */
     (void)sigprocmask(SIG_BLOCK, &set, NULL);
     lock_tell(&r, "Attempting lock acquisition\n");
     int status = await_lock(&r, &set);
@@ -353,10 +415,13 @@ const struct cli_command cli_lock = {
     .args = "[options] PREFIX PROGRAM...",
     .synopsis = "Execute a command holding a lock",
     .help =
-        "Waits for the lock at the key PREFIX/.lock, runs the program while it is held, and gives "
-        "it back. When the lock is lost the program gets SIGTERM, and 5 seconds later SIGKILL. "
-        "CONSUL_LOCK_HELD=true is in its environment. Consul's own command can wait for the same "
-        "lock.",
+        "Acquires the lock at the key PREFIX/.lock, runs the program, and releases the lock. If "
+        "the "
+        "lock is lost, or no server has renewed the session for 14 seconds, the program and its "
+        "descendants receive SIGTERM, and SIGKILL at most 5 seconds later. The lock delay of 20 "
+        "seconds keeps other holders out until then. With several addresses in -http-addr, the "
+        "lock survives the failure of a server. The program's environment contains "
+        "CONSUL_LOCK_HELD=true. Consul's own command can wait for the same lock.",
     .flags = lock_flags_table,
     .values_size = sizeof(struct lock_values),
     .http = true,

@@ -1,0 +1,30 @@
+/* Signals for a program and the processes that it has started.
+ *
+ * The program stays in the caller's process group, so that terminals and supervisors reach both.
+ * Its descendants are therefore found in /proc. A descendant that has started its own session, as
+ * daemons do, is not part of the tree. Without /proc, the tree is only the program. */
+#ifndef CLI_PROCESS_TREE_H_
+#define CLI_PROCESS_TREE_H_
+
+#include <stddef.h>
+#include <sys/types.h>
+
+enum { PROCESS_TREE_UNRELATED_MAX = 64 };
+
+struct process_tree {
+    pid_t program; /* set by the caller; 0 before the start and after the program was reaped */
+    /* private */
+    pid_t adopter; /* the process that inherits the program's orphans; 0: unknown */
+    pid_t unrelated[PROCESS_TREE_UNRELATED_MAX]; /* children of the adopter before the start */
+    size_t unrelated_count;
+    pid_t own_session; /* the session that the program has started, if any */
+};
+
+/* Makes the calling process inherit orphaned descendants, so that they stay in the tree. Call it
+ * before starting the program. A tree that is only zeroed does not contain orphans. */
+void process_tree_init(struct process_tree *tree);
+
+/* Sends @signal, which may be 0, to each running process. Returns how many accepted it. */
+size_t process_tree_signal(struct process_tree *tree, int signal);
+
+#endif

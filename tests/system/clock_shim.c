@@ -1,0 +1,33 @@
+/* A preloaded library that shifts two clocks by the seconds in the file SHIM_CLOCKS: first the wall
+ * clock, then CLOCK_BOOTTIME. A jump of the second is how a process observes a suspension. */
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+static const volatile int64_t *offsets_s;
+
+__attribute__((constructor)) static void map_offsets(void)
+{
+    const char *path = getenv("SHIM_CLOCKS");
+    const int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    void *mapped = mmap(NULL, 2 * sizeof *offsets_s, PROT_READ, MAP_SHARED, fd, 0);
+    if (mapped == MAP_FAILED) {
+        abort();
+    }
+    offsets_s = mapped;
+    (void)close(fd); /* the mapping remains */
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int clock_gettime(clockid_t clock, struct timespec *now)
+{
+    const int rc = (int)syscall(SYS_clock_gettime, clock, now);
+    if (rc == 0 && offsets_s != NULL && (clock == CLOCK_REALTIME || clock == CLOCK_BOOTTIME)) {
+        now->tv_sec += offsets_s[clock == CLOCK_BOOTTIME];
+    }
+    return rc;
+}

@@ -1,0 +1,26 @@
+"""Controls the clocks of processes that preload clock_shim.c."""
+
+import os
+import struct
+import subprocess
+from pathlib import Path
+
+
+class Clocks:
+    """Add self.env to the environment of a process, and call shift() while it runs."""
+
+    def __init__(self, directory):
+        library, self.control = directory / "clock_shim.so", directory / "clocks"
+        source = Path(__file__).with_suffix(".c")
+        command = ["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source]
+        subprocess.run(command, check=True)
+        self.control.write_bytes(bytes(16))
+        self.env = {
+            "LD_PRELOAD": str(library),
+            "SHIM_CLOCKS": str(self.control),
+            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+        }
+
+    def shift(self, wall_s=0, suspended_s=0):
+        with self.control.open("r+b") as control:
+            control.write(struct.pack("=qq", wall_s, suspended_s))
