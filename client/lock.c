@@ -2,9 +2,13 @@
  * registry server that it was made at.
  *
  * Getting it goes on in the caller's thread: try, wait for the key to change, renew the session,
- * try again. Keeping it is a task that by turns renews the session and waits, for a third of the
- * TTL, until the key changes. The lock counts as lost when the last renewal that succeeded was sent
- * a TTL ago: the registry, which got it later, still holds it then. */
+ * try again. Keeping it is a task that alternately renews the session and waits for a change of the
+ * key.
+ *
+ * A successful renewal proves only that the session existed when the request was sent: an operator
+ * or the removal of its node can invalidate it at any later time. Another client can acquire the
+ * key one lock delay after that. The lease therefore starts when the renewal is sent, and is one
+ * second shorter than the lock delay. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +18,7 @@
 #include <jansson.h>
 
 #include "base/clock.h"
+#include "base/clock_boot.h"
 #include "base/list.h"
 #include "client/call.h"
 #include "client/client.h"
@@ -21,7 +26,13 @@
 #include "client/follow.h"
 #include "client/values.h"
 
-enum { TTL_MS = 15000, WAIT_MS = TTL_MS / 3, SESSION_SIZE = 64, DELAY_MS = 1000 };
+enum {
+    LEASE_MS = 14000,
+    WAIT_MS = 3000, /* between renewals; the rest of the lease covers three servers that hang */
+    RETRY_MAX_MS = 500,
+    DELAY_MS = 1000,
+    SESSION_SIZE = 64,
+};
 
 /* By this mark Consul's own clients know their locks, and refuse others. */
 static const char flags[] = "3304740253564472344";
@@ -36,8 +47,9 @@ struct rollcall_lock {
     atomic_bool lost;
     bool renewing; /* the request under way, else it waits for a change */
     struct follow follow;
-    uint64_t asked_ms;
-    uint64_t held_until_ms;
+    uint64_t asked_ms;           /* by clock_boot_ms(), as the next */
+    _Atomic uint64_t renewed_ms; /* when the last successful renewal was sent */
+    atomic_bool expired;         /* once set, a late response does not revive the lease */
 };
 
 static struct rollcall_lock *lock_of(struct task *t)
@@ -47,8 +59,18 @@ static struct rollcall_lock *lock_of(struct task *t)
 
 /* ---- keeping it ---- */
 
+/* Any thread. */
+static bool lease_has_expired(struct rollcall_lock *l)
+{
+    if (atomic_load(&l->renewed_ms) + LEASE_MS <= clock_boot_ms()) {
+        atomic_store(&l->expired, true);
+    }
+    return atomic_load(&l->expired);
+}
+
 static void lose(struct rollcall_lock *l, const char *why)
 {
+    l->task.lease_end_ms = 0;
     l->task.due_ms = TASK_RESTS;
     if (!atomic_exchange(&l->lost, true)) {
         loop_log(l->task.loop, "lost the lock %s: %s", l->key, why);
@@ -60,25 +82,31 @@ static void lose(struct rollcall_lock *l, const char *why)
     }
 }
 
+static bool lose_if_expired(struct rollcall_lock *l)
+{
+    const bool expired = lease_has_expired(l);
+    if (expired) {
+        lose(l, "no server has renewed it in time");
+    }
+    return expired;
+}
+
 static bool ask(struct task *t, const struct server *to, struct request *r, uint64_t now_ms)
 {
     struct rollcall_lock *l = lock_of(t);
     (void)to; /* any will do */
-    if (now_ms >= l->held_until_ms) {
-        lose(l, "no server has renewed it in time");
+    if (lose_if_expired(l)) {
         return false;
     }
-    uint64_t renew_at_ms = l->held_until_ms - TTL_MS + WAIT_MS;
-    l->asked_ms = now_ms;
-    l->renewing = now_ms >= renew_at_ms;
+    const uint64_t renew_at_ms = atomic_load(&l->renewed_ms) + WAIT_MS;
+    l->asked_ms = clock_boot_ms();
+    l->renewing = l->asked_ms >= renew_at_ms;
     if (l->renewing) {
         request_init(r, "PUT", "/v1/session/renew/", l->session);
     } else {
         request_init(r, "GET", "/v1/kv/", l->key);
-        follow_ask(&l->follow, r, (uint32_t)(renew_at_ms - now_ms), now_ms);
+        follow_ask(&l->follow, r, (uint32_t)(renew_at_ms - l->asked_ms), now_ms);
     }
-    uint64_t left = l->held_until_ms - now_ms;
-    r->limit_ms = r->limit_ms < left ? r->limit_ms : (uint32_t)left;
     return true;
 }
 
@@ -99,11 +127,17 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     if (answer_is_trouble(a)) {
         return false;
     }
+    if (lose_if_expired(l)) {
+        return true;
+    }
     if (l->renewing && a->status == 404) {
         lose(l, "its session has ended");
+    } else if (l->renewing && a->status == 200) {
+        atomic_store(&l->renewed_ms, l->asked_ms);
+        t->lease_end_ms = l->asked_ms + LEASE_MS;
+        t->due_ms = now_ms;
     } else if (l->renewing) {
-        l->held_until_ms = a->status == 200 ? l->asked_ms + TTL_MS : l->held_until_ms;
-        t->due_ms = a->status == 200 ? now_ms : now_ms + DELAY_MS;
+        t->due_ms = now_ms + DELAY_MS;
     } else if (!is_ours(l, a)) {
         lose(l, "the key is not held by it any more");
     } else {
@@ -117,8 +151,9 @@ static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
     struct rollcall_lock *l = lock_of(t);
     (void)code;
     (void)why;
-    (void)now_ms;
-    t->due_ms = t->due_ms < l->held_until_ms ? t->due_ms : l->held_until_ms;
+    if (!lose_if_expired(l) && t->due_ms > now_ms + RETRY_MAX_MS) {
+        t->due_ms = now_ms + RETRY_MAX_MS;
+    }
 }
 
 static void end(struct task *t)
@@ -143,7 +178,7 @@ static int make_session(struct rollcall_lock *l, struct rollcall_error *e)
     buf_add_str(&r.body,
                 "{\"Name\":\"librollcall\",\"TTL\":\"15s\",\"LockDelay\":\"15s\","
                 "\"Behavior\":\"release\",\"Checks\":[],\"NodeChecks\":[]}");
-    l->held_until_ms = clock_mono_ms() + TTL_MS;
+    atomic_store(&l->renewed_ms, clock_boot_ms());
     int rc = call(&l->client->loop, &r, client_until(l->client), &a, e);
     if (rc != 0) {
         return rc;
@@ -222,6 +257,16 @@ static int wait_free(struct rollcall_lock *l, uint64_t wait_ms, struct rollcall_
     return 0;
 }
 
+static int renew(struct rollcall_lock *l, struct rollcall_error *e)
+{
+    const uint64_t sent_ms = clock_boot_ms();
+    int rc = tell(l, "/v1/session/renew/", l->session, e);
+    if (rc == 0) {
+        atomic_store(&l->renewed_ms, sent_ms);
+    }
+    return rc;
+}
+
 static int get_lock(struct rollcall_lock *l,
                     const char *value,
                     uint32_t wait_ms,
@@ -235,12 +280,10 @@ static int get_lock(struct rollcall_lock *l,
             return rc;
         }
         rc = wait_free(l, until - now, e);
-        uint64_t asked = clock_mono_ms();
-        rc = rc == 0 ? tell(l, "/v1/session/renew/", l->session, e) : rc;
+        rc = rc == 0 ? renew(l, e) : rc;
         if (rc != 0) {
             return rc;
         }
-        l->held_until_ms = asked + TTL_MS;
     }
 }
 
@@ -272,6 +315,14 @@ int rollcall_lock(struct rollcall *c,
     rc = l->key == NULL ? fail(e, ROLLCALL_ENOMEM, "out of memory") : make_session(l, e);
     if (rc == 0) {
         rc = get_lock(l, value, wait_ms, e);
+        /* A slow acquisition must not return a lease that is about to expire. */
+        if (rc == 0 && clock_boot_ms() - atomic_load(&l->renewed_ms) >= LEASE_MS / 2) {
+            rc = renew(l, e);
+        }
+        if (rc == 0 && lease_has_expired(l)) {
+            rc = fail(e, ROLLCALL_ETIMEOUT, "the lease on %s expired during its acquisition", key);
+        }
+        l->task.lease_end_ms = atomic_load(&l->renewed_ms) + LEASE_MS;
         l->follow = (struct follow){.index = 0};
         rc = rc == 0 ? task_start(&c->loop, &l->task, e) : rc;
         if (rc != 0) {
@@ -288,7 +339,7 @@ int rollcall_lock(struct rollcall *c,
 
 bool rollcall_locked(struct rollcall_lock *l)
 {
-    return !atomic_load(&l->lost);
+    return !atomic_load(&l->lost) && !lease_has_expired(l);
 }
 
 void rollcall_unlock(struct rollcall_lock *l)

@@ -16,12 +16,13 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/clock_boot.h"
 #include "base/tls_identity.h"
 #include "client/exit.h"
 #include "client/fail.h"
 #include "client/thread.h"
 
-enum { REST_FIRST_MS = 50, REST_MAX_MS = 10000 };
+enum { REST_FIRST_MS = 50, REST_MAX_MS = 10000, LEASE_TICK_MS = 200 };
 
 static struct task *task_of(struct list *link)
 {
@@ -290,6 +291,22 @@ static void let_go(struct loop *l)
     }
 }
 
+/* Makes @t due if its lease has expired. The timeout of poll() does not include the time for which
+ * the machine is suspended, so *@next_ms is kept near. */
+static void watch_lease(struct task *t, uint64_t now_ms, uint64_t *next_ms)
+{
+    if (t->lease_end_ms == 0) {
+        return;
+    }
+    if (clock_boot_ms() >= t->lease_end_ms) {
+        if (t->busy) {
+            finish(t);
+        }
+        t->due_ms = 0;
+    }
+    *next_ms = now_ms + LEASE_TICK_MS < *next_ms ? now_ms + LEASE_TICK_MS : *next_ms;
+}
+
 /* Fill l->polls; returns how many there are. @next_ms becomes the time of what comes next. */
 static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *next_ms)
 {
@@ -297,6 +314,7 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
     l->polls[n++] = (struct pollfd){.fd = l->wake, .events = POLLIN};
     for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
         struct task *t = task_of(i);
+        watch_lease(t, now_ms, next_ms);
         if (!t->busy && !t->closing && t->due_ms <= now_ms) {
             begin(l, t, now_ms);
         }

@@ -51,9 +51,11 @@ struct task {
     struct loop *loop;
     uint64_t due_ms; /* when to ask, by clock_mono_ms(); TASK_RESTS: not before task_poke() */
     bool closing;    /* set by hooks, or task_close(): the loop lets go of it */
+    /* By clock_boot_ms(); 0: none. From then on the task is due, even if a request is under way. */
+    uint64_t lease_end_ms;
+    unsigned failures; /* consecutive; hooks only read it */
     /* private */
     struct list link;
-    unsigned failures; /* in a row */
     struct exchange x;
     bool busy;   /* an exchange goes on */
     bool parked; /* one that may take long */

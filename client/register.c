@@ -21,7 +21,7 @@
 #include "client/service.h"
 #include "client/thread.h"
 
-enum { LOOK_MS = 10000, REFUSED_MS = 10000, NOTE_SIZE = 256 };
+enum { LOOK_MS = 10000, RETRY_MAX_MS = 1000, REFUSED_MS = 10000, NOTE_SIZE = 256 };
 
 enum state { ABSENT, PRESENT, LEAVING };
 
@@ -37,6 +37,8 @@ struct rollcall_registration {
     bool refused;
     struct rollcall_error trouble; /* the last one, until it is registered */
     uint64_t leave_by_ms;
+    uint64_t asked_ms;     /* when the request under way was sent */
+    uint64_t ttl_until_ms; /* when the TTL expires at the earliest */
 };
 
 static struct rollcall_registration *registration_of(struct task *t)
@@ -78,6 +80,16 @@ static void find_own_address(const struct server *to, char out[INET6_ADDRSTRLEN]
 
 /* ---- the task ---- */
 
+/* Returns how long one server may take. Two thirds of the TTL remain when a heartbeat is due, which
+ * must cover three servers that hang. If all servers have failed, they may only be slow. */
+static uint32_t beat_limit_ms(const struct rollcall_registration *r)
+{
+    const unsigned servers = servers_count(&r->task.loop->servers);
+    const uint32_t limit_ms =
+        servers > 1 && r->task.failures < servers ? beat_ms(r) / 2 : beat_ms(r);
+    return limit_ms < REQUEST_TRY_MS ? limit_ms : REQUEST_TRY_MS;
+}
+
 static void ask_to_beat(const struct rollcall_registration *r, struct request *out)
 {
     if (r->service.ttl_ms == 0) {
@@ -85,7 +97,7 @@ static void ask_to_beat(const struct rollcall_registration *r, struct request *o
         return;
     }
     request_init(out, "PUT", "/v1/agent/check/update/", r->service.ttl_check);
-    out->limit_ms = beat_ms(r) < REQUEST_TRY_MS ? beat_ms(r) : REQUEST_TRY_MS;
+    out->limit_ms = beat_limit_ms(r);
     json_t *body = json_pack("{s:s, s:s}", "Status", r->status, "Output", r->note);
     char *text = json_dumps(body, JSON_COMPACT);
     buf_add_str(&out->body, text != NULL ? text : "");
@@ -97,7 +109,7 @@ static void ask_to_beat(const struct rollcall_registration *r, struct request *o
 static bool ask(struct task *t, const struct server *to, struct request *out, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
-    (void)now_ms;
+    r->asked_ms = now_ms;
     r->asked = r->state;
     switch (r->state) {
         case ABSENT:
@@ -163,6 +175,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     } else {
         bool news = r->state == ABSENT;
         r->state = PRESENT;
+        r->ttl_until_ms = r->asked_ms + r->service.ttl_ms;
         r->refused = false;
         if (news) {
             loop_log(t->loop, "registered %s", r->service.id);
@@ -182,6 +195,9 @@ static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
         loop_log(t->loop, "%s could not be deregistered: %s", r->service.id, why);
     }
     uint64_t latest = r->state == LEAVING ? r->leave_by_ms : now_ms + beat_ms(r);
+    if (now_ms < r->ttl_until_ms && latest > now_ms + RETRY_MAX_MS) {
+        latest = now_ms + RETRY_MAX_MS; /* do not back off while a heartbeat can still be in time */
+    }
     t->due_ms = t->due_ms < latest ? t->due_ms : latest;
 }
 

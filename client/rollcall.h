@@ -294,7 +294,9 @@ struct rollcall_lock;
 /* Hold @key alone among all clients, with @value (may be NULL) as its content, and keep it: the
  * lock is renewed in the background. Waits for it @wait_ms at most (0: one try).
  * @lost (may be NULL) is called once if the lock is gone without rollcall_unlock(): an operator
- * took it away, or no server was reached for 15 s. Others get it 15 s later at the earliest.
+ * took it away, or the last successful renewal was sent 14 s ago. Unless an operator deletes or
+ * releases the key, another client acquires it 15 s after that renewal at the earliest, and 45 s
+ * after it if the session expires by its TTL.
  * *@l ends with rollcall_unlock(), or with the client.
  * ROLLCALL_ECONFLICT: somebody else has it. ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED. */
 ROLLCALL_API int rollcall_lock(struct rollcall *c,
@@ -306,7 +308,8 @@ ROLLCALL_API int rollcall_lock(struct rollcall *c,
                                struct rollcall_lock **l,
                                struct rollcall_error *e);
 
-/* True until the lock is lost. */
+/* Returns true until the lock is lost. It reads a clock that includes suspension, so the result is
+ * correct even if @lost has not run yet. Call it before each step of the protected work. */
 ROLLCALL_API bool rollcall_locked(struct rollcall_lock *l);
 
 /* Release @l (may be NULL) and end it. Waits timeout_ms at most. In a callback it does not wait,
