@@ -15,6 +15,7 @@
 #include "registry/place.h"
 #include "registry/rows.h"
 #include "registry/session_parts.h"
+#include "registry/superseded.h"
 #include "registry/sweep.h"
 #include "registry/warmup.h"
 
@@ -140,6 +141,7 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
         }
         owner_forget_service(r, &s);
         departed_note(r, &s);
+        superseded_forget(r, &s);
         rows_drop_service(r, &s);
         announce_service(r, s.name, reg_list_count(s.tags) > 0);
         index_bump(r, REG_W_NODE, node);
@@ -471,7 +473,7 @@ static bool is_from_registrar(const struct reg *r, const struct reg_register *c)
 static void register_all(struct reg *r, const struct reg_register *c, struct reg_result *out)
 {
     if (!node_allowed(r, c, out) || !checks_allowed(r, c, out) || !ids_free(r, c, out) ||
-        !owned_ids_free(r, c, out)) {
+        !owned_ids_free(r, c, out) || !superseded_replace(r, c, out)) {
         return;
     }
     bool by_server = (c->flags & REG_REG_SERVICE) != 0 && c->service.origin == REG_ORIGIN_SYSTEM;
@@ -487,6 +489,7 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
             owned_take(r, c->node.name, &c->service);
         }
         register_service(r, c->node.name, &c->service);
+        superseded_note_registration(r, c->node.name, c->service.id);
         if (is_from_registrar(r, c)) {
             departed_note_registrar(r, c->service.id);
         }

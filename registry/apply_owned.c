@@ -7,6 +7,7 @@
 #include "registry/place.h"
 #include "registry/rows.h"
 #include "registry/session_parts.h"
+#include "registry/superseded.h"
 #include "registry/sweep.h"
 #include "registry/warmup.h"
 
@@ -148,11 +149,14 @@ bool owned_went(struct reg *r, struct slice node, const struct reg_service *s, s
 
 /* ---- ids that leave out the host ---- */
 
-static bool is_elsewhere(struct reg *r, struct slice node, struct slice id, struct slice address)
+static bool is_elsewhere(struct reg *r,
+                         struct slice node,
+                         struct slice id,
+                         const struct reg_register *c)
 {
     struct reg_service s;
     return rows_find_service(r, node, id, &s) && s.origin == REG_ORIGIN_CLUSTER &&
-           !reg_same_ip(s.address, address);
+           !reg_same_ip(s.address, c->service.address) && !superseded_by(r, c, &s);
 }
 
 bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_result *out)
@@ -166,13 +170,13 @@ bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_resu
     rows_server_nodes(r, &hosts);
     struct rd it = rd_of(buf_slice(&hosts));
     while (taken.len == 0 && rd_left(&it) > 0) {
-        if (is_elsewhere(r, rd_bytes(&it), c->service.id, c->service.address)) {
+        if (is_elsewhere(r, rd_bytes(&it), c->service.id, c)) {
             taken = c->service.id;
         }
     }
     for (unsigned i = 0; taken.len == 0 && i < c->n_checks; i++) {
         if (rows_find_check(r, c->node.name, c->checks[i].check_id, &k) &&
-            is_elsewhere(r, c->node.name, k.service_id, c->service.address)) {
+            is_elsewhere(r, c->node.name, k.service_id, c)) {
             taken = c->checks[i].check_id;
         }
     }

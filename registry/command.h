@@ -78,6 +78,7 @@ enum reg_command_type {
     REG_CMD_REHOME = 24,        /* the instances of a dead server move: registry/owned.h */
     REG_CMD_MOVE = 25,          /* one instance moves to another server: registry/move.h */
     REG_CMD_UPTIME = 26,        /* advances the deregistration timers: registry/uptime.h */
+    REG_CMD_SUPERSEDE = 28,     /* remove a stale entry of an ID: registry/superseded.h */
     REG_CMD_AUTOPILOT = 32,     /* registry/autopilot.h */
     REG_CMD_STATE_HASH,         /* what the leader's state is: registry/statehash.h */
     REG_CMD_ACL,                /* tokens, policies and the like: registry/acl_object.h */
@@ -106,7 +107,11 @@ enum {
     REG_REG_OWN_IDS = 1024,
     /* The sender is the instance's own host, not a registrar (departed.h). REG_REG_OWN_IDS implies
      * this. Older servers ignore the flag. */
-    REG_REG_BY_HOST = 2048
+    REG_REG_BY_HOST = 2048,
+    /* Replace the cluster-owned entries that have this ID at other addresses (superseded.h). */
+    REG_REG_UNIQUE_ID = 1 << 16,
+    /* The sender is at the address of a replaced entry, and must keep its access to the ID. */
+    REG_REG_BY_OLD_HOST = 1 << 17
 };
 
 /* The result's `ok` is false when there was more to do than one command may, and some of it is

@@ -53,6 +53,8 @@ int reg_decode(struct reg_decoded *d, uint8_t type, struct slice body)
             return reg_rehome_decode(body, &d->rehome);
         case REG_CMD_HISTORY:
             return reg_history_op_decode(body, &d->history);
+        case REG_CMD_SUPERSEDE:
+            return reg_supersede_decode(body, &d->supersede);
         case REG_CMD_AUTOPILOT:
             return reg_autopilot_op_decode(body, &d->autopilot);
         case REG_CMD_STATE_HASH:
@@ -241,7 +243,7 @@ static bool is_for_leaders(const struct reg_decoded *d)
 {
     return d->type == REG_CMD_STATE_HASH || d->type == REG_CMD_REHOME ||
            (d->type == REG_CMD_HISTORY && d->history.verb == REG_HISTORY_FORGET) ||
-           (d->type == REG_CMD_ACL && replaces_salt(&d->acl));
+           (d->type == REG_CMD_ACL && replaces_salt(&d->acl)) || d->type == REG_CMD_SUPERSEDE;
 }
 
 int reg_command_vet(struct reg_decoded *d, struct slice command, struct errmsg *e)

@@ -16,6 +16,7 @@
 #include "registry/owned.h"
 #include "registry/prepared.h"
 #include "registry/statehash.h"
+#include "registry/superseded.h"
 
 struct reg_decoded {
     uint8_t type; /* enum reg_command_type: it tells which of these is meant */
@@ -33,6 +34,7 @@ struct reg_decoded {
         struct reg_move move;
         uint32_t uptime_step_max_ms;
         struct reg_autopilot_op autopilot;
+        struct reg_supersede supersede;
         struct state_claim claim;
         struct reg_acl_op acl;
         struct reg_history_op history;

@@ -4,9 +4,8 @@
  *     "departed-queue", BE u64 sequence -> the key of the record
  *     "departed-count"                -> u64 next sequence, u64 records
  *
- * The queue orders the records by the time of their last write, for expiry and eviction. No
- * tombstone is written while its ID has a mark, so a mark outlives the tombstones that it
- * overrides.
+ * The queue orders the records by the time of their last write, for expiry and eviction. A mark
+ * overrides only earlier tombstones, so it outlives them.
  *
  * No command's result depends on these rows. They are therefore not part of the state hash, and a
  * server that ran an older version for a while only lacks the records of that time. */
@@ -261,6 +260,18 @@ void departed_note_registrar(struct reg *r, struct slice id)
     }
 }
 
+void departed_note_replaced(struct reg *r, const struct reg_service *s, bool by_registrar)
+{
+    struct key k;
+    const struct slice id = reg_owned_said(s->id, s->address);
+    if (by_registrar) { /* first, so that this registration does not override the tombstone */
+        departed_put(r, mark_key(&k, id));
+    }
+    if (tombstone_key(&k, id, s->address)) {
+        departed_put(r, key_slice(&k));
+    }
+}
+
 void departed_expire(struct reg *r)
 {
     struct key key;
@@ -283,6 +294,14 @@ void departed_expire(struct reg *r)
 bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct slice id)
 {
     struct key k;
-    return tombstone_key(&k, id, address) && departed_holds(r, tx, key_slice(&k)) &&
-           !departed_holds(r, tx, mark_key(&k, id));
+    struct record tombstone;
+    struct record mark;
+    if (!tombstone_key(&k, id, address) || !departed_holds(r, tx, key_slice(&k))) {
+        return false;
+    }
+    (void)record_find(tx, key_slice(&k), &tombstone); /* sequence 0 if it is only in memory */
+    if (record_find(tx, mark_key(&k, id), &mark)) {
+        return tombstone.sequence > mark.sequence;
+    }
+    return !memory_has(&r->departed, key_slice(&k));
 }

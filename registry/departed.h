@@ -8,7 +8,8 @@
  *
  * - A tombstone (address, ID) is written when a cluster-owned instance is removed.
  * - A registrar mark (ID) is written when a client registers the ID for another address than its
- *   own. It overrides all tombstones of that ID, because the registrar's host may have one.
+ *   own. It overrides earlier tombstones of that ID, because the registrar's host may have one.
+ *   While the mark exists, only the replacement of a unique ID writes a tombstone.
  *
  * From REG_RULES_DEPARTED on, the records are part of the replicated state. A record expires
  * DEPARTED_RETENTION_NS after it was last written, by the log clock. Beyond DEPARTED_MAX records
@@ -49,6 +50,9 @@ struct departed {
 void departed_note(struct reg *r, const struct reg_service *s);
 /* Writes a registrar mark for @id. Writer thread, within an entry. */
 void departed_note_registrar(struct reg *r, struct slice id);
+/* Writes a tombstone for @s, which a registration with a unique ID has replaced. It takes
+ * precedence over the current registrar mark. Writer thread, within an entry. */
+void departed_note_replaced(struct reg *r, const struct reg_service *s, bool by_registrar);
 /* Removes expired records. Writer thread, once for each entry. */
 void departed_expire(struct reg *r);
 /* Returns true if the host at @address has a tombstone for @id that no registrar mark overrides.

@@ -233,6 +233,78 @@ void reg_owned_ids_apart(struct reg_reader *rd, struct slice id, struct buf *ids
     each_apart(rd, id, ids, add_apart_id);
 }
 
+/* The matches of a search that stops at the second one. */
+struct sole {
+    unsigned count;
+    struct reg_service service;
+    struct reg_check check;
+};
+
+static bool count_services(struct reg_reader *rd, struct slice node, const struct look *l)
+{
+    struct sole *sole = l->out;
+    struct reg_iter it;
+    struct reg_service s;
+    reg_node_services_like(rd, &it, node, l->apart);
+    while (sole->count < 2 && apart_next(&it, l, &s)) {
+        sole->service = s;
+        sole->count++;
+    }
+    reg_iter_end(&it);
+    return sole->count > 1;
+}
+
+static bool count_checks(struct reg_reader *rd, struct slice node, const struct look *l)
+{
+    struct sole *sole = l->out;
+    struct reg_iter it;
+    struct reg_check c;
+    struct reg_service s;
+    reg_node_checks_like(rd, &it, node, l->apart);
+    while (sole->count < 2 && reg_checks_next(&it, &c)) {
+        /* The suffix of a check also separates different instances that use one check ID. */
+        if (reg_origin_is_agent(c.origin) && reg_service_find(rd, node, c.service_id, &s) &&
+            s.origin == REG_ORIGIN_CLUSTER && reg_owned_said(s.id, s.address).len < s.id.len &&
+            reg_same_ip(slice_from(c.check_id, l->apart.len), s.address)) {
+            sole->check = c;
+            sole->count++;
+        }
+    }
+    reg_iter_end(&it);
+    return sole->count > 1;
+}
+
+static bool find_sole(struct reg_reader *rd,
+                      struct slice id,
+                      bool (*count)(struct reg_reader *rd, struct slice node, const struct look *l),
+                      struct sole *sole)
+{
+    char prefix[REG_NAME_MAX];
+    if (id.len == 0 || id.len >= sizeof prefix) {
+        return false;
+    }
+    memcpy(prefix, id.p, id.len);
+    prefix[id.len] = '@';
+    const struct look l = {.apart = slice_of(prefix, id.len + 1), .out = sole};
+    return !find_host(rd, count, &l) && sole->count == 1;
+}
+
+bool reg_owned_find_sole(struct reg_reader *rd, struct slice id, struct reg_service *out)
+{
+    struct sole sole = {.count = 0};
+    const bool found = find_sole(rd, id, count_services, &sole);
+    *out = sole.service;
+    return found;
+}
+
+bool reg_owned_find_sole_check(struct reg_reader *rd, struct slice id, struct reg_check *out)
+{
+    struct sole sole = {.count = 0};
+    const bool found = find_sole(rd, id, count_checks, &sole);
+    *out = sole.check;
+    return found;
+}
+
 /* Likewise. */
 static bool add_rival(struct reg_reader *rd, struct slice node, const struct look *l)
 {

@@ -80,6 +80,11 @@ bool reg_owned_find_other(struct reg_reader *rd,
                           struct slice id,
                           struct reg_service *out);
 
+/* Finds the instance, or the check, that is listed as @id with an address suffix. Returns false if
+ * there is none or more than one. */
+bool reg_owned_find_sole(struct reg_reader *rd, struct slice id, struct reg_service *out);
+bool reg_owned_find_sole_check(struct reg_reader *rd, struct slice id, struct reg_check *out);
+
 /* The cluster-owned instance with this id, wherever it lives; of several (other addresses) that of
  * the first host by name which @writer may write, so that nobody can put one in another's way; else
  * the first. @writer may be NULL. */

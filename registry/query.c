@@ -318,6 +318,16 @@ void reg_node_checks(struct reg_reader *rd, struct reg_iter *it, struct slice no
     range_name(rd, it, T_CHECKS, node);
 }
 
+void reg_node_checks_like(struct reg_reader *rd,
+                          struct reg_iter *it,
+                          struct slice node,
+                          struct slice id)
+{
+    struct key k;
+    pair_key(&k, node, id);
+    range(rd, it, T_CHECKS, &k);
+}
+
 void reg_instance_checks(struct reg_reader *rd,
                          struct reg_iter *it,
                          struct slice node,

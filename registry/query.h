@@ -77,6 +77,11 @@ void reg_all_instances(struct reg_reader *rd, struct reg_iter *it);
 
 /* All checks on a node; then only those of one service id ("" = of the node itself). */
 void reg_node_checks(struct reg_reader *rd, struct reg_iter *it, struct slice node);
+/* Only the checks whose ID begins with @id, which is short. */
+void reg_node_checks_like(struct reg_reader *rd,
+                          struct reg_iter *it,
+                          struct slice node,
+                          struct slice id);
 void reg_instance_checks(struct reg_reader *rd,
                          struct reg_iter *it,
                          struct slice node,

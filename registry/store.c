@@ -241,6 +241,9 @@ static void apply_decoded(struct reg *r, const struct reg_decoded *c, struct reg
         case REG_CMD_COORD:
             apply_coord(r, &c->coord, out);
             break;
+        case REG_CMD_SUPERSEDE:
+            apply_supersede(r, &c->supersede, out);
+            break;
         case REG_CMD_AUTOPILOT:
             apply_autopilot(r, &c->autopilot, out);
             break;

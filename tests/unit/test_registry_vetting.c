@@ -11,6 +11,7 @@
 
 #include "base/rand.h"
 #include "registry/decoded.h"
+#include "registry/superseded.h"
 #include "tests/support/store.h"
 
 #define UUID "11111111-2222-3333-4444-555555555555"
@@ -187,6 +188,8 @@ static void what_only_leaders_write_or_clients_may_not_is_refused(void **state)
     payload[sizeof payload - 1] = '\0';
     reg_command_rehome(&b, &(struct reg_rehome){.node = SLICE_LIT("n1")});
     expect("instances move", &b, E_DENIED);
+    reg_command_supersede(&b, &(struct reg_supersede){.node = SLICE_LIT("n1")});
+    expect("a superseded instance is removed", &b, E_DENIED);
     put_system(&b, REG_ACL_UPDATE, "system", "short");
     expect("another salt", &b, E_DENIED);
     put_service(&b, long_name, "web-1", "web");
