@@ -133,6 +133,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .route_imports = c->route_imports,
         .cluster_owned = strcmp(c->registration_scope, "node") != 0,
         .lists_by_host = strcmp(c->registration_scope, "host") == 0,
+        .unique_service_ids = c->unique_service_ids,
         .txn_body_max = (uint64_t)c->txn_body_max,
         .session_ttl_min_ns = c->session_ttl_min_ns,
         .reap_min_ns = c->check_deregister_min_ns,

@@ -5,6 +5,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/identity.h"
 #include "api/json/content_hash.h"
 #include "api/json/filter_types.h"
 #include "api/json/render.h"
@@ -95,7 +96,8 @@ static bool wants_replaced(const struct api_req *r)
 /* What was sent, for the case that it has to be sent again. */
 struct registration {
     struct reg_register c;
-    unsigned sent; /* how often */
+    unsigned sent;         /* how often */
+    struct slice replaced; /* address of an entry that it replaces; empty: none */
 };
 
 /* Another host took an id after the look at it; or there are more checks to replace than one
@@ -108,6 +110,9 @@ static void on_registered(struct api_req *r, int status, const struct reg_result
     if (status == 0 && result->status == 0 && !result->ok && ++sent->sent < PARTS_MAX) {
         handler_register(r, &sent->c, on_registered);
         return;
+    }
+    if (status == 0 && result->status == 0 && sent->replaced.len > 0) {
+        identity_log_replacement(&sent->c.service, sent->replaced);
     }
     if (!taken || !owned_moved(r, agent_service_register)) {
         handler_on_empty(r, status, result);
@@ -138,11 +143,13 @@ void agent_service_register(struct api_req *r)
     }
     c.flags |= r->server->cluster_owned && c.service.address.len > 0 ? REG_REG_MOVE : 0;
     c.flags |= wants_replaced(r) ? REG_REG_REPLACE_CHECKS : 0;
+    c.flags |= identity_is_unique(r, &c.service) ? REG_REG_UNIQUE_ID : 0;
     c.checks = checks;
     struct advice a = {.reap_min_ns = r->server->reap_min_ns};
     owned_tell_apart(r, &c, checks, &a);
+    struct slice replaced;
     if (!authorize_change(r, authorize_agent_register(r, &c)) ||
-        !authorize_change(r, authorize_ids(r, &c))) {
+        !authorize_change(r, identity_authorize_ids(r, &c, &replaced))) {
         return;
     }
     api_log_as(r, "Synced service", "service", c.service.id);
@@ -156,6 +163,7 @@ void agent_service_register(struct api_req *r)
     handler_tell_advice(r, &a);
     struct registration *sent = api_alloc(r, sizeof *sent);
     sent->c = c;
+    sent->replaced = replaced;
     r->user = sent;
     handler_register(r, &c, on_registered);
 }
@@ -163,6 +171,9 @@ void agent_service_register(struct api_req *r)
 static void on_deregistered(struct api_req *r, int status, const struct reg_result *result)
 {
     bool nothing = status == 0 && result->status == 0 && !result->ok;
+    if (status == 0 && result->status == 0 && result->ok && r->user != NULL) {
+        identity_warn_of_removal(r->user);
+    }
     if (!nothing || !owned_moved(r, agent_service_deregister)) {
         handler_on_empty(r, status, result);
     }
@@ -181,6 +192,7 @@ void agent_service_deregister(struct api_req *r)
     if (host.len > 0) {
         struct reg_deregister c = {.node = host, .service_id = id};
         api_log_as(r, "Deregistered service", "service", id);
+        r->user = identity_foreign_removal(r, host, id);
         handler_deregister(r, &c, on_deregistered);
     } else if (!owned_not_found(r, agent_service_deregister)) {
         handler_unknown_service(r, r->tail);

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "api/endpoints/common.h"
+#include "api/endpoints/identity.h"
 #include "base/url.h"
 #include "registry/owned.h"
 
@@ -91,13 +92,29 @@ static bool is_departed(struct api_req *r, struct slice id)
     return r->server->cluster_owned && reg_owned_departed(r->reader, api_client(r), id);
 }
 
+/* Finds the only instance that has @id with an address suffix. */
+static bool sole_service(struct api_req *r, struct slice id, struct reg_service *s)
+{
+    return r->server->cluster_owned && reg_owned_find_sole(r->reader, id, s);
+}
+
+/* Finds the only check that has @id with an address suffix. */
+static bool sole_check(struct api_req *r, struct slice id, struct reg_check *c)
+{
+    struct reg_service s;
+    return r->server->cluster_owned && reg_owned_find_sole_check(r->reader, id, c) &&
+           reg_service_find(r->reader, c->node, c->service_id, &s) &&
+           !is_departed(r, reg_owned_said(s.id, s.address));
+}
+
 /* Whether the caller may see what is found, the handler asks. */
 bool owned_service(struct api_req *r, struct slice id, struct reg_service *s)
 {
     const struct acl *as = reg_read_as(r->reader, NULL);
     bool own = r->server->cluster_owned &&
                reg_owned_find_of(r->reader, api_client(r), id, client_acl(r), s);
-    bool found = own || (!is_departed(r, id) && (listed_service(r, id, s) || service_at(r, id, s)));
+    bool found = own || (!is_departed(r, id) && (listed_service(r, id, s) || service_at(r, id, s) ||
+                                                 sole_service(r, id, s)));
     (void)reg_read_as(r->reader, as);
     r->of_another = found && !own && s->origin == REG_ORIGIN_CLUSTER && !api_is_fresh(r);
     return found;
@@ -109,7 +126,8 @@ bool owned_check(struct api_req *r, struct slice id, struct reg_check *c)
     struct reg_service s;
     bool own = r->server->cluster_owned &&
                reg_owned_find_check_of(r->reader, api_client(r), id, client_acl(r), c);
-    bool found = own || (listed_check(r, id, c) && !is_departed(r, c->service_id));
+    bool found =
+        own || (listed_check(r, id, c) ? !is_departed(r, c->service_id) : sole_check(r, id, c));
     r->of_another = found && !own && !api_is_fresh(r) &&
                     reg_service_find(r->reader, c->node, c->service_id, &s) &&
                     s.origin == REG_ORIGIN_CLUSTER;
@@ -144,11 +162,13 @@ struct slice owned_check_id(struct api_req *r, struct slice id)
     return of_another ? apart(r, id) : id;
 }
 
-/* The id for a check of the client's instance @service_id on @host. */
+/* The id for a check of the client's instance @service_id on @host. If @unique, the instance
+ * replaces the others with its ID, and their check IDs become free. */
 static struct slice check_id_for(struct api_req *r,
                                  struct slice host,
                                  struct slice service_id,
-                                 struct slice id)
+                                 struct slice id,
+                                 bool unique)
 {
     struct reg_check k;
     struct slice client = api_client(r);
@@ -163,7 +183,8 @@ static struct slice check_id_for(struct api_req *r,
     struct reg_service s;
     bool by_other = taken && k.service_id.len > 0 &&
                     reg_service_find(r->reader, host, k.service_id, &s) &&
-                    s.origin == REG_ORIGIN_CLUSTER && !reg_same_ip(s.address, client);
+                    s.origin == REG_ORIGIN_CLUSTER && !reg_same_ip(s.address, client) &&
+                    !(unique && slice_eq(reg_owned_said(s.id, s.address), service_id));
     return by_other || is_apart(service_id, client) ? apart(r, id) : id;
 }
 
@@ -192,7 +213,8 @@ static void settle_service(struct api_req *r, struct reg_register *c, struct adv
     struct reg_service own;
     struct reg_service other;
     bool listed = reg_owned_find_of(r->reader, client, asked, r->acl, &own);
-    bool shared = reg_owned_find_other(r->reader, client, asked, &other);
+    bool shared = (c->flags & REG_REG_UNIQUE_ID) == 0 &&
+                  reg_owned_find_other(r->reader, client, asked, &other);
     c->flags |= REG_REG_OWN_IDS;
     if (listed && shared && slice_eq(own.id, asked)) {
         /* They came through several servers, before ids were told apart: it stays where it is. */
@@ -215,18 +237,22 @@ void owned_tell_apart(struct api_req *r,
 {
     struct reg_service was;
     const struct slice address = c->service.address;
+    const bool unique = (c->flags & REG_REG_UNIQUE_ID) != 0;
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
     if (is_of_client(r, &c->service)) {
         settle_service(r, c, a);
         for (unsigned i = 0; i < c->n_checks; i++) {
-            checks[i].check_id = check_id_for(r, c->node.name, c->service.id, checks[i].check_id);
+            checks[i].check_id =
+                check_id_for(r, c->node.name, c->service.id, checks[i].check_id, unique);
             checks[i].service_id = c->service.id;
         }
     } else if (c->service.origin != REG_ORIGIN_CLUSTER) {
         if (address.len == 0 && owned_is(r, api_client(r))) {
             advise_no_address(a, handler_node(r), api_client(r));
         }
+    } else if (unique) {
+        /* The replacement is intended, so there is no warning. */
     } else if (reg_service_find(r->reader, c->node.name, c->service.id, &was) &&
                was.origin == REG_ORIGIN_CLUSTER) {
         if (!slice_eq(was.address, address)) {
@@ -236,6 +262,7 @@ void owned_tell_apart(struct api_req *r,
                is_readable(r, &was)) {
         advise_doubtful_id(a, c->service.id, was.address);
     }
+    identity_advise_endpoint(r, &c->service, checks, c->n_checks, a);
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
 }
@@ -248,8 +275,12 @@ void owned_tell_check_apart(struct api_req *r, struct slice host, struct reg_che
     const struct acl *as = reg_read_as(r->reader, NULL);
     if (reg_service_find(r->reader, host, c->service_id, &s) && s.origin == REG_ORIGIN_CLUSTER) {
         advise_far_target(&a, c, &s, host);
-        c->check_id =
-            is_of_client(r, &s) ? check_id_for(r, host, c->service_id, c->check_id) : c->check_id;
+        if (is_of_client(r, &s)) {
+            c->check_id = check_id_for(r, host, c->service_id, c->check_id, false);
+        }
+    }
+    if (reg_service_find(r->reader, host, c->service_id, &s)) {
+        identity_advise_endpoint(r, &s, c, 1, &a);
     }
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);

@@ -110,6 +110,7 @@ struct api_server {
     bool route_imports;              /* routes of tags for Fabio and Traefik count */
     bool cluster_owned;              /* registration_scope is not "node": registry/owned.h */
     bool lists_by_host;              /* it is "host": own_lists.c */
+    bool unique_service_ids;         /* a registration replaces its ID at other addresses */
     uint64_t kv_value_max;           /* 524288 */
     uint64_t body_max;               /* other bodies: 1 MiB and more */
     uint64_t backlog_max;            /* bytes of log that a restore may leave; 0 = 256 MiB */

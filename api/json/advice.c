@@ -315,6 +315,17 @@ void advise_doubtful_id(struct advice *a, struct slice id, struct slice other)
         show(id).text, show(other).text, show(id).text, show(other).text);
 }
 
+void advise_shared_endpoint(struct advice *a,
+                            const struct reg_check *c,
+                            const struct reg_service *other)
+{
+    say(a,
+        "check \"%s\" cannot distinguish this service from \"%s\" (ID \"%s\"), which has the same "
+        "address, port and check target: deregister that instance if it is stale, or use a "
+        "separate target",
+        show(c->check_id).text, show(other->name).text, show(other->id).text);
+}
+
 void advise_no_address(struct advice *a, struct slice node, struct slice client)
 {
     say(a,

@@ -34,6 +34,10 @@ void advise_shared_id(struct advice *a,
 /* The same id belongs to an instance at the address @other, listed at another server: by the id
  * alone either may be meant. */
 void advise_doubtful_id(struct advice *a, struct slice id, struct slice other);
+/* The instance @other has the same address and port, and a check with the target of @c. */
+void advise_shared_endpoint(struct advice *a,
+                            const struct reg_check *c,
+                            const struct reg_service *other);
 /* A service without an address, asked for from @client, gets that of the server @node. */
 void advise_no_address(struct advice *a, struct slice node, struct slice client);
 /* The server @node runs the check @c of @s, which lives elsewhere: "localhost" is @node then. */
