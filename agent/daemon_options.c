@@ -187,6 +187,8 @@ void daemon_measure(struct daemon *d)
 
 struct dns_options daemon_dns_options(const struct daemon *d, const struct config *c)
 {
+    const uint64_t max_stale_ms =
+        c->dns_allow_stale && c->dns_max_stale_ns > 0 ? (uint64_t)c->dns_max_stale_ns / 1000000 : 0;
     return (struct dns_options){
         .port = daemon_port(c->port_dns),
         .domain = c->domain,
@@ -195,6 +197,8 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .node = c->node_name,
         .server_service = "consul",
         .read_barrier = d->repl == NULL ? NULL : repl_read_barrier(d->repl),
+        .limits_stale = max_stale_ms < REG_AGE_UNKNOWN_MS,
+        .max_stale_ms = max_stale_ms,
         .files_max = files_for_many(),
         .cache_bytes = d->shares.dns,
         .limit = &d->dns_limit,

@@ -13,10 +13,16 @@
 #include "base/clock.h"
 
 static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n);
+static void on_confirmed(struct dns_confirm_wait *wait, bool confirmed);
 
-/* Begin a round. Returns what dns_relay_ask() does. */
+/* Begin a round. Returns what dns_relay_ask() or dns_confirm_wait() does. */
 static int asker_ask(struct dns_asker *asker)
 {
+    if (asker->responder->upstream.leader) {
+        asker->up = asker->responder->upstream;
+        asker->wait.done = on_confirmed;
+        return dns_confirm_wait(asker->responder->confirm, &asker->wait);
+    }
     uint8_t msg[DNS_UPSTREAM_QUERY_MAX];
     size_t n = dns_respond_upstream(asker->responder, &asker->request, msg, sizeof(msg));
     asker->up = asker->responder->upstream;
@@ -42,6 +48,18 @@ static size_t asker_give_up(struct dns_asker *asker, int rc, uint8_t *out)
     return len;
 }
 
+/* Write the answer from the store into @out. Returns its length; 0: another round has begun. */
+static size_t asker_answer_again(struct dns_asker *asker, uint8_t *out)
+{
+    size_t len = 0;
+    bool may_relay = asker->rounds < DNS_ASKER_ROUNDS;
+    if (dns_respond_again(asker->responder, &asker->request, may_relay, out, &len) != DNS_RELAYED) {
+        return len;
+    }
+    int rc = asker_ask(asker);
+    return rc == 0 ? 0 : asker_give_up(asker, rc, out);
+}
+
 /* A recursor has answered @reply, or none has. Write the answer for the client into @out; 0: it has
  * to wait for one more round. */
 static size_t asker_answer_or_ask(struct dns_asker *asker,
@@ -50,17 +68,11 @@ static size_t asker_answer_or_ask(struct dns_asker *asker,
                                   uint8_t *out)
 {
     struct dns_responder *responder = asker->responder;
-    size_t len = 0;
     if (!asker->up.host) {
         return dns_respond_relayed(responder, &asker->request, reply, n, out);
     }
     dns_respond_heard(responder, &asker->up, reply, n, asker->request.now);
-    bool may_relay = asker->rounds < DNS_ASKER_ROUNDS;
-    if (dns_respond_again(responder, &asker->request, may_relay, out, &len) != DNS_RELAYED) {
-        return len;
-    }
-    int rc = asker_ask(asker);
-    return rc == 0 ? 0 : asker_give_up(asker, rc, out);
+    return asker_answer_again(asker, out);
 }
 
 static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n)
@@ -71,6 +83,18 @@ static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n)
     size_t len = asker_answer_or_ask(asker, reply, n, asker->responder->late);
     if (len != 0) {
         asker->done(asker, asker->responder->late, len); /* our last touch */
+    }
+}
+
+static void on_confirmed(struct dns_confirm_wait *wait, bool confirmed)
+{
+    struct dns_asker *asker = container_of(wait, struct dns_asker, wait);
+    uint8_t *out = asker->responder->late;
+    dns_responder_sync(asker->responder);
+    size_t len =
+        confirmed ? asker_answer_again(asker, out) : asker_give_up(asker, E_NOTLEADER, out);
+    if (len != 0) {
+        asker->done(asker, out, len); /* our last touch */
     }
 }
 
@@ -86,5 +110,9 @@ size_t dns_asker_begin(struct dns_asker *asker, uint8_t *out)
 void dns_asker_cancel(struct dns_asker *asker)
 {
     assert(owner_is_here(&asker->responder->owner));
-    dns_relay_cancel(asker->relay, &asker->req);
+    if (asker->up.leader) {
+        dns_confirm_cancel(&asker->wait);
+    } else {
+        dns_relay_cancel(asker->relay, &asker->req);
+    }
 }

@@ -2,10 +2,11 @@
  *
  * The sockets make one when dns_respond() says DNS_RELAYED. It asks the recursors, asks them again
  * when the answer leads to another name (DNS_ASKER_ROUNDS times at most), and gives the finished
- * answer back to the socket. */
+ * answer back to the socket. If the store is too stale, the first round waits for the leader. */
 #ifndef DNS_ASKER_H_
 #define DNS_ASKER_H_
 
+#include "dns/confirm_uv.h"
 #include "dns/relay.h"
 #include "dns/respond.h"
 
@@ -21,6 +22,7 @@ struct dns_asker {
     void (*done)(struct dns_asker *asker, const uint8_t *answer, size_t n);
     /* Private. */
     struct dns_relay_req req;
+    struct dns_confirm_wait wait; /* in place of @req, while up.leader is set */
     struct dns_upstream up;
     unsigned rounds;
 };

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "dns/confirm_uv.h"
 #include "dns/tcp_uv.h"
 #include "dns/udp_uv.h"
 
@@ -22,7 +23,7 @@ struct dns {
     void *arg;
 };
 
-static void on_relay_closed(void *arg)
+static void on_all_closed(void *arg)
 {
     struct dns *dns = arg;
     void (*cb)(void *) = dns->on_stopped;
@@ -31,6 +32,16 @@ static void on_relay_closed(void *arg)
     free(dns);
     if (cb != NULL) {
         cb(cb_arg);
+    }
+}
+
+static void on_relay_closed(void *arg)
+{
+    struct dns *dns = arg;
+    if (dns->responder.confirm != NULL) {
+        dns_confirm_close(dns->responder.confirm, on_all_closed, dns);
+    } else {
+        on_all_closed(dns);
     }
 }
 
@@ -174,6 +185,14 @@ int dns_start(struct dns **out,
     rc = relay_open(dns, loop, options, e);
     if (rc != 0) {
         goto err_after_sockets;
+    }
+    if (options->read_barrier != NULL) {
+        dns->responder.confirm = dns_confirm_new(loop, options->read_barrier);
+    }
+    if (options->read_barrier != NULL && dns->responder.confirm == NULL) {
+        sockets_close(&dns->sockets);
+        dns_relay_close(dns->relay, on_relay_closed, dns); /* frees @dns */
+        return err_set(e, E_NOMEM, "dns: out of memory");
     }
     const uint16_t port = dns->sockets.port;
     rc = sockets_start(dns, loop, options->tls);

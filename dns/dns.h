@@ -63,6 +63,10 @@ struct dns_options {
     uint32_t recursor_timeout_ms;          /* for each of them; 0 = 2000 */
     bool recursor_random;                  /* in random order each time, else in the order given */
     struct reg_read_barrier *read_barrier; /* NULL: the store may always answer */
+    /* With @limits_stale, a store that is @max_stale_ms old or older needs a leader's confirmation
+     * for each response. A limit of 0 is allow_stale = false. */
+    bool limits_stale;
+    uint64_t max_stale_ms;
     unsigned files_max;            /* TCP: descriptors from here on are for others; 0 = none are */
     uint64_t cache_bytes;          /* answers that are kept; 0 = 16 MiB, which is also the most */
     const struct dns_limit *limit; /* may change between two turns of the loop; NULL: none */

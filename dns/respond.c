@@ -90,6 +90,13 @@ void dns_responder_fini(struct dns_responder *responder)
     dns_rights_fini(&responder->rights);
 }
 
+static bool respond_store_is_too_stale(const struct dns_options *options)
+{
+    struct reg_read_barrier *barrier = options->read_barrier;
+    return options->limits_stale && barrier != NULL && !barrier->open(barrier, false) &&
+           barrier->freshness(barrier).age_ms >= options->max_stale_ms;
+}
+
 void dns_responder_sync(struct dns_responder *responder)
 {
     if (!responder->owned) { /* the thread that made it may not be the one that runs its loop */
@@ -97,6 +104,8 @@ void dns_responder_sync(struct dns_responder *responder)
         responder->owned = true;
     }
     assert(owner_is_here(&responder->owner));
+    /* The age is read first, so that the reader sees at least the state that it describes. */
+    responder->too_stale = respond_store_is_too_stale(&responder->zone.options);
     reg_reader_sync(responder->rd);
     if (dns_rights_renew(&responder->rights) || responder->changed) {
         responder->changed = false;
@@ -247,13 +256,20 @@ static void respond_count(struct dns_responder *responder,
                                                       .now_s = request->now});
 }
 
+enum respond_round {
+    ROUND_FIRST, /* may wait for the leader or a recursor */
+    ROUND_LATER, /* may wait for a recursor */
+    ROUND_LAST   /* may not wait */
+};
+
 static enum dns_outcome respond_query(struct dns_responder *responder,
                                       const struct dns_request *request,
                                       const struct dns_query *query,
-                                      bool may_relay,
+                                      enum respond_round round,
                                       uint8_t *out,
                                       size_t *len)
 {
+    const bool may_relay = round != ROUND_LAST;
     struct dns_plan *plan;
     assert(owner_is_here(&responder->owner));
     dns_ask_init(&responder->ask, query->name, query->name_len, query->type);
@@ -265,6 +281,9 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         *len = dns_answer_refuse(query, DNS_RCODE_REFUSED, true, out);
     } else if (plan == NULL || !respond_store_is_filled(responder)) {
         *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
+    } else if (responder->too_stale && round == ROUND_FIRST) {
+        responder->upstream = (struct dns_upstream){.leader = true};
+        return DNS_RELAYED;
     } else {
         *len = dns_answer_render(&responder->renderer, query, request->transport, plan,
                                  request->now, out);
@@ -284,7 +303,7 @@ static enum dns_outcome respond_query_timed(struct dns_responder *responder,
                                             size_t *len)
 {
     uint64_t began_ns = clock_mono_ns();
-    enum dns_outcome outcome = respond_query(responder, request, query, true, out, len);
+    enum dns_outcome outcome = respond_query(responder, request, query, ROUND_FIRST, out, len);
     metrics_observe_ns(
         query->type == DNS_TYPE_PTR ? responder->metric_ptr : responder->metric_domain,
         clock_mono_ns() - began_ns);
@@ -390,7 +409,8 @@ enum dns_outcome dns_respond_again(struct dns_responder *responder,
     if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
         return DNS_SILENT; /* cannot be: it was parsed before */
     }
-    return respond_query(responder, request, &query, may_relay, out, len);
+    return respond_query(responder, request, &query, may_relay ? ROUND_LATER : ROUND_LAST, out,
+                         len);
 }
 
 size_t dns_respond_error(struct dns_responder *responder,

@@ -14,14 +14,18 @@
 #include "dns/rights.h"
 #include "dns/shed.h"
 
+struct dns_confirm;
+
 struct dns_responder {
     struct owner owner; /* the loop's thread, from its first batch of queries on */
     bool owned;
     bool changed; /* the cache has answers of other options */
     struct dns_zone zone;
     struct dns_stats stats; /* the sockets count here, too */
+    struct dns_confirm *confirm; /* set by the instance; NULL without a read barrier */
     /* After DNS_RELAYED: what a recursor is to be asked. */
     struct dns_upstream {
+        bool leader; /* no recursor: the query waits for a leader to confirm the store */
         bool host; /* `name`, to which the CNAME of the answer leads; else the query itself */
         uint16_t type;
         size_t name_len;
@@ -29,6 +33,7 @@ struct dns_responder {
     } upstream;
     /* Private. */
     struct reg_reader *rd;
+    bool too_stale; /* as of dns_responder_sync() */
     struct dns_cache *cache;
     struct dns_rights rights;
     struct dns_hosts *hosts;
@@ -62,7 +67,7 @@ void dns_responder_shed(struct dns_responder *responder);
 enum dns_outcome {
     DNS_SILENT,   /* nothing is to be sent */
     DNS_ANSWERED, /* the answer is in @out */
-    DNS_RELAYED   /* a recursor has to be asked first, see dns_respond_upstream() */
+    DNS_RELAYED   /* a recursor or the leader has to be asked first: dns/asker.h */
 };
 
 /* A query as it came. */
@@ -75,7 +80,7 @@ struct dns_request {
 };
 
 /* Answer @request into @out, which has room for DNS_MESSAGE_MAX bytes; the length goes to @len.
- * DNS_RELAYED only with recursors. */
+ * DNS_RELAYED only with recursors or a limit on stale data. */
 enum dns_outcome dns_respond(struct dns_responder *responder,
                              const struct dns_request *request,
                              uint8_t *out,
@@ -108,8 +113,9 @@ void dns_respond_heard(struct dns_responder *responder,
                        const uint8_t *reply,
                        size_t n_reply,
                        uint32_t now);
-/* After that, answer the query as dns_respond() does, without counting it again. Unless @may_relay,
- * the answer is made of what is known, and never DNS_RELAYED. */
+/* After that, answer the query as dns_respond() does, without counting it again or checking
+ * the age of the store. Unless @may_relay, the answer is made of what is known, and never
+ * DNS_RELAYED. */
 enum dns_outcome dns_respond_again(struct dns_responder *responder,
                                    const struct dns_request *request,
                                    bool may_relay,

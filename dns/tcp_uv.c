@@ -62,6 +62,7 @@ struct connection {
     enum { CONNECTION_OPEN, CONNECTION_ENDED, CONNECTION_CLOSING } state;
     struct list waiting;
     unsigned n_waiting;
+    bool paused;     /* choked until one of the queries that wait for the leader is answered */
     struct tls *tls; /* NULL: in the clear */
     struct buf raw;
     size_t raw_at; /* so much of it is used */
@@ -162,7 +163,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf);
 
 static bool connection_is_choked(const struct connection *c)
 {
-    return uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp) != 0;
+    return c->paused || uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp) != 0;
 }
 
 /* The client sends no more: close when it has all its answers. */
@@ -170,6 +171,27 @@ static void connection_end(struct connection *c)
 {
     c->state = CONNECTION_ENDED;
     if (!connection_is_choked(c) && c->n_waiting == 0) {
+        connection_close(c);
+    }
+}
+
+/* Answer the frames that waited while @c was choked, and read on. */
+static void connection_resume(struct connection *c)
+{
+    connection_answer_queries(c);
+    if (c->state == CONNECTION_CLOSING) {
+        return;
+    }
+    if (connection_is_choked(c)) {
+        (void)uv_read_stop((uv_stream_t *)&c->tcp); /* never fails */
+        return;
+    }
+    if (c->state == CONNECTION_ENDED) {
+        connection_end(c);
+        return;
+    }
+    const int rc = uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read);
+    if (rc != 0 && rc != UV_EALREADY) {
         connection_close(c);
     }
 }
@@ -186,15 +208,7 @@ static void on_written(uv_write_t *req, int status)
         return;
     }
     connection_touch(c);
-    connection_answer_queries(c);
-    if (c->state == CONNECTION_CLOSING || connection_is_choked(c)) {
-        return;
-    }
-    if (c->state == CONNECTION_ENDED) {
-        connection_end(c);
-    } else if (uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) {
-        connection_close(c);
-    }
+    connection_resume(c);
 }
 
 /* Queue a copy of what the kernel did not take at once. */
@@ -265,7 +279,10 @@ static void on_relayed(struct dns_asker *asker, const uint8_t *answer, size_t n)
         arena_take(c->owner, n);
         arena_flush(c);
     }
-    if (c->state == CONNECTION_ENDED) {
+    if (c->paused && c->state != CONNECTION_CLOSING) {
+        c->paused = false;
+        connection_resume(c);
+    } else if (c->state == CONNECTION_ENDED) {
         connection_end(c);
     }
 }
@@ -297,6 +314,8 @@ static size_t connection_relay_frame(struct connection *c,
     if (len != 0) {
         tcp_waiting_free(waiting);
     }
+    /* In a healthy cluster, pipelined queries must not fail for the limit on waiting ones. */
+    c->paused = c->n_waiting == DNS_TCP_WAITING_MAX && tcp->responder->upstream.leader;
     return len;
 }
 

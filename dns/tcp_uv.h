@@ -17,7 +17,7 @@
 enum {
     DNS_TCP_IDLE_MS = 10000,
     DNS_TCP_CONNECTIONS_MAX = 512,
-    DNS_TCP_WAITING_MAX = 16 /* queries of one connection that wait for a recursor */
+    DNS_TCP_WAITING_MAX = 16 /* queries of one connection that wait: dns/asker.h */
 };
 
 struct dns_tcp;
