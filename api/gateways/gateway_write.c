@@ -310,7 +310,7 @@ void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call
     const bool due = poll_is_news(&was, p->runs);
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
-    if (!due || report_command(r, p->name, &in, cmd).status != 0) {
+    if (!due || report_command(r, p->name, &in, cmd).status != 0 || !api_has_capacity(r, cmd)) {
         then(r);
         return;
     }

@@ -196,6 +196,11 @@ static bool refuse_overdue(struct request *r)
     return true;
 }
 
+bool api_has_capacity(struct api_req *r, const struct buf *cmd)
+{
+    return capacity_refusal(request_of(r)->loop, buf_slice(cmd)) == NULL;
+}
+
 void api_propose(struct api_req *pub,
                  struct buf *cmd,
                  void (*done)(struct api_req *r, int status, const struct reg_result *result))
@@ -206,7 +211,7 @@ void api_propose(struct api_req *pub,
         api_reply_error(pub, 413, "Request body too large");
         return;
     }
-    const char *refusal = capacity_refusal(&r->loop->capacity, buf_slice(cmd));
+    const char *refusal = capacity_refusal(r->loop, buf_slice(cmd));
     if (refusal != NULL) {
         api_reply_error(pub, 507, "%s", refusal);
         return;

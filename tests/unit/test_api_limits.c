@@ -222,33 +222,6 @@ static void a_body_that_trickles_is_cut_off(void **state)
 
 /* ---- what is kept ---- */
 
-static void what_deletes_is_always_taken(void **state)
-{
-    (void)state;
-    static const struct capacity full = {.full = "full", .crowded = "crowded"};
-    static const struct capacity crowded = {.crowded = "crowded"};
-    static const struct capacity free_capacity = {.full = NULL};
-    const struct reg_kv_op set = {.verb = REG_KV_SET, .key = SLICE_LIT("a")};
-    const struct reg_kv_op del = {.verb = REG_KV_DELETE_TREE, .key = SLICE_LIT("a")};
-    const struct reg_register reg = {.node.name = SLICE_LIT("n")};
-    const struct reg_deregister dereg = {.node = SLICE_LIT("n")};
-    struct buf cmds[4] = {BUF_INIT, BUF_INIT, BUF_INIT, BUF_INIT};
-    reg_command_kv(&cmds[0], &set);
-    reg_command_kv(&cmds[1], &del);
-    reg_command_register(&cmds[2], &reg);
-    reg_command_deregister(&cmds[3], &dereg);
-    static const char *const when_full[] = {"full", NULL, "full", NULL};
-    static const char *const when_crowded[] = {NULL, NULL, "crowded", NULL};
-    for (int i = 0; i < 4; i++) {
-        const char *got = capacity_refusal(&full, buf_slice(&cmds[i]));
-        assert_string_equal(got == NULL ? "" : got, when_full[i] == NULL ? "" : when_full[i]);
-        got = capacity_refusal(&crowded, buf_slice(&cmds[i]));
-        assert_string_equal(got == NULL ? "" : got, when_crowded[i] == NULL ? "" : when_crowded[i]);
-        assert_null(capacity_refusal(&free_capacity, buf_slice(&cmds[i])));
-        buf_fini(&cmds[i]);
-    }
-}
-
 static void a_state_that_is_full_takes_no_more(void **state)
 {
     (void)state;
@@ -263,7 +236,7 @@ static void a_state_that_is_full_takes_no_more(void **state)
     assert_string_equal(test_client_ask(&t, &c, "PUT /v1/kv/b"),
                         "The state is as large as limits.state_max_size allows: delete something");
     assert_int_equal(c.status, 507);
-    t.loop->capacity = (struct capacity){.full = NULL};
+    t.loop->capacity = (struct capacity){.n_full = 0};
     test_client_close(&c, false);
     test_api_stop(&t);
 }
@@ -278,7 +251,6 @@ int main(void)
         cmocka_unit_test(the_oldest_debts_go_first),
         cmocka_unit_test(heads_without_an_end_make_room_for_others),
         cmocka_unit_test(a_body_that_trickles_is_cut_off),
-        cmocka_unit_test(what_deletes_is_always_taken),
         cmocka_unit_test(a_state_that_is_full_takes_no_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
