@@ -10,6 +10,8 @@
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
 #include "registry/route_import.h"
+#include "registry/service_names.h"
+#include "registry/snapshot.h"
 #include "registry/visibility.h"
 
 static const struct slice none = {NULL, 0};
@@ -72,6 +74,14 @@ static void put_deleted(struct api_req *r, struct json *j, uint64_t since)
     json_arr_end(j);
 }
 
+/* Returns false if the changes after @since are unknown: the deletions are no longer retained, the
+ * index is from another cluster or a server that is further on, or a restore has intervened. */
+static bool routes_have_delta(struct reg_reader *rd, uint64_t since)
+{
+    return since >= reg_routes_forgotten(rd) && since <= reg_read_index(rd) &&
+           (since >= reg_restored_index(rd) || since == reg_index(rd, REG_W_ROUTES, none));
+}
+
 void routes_render(struct api_req *r, struct buf *out)
 {
     struct route_query q;
@@ -80,7 +90,7 @@ void routes_render(struct api_req *r, struct buf *out)
     route_query_get(r, &q);
     const struct route_table *t = route_table(r);
     bool delta = route_since(r, &since);
-    bool full = delta && since < reg_routes_forgotten(r->reader);
+    bool full = delta && !routes_have_delta(r->reader, since);
     if (t == NULL) {
         out->failed = true;
         return;

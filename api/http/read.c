@@ -22,7 +22,10 @@
 #include "base/err.h"
 #include "base/log.h"
 
-enum { WAIT_JITTER = 16 };
+enum {
+    WAIT_JITTER = 16,
+    FOREIGN_WAIT_MS = 5000 /* limits the rate of a client that keeps its index of another cluster */
+};
 
 /* ---- answers that are kept ---- */
 
@@ -32,8 +35,7 @@ static bool read_has_news(const struct request *r, uint64_t index, uint64_t abov
     return read_is_unordered(r) ? index != above : index > above;
 }
 
-/* Has this server no state yet, or heard of the leader too long ago for ?max_stale=? */
-static bool read_is_too_stale(struct api_loop *a, int64_t max_stale_ns)
+bool read_is_too_stale(struct api_loop *a, int64_t max_stale_ns)
 {
     return !read_barrier_filled(a) ||
            (max_stale_ns > 0 && loop_moment(a)->last_contact_ms > (uint64_t)max_stale_ns / 1000000);
@@ -158,12 +160,32 @@ static uint64_t read_wait_deadline(struct api_loop *a, int64_t wait_ns, const st
     return uv_now(a->uv) + (uint64_t)ns / 1000000;
 }
 
+enum read_index_origin read_index_origin(struct request *r, uint64_t index)
+{
+    struct api_loop *a = r->loop;
+    if (read_is_unordered(r) || index <= reg_published_index(a->server->store)) {
+        return READ_INDEX_KNOWN;
+    }
+    const bool current = !r->read.stale || r->read.caught_up || read_barrier_open(a, false);
+    return current ? READ_INDEX_FOREIGN : READ_INDEX_AHEAD;
+}
+
 /* Park @r's connection in @g and free @r; without memory answer 503 instead. */
 static void read_park(struct request *r, struct group *g, const struct read_options *o)
 {
     struct exchange *x = r->exchange;
     assert(x != NULL);
-    if (exchange_park(x, g, o->index, read_wait_deadline(r->loop, o->wait_ns, r->pub.who)) != 0) {
+    const enum read_index_origin origin =
+        o->index <= group_index(g) ? READ_INDEX_KNOWN : read_index_origin(r, o->index);
+    uint64_t index = o->index;
+    uint64_t deadline_ms = read_wait_deadline(r->loop, o->wait_ns, r->pub.who);
+    if (origin == READ_INDEX_FOREIGN) {
+        /* The next change wakes it. It may have missed a change already, so the wait is short. */
+        const uint64_t soon_ms = uv_now(r->loop->uv) + FOREIGN_WAIT_MS;
+        deadline_ms = soon_ms < deadline_ms ? soon_ms : deadline_ms;
+        index = group_index(g);
+    }
+    if (exchange_park(x, g, index, deadline_ms) != 0) {
         request_finish(r, request_answer_text(503, "Too many blocking queries"), false);
         return;
     }
@@ -171,6 +193,8 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
     audit_request(r->loop->server->audit, &r->pub, 0, SLICE_LIT(""));
     x->waiter.who = r->pub.who;
     x->waiter.open = r->pub.acl == NULL;
+    x->waiter.ahead = origin == READ_INDEX_AHEAD ? READ_AHEAD_CHECKS : 0;
+    r->loop->has_waiters_ahead = r->loop->has_waiters_ahead || origin == READ_INDEX_AHEAD;
     r->pub.who = NULL;
     r->exchange = NULL;
     request_free(r);
@@ -279,7 +303,7 @@ static void on_read_barrier(struct request *r, int status)
 
 static void on_read_barrier_tried(struct request *r, int status)
 {
-    (void)status; /* the store is as fresh as it can be */
+    r->read.caught_up = status == 0; /* otherwise the store is as fresh as it can be */
     if (authorize_again(r)) {
         read_answer_or_park(r);
     }
@@ -289,8 +313,11 @@ static void on_read_barrier_tried(struct request *r, int status)
 static bool read_tries_barrier(struct request *r)
 {
     struct api_loop *a = r->loop;
-    return read_has(r, API_CLUSTER_OWNED) && a->server->cluster_owned &&
-           loop_moment(a)->known_leader && !read_barrier_open(a, false) &&
+    const bool owned = read_has(r, API_CLUSTER_OWNED) && a->server->cluster_owned;
+    /* The leader settles whether an index above the store's is from this cluster. */
+    const bool ahead = r->read.index != 0 && loop_moment(a)->last_contact_ms < REG_STALL_MS &&
+                       read_index_origin(r, r->read.index) == READ_INDEX_AHEAD;
+    return (owned || ahead) && loop_moment(a)->known_leader && !read_barrier_open(a, false) &&
            read_barrier_wait(r, false, on_read_barrier_tried) == 0;
 }
 

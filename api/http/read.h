@@ -13,6 +13,18 @@ void read_answer_or_park(struct request *r);
  * stale one. */
 void read_settle_level(struct api_loop *a, struct read_options *o);
 
+/* Returns true if this server has no state yet, or one older than @max_stale_ns (0: no limit). */
+bool read_is_too_stale(struct api_loop *a, int64_t max_stale_ns);
+
+enum read_index_origin {
+    READ_INDEX_KNOWN,  /* the store has reached it */
+    READ_INDEX_AHEAD,  /* above a store that may lag, so it may be from another server */
+    READ_INDEX_FOREIGN /* above a current store, so it is from another cluster */
+};
+/* Classifies an index that the client of @r has sent. Unless @r is a stale read, it must have
+ * passed the read barrier. */
+enum read_index_origin read_index_origin(struct request *r, uint64_t index);
+
 /* The body kept under exactly this target, for clients with the sender's rights, if it may go out
  * now; else NULL. Borrowed, until anything else is done with the loop. It counts as read by
  * @client, which may be NULL. */
@@ -24,6 +36,11 @@ struct answer *read_cached(struct api_loop *a,
 
 /* If the rights of a waiting client have changed, it is answered in the next turns. */
 void read_recheck_rights(struct api_loop *a);
+/* Checks of a current store after which it has everything that was committed when a query came. */
+enum { READ_AHEAD_CHECKS = 2 };
+/* Answers the queries of READ_INDEX_AHEAD whose index the store lacks after it has caught up. Call
+ * it once a second. */
+void read_recheck_ahead(struct api_loop *a);
 /* Evaluate parked reads that a change has touched, answer woken and overdue ones; a bounded number.
  */
 void read_wake_turn(struct api_loop *a);

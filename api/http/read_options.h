@@ -15,6 +15,7 @@ struct read_options {
                            * contact will do */
     bool stale;
     bool consistent;
+    bool caught_up; /* a stale read has passed the read barrier, because of its index */
 };
 
 /* Returns NULL, or the text of a 400, which lives as long as @r or is static. */

@@ -139,6 +139,19 @@ static void parked_resume(struct api_loop *a, struct exchange *x, struct request
     }
 }
 
+/* Returns the cached answer of @g, unless the server has lost the leader or become too stale since
+ * the query came. */
+static struct answer *parked_find_cached(struct api_loop *a, const struct group *g)
+{
+    struct answer *answer = cache_find(a->cache, group_key(g));
+    if (answer == NULL || !answer->meta || a->stopping) {
+        return answer;
+    }
+    const bool valid =
+        answer->stale ? !read_is_too_stale(a, answer->max_stale_ns) : loop_moment(a)->known_leader;
+    return valid ? answer : NULL;
+}
+
 /* Answer a parked query whose time is up, with what there is now. */
 static void parked_answer_overdue(struct api_loop *a, struct waiter *w)
 {
@@ -149,7 +162,7 @@ static void parked_answer_overdue(struct api_loop *a, struct waiter *w)
     bool still = parked_recheck_rights(a, w, &who, &same);
     group_pin(g);
     waiter_unpark(w);
-    struct answer *answer = same ? cache_find(a->cache, group_key(g)) : NULL;
+    struct answer *answer = same ? parked_find_cached(a, g) : NULL;
     struct request *r = answer == NULL && still ? parked_reopen(a, g, who) : NULL;
     if (answer != NULL) {
         exchange_answer(x, answer, false);
@@ -179,6 +192,32 @@ void read_recheck_rights(struct api_loop *a)
         channels_recheck_rights(a);
         loop_schedule(a);
     }
+}
+
+/* Returns false if the index of @w turned out to be unknown in this cluster. */
+static bool parked_index_may_be_valid(void *arg, struct waiter *w)
+{
+    struct api_loop *a = arg;
+    if (w->ahead == 0) {
+        return true;
+    }
+    if (--w->ahead > 0) {
+        a->has_waiters_ahead = true;
+        return true;
+    }
+    /* The store may have passed a foreign index meanwhile, so only an exact match is trusted. */
+    return w->index == group_index(w->group);
+}
+
+void read_recheck_ahead(struct api_loop *a)
+{
+    if (!a->has_waiters_ahead || !loop_moment(a)->known_leader ||
+        loop_moment(a)->last_contact_ms >= REG_STALL_MS) {
+        return;
+    }
+    a->has_waiters_ahead = false;
+    blocking_hurry(a->blocking, parked_index_may_be_valid, a);
+    loop_schedule(a);
 }
 
 /* False while so many answers wait to be sent that no further group may be evaluated. */

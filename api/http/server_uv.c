@@ -231,6 +231,7 @@ static void on_tick(uv_timer_t *timer)
     struct api_loop *a = container_of(timer, struct api_loop, tick);
     give_back(a);
     capacity_look(a);
+    read_recheck_ahead(a);
     conn_tick(a, uv_now(a->uv) / 1000);
     measure_levels(a->measure, blocking_count(a->blocking), a->stats.connections);
     metrics_roll(clock_mono_ms(), clock_wall_ns());
