@@ -64,7 +64,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of registry server {{ $labels.instance }} has {{ $value | humanize1024 }}B left
-          description: Below some 100 to 230 MB it refuses what adds to the state. Make the disk larger, or delete something.
+          description: Below 100 to 230 MB the cluster is not settled, and rejects growth if its quorum depends on this server. Make the disk larger, or delete something.
       - alert: RollcallDiskSlow
         expr: rate(rollcall_log_sync_sum[5m]) / rate(rollcall_log_sync_count[5m]) > 100
         for: 5m
