@@ -3,10 +3,16 @@
 #include "cli/command.h"
 
 struct ready_values {
+    bool leader;
+    bool prefer_leader;
     bool settled;
 };
 
 static const struct flag ready_flags[] = {
+    {"leader", FLAG_BOOL, offsetof(struct ready_values, leader), NULL,
+     "Also require that the server is in contact with a leader."},
+    {"prefer-leader", FLAG_BOOL, offsetof(struct ready_values, prefer_leader), NULL,
+     "Require contact with a leader, unless the server knows that no server has one."},
     {"settled", FLAG_BOOL, offsetof(struct ready_values, settled), NULL,
      "Ask whether one of the servers may be restarted now."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
@@ -30,7 +36,13 @@ static int ready_run(struct cli_call *call)
     if (cli_no_arguments(call) != 0) {
         return 1;
     }
-    const char *path = v->settled ? "/v1/status/settled" : "/v1/status/ready";
+    if (v->leader + v->prefer_leader + v->settled > 1) {
+        return cli_error("Specify only one of -leader, -prefer-leader and -settled");
+    }
+    const char *path = v->settled         ? "/v1/status/settled"
+                       : v->leader        ? "/v1/status/ready?leader"
+                       : v->prefer_leader ? "/v1/status/ready?prefer-leader"
+                                          : "/v1/status/ready";
     if (http_call(&call->client, "GET", path, slice_str(""), &a, &e) != 0) {
         return cli_error("Error querying agent: %s", e.text);
     }

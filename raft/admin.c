@@ -214,9 +214,9 @@ void admin_forget(struct repl *repl, uint64_t id, bool prune)
     buf_put_u64(&body, id);
     buf_put_u8(&body, prune);
     for (unsigned i = 0; buf_ok(&body) && (p = peers_at(repl->peers, i)) != NULL; i++) {
-        if (p->connected) {
-            peers_call(repl->peers, p->raft_id, CALL_FORGET, buf_slice(&body), CORE_ASK_MS,
-                       on_forgotten, NULL);
+        if (relay_reaches(repl, p)) {
+            relay_send(repl, p->raft_id, CALL_FORGET, buf_slice(&body), CORE_ASK_MS, on_forgotten,
+                       NULL);
         }
     }
     buf_fini(&body);

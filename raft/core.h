@@ -8,6 +8,8 @@
  *     vetting.c    what other servers want to have in the log
  *     reads.c      the read barrier: lease, read-index rounds, questions to the leader
  *     renew.c      renewals of sessions and reports of TTL checks that another server keeps
+ *     ping.c       contact with the leader, without which heartbeats are refused
+ *     relay.c      calls between followers through the leader
  *     begin.c      how a cluster begins
  *     members.c    servers taken in and out, leadership given away
  *     admin.c      what operators ask
@@ -30,6 +32,7 @@
 
 #include "base/owner.h"
 #include "base/rand.h"
+#include "raft/contact.h"
 #include "raft/forming.h"
 #include "raft/guard.h"
 #include "raft/log/io_uv.h"
@@ -67,7 +70,9 @@ enum core_call {
     CALL_KEYS,        /* sealed: u8 op, key => sealed: keys; or a text why not */
     CALL_OWN_KEYS,    /* keys => the leader's keys (own_keys.c) */
     CALL_REPORT,      /* as CALL_TTL, then accessor, address and server of who reports it */
-    CALL_PROBE = 16   /* query => result, both as in healthcheck/remote.h */
+    CALL_PROBE = 16,  /* query => result, both as in healthcheck/remote.h */
+    CALL_RELAY = 20,  /* u64 raft id, u8 kind, u32 timeout in ms, body => that server's response */
+    CALL_PEER         /* u64 raft id => u32 ms since it was heard, bytes hello, status */
 };
 
 /* The entry in flight, which is proposed and not applied yet: at most one (L1, C1). */
@@ -107,6 +112,8 @@ struct status {
     /* Shared, under the lock. Only the core writes. */
     pthread_mutex_t lock;
     struct stall_detector stalls;
+    struct contact contact;
+    enum reg_contact_cause cause;
     uint64_t term;
     bool leads;
     bool lags;
@@ -152,6 +159,18 @@ struct reads {
     atomic_bool filled;  /* shared */
     uint64_t fill_index; /* it has when this is applied; 0: the leader has not told yet */
     uint64_t old_ms;     /* or at this time, if there is no leader then; 0: never */
+};
+
+struct ping {
+    uint64_t sent_ms; /* of the latest ping */
+    uint64_t term;    /* status_term() at the previous step */
+    bool unavailable; /* see struct reg_server */
+    bool logged;      /* the log says that heartbeats are refused */
+};
+
+struct relay {
+    unsigned calls;      /* outstanding CALL_RELAY */
+    uint64_t inquiry_ms; /* when the leader is next asked about silent servers */
 };
 
 struct renews {
@@ -271,6 +290,8 @@ struct repl {
     struct reads reads;
     struct renews renews;
     struct remote_probes remote_probes;
+    struct ping ping;
+    struct relay relay;
     struct members members;
     struct install install;
     struct own_keys own_keys;
@@ -394,6 +415,33 @@ void renew_init(struct repl *repl);
 void renew_fini(struct repl *repl);
 void renew_step(struct repl *repl);
 void renew_call(struct repl *repl, struct peer_call *call, uint8_t kind, struct slice body);
+
+/* ---- ping.c ---- */
+
+/* Updates status.contact. Call it after reads_step(), which renews the leader's lease. */
+void ping_step(struct repl *repl);
+
+/* ---- relay.c ---- */
+
+enum { RELAY_TIMEOUT_MAX_MS = 60000 }; /* the leader waits no longer for the target */
+
+/* Returns true if relay_send() has a route to @peer. */
+bool relay_reaches(const struct repl *repl, const struct peer *peer);
+/* Returns the id of the server with this node name if there is a route to it, and otherwise 0. */
+uint64_t relay_find(const struct repl *repl, struct slice name);
+/* Works like peers_call(), but goes through the leader if the link to server @id is cut. The target
+ * then sees the leader as the caller. Use it for every call that may go to a follower. */
+void relay_send(struct repl *repl,
+                uint64_t id,
+                uint8_t kind,
+                struct slice body,
+                unsigned timeout_ms,
+                void (*done)(void *arg, int status, struct slice body),
+                void *arg);
+/* Asks the leader about servers that have become silent. */
+void relay_step(struct repl *repl);
+void relay_call(struct repl *repl, struct peer_call *call, struct slice body);
+void relay_call_peer(struct repl *repl, struct peer_call *call, struct slice body);
 
 /* ---- replay.c ---- */
 

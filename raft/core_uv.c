@@ -181,6 +181,8 @@ void core_step(struct repl *repl)
         install_step(repl);
         propose_step(repl);
         reads_step(repl);
+        ping_step(repl);
+        relay_step(repl);
         renew_step(repl);
         remote_probes_step(repl);
         members_step(repl);
@@ -272,7 +274,7 @@ void core_on_message(void *arg, struct raft_message *message)
 static bool core_call_may_be_late(const struct repl *repl, uint8_t kind)
 {
     const bool writes = kind == CALL_PROPOSE || kind == CALL_ADMIN || kind == CALL_KEYS ||
-                        kind == CALL_TTL || kind == CALL_REPORT;
+                        kind == CALL_TTL || kind == CALL_REPORT || kind == CALL_RELAY;
     return writes && status_is_draining(repl);
 }
 
@@ -301,6 +303,12 @@ void core_on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t kind
             return;
         case CALL_PROBE:
             remote_probes_call(repl, call, body);
+            return;
+        case CALL_RELAY:
+            relay_call(repl, call, body);
+            return;
+        case CALL_PEER:
+            relay_call_peer(repl, call, body);
             return;
         case CALL_FORM:
             begin_call_form(repl, call, body);

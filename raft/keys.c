@@ -147,7 +147,7 @@ static void keys_ask(struct repl *repl,
                      struct slice question)
 {
     struct reg_keyring *to = round->q->keyring;
-    struct keys_question *a = p->connected ? calloc(1, sizeof *a) : NULL;
+    struct keys_question *a = relay_reaches(repl, p) ? calloc(1, sizeof *a) : NULL;
     to->n_servers++;
     if (a == NULL) {
         keys_note_failure(to, p->hello.name, slice_str("it cannot be reached"));
@@ -156,7 +156,7 @@ static void keys_ask(struct repl *repl,
     a->round = round;
     memcpy(a->name, p->hello.name, sizeof a->name);
     round->left++;
-    peers_call(repl->peers, p->raft_id, CALL_KEYS, question, CORE_ASK_MS, on_answer, a);
+    relay_send(repl, p->raft_id, CALL_KEYS, question, CORE_ASK_MS, on_answer, a);
 }
 
 static void keys_ask_all(struct repl *repl, struct keys_round *round)

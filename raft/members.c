@@ -443,6 +443,7 @@ static void members_tell_status(struct repl *repl)
                                  .departs = repl->options.departs,
                                  .idle = now.idle,
                                  .forming = now.proposal,
+                                 .unavailable = repl->ping.unavailable,
                                  .leader = now.leader};
     if (repl->running) {
         status.term = repl->raft.current_term;

@@ -57,10 +57,15 @@ static bool ready_all_well(const struct reg_cluster_view *view, char why[REG_WHY
 {
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
-        if (s->voter && !s->self && (s->stopping || !s->healthy)) {
+        if (s->self && s->unavailable) {
+            ready_say(why, "This server cannot keep up with the leader");
+            return false;
+        }
+        if (s->voter && !s->self && (s->stopping || !s->healthy || s->unavailable || s->indirect)) {
             (void)snprintf(why, REG_WHY, "Another server %s: %s (%s)",
                            s->status != REG_SERVER_ALIVE ? "is not there"
                            : s->stopping                 ? "stops"
+                           : s->indirect                 ? "is reachable only through the leader"
                                                          : "is behind",
                            s->name[0] == '\0' ? "unknown" : s->name, s->address);
             return false;
@@ -82,6 +87,34 @@ static bool ready_others_serve(const struct reg_cluster_view *view)
     return false;
 }
 
+/* Returns true if a reachable server is ready and has a leader. */
+static bool ready_leader_is_elsewhere(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (!s->self && s->status == REG_SERVER_ALIVE && s->has_leader && !s->unavailable &&
+            !s->idle && !s->stopping) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if enough voters for a quorum are silent, and not known to be down. */
+static bool ready_quorum_may_be_elsewhere(const struct reg_cluster_view *view)
+{
+    unsigned voters = 0;
+    unsigned candidates = 0;
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        const bool down = s->refuses || s->stopping || s->status == REG_SERVER_LEFT;
+        voters += s->voter;
+        candidates +=
+            s->voter && !s->self && (s->status == REG_SERVER_ALIVE ? s->has_leader : !down);
+    }
+    return candidates > voters / 2;
+}
+
 bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
 {
     const struct reg_server *self = ready_self(view);
@@ -94,6 +127,8 @@ bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
     const bool others = ready_others_serve(view);
     const bool outside = view->leader_id != 0 && !part && others;
     const bool serves = settled || (fits && !others) || (state->serves && !outside);
+    view->leader_elsewhere = ready_leader_is_elsewhere(view);
+    view->quorum_elsewhere = view->leader_elsewhere || ready_quorum_may_be_elsewhere(view);
     if (!serves) {
         ready_say(view->not_ready, view->not_settled);
     }

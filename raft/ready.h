@@ -11,7 +11,9 @@
  * that it stays ready also without a leader, as it can still answer stale reads. Two exceptions:
  *
  * - While no other server is ready, one need not wait for a settled cluster: better one than none.
- * - One that has lost its vote while it was away begins anew. */
+ * - One that has lost its vote while it was away begins anew.
+ *
+ * /v1/status/ready combines this with the server's contact with the leader (contact.h). */
 #ifndef RAFT_READY_H_
 #define RAFT_READY_H_
 
@@ -25,8 +27,8 @@ struct ready_state {
     bool serves;    /* what ready_judge() returned last; false at the start */
 };
 
-/* Fill in `not_ready` and `not_settled` of @view, whose other fields are set. Returns whether this
- * server is ready but for stopping. */
+/* Fills in `not_ready`, `not_settled`, `leader_elsewhere` and `quorum_elsewhere` of @view, whose
+ * other fields are set. Returns whether this server is ready but for stopping. */
 bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state);
 
 #endif

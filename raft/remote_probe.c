@@ -65,21 +65,9 @@ static struct remote_load *load_of(struct remote_probes *probes, uint64_t raft_i
     return unused;
 }
 
-/* Returns the Raft ID of the connected server with this node name, or 0. */
-static uint64_t server_named(const struct repl *repl, struct slice name)
-{
-    const struct peer *peer;
-    for (unsigned i = 0; repl->peers != NULL && (peer = peers_at(repl->peers, i)) != NULL; i++) {
-        if (peer->connected && peer->has_hello && slice_ieq(slice_str(peer->hello.name), name)) {
-            return peer->raft_id;
-        }
-    }
-    return 0;
-}
-
 static int query_send(struct repl *repl, struct reg_remote_probe *req)
 {
-    const uint64_t raft_id = server_named(repl, req->server);
+    const uint64_t raft_id = relay_find(repl, req->server);
     if (raft_id == 0) {
         return E_CONN;
     }
@@ -92,7 +80,7 @@ static int query_send(struct repl *repl, struct reg_remote_probe *req)
     list_init(&call->link);
     list_push(&repl->remote_probes.calls, &call->link);
     load->n_calls++;
-    peers_call(repl->peers, raft_id, CALL_PROBE, req->query, req->timeout_ms, on_response, call);
+    relay_send(repl, raft_id, CALL_PROBE, req->query, req->timeout_ms, on_response, call);
     return 0;
 }
 

@@ -6,7 +6,10 @@
  *            older versions take a CALL_TTL, which does not tell who reports
  *
  * Either may be done twice: so it is sent again until it is answered or its time is over. A host
- * that has not heard of the check may be a little behind, and is asked again for a moment. */
+ * that has not heard of the check may be a little behind, and is asked again for a moment.
+ *
+ * A report goes through the leader if the link to the host is cut (relay.c). A host without a lease
+ * (contact.h) refuses it, because the leader may already have moved the check. */
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -86,18 +89,6 @@ static void on_answer(void *arg, int status, struct slice body)
     }
 }
 
-/* The server whose node has this name, if it can be reached; else 0. */
-static uint64_t renew_host_of(const struct repl *repl, struct slice node)
-{
-    const struct peer *p;
-    for (unsigned i = 0; (p = peers_at(repl->peers, i)) != NULL; i++) {
-        if (p->connected && p->has_hello && slice_ieq(slice_str(p->hello.name), node)) {
-            return p->raft_id;
-        }
-    }
-    return 0;
-}
-
 static bool renew_ask(struct repl *repl, struct renew_wait *w, uint64_t whom)
 {
     if (whom == 0 || core_now_ms(repl) < w->retry_ms) {
@@ -118,8 +109,8 @@ static bool renew_ask(struct repl *repl, struct renew_wait *w, uint64_t whom)
     }
     bool good = buf_ok(&body);
     if (good) {
-        peers_call(repl->peers, whom, w->unsaid ? CALL_TTL : CALL_REPORT, buf_slice(&body),
-                   CORE_ASK_MS, on_answer, w);
+        relay_send(repl, whom, w->unsaid ? CALL_TTL : CALL_REPORT, buf_slice(&body), HOST_HOLD_MS,
+                   on_answer, w);
     }
     buf_fini(&body);
     return good;
@@ -129,7 +120,7 @@ static bool renew_ask(struct repl *repl, struct renew_wait *w, uint64_t whom)
 static bool renew_try(struct repl *repl, struct renew_wait *w)
 {
     if (w->q->op == REG_PROBE_REQ_TTL) {
-        return renew_ask(repl, w, renew_host_of(repl, w->q->node));
+        return renew_ask(repl, w, relay_find(repl, w->q->node));
     }
     if (status_leads_with_store(repl)) {
         if (repl->local_prober->submit(repl->local_prober, w->q) == 0) {
@@ -232,7 +223,10 @@ static int renew_decode(struct renew_remote *m, uint8_t kind)
 
 void renew_call(struct repl *repl, struct peer_call *call, uint8_t kind, struct slice body)
 {
-    bool ours = repl->local_prober != NULL && (kind != CALL_RENEW || status_leads_with_store(repl));
+    const bool entitled = kind == CALL_RENEW
+                              ? status_leads_with_store(repl)
+                              : contact_has_lease(&repl->status.contact, core_now_ms(repl));
+    bool ours = repl->local_prober != NULL && entitled;
     struct renew_remote *m = ours ? calloc(1, sizeof *m) : NULL;
     int status = E_NOTLEADER;
     if (m != NULL) {

@@ -10,6 +10,8 @@
 void status_init(struct repl *repl)
 {
     (void)pthread_mutex_init(&repl->status.lock, NULL); /* fails only for bad attributes */
+    contact_init(&repl->status.contact, repl->options.election_ms, repl->options.hold_ms,
+                 core_now_ms(repl));
 }
 
 void status_fini(struct repl *repl)
@@ -53,6 +55,9 @@ void status_step(struct repl *repl)
     pthread_mutex_lock(&status->lock);
     const uint64_t now_ms = core_now_ms(repl); /* under the lock: totals never decrease */
     const bool stalled = stall_step(&status->stalls, now_ms);
+    if (stalled) {
+        contact_expect(&status->contact, now_ms);
+    }
     status->term = term;
     status->leads = core_leads(repl);
     status->lags = lags;
@@ -71,13 +76,16 @@ void status_read(struct reg_proposer *self, struct reg_proposer_status *out)
     struct repl *repl = container_of(self, struct repl, proposer);
     struct status *status = &repl->status;
     pthread_mutex_lock(&status->lock);
+    const uint64_t now_ms = clock_mono_ms();
     *out = (struct reg_proposer_status){
         .term = status->term,
         .leads = status->leads,
         .lags = status->lags,
         .hold_ms = repl->options.hold_ms,
-        .stalls = stall_read(&status->stalls, clock_mono_ms()),
+        .stalls = stall_read(&status->stalls, now_ms),
+        .contact = contact_read(&status->contact, now_ms),
     };
+    out->contact.cause = out->stalls.ended_ms == now_ms ? REG_CAUSE_STALLED : status->cause;
     pthread_mutex_unlock(&status->lock);
 }
 

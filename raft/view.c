@@ -125,6 +125,7 @@ static void view_fill_server(struct repl *repl,
         view_copy_text(server->address, sizeof server->address, repl->address);
         server->status =
             atomic_load(&repl->members.leaving) ? REG_SERVER_LEAVING : REG_SERVER_ALIVE;
+        server->unavailable = repl->ping.unavailable;
     } else if (peer != NULL) {
         if (peer->has_hello) {
             view_fill_hello(server, &peer->hello);
@@ -138,6 +139,10 @@ static void view_fill_server(struct repl *repl,
         server->disk_low = peer->has_status && peer->status.disk_low;
         server->last_contact_ms =
             peer->heard_ms == 0 || peer->heard_ms > now ? 0 : now - peer->heard_ms;
+        server->unavailable = peer->has_status && peer->status.unavailable;
+        server->has_leader = peer->has_status && peer->status.leader != 0;
+        server->indirect = peer->indirect;
+        server->refuses = peer->refuses;
     } else {
         server->status = REG_SERVER_FAILED; /* configured, and never seen since we started */
     }

@@ -47,6 +47,10 @@ struct reg_server {
     uint64_t last_contact_ms; /* since it was heard; 0 for ourselves */
     uint64_t last_index;
     uint64_t last_term;
+    bool unavailable; /* it refuses heartbeats: it has lost the leader or cannot store the log */
+    bool has_leader;  /* it last reported that it knows a leader */
+    bool indirect;    /* this server cannot reach it, but the leader can */
+    bool refuses;     /* it has refused a connection since it was last heard: it is not running */
 };
 
 struct reg_cluster_view {
@@ -61,6 +65,8 @@ struct reg_cluster_view {
      * rules. Without a `not_...` text it is so. */
     char not_ready[REG_WHY];
     char not_settled[REG_WHY];
+    bool leader_elsewhere; /* a server that this one reaches is ready and has a leader */
+    bool quorum_elsewhere; /* the same, or the servers that it cannot reach may have a quorum */
 };
 
 /* Is @x an earlier life of another server, one of the same name that is alive, or that was there

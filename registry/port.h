@@ -65,12 +65,40 @@ struct reg_stalls {
     uint64_t ended_ms; /* the current time while it lasts */
 };
 
+/* Whether this server may acknowledge heartbeats: TTL check updates and session renewals. The rules
+ * are in raft/contact.h. */
+enum reg_contact_state {
+    REG_CONTACT_OK,      /* a leader has just confirmed this server, and the store is current */
+    REG_CONTACT_WAITING, /* an election is probably in progress: heartbeats wait for its end */
+    REG_CONTACT_LOST     /* heartbeats fail immediately */
+};
+
+enum reg_contact_cause {
+    REG_CAUSE_NO_LEADER,
+    REG_CAUSE_LEADER_SILENT,
+    REG_CAUSE_LOG_BEHIND,
+    REG_CAUSE_STORE_BEHIND,
+    REG_CAUSE_STALLED
+};
+
+/* Times are those of clock_mono_ms(); 0 means never. */
+struct reg_contact {
+    enum reg_contact_state state;
+    enum reg_contact_cause cause; /* applies if the state is not REG_CONTACT_OK */
+    uint64_t interrupted_ms;      /* the latest time at which the state was not REG_CONTACT_OK */
+    uint64_t lost_ms;             /* the latest time at which it was REG_CONTACT_LOST */
+};
+
+/* Returns the error message for @cause, as a static string. */
+const char *reg_contact_text(enum reg_contact_cause cause);
+
 struct reg_proposer_status {
     uint64_t term;    /* term of the current leader; 0: no leader is known */
     bool leads;       /* this server is that leader */
     bool lags;        /* the store is more than REG_STALL_MS behind the leader's commit index */
     uint64_t hold_ms; /* rpc_hold_timeout */
     struct reg_stalls stalls;
+    struct reg_contact contact;
 };
 
 struct reg_proposer {

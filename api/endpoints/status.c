@@ -34,14 +34,35 @@ static void status_reply(struct api_req *r, const char *key, const char *why_not
     }
 }
 
+/* Returns true if the server is not ready because of its contact with the leader. A server without a
+ * leader still answers stale reads, so by default it stays ready unless it knows a better one. */
+static bool status_needs_leader(struct api_req *r,
+                                const struct reg_cluster_view *view,
+                                enum reg_contact_state state)
+{
+    if (api_flag(r, "leader")) {
+        return state != REG_CONTACT_OK;
+    }
+    return state == REG_CONTACT_LOST &&
+           (api_flag(r, "prefer-leader") ? view->quorum_elsewhere : view->leader_elsewhere);
+}
+
 void status_ready(struct api_req *r)
 {
-    status_reply(r, "Ready", handler_cluster(r)->not_ready);
+    const struct reg_cluster_view *view = handler_cluster(r);
+    const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
+    const bool needs_leader =
+        view->not_ready[0] == '\0' && status_needs_leader(r, view, contact.state);
+    status_reply(r, "Ready", needs_leader ? reg_contact_text(contact.cause) : view->not_ready);
 }
 
 void status_settled(struct api_req *r)
 {
-    status_reply(r, "Settled", handler_cluster(r)->not_settled);
+    /* A stalled server does not update its view. */
+    const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
+    const bool stalled = contact.state != REG_CONTACT_OK && contact.cause == REG_CAUSE_STALLED;
+    status_reply(r, "Settled",
+                 stalled ? reg_contact_text(contact.cause) : handler_cluster(r)->not_settled);
 }
 
 void mesh_disabled(struct api_req *r)

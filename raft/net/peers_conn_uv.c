@@ -186,6 +186,9 @@ static int on_open_frame(struct conn *c, enum frame_type type, struct slice payl
         return E_PROTO;
     }
     row_heard(c->p, c->row, clock_mono_ms());
+    if (c->outgoing) {
+        c->row->pub.answered_ms = c->row->pub.heard_ms;
+    }
     switch (type) {
         case FRAME_STATUS:
             return on_status(c, payload);

@@ -81,6 +81,7 @@ void dial_failed(struct peers *p, struct row *r, int status, int sys, const char
     }
     forget_found(r);
     bool died = r->suspect && sys == ECONNREFUSED && r->pub.state == PEER_ALIVE;
+    r->pub.refuses = r->pub.refuses || sys == ECONNREFUSED;
     r->suspect = false;
     r->tries++;
     wait_again(p, r, now_ms);

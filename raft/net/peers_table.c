@@ -143,6 +143,8 @@ void row_set_state(struct peers *p, struct row *r, enum peer_state state, uint64
 void row_heard(struct peers *p, struct row *r, uint64_t now_ms)
 {
     r->pub.heard_ms = now_ms;
+    r->pub.indirect = false;
+    r->pub.refuses = false;
     if (r->pub.state == PEER_UNKNOWN || r->pub.state == PEER_FAILED) {
         row_set_state(p, r, PEER_ALIVE, now_ms);
     }
@@ -205,6 +207,38 @@ void row_status(struct peers *p, struct row *r, const struct wire_status *s, uin
     } else if (!s->leaving && r->pub.state == PEER_LEAVING) {
         row_set_state(p, r, PEER_ALIVE, now_ms); /* it came back before it had gone */
     }
+}
+
+/* Returns the row of the server of @hello, or NULL. An address to join that has never been reached
+ * has no id yet, and gets it here. */
+static struct row *row_find_or_identify(struct peers *p, const struct wire_hello *hello)
+{
+    char address[WIRE_ADDRESS];
+    struct row *r = row_find(p, hello->raft_id);
+    if (r != NULL || hello->raft_id == p->self.raft_id ||
+        !address_text(hello->host, hello->port, address)) {
+        return r;
+    }
+    r = row_find_address(p, address);
+    if (r == NULL || r->pub.raft_id != 0 || r->ourselves) {
+        return NULL;
+    }
+    r->pub.raft_id = hello->raft_id;
+    return r;
+}
+
+void peers_heard_indirectly(struct peers *p,
+                            const struct wire_hello *hello,
+                            const struct wire_status *status,
+                            uint64_t heard_ms)
+{
+    struct row *r = hello->raft_id == 0 ? NULL : row_find_or_identify(p, hello);
+    if (r == NULL || r->ourselves || r->pub.state == PEER_LEFT || heard_ms <= r->pub.heard_ms) {
+        return;
+    }
+    (void)row_introduced(p, r, hello, heard_ms); /* the next dial uses a new address */
+    row_status(p, r, status, heard_ms);
+    r->pub.indirect = true;
 }
 
 void table_judge(struct peers *p, uint64_t now_ms)

@@ -63,6 +63,9 @@ struct peer {
     bool has_status;
     struct wire_status status; /* n_known is 0: that is used up inside */
     uint64_t stopping_ms;      /* clock_mono_ms() when it began to say that it stops */
+    uint64_t answered_ms;      /* ... when a frame last arrived on our outgoing connection */
+    bool indirect;             /* `heard_ms` comes from peers_heard_indirectly() */
+    bool refuses;              /* it has refused a connection since it was last heard */
 };
 
 struct peers;
@@ -143,6 +146,13 @@ uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst);
  * server, or it is alive. If it is never heard again, that only seemed so: then this counts as soon
  * as it has failed, as servers do not notice a death at the same time. */
 bool peers_forget(struct peers *p, uint64_t raft_id, bool prune);
+
+/* Records that another server heard from the server of @hello at @heard_ms, so that it stays
+ * PEER_ALIVE. Does nothing if that server is unknown, has left or was heard later. */
+void peers_heard_indirectly(struct peers *p,
+                            const struct wire_hello *hello,
+                            const struct wire_status *status,
+                            uint64_t heard_ms);
 
 /* We are a member of this cluster now: servers of others are refused from here on. */
 void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID]);

@@ -97,6 +97,7 @@ struct wire_status {
     bool idle;        /* no client is sent to it yet: ready.h */
     bool disk_low;    /* its disk is nearly full; older servers neither send nor read this */
     uint64_t forming; /* see forming.h; 0: nothing to propose */
+    bool unavailable; /* see struct reg_server; older servers neither send nor read this */
     unsigned n_known;
     struct wire_known known[WIRE_KNOWN_MAX];
 };

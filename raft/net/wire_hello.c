@@ -15,6 +15,7 @@ enum {
     HELLO_RULES_5 = 64,
     HELLO_RULES_6 = 128, /* the last bit: a higher number is a byte behind copy_at */
     HELLO_RULES_IN_FLAGS = 6,
+    STATUS_UNAVAILABLE = 32,
     STATUS_PRISTINE = 1,
     STATUS_LEAVING = 2,
     STATUS_STOPPING = 4,
@@ -147,7 +148,8 @@ void wire_status_encode(struct buf *out, const struct wire_status *s)
     buf_put_u64(out, s->applied_index);
     buf_put_u64(out, s->leader);
     buf_put_u8(out,
-               (uint8_t)((s->pristine ? STATUS_PRISTINE : 0) | (s->leaving ? STATUS_LEAVING : 0) |
+               (uint8_t)((s->unavailable ? STATUS_UNAVAILABLE : 0) |
+                         (s->pristine ? STATUS_PRISTINE : 0) | (s->leaving ? STATUS_LEAVING : 0) |
                          (s->stopping ? STATUS_STOPPING : 0) | (s->departs ? STATUS_DEPARTS : 0) |
                          (s->disk_low ? STATUS_DISK_LOW : 0) | (s->idle ? STATUS_IDLE : 0)));
     buf_put_u64(out, s->forming);
@@ -174,6 +176,7 @@ int wire_status_decode(struct slice in, struct wire_status *s)
     s->disk_low = (flags & STATUS_DISK_LOW) != 0;
     s->departs = (flags & STATUS_DEPARTS) != 0;
     s->idle = (flags & STATUS_IDLE) != 0;
+    s->unavailable = (flags & STATUS_UNAVAILABLE) != 0;
     s->forming = rd_u64(&rd);
     uint32_t n = rd_u32(&rd);
     if (n > WIRE_KNOWN_MAX) {

@@ -143,6 +143,37 @@ static void one_that_stops_is_neither(void **state)
     judge(v, &served, "", "Another server stops: b");
 }
 
+static struct reg_cluster_view judged(struct reg_cluster_view v)
+{
+    (void)ready_judge(&v, &served);
+    return v;
+}
+
+static void a_server_without_a_leader_judges_whether_others_have_one(void **state)
+{
+    (void)state;
+    struct reg_cluster_view v = well();
+    v.leader_id = 0;
+    assert_false(judged(v).quorum_elsewhere); /* all are reachable, and none has a leader */
+    v.servers[1].status = REG_SERVER_FAILED;
+    v.servers[2].has_leader = true;
+    assert_true(judged(v).leader_elsewhere && judged(v).quorum_elsewhere);
+    v.servers[2].status = REG_SERVER_FAILED;
+    assert_true(!judged(v).leader_elsewhere && judged(v).quorum_elsewhere);
+    v.servers[2].refuses = true;
+    assert_false(judged(v).quorum_elsewhere);
+}
+
+static void a_partly_working_voter_keeps_the_cluster_from_being_settled(void **state)
+{
+    (void)state;
+    struct reg_cluster_view v = well();
+    v.servers[2].unavailable = true;
+    judge(v, &served, "", "is behind: c");
+    v.servers[2].indirect = true;
+    judge(v, &served, "", "only through the leader: c");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -154,6 +185,8 @@ int main(void)
         cmocka_unit_test(while_nobody_serves_a_majority_is_enough),
         cmocka_unit_test(a_read_replica_needs_no_vote),
         cmocka_unit_test(one_that_stops_is_neither),
+        cmocka_unit_test(a_server_without_a_leader_judges_whether_others_have_one),
+        cmocka_unit_test(a_partly_working_voter_keeps_the_cluster_from_being_settled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -62,6 +62,7 @@ static int leader_setup(void **state)
     queue_init(&replies, SIZE_MAX, NULL, NULL);
     probed = 0;
     now_ms = clock_mono_ms();
+    repl.status.contact.lease_end_ms = UINT64_MAX / 2;
     return 0;
 }
 
