@@ -135,6 +135,7 @@ static uint64_t keeper_hash_view(const struct reg_cluster_view *v)
         h = keeper_hash_add(h, &s->raft_id, sizeof s->raft_id);
         h = keeper_hash_add(h, s->name, strlen(s->name) + 1);
         h = keeper_hash_add(h, &s->status, sizeof s->status);
+        h = keeper_hash_add(h, &s->unavailable, sizeof s->unavailable);
         h = keeper_hash_add(h, &s->has_acls, sizeof s->has_acls);
         h = keeper_hash_add(h, &s->denies, sizeof s->denies);
     }
@@ -144,7 +145,7 @@ static uint64_t keeper_hash_view(const struct reg_cluster_view *v)
 static bool keeper_any_failed(const struct reg_cluster_view *v)
 {
     for (unsigned i = 0; i < v->n; i++) {
-        if (v->servers[i].status == REG_SERVER_FAILED) {
+        if (v->servers[i].status == REG_SERVER_FAILED || v->servers[i].unavailable) {
             return true;
         }
     }

@@ -131,6 +131,14 @@ const char *reconcile_act_name(enum reconcile_act act)
     return "";
 }
 
+/* Returns true if @s is alive but refuses heartbeats, so that its instances have to move. Right
+ * after an election, its report may still date from the time without a leader. */
+static bool reconcile_is_unavailable(const struct reg_server *s, uint64_t led_ms)
+{
+    return s != NULL && !s->self && s->status == REG_SERVER_ALIVE && s->unavailable &&
+           led_ms >= RECONCILE_UNAVAILABLE_MS;
+}
+
 unsigned reconcile_plan(struct reg_reader *rd,
                         const struct reg_cluster_view *view,
                         uint64_t led_ms,
@@ -150,6 +158,10 @@ unsigned reconcile_plan(struct reg_reader *rd,
         }
         const struct reg_server *s = reconcile_find_server(view, raft_id_of(node.id));
         struct verdict v = reconcile_judge(s, led_ms);
+        if (reconcile_is_unavailable(s, led_ms) && reg_owned_any(rd, node.name)) {
+            reconcile_add_step(&steps[n++], RECONCILE_REHOME, node.name, "unavailable");
+            continue;
+        }
         if (s != NULL && s->name[0] != '\0' && !slice_ieq(node.name, slice_str(s->name))) {
             v.due = false; /* it has another name now, and renames its node itself */
         }
@@ -210,7 +222,7 @@ static struct reg_list reconcile_live_servers(struct buf *b,
             continue;
         }
         const struct reg_server *s = reconcile_find_server(view, raft_id_of(node.id));
-        if (s != NULL && (s->self || s->status == REG_SERVER_ALIVE)) {
+        if (s != NULL && (s->self || (s->status == REG_SERVER_ALIVE && !s->unavailable))) {
             reg_list_add(&lb, node.name);
         }
     }

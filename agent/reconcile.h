@@ -29,6 +29,8 @@ enum {
     /* If sessions are linked to the serfHealth check of a failed server, the check becomes critical
      * only after this long without contact. Consul's failure detection takes about as long. */
     RECONCILE_SESSION_GRACE_MS = 5000,
+    /* The instances of a server that refuses heartbeats move only after we have led this long. */
+    RECONCILE_UNAVAILABLE_MS = 2000,
     /* A server of the catalog that nobody knows is gone for good after this. */
     RECONCILE_UNKNOWN_MS = 30000
 };

@@ -439,6 +439,11 @@ static void reap_service(struct hc_check *check)
         check->critical_since_ns == 0) {
         return;
     }
+    if (check->kind == REG_PROBE_TTL &&
+        hc_ttl_postponement(&check->ttl, reg_proposer_status(hc->options.proposer).contact,
+                            hc_loop_now()) > 0) {
+        return; /* the service may have recovered while its heartbeats were refused */
+    }
     const uint64_t stalled_ns = hc->reap_stalled_ns - check->critical_stalled_ns;
     if (hc_loop_now() - check->critical_since_ns <= after + stalled_ns ||
         hc->n_proposals >= HC_PROPOSALS_MAX) {

@@ -249,7 +249,11 @@ static void on_expired(struct hc_timer *timer, uint64_t now_ns)
     const uint64_t extension_ns =
         hc_stall_extension(&check->stalled_ns, hc_stalled_ns(check->hc), check->ttl.ttl_ns);
     owed = extension_ns > owed ? extension_ns : owed;
-    if (owed > 0) { /* this thread or the server was stalled: reports may wait unread */
+    if (owed == 0) {
+        const struct reg_proposer_status status = reg_proposer_status(check->hc->options.proposer);
+        owed = hc_ttl_postponement(&check->ttl, status.contact, now_ns);
+    }
+    if (owed > 0) { /* reports may wait unread after a stall, or were not accepted */
         hc_schedule_set(&check->hc->loop.schedule, timer, now_ns + owed);
         return;
     }

@@ -4,6 +4,8 @@
 #include "base/err.h"
 #include "healthcheck/schedule.h"
 
+enum { MS_NS = 1000000, DELIVERY_NS = 1000 * MS_NS };
+
 void hc_ttl_init(struct hc_ttl *ttl, int64_t ttl_ns, uint64_t now_ns)
 {
     *ttl = (struct hc_ttl){.ttl_ns = ttl_ns > 0 ? (uint64_t)ttl_ns : 0};
@@ -28,6 +30,23 @@ int hc_ttl_update(struct hc_ttl *ttl,
     ttl->noted = true;
     ttl->due_ns = now_ns + ttl->ttl_ns;
     return 0;
+}
+
+/* Returns the part of @period_ns after @since_ms that is left at @now_ns. */
+static uint64_t ttl_time_left(uint64_t since_ms, uint64_t period_ns, uint64_t now_ns)
+{
+    const uint64_t end_ns = since_ms * MS_NS + period_ns;
+    return since_ms != 0 && end_ns > now_ns ? end_ns - now_ns : 0;
+}
+
+uint64_t hc_ttl_postponement(const struct hc_ttl *ttl, struct reg_contact contact, uint64_t now_ns)
+{
+    if (contact.state != REG_CONTACT_OK) {
+        return DELIVERY_NS;
+    }
+    const uint64_t refused_ns = ttl_time_left(contact.lost_ms, ttl->ttl_ns, now_ns);
+    const uint64_t delayed_ns = ttl_time_left(contact.interrupted_ms, DELIVERY_NS, now_ns);
+    return refused_ns > delayed_ns ? refused_ns : delayed_ns;
 }
 
 void hc_ttl_expire(struct hc_ttl *ttl, struct slice last, struct buf *out)

@@ -10,6 +10,7 @@
 
 #include "base/buf.h"
 #include "base/slice.h"
+#include "registry/port.h"
 
 struct hc_ttl {
     uint64_t ttl_ns;
@@ -28,6 +29,11 @@ int hc_ttl_update(struct hc_ttl *ttl,
                   size_t output_max,
                   uint64_t now_ns,
                   struct buf *out);
+
+/* Returns how long an expiry has to be postponed at @now_ns because the server did not accept
+ * updates, or 0. After refused updates the check gets a full TTL. After updates that only waited
+ * for an election, it gets the time to deliver them. */
+uint64_t hc_ttl_postponement(const struct hc_ttl *ttl, struct reg_contact contact, uint64_t now_ns);
 
 /* The deadline has passed: append the text of the expiry to @out, which repeats the last note. It
  * will not come again before the next update. */

@@ -224,6 +224,10 @@ void agent_check_deregister(struct api_req *r)
 
 /* ---- TTL ---- */
 
+/* Each attempt to reach the owning server takes a second. The leader moves the instances of an
+ * unreachable server before these are used up. */
+enum { REPORT_ATTEMPTS_MAX = 5 };
+
 /* What is reported; r->user. */
 struct report {
     struct slice status;
@@ -231,6 +235,7 @@ struct report {
     struct slice host; /* whose check it was taken for, and its id there */
     struct slice id;
     bool taken;
+    unsigned timeouts; /* attempts that did not reach the owning server */
     bool changes; /* the status is another one; only known if that matters */
 };
 
@@ -247,8 +252,10 @@ static void reply_set(struct api_req *r, const struct report *report)
 static void on_set(struct api_req *r, struct reg_probe_req *q)
 {
     static const struct reg_result none;
-    bool gone = q->code == E_NOTFOUND || (q->code == E_TIMEOUT && q->node.len > 0);
     struct report *report = r->user;
+    const bool unreachable = q->code == E_TIMEOUT && q->node.len > 0;
+    const bool gone =
+        q->code == E_NOTFOUND || (unreachable && ++report->timeouts < REPORT_ATTEMPTS_MAX);
     report->taken = q->code == 0;
     if (report->taken) {
         if (!owned_of_another(r, set_status)) {
@@ -258,6 +265,11 @@ static void on_set(struct api_req *r, struct reg_probe_req *q)
         return; /* it moved, or its host is lost and it soon will */
     } else if (q->code == E_NOTFOUND) {
         reply_unknown(r);
+    } else if (unreachable) {
+        api_reply_error(r, 503,
+                        "Server \"%.*s\", which runs this check, is unreachable or has no leader; "
+                        "try again or use another server",
+                        (int)q->node.len, q->node.p);
     } else if (q->code == E_INVAL) {
         api_reply_error(r, 500, "CheckID \"%.*s\" does not have associated TTL", (int)r->tail.len,
                         r->tail.len == 0 ? "" : r->tail.p);

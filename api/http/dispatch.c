@@ -11,6 +11,7 @@
 #include "api/http/etag.h"
 #include "api/http/exchange.h"
 #include "api/http/front.h"
+#include "api/http/heartbeat.h"
 #include "api/http/read.h"
 #include "api/http/request.h"
 #include "api/http/request_limits.h"
@@ -365,6 +366,11 @@ static void dispatch_to_handler(struct request *r)
     }
 }
 
+static void dispatch_admitted(struct request *r)
+{
+    authorize_request(r, dispatch_to_handler);
+}
+
 void request_run(struct request *r)
 {
     r->pub.body = buf_slice(&r->body);
@@ -374,5 +380,5 @@ void request_run(struct request *r)
     if (answered_unrouted(r) || answered_by_rules(r)) {
         return;
     }
-    authorize_request(r, dispatch_to_handler);
+    heartbeat_admit(r, dispatch_admitted);
 }

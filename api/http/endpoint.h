@@ -561,6 +561,7 @@ enum api_endpoint_flags {
     /* A list of what an agent has: as both API_CLUSTER_OWNED and API_BY_CLIENT where each host has
      * its own (lists_by_host). */
     API_BY_HOST = 524288,
+    API_HEARTBEAT = 1048576, /* needs contact with a leader: heartbeat.h */
     API_SHORT_BODY = 65536 /* at most 512 KiB, as Consul's agents take for what is registered */
 };
 

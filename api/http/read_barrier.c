@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "api/http/authorize.h"
+#include "api/http/heartbeat.h"
 #include "api/http/read.h"
 #include "base/err.h"
 
@@ -156,7 +157,7 @@ void read_barrier_refuse(struct request *r, int status)
     assert(status != 0);
     if (status == E_FULL) {
         request_busy(&r->pub);
-    } else {
+    } else if (!heartbeat_refuse(r)) {
         request_finish(r, request_answer_failure(r, 500, "No cluster leader"), false);
     }
 }

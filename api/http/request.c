@@ -12,6 +12,7 @@
 
 #include "api/http/authorize.h"
 #include "api/http/exchange.h"
+#include "api/http/heartbeat.h"
 #include "api/http/long_read.h"
 #include "api/http/target.h"
 #include "api/json/filter.h"
@@ -270,6 +271,7 @@ void request_tick(struct api_loop *a)
             exchange_abort(r->exchange); /* whose rights have changed may ask again */
             continue;
         }
+        heartbeat_tick(r);
         if (r->stream_tick != NULL && r->exchange != NULL) {
             free_bufs(r); /* of the tick before */
             r->stream_tick(&r->pub);
