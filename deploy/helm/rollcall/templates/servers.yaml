@@ -64,6 +64,27 @@ spec:
     - {name: dns, port: 53, targetPort: dns, protocol: UDP}
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
 ---
+# All pods, ready or not: a second address for DNS and stale reads when a majority is lost.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-fallback
+  # Another name keeps the ServiceMonitor from scraping each pod twice.
+  labels: {{- toYaml (merge (dict "app.kubernetes.io/name" "rollcall-fallback") $labels) | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true
+  {{- with pick $service "ipFamilyPolicy" "ipFamilies" }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+  selector: {{- toYaml $labels | nindent 4 }}
+  ports:
+    - {name: {{ $http.name }}, port: {{ $http.port }}, targetPort: {{ $http.name }}}
+    {{- if and $tls.secret $tls.http }}
+    - {name: https, port: 8501, targetPort: https}
+    {{- end }}
+    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    - {name: dns-tcp, port: 53, targetPort: dns-tcp}
+---
 # Where the servers find each other, also before they are ready.
 apiVersion: v1
 kind: Service
@@ -212,12 +233,13 @@ spec:
             - {name: dns-tcp, containerPort: 8600}
             - {name: server, containerPort: 8300}
           # Ready: it takes part in the cluster, which can bear that the next pod is restarted. So a change
-          # that keeps servers out goes no further than the first. It stays ready without a leader, too:
-          # reading goes on when a majority is lost.
+          # that keeps servers out goes no further than the first. A partitioned pod is not ready. A pod
+          # that knows that no server has a leader stays ready, because it still answers stale reads.
           readinessProbe:
-            httpGet: {path: /v1/status/ready, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
+            httpGet: {path: "/v1/status/ready?prefer-leader", port: {{ $http.name }}, scheme: {{ $http.scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
+            failureThreshold: 2
           # The port stays closed while a restored state is verified. This allows an hour for it.
           startupProbe:
             httpGet: {path: /v1/status/leader, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
