@@ -232,8 +232,9 @@ static int operator_request(uint64_t submitted_ms)
 static void an_overdue_operator_request_is_not_carried_out(void **state)
 {
     (void)state;
-    repl.running = false; /* With these two, members_step() only serves requests. */
+    repl.running = false; /* With these settings, members_step() only serves requests. */
     repl.members.rules_ms = UINT64_MAX / 2;
+    repl.disk.check_ms = UINT64_MAX / 2;
     assert_int_equal(operator_request(now_ms), E_NOTFOUND);
     repl.options.hold_ms = PAUSE_MS;
     assert_int_equal(operator_request(now_ms - PAUSE_MS), E_TIMEOUT);
