@@ -21,6 +21,7 @@
 #include "base/metrics.h"
 #include "raft/core.h"
 #include "registry/history.h"
+#include "registry/upgrade.h"
 #include "registry/warmup.h"
 
 static_assert(PROPOSER_PERISHABLE_MAX_MS + REG_STALL_MS < CORE_CALL_MS,
@@ -255,13 +256,14 @@ static void on_sweep_proposed(struct reg_reply *reply)
 
 /* A large deletion leaves rows, of which each entry takes some out. When no other entry comes the
  * leader makes one, and the next when that is applied. While an instance is warming up it makes one
- * each second. */
+ * each second. It also makes one when the last server has been upgraded. */
 static void propose_sweep(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
     struct buf cmd = BUF_INIT;
     if (propose->sweep_busy || propose->waiting.count > 0 ||
         (!reg_sweep_due(repl->options.store, &cmd) && !reg_history_due(repl->options.store, &cmd) &&
+         !reg_upgrade_due(repl->options.store, propose_common_rules(repl), &cmd) &&
          !reg_warmup_due(repl->options.store, clock_mono_ns() - propose->flight.began_ns, &cmd))) {
         return;
     }
