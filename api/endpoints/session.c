@@ -4,8 +4,11 @@
 #include "api/endpoints/handlers.h"
 #include "api/json/render.h"
 #include "api/json/session_body.h"
+#include "base/clock.h"
 #include "base/rand.h"
 #include "registry/cluster_session.h"
+
+enum { RENEW_RETRIES_MAX = 3 };
 
 static const struct slice none = {NULL, 0};
 
@@ -325,6 +328,15 @@ static bool render_one(struct api_req *r, struct buf *out, bool *has_ttl)
     return found;
 }
 
+static void renew(struct api_req *r);
+
+/* Returns true if the renewal reached this server just as it gained or lost leadership. A renewal
+ * that has waited for a leader in vain is not repeated. */
+static bool met_leader_change(const struct reg_probe_req *q)
+{
+    return q->code == E_NOTLEADER && clock_mono_ms() - q->submitted_ms < REG_STALL_MS;
+}
+
 static void on_renewed(struct api_req *r, struct reg_probe_req *q)
 {
     static const struct reg_result nothing;
@@ -332,6 +344,8 @@ static void on_renewed(struct api_req *r, struct reg_probe_req *q)
         api_reply_json(r, buf_slice(r->user));
     } else if (q->code == E_NOTFOUND) {
         api_reply_error(r, 404, "Session id '%.*s' not found", (int)r->tail.len, r->tail.p);
+    } else if (met_leader_change(q) && r->looks++ < RENEW_RETRIES_MAX) {
+        api_await_fresh(r, true, renew);
     } else {
         api_reply_proposal_error(r, q->code, &nothing);
     }
