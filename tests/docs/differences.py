@@ -743,6 +743,8 @@ def ports_of_a_server(s: Any) -> None:
 
 # Row: a test's file, and words in it.
 ELSEWHERE: dict[str, tuple[str, str]] = {
+    'A TTL session from another machine that names no node checks':
+        ('tests/system/test_cluster_sessions.py', 'test_leader_failure_invalidates_only_sessions_that_depend_on_the_node'),
     'Fields that a body has and the server does not know':
         ('tests/unit/test_api_decode.c', 'an_unknown_field_without_a_value_is_no_fault'),
     'An empty text for a duration; an empty `Node` of a session; `Weights` of an agent\'s service that are 0 and 0':
