@@ -208,9 +208,10 @@ static void count_registration(struct estimate *e, const struct reg_register *c)
         count_node(e, &c->node);
     }
     if ((c->flags & REG_REG_SERVICE) != 0) {
-        if ((c->flags & REG_REG_MOVE) != 0 &&
+        const bool unique = (c->flags & REG_REG_UNIQUE_ID) != 0; /* replaces any address */
+        if ((unique || (c->flags & REG_REG_MOVE) != 0) &&
             reg_owned_find_beside(e->rd, node, c->service.id, c->service.address, &moved) &&
-            reg_owned_same(&moved, &c->service)) {
+            (unique || reg_owned_same(&moved, &c->service))) {
             node = moved.node;
         }
         count(e, stored_service_size(e, node, c->service.id), service_size(e, c->service));

@@ -137,6 +137,15 @@ def test_a_full_state_has_a_limited_reserve_for_locks_and_maintenance(server):
     assert s.get("/v1/health/service/web?passing") == []
 
 
+@pytest.mark.long
+def test_an_instance_with_a_unique_id_can_move_in_a_full_state(cluster):
+    first, second = cluster(2, config={**SMALL_STATE, "unique_service_ids": True})
+    first.put(REGISTER, WEB, source=WEB["Address"])
+    fill(second)
+    second.put(REGISTER, {**WEB, "Address": "127.0.0.52"}, source="127.0.0.52")
+    assert [s["ServiceAddress"] for s in first.get("/v1/catalog/service/web")] == ["127.0.0.52"]
+
+
 def test_a_gateway_can_poll_a_full_state(server):
     s = server(config=SMALL_STATE)
     fill(s)
