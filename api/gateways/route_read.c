@@ -11,7 +11,6 @@
 #include "api/gateways/route_render.h"
 #include "registry/route_import.h"
 #include "registry/service_names.h"
-#include "registry/snapshot.h"
 #include "registry/visibility.h"
 
 static const struct slice none = {NULL, 0};
@@ -74,12 +73,11 @@ static void put_deleted(struct api_req *r, struct json *j, uint64_t since)
     json_arr_end(j);
 }
 
-/* Returns false if the changes after @since are unknown: the deletions are no longer retained, the
- * index is from another cluster or a server that is further on, or a restore has intervened. */
+/* Returns false if the changes after @since are unknown: the deletions are no longer retained, or
+ * the index is from another cluster or from a server that is further on. */
 static bool routes_have_delta(struct reg_reader *rd, uint64_t since)
 {
-    return since >= reg_routes_forgotten(rd) && since <= reg_read_index(rd) &&
-           (since >= reg_restored_index(rd) || since == reg_index(rd, REG_W_ROUTES, none));
+    return since >= reg_routes_forgotten(rd) && since <= reg_read_index(rd);
 }
 
 void routes_render(struct api_req *r, struct buf *out)
