@@ -310,7 +310,8 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
 
 static int start_checks(struct daemon *d, struct errmsg *e)
 {
-    const struct hc_options o = daemon_hc_options(d);
+    struct hc_options o = daemon_hc_options(d);
+    o.peers = repl_remote_prober(d->repl, &d->prober.remote);
     int rc = hc_start(&d->hc, &o, e);
     if (rc == 0) {
         prober_relay_set(&d->prober, d->hc);

@@ -13,9 +13,20 @@ static int prober_relay_submit(struct reg_prober *self, struct reg_probe_req *re
     return rc;
 }
 
+static int prober_relay_submit_remote(struct reg_remote_prober *self, struct reg_remote_probe *req)
+{
+    struct prober_relay *r = container_of(self, struct prober_relay, remote);
+    pthread_mutex_lock(&r->lock);
+    struct reg_remote_prober *to = r->hc == NULL ? NULL : hc_remote_prober(r->hc);
+    int rc = to == NULL ? E_CANCELED : to->submit(to, req);
+    pthread_mutex_unlock(&r->lock);
+    return rc;
+}
+
 void prober_relay_init(struct prober_relay *r)
 {
-    *r = (struct prober_relay){.prober.submit = prober_relay_submit};
+    *r = (struct prober_relay){.prober.submit = prober_relay_submit,
+                               .remote.submit = prober_relay_submit_remote};
     (void)pthread_mutex_init(&r->lock, NULL); /* fails only for attributes */
 }
 

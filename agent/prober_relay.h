@@ -11,9 +11,11 @@
 
 #include "healthcheck/hc.h"
 #include "registry/port.h"
+#include "registry/remote_probe.h"
 
 struct prober_relay {
-    struct reg_prober prober; /* hand this out */
+    struct reg_prober prober;        /* hand this out */
+    struct reg_remote_prober remote; /* and this, for probe queries and address probes */
     /* Private. */
     pthread_mutex_t lock;
     struct hc *hc; /* NULL: not yet, or no more */

@@ -180,7 +180,7 @@ void hc_check_redefine(struct hc_check *check, struct buf *def, const struct reg
     check_read_definition(check);
     check->hc->n_aliases += check->kind == REG_PROBE_ALIAS;
     check->was_probed = false;
-    check->critical_since_ns = 0; /* as in Consul, the time in critical begins anew */
+    hc_reap_reset(check); /* as in Consul, the time in critical begins anew */
 }
 
 void hc_checks_each(struct hc *hc, void (*each)(struct hc_check *check))

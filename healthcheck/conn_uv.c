@@ -37,6 +37,20 @@ void hc_conn_errno_text(char *out, size_t size, int uv_error)
     out[0] = slice_lower(out[0]);
 }
 
+/* Classifies the end @status of a connection in its current state. */
+static enum hc_cause conn_cause(const struct hc_conn *c, int status)
+{
+    if (c->state == HC_CONN_TUNNEL) {
+        return HC_CAUSE_UNREACHED;
+    }
+    const bool connected = c->state == HC_CONN_HANDSHAKE || c->state == HC_CONN_OPEN;
+    if (connected && (status == E_EOF || status == E_PROTO)) {
+        return HC_CAUSE_TARGET;
+    }
+    const bool refused = status == E_CONN && c->refused && (connected || !c->gave_up);
+    return refused || (connected && status == E_DENIED) ? HC_CAUSE_REJECTED : HC_CAUSE_UNREACHED;
+}
+
 /* It is over by itself: tell the owner, who still has to close it. */
 static void conn_end(struct hc_conn *c, int status)
 {
@@ -46,6 +60,7 @@ static void conn_end(struct hc_conn *c, int status)
     hc_lookup_cancel(&c->lookup);
     hc_socket_close(c->socket);
     c->socket = NULL;
+    c->cause = conn_cause(c, status);
     c->state = HC_CONN_ENDED;
     c->on_end(c, status); /* may close us */
 }
@@ -84,6 +99,7 @@ static void conn_note_errno(struct hc_conn *c, int error)
     char text[160];
     hc_conn_errno_text(why, sizeof why, -error);
     (void)snprintf(text, sizeof text, "connect: %s", why);
+    c->refused = c->refused || error == ECONNREFUSED;
     conn_note_failure(c, E_CONN, text);
 }
 
@@ -298,6 +314,7 @@ static void on_readable(struct hc_conn *c)
         (void)err_set(&c->error, E_EOF, "EOF");
         conn_end(c, E_EOF);
     } else if (errno != EAGAIN) {
+        c->refused = errno == ECONNRESET;
         conn_note_read_error(c, errno);
         conn_end(c, E_CONN);
     }
@@ -488,6 +505,7 @@ void hc_conn_start(struct hc_conn *c, const struct hc_conn_options *options)
     c->next_addr = 0;
     c->haste = false;
     c->gave_up = false;
+    c->refused = false;
     c->resumed = conn_use_resting(c, options->resting);
     if (!c->resumed) {
         conn_look_up(c, options->port);

@@ -16,6 +16,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/url.h"
+#include "healthcheck/cause.h"
 #include "healthcheck/loop_uv.h"
 #include "healthcheck/resolve_ares.h"
 #include "healthcheck/socket_uv.h"
@@ -53,6 +54,7 @@ struct hc_conn {
      * E_PROTO or E_DENIED (TLS), E_NOMEM, E_FULL. `error` says why. Still to be closed. */
     void (*on_end)(struct hc_conn *c, int status);
     struct errmsg error;
+    enum hc_cause cause; /* of the end; set before on_end */
     bool resumed; /* it uses `resting`, which the peer may have closed just now */
     /* Private. */
     struct hc_loop *loop;
@@ -79,6 +81,7 @@ struct hc_conn {
     unsigned next_addr;
     bool haste;   /* each address gets a moment only */
     bool gave_up; /* one of them had no more time */
+    bool refused; /* one of them refused the connection, or the peer reset it */
     struct hc_tls_options tls_options;
     struct buf out;  /* what the socket did not take yet */
     struct buf head; /* CONNECT, then the answer to it */

@@ -6,10 +6,11 @@
  *
  *     follow.c   store ──► the set of checks            checks.c   the set itself
  *     run.c      runs, TTL expiry ──► results           alias.c    results that follow other checks
- *     publish.c  results ──► proposals; reaping         requests.c what api/ asks
+ *     publish.c  results ──► proposals                  requests.c what api/ asks
  *     state.c    beginning, one turn, end               hc_uv.c    the thread
  *     sessions.c the leases of sessions (lease.c)
  *     external.c the share of the checks that no agent runs
+ *     confirm.c  failures ──► other servers' probes     reap.c     automatic deregistration
  *
  * Invariants: a check has at most one proposal under way, and a newer result waits in the check. A
  * TTL update waits with the proposal that carries it, or with the check until there is one. */
@@ -22,6 +23,7 @@
 
 #include "base/list.h"
 #include "base/queue.h"
+#include "healthcheck/confirm.h"
 #include "healthcheck/hc.h"
 #include "healthcheck/lease.h"
 #include "healthcheck/loop_uv.h"
@@ -29,6 +31,7 @@
 #include "healthcheck/threshold.h"
 #include "healthcheck/ttl.h"
 #include "registry/query.h"
+#include "registry/remote_probe.h"
 
 enum {
     HC_PROPOSALS_MAX = 4096, /* proposals under way; further changes wait in their checks */
@@ -36,6 +39,7 @@ enum {
     HC_TURNS_MAX = 2,        /* within HC_TURN_NS */
     HC_RUNS_KEPT = 256,      /* idle probes kept for the next runs */
     HC_REQUESTS_MAX = 65536, /* requests from api/ that wait */
+    HC_SERVERS_MAX = 64,
     HC_OUTPUT_DEFAULT = 4096,
     HC_OUTPUTS_DEFAULT = 256 * 1024 * 1024
 };
@@ -58,6 +62,7 @@ enum {
 /* What has arrived is looked at HC_TURNS_MAX times within this time; see hc_turn(), hc_uv.c. */
 #define HC_TURN_NS ((uint64_t)1000000)
 
+struct hc_confirmation;
 struct hc_run;
 struct hc_proposal;
 
@@ -84,6 +89,7 @@ struct hc_check {
     bool moved;      /* it came from another server and has not run here */
     bool discarded;  /* the result of its last run was discarded because of a stall */
     bool quick;      /* its last run took less than HC_QUICK_NS */
+    bool inherited;  /* it has been critical since before this server ran it */
     /* The newest result. The text is here only while the store does not have it. */
     enum reg_status status;
     uint64_t output_hash;
@@ -104,6 +110,8 @@ struct hc_check {
     struct list ready;          /* waits for a free run */
     uint64_t critical_since_ns; /* 0: it is not critical, or not by a result of ours */
     uint64_t critical_stalled_ns; /* hc_stalled_ns() at that time */
+    struct hc_confirmation *confirmation; /* confirm.c; may be NULL */
+    uint64_t confirm_after_ns;            /* no routine confirmation before this time */
     struct hc_proposal *proposal;
     struct list want;            /* waits for a proposal */
     struct list waiters;         /* TTL updates that the next proposal carries */
@@ -133,6 +141,7 @@ struct hc_proposal {
     struct list link; /* in hc->proposals */
     enum reg_status status;
     uint64_t output; /* hash */
+    unsigned metric; /* a counter of applied commands; 0: none */
 };
 
 /* Series, by base/metrics.h. */
@@ -201,6 +210,17 @@ struct hc {
     struct hc_timer reap;
     uint64_t reap_term;       /* the term in which the current round of reaping decides */
     uint64_t reap_stalled_ns; /* hc_stalled_ns() at the last round */
+    bool has_reaped;          /* a round of reaping has run since the start */
+    struct hc_timer uptime;   /* set while a deregistration timer runs */
+    uint64_t shortest_timer_ns;
+    /* Probes for other servers, and by them. */
+    struct reg_remote_prober remote_prober;
+    struct queue remote_requests;
+    struct list remote_jobs;
+    unsigned n_remote; /* these jobs; they also count as slow runs */
+    unsigned n_rounds; /* that wait for a reply */
+    unsigned n_address_rounds;
+    struct hc_confirmer confirmer;
     struct buf scratch;
     struct buf text;
     /* Start-up: the thread reports here. */
@@ -230,6 +250,8 @@ void hc_state_stop(struct hc *hc);
 
 /* Returns the total time for which this server was stalled, including a stall in progress. */
 uint64_t hc_stalled_ns(const struct hc *hc);
+/* Returns true if this thread was stalled since the schedule's lost time was @lost_ns. */
+bool hc_stalled_since(const struct hc *hc, uint64_t lost_ns);
 
 /* ---- requests.c ---- */
 
@@ -281,6 +303,10 @@ void hc_check_start(struct hc_check *check);
 void hc_check_stop(struct hc_check *check);
 /* Give idle runs to the checks that wait. */
 void hc_runs_next(struct hc *hc);
+/* Counts a probe for another server against the limits. Returns false if there is no capacity. */
+bool hc_runs_reserve(struct hc *hc, bool urgent);
+/* Undoes hc_runs_reserve(), and starts checks that wait. */
+void hc_runs_release(struct hc *hc);
 /* hc->room is due. */
 void hc_on_room(struct hc_timer *timer, uint64_t now_ns);
 /* Free the idle runs; none may be running. */
@@ -297,6 +323,13 @@ void hc_alias_unwatch(struct hc_check *check);
 
 /* ---- external.c ---- */
 
+struct hc_servers {
+    struct slice names[HC_SERVERS_MAX];
+    unsigned n;
+};
+
+/* Lists the servers whose serfHealth passes. The names are valid during the read transaction. */
+void hc_servers_list(struct hc *hc, struct hc_servers *out);
 /* Bring our share of the external checks in line with the store; outside any read bracket. */
 void hc_external_read(struct hc *hc);
 /* Watch their nodes no more. */
@@ -313,8 +346,28 @@ void hc_sessions_lead(struct hc *hc);
  * server keeps the leases; E_NOMEM. */
 int hc_session_renew(struct hc *hc, struct slice id);
 
+/* ---- reap.c ---- */
+
+/* Starts the deregistration timer of a critical check, unless it is running. */
+void hc_reap_start(struct hc_check *check);
+/* Stops the timer, and discards an inherited one. */
+void hc_reap_reset(struct hc_check *check);
+/* Continues the timer of a check that this server finds in the store after it @restarted, or that
+ * it takes over. */
+void hc_reap_inherit(struct hc_check *check, const struct reg_check *stored, bool restarted);
+/* Deregisters the instance of @check, whose failure is confirmed, if its timer is still expired. */
+void hc_reap_confirmed(struct hc_check *check);
+/* hc->reap is due: deregister the services that were critical for too long. */
+void hc_on_reap(struct hc_timer *timer, uint64_t now_ns);
+/* hc->uptime is due: record the uptime of the cluster. */
+void hc_on_uptime(struct hc_timer *timer, uint64_t now_ns);
+
 /* ---- publish.c ---- */
 
+/* Proposes a decision that this server made in @term, and frees @command. The decision is dropped
+ * after a stall or an election. @metric counts it when it is applied, and may be 0. Returns false
+ * if it was not proposed. */
+bool hc_propose(struct hc *hc, struct buf *command, uint64_t term, unsigned metric);
 /* Propose the end of the session @id. Does nothing when too many proposals are under way: the lease
  * asks again. */
 void hc_end_session(struct hc *hc, struct slice id);
@@ -334,8 +387,6 @@ bool hc_publish_wait(struct hc_check *check, struct reg_probe_req *req);
 void hc_proposals_next(struct hc *hc);
 /* hc->retry is due: the back-off is over. */
 void hc_on_retry(struct hc_timer *timer, uint64_t now_ns);
-/* hc->reap is due: deregister the services that were critical for too long. */
-void hc_on_reap(struct hc_timer *timer, uint64_t now_ns);
 /* Answer all in @waiters with @code. */
 void hc_waiters_answer(struct list *waiters, int code);
 

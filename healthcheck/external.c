@@ -20,18 +20,11 @@
 #include "base/log.h"
 #include "registry/owned.h"
 
-enum { SERVERS_MAX = 64 };
-
 /* A node whose checks are watched. */
 struct hc_external_node {
     struct list link;
     struct hc *hc;
     struct reg_sub sub;
-};
-
-struct servers {
-    struct slice names[SERVERS_MAX];
-    unsigned n;
 };
 
 static bool meta_is_true(struct reg_list meta, const char *key)
@@ -40,15 +33,14 @@ static bool meta_is_true(struct reg_list meta, const char *key)
     return reg_map_get(meta, key, &v) && slice_is(v, "true");
 }
 
-/* List the servers whose serfHealth passes; in a read bracket. */
-static void external_list_servers(struct hc *hc, struct servers *out)
+void hc_servers_list(struct hc *hc, struct hc_servers *out)
 {
     struct reg_iter it;
     struct reg_service service;
     struct reg_check rec;
     out->n = 0;
     reg_instances(hc->reader, &it, SLICE_LIT("consul"));
-    while (out->n < SERVERS_MAX && reg_instances_next(&it, &service)) {
+    while (out->n < HC_SERVERS_MAX && reg_instances_next(&it, &service)) {
         if (service.origin == REG_ORIGIN_SYSTEM &&
             reg_check_find(hc->reader, service.node, SLICE_LIT("serfHealth"), &rec) &&
             reg_status_of(rec.status) == REG_PASSING) {
@@ -60,7 +52,7 @@ static void external_list_servers(struct hc *hc, struct servers *out)
 
 /* Has this server the highest rendezvous hash for @rec? */
 static bool external_is_ours(struct hc *hc,
-                             const struct servers *servers,
+                             const struct hc_servers *servers,
                              const struct reg_check *rec)
 {
     uint64_t best = 0;
@@ -111,7 +103,7 @@ static void external_watch_node(struct hc *hc, struct slice node)
     }
 }
 
-static void external_read_node(struct hc *hc, const struct servers *servers, struct slice node)
+static void external_read_node(struct hc *hc, const struct hc_servers *servers, struct slice node)
 {
     struct reg_iter it;
     struct reg_check rec;
@@ -136,14 +128,14 @@ void hc_external_read(struct hc *hc)
 {
     struct reg_iter it;
     struct reg_node node;
-    struct servers servers;
+    struct hc_servers servers;
     if (!hc->options.external) {
         return;
     }
     hc->external_generation++;
     hc_external_unwatch(hc);
     reg_read_begin(hc->reader);
-    external_list_servers(hc, &servers);
+    hc_servers_list(hc, &servers);
     reg_nodes(hc->reader, &it);
     while (reg_nodes_next(&it, &node)) {
         if (meta_is_true(node.meta, "external-node") && meta_is_true(node.meta, "external-probe")) {

@@ -37,6 +37,7 @@ static struct hc_check *follow_add_check(struct hc *hc, const struct reg_check *
               check->node.p, (int)check->id.len, check->id.p, check->moved ? "true" : "false");
     check->denied = check_is_denied(hc, rec);
     hc_stored(check, reg_status_of(rec->status), rec->output);
+    hc_reap_inherit(check, rec, generation <= 1);
     hc_check_start(check);
     return check;
 }
@@ -55,7 +56,7 @@ static void follow_take_written(struct hc_check *check, const struct reg_check *
               check->id.p, hc_status_text(check->status), hc_status_text(status));
     hc_output_drop(check);
     check->has_result = false;
-    check->critical_since_ns = 0;
+    hc_reap_reset(check);
     if (check->kind == REG_PROBE_TTL && !check->timer.set) {
         hc_check_start(check);
     }

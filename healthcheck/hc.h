@@ -19,6 +19,7 @@
 #include "registry/store.h"
 
 struct hc;
+struct reg_remote_prober;
 
 struct hc_options {
     struct reg *store;
@@ -36,6 +37,7 @@ struct hc_options {
     bool external;              /* take part in probing what the catalog has on external nodes */
     struct tls_identity *tls;   /* what TLS targets are shown, and by whom they must be vouched for;
                                  * NULL: nothing, and the system's authorities */
+    struct reg_remote_prober *peers; /* reaches the other servers; NULL: nothing is confirmed */
     uint64_t seed;              /* spreads the first runs; 0 = from the kernel */
 };
 
@@ -53,5 +55,7 @@ void hc_set_leading(struct hc *hc, bool leading);
 
 /* The door for TTL updates, newest outputs and leases; lives as long as @hc. */
 struct reg_prober *hc_prober(struct hc *hc);
+/* Returns the interface for probe queries and address probes. It lives as long as @hc. */
+struct reg_remote_prober *hc_remote_prober(struct hc *hc);
 
 #endif

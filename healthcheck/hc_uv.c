@@ -17,6 +17,12 @@ static int prober_submit(struct reg_prober *self, struct reg_probe_req *req)
     return queue_push(&hc->requests, &req->reply.link);
 }
 
+static int remote_submit(struct reg_remote_prober *self, struct reg_remote_probe *req)
+{
+    struct hc *hc = container_of(self, struct hc, remote_prober);
+    return queue_push(&hc->remote_requests, &req->reply.link);
+}
+
 /* ---- waking ---- */
 
 static void hc_wake(void *arg)
@@ -163,6 +169,7 @@ int hc_start(struct hc **out, const struct hc_options *options, struct errmsg *e
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     hc->prober.submit = prober_submit;
+    hc->remote_prober.submit = remote_submit;
     (void)sem_init(&hc->started, 0, 0); /* fails only for a value too large */
     int rc = hc_thread_start(hc);
     if (rc != 0) {
@@ -205,4 +212,9 @@ void hc_set_leading(struct hc *hc, bool leading)
 struct reg_prober *hc_prober(struct hc *hc)
 {
     return &hc->prober;
+}
+
+struct reg_remote_prober *hc_remote_prober(struct hc *hc)
+{
+    return &hc->remote_prober;
 }

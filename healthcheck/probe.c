@@ -102,6 +102,8 @@ void hc_probe_start(struct hc_probe *probe, const struct reg_probe *def, size_t 
     probe->def = def;
     probe->output_max = output_max;
     probe->canceled = false;
+    probe->cause = HC_CAUSE_TARGET;
+    probe->silent = false;
     probe->why[0] = '\0';
     probe->state = HC_PROBE_RUNNING;
     probe->kind->start(probe);

@@ -114,7 +114,9 @@ struct hc_probe {
      * May start the next run or free the probe. */
     void (*done)(struct hc_probe *probe);
     enum reg_status status;
+    enum hc_cause cause; /* of a critical status; a kind sets it before it fails */
     struct buf output;
+    bool silent; /* a UDP probe passed without a response */
     bool canceled;
     char why[HC_WHY_SIZE]; /* of the status, for the log: hc_probe_note(); empty without debug */
     /* For kinds that can use a connection again (HTTP). `again_ns`, set before each run: when the

@@ -249,6 +249,7 @@ static void h2_dial_failed(struct hc_probe *probe, int status)
 static void on_end(struct hc_conn *c, int status)
 {
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
+    probe->cause = c->cause;
     if (status == E_TIMEOUT && probe->h2.ping_only) {
         h2_ping_failed(probe, "context deadline exceeded");
     } else if (status == E_TIMEOUT) {

@@ -292,9 +292,11 @@ static void on_end(struct hc_conn *c, int status)
         http->complete = true;
         http_decide(probe);
     } else if (status == E_TIMEOUT) {
+        probe->cause = HC_CAUSE_UNREACHED;
         http_fail(probe,
                   "context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
     } else {
+        probe->cause = http->at_proxy && status == E_CONN ? HC_CAUSE_UNREACHED : c->cause;
         if (http->at_proxy && status == E_CONN) {
             err_prefix(&c->error, "proxyconnect tcp");
         }
@@ -336,6 +338,7 @@ static void http_send_request(struct hc_probe *probe)
     }
     const struct proxy *proxy = proxy_of(&probe->loop->proxies, &http->url);
     if (proxy != NULL && proxy->error.text[0] != '\0') {
+        probe->cause = HC_CAUSE_UNREACHED;
         hc_probe_note(probe, "the address of the proxy cannot be used");
         http_fail(probe, proxy->error.text);
         return;

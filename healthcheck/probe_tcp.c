@@ -22,7 +22,9 @@ static void on_data(struct hc_conn *c, struct slice data)
 static void on_end(struct hc_conn *c, int status)
 {
     (void)status; /* the text says it */
-    hc_probe_fail(container_of(c, struct hc_probe, conn), c->error.text);
+    struct hc_probe *probe = container_of(c, struct hc_probe, conn);
+    probe->cause = c->cause;
+    hc_probe_fail(probe, c->error.text);
 }
 
 static void tcp_start(struct hc_probe *probe)

@@ -17,6 +17,7 @@ static void udp_fail(struct hc_probe *probe, const char *op, int uv_error)
     hc_addr_text(&probe->udp.to, where);
     hc_conn_errno_text(why, sizeof why, uv_error);
     (void)snprintf(text, sizeof text, "%s udp %s: %s: %s", op, where, op, why);
+    probe->cause = uv_error == UV_ECONNREFUSED ? HC_CAUSE_REJECTED : HC_CAUSE_UNREACHED;
     hc_probe_fail(probe, text);
 }
 
@@ -39,9 +40,11 @@ static void on_silence(struct hc_timer *timer, uint64_t now_ns)
             text, sizeof text, "dial udp: lookup %.*s: i/o timeout",
             (int)(probe->def->target.len < URL_HOST_MAX ? probe->def->target.len : URL_HOST_MAX),
             probe->def->target.p);
+        probe->cause = HC_CAUSE_UNREACHED;
         hc_probe_fail(probe, text);
         return;
     }
+    probe->silent = true;
     udp_pass(probe);
 }
 
@@ -94,6 +97,7 @@ static void on_lookup(struct hc_lookup *lookup, int status)
     struct hc_probe *probe = container_of(lookup, struct hc_probe, udp.lookup);
     if (status != 0) {
         err_prefix(&lookup->error, "dial udp");
+        probe->cause = HC_CAUSE_UNREACHED;
         hc_probe_fail(probe, lookup->error.text);
         return;
     }
@@ -126,6 +130,7 @@ static void udp_start(struct hc_probe *probe)
     udp->lookup.done = on_lookup;
     int rc = hc_lookup_start(probe->loop->resolver, &udp->lookup, host, port);
     if (rc != 0) {
+        probe->cause = HC_CAUSE_UNREACHED;
         hc_probe_fail(probe, err_text(rc));
     }
 }

@@ -141,10 +141,9 @@ static void publish_log_change(const struct hc_check *check, enum reg_status fro
 void hc_publish(struct hc_check *check, enum reg_status status, struct slice output)
 {
     if (status != REG_CRITICAL) {
-        check->critical_since_ns = 0;
-    } else if (check->critical_since_ns == 0) {
-        check->critical_since_ns = hc_loop_now();
-        check->critical_stalled_ns = hc_stalled_ns(check->hc);
+        hc_reap_reset(check);
+    } else {
+        hc_reap_start(check);
     }
     if (check->proposal != NULL) { /* do not write an outdated status after a stall */
         atomic_store(&check->proposal->rp.perishable, check->proposal->status != status);
@@ -180,6 +179,9 @@ void hc_stored(struct hc_check *check, enum reg_status status, struct slice outp
     check->stored_output = hash64(0, output);
     if (!check->has_result) {
         check->status = status;
+        if (status != REG_CRITICAL) {
+            hc_reap_reset(check);
+        }
     }
     if (!check->has_output) { /* the store had our output, even if somebody wrote over it since */
         check->output_hash = check->stored_output;
@@ -302,6 +304,7 @@ static void on_reply(struct reg_reply *reply)
         log_warn("agent", "Syncing checks failed, will try again: error=%s", err_text(rp->status));
         publish_back_off(hc, HC_RETRY_NS);
     }
+    metrics_count(proposal->metric, code == 0 ? 1 : 0);
     hc_waiters_answer(&proposal->waiters, code);
     if (proposal->check != NULL) {
         proposal_settle(proposal->check, proposal, code);
@@ -426,61 +429,25 @@ void hc_end_session(struct hc *hc, struct slice id)
     (void)proposal_submit(hc, proposal); /* likewise */
 }
 
-/* ---- services that are critical for too long ---- */
+/* ---- other decisions of this server ---- */
 
-/* Deregister the service of @check, if it has been critical for longer than it may. */
-static void reap_service(struct hc_check *check)
+bool hc_propose(struct hc *hc, struct buf *command, uint64_t term, unsigned metric)
 {
-    struct hc *hc = check->hc;
-    uint64_t after = (uint64_t)(check->deregister_after_ns > hc->options.deregister_min_ns
-                                    ? check->deregister_after_ns
-                                    : hc->options.deregister_min_ns);
-    if (check->deregister_after_ns <= 0 || check->service_id.len == 0 ||
-        check->critical_since_ns == 0) {
-        return;
-    }
-    if (check->kind == REG_PROBE_TTL &&
-        hc_ttl_postponement(&check->ttl, reg_proposer_status(hc->options.proposer).contact,
-                            hc_loop_now()) > 0) {
-        return; /* the service may have recovered while its heartbeats were refused */
-    }
-    const uint64_t stalled_ns = hc->reap_stalled_ns - check->critical_stalled_ns;
-    if (hc_loop_now() - check->critical_since_ns <= after + stalled_ns ||
-        hc->n_proposals >= HC_PROPOSALS_MAX) {
-        return; /* if there was only no room for a proposal: the next round takes it */
-    }
-    struct hc_proposal *proposal = proposal_new(hc);
+    const bool may = term != 0 && hc->n_proposals < HC_PROPOSALS_MAX;
+    struct hc_proposal *proposal = may ? proposal_new(hc) : NULL;
     if (proposal == NULL) {
-        return; /* likewise */
+        buf_fini(command);
+        return false;
     }
-    log_info("agent",
-             "Check for service has been critical for too long; deregistering service: "
-             "service=%.*s check=%.*s",
-             (int)check->service_id.len, check->service_id.p, (int)check->id.len, check->id.p);
-    const struct reg_deregister cmd = {.node = check->node, .service_id = check->service_id};
-    reg_command_deregister(&proposal->rp.cmd, &cmd);
-    proposal->rp.term = hc->reap_term;
-    atomic_store(&proposal->rp.perishable, true); /* the service may recover during a stall */
-    (void)proposal_submit(hc, proposal); /* refused: the next round tries again */
-}
-
-void hc_on_reap(struct hc_timer *timer, uint64_t now_ns)
-{
-    struct hc *hc = container_of(timer, struct hc, reap);
-    const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
-    const uint64_t stalled_ns = hc_stalled_ns(hc);
-    /* After a stall the results may be out of date, and a store that lags may lack a new
-     * registration. In both cases a later round decides. */
-    const bool current = stalled_ns == hc->reap_stalled_ns && !status.lags;
-    hc->reap_stalled_ns = stalled_ns;
-    hc->reap_term = status.term;
-    if (current && status.term != 0) {
-        hc_checks_each(hc, reap_service);
-    }
-    hc_schedule_set(&hc->loop.schedule, &hc->reap, now_ns + (uint64_t)hc->options.reap_interval_ns);
+    proposal->metric = metric;
+    proposal->rp.cmd = *command;
+    *command = (struct buf)BUF_INIT;
+    proposal->rp.term = term;
+    atomic_store(&proposal->rp.perishable, true);
+    return proposal_submit(hc, proposal) == 0;
 }
 
 bool hc_is_quiet(const struct hc *hc)
 {
-    return hc->n_proposals == 0 && hc->n_running == 0;
+    return hc->n_proposals == 0 && hc->n_running == 0 && hc->n_rounds == 0;
 }

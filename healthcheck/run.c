@@ -92,18 +92,14 @@ static void run_finish_check(struct hc_run *run, uint64_t now)
     }
     /* A response that waited through a stall says nothing about the target now: probe again.
      * The next result is always used. Otherwise an overloaded server would never report one. */
-    const uint64_t lost_ns = hc->loop.schedule.lost_ns - run->lost_ns;
-    const bool stale = !check->discarded && lost_ns >= (uint64_t)REG_STALL_MS * 1000000;
+    const bool stale = !check->discarded && hc_stalled_since(hc, run->lost_ns);
     check->discarded = stale;
     hc_schedule_set(&hc->loop.schedule, &check->timer, stale ? now : next);
     if (probe->canceled || stale) {
         return;
     }
     run_log_result(run, took);
-    enum reg_status status;
-    if (hc_threshold_step(&check->threshold, probe->status, &status)) {
-        hc_publish(check, status, buf_slice(&probe->output));
-    }
+    hc_confirm_result(check, probe);
 }
 
 static void on_probe_done(struct hc_probe *probe)
@@ -183,6 +179,7 @@ static void run_fail_oldest(struct hc *hc)
     if (until_ns > hc_loop_now()) {
         hc_schedule_set(&hc->loop.schedule, &hc->room, until_ns);
     } else if (oldest->probe.state == HC_PROBE_RUNNING) {
+        oldest->probe.cause = HC_CAUSE_UNREACHED;
         hc_probe_fail(&oldest->probe, "no answer within 30s, and other checks wait");
     }
 }
@@ -225,6 +222,32 @@ void hc_runs_next(struct hc *hc)
     if (!list_empty(&hc->ready) || !list_empty(&hc->ready_slow)) {
         run_fail_oldest(hc);
     }
+}
+
+/* Probes for other servers get at most a quarter of the runs. They may exceed the share of the slow
+ * checks by an eighth, so that a server with many failing targets can still confirm failures. The
+ * last eighth stays free for quick checks. */
+bool hc_runs_reserve(struct hc *hc, bool urgent)
+{
+    const unsigned eighth = hc->runs_max / 8;
+    if (hc->n_running >= hc->runs_max || hc->n_slow >= hc->runs_max - eighth ||
+        hc->n_remote >= (urgent ? 2 * eighth : eighth)) {
+        return false;
+    }
+    metrics_gauge_add(hc->metrics.running, 1);
+    hc->n_running++;
+    hc->n_slow++;
+    hc->n_remote++;
+    return true;
+}
+
+void hc_runs_release(struct hc *hc)
+{
+    metrics_gauge_add(hc->metrics.running, -1);
+    hc->n_running--;
+    hc->n_slow--;
+    hc->n_remote--;
+    hc_runs_next(hc);
 }
 
 static void on_due(struct hc_timer *timer, uint64_t now_ns)
@@ -336,6 +359,7 @@ void hc_check_stop(struct hc_check *check)
     hc_schedule_clear(&check->hc->loop.schedule, &check->timer);
     list_remove(&check->ready);
     hc_alias_unwatch(check);
+    hc_confirm_cancel(check);
 }
 
 void hc_runs_free(struct hc *hc)

@@ -10,6 +10,7 @@
 
 #include "base/metrics.h"
 #include "base/rand.h"
+#include "healthcheck/remote.h"
 
 static void options_fill_defaults(struct hc_options *options)
 {
@@ -136,6 +137,9 @@ int hc_state_init(struct hc *hc,
     list_init(&hc->ready_slow);
     list_init(&hc->want);
     list_init(&hc->proposals);
+    list_init(&hc->remote_jobs);
+    hc_confirmer_init(&hc->confirmer);
+    queue_init(&hc->remote_requests, HC_RUNS_MAX, wake, hc);
     queue_init(&hc->requests, HC_REQUESTS_MAX, wake, hc);
     queue_init(&hc->replies, HC_PROPOSALS_MAX, wake_reply, hc);
     return 0;
@@ -144,6 +148,7 @@ int hc_state_init(struct hc *hc,
 void hc_state_fini(struct hc *hc)
 {
     queue_fini(&hc->requests);
+    queue_fini(&hc->remote_requests);
     queue_fini(&hc->replies);
     free(hc->node_text);
 }
@@ -166,6 +171,7 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
     hc_timer_init(&hc->retry, hc_on_retry);
     hc_timer_init(&hc->room, hc_on_room);
     hc_timer_init(&hc->reap, hc_on_reap);
+    hc_timer_init(&hc->uptime, hc_on_uptime);
     hc_schedule_set(&hc->loop.schedule, &hc->reap,
                     hc_loop_now() + (uint64_t)hc->options.reap_interval_ns);
     hc_touched(hc);
@@ -189,7 +195,7 @@ void hc_state_close(struct hc *hc)
 
 static void state_take_replies(struct hc *hc)
 {
-    if (reg_replies_run(&hc->replies) > 0) { /* bounded by HC_PROPOSALS_MAX */
+    if (reg_replies_run(&hc->replies) > 0) { /* bounded by proposals and rounds */
         hc->reply_batches++;
     }
 }
@@ -210,14 +216,21 @@ void hc_state_stop(struct hc *hc)
     hc_schedule_clear(&hc->loop.schedule, &hc->retry);
     hc_schedule_clear(&hc->loop.schedule, &hc->room);
     hc_schedule_clear(&hc->loop.schedule, &hc->reap);
+    hc_schedule_clear(&hc->loop.schedule, &hc->uptime);
     hc_schedule_clear(&hc->loop.schedule, &hc->turn);
     hc_checks_each(hc, state_drop_check);
+    hc_remote_stop(hc);
     hc_leases_fini(&hc->leases);
 }
 
 uint64_t hc_stalled_ns(const struct hc *hc)
 {
     return reg_proposer_status(hc->options.proposer).stalls.total_ms * 1000000;
+}
+
+bool hc_stalled_since(const struct hc *hc, uint64_t lost_ns)
+{
+    return hc->loop.schedule.lost_ns - lost_ns >= (uint64_t)REG_STALL_MS * 1000000;
 }
 
 void hc_state_turn(struct hc *hc)
@@ -230,5 +243,7 @@ void hc_state_turn(struct hc *hc)
     reg_reader_sync(hc->reader);
     hc_sessions_lead(hc);
     hc_requests_run(hc);
+    hc_remote_run(hc);
+    hc_confirm_next(hc);
     hc_proposals_next(hc);
 }

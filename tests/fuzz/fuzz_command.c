@@ -5,6 +5,7 @@
 
 #include "base/err.h"
 #include "registry/command.h"
+#include "registry/move.h"
 #include "registry/owned.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -53,6 +54,7 @@ static void try_one(uint8_t type, struct slice body)
     struct reg_session_op session;
     struct reg_restore restore;
     struct reg_rehome rehome;
+    struct reg_move move;
     switch (type) {
         case REG_CMD_REGISTER:
             try_register(body, &again);
@@ -71,6 +73,11 @@ static void try_one(uint8_t type, struct slice body)
             if (reg_rehome_decode(body, &rehome) == 0) {
                 walk(rehome.to);
                 reg_command_rehome(&again, &rehome);
+            }
+            break;
+        case REG_CMD_MOVE:
+            if (reg_move_decode(body, &move) == 0) {
+                reg_command_move(&again, &move);
             }
             break;
         case REG_CMD_KV:

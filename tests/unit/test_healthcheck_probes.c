@@ -60,6 +60,36 @@ static void a_bad_definition_is_critical_and_says_why(void **state)
     }
 }
 
+static void expect_cause(enum reg_probe_kind kind, const struct server *s, enum hc_cause cause)
+{
+    const struct reg_probe def = {.kind = (uint8_t)kind,
+                                  .target = target(kind == REG_PROBE_HTTP ? "http://%s/" : "%s", s),
+                                  .timeout_ns = cause == HC_CAUSE_UNREACHED ? 50000000 : 0};
+    run(&def);
+    assert_int_equal(probe.status, REG_CRITICAL);
+    assert_int_equal(probe.cause, cause);
+}
+
+static void failures_are_classified_by_their_cause(void **state)
+{
+    (void)state;
+    static const enum reg_probe_kind kinds[] = {REG_PROBE_HTTP, REG_PROBE_GRPC, REG_PROBE_H2PING,
+                                                REG_PROBE_TCP, REG_PROBE_UDP};
+    enum { KINDS = sizeof kinds / sizeof kinds[0], KINDS_WITH_RESPONSE = 3 };
+    const struct server *failing = serve(ANSWER, "HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n");
+    const struct server *silent = serve(HANG, "");
+    struct server *closed = serve(ANSWER, "");
+    uv_close((uv_handle_t *)&closed->tcp, NULL);
+    (void)uv_run(&loop.uv, UV_RUN_NOWAIT);
+    for (size_t i = 0; i < KINDS; i++) {
+        expect_cause(kinds[i], closed, HC_CAUSE_REJECTED);
+        if (i < KINDS_WITH_RESPONSE) {
+            expect_cause(kinds[i], silent, HC_CAUSE_UNREACHED);
+        }
+    }
+    expect_cause(REG_PROBE_HTTP, failing, HC_CAUSE_TARGET);
+}
+
 static void names_come_from_the_hosts_file(void **state)
 {
     (void)state;
@@ -255,6 +285,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_closed_port_is_refused_in_gos_words),
         T(a_bad_definition_is_critical_and_says_why),
+        T(failures_are_classified_by_their_cause),
         T(names_come_from_the_hosts_file),
         T(a_probe_can_be_canceled_at_any_point),
         T(tcp_passes_when_the_port_is_open),

@@ -893,15 +893,16 @@ static struct reg_proposal *run_leader(uint64_t ns)
     return w.n_log == 0 ? NULL : w.log[0].p;
 }
 
-/* Runs server 0 for @ns and commits its check results. Returns the first proposal that is bound to
- * a term, or NULL. */
+/* Runs server 0 for @ns and commits its check results and uptime marks. Returns the first other
+ * proposal that is bound to a term, or NULL. */
 static struct reg_proposal *next_decision(uint64_t ns)
 {
     for (uint64_t end_ns = w.now + ns; w.now < end_ns;) {
         (void)run_leader(STEP);
         for (; w.n_log > 0; w.n_log--) {
             struct reg_proposal *p = w.log[w.n_log - 1].p;
-            if (p->term != 0) {
+            const uint8_t type = (uint8_t)p->cmd.p[sizeof(uint32_t)];
+            if (p->term != 0 && type != REG_CMD_UPTIME) {
                 return p;
             }
             p->result = apply(&p->cmd);
