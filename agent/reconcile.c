@@ -8,6 +8,7 @@
 #include "agent/raft_id.h"
 #include "registry/cluster_session.h"
 #include "registry/command.h"
+#include "registry/restore_pending.h"
 
 static const struct slice check_id = {"serfHealth", 10};
 
@@ -96,6 +97,13 @@ static bool reconcile_needs_rehome(struct reg_reader *rd, struct slice node)
     return reg_owned_any(rd, node) || reg_node_has_session(rd, node, reg_session_is_movable);
 }
 
+/* Returns true if a restore added the server node @node, which the cluster did not have. */
+static bool reconcile_is_restored(struct reg_reader *rd, struct slice node)
+{
+    struct reg_check c;
+    return reg_check_find(rd, node, check_id, &c) && reg_check_is_pending(&c);
+}
+
 /* Does the catalog say so already? */
 static bool reconcile_is_stored(struct reg_reader *rd, struct slice node, enum reconcile_act act)
 {
@@ -164,6 +172,9 @@ unsigned reconcile_plan(struct reg_reader *rd,
         }
         if (s != NULL && s->name[0] != '\0' && !slice_ieq(node.name, slice_str(s->name))) {
             v.due = false; /* it has another name now, and renames its node itself */
+        }
+        if (s == NULL && reconcile_is_restored(rd, node.name)) {
+            v = (struct verdict){true, RECONCILE_REMOVE, "restored"};
         }
         /* A server that nobody knows, while another one lives under its name: the entry comes from
          * a restored archive, say. Only a dead holder lets go of a name; the other server then

@@ -13,6 +13,7 @@
 #include "registry/news.h"
 #include "registry/owner.h"
 #include "registry/place.h"
+#include "registry/restore_pending.h"
 #include "registry/rows.h"
 #include "registry/session_parts.h"
 #include "registry/superseded.h"
@@ -490,6 +491,7 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
         }
         register_service(r, c->node.name, &c->service);
         superseded_note_registration(r, c->node.name, c->service.id);
+        pending_on_register(r, c->node.name, c->service.id);
         if (is_from_registrar(r, c)) {
             departed_note_registrar(r, c->service.id);
         }
@@ -548,6 +550,7 @@ void apply_check_status(struct reg *r, const struct reg_check_status *c, struct 
         now.output = c->output;
         now.modify_index = r->state.index;
         write_check(r, &now, &was);
+        pending_on_result(r, &now);
     }
     buf_fini(&keep);
 }

@@ -19,6 +19,8 @@
 #include "registry/history_keep.h"
 #include "registry/owner.h"
 #include "registry/restore.h"
+#include "registry/restore_merge.h"
+#include "registry/restore_options.h"
 #include "registry/routes.h"
 #include "registry/rows.h"
 #include "registry/snapshot_past.h"
@@ -34,16 +36,32 @@ static struct slice piece_key(char p[9], uint64_t n)
     return slice_of(p, 9);
 }
 
-static void begin(struct reg *r, const struct reg_restore *c, struct reg_result *out)
+/* Removes the byte with the options from the header in @c, and returns it; 0 if there is none. */
+static uint8_t take_options(const struct reg *r, struct reg_restore *c)
 {
     struct state_header h;
+    if (r->rules < REG_RULES_DEGRADED || c->bytes.len == 0 ||
+        state_header_decode(c->bytes, &h) == 0) {
+        return 0;
+    }
+    c->bytes.len--;
+    return (uint8_t)c->bytes.p[c->bytes.len];
+}
+
+static void begin(struct reg *r, const struct reg_restore *command, struct reg_result *out)
+{
+    struct state_header h;
+    struct reg_restore plain = *command;
+    const struct reg_restore *c = &plain;
+    const uint8_t options = take_options(r, &plain);
     if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
+        (options & ~REG_RESTORE_OPTIONS) != 0 ||
         (r->rules < REG_RULES_STORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot is of another version");
         return;
     }
     if (r->rules >= RULES_ASIDE) {
-        aside_begin(r, c, out);
+        aside_begin(r, c, options, out);
         return;
     }
     tx_clear(r->tx, T_STAGE);
@@ -225,22 +243,35 @@ static int put_row(struct reg *r, enum table t, struct slice k, struct slice v)
 
 /* ---- the swap ---- */
 
-/* reg_restored_index(), and which restore it was; older versions wrote only the first. */
-static void set_indexes(struct reg *r, const struct state_header *h, uint64_t id)
+static void raise_index(struct reg *r, const struct state_header *h)
+{
+    r->state.index = r->state.index > h->index ? r->state.index : h->index + 1;
+}
+
+static void take_wide_indexes(struct reg *r, const struct state_header *h)
 {
     struct state *s = &r->state;
-    s->index = s->index > h->index ? s->index : h->index + 1;
     for (unsigned i = 0; i < WATCH_KINDS; i++) {
         s->wide[i] = i < h->n_kinds ? h->wide[i] : 0;
         s->gone[i] = i < h->n_kinds ? h->gone[i] : 0;
     }
     state_set_lag(r, false);
+}
+
+/* reg_restored_index(), and which restore it was; older versions wrote only the first. */
+static void store_restored_index(struct reg *r, uint64_t id)
+{
     buf_reset(&r->scratch);
-    buf_put_u64(&r->scratch, s->index);
+    buf_put_u64(&r->scratch, r->state.index);
     buf_put_u64(&r->scratch, id);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "index of a restore");
     tx_put(r->tx, T_META, restored_key, buf_slice(&r->scratch));
-    if (r->history_bytes != 0 && reg_snapshot_past(h) != 0) {
+}
+
+/* History continues from that of the archive if @past, and otherwise starts now. */
+static void restart_history(struct reg *r, const struct state_header *h, bool past)
+{
+    if (past) {
         restore_go_on(r, h);
     } else {
         history_cut(r);
@@ -257,14 +288,8 @@ void restore_drop_lag(struct reg *r)
     state_set_lag(r, false);
 }
 
-void restore_finish(struct reg *r,
-                    const struct reg_restore *c,
-                    const struct state_header *h,
-                    struct slice gathered,
-                    struct reg_result *out)
+static void publish_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out)
 {
-    set_indexes(r, h, c->id);
-    owner_put_back(r, gathered);
     routes_rebuild(r);
     names_cut(&r->routes, 0); /* what was noted meanwhile is among them */
     r->all = true;
@@ -272,6 +297,88 @@ void restore_finish(struct reg *r,
     out->index = r->state.index;
     log_info("registry", "Restored a snapshot: rows=%llu index=%llu", (unsigned long long)c->count,
              (unsigned long long)r->state.index);
+}
+
+void restore_finish(struct reg *r,
+                    const struct reg_restore *c,
+                    const struct state_header *h,
+                    struct slice gathered,
+                    struct reg_result *out)
+{
+    raise_index(r, h);
+    take_wide_indexes(r, h);
+    store_restored_index(r, c->id);
+    restart_history(r, h, r->history_bytes != 0 && reg_snapshot_past(h) != 0);
+    owner_put_back(r, gathered);
+    publish_restore(r, c, out);
+}
+
+bool restore_replaces(enum table t, uint8_t options, bool past)
+{
+    if ((options & REG_RESTORE_KV_ONLY) != 0) {
+        return t == T_KV || t == T_TOMBS || t == T_TOMB_ORDER || t == T_HELD;
+    }
+    return table_is_data(t) || t == T_ADDRESSES || t == T_MIRRORS || (past && table_is_past(t));
+}
+
+bool reg_restore_is_kv_table(const char *table)
+{
+    enum table t;
+    return table_of_name(table, &t) && restore_replaces(t, REG_RESTORE_KV_ONLY, false);
+}
+
+/* Moves the archive into the tables, and the previous state into the shadow tables. */
+static void replace_tables(struct reg *r, const struct state_header *h, uint8_t options)
+{
+    const uint64_t command_index = r->state.index;
+    raise_index(r, h);
+    if (r->registered.len > 0) {
+        if (r->state.index != command_index) {
+            history_command(r, slice_of(NULL, 0));
+        }
+        restore_exchange(r, buf_slice(&r->registered));
+        restore_record_table(r, T_GRAVES);
+        restore_record_table(r, T_ROUTES);
+        restore_record_table(r, T_ROUTE_ERRORS);
+        return;
+    }
+    const bool past = r->history_bytes != 0 && reg_snapshot_past(h) != 0 &&
+                      restore_replaces(T_PAST, options, true);
+    for (int t = 0; t < TABLE_COUNT; t++) {
+        if (restore_replaces((enum table)t, options, past)) {
+            tx_aside_swap(r->tx, (enum table)t);
+        }
+    }
+    restart_history(r, h, past);
+}
+
+void restore_switch(struct reg *r,
+                    const struct reg_restore *c,
+                    const struct state_header *h,
+                    uint8_t options,
+                    struct reg_result *out)
+{
+    struct merge m = {.r = r,
+                      .options = options,
+                      .previous_lags = tx_lags(r->tx),
+                      .servers = BUF_INIT,
+                      .rebuilt = BUF_INIT};
+    replace_tables(r, h, options);
+    store_restored_index(r, c->id);
+    r->all = true;
+    if ((options & REG_RESTORE_KV_ONLY) != 0) {
+        index_bump(r, REG_W_KVS, slice_of(NULL, 0));
+        merge_locks(&m);
+    } else {
+        take_wide_indexes(r, h);
+        merge_catalog(&m);
+        merge_locks(&m);
+        restore_drop_lag(r);
+        merge_rehome(&m);
+    }
+    buf_fini(&m.rebuilt);
+    buf_fini(&m.servers);
+    publish_restore(r, c, out);
 }
 
 static void end(struct reg *r, const struct reg_restore *c, struct reg_result *out)

@@ -3,7 +3,10 @@
  * From REG_RULES 3 on (restore_aside.c) the rows go into tables aside as they come, and the end
  * lets these take the place of what there is. So it takes as long with 10 GB of keys as with one.
  * Before that (apply_restore.c), while an older server is in the cluster, the pieces wait in
- * T_STAGE, and the end puts every row in its place. Both come to the same state. */
+ * T_STAGE, and the end puts every row in its place. Both come to the same state.
+ *
+ * From REG_RULES_DEGRADED on, the end merges the live state into the restored one
+ * (restore_merge.h). Below that it registers the entries of servers again (owner_restore.c). */
 #ifndef REGISTRY_RESTORE_H_
 #define REGISTRY_RESTORE_H_
 
@@ -25,7 +28,32 @@ void restore_finish(struct reg *r,
                     struct slice gathered,
                     struct reg_result *out);
 
-void aside_begin(struct reg *r, const struct reg_restore *c, struct reg_result *out);
+/* The counterpart of restore_finish() from REG_RULES_DEGRADED on. It first replaces the tables with
+ * the shadow tables, as planned by restore_before_entry(). */
+void restore_switch(struct reg *r,
+                    const struct reg_restore *c,
+                    const struct state_header *h,
+                    uint8_t options,
+                    struct reg_result *out);
+/* Returns true if a restore with these REG_RESTORE_* @options replaces @t. @past: it also replaces
+ * the history. */
+bool restore_replaces(enum table t, uint8_t options, bool past);
+
+/* restore_history.c: lists in the empty @plan the rows that differ between the tables and the
+ * shadow tables. @plan stays empty if the comparison or the exchange would take too long. */
+void restore_plan_exchange(struct reg *r, uint8_t options, struct buf *plan);
+/* Exchanges those rows between the tables and the shadow tables. History records the changes. */
+void restore_exchange(struct reg *r, struct slice plan);
+/* Lets history record the rows of @t before this command calls tx_clear(), which it cannot see. */
+void restore_record_table(struct reg *r, enum table t);
+
+/* restore_capture.c: serves reg_restore_capture() for the restore @id. Between two transactions. */
+void restore_capture(struct reg *r, uint64_t id);
+
+void aside_begin(struct reg *r,
+                 const struct reg_restore *c,
+                 uint8_t options,
+                 struct reg_result *out);
 /* False: no such restore is under way here. */
 bool aside_add(struct reg *r, const struct reg_restore *c);
 bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *out);

@@ -3,6 +3,7 @@
  *
  *     "s" -> u64 id, u64 rows in all, header, u64 number of the tables
  *     "t" -> u64 pieces, u64 rows so far, u8 damaged, i64 clock_ns of the last piece, sums (sums.h)
+ *     "o" -> u8 options (restore_options.h); absent if there are none
  *
  * A piece that comes again is passed over, and so is the end of the restore that was the last one:
  * whoever does not know whether a command got into the log may send it again.
@@ -15,9 +16,13 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "registry/history_keep.h"
+#include "registry/maintenance.h"
 #include "registry/owner.h"
 #include "registry/past.h"
 #include "registry/restore.h"
+#include "registry/restore_options.h"
+#include "registry/restore_pending.h"
+#include "registry/rows.h"
 #include "registry/snapshot_past.h"
 #include "registry/sums.h"
 
@@ -26,6 +31,7 @@
 
 static const struct slice head_key = {"s", 1};
 static const struct slice progress_key = {"t", 1};
+static const struct slice options_key = {"o", 1};
 
 /* The restore that is under way. */
 struct aside {
@@ -33,6 +39,7 @@ struct aside {
     uint64_t rows;       /* in all */
     struct slice header; /* dies with the next write */
     uint64_t number;     /* of the tables */
+    uint8_t options;
 };
 
 struct progress {
@@ -43,17 +50,11 @@ struct progress {
     struct slice sums; /* dies with the next write */
 };
 
-/* Those that the rows of the archive go to; with @past also its history. */
-static bool aside_takes(enum table t, bool past)
-{
-    return table_is_data(t) || t == T_ADDRESSES || t == T_MIRRORS || (past && table_is_past(t));
-}
-
 static void aside_open(struct tx *tx, const struct state_header *h, uint64_t number)
 {
     const bool past = reg_snapshot_past(h) != 0;
     for (int t = 0; t < TABLE_COUNT; t++) {
-        if (aside_takes((enum table)t, past)) {
+        if (restore_replaces((enum table)t, 0, past)) {
             tx_aside_open(tx, (enum table)t, number);
         }
     }
@@ -102,6 +103,7 @@ static bool aside_get(struct tx *tx, struct aside *a)
     a->header = rd_bytes(&rd);
     a->number = rd_u64(&rd);
     stored_must(rd_done(&rd) ? 0 : E_CORRUPT, "header of a restore");
+    a->options = tx_get(tx, T_STAGE, options_key, &v) && v.len == 1 ? (uint8_t)v.p[0] : 0;
     return true;
 }
 
@@ -117,7 +119,10 @@ static void aside_forget(struct reg *r)
     r->untidy = true;
 }
 
-void aside_begin(struct reg *r, const struct reg_restore *c, struct reg_result *out)
+void aside_begin(struct reg *r,
+                 const struct reg_restore *c,
+                 uint8_t options,
+                 struct reg_result *out)
 {
     struct state_header h;
     struct aside a;
@@ -138,13 +143,47 @@ void aside_begin(struct reg *r, const struct reg_restore *c, struct reg_result *
     buf_put_u64(&r->scratch, r->state.index);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "header of a restore");
     tx_put(r->tx, T_STAGE, head_key, buf_slice(&r->scratch));
+    if (options != 0) {
+        tx_put(r->tx, T_STAGE, options_key, slice_of((const char *)&options, 1));
+    }
     *tx_aside_sums(r->tx) = (struct sums){.of = {{0, 0}}};
     put_progress(r, &(struct progress){.clock_ns = r->clock_ns});
+}
+
+/* Stores the check @record as pending if its instance is not registered now, and returns whether it
+ * did. The end of the restore would do the same, but for all checks in one command. An archive with
+ * history needs that, because only there is the change recorded. */
+static bool aside_put_pending(struct reg *r,
+                              const struct state_header *h,
+                              uint8_t options,
+                              struct slice record)
+{
+    struct reg_check c;
+    struct reg_service s;
+    struct buf pending = BUF_INIT;
+    char since[REG_SINCE_SIZE];
+    if (r->rules < REG_RULES_DEGRADED || options != 0 || reg_snapshot_past(h) != 0 ||
+        reg_check_decode(record, &c) != 0 || c.service_id.len == 0 || reg_is_maintenance(&c)) {
+        return false;
+    }
+    tx_aside(r->tx, false);
+    const bool registered = rows_find_service(r, c.node, c.service_id, &s);
+    tx_aside(r->tx, true);
+    if (registered) {
+        return false;
+    }
+    pending_mark(r, &c, r->state.index > h->index ? r->state.index : h->index + 1, since);
+    reg_check_encode(&pending, &c);
+    stored_must(buf_ok(&pending) ? 0 : E_NOMEM, "check");
+    restore_put_row(r, T_CHECKS, slice_of(NULL, 0), buf_slice(&pending));
+    buf_fini(&pending);
+    return true;
 }
 
 /* Put a row of the archive aside. False: it is damaged. */
 static bool aside_put_row(struct reg *r,
                           const struct state_header *h,
+                          uint8_t options,
                           struct past_group *past,
                           unsigned pos,
                           struct slice k,
@@ -154,6 +193,9 @@ static bool aside_put_row(struct reg *r,
     if (pos > h->n_tables || !table_of_name(h->tables[pos - 1], &t) ||
         reg_snapshot_check_row(h->tables[pos - 1], k, v) != 0) {
         return false;
+    }
+    if (t == T_CHECKS && aside_put_pending(r, h, options, v)) {
+        return true;
     }
     if (!table_is_past(t)) {
         restore_put_row(r, t, k, v);
@@ -169,6 +211,7 @@ static bool aside_put_row(struct reg *r,
 /* Those of a piece. */
 static bool aside_put_rows(struct reg *r,
                            const struct state_header *h,
+                           uint8_t options,
                            struct slice piece,
                            uint64_t *n)
 {
@@ -178,7 +221,8 @@ static bool aside_put_rows(struct reg *r,
     struct slice k;
     struct slice v;
     int rc;
-    while ((rc = state_row_next(&rd, &pos, &k, &v)) == 0 && aside_put_row(r, h, &past, pos, k, v)) {
+    while ((rc = state_row_next(&rd, &pos, &k, &v)) == 0 &&
+           aside_put_row(r, h, options, &past, pos, k, v)) {
         ++*n;
     }
     past_group_end(r->tx, &past);
@@ -204,7 +248,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
     const bool lags = tx_lags(r->tx);
     tx_set_lag(r->tx, false); /* nothing aside does */
     tx_aside(r->tx, true);
-    p.damaged = p.damaged || !aside_put_rows(r, &h, c->bytes, &p.rows);
+    p.damaged = p.damaged || !aside_put_rows(r, &h, a.options, c->bytes, &p.rows);
     tx_aside(r->tx, false);
     tx_set_lag(r->tx, lags);
     names_cut(&r->routes, noted); /* nothing has changed yet */
@@ -242,6 +286,15 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         result_fail(out, E_INVAL, "the end of a restore comes with other commands");
         return true;
     }
+    if (a.options != 0 && r->rules < REG_RULES_DEGRADED) {
+        aside_forget(r);
+        result_fail(out, E_UNSUPPORTED, "a server of an older version has joined the cluster");
+        return true;
+    }
+    if ((a.options & REG_RESTORE_KV_ONLY) != 0 && tx_lags(r->tx)) {
+        result_fail(out, E_BUSY, "a large deletion is still in progress");
+        return true;
+    }
     stored_must(state_header_decode(a.header, &h), "header of a restore");
     get_progress(r, &p);
     take_sums(r, &p);
@@ -250,9 +303,13 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         result_fail(out, E_CORRUPT, "the snapshot's rows are damaged");
         return true;
     }
+    if (r->rules >= REG_RULES_DEGRADED) {
+        restore_switch(r, c, &h, a.options, out);
+        return true;
+    }
     const bool past = r->history_bytes != 0 && reg_snapshot_past(&h) != 0;
     for (int t = 0; t < TABLE_COUNT; t++) {
-        if (aside_takes((enum table)t, past)) {
+        if (restore_replaces((enum table)t, 0, past)) {
             tx_aside_swap(r->tx, (enum table)t);
         }
     }
@@ -289,16 +346,25 @@ void restore_before_entry(struct reg *r, struct slice entry)
     store_begin(r);
     r->rules = batch.rules;
     const bool aside = aside_get(r->tx, &a);
+    bool brings_history = false;
     if (aside) {
         struct state_header h;
         stored_must(state_header_decode(a.header, &h), "header of a restore");
         aside_open(r->tx, &h, a.number);
+        brings_history = reg_snapshot_past(&h) != 0 && restore_replaces(T_PAST, a.options, true);
     }
-    owner_gather(r, aside, &r->registered);
+    if (r->rules < REG_RULES_DEGRADED) {
+        owner_gather(r, aside, &r->registered);
+    } else if (aside && r->history_bytes != 0 && !brings_history) {
+        restore_plan_exchange(r, a.options, &r->registered);
+    }
     if (r->history_bytes != 0) { /* then the entry itself need not look at the journal */
         tx_remember(r->tx, r->state.index, 0, slice_of(NULL, 0));
     }
     reg_commit(r);
+    if (aside) {
+        restore_capture(r, a.id);
+    }
 }
 
 void restore_reap(struct reg *r)

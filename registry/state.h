@@ -108,7 +108,9 @@ struct reg {
     struct buf ended;      /* sessions that ended in this command; session_check.c */
     bool alone;            /* the entry begins or ends a restore, no more; restore.h */
     bool untidy;           /* reg_tidy() may have something to do */
-    struct buf registered; /* what has an owner, as such an entry found it */
+    struct buf registered; /* what restore_before_entry() prepared for such an entry */
+    atomic_uint_fast64_t capture_id;       /* reg_restore_capture(); 0: none */
+    struct reg_snapshot *_Atomic captured; /* the state before that restore */
     atomic_uint_fast64_t published;
     atomic_bool lags;                             /* state_lags(), as of the last commit */
     atomic_bool warms;                            /* some instance may be warming up */

@@ -2,6 +2,7 @@
 #include "api/console/feed.h"
 #include "registry/maintenance.h"
 #include "registry/service_names.h"
+#include "registry/snapshot.h"
 #include "registry/story.h"
 #include "registry/visibility.h"
 
@@ -286,7 +287,7 @@ int feed_tell(struct list *targets,
     unsigned n = 0;
     reg_history(rd, &h);
     *upto = reg_read_index(rd);
-    if (h.from_index == 0 || from < h.from_index) {
+    if (h.from_index == 0 || from < h.from_index || from < reg_restored_index(rd)) {
         return E_NOTFOUND;
     }
     struct reg_story *s = reg_story_up(rd, from);

@@ -352,13 +352,14 @@ def test_restore(binary: str) -> None:
     with Server(binary) as server:
         place, reader = Place(server), Reader('service=web')
         place.instance('web', 'web-1')
-        _, archive, _ = server.call('GET', '/v1/snapshot')
+        _, archive, _ = server.call('GET', '/v1/snapshot?history')
+        place.call('PUT', '/v1/catalog/deregister', {'Node': 'n1', 'ServiceID': 'web-1'})
         place.instance('web', 'web-2')
         r = place.connect(reader)
         reader.read(r, lambda: 'web-2' in place.names(reader))
         status, text, _ = server.call('PUT', '/v1/snapshot', archive)
         assert status == 200, text
-        reader.read(r, lambda: place.names(reader) == {'web-1'})
+        reader.read(r, lambda: place.names(reader) == {'web-1', 'web-2'})
         assert reader.resets == 2, reader.resets
         other = Reader('service=web')
         other.index = reader.index + 1000000

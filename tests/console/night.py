@@ -229,6 +229,8 @@ def restored(binary: str) -> None:
         p.rollcall('snapshot', 'save', path)
         p.call('PUT', '/v1/kv/k', b'two')
         assert 'History begins' not in p.rollcall('history') + p.rollcall('kv', 'history', 'k')
+        for i in range(20):  # too much to keep the history across the restore
+            p.call('PUT', f'/v1/kv/large/{i}', b'x' * 500_000)
         p.rollcall('snapshot', 'restore', path)
         assert 'History begins at 2' in p.rollcall('history') and 'History begins at 2' in p.rollcall('history', 'web')
         p.call('PUT', '/v1/kv/k', b'three')

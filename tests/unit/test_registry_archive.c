@@ -209,6 +209,7 @@ static void restored_rows_equal_the_saved_ones_byte_for_byte(void **state)
     change_everything();
     rows_of(&after);
     assert_false(slice_eq(buf_slice(&before), buf_slice(&after)));
+    S.old_rules = true; /* current rules keep the live catalog: test_registry_restore.c */
     uint64_t index = reg_published_index(S.reg);
     struct reg_result r = restore(&archive, 1);
     assert_int_equal(r.status, 0);
@@ -652,7 +653,7 @@ static void a_tar_header_reads_back(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        BOTH(restored_rows_equal_the_saved_ones_byte_for_byte),
+        T(restored_rows_equal_the_saved_ones_byte_for_byte),
         BOTH(the_index_goes_on_above_the_archive_in_an_empty_store),
         BOTH(routes_follow_what_was_restored),
         BOTH(a_restore_wakes_everybody),

@@ -11,6 +11,9 @@
 
 #include "base/err.h"
 #include "base/rand.h"
+#include "registry/condition.h"
+#include "registry/history.h"
+#include "registry/restore_options.h"
 #include "registry/route.h"
 #include "registry/snapshot.h"
 #include "registry/state.h"
@@ -356,6 +359,126 @@ static void what_servers_look_after_stays_in_both_ways(void **state)
     compare_ways(fill_servers, 200);
 }
 
+/* Appends the records of @s, of its node, and of the checks of both. */
+static void describe_instance(const struct reg_service *s, struct buf *out)
+{
+    struct reg_iter it;
+    struct reg_check c;
+    struct reg_node node;
+    assert_true(reg_node_find(S.rd, s->node, &node));
+    reg_node_encode(out, &node);
+    reg_service_encode(out, s);
+    for (int own = 0; own < 2; own++) {
+        reg_instance_checks(S.rd, &it, s->node, own ? s->id : slice_of(NULL, 0));
+        while (reg_checks_next(&it, &c)) {
+            reg_check_encode(out, &c);
+        }
+        reg_iter_end(&it);
+    }
+}
+
+/* Describes the instances that are not critical, or with @all every instance. Each description is
+ * written with buf_put_bytes(). A non-zero @index selects the state at that index. */
+static void describe_instances(bool all, uint64_t index, struct buf *out)
+{
+    struct reg_iter it;
+    struct reg_service s;
+    struct reg_condition condition;
+    reg_read_begin(S.rd);
+    assert_int_equal(index == 0 ? 0 : reg_read_at(S.rd, index), 0);
+    reg_instances(S.rd, &it, SLICE_LIT("web"));
+    while (reg_instances_next(&it, &s)) {
+        struct buf one = BUF_INIT;
+        reg_condition(S.rd, &s, &condition);
+        if (all || condition.state < REG_IS_CRITICAL) {
+            describe_instance(&s, &one);
+            buf_put_bytes(out, buf_slice(&one));
+        }
+        buf_fini(&one);
+    }
+    reg_iter_end(&it);
+    reg_read_end(S.rd);
+}
+
+static bool contains_all(const struct buf *whole, const struct buf *part)
+{
+    bool found = true;
+    for (struct rd it = rd_of(buf_slice(part)); found && rd_left(&it) > 0;) {
+        const struct slice one = rd_bytes(&it);
+        found = whole->len > 0 && memmem(whole->p, whole->len, one.p, one.len) != NULL;
+    }
+    return found;
+}
+
+/* Restores an earlier random state, checks the live instances, and saves the result in @after. */
+static void restore_random_state(uint64_t seed, uint64_t history_bytes, struct pieces *after)
+{
+    struct pieces archive;
+    struct rng rng;
+    struct buf all[3] = {BUF_INIT, BUF_INIT, BUF_INIT};
+    struct buf healthy[2] = {BUF_INIT, BUF_INIT};
+    test_store_close(&S);
+    S.history_bytes = history_bytes;
+    test_store_open(&S);
+    rng_seed(&rng, seed);
+    fill_servers(&rng, 60);
+    fill(&rng, 30);
+    save(&archive);
+    fill_servers(&rng, 40);
+    fill(&rng, 20);
+    const uint64_t index = reg_published_index(S.reg);
+    describe_instances(true, 0, &all[0]);
+    describe_instances(false, 0, &healthy[0]);
+    assert_int_equal(restore(&archive, 1).status, 0);
+    describe_instances(true, 0, &all[1]);
+    describe_instances(false, 0, &healthy[1]);
+    assert_true(contains_all(&all[1], &all[0]));
+    assert_true(slice_eq(buf_slice(&healthy[0]), buf_slice(&healthy[1])));
+    if (history_bytes > 0) {
+        describe_instances(true, index, &all[2]);
+        assert_true(slice_eq(buf_slice(&all[0]), buf_slice(&all[2])));
+    }
+    save(after);
+    pieces_fini(&archive);
+    for (int i = 0; i < 3; i++) {
+        buf_fini(&all[i]);
+    }
+    buf_fini(&healthy[0]);
+    buf_fini(&healthy[1]);
+    S.history_bytes = 0;
+}
+
+/* Servers with and without history use different methods, and must reach the same rows. */
+static void live_instances_are_unchanged_and_no_other_is_healthy(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        struct pieces after[2];
+        restore_random_state(seed, 0, &after[0]);
+        restore_random_state(seed, 1 << 24, &after[1]);
+        assert_true(same(&after[0], &after[1]));
+        pieces_fini(&after[0]);
+        pieces_fini(&after[1]);
+    }
+}
+
+static void options_are_refused_if_unknown_or_while_a_server_is_older(void **state)
+{
+    (void)state;
+    struct pieces archive;
+    test_put(&S, "k", "v");
+    save(&archive);
+    buf_put_u8(&archive.body, REG_RESTORE_OPTIONS + 1);
+    const struct slice body = buf_slice(&archive.body);
+    assert_int_equal(command(REG_CMD_RESTORE_BEGIN, 1, archive.rows, body).status, E_UNSUPPORTED);
+    archive.body.p[archive.body.len - 1] = REG_RESTORE_KV_ONLY;
+    begin(&archive, 2);
+    rules = REG_RULES_DEGRADED - 1;
+    assert_int_equal(end(&archive, 2).status, E_UNSUPPORTED);
+    assert_int_equal(command(REG_CMD_RESTORE_BEGIN, 3, archive.rows, body).status, E_UNSUPPORTED);
+    pieces_fini(&archive);
+}
+
 static void it_goes_on_after_a_restart(void **state)
 {
     (void)state;
@@ -547,6 +670,8 @@ int main(void)
         T(the_past_is_refused_while_a_server_is_older),
         T(both_ways_come_to_the_same_state),
         T(what_servers_look_after_stays_in_both_ways),
+        T(live_instances_are_unchanged_and_no_other_is_healthy),
+        T(options_are_refused_if_unknown_or_while_a_server_is_older),
         T(it_goes_on_after_a_restart),
         T(what_is_left_goes_by_the_way),
         T(what_comes_twice_counts_once),

@@ -615,8 +615,12 @@ static int on_forged_row(void *arg, unsigned table, struct slice key, struct sli
 static void restore_step(struct side *to, enum reg_command_type type, uint64_t n, struct slice b)
 {
     struct buf cmd = BUF_INIT;
+    const uint8_t rules = to->rules;
+    /* Later rules merge the live catalog into the archive's: test_registry_restore.c. */
+    to->rules = rules < REG_RULES_DEGRADED ? rules : REG_RULES_DEGRADED - 1;
     reg_command_restore(&cmd, type, &(struct reg_restore){1, n, b});
     assert_int_equal(apply_to(to, buf_slice(&cmd), 1, 0).status, 0);
+    to->rules = rules;
     buf_fini(&cmd);
 }
 
