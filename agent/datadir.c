@@ -53,8 +53,9 @@ static int make_path(const char *path, struct errmsg *e)
 static bool datadir_is_ours(const char *path)
 {
     static const char *const names[] = {
-        ".",    "..",    "lock", "node-id",         "own-name",   "registrations",
-        "raft", "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset"};
+        ".",          "..",    "lock", "node-id",         "own-name",   "registrations",
+        "raft",       "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset",
+        "pre-restore"};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {

@@ -566,6 +566,10 @@ const struct api_endpoint api_endpoints[] = {
      .flags = API_DC | API_SPOOL | API_NO_SPACES,
      .get = snapshot_get,
      .put = snapshot_put},
+    {.pattern = "/v1/snapshot/kv",
+     .authorize = AUTHORIZE_MANAGE,
+     .flags = API_DC | API_SPOOL | API_NO_SPACES,
+     .put = snapshot_put_kv},
 
     ACL_CALL("/v1/acl/bootstrap", AUTHORIZE_OPEN, .put = acl_bootstrap),
     ACL_CALL("/v1/acl/login", AUTHORIZE_OPEN, .post = acl_login),

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
@@ -197,17 +198,35 @@ const struct cli_command cli_snapshot_save = {
 
 /* ---- restore ---- */
 
+/* A load balancer may send an undo to any server, but only one has the copy. */
+enum { UNDO_ATTEMPTS = 32, STATUS_MISDIRECTED = 421 };
+
 struct restore_values {
     bool quiet;
+    bool kv_only;
+    bool skip_save;
+    bool trust_health;
+    const char *undo;
 };
 
 static const struct flag restore_flags[] = {
+    {"kv-only", FLAG_BOOL, offsetof(struct restore_values, kv_only), NULL,
+     "Restore only the KV store. Services, sessions, ACLs and prepared queries are unchanged."},
     {"quiet", FLAG_BOOL, offsetof(struct restore_values, quiet), NULL, CLI_QUIET_HELP},
+    {"skip-save", FLAG_BOOL, offsetof(struct restore_values, skip_save), NULL,
+     "Do not save the current state first. The restore cannot be undone."},
+    {"trust-health", FLAG_BOOL, offsetof(struct restore_values, trust_health), NULL,
+     "Restore instances that are not registered now with their saved health, including those that "
+     "were deregistered since. Use it only if you know that they are running."},
+    {"undo", FLAG_STRING, offsetof(struct restore_values, undo), "ID",
+     "Instead of FILE, restore the state that the server saved before an earlier restore. That "
+     "restore printed the ID."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
 struct upload {
     const struct http_client *client;
+    const char *target; /* path and query of the request */
     FILE *file;
     uint64_t sent;
     uint64_t size;
@@ -269,10 +288,9 @@ static void on_idle(void *arg)
     }
 }
 
-static int restore_from(struct upload *u, const char *path, struct errmsg *e)
+static int restore_from(struct upload *u, const char *path, struct http_answer *a, struct errmsg *e)
 {
     struct stat st;
-    struct http_answer a;
     u->file = cli_snapshot_open(path);
     if (u->file == NULL || fstat(fileno(u->file), &st) != 0) {
         return err_set(e, err_from_errno(errno), "Error opening snapshot file: %s: %s", path,
@@ -282,10 +300,9 @@ static int restore_from(struct upload *u, const char *path, struct errmsg *e)
     const struct http_transfer t = {.next = next_piece, .size = u->size, .idle = on_idle, .arg = u};
     cli_interrupt(NULL, "\nInterrupted: nothing was restored.\n");
     cli_progress_begin(&u->progress, "Sending", u->quiet);
-    int rc = http_transfer(u->client, "PUT", "/v1/snapshot", &t, &a, e);
+    int rc = http_transfer(u->client, "PUT", u->target, &t, a, e);
     cli_progress_end(&u->progress);
     cli_interrupt(NULL, NULL);
-    buf_fini(&a.body);
     if (u->sys != 0) {
         return err_set(e, E_IO, "Error reading snapshot file: %s", strerror(u->sys));
     }
@@ -295,20 +312,121 @@ static int restore_from(struct upload *u, const char *path, struct errmsg *e)
     return rc;
 }
 
+static int restore_undo_copy(struct upload *u, struct http_answer *a, struct errmsg *e)
+{
+    const struct http_transfer t = {.idle = on_idle, .arg = u};
+    int rc;
+    unsigned attempts = 0;
+    u->quiet = true; /* the size of the copy is not known here */
+    cli_progress_begin(&u->progress, "Restoring", u->quiet);
+    do {
+        rc = http_transfer(u->client, "PUT", u->target, &t, a, e);
+    } while (rc != 0 && a->status == STATUS_MISDIRECTED && ++attempts < UNDO_ATTEMPTS);
+    cli_progress_end(&u->progress);
+    cli_interrupt(NULL, NULL);
+    if (rc != 0) {
+        err_prefix(e, "Error undoing the restore");
+    }
+    return rc;
+}
+
+static void add_tokens(struct buf *out, const char *heading, const json_t *tokens)
+{
+    const json_t *listed = json_object_get(tokens, "Tokens");
+    const long long count = answer_int(tokens, "Count");
+    if (count > 0) {
+        buf_printf(out, "%s (%lld):\n", heading, count);
+    }
+    for (size_t i = 0; i < json_array_size(listed); i++) {
+        const json_t *token = json_array_get(listed, i);
+        buf_add_str(out, "  ");
+        escape_add(out, slice_str(answer_str(token, "AccessorID")), ESCAPE_FIELD);
+        buf_add_str(out, "  ");
+        escape_add(out, slice_str(answer_str(token, "Description")), ESCAPE_FIELD);
+        buf_add_char(out, '\n');
+    }
+    if (count > (long long)json_array_size(listed)) {
+        buf_printf(out, "  and %lld more\n", count - (long long)json_array_size(listed));
+    }
+}
+
+static void print_undo_hint(const struct restore_values *v, const json_t *undo)
+{
+    if (!json_is_object(undo)) {
+        (void)cli_error("The previous state was not saved%s, so this restore cannot be undone.",
+                        v->skip_save ? "" : " by this older server");
+        return;
+    }
+    (void)cli_error(
+        "The previous state is saved on server %s (%s) in %s\n"
+        "To undo the restore, run this against that server:\n"
+        "  rollcall snapshot restore %s-undo=%s",
+        answer_str(undo, "Node"), answer_str(undo, "Address"), answer_str(undo, "Path"),
+        v->kv_only ? "-kv-only " : "", answer_str(undo, "ID"));
+    if (!json_is_true(json_object_get(undo, "Complete"))) {
+        (void)cli_error("Warning: the saved state lacks the writes made while the restore ran.");
+    }
+}
+
+/* Prints the result to standard output, and advice to standard error. An older server sends no
+ * report. */
+static int print_report(const struct restore_values *v, struct slice body)
+{
+    struct buf out = BUF_INIT;
+    json_t *report = body.len == 0 ? NULL : json_loadb(body.p, body.len, JSON_ALLOW_NUL, NULL);
+    const long long deregistered = answer_int(report, "InstancesLeftDeregistered");
+    buf_add_str(&out, "Restored snapshot\n");
+    add_tokens(&out, "Tokens restored", json_object_get(report, "TokensRestored"));
+    add_tokens(&out, "Tokens removed", json_object_get(report, "TokensRemoved"));
+    const int status = cli_print(&out);
+    if (deregistered > 0) {
+        (void)cli_error(
+            "Instances that stay deregistered: %lld. To restore them too, use -trust-health.",
+            deregistered);
+    }
+    print_undo_hint(v, json_object_get(report, "Undo"));
+    json_decref(report);
+    buf_fini(&out);
+    return status;
+}
+
+static void build_target(struct buf *target, const struct restore_values *v)
+{
+    buf_add_str(target, v->kv_only ? "/v1/snapshot/kv?" : "/v1/snapshot?");
+    query_add(target, "undo", v->undo);
+    buf_printf(target, "%s%sreport", v->skip_save ? "skip-save&" : "",
+               v->trust_health ? "trust-health&" : "");
+    buf_add_char(target, '\0');
+}
+
 static int restore_run(struct cli_call *call)
 {
     const struct restore_values *v = call->values;
-    const char *path = cli_snapshot_argument(call);
-    struct upload u = {.client = &call->client, .quiet = v->quiet};
-    struct errmsg e = {""};
+    if (v->undo != NULL && call->n_args > 0) {
+        return cli_misuse(call, "Give either FILE or -undo, not both");
+    }
+    if (v->kv_only && v->trust_health) {
+        return cli_misuse(call, "-trust-health has no effect with -kv-only");
+    }
+    const char *path = v->undo != NULL ? "" : cli_snapshot_argument(call);
     if (path == NULL) {
         return 1;
     }
-    int rc = restore_from(&u, path, &e);
+    struct buf target = BUF_INIT;
+    struct http_answer a = {.body = BUF_INIT};
+    struct errmsg e = {""};
+    build_target(&target, v);
+    struct upload u = {.client = &call->client, .target = target.p, .quiet = v->quiet};
+    const int rc = !buf_ok(&target)  ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
+                   : v->undo != NULL ? restore_undo_copy(&u, &a, &e)
+                                     : restore_from(&u, path, &a, &e);
     if (u.file != NULL) {
         (void)fclose(u.file); /* only read from */
     }
-    return rc == 0 ? cli_print_text("Restored snapshot\n") : cli_error("%s", e.text);
+    const int status = rc == 0 ? print_report(v, buf_slice(&a.body)) : cli_error("%s", e.text);
+    buf_fini(&a.body);
+    buf_fini(&target);
+    return status;
 }
 
 const struct cli_command cli_snapshot_restore = {
@@ -316,9 +434,10 @@ const struct cli_command cli_snapshot_restore = {
     .args = "[options] FILE",
     .synopsis = "Restores snapshot of Consul server state",
     .help =
-        "Puts the content of the archive FILE, or of standard input for -, in the place of "
-        "everything "
-        "that there is.",
+        "Restores the archive FILE, or standard input for -. It replaces the KV store, ACLs and "
+        "prepared queries. Registered instances, sessions and held locks are unchanged. Instances "
+        "that only the archive has are critical until they have a fresh check result. The server "
+        "saves the current state first, and the command prints how to undo the restore.",
     .flags = restore_flags,
     .values_size = sizeof(struct restore_values),
     .http = true,

@@ -185,6 +185,8 @@ void operator_keyring_change(struct api_req *r);
 void snapshot_get(struct api_req *r);
 /* PUT snapshot */
 void snapshot_put(struct api_req *r);
+/* PUT snapshot/kv: restores only the KV store. */
+void snapshot_put_kv(struct api_req *r);
 
 /* PUT txn */
 void txn_put(struct api_req *r);

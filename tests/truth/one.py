@@ -100,7 +100,7 @@ class Round:
         status, archive, _ = ours.server.call('GET', '/v1/snapshot')
         assert status == 200, archive
         with Told(self.binary, self.config) as fresh:
-            status, body, _ = fresh.call('PUT', '/v1/snapshot', archive)
+            status, body, _ = fresh.call('PUT', '/v1/snapshot?trust-health', archive)
             assert status == 200, body
             for path in ours.paths + at_once():
                 here, there = (plain(s, path) for s in (ours.server, fresh))

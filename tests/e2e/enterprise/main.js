@@ -250,7 +250,7 @@ scenario.vital('total loss: three empty servers become a new registry', async ()
 scenario.vital('restored through a follower, every server answers byte for byte as before',
   async () => {
     const [follower] = await cluster.followers();
-    const restore = await follower.cli('snapshot', 'restore', archive);
+    const restore = await follower.cli('snapshot', 'restore', '-trust-health', archive);
     assert.equal(restore.status, 0, restore.err);
     await sameEverywhere(saved.state);
     await rightSetEverywhere();
