@@ -104,6 +104,16 @@ def partition(scene):
     return "from both other servers"
 
 
+def server_frozen(scene):
+    """Stop the target's process. Its kernel still accepts connections."""
+    target = scene.target
+    scene.workload.impaired.add(target)
+    target.pause()
+    time.sleep(scene.random.choice((5, 12, 24)))
+    require(not target.accepts(1.0), f"{target.name} accepts writes")
+    return "SIGSTOP"
+
+
 def disk_stalled(scene):
     target = scene.target
     scene.workload.impaired.add(target)
@@ -178,6 +188,7 @@ FAULTS = {
     "resolver-unreachable": resolver_unreachable,
     "link-cut": link_cut,
     "partition": partition,
+    "server-frozen": server_frozen,
     "disk-stalled": disk_stalled,
     "disk-full": disk_full,
     "clock-jump": clock_jump,
