@@ -7,6 +7,7 @@ effect, and returns a description. The caller repairs the network, the clocks an
 import email.utils
 import os
 import random
+import subprocess
 import time
 from dataclasses import dataclass
 
@@ -128,6 +129,16 @@ def resize_disk(server, size):
     sandbox.sh("mount", "-o", f"remount,size={size}", server.data)
 
 
+def shrink_disk(server, free):
+    """Return False if the data grew beyond the new size before the kernel applied it."""
+    disk = os.statvfs(server.data)
+    try:
+        resize_disk(server, (disk.f_blocks - disk.f_bfree) * disk.f_frsize + free)
+    except subprocess.CalledProcessError:
+        return False
+    return True
+
+
 def disk_full(scene):
     """Shrink the target's file system. Without any free space, the server may exit."""
     target, free = scene.target, scene.random.choice((0, NEARLY_FULL_BYTES))
@@ -135,8 +146,7 @@ def disk_full(scene):
     if free == 0:
         target.may_end = (EX_SOFTWARE,)
     try:
-        disk = os.statvfs(target.data)
-        resize_disk(target, (disk.f_blocks - disk.f_bfree) * disk.f_frsize + free)
+        until(lambda: shrink_disk(target, free), f"the disk of {target.name} shrinks")
         disk = os.statvfs(target.data)
         require(disk.f_bavail * disk.f_frsize <= free + (16 << 20), "the disk has free space")
         time.sleep(scene.random.uniform(11, 14))
