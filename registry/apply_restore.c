@@ -358,11 +358,8 @@ void restore_switch(struct reg *r,
                     uint8_t options,
                     struct reg_result *out)
 {
-    struct merge m = {.r = r,
-                      .options = options,
-                      .previous_lags = tx_lags(r->tx),
-                      .servers = BUF_INIT,
-                      .rebuilt = BUF_INIT};
+    struct merge m = {
+        .r = r, .options = options, .previous_lags = tx_lags(r->tx), .servers = BUF_INIT};
     replace_tables(r, h, options);
     store_restored_index(r, c->id);
     r->all = true;
@@ -376,7 +373,6 @@ void restore_switch(struct reg *r,
         restore_drop_lag(r);
         merge_rehome(&m);
     }
-    buf_fini(&m.rebuilt);
     buf_fini(&m.servers);
     publish_restore(r, c, out);
 }

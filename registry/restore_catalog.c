@@ -165,14 +165,17 @@ static bool is_live(const struct merge *m, struct slice node, struct slice servi
 }
 
 /* Returns true if the live node @node accepts a node check or a file-defined instance of @origin
- * from the archive. Only a rebuilt server does, and only if the saved health is trusted. */
+ * from the archive. That needs trusted health, and a server without live instances, as in a new
+ * cluster. */
 static bool inherits(const struct merge *m, struct slice node, uint8_t origin)
 {
-    bool rebuilt = false;
-    for (struct rd it = rd_of(buf_slice(&m->rebuilt)); !rebuilt && rd_left(&it) > 0;) {
-        rebuilt = slice_ieq(rd_bytes(&it), node);
+    if (!trusts_health(m) || origin == REG_ORIGIN_SYSTEM) {
+        return false;
     }
-    return rebuilt && trusts_health(m) && origin != REG_ORIGIN_SYSTEM;
+    merge_use_previous(m, true);
+    const bool unused = owner_is_server(m->r, node) && rows_count_services(m->r, node, 2) == 1;
+    merge_use_previous(m, false);
+    return unused;
 }
 
 /* Returns true if the previous state has an instance on @server that clients address in the same
@@ -226,9 +229,8 @@ static bool hides_live_check(const struct merge *m,
 
 /* ---- live rows ---- */
 
-static void keep_node(struct merge *m, const struct reg_node *live)
+static void keep_node(struct reg *r, const struct reg_node *live)
 {
-    struct reg *r = m->r;
     struct buf record = BUF_INIT;
     struct buf name = BUF_INIT;
     struct reg_node saved;
@@ -244,10 +246,6 @@ static void keep_node(struct merge *m, const struct reg_node *live)
     }
     if (rows_keep_node(r, live->name, &record, &saved)) {
         rows_unindex_node(r, &saved);
-        if (!slice_ieq(saved.id, live->id) && owner_is_server(r, live->name)) {
-            buf_put_bytes(&m->rebuilt, live->name);
-            stored_must(buf_ok(&m->rebuilt) ? 0 : E_NOMEM, "list of servers");
-        }
     }
     rows_put_node(r, live);
     index_bump(r, REG_W_NODES, none);
@@ -292,7 +290,7 @@ static void keep_check(const struct merge *m, const struct reg_check *live)
     buf_fini(&record);
 }
 
-static void keep_live_rows(struct merge *m, enum table t, const struct merge_diff *d)
+static void keep_live_rows(const struct merge *m, enum table t, const struct merge_diff *d)
 {
     struct reg_node node;
     struct reg_service service;
@@ -302,7 +300,7 @@ static void keep_live_rows(struct merge *m, enum table t, const struct merge_dif
         const struct slice record = rd_bytes(&it);
         if (t == T_NODES) {
             stored_must(reg_node_decode(record, &node), "node");
-            keep_node(m, &node);
+            keep_node(m->r, &node);
         } else if (t == T_SERVICES) {
             stored_must(reg_service_decode(record, &service), "service");
             keep_service(m->r, &service);

@@ -17,7 +17,6 @@ struct merge {
     uint8_t options;    /* REG_RESTORE_* */
     bool previous_lags; /* the previous state has range tombstones, which T_GRAVES still holds */
     struct buf servers; /* node names of the live servers, as buf_put_bytes() writes them */
-    struct buf rebuilt; /* likewise: live servers that have another ID than in the archive */
 };
 
 /* Directs all table access to the previous state, or back to the restored state. */

@@ -9,6 +9,8 @@ from waiting import Answer
 
 OWN_PORT = re.compile(rb'"Port":[12]\d{4},')  # those of support/ports.h
 INDEXES = re.compile(rb'"(?:CreateIndex|ModifyIndex|Index)":\d+')
+# A restore keeps the live server's own check.
+OWN_HEALTH_TIME = re.compile(rb'("CheckID":"serfHealth".*?)"LastChange":"[^"]*"')
 
 
 def body_of(path: str, a: Answer) -> tuple[int, object]:
@@ -25,6 +27,7 @@ def plain(server: Server, path: str) -> tuple[int, bytes]:
         found = json.loads(body)
         found['Nodes'].sort(key=lambda one: (one['Node']['Node'], one['Service']['ID']))
         body = json.dumps(found, separators=(',', ':')).encode()
+    body = OWN_HEALTH_TIME.sub(rb'\1', body)
     return status, INDEXES.sub(b'', OWN_PORT.sub(b'', body))
 
 
