@@ -130,7 +130,8 @@ static void held_discard(struct hc_confirmation *c)
 
 static void held_publish(struct hc_confirmation *c)
 {
-    for (; c->n_held > 0; c->n_held--) {
+    /* Further failures cannot change the status of a critical check. */
+    for (unsigned i = 0; i < c->n_held && (i == 0 || c->check->status != REG_CRITICAL); i++) {
         result_count(c->check, REG_CRITICAL, buf_slice(&c->output));
     }
     held_discard(c);
