@@ -133,7 +133,8 @@ def test_three_of_five_servers_have_no_route(network, target):
         register(servers[0], "http", web.address, check(HTTP=web.url))
         register(servers[1], "tcp", web.address, check(TCP=endpoint))
         register(servers[2], "udp", web.address, check(UDP=endpoint, Timeout="500ms"))
-        for server, route in zip(servers, ("unreachable", "prohibit", "blackhole")):
+        routes = ("unreachable", "prohibit", "blackhole")
+        for server, route in zip(servers[:3], routes, strict=True):
             ip([f"route add {route} {web.address}/32"], network.inside(server))
         good = {server.name for server in servers[3:]}
         until("the moves", lambda: set(owners(servers[4]).values()) <= good)
