@@ -126,7 +126,8 @@ def disk_stalled(scene):
 
 
 def resize_disk(server, size):
-    sandbox.sh("mount", "-o", f"remount,size={size}", server.data)
+    # In a user namespace, the kernel rejects the uid option that mount would otherwise repeat.
+    sandbox.sh("mount", "--options-mode=ignore", "-o", f"remount,size={size}", server.data)
 
 
 def shrink_disk(server, free):

@@ -250,7 +250,7 @@ class Workload:
     # Controls
 
     def _run_controls(self, kind, address):
-        """Register instances that really fail. Each must become critical and then be removed."""
+        """Register instances that really fail. Each must be removed."""
         check = {
             "refused": http_check(address, CLOSED_PORT),
             "status": http_check(host_name(address)),
@@ -262,9 +262,10 @@ class Workload:
             instance_id = f"control-{kind}-{number}"
             states = self.control_states[instance_id] = []
             register(BALANCER, "control", instance_id, address, check)
-            until(lambda s=states: CRITICAL in s, f"the failed instance {instance_id} is critical")
             until(lambda s=states: REMOVED in s, f"the failed instance {instance_id} is removed")
             del self.control_states[instance_id]
-            self.count(f"controls ({kind})")
+            # During an election, the removal can replace a status that was not committed yet.
+            was_critical = CRITICAL in states
+            self.count(f"controls ({kind})" if was_critical else "controls removed directly")
             if self.stopping_controls.wait(CONTROL_PAUSE_S):
                 return
