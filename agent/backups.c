@@ -92,7 +92,8 @@ static uint64_t backups_run(struct backups *b)
     unsigned removed = 0;
     const uint64_t began_ms = clock_mono_ms();
     const uint64_t interval_ms = (uint64_t)(b->options.interval_ns / MS_NS);
-    snapshot_folder_name(&path, b->options.dir, clock_wall_ns());
+    const int64_t date_ns = clock_wall_ns();
+    snapshot_folder_name(&path, b->options.dir, date_ns);
     int rc = buf_ok(&path) ? snapshot_folder_make(b->options.dir, &e)
                            : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
     rc = rc == 0 ? backups_save(b, path.p, &e) : rc;
@@ -100,7 +101,7 @@ static uint64_t backups_run(struct backups *b)
         metrics_gauge_set(b->metric_saved, (double)(clock_wall_ns() / 1000000000));
         log_info("agent", "Saved a scheduled snapshot: path=%s took_ms=%" PRIu64, path.p,
                  clock_mono_ms() - began_ms);
-        rc = snapshot_folder_tidy(b->options.dir, b->options.retain, &removed, &e);
+        rc = snapshot_folder_tidy(b->options.dir, date_ns, b->options.retain, &removed, &e);
     }
     buf_fini(&path);
     if (rc == E_CANCELED) {
@@ -117,7 +118,8 @@ static uint64_t backups_run(struct backups *b)
 /* When the next one is due for a server that has just begun to lead. */
 static uint64_t backups_first_due(const struct backups *b)
 {
-    int64_t age_ns = clock_wall_ns() - snapshot_folder_newest(b->options.dir);
+    const int64_t now_ns = clock_wall_ns();
+    int64_t age_ns = now_ns - snapshot_folder_newest(b->options.dir, now_ns);
     bool rests = age_ns >= 0 && age_ns < b->options.interval_ns;
     return clock_mono_ms() + (rests ? (uint64_t)((b->options.interval_ns - age_ns) / MS_NS) : 0);
 }

@@ -28,7 +28,9 @@
 #include "agent/propose.h"
 #include "agent/reconcile.h"
 #include "base/clock.h"
+#include "base/clock_boot.h"
 #include "base/hash.h"
+#include "base/jump_filter.h"
 #include "base/log.h"
 #include "base/owner.h"
 #include "registry/autopilot.h"
@@ -75,6 +77,8 @@ struct keeper {
     uint64_t stuck_until_ms;   /* until then instances of this node are left where they are */
     char stuck_node[sizeof((struct reconcile_step *)0)->node];
     struct reg_maintenance maintenance;
+    struct jump_filter jumps;
+    int64_t confirmed_ns;   /* the wall time of the last look, without unconfirmed jumps */
     uint64_t twin_since_ms; /* 0: nobody else has our name */
     bool twin_told;
     bool warned;     /* the failure has been logged */
@@ -183,6 +187,10 @@ static void keeper_read_acls(struct keeper *k)
 /* Bring view, subscriptions and the time of leading up to date. */
 static void keeper_look(struct keeper *k)
 {
+    const int64_t wall_ns = clock_wall_ns();
+    const int64_t steady_ns = (int64_t)clock_boot_ms() * 1000000;
+    (void)jump_filter_update(&k->jumps, wall_ns, steady_ns); /* the filter is not stored */
+    k->confirmed_ns = jump_filter_time(&k->jumps, wall_ns, steady_ns);
     assert(owner_is_here(&k->holder));
     const uint64_t term = k->view.term;
     k->o.cluster->view(k->o.cluster, &k->view);
@@ -450,7 +458,7 @@ static int keeper_end_maintenance(struct keeper *k, struct errmsg *e)
     for (int i = 0; rc == 0 && i < ENDS_MAX; i++) {
         struct buf cmd = BUF_INIT;
         struct reg_result result = {.payload = NULL};
-        if (!reg_maintenance_over(k->reader, &k->maintenance, clock_wall_ns(), &cmd)) {
+        if (!reg_maintenance_over(k->reader, &k->maintenance, k->confirmed_ns, &cmd)) {
             break;
         }
         rc = propose_and_wait(&k->leader.proposer, &cmd, &result, e);
@@ -587,7 +595,7 @@ static const char *keeper_due(const struct keeper *k)
         return "cluster";
     }
     if (k->leading_since_ms != 0 && k->maintenance.next_ns != 0 &&
-        k->maintenance.next_ns <= clock_wall_ns()) {
+        k->maintenance.next_ns <= k->confirmed_ns) {
         return "maintenance";
     }
     return now_ms >= k->next_ms ? "time" : NULL;

@@ -24,14 +24,14 @@ static struct {
 int reload_ask(struct errmsg *e)
 {
     struct timespec until;
-    (void)clock_gettime(CLOCK_REALTIME, &until); /* what the condition variable goes by */
+    (void)clock_gettime(CLOCK_MONOTONIC, &until); /* cannot fail for this clock */
     until.tv_sec += RELOAD_WAIT_S;
     (void)pthread_mutex_lock(&reloads.lock);
     const uint64_t mine = ++reloads.asked;
     (void)kill(getpid(), SIGHUP); /* our own process: cannot fail */
     int timed_out = 0;
     while (reloads.done < mine && !reloads.closed && timed_out == 0) {
-        timed_out = pthread_cond_timedwait(&reloads.ended, &reloads.lock, &until);
+        timed_out = pthread_cond_clockwait(&reloads.ended, &reloads.lock, CLOCK_MONOTONIC, &until);
     }
     int rc = 0;
     if (reloads.done < mine) {

@@ -22,6 +22,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/rotation.h"
 
 static struct {
     struct log_file o;
@@ -66,7 +67,7 @@ static void remove_oldest(void)
     const char *slash = strrchr(file.o.path, '/');
     (void)snprintf(dir, sizeof dir, "%.*s", slash == NULL ? 1 : (int)(slash - file.o.path) + 1,
                    slash == NULL ? "." : file.o.path); /* a longer path could not be opened */
-    int n = scandir(dir, &names, is_old, alphasort);
+    int n = scandir(dir, &names, is_old, versionsort);
     int keep = file.o.files_max < 0 ? 0 : file.o.files_max;
     for (int i = 0; i < n; i++) {
         char old[PATH_MAX + 256];
@@ -86,7 +87,8 @@ static void remove_oldest(void)
 static void rotate_file(void)
 {
     char old[PATH_MAX + 32];
-    (void)snprintf(old, sizeof old, "%s.%lld", file.o.path, (long long)clock_wall_ns());
+    (void)snprintf(old, sizeof old, "%s.%lld", file.o.path,
+                   (long long)rotation_next_number(file.o.path, clock_wall_ns()));
     file.since_ms = clock_mono_ms();
     if (rename(file.o.path, old) != 0) {
         file.size = 0;

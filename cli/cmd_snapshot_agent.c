@@ -66,7 +66,8 @@ static int schedule_save(const struct schedule *s, struct errmsg *e)
     struct archive_meta meta;
     unsigned removed;
     int rc = snapshot_folder_make(s->dir, e);
-    snapshot_folder_name(&path, s->dir, clock_wall_ns());
+    const int64_t date_ns = clock_wall_ns();
+    snapshot_folder_name(&path, s->dir, date_ns);
     if (rc == 0) {
         rc = buf_ok(&path) ? cli_snapshot_fetch(s->client, path.p, &s->wish, &meta, e)
                            : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -74,7 +75,7 @@ static int schedule_save(const struct schedule *s, struct errmsg *e)
     if (rc == 0) {
         log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, path.p,
                  meta.index, meta.size >> 20);
-        rc = snapshot_folder_tidy(s->dir, s->retain, &removed, e);
+        rc = snapshot_folder_tidy(s->dir, date_ns, s->retain, &removed, e);
     }
     buf_fini(&path);
     return rc;

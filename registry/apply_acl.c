@@ -3,6 +3,7 @@
 #include "registry/acl_orphans.h"
 #include "registry/acl_rows.h"
 #include "registry/live.h"
+#include "registry/passing.h"
 #include "registry/sweep.h"
 
 enum { REAPED_MAX = REG_BATCH_COMMANDS_MAX }; /* tokens that expired: as many as an entry brings */
@@ -353,7 +354,7 @@ void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out
 
 /* ---- expiry ---- */
 
-/* The token that expires first, if it did by the clock of the batch; its id to @id. */
+/* The token that expires first, if it did by the confirmed time; its id to @id. */
 static bool find_expired(struct reg *r, struct buf *id)
 {
     struct slice k;
@@ -364,7 +365,7 @@ static bool find_expired(struct reg *r, struct buf *id)
     for (size_t i = 1; due && i <= 8; i++) {
         ns = ns << 8 | (unsigned char)k.p[i];
     }
-    due = due && (int64_t)ns <= r->wall_ns;
+    due = due && (int64_t)ns <= r->wall_ns && (int64_t)ns <= clock_confirmed_ns(r);
     if (due) {
         buf_reset(id);
         buf_add_slice(id, v);

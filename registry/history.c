@@ -7,7 +7,9 @@
 #include "base/clock.h"
 #include "registry/acl_rows.h"
 #include "registry/capacity.h"
+#include "registry/passing.h"
 #include "registry/past.h"
+#include "registry/past_rewind.h"
 #include "registry/reader.h"
 
 enum {
@@ -109,13 +111,14 @@ static int64_t wall_ms(const struct reg *r)
     return r->wall_ns / 1000000;
 }
 
-void history_entry(struct reg *r)
+void history_entry(struct reg *r, int64_t passed_ns)
 {
     struct floor f;
     if (r->history_bytes == 0) {
         (void)tx_del(r->tx, T_META, past_key); /* there is none, as a rule */
         return;
     }
+    past_rewind(r->tx, wall_ms(r), passed_ns / 1000000);
     tx_remember(r->tx, r->state.index, wall_ms(r), slice_of(NULL, 0));
     if (!floor_get(r->tx, &f)) {
         history_cut(r);
@@ -184,7 +187,7 @@ static void look_at_size(struct reg *r, struct floor f, bool now)
     }
     r->history_looked_ms = now_ms;
     const uint64_t allowed = bytes_allowed(r, size);
-    const int64_t from_ms = now_ms - r->history_ms;
+    const int64_t from_ms = clock_confirmed_ns(r) / 1000000 - r->history_ms;
     uint64_t cut = 0;
     /* To forget means to look at all that is kept, so it is done in steps. */
     if (from_ms - f.ms > r->history_ms / 64 && past_moment_at(r->tx, from_ms, &m)) {

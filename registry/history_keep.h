@@ -5,8 +5,8 @@
 #include "registry/history.h"
 #include "registry/state.h"
 
-/* An entry begins, with r->wall_ns. */
-void history_entry(struct reg *r);
+/* An entry begins, with r->wall_ns, @passed_ns after the previous one by the log clock. */
+void history_entry(struct reg *r, int64_t passed_ns);
 /* A command of it is about to be applied, with the index r->state.index; @by: its author
  * (author.h).
  */

@@ -9,10 +9,19 @@
  *     "clock" -> u64 Raft index, i64 ns
  *
  * If that is not the entry before this one, an older server has applied some, and the clock begins
- * anew, on all servers at the same entry: an entry's rules are the same for all. */
+ * anew, on all servers at the same entry: an entry's rules are the same for all.
+ *
+ * From REG_RULES_DEGRADED on, a second row holds the filter that compares the entries' wall time
+ * with this clock. An outage of the whole cluster looks like a jump, which only delays deletions.
+ *
+ *     "clock-jump" -> i64 trusted offset, i64 pending offset, i64 pending since */
+#include "registry/passing.h"
+
+#include "base/jump_filter.h"
 #include "registry/state.h"
 
 static const struct slice clock_key = {"clock", 5};
+static const struct slice jump_key = {"clock-jump", 10};
 
 /* The clock at the entry @raft_index; false: it stood still then. */
 static bool clock_read(struct reg *r, uint64_t raft_index, int64_t *ns)
@@ -28,6 +37,43 @@ static bool clock_read(struct reg *r, uint64_t raft_index, int64_t *ns)
     return at == raft_index;
 }
 
+static struct jump_filter jump_filter_read(struct reg *r)
+{
+    struct jump_filter filter = {.started = false};
+    struct slice v;
+    if (r->rules >= REG_RULES_DEGRADED && tx_get(r->tx, T_META, jump_key, &v)) {
+        struct rd it = rd_of(v);
+        filter.started = true;
+        filter.trusted_offset_ns = (int64_t)rd_u64(&it);
+        filter.pending_offset_ns = (int64_t)rd_u64(&it);
+        filter.pending_since_ns = (int64_t)rd_u64(&it);
+        stored_must(rd_done(&it) ? 0 : E_CORRUPT, "clock");
+    }
+    return filter;
+}
+
+/* @restarted: the log clock has begun anew, so the stored offsets no longer apply. */
+static void jump_filter_step(struct reg *r, int64_t wall_ns, bool restarted)
+{
+    struct jump_filter filter = jump_filter_read(r);
+    filter.started = filter.started && !restarted;
+    if (!jump_filter_update(&filter, wall_ns, r->clock_ns)) {
+        return;
+    }
+    buf_reset(&r->scratch);
+    buf_put_u64(&r->scratch, (uint64_t)filter.trusted_offset_ns);
+    buf_put_u64(&r->scratch, (uint64_t)filter.pending_offset_ns);
+    buf_put_u64(&r->scratch, (uint64_t)filter.pending_since_ns);
+    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
+    tx_put(r->tx, T_META, jump_key, buf_slice(&r->scratch));
+}
+
+int64_t clock_confirmed_ns(struct reg *r)
+{
+    const struct jump_filter filter = jump_filter_read(r);
+    return jump_filter_time(&filter, r->wall_ns, r->clock_ns);
+}
+
 void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_index)
 {
     r->clock_ns = batch->wall_ns;
@@ -35,7 +81,8 @@ void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_inde
         return;
     }
     int64_t before;
-    if (clock_read(r, r->state.raft_index, &before)) {
+    const bool continues = clock_read(r, r->state.raft_index, &before);
+    if (continues) {
         r->clock_ns = before + batch->passed * REG_STEP_NS;
     }
     buf_reset(&r->scratch);
@@ -43,6 +90,9 @@ void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_inde
     buf_put_u64(&r->scratch, (uint64_t)r->clock_ns);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
     tx_put(r->tx, T_META, clock_key, buf_slice(&r->scratch));
+    if (batch->rules >= REG_RULES_DEGRADED) {
+        jump_filter_step(r, batch->wall_ns, !continues);
+    }
 }
 
 bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns)

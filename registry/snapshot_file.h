@@ -27,12 +27,21 @@ const char *snapshot_file_name(const struct snapshot_file *f);
 void snapshot_folder_name(struct buf *path, const char *dir, int64_t wall_ns);
 /* Make the folder, if only that is missing. E_DENIED, E_NOTFOUND, ... */
 int snapshot_folder_make(const char *dir, struct errmsg *e);
-/* When the newest whole one was begun, as Unix time in ns; 0: there is none. */
-int64_t snapshot_folder_newest(const char *dir);
+/* Returns the time in the name of the newest complete snapshot that is not dated after @now_ns, or
+ * 0 if there is none. */
+int64_t snapshot_folder_newest(const char *dir, int64_t now_ns);
 enum { SNAPSHOT_RETAIN_MAX = 1000 };
-/* Delete all such files in @dir but the newest @retain, at most SNAPSHOT_RETAIN_MAX (0: all stay),
- * and what was left unfinished before the newest. Returns 0 or what listing the folder failed of;
- * *@removed counts. */
-int snapshot_folder_tidy(const char *dir, unsigned retain, unsigned *removed, struct errmsg *e);
+/* Applies retention after the snapshot dated @saved_ns has been saved. It keeps that snapshot and
+ * the @retain - 1 before it (0: all), and deletes unfinished files from before it.
+ *
+ * Snapshots with a later date mean that a clock is or was wrong, and their real age is unknown.
+ * The newest @retain of them are kept in addition, and a warning is logged.
+ *
+ * Returns 0 or the error of listing the folder. *@removed is the number of deleted files. */
+int snapshot_folder_tidy(const char *dir,
+                         int64_t saved_ns,
+                         unsigned retain,
+                         unsigned *removed,
+                         struct errmsg *e);
 
 #endif

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/log.h"
 #include "registry/snapshot.h"
 #include "registry/snapshot_file.h"
 
@@ -137,6 +138,8 @@ int snapshot_file_keep(struct snapshot_file *f, struct archive_meta *meta, struc
 
 /* ---- the folder ---- */
 
+#define CLOCK_SKEW_NS (INT64_C(10) * 1000000000) /* between machines that share a folder */
+
 void snapshot_folder_name(struct buf *path, const char *dir, int64_t wall_ns)
 {
     buf_printf(path, "%s/consul-%" PRId64 ".snap", dir, wall_ns);
@@ -177,17 +180,32 @@ int snapshot_folder_make(const char *dir, struct errmsg *e)
                          strerror(errno));
 }
 
-int64_t snapshot_folder_newest(const char *dir)
+int64_t snapshot_folder_newest(const char *dir, int64_t now_ns)
 {
     DIR *d = opendir(dir);
-    int64_t newest = d == NULL ? 0 : newest_before(d, INT64_MAX);
+    int64_t newest = d == NULL ? 0 : newest_before(d, now_ns + 1);
     if (d != NULL) {
         (void)closedir(d); /* only read from */
     }
     return newest < 0 ? 0 : newest;
 }
 
-int snapshot_folder_tidy(const char *dir, unsigned retain, unsigned *removed, struct errmsg *e)
+/* Returns the date of the @count-th newest snapshot before @limit, or INT64_MIN if there is none.
+ */
+static int64_t nth_newest_before(DIR *d, int64_t limit, unsigned count)
+{
+    int64_t at = count == 0 ? INT64_MIN : limit;
+    for (unsigned i = 0; i < count && at != INT64_MIN; i++) {
+        at = newest_before(d, at);
+    }
+    return at;
+}
+
+int snapshot_folder_tidy(const char *dir,
+                         int64_t saved_ns,
+                         unsigned retain,
+                         unsigned *removed,
+                         struct errmsg *e)
 {
     *removed = 0;
     DIR *d = opendir(dir);
@@ -195,18 +213,26 @@ int snapshot_folder_tidy(const char *dir, unsigned retain, unsigned *removed, st
         return err_set(e, err_from_errno(errno), "cannot list \"%s\": %s", dir, strerror(errno));
     }
     const int64_t newest = newest_before(d, INT64_MAX);
-    int64_t oldest = retain == 0 ? INT64_MIN : newest;
-    for (unsigned kept = 1; kept < retain && oldest != INT64_MIN; kept++) {
-        oldest = newest_before(d, oldest);
-    }
+    const int64_t oldest = nth_newest_before(d, saved_ns + 1, retain);
+    const int64_t oldest_future =
+        newest > saved_ns ? nth_newest_before(d, INT64_MAX, retain) : INT64_MIN;
     int64_t at;
     bool whole;
     rewinddir(d);
     for (const struct dirent *de; (de = readdir(d)) != NULL;) {
-        if (parse_name(de->d_name, &at, &whole) && at < (whole ? oldest : newest)) {
+        if (parse_name(de->d_name, &at, &whole) && at < (!whole          ? saved_ns
+                                                         : at > saved_ns ? oldest_future
+                                                                         : oldest)) {
             *removed += unlinkat(dirfd(d), de->d_name, 0) == 0; /* else tried again next time */
         }
     }
     (void)closedir(d); /* only read from */
+    if (newest > saved_ns && newest - CLOCK_SKEW_NS > saved_ns) {
+        log_warn("snapshot",
+                 "A snapshot is dated in the future and is kept beyond the retention limit. Check "
+                 "the system clock, and delete the file if its date is wrong: "
+                 "path=%s/consul-%" PRId64 ".snap ahead_s=%" PRId64,
+                 dir, newest, (newest - saved_ns) / 1000000000);
+    }
     return 0;
 }

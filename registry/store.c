@@ -339,7 +339,7 @@ void reg_apply(struct reg *r,
     r->rules = rc == 0 ? batch.rules : 0;
     if (rc == 0) {
         clock_step(r, &batch, raft_index);
-        history_entry(r);
+        history_entry(r, batch.passed * REG_STEP_NS);
         r->route_seq = 0;
         sweep_begin(r);
     }

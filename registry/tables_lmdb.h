@@ -24,6 +24,7 @@ struct past_pending {
     uint64_t number, first;  /* of the change; of the first one of the entry */
     uint16_t last;           /* how many changes behind that the last item is */
     int64_t ms;
+    bool clock_behind;       /* the last entry was dated well before `ms`: past_rewind() */
     bool again;              /* there may have been more with this number */
     struct slice by;         /* whose doing it is (author.h); borrowed. Empty: not to be told */
     struct buf items, value; /* of the entry, as they are stored */

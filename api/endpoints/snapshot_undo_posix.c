@@ -52,9 +52,16 @@ static int set_path(struct undo_copy *copy, const char *directory, struct errmsg
     return fits ? 0 : err_set(e, E_TOOBIG, "the path of the data directory is too long");
 }
 
+/* The numbers of the copies always increase, so the highest is the newest whatever the clock says.
+ */
+static int64_t highest_number(const char *directory)
+{
+    return snapshot_folder_newest(directory, INT64_MAX - 1);
+}
+
 static int choose_name(struct undo_copy *copy, const char *directory, struct errmsg *e)
 {
-    const int64_t newest = snapshot_folder_newest(directory);
+    const int64_t newest = highest_number(directory);
     const int64_t now = clock_wall_ns();
     copy->number = now > newest || newest == INT64_MAX ? now : newest + 1;
     return set_path(copy, directory, e);
@@ -148,7 +155,8 @@ void undo_copies_prune(const struct api_server *server)
     struct errmsg e;
     unsigned removed;
     get_directory(server, directory);
-    if (snapshot_folder_tidy(directory, UNDO_COPIES_KEPT, &removed, &e) != 0) {
+    if (snapshot_folder_tidy(directory, highest_number(directory), UNDO_COPIES_KEPT, &removed,
+                             &e) != 0) {
         log_warn("agent", "Cannot delete old undo copies: error=\"%s\"", e.text);
     }
 }

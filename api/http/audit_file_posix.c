@@ -8,11 +8,13 @@
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/rotation.h"
 
 /* The folders above @path; what cannot be made shows when the file is opened. */
 static void make_folders(const char *path)
@@ -55,6 +57,11 @@ void audit_file_close(struct audit_file *f)
 
 /* ---- old files ---- */
 
+static int compare_numbered(const void *a, const void *b)
+{
+    return strverscmp(*(char *const *)a, *(char *const *)b);
+}
+
 /* Remove the oldest of those that were rotated: their names end with a time in nanoseconds. */
 static void remove_old(const struct audit_options *o)
 {
@@ -71,6 +78,7 @@ static void remove_old(const struct audit_options *o)
     if (o->files_max == 0 || glob(pattern, 0, NULL, &g) != 0) {
         return;
     }
+    qsort(g.gl_pathv, g.gl_pathc, sizeof g.gl_pathv[0], compare_numbered);
     for (size_t i = 0; i + o->files_max < g.gl_pathc; i++) { /* sorted: the oldest first */
         (void)unlink(g.gl_pathv[i]);                         /* it stays until the next time */
     }
@@ -80,7 +88,8 @@ static void remove_old(const struct audit_options *o)
 static void rotate(struct audit_file *f, int64_t now_ns)
 {
     char old[PATH_MAX + 32];
-    (void)snprintf(old, sizeof old, "%s.%lld", f->o->path, (long long)now_ns); /* fits */
+    (void)snprintf(old, sizeof old, "%s.%lld", f->o->path,
+                   (long long)rotation_next_number(f->o->path, now_ns)); /* fits */
     if (rename(f->o->path, old) == 0) {
         audit_file_close(f);
         f->stays = false;
@@ -105,6 +114,7 @@ static int ready(struct audit_file *f, int64_t now_ns, struct errmsg *e)
     struct stat own;
     struct stat named;
     struct stat link;
+    f->opened_ns = f->opened_ns < now_ns ? f->opened_ns : now_ns; /* the clock may be set back */
     if (f->fd >= 0 && fstat(f->fd, &own) == 0) {
         bool there = stat(f->o->path, &named) == 0;
         if (there ? named.st_ino != own.st_ino || named.st_dev != own.st_dev : errno == ENOENT) {

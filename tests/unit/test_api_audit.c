@@ -124,6 +124,11 @@ static void a_file_that_is_long_or_old_is_put_aside(void **state)
                      0);
     write_all("e\n", t + 3000);
     assert_string_equal(names(), "t t.1.gz t.1800000000000001002 t.1800000000000003000");
+    /* After the clock is set back, the file that was just rotated is still the newest. */
+    write_all("f\n", t - 9000);
+    write_all("g\n", t - 8999);
+    assert_string_equal(names(), "t t.1.gz t.1800000000000003000 t.1800000000000003001");
+    assert_string_equal(content("t.1800000000000003001"), "e\nf\n");
 }
 
 static void a_file_that_was_moved_away_or_removed_is_made_anew(void **state)

@@ -117,22 +117,29 @@ static void the_newest_stay(void **state)
         "mine.snap",
     };
     static const struct {
+        int64_t saved_ns;
         unsigned retain;
         const char *stay; /* a bit for each name */
         unsigned removed;
     } rows[] = {
-        {0, "111101111", 1},
-        {9, "111101111", 1},
-        {2, "011001111", 3},
-        {1, "010001111", 4},
+        {2000, 0, "111101111", 1},
+        {2000, 9, "111101111", 1},
+        {2000, 2, "011001111", 3},
+        {2000, 1, "010001111", 4},
+        /* The clock was set back: later snapshots have a limit of their own. */
+        {100, 2, "111111111", 0},
+        {100, 1, "110011111", 2},
+        {40, 1, "010111111", 2},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         unsigned removed;
         for (size_t n = 0; n < sizeof names / sizeof names[0]; n++) {
             touch(names[n]);
         }
-        assert_int_equal(snapshot_folder_newest(S.dir), 2000);
-        assert_int_equal(snapshot_folder_tidy(S.dir, rows[i].retain, &removed, NULL), 0);
+        assert_int_equal(snapshot_folder_newest(S.dir, 2000), 2000);
+        assert_int_equal(snapshot_folder_newest(S.dir, 1999), 300);
+        assert_int_equal(
+            snapshot_folder_tidy(S.dir, rows[i].saved_ns, rows[i].retain, &removed, NULL), 0);
         assert_int_equal(removed, rows[i].removed);
         for (size_t n = 0; n < sizeof names / sizeof names[0]; n++) {
             if (there(names[n]) != (rows[i].stay[n] == '1')) {
@@ -141,8 +148,8 @@ static void the_newest_stay(void **state)
         }
     }
     unsigned removed;
-    assert_int_equal(snapshot_folder_tidy("/nowhere", 1, &removed, NULL), E_NOTFOUND);
-    assert_int_equal(snapshot_folder_newest("/nowhere"), 0);
+    assert_int_equal(snapshot_folder_tidy("/nowhere", 1, 1, &removed, NULL), E_NOTFOUND);
+    assert_int_equal(snapshot_folder_newest("/nowhere", 1), 0);
 }
 
 static void names_are_in_the_order_of_time(void **state)
