@@ -626,17 +626,42 @@ static int tell_waiting(const struct daemon *d, struct errmsg *e)
     return 0;
 }
 
+int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e)
+{
+    const struct dns_options dns = daemon_dns_options(d, fresh);
+    int rc = serve_accepts_dns(d->serve, &dns, e);
+    return rc == 0 ? identities_check(&d->identities, fresh, e) : rc;
+}
+
+struct reload_step {
+    const char *name;
+    int rc;
+    struct errmsg why;
+};
+
+/* Returns the first error of @steps. @e then has its cause, and lists the outcome of each step. */
+static int report_steps(const struct reload_step *steps, size_t count, struct errmsg *e)
+{
+    const struct reload_step *first = NULL;
+    char lists[2][ERRMSG_SIZE / 2] = {"log_level, DNS settings, client limits", ""};
+    for (size_t i = 0; i < count; i++) {
+        char *list = lists[steps[i].rc != 0];
+        const size_t len = strlen(list);
+        (void)snprintf(list + len, sizeof lists[0] - len, "%s%s", len > 0 ? ", " : "",
+                       steps[i].name); /* all names together fit */
+        first = first == NULL && steps[i].rc != 0 ? &steps[i] : first;
+    }
+    return first == NULL ? 0
+                         : err_set(e, first->rc, "%.280s. Applied: %s. Failed: %s", first->why.text,
+                                   lists[0], lists[1]);
+}
+
 int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
 {
     assert(owner_is_here(&d->owner));
-    const struct dns_options dns = daemon_dns_options(d, fresh);
-    struct serving_change serving = {d, NULL};
-    int rc = serve_accepts_dns(d->serve, &dns, e);
-    if (rc != 0) {
-        return rc;
-    }
-    if ((serving.ttls = ttls_of(fresh)) == NULL) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    struct serving_change serving = {d, ttls_of(fresh)};
+    if (serving.ttls == NULL) {
+        return err_set(e, E_NOMEM, "%s. Applied: only log_level", err_text(E_NOMEM));
     }
     struct config was = d->fresh;
     struct config merged =
@@ -647,15 +672,20 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
     *fresh = (struct config){0};
     serve_change(d->serve, change_serving, &serving);
     free(serving.ttls);
-    rc = keeper_update(d->keeper, &merged, e);
-    int secure = identities_set(&d->identities, &d->fresh, e);
-    rc = rc == 0 ? secure : rc;
+    struct reload_step steps[] = {
+        {.name = "certificates"},
+        {.name = "services, checks and node_meta (retried in the background)"},
+        {.name = "watches"},
+        {.name = "acl.tokens"},
+    };
+    steps[0].rc = identities_set(&d->identities, &d->fresh, &steps[0].why);
+    steps[1].rc = keeper_update(d->keeper, &merged, &steps[1].why);
+    steps[1].name = steps[1].rc == 0 ? "services, checks, node_meta" : steps[1].name;
     config_fini(&was);
-    if (d->watches != NULL) {
-        int watching = watches_set(d->watches, &d->fresh.watches, e);
-        rc = rc == 0 ? watching : rc;
-    }
-    rc = rc == 0 && d->acl != NULL ? acl_setup_tokens(d->acl, &d->fresh, e) : rc;
+    steps[2].rc =
+        d->watches == NULL ? 0 : watches_set(d->watches, &d->fresh.watches, &steps[2].why);
+    steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->fresh, &steps[3].why);
+    const int rc = report_steps(steps, sizeof steps / sizeof steps[0], e);
     return rc != 0 ? rc : tell_waiting(d, e);
 }
 

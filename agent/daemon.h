@@ -47,10 +47,12 @@ int daemon_start(struct daemon **out,
                  int (*reload)(struct errmsg *e),
                  void (*on_twin)(const char *at),
                  struct errmsg *e);
+/* Returns an error if daemon_reload() could not use @fresh. Changes nothing. */
+int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
 /* Take over from @fresh, which is finished, what can change while running (CONFIG_RELOADS in
- * config_keys.h). *@fresh belongs to @d then, and is empty. Waits for the log. 0: @e lists what
- * else has changed since the start, if anything. On an error, which @e explains, the new
- * configuration counts all the same: what could not be written is tried again. */
+ * config_keys.h), after daemon_check_reload(). *@fresh belongs to @d then, and is empty. Waits for
+ * the log. 0: @e lists what else has changed since the start, if anything. On an error, @e says
+ * which parts were applied and which failed. */
 int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e);
 /* Now and then: take over certificates whose files have changed, and let go what nobody uses. */
 void daemon_refresh(struct daemon *d);

@@ -2,6 +2,7 @@
  * answers is answered on the port beside it, too. */
 #include "agent/identities.h"
 
+#include <stdio.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -9,6 +10,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/metrics.h"
+#include "base/tls_expiry.h"
 
 enum {
     DAY_S = 86400,
@@ -92,7 +94,22 @@ int identities_open(struct identities *all, const struct config *c, struct errms
     return rc;
 }
 
-int identities_set(struct identities *all, const struct config *c, struct errmsg *e)
+static int try_settings(struct tls_identity *unused, const struct tls_settings *s, struct errmsg *e)
+{
+    struct tls_identity *trial = NULL;
+    (void)unused;
+    int rc = tls_identity_new(&trial, s, e);
+    tls_identity_free(trial);
+    return rc;
+}
+
+/* Calls @apply for each open identity with its settings in @c. Returns the first error. */
+static int for_each_identity(struct identities *all,
+                             const struct config *c,
+                             int (*apply)(struct tls_identity *,
+                                          const struct tls_settings *,
+                                          struct errmsg *),
+                             struct errmsg *e)
 {
     const struct tls_settings dns = dns_settings(c);
     const struct tls_settings checks = checks_settings(c);
@@ -109,12 +126,22 @@ int identities_set(struct identities *all, const struct config *c, struct errmsg
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct errmsg why = {""};
         bool off = rows[i].identity == NULL || (i > 1 && c->https.cert_file == NULL);
-        int rc = off ? 0 : tls_identity_set(rows[i].identity, rows[i].settings, &why);
+        int rc = off ? 0 : apply(rows[i].identity, rows[i].settings, &why);
         if (rc != 0 && first == 0) {
             first = err_set(e, rc, "tls.%s: %s", rows[i].name, why.text);
         }
     }
     return first;
+}
+
+int identities_check(struct identities *all, const struct config *c, struct errmsg *e)
+{
+    return for_each_identity(all, c, try_settings, e);
+}
+
+int identities_set(struct identities *all, const struct config *c, struct errmsg *e)
+{
+    return for_each_identity(all, c, tls_identity_set, e);
 }
 
 static void refresh_one(struct tls_identity *i, const char *name)
@@ -136,38 +163,115 @@ static int64_t ends_s(struct tls_identity *i)
     return i == NULL ? INT64_MAX : tls_identity_ends_s(i);
 }
 
-/* Else the first sign would be servers and clients that cannot connect, all on the same day. */
-static void tell_end(const struct config_certificates *c, struct tls_identity *i, const char *name)
+enum urgency { DISTANT, NOTICE, WARNING, CRITICAL, EXPIRED, URGENCIES };
+
+static enum urgency urgency_of(const struct config_certificates *c, int64_t left_s)
 {
-    static const char soon[] = "The certificate expires soon: port=%s days=%lld";
-    const int64_t left_s = ends_s(i);
+    const int64_t days = left_s / DAY_S;
+    return left_s < 0                           ? EXPIRED
+           : !c->enabled || left_s == INT64_MAX ? DISTANT
+           : days < c->critical_days            ? CRITICAL
+           : days < c->warning_days             ? WARNING
+           : days < c->info_days                ? NOTICE
+                                                : DISTANT;
+}
+
+/* Everything that expires at one port. */
+struct port_expiry {
+    const char *port;
+    int64_t own_s;
+    struct tls_expiry chain;
+    struct tls_expiry crl;
+};
+
+static struct port_expiry port_expiry_read(struct tls_identity *i, const char *port)
+{
+    /* The chain is read first, so that it never seems to expire before the certificate itself. */
+    const struct tls_expiry chain = tls_chain_expiry(i);
+    return (struct port_expiry){port, ends_s(i), chain, tls_crl_expiry(i)};
+}
+
+static void log_soon(enum urgency urgency,
+                     const char *what,
+                     const char *port,
+                     int64_t left_s,
+                     const char *more)
+{
+    static const char soon[] = "%s expires soon: port=%s days=%lld%s";
     const long long days = left_s / DAY_S;
-    if (left_s < 0) {
+    if (urgency == CRITICAL) {
+        log_error("agent.tls", soon, what, port, days, more);
+    } else if (urgency == WARNING) {
+        log_warn("agent.tls", soon, what, port, days, more);
+    } else if (urgency == NOTICE) {
+        log_info("agent.tls", soon, what, port, days, more);
+    }
+}
+
+/* Else the first sign would be servers and clients that cannot connect, all on the same day. */
+static void tell_end(const struct config_certificates *c, const struct port_expiry *p)
+{
+    if (p->own_s < 0) {
         log_error("agent.tls", "The certificate has expired, put a new one in its place: port=%s",
-                  name);
-    } else if (!c->enabled || left_s == INT64_MAX) {
-        return;
-    } else if (days < c->critical_days) {
-        log_error("agent.tls", soon, name, days);
-    } else if (days < c->warning_days) {
-        log_warn("agent.tls", soon, name, days);
-    } else if (days < c->info_days) {
-        log_info("agent.tls", soon, name, days);
+                  p->port);
+    }
+    log_soon(urgency_of(c, p->own_s), "The certificate", p->port, p->own_s, "");
+    if (p->chain.left_s < p->own_s) {
+        char subject[TLS_EXPIRY_NAME_SIZE + 16];
+        (void)snprintf(subject, sizeof subject, " subject=\"%s\"", p->chain.name); /* fits */
+        if (p->chain.left_s < 0) {
+            log_error("agent.tls",
+                      "A CA certificate has expired, so new connections fail. Renew or replace the "
+                      "CA: port=%s%s",
+                      p->port, subject);
+        }
+        log_soon(urgency_of(c, p->chain.left_s), "A CA certificate", p->port, p->chain.left_s,
+                 subject);
+    }
+    if (c->enabled && p->crl.left_s < 0) {
+        log_warn("agent.tls",
+                 "A CRL has expired. It still applies, but may lack recent revocations. Install a "
+                 "new one: port=%s issuer=\"%s\"",
+                 p->port, p->crl.name);
     }
 }
 
 /* The series begins with the first certificate: 0 would mean that one has ended. */
-static void measure_end(const struct config *c, int64_t left_s)
+static void measure_end(const struct config *c, const char *name, const char *help, int64_t left_s)
 {
     const struct metric_spec spec = {
         METRIC_GAUGE,
-        "consul.agent.tls.cert.expiry",
-        "Seconds until the first of the agent's certificates ends.",
+        name,
+        help,
         {{"datacenter", c->datacenter}, {"node", c->node_name}},
     };
     if (c->certificates.enabled && left_s != INT64_MAX) {
         metrics_gauge_set(metrics_declare(&spec), (double)left_s);
     }
+}
+
+static int64_t least(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+static void measure_ends(struct identities *all,
+                         const struct port_expiry *rpc,
+                         const struct port_expiry *https)
+{
+    measure_end(all->config, "consul.agent.tls.cert.expiry",
+                "Seconds until the first of the agent's certificates ends.",
+                least(rpc->own_s, https->own_s));
+    measure_end(
+        all->config, "rollcall.tls.chain_expiry",
+        "Seconds until a certificate, intermediate or CA that the agent depends on expires.",
+        least(rpc->chain.left_s, https->chain.left_s));
+    /* A series cannot be removed, and must not stay negative when the last CRL is. */
+    const int64_t crl_s = least(rpc->crl.left_s, https->crl.left_s);
+    all->had_crl = all->had_crl || crl_s != INT64_MAX;
+    measure_end(all->config, "rollcall.tls.crl_expiry",
+                "Seconds until the next update of a certificate revocation list is due.",
+                all->had_crl ? least(crl_s, INT32_MAX) : INT64_MAX);
 }
 
 void identities_refresh(struct identities *all)
@@ -177,13 +281,18 @@ void identities_refresh(struct identities *all)
     refresh_one(all->checks, "checks");
     refresh_one(all->https, "https");
     refresh_one(all->dns, "dns_tls");
-    const int64_t rpc_s = ends_s(all->rpc); /* the others show the same ones */
-    const int64_t https_s = ends_s(all->https);
-    measure_end(all->config, rpc_s < https_s ? rpc_s : https_s);
-    if (now_ms >= all->warn_ms) {
+    /* The other identities use the same files. */
+    const struct port_expiry rpc = port_expiry_read(all->rpc, "internal_rpc");
+    const struct port_expiry https = port_expiry_read(all->https, "https");
+    const struct config_certificates *limits = &all->config->certificates;
+    measure_ends(all, &rpc, &https);
+    const unsigned urgency = urgency_of(limits, least(rpc.chain.left_s, https.chain.left_s)) +
+                             (least(rpc.crl.left_s, https.crl.left_s) < 0 ? URGENCIES : 0U);
+    if (now_ms >= all->warn_ms || urgency != all->urgency) {
         all->warn_ms = now_ms + DAY_S * 1000;
-        tell_end(&all->config->certificates, all->rpc, "internal_rpc");
-        tell_end(&all->config->certificates, all->https, "https");
+        all->urgency = urgency;
+        tell_end(limits, &rpc);
+        tell_end(limits, &https);
     }
 }
 

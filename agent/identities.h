@@ -17,15 +17,19 @@ struct identities {
     struct tls_identity *rpc;    /* always there; without a certificate it speaks in the clear */
     const struct config *config; /* private: how their ends are told of */
     uint64_t warn_ms;            /* private: when to do so again */
+    unsigned urgency;            /* private: at the last report; a change is reported at once */
+    bool had_crl;                /* private */
 };
 
 /* Read what the configuration names, which outlives them. An error names key and file; nothing is
  * left open then. */
 int identities_open(struct identities *all, const struct config *c, struct errmsg *e);
+/* Returns the error that identities_set() would return for @c. Changes nothing. */
+int identities_check(struct identities *all, const struct config *c, struct errmsg *e);
 /* Take new settings; what cannot be read leaves its port as it was. */
 int identities_set(struct identities *all, const struct config *c, struct errmsg *e);
 /* Look whether files have changed, and read them again; the outcome goes to the log, and once a day
- * which certificates end soon. Sets the metric of how long they last. */
+ * which certificates end soon. Sets the metrics of how long they last. */
 void identities_refresh(struct identities *all);
 void identities_close(struct identities *all);
 

@@ -183,7 +183,11 @@ static void process_reload(const struct config_sources *from, struct daemon *d)
     notify("RELOADING=1");
     reload_begin();
     int rc = process_load_again(from, &c, &level, &e);
-    if (rc == 0) {
+    rc = rc == 0 ? daemon_check_reload(d, &c, &e) : rc;
+    if (rc != 0) {
+        const struct errmsg cause = e;
+        (void)err_set(&e, rc, "%.480s. No changes were applied", cause.text);
+    } else {
         size_t n = c.definitions.n;
         log_set_level(level);
         banner_log_warnings(&c);

@@ -73,11 +73,17 @@ groups:
           summary: The disk of registry server {{ $labels.instance }} takes {{ $value | humanize }} ms to store a write
           description: Each write waits for the disks of a majority of the servers. Give the data directory a disk of its own, or a faster one.
       - alert: RollcallCertificateExpires
-        expr: consul_agent_tls_cert_expiry < 7 * 86400 and on (job, instance) rollcall_http_connections
+        expr: (rollcall_tls_chain_expiry or consul_agent_tls_cert_expiry) < 7 * 86400 and on (job, instance) rollcall_http_connections
         labels: {severity: critical}
         annotations:
-          summary: A certificate of registry server {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
-          description: Then the other servers and clients refuse it. Put a new one in its place; no restart is needed.
+          summary: A certificate or CA of registry server {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: New connections fail from then on. The server's log names the certificate. Replace it; no restart is needed.
+      - alert: RollcallRevocationListExpired
+        expr: rollcall_tls_crl_expiry < 0
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate revocation list of registry server {{ $labels.instance }} has expired
+          description: The list still applies, but may lack recent revocations. Install a new one in ca_file.
       - alert: RollcallChecksFlap
         expr: sum by (job) (increase(rollcall_check_status_changes[15m])) > 60
         for: 30m

@@ -1,0 +1,24 @@
+/* The time that remains for the certificates and revocation lists of a TLS identity. Any thread. */
+#ifndef BASE_TLS_EXPIRY_H_
+#define BASE_TLS_EXPIRY_H_
+
+#include <stdint.h>
+
+struct tls_identity;
+
+enum { TLS_EXPIRY_NAME_SIZE = 128 };
+
+struct tls_expiry {
+    int64_t left_s;                  /* negative: expired; INT64_MAX: nothing expires */
+    char name[TLS_EXPIRY_NAME_SIZE]; /* of the certificate's subject or the list's issuer */
+};
+
+/* Returns when new connections start to fail: when the identity's own certificate has no valid
+ * chain any more, or when the last trusted CA has expired. An old CA that remains in a bundle
+ * during a rotation matters only if the chain has no alternative. @identity may be NULL. */
+struct tls_expiry tls_chain_expiry(struct tls_identity *identity);
+
+/* Returns the earliest nextUpdate among the newest revocation lists of each issuer. */
+struct tls_expiry tls_crl_expiry(struct tls_identity *identity);
+
+#endif
