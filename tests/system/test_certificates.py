@@ -1,4 +1,4 @@
-"""Servers report the expiry of every certificate that they depend on. A reload is all or nothing."""
+"""Expiry of the certificates that a server depends on, and reloads that fail."""
 
 import json
 import re

@@ -77,6 +77,17 @@ def test_forward_jump_deletes_nothing(server, clocks):
     assert node.get("/v1/health/service/web?passing") == []
 
 
+def test_start_with_a_clock_that_is_ahead_deletes_no_token(server, clocks):
+    node = server(acl=True, env=clocks.env)
+    token = node.put("/v1/acl/token", {"ExpirationTTL": "8h"})
+    clocks.shift(wall_s=DAY_S)
+    node.restart()
+    node.put("/v1/kv/key", "value")
+    assert node.request("GET", "/v1/acl/token/self", token=token["SecretID"]).status == 403
+    clocks.shift()
+    node.get("/v1/acl/token/self", token=token["SecretID"])
+
+
 @pytest.mark.parametrize("wrong_s", [DAY_S, -DAY_S])
 @pytest.mark.parametrize("restart", [False, True])
 def test_history_is_found_by_time_after_a_correction(server, clocks, wrong_s, restart):
