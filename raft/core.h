@@ -133,6 +133,11 @@ struct disk {
     uint64_t transfer_ms; /* earliest time of the next leadership transfer */
 };
 
+struct certificates {
+    bool expired;      /* the chain for connections between servers */
+    uint64_t check_ms; /* time of the next check */
+};
+
 struct own_keys {
     bool asking;
     uint64_t asked;  /* the leader that was asked last */
@@ -287,6 +292,7 @@ struct repl {
     struct vetting vetting;
     struct freshness freshness;
     struct disk disk;
+    struct certificates certificates;
     struct reads reads;
     struct renews renews;
     struct remote_probes remote_probes;
@@ -379,6 +385,13 @@ bool status_is_overdue(const struct repl *repl, uint64_t submitted_ms);
 
 void freshness_step(struct repl *repl);
 struct reg_freshness freshness_read(struct reg_read_barrier *self); /* any thread */
+
+/* ---- certificates.c ---- */
+
+void certificates_step(struct repl *repl);
+/* Sets `not_settled` of @view if the chain of this server or of a voter has expired. Readiness is
+ * not affected, so call it after ready_judge(). */
+void certificates_judge(const struct repl *repl, struct reg_cluster_view *view);
 
 /* ---- disk.c ---- */
 

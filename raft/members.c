@@ -440,6 +440,7 @@ static void members_tell_status(struct repl *repl)
                                  .leaving = now.leaving,
                                  .stopping = now.stopping,
                                  .disk_low = repl->disk.low,
+                                 .tls_expired = repl->certificates.expired,
                                  .departs = repl->options.departs,
                                  .idle = now.idle,
                                  .forming = now.proposal,
@@ -471,6 +472,7 @@ void members_step(struct repl *repl)
         }
     }
     disk_step(repl);
+    certificates_step(repl);
     members_hand_over(repl);
     retire_step(repl);
     if (repl->peers == NULL) {

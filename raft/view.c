@@ -220,6 +220,7 @@ void view_rebuild(struct repl *repl)
                                                 .non_voter = repl->options.non_voter,
                                                 .serves = repl->members.serves});
     disk_judge(view);
+    certificates_judge(repl, view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;
     pthread_mutex_unlock(&repl->lock);

@@ -95,6 +95,7 @@ struct wire_status {
     bool stopping;    /* it is about to stop, and expected back */
     bool departs;     /* ... but has left if it stays away for long */
     bool idle;        /* no client is sent to it yet: ready.h */
+    bool tls_expired; /* its certificate chain has expired; older servers ignore this */
     bool disk_low;    /* its disk is nearly full; older servers neither send nor read this */
     uint64_t forming; /* see forming.h; 0: nothing to propose */
     bool unavailable; /* see struct reg_server; older servers neither send nor read this */

@@ -20,6 +20,7 @@ enum {
     STATUS_LEAVING = 2,
     STATUS_STOPPING = 4,
     STATUS_DEPARTS = 8,
+    STATUS_TLS_EXPIRED = 64,
     STATUS_DISK_LOW = 128,
     STATUS_IDLE = 16
 };
@@ -149,6 +150,7 @@ void wire_status_encode(struct buf *out, const struct wire_status *s)
     buf_put_u64(out, s->leader);
     buf_put_u8(out,
                (uint8_t)((s->unavailable ? STATUS_UNAVAILABLE : 0) |
+                         (s->tls_expired ? STATUS_TLS_EXPIRED : 0) |
                          (s->pristine ? STATUS_PRISTINE : 0) | (s->leaving ? STATUS_LEAVING : 0) |
                          (s->stopping ? STATUS_STOPPING : 0) | (s->departs ? STATUS_DEPARTS : 0) |
                          (s->disk_low ? STATUS_DISK_LOW : 0) | (s->idle ? STATUS_IDLE : 0)));
@@ -173,6 +175,7 @@ int wire_status_decode(struct slice in, struct wire_status *s)
     s->pristine = (flags & STATUS_PRISTINE) != 0;
     s->leaving = (flags & STATUS_LEAVING) != 0;
     s->stopping = (flags & STATUS_STOPPING) != 0;
+    s->tls_expired = (flags & STATUS_TLS_EXPIRED) != 0;
     s->disk_low = (flags & STATUS_DISK_LOW) != 0;
     s->departs = (flags & STATUS_DEPARTS) != 0;
     s->idle = (flags & STATUS_IDLE) != 0;

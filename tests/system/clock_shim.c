@@ -31,3 +31,14 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     }
     return rc;
 }
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+time_t time(time_t *out)
+{
+    struct timespec now = {0};
+    (void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
+    if (out != NULL) {
+        *out = now.tv_sec;
+    }
+    return now.tv_sec;
+}

@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from clock_shim import Clocks
 from harness import until
 
 DAY_S = 86400
@@ -125,6 +126,30 @@ def test_only_the_newest_crl_of_an_issuer_is_reported(server, pki):
     assert days_left(fresh, "rollcall_tls_crl_expiry") == 5
     until("the warning", lambda: "A CRL has expired" in stale.log())
     assert stale.request("GET", "/v1/status/settled").status == 200
+
+
+@pytest.mark.long
+def test_cluster_is_not_settled_while_one_server_has_an_expired_ca(cluster, pki, tmp_path):
+    pki.issue("ca", 2)
+    pki.issue("server", 365, issuer="ca")
+    clocks = Clocks(tmp_path)
+    nodes = cluster(start=False, config=pki.config(["ca"]))
+    nodes[0].env = clocks.env
+    nodes.start()
+
+    def all_report(text):
+        return all(text in node.request("GET", "/v1/status/settled").text for node in nodes)
+
+    def all_settled():
+        return all(node.request("GET", "/v1/status/settled").status == 200 for node in nodes)
+
+    until("a settled cluster", all_settled)
+    clocks.shift(wall_s=3 * DAY_S)
+    until("the expiry to be reported", lambda: all_report("has expired"))
+    until("the log line", lambda: "A CA certificate has expired" in nodes[0].log())
+    assert all(node.request("GET", "/v1/status/ready").status == 200 for node in nodes)
+    clocks.shift()
+    until("a settled cluster", all_settled)
 
 
 def test_reload_with_a_bad_certificate_changes_nothing(server, pki):
