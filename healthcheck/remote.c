@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "healthcheck/round.h"
 
-enum { QUERY_CHECK = 1, QUERY_ADDRESS = 2 };
+enum { QUERY_CHECK = 1, QUERY_ADDRESS = 2, QUERY_UDP_ADDRESS = 3 };
 enum { FLAG_SILENT = 1, FLAG_CAN_OWN = 2 };
 enum {
     SIBLINGS_MAX = 16,      /* an instance with more healthy network checks does not move */
@@ -90,9 +90,9 @@ void hc_remote_check_query(struct buf *b,
     buf_put_u64(b, hash64(0, buf_slice(&check->def)));
 }
 
-void hc_remote_address_query(struct buf *b, struct slice address, unsigned timeout_ms)
+void hc_remote_address_query(struct buf *b, struct slice address, bool udp, unsigned timeout_ms)
 {
-    query_begin(b, QUERY_ADDRESS, false, timeout_ms);
+    query_begin(b, udp ? QUERY_UDP_ADDRESS : QUERY_ADDRESS, false, timeout_ms);
     buf_put_bytes(b, address);
 }
 
@@ -244,10 +244,12 @@ static int job_load_check(struct job *job, struct rd *query)
     return same && reg_check_decode(definition, &job->view) == 0 ? 0 : E_AGAIN;
 }
 
-static int job_load_address(struct job *job, struct rd *query, uint64_t timeout_ns)
+static int job_load_address(struct job *job, struct rd *query, uint8_t kind, uint64_t timeout_ns)
 {
-    job->view.probe = (struct reg_probe){
-        .kind = REG_PROBE_TCP, .target = rd_bytes(query), .timeout_ns = (int64_t)timeout_ns};
+    job->view.probe =
+        (struct reg_probe){.kind = kind == QUERY_UDP_ADDRESS ? REG_PROBE_UDP : REG_PROBE_TCP,
+                           .target = rd_bytes(query),
+                           .timeout_ns = (int64_t)timeout_ns};
     return rd_done(query) ? 0 : E_PROTO;
 }
 
@@ -257,7 +259,7 @@ static void job_start(struct hc *hc, struct reg_remote_probe *req)
     const uint8_t kind = rd_u8(&query);
     const bool urgent = rd_u8(&query) != 0;
     const uint32_t timeout_ms = rd_u32(&query);
-    if ((kind != QUERY_CHECK && kind != QUERY_ADDRESS) || timeout_ms == 0 ||
+    if (kind < QUERY_CHECK || kind > QUERY_UDP_ADDRESS || timeout_ms == 0 ||
         timeout_ms > HC_REMOTE_TIMEOUT_MAX_MS) {
         reg_remote_probe_reply(req, E_PROTO);
         return;
@@ -277,7 +279,7 @@ static void job_start(struct hc *hc, struct reg_remote_probe *req)
     list_push(&hc->remote_jobs, &job->link);
     hc_probe_init(&job->probe, &hc->loop, on_probe_done);
     const int rc = kind == QUERY_CHECK ? job_load_check(job, &query)
-                                       : job_load_address(job, &query, timeout_ns);
+                                       : job_load_address(job, &query, kind, timeout_ns);
     if (rc == 0) {
         job_probe(job, timeout_ns);
     } else {

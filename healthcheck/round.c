@@ -88,7 +88,8 @@ void hc_round_abandon(struct hc_round *round)
 /* Reports the verdict. @success is the call that reached the target, or NULL. */
 static void round_decide(struct hc_round *round, const struct call *success)
 {
-    struct hc_verdict verdict = {.outcome = HC_OUTCOME_UNKNOWN, .busy = round->busy};
+    struct hc_verdict verdict = {
+        .outcome = HC_OUTCOME_UNKNOWN, .busy = round->busy, .rejected = round->rejected};
     if (success != NULL &&
         hc_remote_result_decode(buf_slice(&success->req.response), &verdict.result) == 0) {
         verdict.outcome = HC_OUTCOME_REACHED;
@@ -210,6 +211,7 @@ static void on_address_done(void *arg, const struct hc_verdict *verdict)
         [HC_OUTCOME_REACHED] = 0, [HC_OUTCOME_FAILED] = E_CONN, [HC_OUTCOME_UNKNOWN] = E_AGAIN};
     struct address_request *request = arg;
     request->hc->n_address_rounds--;
+    request->req->refused = verdict->rejected;
     reg_remote_probe_reply(request->req, codes[verdict->outcome]);
     free(request);
 }
@@ -227,7 +229,7 @@ static int address_round_start(struct hc *hc, struct reg_remote_probe *req)
         return E_INVAL;
     }
     buf_reset(&hc->scratch);
-    hc_remote_address_query(&hc->scratch, req->query, req->timeout_ms);
+    hc_remote_address_query(&hc->scratch, req->query, req->udp, req->timeout_ms);
     const bool room = hc->n_address_rounds < ADDRESS_ROUNDS_MAX && buf_ok(&hc->scratch);
     struct address_request *request = room ? malloc(sizeof *request) : NULL;
     const struct hc_round_options options = {.query = buf_slice(&hc->scratch),

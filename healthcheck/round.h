@@ -13,6 +13,7 @@ struct hc_round;
 struct hc_verdict {
     enum hc_outcome outcome;
     bool busy;                      /* a server was at its limit of probes */
+    bool rejected;                  /* the target refused a server */
     struct slice server;            /* HC_OUTCOME_REACHED: the server that succeeded */
     struct hc_remote_result result; /* HC_OUTCOME_REACHED: its result */
 };

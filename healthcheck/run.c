@@ -285,6 +285,7 @@ static void on_expired(struct hc_timer *timer, uint64_t now_ns)
     reg_read_begin(check->hc->reader);
     hc_ttl_expire(&check->ttl, hc_output(check), text);
     reg_read_end(check->hc->reader);
+    check->output_due = true; /* the stored output shows whether heartbeats arrive */
     hc_publish(check, REG_CRITICAL, buf_slice(text));
     hc_proposals_next(check->hc);
 }
@@ -294,6 +295,7 @@ int hc_ttl_set(struct hc_check *check, enum reg_status status, struct slice outp
     struct buf *text = &check->hc->text;
     assert(check->kind == REG_PROBE_TTL);
     buf_reset(text);
+    check->output_due = check->output_due || check->ttl.due_ns == HC_NEVER; /* it had expired */
     int rc = hc_ttl_update(&check->ttl, output, (size_t)check->output_max, hc_loop_now(), text);
     if (rc == 0) {
         check->lost_mark = check->hc->loop.schedule.lost_ns;

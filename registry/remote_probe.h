@@ -24,6 +24,8 @@ struct reg_remote_probe {
     struct slice server; /* a node name; borrowed until the reply */
     struct slice query;  /* borrowed until the reply */
     unsigned timeout_ms; /* QUERY: for the whole call; ADDRESS: for each connection */
+    bool udp;            /* ADDRESS: send a datagram instead; no refusal counts as success */
+    bool refused;        /* ADDRESS, result: the address refused at least one server */
     int code;
     struct buf response; /* the sender frees it */
 };
