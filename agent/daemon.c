@@ -16,6 +16,7 @@
 #include "agent/gauges.h"
 #include "agent/raft_id.h"
 #include "agent/recovery.h"
+#include "agent/stale_entries.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -308,6 +309,21 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
     return serve_open(&d->serve, &o, e);
 }
 
+static int start_stale_entries(struct daemon *d, struct errmsg *e)
+{
+    const struct stale_entries_options o = {.node = d->config->node_name,
+                                            .store = d->store,
+                                            .proposer = repl_proposer(d->repl),
+                                            .prober = &d->prober.remote,
+                                            .discard_output = d->config->discard_check_output};
+    return d->server.cluster_owned ? stale_entries_start(&d->stale_entries, &o, e) : 0;
+}
+
+static void stop_stale_entries(struct daemon *d)
+{
+    stale_entries_stop(d->stale_entries);
+}
+
 static int start_checks(struct daemon *d, struct errmsg *e)
 {
     struct hc_options o = daemon_hc_options(d);
@@ -470,6 +486,8 @@ static const struct part {
     {"replication", start_replication, stop_replication}, /* applies the log to the store */
     /* Bound now, served later: clients wait instead of being refused. */
     {"sockets", start_sockets, NULL},
+    /* Stops after the checks, which cancel the probes that it waits for. */
+    {"stale entries", start_stale_entries, stop_stale_entries},
     /* Before the serving threads, which hand TTL updates to the probe thread. It stops before
      * replication, which answers its last proposals. */
     {"checks", start_checks, stop_checks},

@@ -62,6 +62,7 @@ struct daemon {
     struct hc *hc;
     struct serve *serve;
     struct keeper *keeper;
+    struct stale_entries *stale_entries;
     struct backups *backups;             /* NULL: there is no schedule */
     struct registrations *registrations; /* until the keeper has them */
     struct watches *watches;             /* NULL: without HTTP there are none */

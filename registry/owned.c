@@ -240,7 +240,7 @@ struct sole {
     struct reg_check check;
 };
 
-static bool count_services(struct reg_reader *rd, struct slice node, const struct look *l)
+static bool sole_count_services(struct reg_reader *rd, struct slice node, const struct look *l)
 {
     struct sole *sole = l->out;
     struct reg_iter it;
@@ -254,7 +254,7 @@ static bool count_services(struct reg_reader *rd, struct slice node, const struc
     return sole->count > 1;
 }
 
-static bool count_checks(struct reg_reader *rd, struct slice node, const struct look *l)
+static bool sole_count_checks(struct reg_reader *rd, struct slice node, const struct look *l)
 {
     struct sole *sole = l->out;
     struct reg_iter it;
@@ -292,7 +292,7 @@ static bool find_sole(struct reg_reader *rd,
 bool reg_owned_find_sole(struct reg_reader *rd, struct slice id, struct reg_service *out)
 {
     struct sole sole = {.count = 0};
-    const bool found = find_sole(rd, id, count_services, &sole);
+    const bool found = find_sole(rd, id, sole_count_services, &sole);
     *out = sole.service;
     return found;
 }
@@ -300,7 +300,7 @@ bool reg_owned_find_sole(struct reg_reader *rd, struct slice id, struct reg_serv
 bool reg_owned_find_sole_check(struct reg_reader *rd, struct slice id, struct reg_check *out)
 {
     struct sole sole = {.count = 0};
-    const bool found = find_sole(rd, id, count_checks, &sole);
+    const bool found = find_sole(rd, id, sole_count_checks, &sole);
     *out = sole.check;
     return found;
 }

@@ -17,6 +17,9 @@
 
 enum { REG_REPLACED_MAX = 128 }; /* entries that one registration command replaces */
 
+/* The beginning of the note with which the leader signs a removal. */
+#define REG_SUPERSEDED_NOTE "Superseded:"
+
 /* REG_CMD_SUPERSEDE. The result's `ok` is true if the entry was removed. It is false if the entry
  * or one of its checks was written after @decided_index, or if the successor no longer exists. */
 struct reg_supersede {

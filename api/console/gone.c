@@ -6,6 +6,7 @@
 #include "registry/condition.h"
 #include "registry/owned.h"
 #include "registry/story.h"
+#include "registry/superseded.h"
 
 enum {
     GONE_CHANGES_MAX = 50000, /* of instances, that are looked at */
@@ -20,7 +21,8 @@ bool gone_elsewhere(struct reg_reader *rd, const struct reg_service *s, struct r
 
 const char *const gone_ways[] = {[GONE_TAKEN] = "it is deregistered",
                                  [GONE_ENDED] = "it deregistered itself",
-                                 [GONE_REAPED] = "its check failed for too long"};
+                                 [GONE_REAPED] = "its check failed for too long",
+                                 [GONE_SUPERSEDED] = "its ID is registered at a new address"};
 
 /* Each machine has its own loopback address. */
 enum gone_way gone_way(struct reg_reader *rd,
@@ -32,6 +34,9 @@ enum gone_way gone_way(struct reg_reader *rd,
     reg_story_before(story);
     reg_condition(rd, s, &c);
     if (by->address.len + by->accessor.len == 0) {
+        if (slice_starts(by->note, SLICE_LIT(REG_SUPERSEDED_NOTE))) {
+            return GONE_SUPERSEDED;
+        }
         return c.state == REG_IS_CRITICAL ? GONE_REAPED : GONE_TAKEN;
     }
     return who_machine(by).len == 0 && reg_same_ip(by->address, s->address) ? GONE_ENDED

@@ -9,8 +9,9 @@
 
 enum { GONE_SHOWN = 5 };
 /* Why an instance went: somebody took it off; it did that by itself, as programs do that end; or
- * the cluster did, as its check failed for too long (DeregisterCriticalServiceAfter). */
-enum gone_way { GONE_TAKEN, GONE_ENDED, GONE_REAPED };
+ * the cluster did, as its check failed for too long (DeregisterCriticalServiceAfter).
+ * SUPERSEDED: the cluster did, because its ID was registered at another address. */
+enum gone_way { GONE_TAKEN, GONE_ENDED, GONE_REAPED, GONE_SUPERSEDED };
 extern const char *const gone_ways[]; /* "it is deregistered" */
 
 struct gone {

@@ -45,7 +45,9 @@ static void authorize_entry(struct replacement *replacement, const struct reg_se
     }
 }
 
-static void authorize_node(struct replacement *replacement, struct slice node, struct slice prefix)
+static void authorize_node_entries(struct replacement *replacement,
+                                   struct slice node,
+                                   struct slice prefix)
 {
     struct reg_reader *reader = replacement->request->reader;
     struct reg_iter it;
@@ -76,7 +78,7 @@ static const char *authorize_entries(struct api_req *r,
     reg_instances(r->reader, &servers, SLICE_LIT("consul"));
     while (reg_instances_next(&servers, &server)) {
         if (server.origin == REG_ORIGIN_SYSTEM) {
-            authorize_node(&replacement, server.node, slice_of(prefix, id.len + 1));
+            authorize_node_entries(&replacement, server.node, slice_of(prefix, id.len + 1));
         }
     }
     reg_iter_end(&servers);

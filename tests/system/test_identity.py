@@ -129,3 +129,20 @@ def test_deregistration_by_another_host_is_logged_once(server):
     until("the last log line", lambda: "Deregistered service: service=second" in node.log())
     (line,) = (line for line in node.log().splitlines() if 'registration_scope to "host"' in line)
     assert f"service=first address={OLD} client={NEW}" in line
+
+
+def test_the_stored_output_shows_whether_failing_heartbeats_arrive(server):
+    """The removal of stale entries depends on it, although the status stays critical."""
+    node = server()
+    node.put(REGISTER, {"Name": "db", "Address": OLD, "Check": {"TTL": "1s"}})
+
+    def is_expired():
+        return node.get("/v1/health/checks/db")[0]["Output"].startswith("TTL expired")
+
+    def heartbeat_is_stored():
+        node.put("/v1/agent/check/fail/service:db?note=busy")
+        return not is_expired()
+
+    until("the first expiry", is_expired)
+    until("a stored heartbeat", heartbeat_is_stored)
+    until("the second expiry", is_expired)
