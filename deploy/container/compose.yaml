@@ -1,6 +1,9 @@
 # Three servers on one machine:  docker compose -f deploy/container/compose.yaml up --build
 #
 # HTTP at 127.0.0.1:8501, 8502 and 8503, DNS at port 8601, 8602 and 8603. Kill any of them.
+#
+# docs/services.md explains two optional settings: unique_service_ids, for containers that return with the same
+# service ID and a new address, and registration_scope "host", for clients such as Nomad.
 name: rollcall
 
 x-server: &server
