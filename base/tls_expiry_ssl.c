@@ -13,7 +13,7 @@ enum { DAY_S = 86400, CHAINS_MAX = 8 };
 
 static const struct tls_expiry never = {.left_s = INT64_MAX};
 
-static struct tls_expiry expiry_of(const ASN1_TIME *end, const X509_NAME *name)
+static struct tls_expiry tls_expiry_of(const ASN1_TIME *end, const X509_NAME *name)
 {
     struct tls_expiry expiry = never;
     int days;
@@ -27,7 +27,7 @@ static struct tls_expiry expiry_of(const ASN1_TIME *end, const X509_NAME *name)
 
 static struct tls_expiry certificate_expiry(const X509 *certificate)
 {
-    return expiry_of(X509_get0_notAfter(certificate), X509_get_subject_name(certificate));
+    return tls_expiry_of(X509_get0_notAfter(certificate), X509_get_subject_name(certificate));
 }
 
 static struct tls_expiry earlier(struct tls_expiry a, struct tls_expiry b)
@@ -113,8 +113,8 @@ static struct tls_expiry first_crl_expiry(const STACK_OF(X509_OBJECT) * objects)
     for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
         const X509_CRL *crl = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
         if (crl != NULL && !is_superseded(objects, crl)) {
-            first =
-                earlier(first, expiry_of(X509_CRL_get0_nextUpdate(crl), X509_CRL_get_issuer(crl)));
+            first = earlier(first,
+                            tls_expiry_of(X509_CRL_get0_nextUpdate(crl), X509_CRL_get_issuer(crl)));
         }
     }
     return first;

@@ -23,7 +23,7 @@ struct incoming {
 
 /* ---- queries to other servers ---- */
 
-static int remote_submit(struct reg_remote_prober *self, struct reg_remote_probe *req)
+static int remote_probe_submit(struct reg_remote_prober *self, struct reg_remote_probe *req)
 {
     return queue_push(&container_of(self, struct remote_probes, prober)->in, &req->reply.link);
 }
@@ -147,7 +147,8 @@ void remote_probes_call(struct repl *repl, struct peer_call *call, struct slice 
 void remote_probes_init(struct repl *repl)
 {
     struct remote_probes *probes = &repl->remote_probes;
-    probes->prober = (struct reg_remote_prober){.submit = remote_submit, .close = remote_close};
+    probes->prober =
+        (struct reg_remote_prober){.submit = remote_probe_submit, .close = remote_close};
     queue_init(&probes->in, QUEUE_MAX, core_wake, repl);
     list_init(&probes->calls);
 }

@@ -28,7 +28,7 @@ static uint64_t take_size(struct estimate *e)
 }
 
 /* Counts a record that changes from @before to @after bytes; 0 means absent. */
-static void count(struct estimate *e, uint64_t before, uint64_t after)
+static void growth_count(struct estimate *e, uint64_t before, uint64_t after)
 {
     if (after <= before) {
         e->out->freed += before - after;
@@ -48,7 +48,7 @@ static void count_lock(struct estimate *e, uint64_t before, uint64_t after)
     if (grows_little(before, after)) {
         e->out->locks += after - before;
     } else {
-        count(e, before, after);
+        growth_count(e, before, after);
     }
 }
 
@@ -97,7 +97,7 @@ static void count_key(struct estimate *e, const struct reg_kv_op *op, bool in_tr
         /* A release also writes the value. Each one needs an acquisition, which was counted. */
         count_lock(e, before, holds && grows_little(before, after) ? before : after);
     } else {
-        count(e, before, after);
+        growth_count(e, before, after);
     }
 }
 
@@ -175,7 +175,7 @@ static void count_check(struct estimate *e,
     if (!deletes && is_maintenance(check) && after <= GROWTH_SMALL) {
         return;
     }
-    count(e, before, after);
+    growth_count(e, before, after);
     e->out->live += (int)!deletes - (int)exists;
 }
 
@@ -193,7 +193,7 @@ static void count_replaced_checks(struct estimate *e,
             stays = slice_eq(c->checks[i].check_id, stored.check_id);
         }
         if (!stays) {
-            count(e, check_size(e, stored), 0);
+            growth_count(e, check_size(e, stored), 0);
             e->out->live--;
         }
     }
@@ -214,7 +214,7 @@ static void count_registration(struct estimate *e, const struct reg_register *c)
             (unique || reg_owned_same(&moved, &c->service))) {
             node = moved.node;
         }
-        count(e, stored_service_size(e, node, c->service.id), service_size(e, c->service));
+        growth_count(e, stored_service_size(e, node, c->service.id), service_size(e, c->service));
         if ((c->flags & REG_REG_REPLACE_CHECKS) != 0) {
             count_replaced_checks(e, node, c);
         }
@@ -292,14 +292,14 @@ static void count_op(struct estimate *e, const struct reg_txn *txn, const struct
             break;
         case REG_TXN_NODE:
             if (deletes) {
-                count(e, stored_node_size(e, op->node.name), 0);
+                growth_count(e, stored_node_size(e, op->node.name), 0);
             } else {
                 count_node(e, &op->node);
             }
             break;
         case REG_TXN_SERVICE:
-            count(e, stored_service_size(e, op->service.node, op->service.id),
-                  deletes ? 0 : service_size(e, op->service));
+            growth_count(e, stored_service_size(e, op->service.node, op->service.id),
+                         deletes ? 0 : service_size(e, op->service));
             break;
         case REG_TXN_CHECK:
             count_check(e, op->check.node, &op->check, deletes);
@@ -348,7 +348,7 @@ static void count_prepared(struct estimate *e, const struct reg_prepared_op *op)
     struct reg_prepared stored;
     if (op->verb != REG_PREPARED_DELETE) {
         const bool exists = reg_prepared_find(e->rd, op->q.id, &stored);
-        count(e, exists ? prepared_size(e, &stored) : 0, prepared_size(e, &op->q));
+        growth_count(e, exists ? prepared_size(e, &stored) : 0, prepared_size(e, &op->q));
     }
 }
 
@@ -368,7 +368,7 @@ static void count_acl(struct estimate *e, const struct reg_acl_op *op)
     if (op->verb == REG_ACL_CREATE || op->verb == REG_ACL_UPDATE) {
         const bool exists =
             reg_acl_find(e->rd, (enum reg_acl_kind)op->object.kind, op->object.id, &stored);
-        count(e, exists ? acl_size(e, stored) : 0, acl_size(e, op->object));
+        growth_count(e, exists ? acl_size(e, stored) : 0, acl_size(e, op->object));
     }
 }
 

@@ -36,7 +36,7 @@ static void update_index(struct reg *r, enum reg_watch_kind kind, struct slice n
     }
 }
 
-static void announce_service(struct reg *r, const struct reg_service *s)
+static void restored_service_announce(struct reg *r, const struct reg_service *s)
 {
     index_bump(r, REG_W_INSTANCES, none);
     index_bump(r, REG_W_SERVICES, none);
@@ -44,7 +44,7 @@ static void announce_service(struct reg *r, const struct reg_service *s)
     update_index(r, REG_W_SERVICE, s->name, rows_any_instance(r, s->name));
 }
 
-static void announce_check(struct reg *r, const struct reg_check *c)
+static void restored_check_announce(struct reg *r, const struct reg_check *c)
 {
     index_bump(r, REG_W_CHECKS, none);
     index_bump(r, REG_W_NODE_CHECKS, c->node);
@@ -93,14 +93,14 @@ static void drop_instance(struct reg *r, struct slice node, struct slice id, boo
         if (rows_keep_check(r, node, rd_bytes(&it), &record, &c)) {
             rows_drop_check(r, &c);
             if (announce) {
-                announce_check(r, &c);
+                restored_check_announce(r, &c);
             }
         }
     }
     if (rows_keep_service(r, node, id, &record, &s)) {
         rows_take_service(r, &s);
         if (announce) {
-            announce_service(r, &s);
+            restored_service_announce(r, &s);
         }
     }
     buf_fini(&record);
@@ -262,10 +262,10 @@ static void keep_service(struct reg *r, const struct reg_service *live)
     if (rows_keep_service(r, live->node, live->id, &record, &saved) &&
         !slice_ieq(saved.name, live->name)) {
         rows_unindex_service(r, &saved);
-        announce_service(r, &saved);
+        restored_service_announce(r, &saved);
     }
     rows_put_service(r, live);
-    announce_service(r, live);
+    restored_service_announce(r, live);
     buf_fini(&record);
 }
 
@@ -281,11 +281,11 @@ static void keep_check(const struct merge *m, const struct reg_check *live)
         rows_unindex_check(r, &saved, live);
     }
     rows_put_check(r, live);
-    announce_check(r, live);
+    restored_check_announce(r, live);
     if (had &&
         (!slice_eq(saved.status, live->status) || !slice_eq(saved.service_id, live->service_id) ||
          !slice_eq(saved.service_name, live->service_name))) {
-        announce_check(r, &saved);
+        restored_check_announce(r, &saved);
     }
     buf_fini(&record);
 }
@@ -321,7 +321,7 @@ static void make_pending(struct reg *r, const struct reg_check *saved)
     rows_unindex_check(r, saved, &pending);
     rows_put_check(r, &pending);
     catalog_announce_status(r, saved->status);
-    announce_check(r, &pending);
+    restored_check_announce(r, &pending);
 }
 
 /* Returns true if the returning check @c must wait for a fresh result. A node check that is not
@@ -344,7 +344,7 @@ static void admit_check(const struct merge *m, const struct reg_check *c)
     if ((is_live(m, c->node, c->service_id) && (bound || !inherits(m, c->node, c->origin))) ||
         (bound && !rows_find_service(r, c->node, c->service_id, &s))) {
         rows_drop_check(r, c);
-        announce_check(r, c);
+        restored_check_announce(r, c);
     } else if (bound && hides_live_check(m, &s, c)) {
         drop_instance(r, c->node, c->service_id, true);
     } else if (needs_result(m, c) && !reg_check_is_pending(c)) {
@@ -353,7 +353,7 @@ static void admit_check(const struct merge *m, const struct reg_check *c)
 }
 
 /* Returns true if a check keeps the returning instance @s critical until a fresh result. */
-static bool is_guarded(struct reg *r, const struct reg_service *s)
+static bool restored_is_guarded(struct reg *r, const struct reg_service *s)
 {
     return count_checks(r, s->node, s->id).total > 0 ||
            (s->origin == REG_ORIGIN_CATALOG && count_checks(r, s->node, none).pending > 0);
@@ -364,12 +364,12 @@ static void admit_service(const struct merge *m, const struct reg_service *s)
     struct reg *r = m->r;
     if (!may_return(m, s)) {
         drop_instance(r, s->node, s->id, true);
-    } else if (!trusts_health(m) && s->origin != REG_ORIGIN_SYSTEM && !is_guarded(r, s)) {
+    } else if (!trusts_health(m) && s->origin != REG_ORIGIN_SYSTEM && !restored_is_guarded(r, s)) {
         pending_put_placeholder(r, s);
-        announce_check(r, &(struct reg_check){.node = s->node,
-                                              .status = SLICE_LIT("critical"),
-                                              .service_id = s->id,
-                                              .service_name = s->name});
+        restored_check_announce(r, &(struct reg_check){.node = s->node,
+                                                       .status = SLICE_LIT("critical"),
+                                                       .service_id = s->id,
+                                                       .service_name = s->name});
     }
 }
 

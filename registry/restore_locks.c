@@ -17,14 +17,14 @@
 
 static const struct slice none = {NULL, 0};
 
-static bool is_kv_only(const struct merge *m)
+static bool locks_is_kv_only(const struct merge *m)
 {
     return (m->options & REG_RESTORE_KV_ONLY) != 0;
 }
 
 static bool is_live_session(const struct merge *m, struct slice id)
 {
-    merge_use_previous(m, !is_kv_only(m)); /* a KV restore does not replace the sessions */
+    merge_use_previous(m, !locks_is_kv_only(m)); /* a KV restore does not replace the sessions */
     const bool live = session_exists(m->r, id);
     merge_use_previous(m, false);
     return live;
@@ -157,11 +157,11 @@ static void keep_live_locks(const struct merge *m, struct buf *displaced)
 
 /* Returns true if the archive's lock on @saved must not return: its session is live and has
  * released it since, or sessions are not restored. */
-static bool is_released(const struct merge *m, const struct reg_kv *saved)
+static bool locks_is_released(const struct merge *m, const struct reg_kv *saved)
 {
     struct reg_kv live;
     if (!is_live_session(m, saved->session)) {
-        return is_kv_only(m);
+        return locks_is_kv_only(m);
     }
     merge_use_previous(m, true);
     const bool held =
@@ -177,7 +177,7 @@ static void release_stale_locks(const struct merge *m)
     struct reg_kv saved;
     list_locks(m, false, none, &keys);
     for (struct rd it = rd_of(buf_slice(&keys)); rd_left(&it) > 0;) {
-        if (copy_entry(m, false, rd_bytes(&it), &record, &saved) && is_released(m, &saved)) {
+        if (copy_entry(m, false, rd_bytes(&it), &record, &saved) && locks_is_released(m, &saved)) {
             session_unhold(m->r, saved.session, saved.key);
             kv_invalidate(m->r, saved.key, saved.session, false);
         }
@@ -251,7 +251,7 @@ void merge_locks(const struct merge *m)
     keep_live_locks(m, &displaced);
     release_stale_locks(m);
     stored_must(buf_ok(&displaced) ? 0 : E_NOMEM, "list of sessions");
-    if (!is_kv_only(m)) {
+    if (!locks_is_kv_only(m)) {
         merge_keep_rows(m, T_DELAYS, none);
         merge_keep_rows(m, T_DELAY_ORDER, none);
         merge_sessions(m, buf_slice(&displaced));

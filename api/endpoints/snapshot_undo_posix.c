@@ -40,7 +40,7 @@ static void get_directory(const struct api_server *server, char out[UNDO_PATH_SI
                    slash == NULL ? 0 : (int)(slash - store) + 1, store);
 }
 
-static int set_path(struct undo_copy *copy, const char *directory, struct errmsg *e)
+static int undo_set_path(struct undo_copy *copy, const char *directory, struct errmsg *e)
 {
     struct buf path = BUF_INIT;
     snapshot_folder_name(&path, directory, copy->number);
@@ -64,7 +64,7 @@ static int choose_name(struct undo_copy *copy, const char *directory, struct err
     const int64_t newest = highest_number(directory);
     const int64_t now = clock_wall_ns();
     copy->number = now > newest || newest == INT64_MAX ? now : newest + 1;
-    return set_path(copy, directory, e);
+    return undo_set_path(copy, directory, e);
 }
 
 struct writer {
@@ -88,11 +88,11 @@ static int write_bytes(void *arg, struct slice bytes)
     return snapshot_file_add(w->file, bytes, &w->e);
 }
 
-static int write_archive(const char *directory,
-                         const char *path,
-                         const struct api_server *server,
-                         struct reg_snapshot *snapshot,
-                         struct errmsg *e)
+static int undo_write_archive(const char *directory,
+                              const char *path,
+                              const struct api_server *server,
+                              struct reg_snapshot *snapshot,
+                              struct errmsg *e)
 {
     struct archive_meta meta;
     struct writer w = {.directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
@@ -133,7 +133,7 @@ int undo_copy_save(struct undo_copy *copy,
         rc = choose_name(&saved, directory, e);
     }
     if (rc == 0) {
-        rc = write_archive(directory, saved.path, server, snapshot, e);
+        rc = undo_write_archive(directory, saved.path, server, snapshot, e);
     }
     if (rc == 0) {
         *copy = saved;
@@ -166,7 +166,7 @@ int undo_copy_open(const struct api_server *server, int64_t number, int *fd, str
     char directory[UNDO_PATH_SIZE];
     struct undo_copy copy = {.number = number};
     get_directory(server, directory);
-    const int rc = set_path(&copy, directory, e);
+    const int rc = undo_set_path(&copy, directory, e);
     if (rc != 0) {
         return rc;
     }
