@@ -11,6 +11,8 @@ import pytest
 
 from harness import TIMEOUT_S, until
 
+pytestmark = pytest.mark.long
+
 WEB = {"Name": "web", "ID": "web-1", "Address": "127.0.0.51"}
 PIPELINED = 300  # more than the read buffer of a connection holds
 TRANSPORTS = (dns.query.udp, dns.query.tcp)
@@ -46,7 +48,6 @@ def recursor():
         yield listener
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("dns_config", [{"allow_stale": False}, {"max_stale": "1ns"}])
 def test_a_follower_confirms_dns_responses_with_the_leader(cluster, recursor, dns_config):
     address = f"127.0.0.1:{recursor.getsockname()[1]}"
@@ -77,7 +78,6 @@ def test_a_follower_confirms_dns_responses_with_the_leader(cluster, recursor, dn
     follower.stop()  # with a request to the leader still pending
 
 
-@pytest.mark.long
 def test_a_partitioned_former_leader_reports_its_stale_data(network):
     config = {"performance": {"rpc_hold_timeout": "3s"}, "serving_threads": 1}
     servers = network.cluster(3, config=config)
@@ -104,7 +104,6 @@ def test_a_partitioned_former_leader_reports_its_stale_data(network):
     until("a recent last contact", lambda: last_contact_ms(lone) < 2000)
 
 
-@pytest.mark.long
 def test_a_server_that_starts_without_a_leader_has_data_of_unknown_age(cluster):
     servers = cluster()
     servers[0].put("/v1/agent/service/register", WEB)
