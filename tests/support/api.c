@@ -115,7 +115,9 @@ void test_api_init(struct test_api *t)
     *t = (struct test_api){
         .known_leader = true,
         .raft = {.leader = true, .term = 2, .last_index = 9},
-        .read_barrier = {read_barrier_is_open, read_barrier_is_filled, read_barrier_submit},
+        .read_barrier = {.open = read_barrier_is_open,
+                         .filled = read_barrier_is_filled,
+                         .submit = read_barrier_submit},
         .cluster = {cluster_view, cluster_submit},
         .proposer = {.propose = test_api_propose},
     };
