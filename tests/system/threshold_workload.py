@@ -253,6 +253,8 @@ class Readers:
             history = number % 2 == 0
             archive, versions = self.model.observe(lambda h=history: save(self.server, h))
             has_history = history and not self.model.history_discarded
+            # A restore keeps the instances that the previous snapshot brought.
+            spare.put("/v1/catalog/deregister", {"Node": "host"})
             spare.put("/v1/snapshot", archive)
             assert read_all(spare) in versions, f"snapshot {number}"
             if has_history:
