@@ -339,10 +339,12 @@ function logEntries() {
 }
 
 scenario.step('a change of a check\'s state is one log line that names it', async () => {
-  const of = (to) => logEntries().filter((e) => e.check === 'service:postgres-grpc-pod-1'
-    && e.service === 'postgres-grpc-pod-1' && e.to === to);
-  assert.equal(of('critical').length, 1);
-  assert.equal(of('passing').length, 2); // the first time, and after NOT_SERVING
+  const changes = logEntries().filter((e) => e.check === 'service:postgres-grpc-pod-1'
+    && e.service === 'postgres-grpc-pod-1' && e.to).map((e) => e.to);
+  // The first pass, NOT_SERVING and SERVING. On a busy machine the pod also misses a timeout, which
+  // adds a pair. A line that is repeated or missing breaks the alternation.
+  assert.ok(changes.length >= 3 && changes.length % 2 === 1, changes.join());
+  assert.deepEqual(changes, changes.map((_, i) => (i % 2 === 0 ? 'passing' : 'critical')));
 });
 
 scenario.step('registering and deregistering are log lines that name the service', async () => {
