@@ -127,6 +127,14 @@ def test_session_survives_maintenance_deregistration_snapshot_and_rename(server)
     assert info(node, kept["default"])["Node"] == node.name
 
 
+def test_default_loopback_source_is_local_to_a_server_on_another_loopback_address(server):
+    node = server(host="127.0.0.11")
+    lock(node, "local", headers=None, source="127.0.0.1")
+    remote = lock(node, "remote", headers=None, source="127.0.0.71")
+    rename(node)
+    assert holders(node) == {"remote": remote}
+
+
 def test_node_scope_binds_sessions_to_the_node(server):
     node = server(config={"registration_scope": "node"})
     lock(node, "default")
