@@ -78,10 +78,10 @@ static bool may_tell(struct peers *p, const char *key)
 static void tell_twin(struct peers *p, const struct wire_hello *h)
 {
     if (strcasecmp(p->self.name, h->name) == 0 && may_tell(p, h->node_id)) {
-        log_error("raft",
-                  "Two servers have the same name and cannot be in one cluster. Give each its own "
-                  "node_name or -node=NAME: name=%s address=%s other_address=%s",
-                  h->name, p->self.host, h->host);
+        log_warn("raft",
+                 "Two servers have the same name and cannot be in one cluster. Give each its own "
+                 "node_name or -node=NAME: name=%s address=%s other_address=%s",
+                 h->name, p->self.host, h->host);
     }
 }
 
