@@ -96,9 +96,13 @@ class Trio:
 
     @staticmethod
     def look(server: Agent, paths: list[str]) -> dict[str, Answer]:
-        crowd = Crowd((server.ip, 8500), paths)
-        answers = crowd.look()
-        crowd.close()
+        """event/list is local, as in Consul. It is read last, after the other reads have waited for the leader."""
+        events = [p for p in paths if p.startswith('/v1/event/')]
+        answers: dict[str, Answer] = {}
+        for group in ([p for p in paths if p not in events], events):
+            crowd = Crowd((server.ip, 8500), group)
+            answers.update(crowd.look())
+            crowd.close()
         return answers
 
     def check_woken(self, what: str, waiting: Crowd, known: dict[str, Answer], now: dict[str, Answer]) -> None:
