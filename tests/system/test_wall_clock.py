@@ -25,6 +25,12 @@ def future_snapshots(folder, count):
     return paths
 
 
+def wait_valid(node, token):
+    """A serving thread caches the time for a millisecond. A deleted token never becomes valid."""
+    secret = token["SecretID"]
+    until("a token", lambda: node.request("GET", "/v1/acl/token/self", token=secret).status == 200)
+
+
 def test_server_keeps_new_snapshots_beside_future_ones(server, tmp_path):
     folder = tmp_path / "backups"
     future = future_snapshots(folder, 2)
@@ -72,7 +78,7 @@ def test_forward_jump_deletes_nothing(server, clocks):
         node.put("/v1/agent/reload")  # makes the leader look for maintenance that is over
     clocks.shift()
 
-    node.get("/v1/acl/token/self", token=token["SecretID"])
+    wait_valid(node, token)
     assert node.request("GET", f"/v1/kv/key?raw&at={index}").text == "first"
     assert node.get("/v1/health/service/web?passing") == []
 
@@ -85,7 +91,7 @@ def test_start_with_a_clock_that_is_ahead_deletes_no_token(server, clocks):
     node.put("/v1/kv/key", "value")
     assert node.request("GET", "/v1/acl/token/self", token=token["SecretID"]).status == 403
     clocks.shift()
-    node.get("/v1/acl/token/self", token=token["SecretID"])
+    wait_valid(node, token)
 
 
 @pytest.mark.parametrize("wrong_s", [DAY_S, -DAY_S])
