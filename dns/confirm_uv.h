@@ -1,8 +1,8 @@
-/* Queries that wait until a leader confirms that the store is current. For dns/ only.
+/* Defers DNS queries until a leader confirms that the store is current. For dns/ only.
  *
  * One read barrier request (registry/port.h) is in flight at a time. Queries that arrive meanwhile
  * share the next request, because the reply to the first does not cover their time of arrival.
- * The sockets limit the number of waiting queries. Loop thread only. */
+ * The sockets limit the number of deferred queries. Loop thread only. */
 #ifndef DNS_CONFIRM_UV_H_
 #define DNS_CONFIRM_UV_H_
 

@@ -62,7 +62,7 @@ struct connection {
     enum { CONNECTION_OPEN, CONNECTION_ENDED, CONNECTION_CLOSING } state;
     struct list waiting;
     unsigned n_waiting;
-    bool paused;     /* choked until one of the queries that wait for the leader is answered */
+    bool paused;     /* not read until one of its deferred queries has a response */
     struct tls *tls; /* NULL: in the clear */
     struct buf raw;
     size_t raw_at; /* so much of it is used */
