@@ -14,7 +14,6 @@
 #include "api/http/channel.h"
 #include "api/http/exchange.h"
 #include "api/http/long_read.h"
-#include "api/http/read.h"
 #include "base/err.h"
 
 enum {
@@ -417,9 +416,6 @@ void api_follow(struct api_req *pub,
     struct exchange *x = r->exchange;
     struct api_channels *all = channels_of(r->loop, source);
     channels_look(all, true);
-    if (read_index_origin(r, from) == READ_INDEX_FOREIGN) {
-        from = 0;
-    }
     struct api_channel *c = channel_find(all, r, name);
     if (x == NULL || !follow_answer(r, content_type)) {
         r->answered = true;

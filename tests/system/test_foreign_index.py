@@ -4,7 +4,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from feed_client import Subscriber
 from harness import until
 
 FOREIGN = 10**9
@@ -45,15 +44,10 @@ def test_blocking_queries_return_the_current_index(server):
     check_queries_return(s)
 
 
-def test_the_feed_and_the_route_delta_start_again(server):
+def test_the_route_delta_starts_again(server):
     s = server()
     s.put("/v1/kv/key", b"value")
     register_route(s, "web")
-
-    feed = Subscriber(s, f"key=&from={FOREIGN}")
-    assert feed.read_change() < FOREIGN
-    assert feed.resets == 1 and list(feed.items) == ["key"]
-    feed.close()
 
     delta = s.get(f"/v1/routes?since={FOREIGN}")
     assert delta["Full"] and [route["Service"] for route in delta["Upserted"]] == ["web"]
