@@ -39,6 +39,7 @@ def test_unique_id_replaces_the_old_entry_through_any_server(cluster):
         assert response.status == 200 and "X-Definition-Warnings" not in response.headers
         assert entries(servers[2]) == [("db-0", new)]
         for each in servers if number > 0 else []:
+            assert entries(each) == [("db-0", new)]  # waits for the replacement; heartbeats do not
             assert status(each, "check/pass/service:db-0", old) == 404
             assert status(each, "service/maintenance/db-0?enable=true", old) == 404
             assert status(each, "service/deregister/db-0", old) == 404
