@@ -233,7 +233,7 @@ e2e: test-deps
 	@$(MAKE) $(B)/rollcall
 	@E2E_FULL=1 E2E_SECONDS=1800 tests/e2e/run $(B)/rollcall $(ARGS)
 
-## make test-docs  every command of the documentation, on machines of its own; ARGS="docs/security.md" for a page
+## make test-docs  every command of the documentation, on machines of its own; ARGS="docs/guides/tls.md" for a page
 .PHONY: test-docs
 test-docs: test-deps
 	@$(MAKE) $(B)/rollcall client

@@ -1,4 +1,4 @@
-/* kv get, put, delete. Texts and exit statuses are Consul's (docs/consul.md 6). */
+/* kv get, put, delete. Texts and exit statuses are Consul's (docs/internals/consul.md 6). */
 #include <jansson.h>
 #include <openssl/evp.h>
 #include <stdio.h>

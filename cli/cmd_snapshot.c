@@ -1,4 +1,4 @@
-/* snapshot save and restore. Texts are Consul's (docs/consul.md 6). */
+/* snapshot save and restore. Texts are Consul's (docs/internals/consul.md 6). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* snapshot inspect. Texts are Consul's (docs/consul.md 6). */
+/* snapshot inspect. Texts are Consul's (docs/internals/consul.md 6). */
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>

@@ -1,6 +1,6 @@
 /* Thresholds: how many results in a row it takes until a check's status turns.
  *
- * After Consul's StatusHandler (docs/consul.md 3.2). Counts only; pure. Used inside this folder
+ * After Consul's StatusHandler (docs/internals/consul.md 3.2). Counts only; pure. Used inside this folder
  * only. */
 #ifndef HEALTHCHECK_THRESHOLD_H_
 #define HEALTHCHECK_THRESHOLD_H_

@@ -1,6 +1,6 @@
 /* Maintenance that ends by itself.
  *
- * Maintenance is a critical check that nobody probes (docs/consul.md 3.5). One that has an end says
+ * Maintenance is a critical check that nobody probes (docs/internals/consul.md 3.5). One that has an end says
  * so in its definition, {"Until": "2026-01-31T14:00:00Z"}, which all servers have: so whoever leads
  * by then takes it away. Times are those of the leader's clock. */
 #ifndef REGISTRY_MAINTENANCE_H_

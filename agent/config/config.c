@@ -340,7 +340,7 @@ static int by_key(const void *a, const void *b)
     return strcmp(x->key, y->key);
 }
 
-/* Consul's rules for metadata of nodes and services (docs/consul.md 2.9). */
+/* Consul's rules for metadata of nodes and services (docs/internals/consul.md 2.9). */
 static const char *bad_pair(const struct config_pair *m)
 {
     if (m->key[0] == '\0') {

@@ -6,7 +6,7 @@
  * for and this version cannot do is refused when ignoring it would change what is safe or who is a
  * member; other such keys are listed as notes, one log line each. Reads files; opens no socket.
  *
- * Keys and texts: docs/consul.md 7. */
+ * Keys and texts: docs/internals/consul.md 7. */
 #ifndef AGENT_CONFIG_CONFIG_H_
 #define AGENT_CONFIG_CONFIG_H_
 

@@ -1,5 +1,5 @@
 /* Auth methods, by which somebody with a token of another issuer gets one of ours, and binding
- * rules, which say what that one may do (docs/consul.md 9.1). Types: jwt; kubernetes, whose tokens
+ * rules, which say what that one may do (docs/internals/consul.md 9.1). Types: jwt; kubernetes, whose tokens
  * are checked with its signing keys and not by asking its API. */
 #ifndef API_ACL_ACL_METHOD_H_
 #define API_ACL_ACL_METHOD_H_

@@ -1,4 +1,4 @@
-/* Objects of the ACLs as answers show them (docs/consul.md 9.1). Links are shown with the names
+/* Objects of the ACLs as answers show them (docs/internals/consul.md 9.1). Links are shown with the names
  * that they have now, which the store knows. */
 #include "api/acl/acl_body.h"
 

@@ -1,5 +1,5 @@
 /* The health of the agent's own services for load balancers: the status code tells it, and a line
- * of text for those that ask for text (docs/consul.md 1.2). The agent's node checks count for
+ * of text for those that ask for text (docs/internals/consul.md 1.2). The agent's node checks count for
  * each service. */
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-/* Maintenance is a critical check that nobody probes (docs/consul.md 3.5): `_node_maintenance`
+/* Maintenance is a critical check that nobody probes (docs/internals/consul.md 3.5): `_node_maintenance`
  * or `_service_maintenance:<id>`, its reason in Notes. Switching on what is on, or off what is off,
  * changes nothing.
  *

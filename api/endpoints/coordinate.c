@@ -1,4 +1,4 @@
-/* Network coordinates (docs/consul.md 1.3). This server measures none itself yet; they come from
+/* Network coordinates (docs/internals/consul.md 1.3). This server measures none itself yet; they come from
  * whoever does, through coordinate/update. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"

@@ -1,4 +1,4 @@
-/* operator/usage: how many nodes, services and instances there are (docs/consul.md 1.5).
+/* operator/usage: how many nodes, services and instances there are (docs/internals/consul.md 1.5).
  *
  * Counted in one pass over all instances. A query that waits is also woken by an instance that
  * changed and counts as before. */

@@ -1,4 +1,4 @@
-/* Prepared queries over HTTP (docs/consul.md 1.4, 4.6). One endpoint serves query/:id,
+/* Prepared queries over HTTP (docs/internals/consul.md 1.4, 4.6). One endpoint serves query/:id,
  * query/:id/execute and query/:id/explain, as in Consul, and switches methods by itself.
  *
  * There is one datacenter, so an empty result has nowhere to fail over to: Failovers is 0. */

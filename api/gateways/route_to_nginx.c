@@ -1,5 +1,5 @@
 /* nginx: a file for the http block. A map finds the route, by expressions in our order; a server of
- * the user's sends the request on (docs/gateways/nginx.md):
+ * the user's sends the request on (docs/guides/gateways/nginx.md):
  *
  *     $rollcall_route       "upstream/id/auth", "" when no route takes the request
  *     $rollcall_upstream    its upstream, and $rollcall_scheme, http or https

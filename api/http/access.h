@@ -2,7 +2,7 @@
  * block_endpoints, allow_write_http_from, allowed_hosts and response_headers.
  *
  * Shared by all loops, and changed only while they stand still; owns nothing. Texts:
- * docs/consul.md 2.2. Pure. */
+ * docs/internals/consul.md 2.2. Pure. */
 #ifndef API_HTTP_ACCESS_H_
 #define API_HTTP_ACCESS_H_
 

@@ -1,5 +1,5 @@
 /* What happens to a request whose body is complete: Consul's refusals in Consul's order
- * (docs/consul.md 2.2), then the handler.
+ * (docs/internals/consul.md 2.2), then the handler.
  *
  * Unwrapped answers (unknown path, redirect, "/") carry none of the headers of an endpoint, as in
  * Go, where the mux answers before Consul's wrapper does. */

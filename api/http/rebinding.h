@@ -1,7 +1,7 @@
 /* Detects DNS rebinding: a web page whose host name was made to resolve to a loopback address.
  *
  * The browser treats the server as the page's own origin, so only the host name in the request
- * reveals the page. The rules are in docs/security.md. The functions are pure. */
+ * reveals the page. The rules are in docs/guides/tls.md. The functions are pure. */
 #ifndef API_HTTP_REBINDING_H_
 #define API_HTTP_REBINDING_H_
 

@@ -370,7 +370,7 @@ static void copy_fields(struct request *r, const struct http_head *head)
     r->n_fields = head->n_fields;
 }
 
-/* ?token= comes before all others (docs/consul.md 2.2). */
+/* ?token= comes before all others (docs/internals/consul.md 2.2). */
 static struct slice find_token(const struct request *r)
 {
     struct slice token;

@@ -23,7 +23,7 @@ metadata:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
 data:
-  # Optional settings, explained in docs/kubernetes.md: "unique_service_ids": true if pods return with the same
+  # Optional settings, explained in docs/guides/kubernetes.md: "unique_service_ids": true if pods return with the same
   # service ID and a new address; "registration_scope": "host" for clients such as Nomad.
   rollcall.json: |
     {

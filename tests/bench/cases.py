@@ -1,4 +1,4 @@
-"""The cases of the benchmark, in the order of the table in docs/performance.md. A case is a function from the bench to
+"""The cases of the benchmark, in the order of the table in docs/reference/performance.md. A case is a function from the bench to
 its rows; the decorator gives it its name and the target that the table states."""
 import http.client
 import json

@@ -5,7 +5,7 @@
     check.py BIN --update   writes passing.txt anew from this run
 
 A scenario passes when every step does, but for those of accepted.txt, which differ on purpose: these
-must differ, and docs/differences.md must have a row that says why.
+must differ, and docs/reference/differences.md must have a row that says why.
 """
 import json
 import os
@@ -16,7 +16,7 @@ import tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 LIST = os.path.join(HERE, 'passing.txt')
 ACCEPTED = os.path.join(HERE, 'accepted.txt')
-DIFFERENCES = os.path.join(HERE, '..', '..', 'docs', 'differences.md')
+DIFFERENCES = os.path.join(HERE, '..', '..', 'docs', 'reference', 'differences.md')
 
 
 def lines_of(path):

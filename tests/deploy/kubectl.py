@@ -1,4 +1,4 @@
-"""The kubectl commands of docs/kubernetes.md, as far as it has them, for the pods that are played here."""
+"""The kubectl commands of docs/guides/kubernetes.md, as far as it has them, for the pods that are played here."""
 from __future__ import annotations
 
 import os
@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'docs', 'kubernetes.md')
+PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'docs', 'guides', 'kubernetes.md')
 
 
 def page() -> str:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/configuration.md names every configuration key and flag, and no other.  check_config.py [BIN]
+"""docs/reference/configuration.md names every configuration key and flag, and no other.  check_config.py [BIN]
 
 Compares the page with the tables in agent/config/config_keys.c (key, effect, type) and cli/cmd_agent.c (flag, key).
 With BIN, a rollcall program, deploy/examples are also put through `validate`. On the page a block begins
@@ -56,9 +56,9 @@ def page_keys(page, effect):
 
 def compare(what, code, page):
     """Complaints about two lists of names that must be the same."""
-    wrong = [f'{what} {n} is missing in docs/configuration.md' for n in sorted(set(code) - set(page))]
-    wrong += [f'{what} {n} is in docs/configuration.md only' for n in sorted(set(page) - set(code))]
-    wrong += [f'{what} {n} is twice in docs/configuration.md'
+    wrong = [f'{what} {n} is missing in docs/reference/configuration.md' for n in sorted(set(code) - set(page))]
+    wrong += [f'{what} {n} is in docs/reference/configuration.md only' for n in sorted(set(page) - set(code))]
+    wrong += [f'{what} {n} is twice in docs/reference/configuration.md'
               for n in sorted(n for n in set(page) if page.count(n) > 1)]
     return wrong
 
@@ -89,7 +89,7 @@ def check_examples(binary: str) -> list[str]:
 
 
 def main():
-    page = read('docs', 'configuration.md')
+    page = read('docs', 'reference', 'configuration.md')
     keys, flags = code_keys(), code_flags()
     total = sum(len(k) for k in keys.values()) + len(flags)
     if not keys['USED'] or not flags:

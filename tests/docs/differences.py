@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Does Rollcall differ where docs/differences.md says so?  differences.py BIN [-v]
+"""Does Rollcall differ where docs/reference/differences.md says so?  differences.py BIN [-v]
 
 A row of that page, or of one of MORE, is named here by its first cell. ASKED and the functions below ask a server what the row says of
 Rollcall; ELSEWHERE names the test that shows it, by words in its file; so does accepted.txt for recordings of Consul. A row that is
@@ -827,7 +827,7 @@ def shown() -> dict[str, tuple[str, str]]:
 
 def rows_of(page: str) -> list[str]:
     """The first cells of the page's tables, without their heads."""
-    with open(os.path.join(ROOT, 'docs', page), encoding='utf-8') as f:
+    with open(os.path.join(ROOT, 'docs', 'reference', page), encoding='utf-8') as f:
         return [name for name in re.findall(r'^\| (.*?) \| .*\|$', f.read(), re.MULTILINE) if name != 'what']
 
 

@@ -60,7 +60,7 @@ def dead_links(page: str, text: str) -> Iterator[str]:
 def missing() -> list[str]:
     """What is cited and is not there, in words."""
     known, out = files(), []
-    sections = set(re.findall(r'^##+ (\d+(?:\.\d+)?)', read('docs/consul.md'), re.MULTILINE))
+    sections = set(re.findall(r'^##+ (\d+(?:\.\d+)?)', read('docs/internals/consul.md'), re.MULTILINE))
     for path in known:
         if path.endswith('.md'):
             text = read(path)
@@ -70,8 +70,8 @@ def missing() -> list[str]:
             for m in CITED.finditer(read(path)):
                 if not exists(m[1], path, known):
                     out.append(f'{path}: there is no {m[1]}')
-                if m[1] == 'docs/consul.md':
-                    out += [f'{path}: docs/consul.md has no section {n}'
+                if m[1] == 'docs/internals/consul.md':
+                    out += [f'{path}: docs/internals/consul.md has no section {n}'
                             for n in re.findall(r'\d+(?:\.\d+)?', m[0].partition('.md')[2]) if n not in sections]
     return out
 

@@ -1,5 +1,5 @@
 """What the gateways of this run have in common: a program in a folder of its own, set up as its page in
-docs/gateways/ says, and the command that keeps its configuration up to date.
+docs/guides/gateways/ says, and the command that keeps its configuration up to date.
 
 A driver is a file NAME.py with a class Driver(Gateway). It says `name`, and `start()`; the rest where it differs."""
 from __future__ import annotations
@@ -51,12 +51,12 @@ def listens(port: int) -> bool:
 # ---- the pages ----
 
 def page(name: str) -> str:
-    with open(os.path.join(ROOT, 'docs', 'gateways', name + '.md')) as f:
+    with open(os.path.join(ROOT, 'docs', 'guides', 'gateways', name + '.md')) as f:
         return f.read()
 
 
 def snippet(name: str, first: str) -> str:
-    """The block of docs/gateways/NAME.md whose text begins with, or has a line with, @first."""
+    """The block of docs/guides/gateways/NAME.md whose text begins with, or has a line with, @first."""
     blocks = re.findall(r'^```\w+\n(.*?)^```$', page(name), re.MULTILINE | re.DOTALL)
     found = [b for b in blocks if re.search('^' + re.escape(first), b, re.MULTILINE)]
     assert len(found) == 1, f'{name}.md has {len(found)} blocks with {first!r}'
@@ -76,7 +76,7 @@ def with_places(text: str, places: dict[str, str]) -> str:
 class Gateway:
     name = ''
     rendering = ''      # what /v1/routes/render/ is asked for, and so tells X-Route-Lossy; without: the name
-    page = ''           # docs/gateways/PAGE.md; without: the name
+    page = ''           # docs/guides/gateways/PAGE.md; without: the name
     registry: Server    # since prepare()
     as_file = ''        # what it can check as a file, though it asks by itself
     credentials: dict[str, str] | None = None   # headers that open protected routes; None: nothing does

@@ -1,4 +1,4 @@
-"""The memory limits of docs/limits.md apply to the total over all clients.
+"""The memory limits of docs/reference/limits.md apply to the total over all clients.
 
 Most servers here have no sanitizers, one serving thread, and a client memory limit of HELD_MIB.
 """

@@ -17,8 +17,8 @@ tls:
   servers: require # or `offer`, `accept`
   http: false # also plain HTTP at port 8500
 
-# Further configuration of the agent, by the keys of docs/configuration.md. It is kept in a Secret, so it may have tokens.
-# See "Settings for clients" in docs/kubernetes.md for these two:
+# Further configuration of the agent, by the keys of docs/reference/configuration.md. It is kept in a Secret, so it may have tokens.
+# See "Settings for clients" in docs/guides/kubernetes.md for these two:
 #   unique_service_ids: true   # pods return with the same service ID and a new address
 #   registration_scope: host   # clients such as Nomad deregister services that they do not know
 config: {}

@@ -1,5 +1,5 @@
 'use strict';
-// Envoy as docs/gateways/envoy.md says, but for addresses. Debian has none: ENVOY names the program.
+// Envoy as docs/guides/gateways/envoy.md says, but for addresses. Debian has none: ENVOY names the program.
 
 const { spawn } = require('node:child_process');
 const fs = require('node:fs');
@@ -8,7 +8,7 @@ const { freePorts } = require('./net');
 const { keep } = require('./processes');
 
 const PROGRAM = process.env.ENVOY || process.env.ENVOY_NEW;
-const PAGE = path.join(__dirname, '..', '..', '..', 'docs', 'gateways', 'envoy.md');
+const PAGE = path.join(__dirname, '..', '..', '..', 'docs', 'guides', 'gateways', 'envoy.md');
 
 class Envoy {
   constructor(name) {

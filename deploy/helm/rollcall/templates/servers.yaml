@@ -25,7 +25,7 @@ metadata:
   name: {{ $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 data:
-  # Optional settings, explained in docs/kubernetes.md: "unique_service_ids": true if pods return with the same
+  # Optional settings, explained in docs/guides/kubernetes.md: "unique_service_ids": true if pods return with the same
   # service ID and a new address; "registration_scope": "host" for clients such as Nomad.
   rollcall.json: |
     {{- toPrettyJson $config | nindent 4 }}
