@@ -340,7 +340,7 @@ static bool take_templates(struct api_req *r, const struct decode_array *in, str
             api_reply_error(r, 500, "validation error for templated policy %s: Name %s",
                             known->name,
                             known->needs_name ? "must be lower-case letters, digits, '-' and '_'"
-                                              : "is not one of its variables");
+                                              : "is not a variable of this template");
             return false;
         }
         reg_list_add(&lb, slice_str(known->name));

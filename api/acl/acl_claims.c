@@ -129,7 +129,8 @@ static int take_jwt(const struct decode_memory *m,
     json_object_foreach((json_t *)(uintptr_t)mappings, path, name)
     {
         if (!json_is_string(name)) {
-            return err_set(e, E_INVAL, "ListClaimMappings: \"%.64s\" has no name", path);
+            return err_set(e, E_INVAL, "ListClaimMappings: \"%.64s\" must map to a string",
+                           path);
         }
         fields[i] = (struct filter_field){
             copy(m, slice_str(json_string_value(name))).p, FILTER_STRS,
@@ -164,7 +165,7 @@ static int take_kubernetes(const struct decode_memory *m,
     for (size_t i = 0; claims != NULL && i < 3; i++) {
         struct slice text;
         if (!as_text(now[i] != NULL ? now[i] : json_object_get(claims, old[i]), room, &text)) {
-            return err_set(e, E_INVAL, "the bearer token is not that of a service account");
+            return err_set(e, E_INVAL, "the bearer token is not a service account token");
         }
         out->account[i] = copy(m, text);
     }

@@ -105,14 +105,14 @@ static const char *judge(const struct reg_acl *method,
     int64_t now = now_ns / SECOND_NS;
     int64_t skew = leeway(config, "ClockSkewLeeway", 60 * SECOND_NS) / SECOND_NS;
     if (!is_for_us(method, config, claims)) {
-        return "it is for another audience";
+        return "its audience (aud) does not match BoundAudiences";
     }
     if (issuer != NULL && issuer[0] != '\0' && !has_text(json_object_get(claims, "iss"), issuer)) {
-        return "it is of another issuer";
+        return "its issuer (iss) does not match BoundIssuer";
     }
     if (discovered != NULL && discovered[0] != '\0' &&
         !has_text(json_object_get(claims, "iss"), discovered)) {
-        return "it is not of the issuer at OIDCDiscoveryURL";
+        return "its issuer (iss) does not match OIDCDiscoveryURL";
     }
     if (exp == NULL && nbf == NULL && iat == NULL) {
         return "it has none of the claims exp, nbf and iat";
@@ -321,7 +321,7 @@ static void refuse_bearer(struct api_req *r, int rc, const struct errmsg *e)
         return;
     }
     struct buf *text = api_buf(r);
-    buf_printf(text, "Permission denied: the bearer token is refused: %.400s", e->text);
+    buf_printf(text, "Permission denied: the bearer token was rejected: %.400s", e->text);
     buf_add_char(text, '\0');
     api_reply_denied(r, buf_ok(text) ? text->p : "Permission denied");
 }
@@ -340,7 +340,7 @@ static void login(struct api_req *r)
     }
     reg_read_end(r->reader);
     if (!found || reg_acl_decode(buf_slice(keep), &method) != 0) {
-        api_reply_denied(r, "ACL not found: there is no such auth method");
+        api_reply_denied(r, "ACL not found: the auth method does not exist");
         return;
     }
     json_t *config = acl_method_config(&method);
@@ -368,9 +368,8 @@ static void login(struct api_req *r)
     if (g.n > 0) {
         make_token(r, in, &method, &c, &g);
     } else {
-        api_reply_denied(r,
-                         "Permission denied: no binding rule of this auth method takes the bearer "
-                         "token");
+        api_reply_denied(
+            r, "Permission denied: no binding rule of this auth method matches the bearer token");
     }
     for (int i = 0; i < 5; i++) {
         buf_fini(&g.b[i]);

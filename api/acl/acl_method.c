@@ -70,7 +70,7 @@ static int spell(json_t *config, const json_t *given, struct errmsg *e)
         const struct member *member = find_member(name);
         json_t *spelt = member == NULL ? value : json_object_get(config, member->name);
         if (spelt != NULL && !json_equal(spelt, value)) {
-            return err_set(e, E_INVAL, "Invalid Auth Method: Config has %s twice", member->name);
+            return err_set(e, E_INVAL, "Invalid Auth Method: Config sets %s twice", member->name);
         }
         if (spelt == NULL && json_object_set(config, member->name, value) != 0) {
             return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -178,7 +178,7 @@ static int check_members(const json_t *config, struct errmsg *e)
     {
         const struct member *member = find_member(name);
         if (member == NULL) {
-            return err_set(e, E_INVAL, "Config has no \"%.64s\"", name);
+            return err_set(e, E_INVAL, "Config has an unknown field \"%.64s\"", name);
         }
         if (json_typeof(value) != member->type && !json_is_null(value)) {
             return err_set(e, E_INVAL, "Config: %s must be %s", member->name, member->noun);
@@ -234,8 +234,8 @@ static int check_names(const struct decode_memory *memory,
     int rc = acl_claims_take(memory, m, config, NULL, &c, e);
     if (rc == 0 && acl_claims_name(&c, m, true, &unused) != 0) {
         rc = err_set(e, E_INVAL,
-                     "TokenNameFormat is longer than %d bytes, or has a ${...} that this auth "
-                     "method does not know",
+                     "TokenNameFormat is longer than %d bytes, or uses a ${...} variable that this "
+                     "auth method does not define",
                      REG_NAME_MAX);
     }
     buf_fini(&unused);
@@ -313,8 +313,9 @@ int acl_binding_check(struct api_req *r, const struct reg_acl *b, struct errmsg 
     }
     if (rc == 0 && (acl_claims_fill(&c, b->bind_name, true, name) != 0 ||
                     acl_claims_fill(&c, acl_binding_variable(&m, b), true, unused) != 0)) {
-        return err_set(e, E_INVAL,
-                       "invalid BindName: it has a ${...} that this auth method does not know");
+        return err_set(
+            e, E_INVAL,
+            "invalid BindName: it uses a ${...} variable that this auth method does not define");
     }
     if (rc == 0 && (slice_is(b->type, "service") || slice_is(b->type, "node")) &&
         !acl_identity_name_ok(buf_slice(name))) {

@@ -26,7 +26,9 @@ void acl_make_token(struct api_req *r,
     a->created_ns = clock_wall_ns();
     secret = secret.len > 0 ? secret : acl_new_id(r);
     if (!api_hash_secret(r, secret, hash)) {
-        api_reply_error(r, 500, "The ACL system is not ready yet, try again");
+        api_reply_error(r, 500,
+                        "The ACL system is not ready: the cluster has not elected a leader, or the "
+                        "leader has not initialized ACLs yet; try again");
         return;
     }
     a->secret = slice_of((const char *)hash, REG_ACL_HASH);
@@ -57,8 +59,8 @@ static bool take_expiry(struct api_req *r, const struct acl_body *b, int64_t *ex
     *expires_ns = 0;
     if (b->expiration.len > 0 && date_parse(b->expiration, expires_ns) != 0) {
         api_reply_error(r, 400,
-                        "Token decoding failed: ExpirationTime \"%.*s\" is no time such as "
-                        "2025-01-31T12:00:00Z",
+                        "Token decoding failed: ExpirationTime \"%.*s\" is not a valid time; use "
+                        "the form 2025-01-31T12:00:00Z",
                         b->expiration.len > 64 ? 64 : (int)b->expiration.len, b->expiration.p);
         return false;
     }

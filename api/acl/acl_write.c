@@ -48,7 +48,7 @@ static void reply_object(struct api_req *r, const struct written *w)
     if (found) {
         api_reply_json(r, buf_slice(b));
     } else {
-        api_reply_error(r, 500, "It was deleted at the same moment");
+        api_reply_error(r, 500, "The ACL object was written, but a concurrent request deleted it");
     }
 }
 

@@ -64,7 +64,7 @@ static char *name_of(const struct jwks_source *s)
     buf_add_str(&b, s->ca);
     buf_add_char(&b, '\0');
     if (!buf_ok(&b)) {
-        log_fatal("acl", "Out of memory for the name of a key set");
+        log_fatal("acl", "Out of memory for the name of a JWKS source");
     }
     return b.p;
 }
@@ -114,11 +114,11 @@ int jwks_add(const struct jwks_source *s, struct jwt_keys *keys, struct errmsg *
     int rc;
     if (k != NULL && k->set != NULL) {
         rc = jwt_keys_add_set(keys, slice_str(k->set), &why);
-        rc = rc == 0 ? 0 : err_set(e, rc, "the issuer's keys: %.300s", why.text);
+        rc = rc == 0 ? 0 : err_set(e, rc, "invalid signing keys from the issuer: %.300s", why.text);
     } else if (k == NULL || k->under_way) {
-        rc = err_set(e, E_BUSY, "the issuer's keys are being fetched: try again");
+        rc = err_set(e, E_BUSY, "the issuer's signing keys are being fetched; try again");
     } else {
-        rc = err_set(e, E_NOTFOUND, "the issuer's keys cannot be fetched: %.300s", k->why.text);
+        rc = err_set(e, E_NOTFOUND, "cannot fetch the issuer's signing keys: %.300s", k->why.text);
     }
     (void)pthread_mutex_unlock(&all.lock);
     return rc;
@@ -143,7 +143,7 @@ static int authorities(const char *pem, char path[64], struct errmsg *e)
     int fd = memfd_create("authorities", MFD_CLOEXEC);
     size_t n = strlen(pem);
     if (fd < 0 || write(fd, pem, n) != (ssize_t)n) {
-        err_set(e, E_IO, "no memory for the authorities");
+        err_set(e, E_IO, "out of memory for the CA certificates");
     }
     (void)snprintf(path, 64, "/proc/self/fd/%d", fd); /* it fits */
     return fd;
@@ -219,10 +219,10 @@ static int find_set(const struct jwks_source *s, struct buf *url, struct errmsg 
     json_t *root =
         rc == 0 ? json_loadb(document.p == NULL ? "" : document.p, document.len, 0, NULL) : NULL;
     if (rc == 0 && strcmp(text_of(root, "issuer"), s->url) != 0) {
-        rc = err_set(e, E_INVAL, "its document names the issuer \"%.100s\"",
+        rc = err_set(e, E_INVAL, "the OIDC discovery document names a different issuer, \"%.100s\"",
                      text_of(root, "issuer"));
     } else if (rc == 0 && !is_http(text_of(root, "jwks_uri"))) {
-        rc = err_set(e, E_INVAL, "its document has no jwks_uri");
+        rc = err_set(e, E_INVAL, "the OIDC discovery document has no jwks_uri");
     }
     buf_add_str(url, text_of(root, "jwks_uri"));
     json_decref(root);
@@ -261,7 +261,7 @@ int jwks_fetch(const struct jwks_source *s, struct errmsg *e)
     }
     (void)pthread_mutex_unlock(&all.lock);
     if (!mine) {
-        return err_set(e, E_BUSY, "the issuer's keys are being fetched: try again");
+        return err_set(e, E_BUSY, "the issuer's signing keys are being fetched; try again");
     }
     int rc = fetch(s, &set, e);
     (void)pthread_mutex_lock(&all.lock);
@@ -276,8 +276,7 @@ int jwks_fetch(const struct jwks_source *s, struct errmsg *e)
     }
     (void)pthread_mutex_unlock(&all.lock);
     if (rc != 0) {
-        log_warn("acl",
-                 "The keys of an auth method's issuer cannot be fetched: url=\"%s\" error=\"%s\"",
+        log_warn("acl", "Cannot fetch the signing keys for an auth method: url=\"%s\" error=\"%s\"",
                  s->url, e->text);
     }
     buf_fini(&set);

@@ -69,9 +69,8 @@ int jwt_keys_add_pem(struct jwt_keys *k, struct slice pem, struct errmsg *e)
         X509_free(x);
     }
     BIO_free(in);
-    return pkey != NULL
-               ? add(k, pkey, NULL, e)
-               : err_set(e, E_INVAL, "a key is neither a public key nor a certificate in PEM");
+    return pkey != NULL ? add(k, pkey, NULL, e)
+                        : err_set(e, E_INVAL, "a key is not a PEM public key or certificate");
 }
 
 /* Base64 for URLs, without padding, to @out. False: it is none. */
@@ -185,7 +184,9 @@ int jwt_keys_add_set(struct jwt_keys *k, struct slice json, struct errmsg *e)
     json_error_t fault;
     json_t *root = json_loadb(json.p, json.len, 0, &fault);
     const json_t *keys = json_object_get(root, "keys");
-    int rc = json_is_array(keys) ? 0 : err_set(e, E_INVAL, "it is no JSON with a list of \"keys\"");
+    int rc = json_is_array(keys)
+                 ? 0
+                 : err_set(e, E_INVAL, "the document is not a JSON object with a \"keys\" array");
     for (size_t i = 0; rc == 0 && i < json_array_size(keys); i++) {
         const json_t *jwk = json_array_get(keys, i);
         const char *type = json_string_value(json_object_get(jwk, "kty"));
@@ -336,7 +337,7 @@ int jwt_verify(const struct jwt_keys *keys,
     const char *last = token.len == 0 ? NULL : memrchr(token.p, '.', token.len);
     *claims = NULL;
     if (token.len > JWT_MAX || first == NULL || first == last) {
-        return err_set(e, E_INVAL, "the bearer token is no JSON Web Token");
+        return err_set(e, E_INVAL, "the bearer token is not a valid JSON Web Token");
     }
     struct slice text = slice_of(token.p, (size_t)(last - token.p));
     struct buf sig = BUF_INIT;
@@ -347,14 +348,14 @@ int jwt_verify(const struct jwt_keys *keys,
     const struct algorithm *a = good ? algorithm_of(header, allowed) : NULL;
     int rc = 0;
     if (!good) {
-        rc = err_set(e, E_INVAL, "the bearer token is no JSON Web Token");
+        rc = err_set(e, E_INVAL, "the bearer token is not a valid JSON Web Token");
     } else if (a == NULL) {
-        rc = err_set(e, E_DENIED, "the algorithm of its signature is not among JWTSupportedAlgs");
+        rc = err_set(e, E_DENIED, "its signature algorithm is not in JWTSupportedAlgs");
     } else if (json_object_get(header, "crit") != NULL) { /* RFC 7515 4.1.11 */
-        rc = err_set(e, E_INVAL, "it has extensions that must be understood, and none is");
+        rc = err_set(e, E_INVAL, "it has a \"crit\" header, which is not supported");
     } else if (!signed_by_any(keys, a, json_string_value(json_object_get(header, "kid")), text,
                               buf_slice(&sig))) {
-        rc = err_set(e, E_DENIED, "no known signing key signed it");
+        rc = err_set(e, E_DENIED, "its signature does not match any known signing key");
     }
     json_decref(header);
     buf_fini(&sig);

@@ -53,7 +53,7 @@ void agent_join(struct api_req *r)
     } else if (is_wan || r->server->cluster == NULL) {
         reply_failed(r, host,
                      is_wan ? "joining other datacenters is not supported"
-                            : "this server takes part in no cluster");
+                            : "this server is not running in cluster mode");
     } else {
         const struct reg_cluster_req q = {.op = REG_CLUSTER_JOIN, .target = r->tail};
         api_cluster(r, &q, on_joined);
@@ -110,7 +110,7 @@ static void on_reloaded(struct api_req *r, void *arg)
         api_reply_empty(r);
     } else {
         struct buf *b = api_buf(r);
-        buf_printf(b, "These changes wait for a restart: %s\n", w->said.text);
+        buf_printf(b, "These changes require a restart: %s\n", w->said.text);
         api_reply(r, 200, "text/plain; charset=utf-8", buf_slice(b));
     }
 }

@@ -153,8 +153,8 @@ static void on_deleted(struct api_req *r, int status, const struct reg_result *r
     if (status != 0 || result->status != 0 || result->ok) {
         if (status == 0 && !result->changed && d->sent == 0 && is_kept(r, c)) {
             log_info("agent",
-                     "Left in the catalog, as its agent looks after it: node=%.*s service=%.*s "
-                     "check=%.*s",
+                     "Ignored a catalog deregistration of an entry that its agent owns: node=%.*s "
+                     "service=%.*s check=%.*s",
                      ARGS(c->node), ARGS(c->service_id), ARGS(c->check_id));
         }
         handler_on_true(r, status, result);

@@ -319,9 +319,9 @@ bool owned_ambiguous(struct api_req *r, struct slice asked, struct slice host, s
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     if (several) {
-        api_reply_error(r, 409,
-                        "Several hosts have a service with the ID \"%.*s\". Say which one: %.*s",
-                        (int)asked.len, asked.p, (int)text->len, text->p);
+        api_reply_error(
+            r, 409, "Several hosts have a service with the ID \"%.*s\". Use one of these IDs: %.*s",
+            (int)asked.len, asked.p, (int)text->len, text->p);
     }
     return several;
 }
@@ -348,7 +348,7 @@ bool owned_ids_of_client(struct api_req *r, struct slice *ids)
     }
     *ids = buf_slice(b);
     if (more) {
-        api_reply_error(r, 400, "More than %d services have your address: name them by their IDs",
+        api_reply_error(r, 400, "More than %d services have your address: specify each by its ID",
                         IDS_MAX);
     }
     return !more;

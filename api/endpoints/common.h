@@ -47,7 +47,7 @@ bool handler_deletes_more(struct api_req *r,
 
 /* Can all servers read the record of @s? Not one with named ports while some are of a version
  * without them. */
-#define HANDLER_PORTS_UNKNOWN "Ports need all servers of the cluster to be updated first"
+#define HANDLER_PORTS_UNKNOWN "Ports cannot be used until all servers are upgraded"
 bool handler_ports_known(const struct api_req *r, const struct reg_service *s);
 /* Propose the registration or deregistration; @done as for api_propose(). */
 void handler_register(struct api_req *r,

@@ -122,7 +122,7 @@ void event_fire(struct api_req *r)
     if (r->body.len > PAYLOAD_MAX) {
         api_reply_error(r, 413,
                         "Event payload too large, received %zu bytes, max size: %d bytes. Store "
-                        "the data under a key, and send that",
+                        "the data in the KV store, and send the key name",
                         r->body.len, PAYLOAD_MAX);
         return;
     }

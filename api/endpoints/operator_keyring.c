@@ -130,7 +130,7 @@ static void ask(struct api_req *r, enum reg_keyring_op op, struct slice key, boo
     if (r->server->cluster != NULL) {
         api_cluster(r, &q, on_keys);
     } else {
-        refuse_keyring(r, 1, 1, r->server->node, "there is no cluster");
+        refuse_keyring(r, 1, 1, r->server->node, "this server is not running in cluster mode");
     }
 }
 

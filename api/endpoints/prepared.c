@@ -438,7 +438,7 @@ static bool take_token(struct api_req *r, struct reg_prepared *q)
     } else if (r->acl == NULL) {
         q->token = SLICE_LIT("unknown"); /* there are no tokens; it shows as hidden */
     } else {
-        api_reply_denied(r, "ACL not found: the Token of the query");
+        api_reply_denied(r, "ACL not found: the query's Token does not exist");
         return false;
     }
     return true;

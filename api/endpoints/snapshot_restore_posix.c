@@ -140,7 +140,7 @@ static int restoring_propose(struct restoring *w,
     reg_command_restore(&cmd, type, c);
     int rc = buf_ok(&cmd) ? propose_once(w, &cmd, &result) : E_NOMEM;
     while (may_repeat(w, rc) && clock_mono_ms() < until_ms) {
-        log_warn("agent", "A piece of a snapshot is sent again: piece=%llu error=%s",
+        log_warn("agent", "Resending a snapshot chunk: chunk=%llu error=%s",
                  (unsigned long long)w->pieces, err_text(rc));
         pause_ms(PAUSE_MS * 10);
         rc = propose_once(w, &cmd, &result);
@@ -152,8 +152,8 @@ static int restoring_propose(struct restoring *w,
     buf_fini(&cmd);
     if (rc == E_UNKNOWN && type == REG_CMD_RESTORE_END) {
         return err_set(&w->e, rc,
-                       "failed to restore the snapshot: %s. All of it had arrived, so it may be in "
-                       "place yet: look, or restore it again",
+                       "failed to restore the snapshot: %s. The whole snapshot was received, so "
+                       "the restore may still take effect: check the data, or restore it again",
                        err_text(rc));
     }
     if (rc != 0 || result.status != 0) {
@@ -179,8 +179,8 @@ static int await_checkpoint(struct restoring *w)
         }
         if (clock_mono_ms() >= until_ms) {
             return err_set(&w->e, E_FULL,
-                           "failed to restore the snapshot: the log has grown to %llu MB, and no "
-                           "checkpoint comes to an end; nothing was changed",
+                           "failed to restore the snapshot: the Raft log has grown to %llu MB and "
+                           "no checkpoint has completed; nothing was changed",
                            (unsigned long long)(p->backlog(p) >> 20));
         }
         pause_ms(PAUSE_MS);
@@ -193,10 +193,9 @@ static int check_disk(struct restoring *w)
 {
     return reg_spool_room(w->fd) > DISK_MIN
                ? 0
-               : err_set(
-                     &w->e, E_NOSPACE,
-                     "failed to restore the snapshot: the disk of the data directory has become "
-                     "full; nothing was changed");
+               : err_set(&w->e, E_NOSPACE,
+                         "failed to restore the snapshot: the disk of the data directory is full; "
+                         "nothing was changed");
 }
 
 static int propose_piece(struct restoring *w)
@@ -302,8 +301,8 @@ static void tell_progress(struct restoring *w, const struct archive_reader *r)
     metrics_gauge_set(w->gauge,
                       w->proposing ? CHECKING + (1 - CHECKING) * share : CHECKING * share);
     progress_log(&w->progress, "agent",
-                 w->proposing ? "Restoring a snapshot" : "Checking a snapshot to restore", done,
-                 size);
+                 w->proposing ? "Restoring a snapshot" : "Verifying a snapshot before the restore",
+                 done, size);
 }
 
 /* What was proposed is not needed again. Where holes are not supported it stays. */
@@ -351,13 +350,13 @@ static int check_fits(struct restoring *w)
 {
     if (w->past_from != 0 && reg_rules(w->server->store) < REG_RULES_STORY) {
         return err_set(&w->e, E_UNSUPPORTED,
-                       "the snapshot holds history, which not all servers know yet: upgrade them "
-                       "first, or restore one that was saved without -history");
+                       "the snapshot contains history, which some servers do not support: upgrade "
+                       "all servers first, or restore a snapshot that was saved without -history");
     }
     if (w->bytes - w->past > reg_restore_max(w->server->state_max)) {
         return err_set(&w->e, E_TOOBIG,
-                       "the snapshot holds a larger state than limits.state_max_size allows: "
-                       "raise it on each server");
+                       "the state in the snapshot exceeds limits.state_max_size: raise the limit "
+                       "on each server");
     }
     return reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
 }
@@ -470,8 +469,7 @@ static void restore(void *arg)
     w->gauge = metrics_declare(&(struct metric_spec){
         .kind = METRIC_GAUGE,
         .name = "rollcall.snapshot.restored_share",
-        .help =
-            "How much of the last snapshot that was given to this server is restored, 0 to 1."});
+        .help = "Progress of the last snapshot restore sent to this server, from 0 to 1."});
     int rc = w->undoes == 0 ? 0 : undo_copy_open(w->server, w->undoes, &w->fd, &w->e);
     if (rc == 0) {
         rc = examine_archive(w);
@@ -489,7 +487,7 @@ static void restore(void *arg)
     if (rc == 0) {
         metrics_gauge_set(w->gauge, 1);
     } else {
-        log_warn("agent", "A snapshot was not restored: error=%s", w->e.text);
+        log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
     }
     if (w->fd >= 0 && w->undoes != 0) {
         (void)close(w->fd); /* only read */

@@ -72,7 +72,8 @@ static bool saving_offer(struct saving *w)
     ssize_t n =
         pread(w->fd, w->piece, left < PIECE_SIZE ? (size_t)left : PIECE_SIZE, (off_t)w->sent);
     if (n <= 0) {
-        w->status = err_set(&w->e, E_IO, "cannot read what was written: %s", strerror(errno));
+        w->status =
+            err_set(&w->e, E_IO, "cannot read the temporary snapshot file: %s", strerror(errno));
         return false;
     }
     w->sent += (uint64_t)n;
@@ -97,10 +98,9 @@ static int check_room(struct saving *w)
     w->looked = w->written;
     return reg_spool_room(w->fd) > LOOK_EACH
                ? 0
-               : err_set(
-                     &w->e, E_NOSPACE,
-                     "the disk of the data directory is nearly full: delete something there, or "
-                     "save from another server with -stale");
+               : err_set(&w->e, E_NOSPACE,
+                         "the disk of the data directory is nearly full: free some space, or save "
+                         "from another server with -stale");
 }
 
 static int write_to_file(void *arg, struct slice s)
@@ -223,10 +223,10 @@ static void on_over(struct reg_reply *reply)
     (void)pthread_join(w->thread, NULL); /* it exists */
     bool gone = w->gone;
     if (gone) {
-        log_info("agent", "Whoever saved a snapshot has hung up: sent_mb=%llu",
+        log_info("agent", "The client disconnected during a snapshot save: sent_mb=%llu",
                  (unsigned long long)(w->sent >> 20));
     } else if (w->status != 0) {
-        log_warn("agent", "A snapshot was not saved: error=%s", w->e.text);
+        log_warn("agent", "Snapshot save failed: error=%s", w->e.text);
         api_stream_abort(r);
         gone = true;
     }

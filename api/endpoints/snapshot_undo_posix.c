@@ -177,8 +177,7 @@ int undo_copy_open(const struct api_server *server, int64_t number, int *fd, str
     if (errno == ENOENT) {
         return err_set(e, E_NOTFOUND,
                        "server %s has no undo copy %" PRId64
-                       "; it keeps those of its last %d "
-                       "restores in \"%s\"",
+                       "; it keeps the copies of its last %d restores in \"%s\"",
                        server->node, number, UNDO_COPIES_KEPT, directory);
     }
     return err_set(e, err_from_errno(errno), "cannot open \"%s\": %s", copy.path, strerror(errno));

@@ -70,5 +70,5 @@ void mesh_disabled(struct api_req *r)
     api_reply_error(r, 500, "%s",
                     r->server->authority.arg == NULL
                         ? "Connect must be enabled in order to use this endpoint"
-                        : "There is no service mesh here: only the roots of its authority");
+                        : "Rollcall has no service mesh; only the CA roots endpoint is available");
 }

@@ -207,10 +207,10 @@ static struct refusal report_command(struct api_req *r,
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     if (!good) {
-        return (struct refusal){404, "No routes wait at a gateway of this name"};
+        return (struct refusal){404, "No gateway with this name has a held change"};
     }
     if (!known && living >= GATEWAYS_MAX) {
-        return (struct refusal){507, "There are reports of 1024 gateways already"};
+        return (struct refusal){507, "The limit of 1024 reporting gateways has been reached"};
     }
     ops[0] = (struct reg_txn_op){
         .kind = REG_TXN_KV,
@@ -225,7 +225,7 @@ static struct refusal report_command(struct api_req *r,
 static void on_stored(struct api_req *r, int status, const struct reg_result *result)
 {
     if (status == 0 && result->status == 0 && !result->ok) {
-        api_reply_error(r, 409, "Somebody else changed the reports: try again");
+        api_reply_error(r, 409, "A concurrent request changed the gateway reports; try again");
     } else {
         handler_on_true(r, status, result);
     }

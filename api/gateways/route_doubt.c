@@ -139,7 +139,7 @@ const char *route_doubt_refuses(const struct reg_route *route)
         take_sequence(&d, &all);
     }
     return d.most > ROUTE_DOUBT_MAX
-               ? "this gateway could take too long: more than 4 repeats or alternatives can share "
-                 "a run of one character"
+               ? "the regular expression could backtrack excessively in this gateway: more than 4 "
+                 "repetitions or alternatives can match the same run of characters"
                : NULL;
 }

@@ -20,7 +20,7 @@ static void near_add_hosts(struct buf *b, const struct reg_route *route)
 {
     struct rd it = reg_list_iter(route->hosts);
     struct slice host;
-    const char *before = "it is only for ";
+    const char *before = "the route matches only the hosts ";
     while (reg_list_next(&it, &host)) {
         buf_add_str(b, before);
         buf_add_slice(b, host);
@@ -35,9 +35,9 @@ static void near_tell(const struct reg_route *route,
                       struct buf *out)
 {
     if (route->disabled) {
-        buf_add_str(out, "it is switched off");
+        buf_add_str(out, "the route is disabled");
     } else if (!near_takes_method(route, method)) {
-        buf_add_str(out, "it takes only ");
+        buf_add_str(out, "the route matches only the methods ");
         const char *before = "";
         for (unsigned i = 0; i < ROUTE_VERBS; i++) {
             if ((route->methods & 1U << i) != 0) {

@@ -57,10 +57,10 @@ static const char *parse(struct api_req *r, struct route_query *q)
         q->host = plain_host(r, v);
     }
     if (!normal_path(r, q)) {
-        return "Invalid value for ?path: leads above \"/\"";
+        return "Invalid value for ?path: \"..\" segments lead above \"/\"";
     }
     if (api_param(r, "method", &v) && (q->method = reg_route_method(v)) == 0) {
-        return "Invalid value for ?method: not a method that routes have";
+        return "Invalid value for ?method: not an HTTP method that routes support";
     }
     if (api_param(r, "auth", &v)) {
         for (int i = 0; i < 3; i++) {

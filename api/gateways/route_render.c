@@ -340,12 +340,12 @@ const char *route_render_objection(const struct api_req *r,
 {
     const struct route_format *f = format_of(format);
     const char *refusal = f == NULL || f->refuses == NULL ? NULL : f->refuses(route);
-    return route->disabled   ? "it is switched off: enabled=false"
+    return route->disabled   ? "the route is disabled: enabled=false"
            : refusal != NULL ? refusal
            : f != NULL && is_denied(r, f, route)
-               ? "it asks for authentication, and the gateway is not told how: it answers 403. "
-                 "Render "
-                 "with auth_by=NAME, or unprotected=serve where something in front authenticates"
+               ? "the route requires authentication, but none is configured for the gateway, so it "
+                 "returns 403. Render with auth_by=NAME, or with unprotected=serve if a proxy in "
+                 "front of the gateway authenticates requests"
                : NULL;
 }
 
@@ -516,8 +516,8 @@ const char *route_render_fault(struct api_req *r)
     }
     if ((api_param(r, "listen", &v) && !plain_line(v)) ||
         (api_param(r, "auth_by", &v) && !plain_line(v))) {
-        return "Invalid value for ?listen or ?auth_by: quotes, '\\', '#' and line ends cannot be "
-               "used";
+        return "Invalid value for ?listen or ?auth_by: quotes, '\\', '#' and line breaks are not "
+               "allowed";
     }
     struct errmsg e;
     if (api_param(r, "ca_file", &v) && route_check_name(v, "ca_file", PATH_MAX, &e) != 0) {
@@ -534,8 +534,8 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
     if (f == NULL) {
         res->status = 404;
         res->error =
-            "Unknown format: there are apisix-json, apisix-yaml, caddy, envoy, haproxy, "
-            "kong, kong-expressions, nginx, openapi, prometheus-sd and traefik";
+            "Unknown format: use one of apisix-json, apisix-yaml, caddy, envoy, haproxy, kong, "
+            "kong-expressions, nginx, openapi, prometheus-sd and traefik";
     } else if (fault != NULL) {
         res->status = 400;
         res->error = fault;

@@ -85,7 +85,8 @@ static int read_service(struct api_req *r,
             .source = ROUTE_KV,
             .rules = reg_rules(r->server->store)};
         if (about.id.len == 0 || n >= ROUTES_PER_SERVICE_MAX) {
-            return err_set(e, E_INVAL, "routes must be objects with an ID, at most %d of a service",
+            return err_set(e, E_INVAL,
+                           "routes must be objects with an ID, at most %d for each service",
                            (int)ROUTES_PER_SERVICE_MAX);
         }
         (void)route_text(route.raw, &about, &sink); /* it is one */
@@ -123,7 +124,7 @@ int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e)
     }
     for (unsigned i = 1; rc == 0 && i < in.n; i++) {
         if (slice_eq(out->services[i - 1].name, out->services[i].name)) {
-            rc = err_set(e, E_INVAL, "a service is there twice");
+            rc = err_set(e, E_INVAL, "a service is listed twice");
         }
     }
     return rc;

@@ -352,7 +352,7 @@ static void put_listener(struct json *j, struct slice listen)
 const char *route_caddy_refuses(const struct reg_route *route)
 {
     return memmem(route->path.p, route->path.len, "//", 2) != NULL
-               ? "Caddy takes // in a request for /, so it would never find this path"
+               ? "Caddy merges // in a request path into /, so this path can never match"
                : NULL;
 }
 

@@ -33,7 +33,8 @@ const char *route_kong_refuses(const struct reg_route *r)
 {
     const bool twice = r->match != ROUTE_REGEX && r->path.len > 0 &&
                        memmem(r->path.p, r->path.len, "//", 2) != NULL;
-    return twice ? "Kong makes one \"/\" of several, so no request has this path there" : NULL;
+    return twice ? "Kong merges repeated slashes in a request path, so this path can never match"
+                 : NULL;
 }
 
 /* With router_flavor=traditional expressions are those of PCRE. */

@@ -84,7 +84,7 @@ static void put_operation(struct rendering *g, struct json *j, unsigned i, unsig
     json_obj(j);
     json_key(j, "default");
     json_obj(j);
-    json_put_cstr(j, "description", "What the service answers");
+    json_put_cstr(j, "description", "The service's response");
     json_obj_end(j);
     json_obj_end(j);
     json_obj_end(j);

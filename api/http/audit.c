@@ -188,7 +188,7 @@ static bool look_up(struct audit *a)
     bool stop = a->stop;
     pthread_mutex_unlock(&a->lock);
     if (lost > a->told) {
-        log_error("audit", "Lines of the audit trail were lost: lines=%llu",
+        log_error("audit", "Audit log records were dropped: lines=%llu",
                   (unsigned long long)(lost - a->told));
         a->told = lost;
     }
@@ -210,10 +210,11 @@ static void write_file(struct audit *a)
         }
         if (rc != E_AGAIN && !failing) {
             failing = true;
-            log_error("audit", "Cannot write the audit trail, trying again: error=\"%s\"", e.text);
+            log_error("audit", "Cannot write the audit log, retrying: error=\"%s\"", e.text);
         }
         if (stop && lines.len >= left) {
-            log_error("audit", "The audit trail ends before its last lines: bytes=%zu", lines.len);
+            log_error("audit", "Stopped before the last audit log records were written: bytes=%zu",
+                      lines.len);
             return;
         }
         left = lines.len;
@@ -221,7 +222,7 @@ static void write_file(struct audit *a)
         audit_file_wait(&a->file, rc);
     }
     if (failing) {
-        log_info("audit", "The audit trail is written again");
+        log_info("audit", "Writing the audit log succeeded again");
     }
 }
 
@@ -280,9 +281,8 @@ static unsigned declare(const char *name, const char *help)
 int audit_open(struct audit **out, const struct audit_options *o, struct errmsg *e)
 {
     unsigned lost =
-        declare("rollcall.audit.lost", "Lines of the audit trail that found no room to wait.");
-    unsigned failed =
-        declare("rollcall.audit.failed", "Attempts to write to the audit trail that failed.");
+        declare("rollcall.audit.lost", "Audit log records dropped because the queue was full.");
+    unsigned failed = declare("rollcall.audit.failed", "Failed writes to the audit log.");
     *out = NULL;
     if (o == NULL) {
         return 0;

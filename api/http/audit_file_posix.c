@@ -49,7 +49,7 @@ int audit_file_open(struct audit_file *f, int64_t now_ns, struct errmsg *e)
 void audit_file_close(struct audit_file *f)
 {
     if (f->fd >= 0 && close(f->fd) != 0) { /* NFS reports failed writes here */
-        log_error("audit", "Audit records may be lost, as closing the file failed: error=\"%s\"",
+        log_error("audit", "Closing the audit log failed, so records may be lost: error=\"%s\"",
                   strerror(errno));
     }
     f->fd = -1;
@@ -96,7 +96,7 @@ static void rotate(struct audit_file *f, int64_t now_ns)
         remove_old(f->o);
     } else if (!f->stays) {
         f->stays = true;
-        log_warn("audit", "The audit trail cannot be renamed, and grows: error=\"%s\"",
+        log_warn("audit", "Cannot rotate the audit log, so the file keeps growing: error=\"%s\"",
                  strerror(errno));
     }
 }

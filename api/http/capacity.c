@@ -82,8 +82,8 @@ static const char *full_refusal(const struct capacity *capacity, const struct gr
     const bool rewrites = last->disks_full && growth->sets_keys && growth->added == growth->freed;
     if (growth->added > freed || rewrites) {
         return exceeds_state_max(last)
-                   ? "The state is as large as limits.state_max_size allows: delete something"
-                   : "The disk is nearly full: delete something, or make it larger";
+                   ? "The state has reached limits.state_max_size: delete data or raise the limit"
+                   : "The disk is nearly full: delete data or enlarge the disk";
     }
     if (growth->added + growth->locks > freed && used + growth->locks > reserve) {
         return exceeds_state_max(last)
@@ -102,7 +102,8 @@ const char *capacity_admit(struct capacity *capacity, const struct growth *growt
         return refusal;
     }
     if (capacity->last.live_full && growth->live > 0) {
-        return "There are as many checks and sessions as limits.state_max_live allows: delete some";
+        return "The number of checks and sessions has reached limits.state_max_live: delete some "
+               "or raise the limit";
     }
     capacity->admitted += growth->locks;
     return NULL;

@@ -39,8 +39,8 @@ static void warn(const struct trace *t)
     if (t->sentence != NULL) {
         add_shown(&pairs, t->key, t->id);
     }
-    log_warn("agent", "Registered with values that do not work as given:%.*s warning=%s",
-             (int)pairs.len, pairs.len == 0 ? "" : pairs.p, t->warning);
+    log_warn("agent", "Accepted a registration with warnings:%.*s warning=%s", (int)pairs.len,
+             pairs.len == 0 ? "" : pairs.p, t->warning);
     buf_fini(&pairs);
 }
 
@@ -69,7 +69,7 @@ void change_log_write(const struct api_req *r, uint64_t index)
             add_shown(&pairs, ids[i].key, id);
         }
     }
-    log_info("agent", "%s:%.*s", t->sentence != NULL ? t->sentence : "Changed by a request",
+    log_info("agent", "%s:%.*s", t->sentence != NULL ? t->sentence : "Applied a write request",
              (int)pairs.len, pairs.len == 0 ? "" : pairs.p);
     buf_fini(&pairs);
 }

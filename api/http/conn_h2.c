@@ -421,7 +421,7 @@ void h2_receive(struct h2 *h, struct slice in)
     ssize_t n = nghttp2_session_mem_recv(h->session, (const uint8_t *)in.p, in.len);
     h->inside = false;
     if (n < 0) {
-        log_debug("agent.http", "HTTP/2 connection ended: error=\"%s\"", nghttp2_strerror((int)n));
+        log_debug("agent.http", "HTTP/2 connection closed: error=\"%s\"", nghttp2_strerror((int)n));
         conn_close(c);
         return;
     }

@@ -19,7 +19,7 @@ int conn_unseal(struct conn *c, struct slice in, struct slice *plain)
     }
     *plain = slice_of(a->plain, got);
     if (n != E_AGAIN && n != E_EOF) {
-        log_debug("agent.https", "TLS session ended: error=\"%s\"", e.text);
+        log_debug("agent.https", "TLS session closed: error=\"%s\"", e.text);
     }
     return n == E_AGAIN ? 0 : n;
 }

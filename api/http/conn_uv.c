@@ -47,7 +47,7 @@ static const unsigned moves[] = {
 
 static void conn_move(struct conn *c, enum conn_state to)
 {
-    log_trace("agent.http", "Connection moved: from=%s to=%s", state_names[c->state],
+    log_trace("agent.http", "Connection state changed: from=%s to=%s", state_names[c->state],
               state_names[to]);
     assert((moves[c->state] & 1u << to) != 0);
     if (c->counted != NULL && (to == CONN_PARKED || c->state == CONN_PARKED)) {

@@ -312,7 +312,8 @@ static bool refused_foreign(struct request *r)
         return false;
     }
     request_finish(
-        r, request_answer_text(403, "A page of another site may not change anything here"), false);
+        r, request_answer_text(403, "Cross-site write requests from browsers are not allowed"),
+        false);
     return true;
 }
 

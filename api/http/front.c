@@ -81,6 +81,12 @@ bool front_answered(struct request *r)
                          "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in "
                          "the agent configuration and restart."),
             false);
+    } else if (ui == NULL && (slice_is(path, "/ui") || slice_starts(path, SLICE_LIT("/ui/")))) {
+        request_finish(r,
+                       answer_plain(404,
+                                    "The web console is disabled. To enable it, set "
+                                    "ui_config.enabled to true and restart the server.\n"),
+                       false);
     } else if (slice_is(path, "/")) {
         front_redirect(r, 301, slice_str(ui));
     } else if (ui != NULL && slice_eq(path, slice_of(ui, strlen(ui) - 1))) {

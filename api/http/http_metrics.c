@@ -41,7 +41,8 @@ static unsigned declare_endpoint(const struct api_endpoint *endpoint, const char
     return metrics_declare(&(struct metric_spec){
         .kind = METRIC_SUMMARY,
         .name = "consul.api.http",
-        .help = "Milliseconds to answer HTTP requests, waiting for a change included.",
+        .help =
+            "Duration of HTTP requests in milliseconds, including the wait of blocking queries.",
         .labels = {{"method", method}, {"path", path}},
     });
 }
@@ -66,21 +67,21 @@ struct measure *measure_new(const struct api_endpoint *endpoints, unsigned n)
     }
     m->commands[REG_CMD_REGISTER] =
         declare(METRIC_SUMMARY, "consul.catalog.register",
-                "Milliseconds from proposing a registration to its being applied.");
+                "Time from proposing a registration until it is applied, in milliseconds.");
     m->commands[REG_CMD_DEREGISTER] =
         declare(METRIC_SUMMARY, "consul.catalog.deregister",
-                "Milliseconds from proposing a deregistration to its being applied.");
+                "Time from proposing a deregistration until it is applied, in milliseconds.");
     m->commands[REG_CMD_KV] =
         declare(METRIC_SUMMARY, "consul.kvs.apply",
-                "Milliseconds from proposing a KV write to its being applied.");
+                "Time from proposing a KV write until it is applied, in milliseconds.");
     m->blocking =
-        declare(METRIC_GAUGE, "consul.rpc.queries_blocking", "Blocking queries that wait.");
+        declare(METRIC_GAUGE, "consul.rpc.queries_blocking", "Blocking queries in progress.");
     m->connections = declare(METRIC_GAUGE, "rollcall.http.connections", "Open HTTP connections.");
     m->turn = declare(METRIC_SUMMARY, "rollcall.http.turn",
-                      "Milliseconds that a serving thread was busy before it looked at its sockets "
-                      "again.");
-    m->told = declare(METRIC_SUMMARY, "rollcall.gateways.told",
-                      "Milliseconds from a change until gateways that waited for it were told.");
+                      "Duration of one event loop iteration of an HTTP thread, in milliseconds.");
+    m->told = declare(
+        METRIC_SUMMARY, "rollcall.gateways.told",
+        "Time from a change until the blocking queries of gateways return it, in milliseconds.");
     return m;
 }
 

@@ -17,7 +17,7 @@ static void long_read_finish(struct api_loop *a, struct long_read *s);
 
 static void long_read_refuse(struct api_loop *a, struct long_read *s)
 {
-    s->answer = request_answer_text(503, "Too many long reads at once");
+    s->answer = request_answer_text(503, "Too many large reads are in progress; try again");
     buf_add_str(&s->answer->head, "Retry-After: 1\r\n");
     s->res = (struct api_resource){.status = 503};
     long_read_finish(a, s);
@@ -152,7 +152,7 @@ static void long_read_evaluate(void *arg)
     struct request *r = s->request;
     struct reg_reader *reader;
     if (reg_reader_open(r->loop->server->store, NULL, NULL, &reader) != 0) {
-        s->answer = request_answer_text(503, "Too many long reads at once");
+        s->answer = request_answer_text(503, "Too many large reads are in progress; try again");
         s->res = (struct api_resource){.status = 503};
         return;
     }

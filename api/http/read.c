@@ -189,7 +189,8 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
         request_finish(r, request_answer_text(503, "Too many blocking queries"), false);
         return;
     }
-    log_debug("agent.http", "Blocking query waits: index=%llu", (unsigned long long)o->index);
+    log_debug("agent.http", "Blocking query started waiting: index=%llu",
+              (unsigned long long)o->index);
     audit_request(r->loop->server->audit, &r->pub, 0, SLICE_LIT(""));
     x->waiter.who = r->pub.who;
     x->waiter.open = r->pub.acl == NULL;

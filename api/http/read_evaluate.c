@@ -108,9 +108,9 @@ static bool evaluate_filter_spent(const struct request *r)
 static struct answer *evaluate_refuse_long(const struct request *r)
 {
     return evaluate_filter_spent(r)
-               ? request_answer_text(400,
-                                     "The filter takes too long: use fewer or simpler patterns")
-               : request_answer_text(500, "The answer is too large, or takes too long");
+               ? request_answer_text(
+                     400, "The filter is too expensive to evaluate: use fewer or simpler patterns")
+               : request_answer_text(500, "The response is too large, or took too long to build");
 }
 
 /* The answer to a resource found by @res; the body is rendered inside the caller's bracket. */

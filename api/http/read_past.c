@@ -74,18 +74,18 @@ const char *api_forgotten(struct api_req *r, uint64_t index)
     const uint64_t last = reg_read_index(r->reader);
     reg_history(r->reader, &h);
     if (h.from_index == 0) {
-        return "Nothing is remembered: this server keeps no history";
+        return "This server keeps no history: see the setting history.max_size";
     }
     if (index > last) {
-        buf_printf(text, "There is no change %llu yet: the last one is %llu",
+        buf_printf(text, "Index %llu does not exist yet: the latest index is %llu",
                    (unsigned long long)index, (unsigned long long)last);
     } else {
-        buf_printf(text, "That is not remembered: history begins with index %llu, at ",
+        buf_printf(text, "History is not retained for that time: it starts at index %llu, at ",
                    (unsigned long long)h.from_index);
         date_format(text, h.from_ms * 1000000);
     }
     buf_add_char(text, '\0');
-    return buf_ok(text) ? text->p : "That is not remembered";
+    return buf_ok(text) ? text->p : "History is not retained for that time";
 }
 
 bool read_past_go(struct request *r, struct api_resource *res)
@@ -97,7 +97,7 @@ bool read_past_go(struct request *r, struct api_resource *res)
     }
     if ((r->pub.endpoint->flags & API_PRESENT) != 0) {
         res->status = 400;
-        res->error = "?at: nothing is remembered of this";
+        res->error = "?at is not supported: this endpoint has no history";
         return false;
     }
     (void)api_param(&r->pub, "at", &at); /* it is there */

@@ -99,9 +99,7 @@ static void spool_close(struct request *r)
     }
     r->pub.body_fd = -1;
     if (r->spooling) {
-        log_info("agent.http",
-                 "An upload did not come to its end, nothing has changed: "
-                 "received_mb=%llu",
+        log_info("agent.http", "An upload was interrupted and changed nothing: received_mb=%llu",
                  (unsigned long long)(r->pub.body_len >> 20));
         r->spooling = false;
     }

@@ -55,7 +55,7 @@ void request_limits_set(struct request_limits *l, const struct request_limits_op
             l->metrics[s][w] = metrics_declare(&(struct metric_spec){
                 .kind = METRIC_COUNTER,
                 .name = "consul.rpc.rate_limit.exceeded",
-                .help = "Requests beyond a limit of limits.request_limits.",
+                .help = "Requests that exceeded limits.request_limits.",
                 .labels = {{"limit_type", names[s][w]},
                            {"mode", o->enforcing ? "enforcing" : "permissive"}}});
         }
@@ -114,8 +114,8 @@ static void tell(struct request_limits *l,
         return;
     }
     access_text(address, text);
-    log_warn("agent.http", "A client asks too much: limit=%s address=%s refused=%s", limit, text,
-             l->enforcing ? "true" : "false");
+    log_warn("agent.http", "A client exceeded a rate limit: limit=%s address=%s refused=%s", limit,
+             text, l->enforcing ? "true" : "false");
 }
 
 uint64_t request_limits_take(struct request_limits *l,

@@ -284,7 +284,7 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
         return a->listen_fd >= 0 ? 0 : err_set(e, E_FULL, "HTTP socket: %s", strerror(errno));
     }
     if (socket_address(l, &ss, &len) != 0) {
-        return err_set(e, E_INVAL, "HTTP address %s is no IP address", l->address);
+        return err_set(e, E_INVAL, "HTTP address %s is not an IP address", l->address);
     }
     int fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {

@@ -13,7 +13,7 @@
 #include "base/url.h"
 #include "registry/warmup.h"
 
-enum { LABEL_MAX = 63, HOST_MAX = 253, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 384 };
+enum { LABEL_MAX = 63, HOST_MAX = 253, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
 
 #define MS INT64_C(1000000)
 #define SECOND (1000 * MS)
@@ -109,7 +109,7 @@ static bool is_host(struct slice s)
 static void judge_address(struct advice *a, const char *field, struct slice address)
 {
     if (address.len > 0 && define_address_family(address) == 0 && !is_host(address)) {
-        say(a, "%s \"%s\" is neither an IP address nor a host name: write for example \"10.0.0.5\"",
+        say(a, "%s \"%s\" is not a valid IP address or host name: use a value such as \"10.0.0.5\"",
             field, show(address).text);
     }
 }
@@ -117,15 +117,15 @@ static void judge_address(struct advice *a, const char *field, struct slice addr
 static void judge_port(struct advice *a, const char *field, int32_t port)
 {
     if (port < 0 || port > PORT_MAX) {
-        say(a, "%s %d is no port, and DNS says 0 instead: write one from 1 to %d", field, port,
-            PORT_MAX);
+        say(a, "%s %d is not a valid port, so DNS returns port 0: use a value from 1 to %d", field,
+            port, PORT_MAX);
     }
 }
 
 void advise_node(struct advice *a, const struct reg_node *n)
 {
     if (!is_name(n->name)) {
-        say(a, "Node \"%s\" cannot be looked up by DNS: use letters, digits, '-' and '.'",
+        say(a, "Node \"%s\" is not a valid DNS name: use letters, digits, '-' and '.'",
             show(n->name).text);
     }
     judge_address(a, "Address of the node", n->address);
@@ -144,7 +144,8 @@ void advise_node(struct advice *a, const struct reg_node *n)
 static void judge_weight(struct advice *a, const char *field, int32_t weight)
 {
     if (weight < 0 || weight > PORT_MAX) { /* both are 16 bits of a SRV record */
-        say(a, "%s %d cannot be told by DNS: write one from 0 to %d", field, weight, PORT_MAX);
+        say(a, "%s %d does not fit in an SRV record: use a value from 0 to %d", field, weight,
+            PORT_MAX);
     }
 }
 
@@ -152,8 +153,8 @@ void advise_service(struct advice *a, const struct reg_service *s)
 {
     if (!is_label(s->name)) {
         say(a,
-            "Name \"%s\" cannot be looked up by DNS: use letters, digits and '-', at most "
-            "%d of them",
+            "Name \"%s\" is not a valid DNS label: use letters, digits and '-', at most %d "
+            "characters",
             show(s->name).text, LABEL_MAX);
     }
     judge_address(a, "Address", s->address);
@@ -203,11 +204,11 @@ static void judge_duration(struct advice *a,
 {
     if (ns > 0 && ns < MS) {
         say(a,
-            "%s of check \"%s\" is %s, for a number counts nanoseconds: write a text such as "
+            "%s of check \"%s\" is %s, because a number means nanoseconds: use a string such as "
             "\"10s\"",
             field, show(c->check_id).text, duration_text(ns).text);
     } else if (ns > 0 && ns < least) {
-        say(a, "%s of check \"%s\" is %s and counts as %s, the shortest there is", field,
+        say(a, "%s of check \"%s\" is %s, so the minimum of %s applies", field,
             show(c->check_id).text, duration_text(ns).text, duration_text(least).text);
     }
 }
@@ -229,8 +230,8 @@ static void judge_target(struct advice *a, const struct reg_check *c)
         case REG_PROBE_HTTP:
             if (url_parse(target, &u, NULL) != 0 || u.port == 0) {
                 say(a,
-                    "HTTP of check \"%s\" is no whole URL, so it can never pass: write one such as "
-                    "\"http://10.0.0.5:8080/health\"",
+                    "HTTP of check \"%s\" is not a complete URL, so the check can never pass: use "
+                    "a value such as \"http://10.0.0.5:8080/health\"",
                     show(c->check_id).text);
             }
             return;
@@ -263,9 +264,8 @@ static void judge_target(struct advice *a, const struct reg_check *c)
     }
     if (field != NULL && !is_hostport(target)) {
         say(a,
-            "%s of check \"%s\" has not the form host:port, so it can never pass: write for "
-            "example "
-            "\"10.0.0.5:8080\"",
+            "%s of check \"%s\" is not of the form host:port, so the check can never pass: use a "
+            "value such as \"10.0.0.5:8080\"",
             field, show(c->check_id).text);
     }
 }
@@ -281,13 +281,13 @@ void advise_check(struct advice *a, const struct reg_check *c)
                    a->reap_min_ns > 0 ? a->reap_min_ns : 60 * SECOND);
     if (p->deregister_after_ns > 0 && c->service_id.len == 0) {
         say(a,
-            "DeregisterCriticalServiceAfter of check \"%s\" does nothing without a service: give "
+            "DeregisterCriticalServiceAfter of check \"%s\" has no effect without a service: set "
             "ServiceID",
             show(c->check_id).text);
     }
     if (!slice_is(c->status, "passing") && !slice_is(c->status, "warning") &&
         !slice_is(c->status, "critical")) {
-        say(a, "Status \"%s\" of check \"%s\" means nothing: write passing, warning or critical",
+        say(a, "Status \"%s\" of check \"%s\" is not valid: use passing, warning or critical",
             show(c->status).text, show(c->check_id).text);
     }
 }
@@ -297,12 +297,12 @@ void advise_check(struct advice *a, const struct reg_check *c)
 void advise_shared_id(struct advice *a, struct slice asked, struct slice other, struct slice listed)
 {
     if (listed.len > 0) {
-        say(a, "the ID \"%s\" is in use at %s, too: this instance is listed as \"%s\"",
+        say(a, "the ID \"%s\" is also in use at %s: this instance is listed as \"%s\"",
             show(asked).text, show(other).text, show(listed).text);
     } else {
         say(a,
-            "the ID \"%s\" was in use at %s, and that instance is replaced: give those on several "
-            "hosts IDs of their own",
+            "the ID \"%s\" was in use at %s, and that instance was replaced: give instances on "
+            "different hosts different IDs",
             show(asked).text, show(other).text);
     }
 }
@@ -310,8 +310,8 @@ void advise_shared_id(struct advice *a, struct slice asked, struct slice other, 
 void advise_doubtful_id(struct advice *a, struct slice id, struct slice other)
 {
     say(a,
-        "the ID \"%s\" is in use at %s, too, and by it either may be meant: give each an ID of its "
-        "own, or deregister \"%s@%s\" if that is gone",
+        "the ID \"%s\" is also in use at %s, so it is ambiguous: give each instance its own ID, or "
+        "deregister \"%s@%s\" if that instance no longer exists",
         show(id).text, show(other).text, show(id).text, show(other).text);
 }
 
@@ -329,8 +329,8 @@ void advise_shared_endpoint(struct advice *a,
 void advise_no_address(struct advice *a, struct slice node, struct slice client)
 {
     say(a,
-        "without an Address others look for it at the server \"%s\": if it runs where this request "
-        "comes from, write \"Address\": \"%s\"",
+        "the service has no Address, so clients connect to the server \"%s\": if the service runs "
+        "on the host that sent this request, set \"Address\": \"%s\"",
         show(node).text, show(client).text);
 }
 
@@ -358,8 +358,8 @@ void advise_far_target(struct advice *a,
     if (c->probe.kind != REG_PROBE_SCRIPT && url_is_loopback(host) &&
         !url_is_loopback(s->address)) {
         say(a,
-            "check \"%s\" asks \"%s\", which is the server \"%s\", since that runs it: write "
-            "\"%s\" there",
+            "check \"%s\" targets \"%s\", which refers to the server \"%s\" because that server "
+            "runs the check: use \"%s\" instead",
             show(c->check_id).text, show(host).text, show(node).text, show(s->address).text);
     }
 }
@@ -367,7 +367,7 @@ void advise_far_target(struct advice *a,
 void advise_host(struct advice *a, struct slice node)
 {
     say(a,
-        "this counts for the server \"%s\", and not for services with an address of their own: "
-        "name them by their IDs",
+        "this request applies to the server \"%s\", not to services that have their own address: "
+        "specify those services by ID",
         show(node).text);
 }

@@ -163,7 +163,8 @@ static int check_whole(struct decoder *d, const struct where *w, struct slice s)
 {
     return find_half(d, s) == NULL
                ? 0
-               : err_set(d->e, E_INVAL, "field \"%s\" was cut inside of a character", w->field);
+               : err_set(d->e, E_INVAL, "field \"%s\" contains a truncated Unicode character",
+                         w->field);
 }
 
 static struct slice keep_text(struct decoder *d, const json_t *v)

@@ -310,7 +310,9 @@ static int service_checks(const struct decode_memory *m,
                              DECODE_OBJECTS_MAX - 1);
     }
     if (room * s->tags.raw.len > REG_COMMAND_SIZE_MAX) { /* each check carries them */
-        return define_refuse(e, 413, "There are too many tags for so many checks");
+        return define_refuse(e, 413,
+                             "The registration is too large, because each check stores a copy of "
+                             "the tags: use fewer tags or checks");
     }
     const struct define_check **all = m->alloc(m->arg, room * sizeof(void *));
     unsigned n = gather_checks(rules, d, all);

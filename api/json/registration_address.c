@@ -60,8 +60,7 @@ int define_address_take(struct slice *address,
         *address = host;
         return 0;
     }
-    return define_refuse(e, 400,
-                         "Invalid %s \"%.*s\": write only the IP address or the name of the host%s",
+    return define_refuse(e, 400, "Invalid %s \"%.*s\": specify only the IP address or host name%s",
                          field, address->len > 128 ? 128 : (int)address->len, address->p,
-                         own >= 0 ? ", and its port as Port" : "");
+                         own >= 0 ? ", and put the port in Port" : "");
 }

@@ -66,11 +66,11 @@ static void what_would_not_be_heeded_is_refused(void **state)
         const char *config;
         const char *text;
     } rows[] = {
-        {"{\"Issuer\":\"a\"}", "Invalid Auth Method: Config has no \"Issuer\""},
+        {"{\"Issuer\":\"a\"}", "Invalid Auth Method: Config has an unknown field \"Issuer\""},
         {"{\"boundaudiences\":\"a\"}",
          "Invalid Auth Method: Config: BoundAudiences must be a list"},
         {"{\"BoundIssuer\":\"a\",\"boundissuer\":\"b\"}",
-         "Invalid Auth Method: Config has BoundIssuer twice"},
+         "Invalid Auth Method: Config sets BoundIssuer twice"},
         {"{\"oidcdiscoveryurl\":\"ftp://a\"}",
          "Invalid Auth Method: Config: OIDCDiscoveryURL must begin with https:// or http://"},
         {"{\"oidcdiscoveryurl\":\"https://a\",\"JWKSURL\":\"https://a\"}",

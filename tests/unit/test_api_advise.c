@@ -84,37 +84,37 @@ static void what_does_not_work_is_named_with_its_cure(void **state)
 {
     (void)state;
     static const struct row rows[] = {
-        {"{'Name':'Web.Api'}",
-         {"Name \"Web.Api\" cannot be looked up by DNS: use letters, digits"}},
-        {"{'Name':'web api'}", {"Name \"web api\" cannot"}},
+        {"{'Name':'Web.Api'}", {"Name \"Web.Api\" is not a valid DNS label: use letters, digits"}},
+        {"{'Name':'web api'}", {"Name \"web api\" is not a valid"}},
         {"{'Name':'web','Port':80800}",
-         {"Port 80800 is no port, and DNS says 0 instead: write one from 1 to 65535"}},
-        {"{'Name':'web','Port':-1}", {"Port -1 is no port"}},
+         {"Port 80800 is not a valid port, so DNS returns port 0: use a value from 1 to 65535"}},
+        {"{'Name':'web','Port':-1}", {"Port -1 is not a valid port"}},
         {"{'Name':'web','Address':'10.0.0.300'}",
-         {"Address \"10.0.0.300\" is neither an IP address nor a host name: write for example"}},
-        {"{'Name':'web','Address':'10.0.0.5:80'}", {"Address \"10.0.0.5:80\" is neither"}},
-        {"{'Name':'web','Address':'http://db/a'}", {"Address \"http://db/a\" is neither"}},
+         {"Address \"10.0.0.300\" is not a valid IP address or host name: use a value"}},
+        {"{'Name':'web','Address':'10.0.0.5:80'}", {"Address \"10.0.0.5:80\" is not a valid"}},
+        {"{'Name':'web','Address':'http://db/a'}", {"Address \"http://db/a\" is not a valid"}},
         {"{'Name':'web','TaggedAddresses':{'wan':{'Address':'a b','Port':70000}}}",
-         {"TaggedAddresses \"a b\" is neither", "Port of TaggedAddresses 70000 is no port"}},
+         {"TaggedAddresses \"a b\" is not a valid",
+          "Port of TaggedAddresses 70000 is not a valid port"}},
         {"{'Name':'web','Meta':{'warmup':'60'}}",
          {"Meta warmup \"60\" has no effect: use a duration"}},
         {"{'Name':'web','Check':{'HTTP':'/health','Interval':10}}",
-         {"HTTP of check \"service:web\" is no whole URL, so it can never pass: write one such as",
-          "Interval of check \"service:web\" is 10ns, for a number counts nanoseconds: write a "
-          "text "
-          "such as \"10s\""}},
+         {"HTTP of check \"service:web\" is not a complete URL, so the check can never pass:",
+          "Interval of check \"service:web\" is 10ns, because a number means nanoseconds: use a "
+          "string such as \"10s\""}},
         {"{'Name':'web','Check':{'HTTP':'localhost:80/health','Interval':'10s'}}",
-         {"HTTP of check \"service:web\" is no whole URL"}},
+         {"HTTP of check \"service:web\" is not a complete URL"}},
         {"{'Name':'web','Check':{'HTTP':'http://a:99999/','Interval':'500ms'}}",
-         {"HTTP of", "Interval of check \"service:web\" is 500ms and counts as 1s"}},
+         {"HTTP of", "Interval of check \"service:web\" is 500ms, so the minimum of 1s applies"}},
         {"{'Name':'web','Check':{'TCP':'db','Interval':'10s','Timeout':5}}",
-         {"TCP of check \"service:web\" has not the form host:port", "Timeout of check"}},
+         {"TCP of check \"service:web\" is not of the form host:port", "Timeout of check"}},
         {"{'Name':'web','Check':{'UDP':'db:0','Interval':'10s'}}", {"UDP of check"}},
         {"{'Name':'web','Check':{'GRPC':'db/svc','Interval':'10s'}}", {"GRPC of check"}},
         {"{'Name':'web','Check':{'H2PING':'https://db:1','Interval':'10s'}}", {"H2PING of check"}},
         {"{'Name':'web','Check':{'TTL':30}}", {"TTL of check \"service:web\" is 30ns"}},
         {"{'Name':'web','Check':{'TTL':'1m','DeregisterCriticalServiceAfter':'30s'}}",
-         {"DeregisterCriticalServiceAfter of check \"service:web\" is 30s and counts as 1m0s"}},
+         {"DeregisterCriticalServiceAfter of check \"service:web\" is 30s, so the minimum of "
+          "1m0s"}},
         {"{'Name':'web','Check':{'Args':['true'],'DockerContainerID':'d','Interval':'9s'}}",
          {"DockerContainerID of check \"service:web\": Docker checks are not supported"}},
     };
@@ -130,7 +130,8 @@ static void records_of_the_catalog_are_judged_likewise(void **state)
     struct advice a = {.full = false};
     advise_node(&a,
                 &(struct reg_node){.name = SLICE_LIT("a b"), .address = SLICE_LIT("1.2.3.4:5")});
-    expect(&a, &(struct row){"node", {"Node \"a b\" cannot", "Address of the node \"1.2.3.4:5\""}});
+    expect(&a, &(struct row){"node",
+                             {"Node \"a b\" is not a valid", "Address of the node \"1.2.3.4:5\""}});
     a = (struct advice){.full = false};
     advise_node(&a, &(struct reg_node){.name = SLICE_LIT("db.example.com")});
     advise_service(&a, &(struct reg_service){.name = SLICE_LIT("s"), .weight_passing = 70000});
@@ -138,9 +139,9 @@ static void records_of_the_catalog_are_judged_likewise(void **state)
                                          .status = SLICE_LIT("up"),
                                          .probe.deregister_after_ns = INT64_MAX});
     expect(&a, &(struct row){"catalog",
-                             {"Weights.Passing 70000 cannot be told by DNS",
-                              "DeregisterCriticalServiceAfter of check \"c\" does nothing without",
-                              "Status \"up\" of check \"c\" means nothing"}});
+                             {"Weights.Passing 70000 does not fit in an SRV record",
+                              "DeregisterCriticalServiceAfter of check \"c\" has no effect without",
+                              "Status \"up\" of check \"c\" is not valid"}});
 }
 
 static void users_text_breaks_neither_line_nor_bound(void **state)

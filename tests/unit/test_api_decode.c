@@ -288,7 +288,7 @@ static void a_name_that_was_cut_inside_an_emoji_is_refused(void **state)
         int rc = decode(&t, rows[i].body, &define_service_body, d, &e);
         assert_int_equal(rc, rows[i].field == NULL ? 0 : E_INVAL);
         if (rc != 0) {
-            (void)snprintf(text, sizeof text, "field \"%s\" was cut inside of a character",
+            (void)snprintf(text, sizeof text, "field \"%s\" contains a truncated Unicode character",
                            rows[i].field);
             assert_string_equal(e.text, text);
         }

@@ -483,9 +483,8 @@ static void catalog_registrations_are_refused_with_consuls_texts(void **state)
         {"{\"Node\":\"n\",\"Address\":\"a\",\"Check\":{\"Node\":\"other\",\"CheckID\":\"x\"}}",
          "check node \"other\" does not match node \"n\"", 0},
         {"{\"Node\":\"n\",\"Address\":\"10.0.0.1:80\"}",
-         "Invalid Address \"10.0.0.1:80\": write only the IP address or the name of the host, and "
-         "its "
-         "port as Port",
+         "Invalid Address \"10.0.0.1:80\": specify only the IP address or host name, and put "
+         "the port in Port",
          400},
         {"{\"Node\":\"n\",\"Address\":\"a\",\"TaggedAddresses\":{\"lan\":\"http://b\"}}",
          "Invalid TaggedAddresses: write \"lan\" as \"b\"", 400},

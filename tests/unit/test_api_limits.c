@@ -233,8 +233,9 @@ static void a_state_that_is_full_takes_no_more(void **state)
     test_put(&t.store, "a", "1");
     capacity_look(t.loop);
     test_client_open(&t, &c);
-    assert_string_equal(test_client_ask(&t, &c, "PUT /v1/kv/b"),
-                        "The state is as large as limits.state_max_size allows: delete something");
+    assert_string_equal(
+        test_client_ask(&t, &c, "PUT /v1/kv/b"),
+        "The state has reached limits.state_max_size: delete data or raise the limit");
     assert_int_equal(c.status, 507);
     t.loop->capacity = (struct capacity){.n_full = 0};
     test_client_close(&c, false);

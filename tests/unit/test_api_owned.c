@@ -362,7 +362,7 @@ static void hosts_that_share_an_id_have_an_instance_each(void **state)
     assert_string_equal(home("alive"), "two");
     assert_string_equal(home("alive@10.1.0.2"), "one");
     assert_string_equal(test_client_header(&w.client, "X-Definition-Warnings", said),
-                        "the ID \"w\" is in use at 10.1.0.1, too: this instance is listed as "
+                        "the ID \"w\" is also in use at 10.1.0.1: this instance is listed as "
                         "\"w@10.1.0.2\"");
     assert_int_equal(ask_from("10.1.0.2", "PUT /v1/agent/check/pass/alive"), 200);
     assert_string_equal(w.asked, " alive@10.1.0.2 passing");
@@ -515,17 +515,17 @@ static void a_registration_that_goes_astray_is_told(void **state)
         const char *said; /* how X-Definition-Warnings begins; "": not at all */
     } rows[] = {
         {"10.1.0.9", "{\"Name\":\"bare\"}",
-         "without an Address others look for it at the server \"one\""},
+         "the service has no Address, so clients connect to the server \"one\""},
         {"10.0.0.1", "{\"Name\":\"bare\"}", ""},
         {"10.1.0.9", "{\"Name\":\"other\",\"Address\":\"10.1.0.2\"}", ""},
         {"10.1.0.2",
          "{\"Name\":\"far\",\"Address\":\"10.1.0.2\",\"Check\":{\"Interval\":\"9s\","
          "\"HTTP\":\"http://localhost:80/\"}}",
-         "check \"service:far\" asks \"localhost\", which is the server \"one\""},
+         "check \"service:far\" targets \"localhost\", which refers to the server \"one\""},
         {"10.1.0.2",
          "{\"Name\":\"far\",\"Address\":\"10.1.0.2\",\"Check\":{\"Interval\":\"9s\","
          "\"GRPC\":\"[::1]:80/x\"}}",
-         "check \"service:far\" asks \"::1\""},
+         "check \"service:far\" targets \"::1\""},
         {"10.1.0.2",
          "{\"Name\":\"far\",\"Address\":\"10.1.0.2\",\"Check\":{\"Interval\":\"9s\","
          "\"TCP\":\"10.1.0.2:80\"}}",
@@ -534,7 +534,7 @@ static void a_registration_that_goes_astray_is_told(void **state)
          ""},
         {"10.1.0.9", "{\"Name\":\"w\",\"Address\":\"10.1.0.1\"}", ""}, /* it moves */
         {"10.1.0.9", "{\"Name\":\"v\",\"Address\":\"10.1.0.2\"}",
-         "the ID \"v\" is in use at 10.1.0.1, too"},
+         "the ID \"v\" is also in use at 10.1.0.1, so it is ambiguous"},
     };
     struct buf cmd = BUF_INIT;
     char said[128];

@@ -77,9 +77,9 @@ static void a_change_carries_the_ids_of_its_request(void **state)
         const char *headers, *line, *logged;
     } rows[] = {
         {"X-Request-Id: r-1\r\n", "PUT /v1/kv/a%20b?flags=1",
-         "Changed by a request: method=PUT path=/v1/kv/a?b index=2 request_id=r-1\n"},
+         "Applied a write request: method=PUT path=/v1/kv/a?b index=2 request_id=r-1\n"},
         {"x-correlation-id: c-1\r\ntraceparent: " PARENT "\r\n", "DELETE /v1/kv/a%20b",
-         "Changed by a request: method=DELETE path=/v1/kv/a?b index=3 correlation_id=c-1 "
+         "Applied a write request: method=DELETE path=/v1/kv/a?b index=3 correlation_id=c-1 "
          "traceparent=" PARENT "\n"},
         {"Traceparent: " PARENT "\r\n", "PUT /v1/agent/maintenance?enable=true",
          "Entered maintenance mode: check=_node_maintenance index=4 traceparent=" PARENT "\n"},
@@ -119,7 +119,7 @@ static void a_report_is_a_change_when_the_status_is_another_one(void **state)
     assert_string_equal(ask(NULL, "PUT /v1/agent/check/fail/alive"), "");
     assert_string_equal(
         ask("X-Request-Id: r\r\n", "PUT /v1/agent/check/fail/alive?note=x"),
-        "Changed by a request: method=PUT path=/v1/agent/check/fail/alive request_id=r\n");
+        "Applied a write request: method=PUT path=/v1/agent/check/fail/alive request_id=r\n");
 }
 
 static void an_id_cannot_pass_for_another_pair(void **state)
