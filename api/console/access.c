@@ -45,7 +45,8 @@ static const char *access_parse(struct api_req *r, struct access_question *q)
     *q = (struct access_question){.name = {NULL, 0}};
     if (!api_param(r, "resource", &s) ||
         !access_word(s, access_resource, 0, ACL_RESOURCES, &resource)) {
-        return "Missing or unknown ?resource=: such as key, service, node, session or operator";
+        return "Missing or invalid ?resource: use a resource type such as key, service, node, "
+               "session or operator";
     }
     if (api_param(r, "access", &s) && s.len > 0 &&
         !access_word(s, access_level, ACL_READ, ACL_WRITE + 1, &level)) {
@@ -79,7 +80,7 @@ void access_find(struct api_req *r, struct api_resource *res)
         if (!reg_acl_find(r->reader, REG_ACL_TOKEN, q.accessor, &token) &&
             !slice_is(q.accessor, ACL_ANONYMOUS_ID)) {
             res->status = 404;
-            res->error = "No token has this accessor";
+            res->error = "No token with this accessor ID exists";
         }
     }
 }

@@ -7,7 +7,7 @@
 static void acl_add_name(struct api_req *r, struct buf *b, enum reg_acl_kind kind, struct slice id)
 {
     struct reg_acl a;
-    buf_add_str(b, kind == REG_ACL_ROLE ? "the role " : "the policy ");
+    buf_add_str(b, kind == REG_ACL_ROLE ? "role " : "policy ");
     buf_add_slice(b, reg_acl_find(r->reader, kind, id, &a) ? a.name : id);
 }
 
@@ -23,7 +23,7 @@ static void acl_add_links(struct api_req *r,
     struct slice id;
     while (reg_list_next(&it, &id)) {
         if (!reg_list_has(other, id, true)) {
-            buf_add_str(b, b->len > 0 ? ", " : "it ");
+            buf_add_str(b, b->len > 0 ? ", " : "");
             buf_add_str(b, verb);
             acl_add_name(r, b, kind, id);
         }
@@ -34,23 +34,23 @@ static void acl_add_difference(struct api_req *r, struct buf *b, const struct re
 {
     const struct reg_acl *was = &c->before;
     const struct reg_acl *now = &c->after;
-    acl_add_links(r, b, "lost ", REG_ACL_POLICY, was->policies, now->policies);
-    acl_add_links(r, b, "lost ", REG_ACL_ROLE, was->roles, now->roles);
-    acl_add_links(r, b, "got ", REG_ACL_POLICY, now->policies, was->policies);
-    acl_add_links(r, b, "got ", REG_ACL_ROLE, now->roles, was->roles);
+    acl_add_links(r, b, "removed ", REG_ACL_POLICY, was->policies, now->policies);
+    acl_add_links(r, b, "removed ", REG_ACL_ROLE, was->roles, now->roles);
+    acl_add_links(r, b, "added ", REG_ACL_POLICY, now->policies, was->policies);
+    acl_add_links(r, b, "added ", REG_ACL_ROLE, now->roles, was->roles);
     if (!slice_eq(was->rules, now->rules)) {
-        buf_add_str(b, "it has other rules");
+        buf_add_str(b, "rules changed");
     }
 }
 
 static void acl_add_subject(struct buf *b, const struct reg_acl *a)
 {
-    static const char *const kinds[REG_ACL_KINDS] = {[REG_ACL_TOKEN] = "the token ",
-                                                     [REG_ACL_POLICY] = "the policy ",
-                                                     [REG_ACL_ROLE] = "the role ",
-                                                     [REG_ACL_METHOD] = "the auth method ",
+    static const char *const kinds[REG_ACL_KINDS] = {[REG_ACL_TOKEN] = "token ",
+                                                     [REG_ACL_POLICY] = "policy ",
+                                                     [REG_ACL_ROLE] = "role ",
+                                                     [REG_ACL_METHOD] = "auth method ",
                                                      [REG_ACL_BINDING] = "a binding rule"};
-    buf_add_str(b, kinds[a->kind] == NULL ? "the settings" : kinds[a->kind]);
+    buf_add_str(b, kinds[a->kind] == NULL ? "the ACL settings" : kinds[a->kind]);
     if (a->kind == REG_ACL_TOKEN) {
         buf_add_slice(b, a->description.len > 0 ? a->description : a->id);
     } else if (a->kind == REG_ACL_METHOD) {
@@ -65,7 +65,7 @@ static struct event acl_event(struct api_req *r, const struct reg_acl_change *c)
     struct buf *text = api_buf(r);
     struct buf *why = api_buf(r);
     const struct slice by = who_did(r, &c->by);
-    buf_add_str(text, !c->exists ? "deleted " : c->existed ? "changed " : "made ");
+    buf_add_str(text, !c->exists ? "deleted " : c->existed ? "changed " : "created ");
     acl_add_subject(text, c->exists ? &c->after : &c->before);
     if (c->by.note.len > 0) {
         buf_add_slice(why, c->by.note);

@@ -47,7 +47,7 @@ bool act_begin(struct api_req *r)
     }
     act_sort_ids(r, a);
     if (a->in.service.len == 0) {
-        api_reply_error(r, 400, "Missing Service: the name of the service that is meant");
+        api_reply_error(r, 400, "Missing Service: specify the name of the service");
         return false;
     }
     if (a->in.until.len > 0 && date_parse(a->in.until, &a->until_ns) != 0) {
@@ -131,7 +131,8 @@ static void on_act_sent(struct api_req *r, int status, const struct reg_result *
         api_reply_proposal_error(r, status, result);
     } else if (!result->ok && !one) {
         api_reply_error(r, 409,
-                        "Somebody else changed this service meanwhile: %u of %u steps are done",
+                        "Another request changed this service concurrently: %u of %u operations "
+                        "were applied. Check the instances and retry",
                         act_count_visible(r, a->sent), act_count_visible(r, a->n));
     } else {
         a->sent += one ? 1 : a->sending;

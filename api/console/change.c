@@ -35,7 +35,9 @@ void console_change_find(struct api_req *r, struct api_resource *res)
     res->is_long = true;
     if (direction_of(r) == 0 || !start_of(r, &ms)) {
         res->status = 400;
-        res->error = "?dir must be -1 or 1, and ?from " MOMENT_FORMS;
+        res->error =
+            "Invalid value for ?dir or ?from: ?dir must be -1 or 1, and ?from must "
+            "be " MOMENT_FORMS;
     }
 }
 

@@ -25,10 +25,10 @@ static const char *complete_parse(struct api_req *r, struct complete *c)
         c->kind++;
     }
     if (!slice_is(s, kinds[c->kind])) {
-        return "Missing or unknown ?resource=: must be key, service or node";
+        return "Missing or invalid ?resource: must be key, service or node";
     }
     if (api_param(r, "limit", &s) && s.len > 0 && !handler_uint(s, &c->limit)) {
-        return "Invalid value for ?limit";
+        return "Invalid value for ?limit: must be a number";
     }
     c->limit = c->limit < NAMES_MAX ? c->limit : NAMES_MAX;
     return NULL;

@@ -72,9 +72,10 @@ static void deregister_run(struct api_req *r)
     a->what = "Deregistered service";
     a->done = deregister_done;
     if (n == 0) {
-        api_reply_error(r, 404, "There is no such instance that could be deregistered");
+        api_reply_error(r, 404, "No matching instance that can be deregistered was found");
     } else if (n > ACT_MAX) {
-        api_reply_error(r, 400, "These are more than %d instances: name some by IDs", ACT_MAX);
+        api_reply_error(r, 400, "The request matches more than %d instances: select fewer with IDs",
+                        ACT_MAX);
     } else {
         act_send(r);
     }
@@ -170,17 +171,18 @@ static void on_lost_found(struct api_req *r, void *arg)
     *records = lost->records;
     const unsigned homeless = deregister_plan_undo(r, a, buf_slice(records));
     const char *denial = deregister_denial(r, a);
-    a->what = "Registered service again";
+    a->what = "Restored deregistered service";
     a->done = deregister_undone;
     if (lost->hidden) {
         act_mark_filtered(r);
     }
     if (!buf_ok(records)) {
-        api_reply_error(r, 503, "No memory to look for them");
+        api_reply_error(r, 503, "Out of memory while searching history for the instances");
     } else if (records->len == 0) {
-        api_reply_error(r, 410, "Nothing is remembered of these instances");
+        api_reply_error(r, 410, "No deregistration of these instances was found in history");
     } else if (a->n == 0 && homeless > 0) {
-        api_reply_error(r, 409, "The nodes of these instances are gone: register them first");
+        api_reply_error(
+            r, 409, "The nodes of these instances are not registered: register the nodes first");
     } else if (denial != NULL) {
         api_reply_denied(r, denial);
     } else {
@@ -203,7 +205,7 @@ void deregister_put(struct api_req *r)
     }
     const struct act *a = r->user;
     if (a->in.undo && reg_list_count(a->in.ids) == 0) {
-        api_reply_error(r, 400, "Missing IDs: which instances are to come back");
+        api_reply_error(r, 400, "Missing IDs: list the instances to restore");
     } else if (api_flag(r, "dry-run")) {
         act_preview(r, deregister_render);
     } else {

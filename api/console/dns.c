@@ -39,7 +39,7 @@ static void dns_answer(struct api_req *r)
     uint64_t index;
     (void)api_param(r, "type", &type); /* there may be none */
     if (!api_param(r, "name", &name) || name.len == 0) {
-        api_reply_error(r, 400, "Missing ?name: what DNS is to be asked for");
+        api_reply_error(r, 400, "Missing ?name: specify the DNS name to query");
         return;
     }
     if (!dns_when(r, &index)) {

@@ -124,8 +124,8 @@ static bool event_of_registration(const struct event_source *from,
     buf_reset(why);
     revision_tell(why, before, s);
     if (why->len == 0 && before == &other) {
-        buf_printf(why, "is checked by %.*s instead of %.*s", (int)s->node.len, s->node.p,
-                   (int)other.node.len, other.node.p);
+        buf_printf(why, "owning server changed from %.*s to %.*s", (int)other.node.len,
+                   other.node.p, (int)s->node.len, s->node.p);
     }
     if (why->len == 0) {
         return false;
@@ -174,7 +174,7 @@ static bool event_of_key(struct api_req *r, const struct reg_change *c, struct e
     }
     e->kind = EVENT_NOTE;
     e->why = c->by.note;
-    buf_add_str(text, !c->exists ? "deleted " : c->existed ? "changed " : "made ");
+    buf_add_str(text, !c->exists ? "deleted " : c->existed ? "changed " : "created ");
     buf_add_slice(text, e->key);
     e->text = buf_slice(text);
     return true;

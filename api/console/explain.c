@@ -33,7 +33,7 @@ static const char *explain_parse(struct api_req *r, struct explain *x)
     struct slice gateway;
     *x = (struct explain){.r = r, .format = SLICE_LIT("nginx")};
     if (!api_param(r, "service", &x->service) || x->service.len == 0) {
-        return "Missing ?service=";
+        return "Missing ?service: specify the name of the service";
     }
     (void)api_param(r, "tag", &x->tag); /* else any */
     if (api_param(r, "as", &as) && as.len > 0) {
@@ -45,8 +45,8 @@ static const char *explain_parse(struct api_req *r, struct explain *x)
         }
     }
     if (api_param(r, "gateway", &gateway) && gateway.len > 0 && !explain_gateway(x, gateway)) {
-        return "Invalid value for ?gateway: none of this name has reported, nor is it a format of "
-               "/v1/routes/render/";
+        return "Invalid value for ?gateway: must be the name of a gateway that has reported, or a "
+               "format of /v1/routes/render/";
     }
     x->only_passing = x->as != EXPLAIN_DNS || r->server->dns_only_passing;
     return route_render_fault(r);
@@ -89,7 +89,7 @@ void explain_find(struct api_req *r, struct api_resource *res)
         res->missing = true;
     } else if (!explain_rights(&x)) {
         res->status = 404;
-        res->error = "No token has this accessor";
+        res->error = "No token with this accessor ID exists";
     }
 }
 
@@ -142,14 +142,14 @@ static const char *explain_stage_name(const struct explain *x,
         const char *name, *otherwise;
     } rows[STAGES] = {
         [STAGE_REGISTERED] = {"registered", ""},
-        [STAGE_ALIVE] = {"machine alive", "its machine is silent"},
-        [STAGE_MAINTENANCE] = {"not in maintenance", "it is in maintenance"},
-        [STAGE_CHECKS] = {"checks pass", "a check fails"},
-        [STAGE_TAG] = {"any tag", "it lacks the tag"},
-        [STAGE_SEEN] = {"may be seen", "the token may not see it"},
-        [STAGE_TOLD] = {"has an address", "there is no way to tell where it is"},
-        [STAGE_ROUTE] = {"a route leads there", "no route leads there"},
-        [STAGE_GATEWAY] = {"gateways have it", "a gateway has not taken it yet"},
+        [STAGE_ALIVE] = {"node alive", "node unreachable"},
+        [STAGE_MAINTENANCE] = {"not in maintenance", "in maintenance"},
+        [STAGE_CHECKS] = {"checks passing", "check failing"},
+        [STAGE_TAG] = {"any tag", "tag missing"},
+        [STAGE_SEEN] = {"allowed by ACLs", "denied by ACLs"},
+        [STAGE_TOLD] = {"valid address", "no valid address"},
+        [STAGE_ROUTE] = {"usable route", "no usable route"},
+        [STAGE_GATEWAY] = {"gateways updated", "gateway out of date"},
     };
     const bool has = stage < STAGE_SEEN || (stage == STAGE_SEEN && x->as != EXPLAIN_GATEWAY) ||
                      (stage == STAGE_SEEN && x->judges_rights) ||
@@ -266,13 +266,14 @@ static void explain_put_note(const struct explain *x, struct json *j, unsigned i
     const struct api_server *server = x->r->server;
     struct buf *text = api_buf(x->r);
     if (x->as == EXPLAIN_DNS && server->dns_addresses != 0 && in > server->dns_addresses) {
-        buf_printf(text, "An answer has %u addresses at most, in random order (a_record_limit). ",
+        buf_printf(text,
+                   "A response contains at most %u addresses, in random order (a_record_limit). ",
                    server->dns_addresses);
     }
     if (x->as == EXPLAIN_DNS && server->dns_udp_answers != 0 && in > server->dns_udp_answers) {
         buf_printf(text,
-                   "Clients without EDNS get %u of them over UDP, in random order "
-                   "(udp_answer_limit); over TCP they get all.",
+                   "Clients without EDNS receive %u records over UDP, in random order "
+                   "(udp_answer_limit). This limit does not apply over TCP.",
                    server->dns_udp_answers);
     }
     json_put_str(j, "Note", buf_slice(text));

@@ -17,7 +17,7 @@ static bool explain_names_other(struct api_req *r, struct slice name, struct buf
     struct reg_service s;
     bool found = false;
     if (reg_node_find(r->reader, name, &node)) {
-        buf_add_str(text, " It is the name of a node: ask for ");
+        buf_add_str(text, " A node has this name: query ");
         buf_add_slice(text, node.name);
         buf_printf(text, ".node.%s", r->server->domain);
         return true;
@@ -28,7 +28,7 @@ static bool explain_names_other(struct api_req *r, struct slice name, struct buf
     }
     reg_iter_end(&it);
     if (found) {
-        buf_add_str(text, " It is the ID of an instance of \"");
+        buf_add_str(text, " This is the ID of an instance of \"");
         buf_add_slice(text, s.name);
         buf_add_str(text, "\".");
     }
@@ -48,10 +48,10 @@ static bool explain_is_dns_name(struct api_req *r, struct slice name, struct buf
     const char *dot = rest.len == 0 ? NULL : memchr(rest.p, '.', rest.len);
     const struct slice first = slice_of(rest.p, dot == NULL ? rest.len : (size_t)(dot - rest.p));
     if (dot != NULL && !slice_ieq(first, slice_str(r->server->datacenter))) {
-        buf_printf(text, " It asks for the datacenter \"%.*s\", and this is \"%s\".",
+        buf_printf(text, " The name refers to datacenter \"%.*s\", but this datacenter is \"%s\".",
                    (int)first.len, first.p, r->server->datacenter);
     }
-    buf_printf(text, " Ask for the service \"%.*s\".", (int)(at - name.p), name.p);
+    buf_printf(text, " Use the service name \"%.*s\".", (int)(at - name.p), name.p);
     return true;
 }
 
@@ -100,16 +100,17 @@ static bool explain_was(const struct explain *x, struct buf *text)
     const struct gone_instance *last = &gone.instances[0];
     buf_add_str(text, " Its last instance, ");
     buf_add_slice(text, last->id);
-    buf_add_str(text, ", went at ");
-    date_format(text, last->ms * 1000000);
-    buf_printf(text, ": %s", gone_ways[last->way]);
-    buf_add_str(text, last->by.len > 0 && last->way == GONE_TAKEN ? ", by " : "");
+    buf_printf(text, ", was %s", gone_ways[last->way]);
+    buf_add_str(text, last->by.len > 0 && last->way == GONE_TAKEN ? " by " : "");
     buf_add_slice(text, last->way == GONE_TAKEN ? last->by : slice_of(NULL, 0));
     buf_add_str(text, last->server.len > 0 ? " at " : "");
     buf_add_slice(text, last->server);
-    buf_add_str(text, ".");
+    buf_add_str(text, " (");
+    date_format(text, last->ms * 1000000);
+    buf_add_str(text, ").");
     gone_undo(&gone, x->service, undo);
-    buf_add_str(text, undo->len > 0 ? " To bring it back: " : " It comes back when it registers.");
+    buf_add_str(text, undo->len > 0 ? " To restore the instance: "
+                                    : " The service reappears when an instance registers.");
     buf_add_slice(text, buf_slice(undo));
     return true;
 }
@@ -118,15 +119,15 @@ const char *explain_absence(const struct explain *x)
 {
     struct api_req *r = x->r;
     struct buf *text = api_buf(r);
-    buf_printf(text, "No service is called \"%.*s\".",
+    buf_printf(text, "Service \"%.*s\" not found.",
                (int)(x->service.len < 256 ? x->service.len : 256), x->service.p);
     if (!explain_was(x, text) && !explain_is_dns_name(r, x->service, text) &&
         !explain_names_other(r, x->service, text)) {
         explain_suggest(r, x->service, text);
     }
     if (reg_read_hid(r->reader)) {
-        buf_add_str(text, " Your token may not see everything.");
+        buf_add_str(text, " ACLs may hide the service from your token.");
     }
     buf_add_char(text, '\0');
-    return buf_ok(text) ? text->p : "No such service";
+    return buf_ok(text) ? text->p : "Service not found";
 }

@@ -174,9 +174,9 @@ static const char *explain_misses(const struct explain_route *e,
     const struct reg_route *route = &e->route;
     *port = s->port;
     return route->subset.len > 0 && !reg_list_has(s->tags, route->subset, false)
-               ? "it is only for instances with another tag (subset)"
+               ? "the route requires a tag that the instance does not have (subset)"
            : route->port.len > 0 && !reg_ports_find(s, route->port, port)
-               ? "the instance has no port of the name that it wants (port)"
+               ? "the instance does not have the named port that the route requires (port)"
                : e->objection;
 }
 
@@ -251,16 +251,17 @@ static void explain_tell_tags(const struct explain *x,
 {
     struct rd it = reg_list_iter(s->tags);
     struct slice tag;
-    const char *before = "its tags are ";
+    const char *before = "the instance has the tags ";
     while (reg_list_next(&it, &tag)) {
         buf_add_str(out->why, before);
         buf_add_slice(out->why, tag);
         before = ", ";
     }
-    buf_add_str(out->why, out->why->len == 0 ? "it has no tags" : "");
-    buf_add_str(out->remedy.text, "Ask without the tag, or register the instance with \"");
+    buf_add_str(out->why, out->why->len == 0 ? "the instance has no tags" : "");
+    buf_add_str(out->remedy.text,
+                "Query without the tag, or register the instance with the tag \"");
     buf_add_slice(out->remedy.text, x->tag);
-    buf_add_str(out->remedy.text, x->as == EXPLAIN_GATEWAY ? "\", in the same letters." : "\".");
+    buf_add_str(out->remedy.text, x->as == EXPLAIN_GATEWAY ? "\" (case-sensitive)." : "\".");
 }
 
 static void explain_tell_rights(const struct explain *x,
@@ -269,10 +270,10 @@ static void explain_tell_rights(const struct explain *x,
 {
     const bool of_service = !acl_may(x->seer, ACL_SERVICE, s->name, ACL_READ);
     struct buf *rule = out->remedy.command;
-    buf_printf(out->why, "the token \"%.*s\" may not read the %s %.*s", (int)x->seer_name.len,
+    buf_printf(out->why, "token \"%.*s\" lacks read permission on %s %.*s", (int)x->seer_name.len,
                x->seer_name.len == 0 ? "" : x->seer_name.p, of_service ? "service" : "node",
                (int)(of_service ? s->name.len : s->node.len), of_service ? s->name.p : s->node.p);
-    buf_add_str(out->remedy.text, "Add this rule to one of the policies of that token.");
+    buf_add_str(out->remedy.text, "Add this rule to a policy of that token.");
     buf_add_str(rule, of_service ? "service \"" : "node \"");
     buf_add_slice(rule, of_service ? s->name : s->node);
     buf_add_str(rule, "\" { policy = \"read\" }");
@@ -285,20 +286,22 @@ static void explain_tell_address(const struct explain *x,
     const struct slice address = explain_address(x, s);
     if (x->as == EXPLAIN_DNS &&
         (x->service.len > LABELS_EACH_MAX || memchr(x->service.p, '.', x->service.len) != NULL)) {
-        buf_add_str(out->why,
-                    "a name with dots, or of more than 63 bytes, cannot be asked for by DNS");
-        buf_add_str(out->remedy.text,
-                    "Register it under a name of letters, digits and \"-\", or ask by HTTP.");
+        buf_add_str(
+            out->why,
+            "DNS cannot resolve a service name that contains dots or is longer than 63 bytes");
+        buf_add_str(
+            out->remedy.text,
+            "Register the service with a name of letters, digits and \"-\", or use the HTTP API.");
     } else if (address.len == 0) {
         buf_add_str(out->why, "neither the instance nor its node has an address");
-        buf_add_str(out->remedy.text, "Register it with an Address.");
+        buf_add_str(out->remedy.text, "Register the instance with an Address.");
     } else if (x->as == EXPLAIN_GATEWAY && s->port <= 0) {
-        buf_add_str(out->why, "it has no port");
-        buf_add_str(out->remedy.text, "Register it with a Port.");
+        buf_add_str(out->why, "the instance has no port");
+        buf_add_str(out->remedy.text, "Register the instance with a Port.");
     } else {
-        buf_printf(out->why, "its address \"%.*s\" is neither an IP address nor a host name",
+        buf_printf(out->why, "address \"%.*s\" is neither an IP address nor a host name",
                    (int)(address.len < 128 ? address.len : 128), address.p);
-        buf_add_str(out->remedy.text, "Register it with an Address such as 10.0.0.5.");
+        buf_add_str(out->remedy.text, "Register the instance with an Address such as 10.0.0.5.");
     }
 }
 
@@ -309,16 +312,18 @@ static void explain_tell_route(const struct explain *x,
     if (x->n_routes == 0) {
         buf_add_str(out->why, "the service publishes no route");
         buf_add_str(out->remedy.text,
-                    "Register it with one in its metadata, such as \"route-web\": \"GET /web/*\".");
+                    "Add a route to the service metadata, such as \"route-web\": \"GET /web/*\".");
         return;
     }
     int32_t port;
     const struct reg_route *route = &x->routes[0].route;
-    buf_add_str(out->why, "its route ");
+    buf_add_str(out->why, "route ");
     buf_add_slice(out->why, route->path);
-    buf_add_str(out->why, route->match == ROUTE_PREFIX ? "* leads nowhere: " : " leads nowhere: ");
+    buf_add_str(out->why,
+                route->match == ROUTE_PREFIX ? "* cannot be used: " : " cannot be used: ");
     buf_add_str(out->why, explain_misses(&x->routes[0], s, &port));
-    buf_add_str(out->remedy.text, "Change the route, or how the gateway's configuration is made.");
+    buf_add_str(out->remedy.text,
+                "Change the route, or the options that generate the gateway configuration.");
     buf_add_str(out->remedy.command, "rollcall routes list -service=");
     remedy_word(out->remedy.command, x->service);
 }
@@ -336,15 +341,18 @@ static void explain_tell_gateway(const struct explain *x,
     buf_add_str(out->why, " ");
     gateways_tell_fault(g, clock_wall_ns(), out->why);
     if (state == GATEWAY_WAITING) {
-        buf_add_str(out->remedy.text, "It takes it soon, or at once when it is released.");
+        buf_add_str(out->remedy.text,
+                    "The gateway applies the configuration after the delay. To apply it "
+                    "immediately, release the gateway.");
         buf_add_str(out->remedy.command, "rollcall routes release ");
         remedy_word(out->remedy.command, g->name);
         return;
     }
-    buf_add_str(out->remedy.text,
-                state == GATEWAY_REFUSED
-                    ? "Mend what the gateway complains of; it tries again with the next change."
-                    : "See whether that gateway runs.");
+    buf_add_str(
+        out->remedy.text,
+        state == GATEWAY_REFUSED
+            ? "Fix the error that the gateway reports. The gateway retries at the next change."
+            : "Check that the gateway is running.");
     buf_add_str(out->remedy.command, "rollcall routes gateways");
 }
 
@@ -361,16 +369,18 @@ static void explain_tell_doubt(const struct explain *x,
     const struct slice address = explain_address(x, s);
     const unsigned step = reg_warmup_step(x->r->reader, s);
     if (address.len == 0) {
-        buf_add_str(out->why, "nobody can reach it: it has no address, nor has its node");
-        buf_add_str(out->remedy.text, "Register it with an Address.");
+        buf_add_str(out->why,
+                    "clients cannot connect: neither the instance nor its node has an address");
+        buf_add_str(out->remedy.text, "Register the instance with an Address.");
     } else if (explain_is_here(address) && !explain_is_here(slice_str(x->r->server->address))) {
-        buf_printf(out->why, "its address %.*s leads each client to its own machine",
+        buf_printf(out->why, "address %.*s is local, so each client connects to its own host",
                    (int)address.len, address.p);
-        buf_add_str(out->remedy.text, "Register it with the address that others reach it by.");
+        buf_add_str(out->remedy.text,
+                    "Register the instance with an address that other hosts can reach.");
     } else if (x->as != EXPLAIN_HTTP && step < WARMUP_STEPS) {
-        buf_printf(out->why, "it warms up: it has %u of %d parts of its weight", step,
+        buf_printf(out->why, "warming up: the instance has %u/%d of its weight", step,
                    (int)WARMUP_STEPS);
-        buf_add_str(out->remedy.text, "It gets all of it by itself.");
+        buf_add_str(out->remedy.text, "No action is needed: the weight increases automatically.");
     }
 }
 

@@ -295,11 +295,13 @@ static void feed_begin(struct api_req *r)
     q.keys = api_param(r, "key", &q.prefix);
     q.catalog = q.service.len == 0 && !q.keys;
     if (!asked_events(r, &q.events) || !asked_from(r, &from)) {
-        api_reply_error(r, 400, "?as must be events or lines, and ?from an index");
+        api_reply_error(r, 400,
+                        "Invalid value for ?as or ?from: ?as must be events or lines, and ?from "
+                        "must be an index");
         return;
     }
     if (api_flag(r, "at")) {
-        api_reply_error(r, 400, "The feed begins now, or behind ?from: it has no ?at");
+        api_reply_error(r, 400, "The feed does not support ?at: use ?from to start after an index");
         return;
     }
     if (q.service.len + q.prefix.len > FEED_NAME_MAX) {

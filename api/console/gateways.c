@@ -35,14 +35,14 @@ void gateways_tell_fault(const struct gateway_record *g, int64_t now_ns, struct 
 {
     switch (gateway_record_state(g, now_ns)) {
         case GATEWAY_REFUSED:
-            buf_add_str(out, "keeps its old configuration: ");
+            buf_add_str(out, "rejected the new configuration: ");
             gateways_add_text(out, g->raw[REPORT_REFUSED], "Error");
             break;
         case GATEWAY_WAITING:
-            buf_add_str(out, "lets the newest configuration wait until others have run it");
+            buf_add_str(out, "is delaying the new configuration until other gateways have run it");
             break;
         case GATEWAY_SILENT:
-            buf_add_str(out, "was not heard of for 15 minutes");
+            buf_add_str(out, "has not reported for 15 minutes");
             break;
         case GATEWAY_CURRENT:
         case GATEWAY_STATES:

@@ -19,10 +19,11 @@ bool gone_elsewhere(struct reg_reader *rd, const struct reg_service *s, struct r
            !slice_ieq(other->node, s->node) && reg_service_same_place(other, s);
 }
 
-const char *const gone_ways[] = {[GONE_TAKEN] = "it is deregistered",
-                                 [GONE_ENDED] = "it deregistered itself",
-                                 [GONE_REAPED] = "its check failed for too long",
-                                 [GONE_SUPERSEDED] = "its ID is registered at a new address"};
+const char *const gone_ways[] = {
+    [GONE_TAKEN] = "deregistered",
+    [GONE_ENDED] = "deregistered by the instance itself",
+    [GONE_REAPED] = "deregistered because its check was critical for too long",
+    [GONE_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
 
 /* Each machine has its own loopback address. */
 enum gone_way gone_way(struct reg_reader *rd,

@@ -56,7 +56,7 @@ static void purge_send(struct api_req *r, uint64_t index)
     }
     reg_command_history(cmd, &(struct reg_history_op){
                                  .verb = REG_HISTORY_PURGE_KEY, .index = index, .key = r->tail});
-    api_log_as(r, "Erased what a key was", "key", r->tail);
+    api_log_as(r, "Purged key history", "key", r->tail);
     api_propose(r, cmd, purge_sent);
 }
 
@@ -74,7 +74,7 @@ static void purge_sent(struct api_req *r, int status, const struct reg_result *r
 static bool purge_begin(struct api_req *r)
 {
     if (reg_rules(r->server->store) < REG_RULES_STORY) {
-        api_reply_error(r, 503, "Not all servers of this cluster can do that yet");
+        api_reply_error(r, 503, "Purging history is unavailable until all servers are upgraded");
         return false;
     }
     return true;

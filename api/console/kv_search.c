@@ -24,12 +24,12 @@ static const char *kv_search_parse(struct api_req *r, struct kv_search *q)
     struct slice s = {NULL, 0};
     *q = (struct kv_search){.limit = FOUND};
     if (api_param(r, "limit", &s) && s.len > 0 && !handler_uint(s, &q->limit)) {
-        return "Invalid value for ?limit";
+        return "Invalid value for ?limit: must be a number";
     }
     q->limit = q->limit < FOUND_MAX ? q->limit : FOUND_MAX;
     s = slice_of(NULL, 0);
     if (!api_param(r, "q", &s) || s.len == 0 || s.len > TEXT_MAX) {
-        return "?q= must be the text to look for, of 1 to 256 bytes";
+        return "Invalid value for ?q: must be a search text of 1 to 256 bytes";
     }
     for (; q->len < s.len; q->len++) {
         q->text[q->len] = slice_lower(s.p[q->len]);
@@ -121,8 +121,7 @@ void kv_search_render(struct api_req *r, struct buf *out)
     json_arr_end(&j);
     if (more) {
         struct buf *text = api_buf(r);
-        buf_printf(text, "%llu keys were looked at, and there are more",
-                   (unsigned long long)searched);
+        buf_printf(text, "The search stopped after %llu keys", (unsigned long long)searched);
         api_set_header(r, "X-Rollcall-Cut", buf_slice(text));
     }
 }

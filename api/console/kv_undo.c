@@ -77,7 +77,7 @@ static void undo_find_key(struct api_req *r, struct undo *u)
     uint64_t wanted = 0;
     struct slice s;
     if (api_param(r, "index", &s) && !handler_uint(s, &wanted)) {
-        undo_refuse(u, 400, "Invalid value for ?index: must be that of a change");
+        undo_refuse(u, 400, "Invalid value for ?index: must be the index of a change");
         return;
     }
     struct reg_story *story = reg_story_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
@@ -87,10 +87,16 @@ static void undo_find_key(struct api_req *r, struct undo *u)
         found = wanted == 0 || c.index == wanted;
         later += !found;
     }
-    if (!found) {
-        undo_refuse(u, 410, "Nothing is remembered of that change");
+    if (!found && r->tail.p[r->tail.len - 1] == '/') {
+        undo_refuse(u, 410,
+                    "No change to a key with exactly this name was found in history. To revert the "
+                    "keys under a prefix, use -recurse and -to (API: ?recurse and ?to)");
+    } else if (!found) {
+        undo_refuse(u, 410, "The change to this key was not found in history");
     } else if (later > 0 && !api_flag(r, "force")) {
-        undo_refuse(u, 409, "The key was changed again since: ?force undoes that, too");
+        undo_refuse(u, 409,
+                    "The key was modified after that change. To revert the later changes too, use "
+                    "-force (API: ?force)");
     } else {
         undo_add(r, u, &c);
     }
@@ -114,7 +120,7 @@ static void undo_find_since(struct api_req *r, struct undo *u, uint64_t from)
         }
         if (++looked > CHANGES_MAX || u->n > KEYS_MAX) {
             undo_refuse(u, 400,
-                        "These are too many changes for one step: choose a later moment, or a "
+                        "Too many changes to revert in one transaction: use a later time or a "
                         "longer prefix");
         } else if (slice_starts(key, r->tail) && !undo_knows(u, key)) {
             undo_add(r, u, &c);
@@ -142,7 +148,7 @@ static void undo_compare(struct api_req *r, struct undo *u)
         if (denial != NULL) {
             undo_refuse(u, 403, denial);
         } else if (k.modified > unchanged_since) {
-            undo_refuse(u, 409, "Changed meanwhile: ");
+            undo_refuse(u, 409, "Key modified after the ?cas index: ");
             buf_add_slice(u->why, k.key);
         }
         if (exists != k.existed ||
@@ -153,7 +159,7 @@ static void undo_compare(struct api_req *r, struct undo *u)
     u->n = left;
     /* Older servers end with a larger transaction. */
     if (left > (reg_rules(r->server->store) >= REG_RULES_STORY ? KEYS_MAX : REG_TXN_OPS_MAX)) {
-        undo_refuse(u, 400, "These are too many keys for one step: choose a longer prefix");
+        undo_refuse(u, 400, "Too many keys to revert in one transaction: use a longer prefix");
     }
 }
 
@@ -164,7 +170,7 @@ static void undo_find_to(struct api_req *r, struct undo *u)
     int64_t ms;
     uint64_t from;
     if (!api_param(r, "to", &to) || (!handler_uint(to, &from) && !api_moment(r, to, &ms))) {
-        undo_refuse(u, 400, "?to= must say as of when: " MOMENT_FORMS ", or an index");
+        undo_refuse(u, 400, "Missing or invalid ?to: must be " MOMENT_FORMS ", or an index");
         return;
     }
     if (!handler_uint(to, &from)) {
@@ -224,7 +230,7 @@ static void undo_done(struct api_req *r, int status, const struct reg_result *re
         api_reply_proposal_error(r, status, result);
     } else if (!result->ok) {
         api_reply_error(r, 409,
-                        "Somebody else changed one of the keys at the same time: ask again");
+                        "Another request modified one of the keys concurrently: retry the request");
     } else {
         undo_answer(r, r->user, true);
     }
@@ -244,7 +250,7 @@ static void undo_send(struct api_req *r, const struct undo *u)
                                             .index = k->modified}};
     }
     reg_command_txn(cmd, &(struct reg_txn){.ops = ops, .n = u->n});
-    api_log_as(r, "Brought keys back", "key", r->tail);
+    api_log_as(r, "Reverted keys", "key", r->tail);
     api_propose(r, cmd, undo_done);
 }
 
@@ -258,7 +264,8 @@ static void undo_run(struct api_req *r)
     } else if (u->status != 0) {
         api_reply_error(r, u->status, "%.*s", (int)u->why->len, u->why->p);
     } else if (!buf_ok(u->keys)) {
-        api_reply_error(r, 400, "These are too many bytes for one step");
+        api_reply_error(
+            r, 400, "The values are too large to revert in one transaction: use a longer prefix");
     } else if (u->n == 0 || api_flag(r, "dry-run")) {
         undo_answer(r, u, u->n == 0);
     } else {

@@ -83,7 +83,7 @@ static bool sort_is_good(struct api_req *r, struct api_resource *res, const stru
             comma = ", ";
         }
     }
-    buf_add_str(b, "; from the greatest down with a \"-\" before it");
+    buf_add_str(b, "; prefix the field with \"-\" for descending order");
     buf_add_char(b, '\0');
     return listing_refuse(res, b, 400);
 }
@@ -120,7 +120,7 @@ static bool numbers_are_good(struct api_req *r, struct api_resource *res)
 static bool no_such_kind(struct api_req *r, struct api_resource *res)
 {
     struct buf *b = api_buf(r);
-    buf_add_str(b, "No such list: there are ");
+    buf_add_str(b, "Unknown list: must be one of ");
     for (const struct listing_kind *const *k = listing_kinds; *k != NULL; k++) {
         buf_add_str(b, k == listing_kinds ? "" : ", ");
         buf_add_str(b, (*k)->name);

@@ -156,9 +156,10 @@ static void maintenance_run(struct api_req *r)
     a->what = a->in.enable ? "Entered maintenance mode" : "Left maintenance mode";
     a->done = maintenance_done;
     if (n == 0) {
-        api_reply_error(r, 404, "There is no such instance");
+        api_reply_error(r, 404, "No matching instance was found");
     } else if (n > ACT_MAX) {
-        api_reply_error(r, 400, "These are more than %d instances: name some by IDs", ACT_MAX);
+        api_reply_error(r, 400, "The request matches more than %d instances: select fewer with IDs",
+                        ACT_MAX);
     } else if (denial != NULL) {
         api_reply_denied(r, denial);
     } else {
@@ -175,9 +176,9 @@ void maintenance_put(struct api_req *r)
     if (api_flag(r, "dry-run")) {
         act_preview(r, maintenance_render);
     } else if (a->in.enable && a->until_ns != 0 && a->until_ns <= clock_wall_ns()) {
-        api_reply_error(r, 400, "Invalid Until: that is over");
+        api_reply_error(r, 400, "Invalid Until: the time is in the past");
     } else if (a->until_ns != 0 && reg_rules(r->server->store) < REG_RULES_STORY) {
-        api_reply_error(r, 503, "Until needs all servers of the cluster to be updated first");
+        api_reply_error(r, 503, "Until is unavailable until all servers are upgraded");
     } else {
         api_await_fresh(r, false, maintenance_run);
     }

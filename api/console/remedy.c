@@ -98,7 +98,7 @@ static struct slice remedy_agent(struct api_req *r, const struct reg_check *c, s
     }
     if (strcmp(host, "127.0.0.1") == 0 || strcmp(host, "::1") == 0 ||
         !reg_node_find(r->reader, c->node, &n) || n.address.len == 0) {
-        buf_add_str(text, " Do that on the machine ");
+        buf_add_str(text, " Run this command on node ");
         buf_add_slice(text, c->node);
         buf_add_char(text, '.');
         n.address = slice_str(host);
@@ -139,17 +139,17 @@ static void remedy_put(struct api_req *r,
 
 static void remedy_when_passes(const struct reg_check *c, struct buf *text)
 {
-    buf_add_str(text, "It comes back when \"");
+    buf_add_str(text, "The instance is healthy again when check \"");
     buf_add_slice(text, c->name.len > 0 ? c->name : c->check_id);
     buf_add_str(text, "\" passes");
     if (c->probe.success_before_passing > 1) {
         buf_printf(text, " %d times in a row", (int)c->probe.success_before_passing);
     }
     if (c->probe.kind == REG_PROBE_TTL) {
-        buf_add_str(text, "; its program has to report that at least every ");
+        buf_add_str(text, "; the application must update the check at least every ");
         duration_format(text, c->probe.ttl_ns);
     } else if (c->interval.len > 0 && !slice_is(c->interval, "0s")) {
-        buf_add_str(text, "; it is tried every ");
+        buf_add_str(text, "; the check runs every ");
         buf_add_slice(text, c->interval);
     }
     buf_add_str(text, ".");
@@ -158,11 +158,11 @@ static void remedy_when_passes(const struct reg_check *c, struct buf *text)
 static void remedy_for_session(struct api_req *r, const struct reg_check *c, struct remedy *out)
 {
     static const char *const names[] = {"Node", "Name"};
-    buf_add_str(out->text, "It comes back when a session called \"");
+    buf_add_str(out->text, "The instance is healthy again when a session named \"");
     buf_add_slice(out->text, c->probe.target);
-    buf_add_str(out->text, "\" lives on the node ");
+    buf_add_str(out->text, "\" exists on node ");
     buf_add_slice(out->text, c->node);
-    buf_add_str(out->text, ": the program that held it has to create it again.");
+    buf_add_str(out->text, ". The application that held the session must create it again.");
     remedy_put(r, out->command, "/v1/session/create", names,
                (const struct slice[]){c->node, c->probe.target}, 2);
 }
@@ -172,9 +172,10 @@ static void remedy_for_reported(struct api_req *r, const struct reg_check *c, st
 {
     struct buf *body = api_buf(r);
     struct json j = json_to(body);
-    buf_add_str(out->text, "Nobody runs \"");
+    buf_add_str(out->text, "No server runs check \"");
     buf_add_slice(out->text, c->name.len > 0 ? c->name : c->check_id);
-    buf_add_str(out->text, "\": it comes back when who registered it says that it passes.");
+    buf_add_str(out->text,
+                "\". The client that registered the check must set its status to passing.");
     json_obj(&j);
     json_put_str(&j, "Node", c->node);
     json_put_bool(&j, "SkipNodeUpdate", true);
@@ -257,10 +258,10 @@ static void remedy_for_machine(struct api_req *r, const struct reg_service *s, s
     const bool is_server = reg_service_find(r->reader, s->node, SLICE_LIT("consul"), &server) &&
                            server.origin == REG_ORIGIN_SYSTEM;
     (void)reg_read_as(r->reader, as);
-    buf_add_str(out->text, "It comes back when the machine ");
+    buf_add_str(out->text, "The instance is included again when node ");
     buf_add_slice(out->text, s->node);
-    buf_add_str(out->text, is_server ? ", or its agent, runs again" : " is reported alive again");
-    buf_add_str(out->text, ". If it is gone for good, take it off the list.");
+    buf_add_str(out->text, is_server ? " and its server are running" : " is reported alive");
+    buf_add_str(out->text, ". If the node is permanently gone, remove it.");
     if (is_server) {
         buf_add_str(out->command, "rollcall force-leave ");
         remedy_word(out->command, s->node);
@@ -277,7 +278,7 @@ static void remedy_for_maintenance(struct api_req *r, const struct reg_check *c,
     if (c->service_id.len > 0) {
         struct buf *body = api_buf(r);
         struct json j = json_to(body);
-        buf_add_str(out->text, "It comes back when somebody ends its maintenance.");
+        buf_add_str(out->text, "Disable maintenance mode for the instance.");
         json_obj(&j);
         json_put_str(&j, "Service", c->service_name);
         json_key(&j, "IDs");
@@ -290,13 +291,13 @@ static void remedy_for_maintenance(struct api_req *r, const struct reg_check *c,
         remedy_body(out->command, buf_slice(body));
         return;
     }
-    buf_add_str(out->text, "It comes back when somebody ends the maintenance of its node");
+    buf_add_str(out->text, "Disable maintenance mode for the node");
     if (c->origin == REG_ORIGIN_CATALOG) {
         buf_add_str(out->text, ".");
         remedy_put(r, out->command, "/v1/catalog/deregister", names,
                    (const struct slice[]){c->node, c->check_id}, 2);
     } else {
-        buf_printf(out->text, ", at the agent of %.*s.", (int)c->node.len, c->node.p);
+        buf_printf(out->text, " through the agent API of %.*s.", (int)c->node.len, c->node.p);
         buf_add_str(out->command, "rollcall maint -disable -http-addr=");
         remedy_word(out->command, remedy_agent(r, c, out->text));
     }

@@ -9,18 +9,16 @@ static void revision_add(struct buf *out, struct slice s)
     buf_add_str(out, s.len > REVISION_TEXT ? "..." : "");
 }
 
-/* "@what @now instead of @then". False: both are the same. */
+/* Appends "@what changed from @then to @now". Returns false if both are equal. */
 static bool revision_differs(struct buf *out, const char *what, struct slice now, struct slice then)
 {
     if (slice_eq(now, then)) {
         return false;
     }
-    buf_printf(out, "%s ", now.len > 0 ? what : "has no longer");
-    revision_add(out, now.len > 0 ? now : then);
-    if (now.len > 0 && then.len > 0) {
-        buf_add_str(out, " instead of ");
-        revision_add(out, then);
-    }
+    buf_printf(out, "%s changed from ", what);
+    revision_add(out, then.len > 0 ? then : SLICE_LIT("(none)"));
+    buf_add_str(out, " to ");
+    revision_add(out, now.len > 0 ? now : SLICE_LIT("(none)"));
     return true;
 }
 
@@ -38,7 +36,7 @@ static bool revision_of_port(struct buf *out,
     if (a->port == b->port) {
         return false;
     }
-    buf_printf(out, "has port %d instead of %d", (int)b->port, (int)a->port);
+    buf_printf(out, "port changed from %d to %d", (int)a->port, (int)b->port);
     return true;
 }
 
@@ -61,7 +59,7 @@ static bool revision_of_tags(struct buf *out,
     revision_join(&then, a->tags);
     revision_join(&now, b->tags);
     const bool differs = buf_ok(&then) && buf_ok(&now) &&
-                         revision_differs(out, "has the tags", buf_slice(&now), buf_slice(&then));
+                         revision_differs(out, "tags", buf_slice(&now), buf_slice(&then));
     buf_fini(&then);
     buf_fini(&now);
     return differs;
@@ -87,13 +85,11 @@ static bool revision_of_meta(struct buf *out,
         if (found && slice_eq(v, value)) {
             continue;
         }
-        buf_add_str(out, is_new ? "has " : "has no longer ");
+        const struct slice old = found ? v : slice_of(NULL, 0);
+        buf_add_str(out, "metadata ");
         revision_add(out, key);
-        buf_add_str(out, " ");
-        revision_add(out, value);
-        if (is_new && found) {
-            buf_add_str(out, " instead of ");
-            revision_add(out, v);
+        if (!revision_differs(out, "", is_new ? value : old, is_new ? old : value)) {
+            buf_add_str(out, is_new ? " added" : " removed"); /* with an empty value */
         }
         return true;
     }
@@ -106,20 +102,22 @@ void revision_tell(struct buf *out,
 {
     const struct slice version = revision_version(after);
     if (before == NULL) {
-        buf_add_str(out, version.len > 0 ? "runs " : "is registered");
+        buf_add_str(out, version.len > 0 ? "registered with version " : "registered");
         revision_add(out, version);
         return;
     }
-    if (revision_differs(out, "runs", version, revision_version(before)) ||
-        revision_differs(out, "has the address", after->address, before->address) ||
+    if (revision_differs(out, "version", version, revision_version(before)) ||
+        revision_differs(out, "address", after->address, before->address) ||
         revision_of_port(out, before, after) || revision_of_tags(out, before, after) ||
         revision_of_meta(out, after->meta, before->meta, true) ||
         revision_of_meta(out, before->meta, after->meta, false)) {
         return;
     }
-    if (after->weight_passing != before->weight_passing ||
-        after->weight_warning != before->weight_warning) {
-        buf_printf(out, "has the weight %d instead of %d", (int)after->weight_passing,
-                   (int)before->weight_passing);
+    if (after->weight_passing != before->weight_passing) {
+        buf_printf(out, "weight changed from %d to %d", (int)before->weight_passing,
+                   (int)after->weight_passing);
+    } else if (after->weight_warning != before->weight_warning) {
+        buf_printf(out, "warning weight changed from %d to %d", (int)before->weight_warning,
+                   (int)after->weight_warning);
     }
 }

@@ -81,7 +81,8 @@ static void search_services(struct search *s)
         struct hit *h = search_take(s, HIT_SERVICE, name);
         if (h != NULL) {
             char text[64];
-            const int n = snprintf(text, sizeof text, "%u of %u healthy", v.healthy, v.total);
+            const int n = snprintf(text, sizeof text, "%u of %u instance%s healthy", v.healthy,
+                                   v.total, v.total == 1 ? "" : "s");
             h->detail = api_copy(s->r, slice_of(text, (size_t)n));
             h->state = reg_state_name(v.state);
             h->go[0] = name;

@@ -22,11 +22,11 @@ void console_service_find(struct api_req *r, struct api_resource *res)
     const struct picture *p = asked_find_service(r, res, r->tail);
     if (p != NULL && !is_seen(r, p, &v)) {
         struct buf *b = api_buf(r);
-        buf_add_str(b, "No service is called ");
+        buf_add_str(b, "Service not found: ");
         buf_add_slice(b, r->tail);
         buf_add_char(b, '\0');
         res->status = 404;
-        res->error = buf_ok(b) ? b->p : "No such service";
+        res->error = buf_ok(b) ? b->p : "Service not found";
     }
 }
 

@@ -203,7 +203,7 @@ static void put_why(struct json *j, const struct view *v, uint32_t flaps)
     if (flaps == 0 || why.len > 0) {
         json_put_str(j, "Why", why);
     } else {
-        (void)snprintf(text, sizeof text, "comes and goes: %u changes in 10 minutes", flaps);
+        (void)snprintf(text, sizeof text, "flapping: %u status changes in 10 minutes", flaps);
         json_put_cstr(j, "Why", text);
     }
 }

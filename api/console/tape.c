@@ -36,8 +36,8 @@ void console_tape_find(struct api_req *r, struct api_resource *res)
     if (!tape_of(r, &t)) {
         res->status = 400;
         res->error =
-            "Invalid value: ?from= and ?to= must be times such as 2026-01-31T14:03:00Z or -1h, the "
-            "earlier one first, and ?n= a number up to 2000";
+            "Invalid value: ?from and ?to must be times such as 2026-01-31T14:03:00Z or -1h, ?from "
+            "must be before ?to, and ?n must be a number up to 2000";
         return;
     }
     (void)asked_find_rough(r, res); /* @res says what it needs */

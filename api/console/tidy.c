@@ -29,8 +29,8 @@ static void hint_unchecked(struct json *j, const struct view *all, uint32_t n)
     }
     if (count > 0) {
         (void)snprintf(text, sizeof text,
-                       count == 1 ? "One service has no check: nobody notices when it fails"
-                                  : "%u services have no check: nobody notices when they fail",
+                       count == 1 ? "1 service has an instance without a health check"
+                                  : "%u services have instances without a health check",
                        count);
         put_hint(j, "services", TIDY_UNCHECKED, text);
     }
@@ -50,7 +50,8 @@ static void hint_conflicts(struct api_req *r, struct json *j)
     free(marks);
     if (count > 0) {
         (void)snprintf(text, sizeof text,
-                       "%u routes are in conflict: only names decide which of them serve", count);
+                       "%u route%s in conflict: service names decide which route is used", count,
+                       count == 1 ? " is" : "s are");
         put_hint(j, "routes", "conflict", text);
     }
 }
