@@ -81,7 +81,7 @@ static void admin_remove_server(struct repl *repl,
         members_reply(q, call, members_code(rc), raft_strerror(rc));
         return;
     }
-    log_info("raft", "Taking out a server, as asked: id=%" PRIu64, id);
+    log_info("raft", "Removing a server at an operator's request: id=%" PRIu64, id);
     members_dismiss(repl, id);
     s->asked = q;
     s->caller = call;
@@ -96,7 +96,7 @@ static void admin_transfer(struct repl *repl,
     bool voter = true;
     uint64_t id = target.len == 0 ? 0 : admin_find_target(repl, REG_CLUSTER_TRANSFER, target);
     if (target.len > 0 && (id == 0 || !admin_is_configured(repl, id, &voter) || !voter)) {
-        members_reply(q, call, E_NOTFOUND, "no voter with this id");
+        members_reply(q, call, E_NOTFOUND, "no voter has this ID");
         return;
     }
     if (id == repl->options.id) {
@@ -130,7 +130,7 @@ static void admin_perform(struct repl *repl,
             admin_transfer(repl, target, q, call);
             return;
         default:
-            members_reply(q, call, E_INVAL, "not an operation of the leader");
+            members_reply(q, call, E_INVAL, "the leader does not support this operation");
     }
 }
 
@@ -191,7 +191,7 @@ static void admin_join(struct repl *repl, struct reg_cluster_req *q)
 {
     char address[WIRE_ADDRESS];
     if (q->target.len == 0 || q->target.len >= sizeof address) {
-        members_reply(q, NULL, E_INVAL, "not an address");
+        members_reply(q, NULL, E_INVAL, "invalid address");
         return;
     }
     memcpy(address, q->target.p, q->target.len);
@@ -269,7 +269,8 @@ void admin_serve(struct repl *repl, struct reg_cluster_req *q)
         keys_serve(repl, q);
     } else if (q->op == REG_CLUSTER_JOIN || q->op == REG_CLUSTER_FORCE_LEAVE) {
         if (!network) {
-            members_reply(q, NULL, E_UNSUPPORTED, "this server has no network");
+            members_reply(q, NULL, E_UNSUPPORTED,
+                          "this server does not accept connections from other servers");
         } else if (q->op == REG_CLUSTER_JOIN) {
             admin_join(repl, q);
         } else {

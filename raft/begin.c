@@ -21,7 +21,7 @@ static void begin_set_cluster(struct repl *repl, const uint8_t cluster[WIRE_CLUS
 {
     struct errmsg e;
     if (identity_store(repl->io.ops, repl->dir, cluster, &e) != 0) {
-        log_fatal("raft", "Cannot write which cluster this is, ending: error=\"%s\"", e.text);
+        log_fatal("raft", "Cannot write the cluster ID, exiting: error=\"%s\"", e.text);
     }
     memcpy(repl->self.cluster, cluster, WIRE_CLUSTER_ID);
     if (repl->peers != NULL) {
@@ -75,10 +75,9 @@ void begin_adopt_cluster(struct repl *repl, uint64_t from)
     uint8_t cluster[WIRE_CLUSTER_ID]; /* a copy: @peer is valid until the next call only */
     memcpy(cluster, peer->hello.cluster, sizeof cluster);
     begin_set_cluster(repl, cluster);
-    log_info("raft", "Joined a cluster: through=%s", peer->address);
+    log_info("raft", "Joined a cluster: via=%s", peer->address);
     if (!repl->running && core_run(repl) != 0) {
-        log_fatal("raft", "The consensus library does not start, ending: error=\"%s\"",
-                  raft_errmsg(&repl->raft));
+        log_fatal("raft", "Cannot start Raft, exiting: error=\"%s\"", raft_errmsg(&repl->raft));
     }
 }
 
@@ -141,7 +140,7 @@ static void on_form_answer(void *arg, int status, struct slice body)
     (void)arg;
     (void)body;
     if (status != 0 && status != E_CANCELED && status != E_CONN) {
-        log_warn("raft", "A server does not take the first configuration: error=\"%s\"",
+        log_warn("raft", "A server rejected the initial Raft configuration: error=\"%s\"",
                  err_text(status));
     }
 }
@@ -236,12 +235,13 @@ void begin_form_cluster(struct repl *repl)
     }
     if (rc == 0) {
         identity_of(&conf, cluster);
-        log_info("raft", "All expected servers are here, forming a cluster: servers=%u", forming.n);
+        log_info("raft", "Found all expected servers, bootstrapping the cluster: servers=%u",
+                 forming.n);
         rc = begin_with_configuration(repl, cluster, &conf);
     }
     raft_configuration_close(&conf);
     if (rc != 0) {
-        log_fatal("raft", "Cannot begin a cluster, ending: error=\"%s\"", raft_strerror(rc));
+        log_fatal("raft", "Cannot bootstrap the cluster, exiting: error=\"%s\"", raft_strerror(rc));
     }
     begin_offer_configuration(repl);
 }
@@ -271,7 +271,7 @@ void begin_call_form(struct repl *repl, struct peer_call *call, struct slice bod
     } else if (!among || memcmp(id, cluster.p, WIRE_CLUSTER_ID) != 0) {
         rc = E_INVAL;
     } else {
-        log_info("raft", "Forming a cluster: servers=%u", conf.n);
+        log_info("raft", "Bootstrapping a new cluster: servers=%u", conf.n);
         rc = begin_with_configuration(repl, id, &conf) == 0 ? 0 : E_IO;
     }
     raft_configuration_close(&conf);

@@ -30,8 +30,7 @@ static void compactor_tell(const struct errmsg *why, uint64_t *next_ms)
 {
     const uint64_t now_ms = clock_mono_ms();
     if (now_ms >= *next_ms) {
-        log_warn("raft", "What the state does not need stays on the disk for now: error=\"%s\"",
-                 why->text);
+        log_warn("raft", "Cannot reclaim unused disk space, will retry: error=\"%s\"", why->text);
         *next_ms = now_ms + TELL_MS;
     }
 }

@@ -89,7 +89,7 @@ static void core_track_leadership(struct repl *repl)
         repl->led = core_leads(repl);
         repl->members.leading_since_ms = core_now_ms(repl);
         metrics_count(repl->led ? repl->metrics.leader : repl->metrics.follower, 1);
-        log_info("raft", "%s: term=%" PRIu64, repl->led ? "This server leads" : "Leadership lost",
+        log_info("raft", "%s: term=%" PRIu64, repl->led ? "Leadership acquired" : "Leadership lost",
                  (uint64_t)repl->raft.current_term);
         if (repl->options.on_leader != NULL) {
             repl->options.on_leader(repl->options.on_leader_arg, repl->led);
@@ -358,7 +358,7 @@ void core_on_peer_died(void *arg, uint64_t id)
         rng_below(&repl->rng, repl->options.heartbeat_ms + repl->options.heartbeat_ms / 2);
     uint64_t now = core_now_ms(repl);
     unsigned timeout = repl->raft.follower_state.randomized_election_timeout;
-    log_info("raft", "The leader's process is gone: id=%" PRIu64, id);
+    log_info("raft", "The leader's process has exited: id=%" PRIu64, id);
     repl->raft.election_timer_start = now + wait - (timeout < now + wait ? timeout : now + wait);
 }
 
@@ -416,9 +416,9 @@ static int core_start_raft(struct repl *repl)
     }
     if (pristine) {
         static const char *const waits[] = {
-            "Waiting to be taken into a cluster",
-            "Asking whether there is a cluster to join",
-            "Waiting for the other servers to form a cluster",
+            "Waiting to be added to a cluster",
+            "Checking the join addresses for an existing cluster",
+            "Waiting for the other servers to bootstrap the cluster",
         };
         unsigned expect = repl->options.expect;
         log_info("raft", "%s: expect=%u", waits[expect < 2 ? expect : 2], expect);

@@ -230,7 +230,7 @@ int fsm_start(struct fsm *fsm,
     fsm->metric_apply = metrics_declare(&(struct metric_spec){
         .kind = METRIC_SUMMARY,
         .name = "consul.raft.fsm.apply",
-        .help = "Milliseconds to apply and commit what was ready, one or more log entries.",
+        .help = "Time to apply and commit one batch of log entries, in milliseconds.",
     });
     fsm->results = calloc(REG_BATCH_COMMANDS_MAX, sizeof *fsm->results);
     if (fsm->results == NULL || reclaim_start(&fsm->reclaim, store) != 0) {
@@ -281,7 +281,7 @@ void fsm_push(struct fsm *fsm,
     assert(owner_is_here(&fsm->core));
     struct fsm_entry *en = malloc(sizeof *en + entry.len);
     if (en == NULL) {
-        log_fatal("raft", "No memory to apply an entry, ending: index=%llu bytes=%zu",
+        log_fatal("raft", "Out of memory while applying a log entry, exiting: index=%llu bytes=%zu",
                   (unsigned long long)index, entry.len);
     }
     list_init(&en->link);

@@ -17,7 +17,7 @@ static struct guard *guard_of(struct raft_io *io)
 static void guard_check_write(const struct guard *g, const char *what, int status)
 {
     if (status != 0 && !g->closing) {
-        log_fatal("raft", "A write of the log failed, ending: write=%s error=\"%s\"", what,
+        log_fatal("raft", "A write to the Raft log failed, exiting: write=%s error=\"%s\"", what,
                   raft_strerror(status));
     }
 }
@@ -100,7 +100,7 @@ void guard_step(struct guard *g)
     g->stepping = true;
     int state = (int)raft_state(g->raft);
     if (state == RAFT_UNAVAILABLE) {
-        log_fatal("raft", "The consensus library gave up, ending: error=\"%s\"",
+        log_fatal("raft", "Raft stopped after an unrecoverable error, exiting: error=\"%s\"",
                   raft_errmsg(g->raft));
     }
     if (state == RAFT_LEADER) {
@@ -587,7 +587,7 @@ static void on_got(struct raft_io_snapshot_get *req, struct raft_snapshot *snaps
     if (status == 0) {
         g->got_term = snapshot->term;
     } else if (RAFT_LATER) {
-        log_warn("raft", "Cannot read the snapshot for another server, trying again: error=\"%s\"",
+        log_warn("raft", "Cannot read the snapshot for another server, will retry: error=\"%s\"",
                  raft_strerror(status));
         raft_free(upper->data); /* the library's request, whose callback would have freed it */
         return;

@@ -9,7 +9,7 @@
 static void check_memory(bool ok)
 {
     if (!ok) {
-        log_fatal("raft", "Out of memory in the consensus core, ending");
+        log_fatal("raft", "Out of memory in Raft, exiting");
     }
 }
 
@@ -58,7 +58,8 @@ void guard_confs_add(struct guard_confs *g, raft_index index, const struct raft_
     struct raft_configuration c;
     int rc = wire_library_configuration(slice_of(entry->base, entry->len), &c);
     if (rc != 0) {
-        log_fatal("raft", "The log has a configuration that cannot be read, ending: index=%llu",
+        log_fatal("raft",
+                  "Cannot decode a configuration entry in the Raft log, exiting: index=%llu",
                   index);
     }
     push(g, index, c);

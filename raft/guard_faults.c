@@ -15,10 +15,11 @@
 static const char *leader_fault(struct raft *r, raft_term term)
 {
     if (term == 0 || term > NUMBER_MAX) {
-        return "a leader of an impossible term";
+        return "the leader's term is out of range";
     }
-    return term == r->current_term && raft_state(r) == RAFT_LEADER ? "a second leader of one term"
-                                                                   : NULL;
+    return term == r->current_term && raft_state(r) == RAFT_LEADER
+               ? "a second server claims to be leader in the same term"
+               : NULL;
 }
 
 /* Would the entry @index of @term take the place of one that is committed? */
@@ -36,19 +37,19 @@ static const char *entries_fault(struct raft *r, const struct raft_append_entrie
     }
     if (ae->prev_log_index > NUMBER_MAX || (ae->prev_log_index == 0) != (ae->prev_log_term == 0) ||
         ae->prev_log_term > ae->term) {
-        return "entries behind one that cannot be";
+        return "the previous log index or term is invalid";
     }
     bool sound = !rewrites(r, ae->prev_log_index, ae->prev_log_term);
     raft_term term = ae->prev_log_term;
     for (unsigned i = 0; sound && i < ae->n_entries; i++) {
         const struct raft_entry *e = &ae->entries[i];
         if (e->term == 0 || e->term < term || e->term > ae->term) {
-            return "entries whose terms go back";
+            return "the terms of the entries are out of order";
         }
         term = e->term;
         sound = !rewrites(r, ae->prev_log_index + 1 + i, term);
     }
-    return sound ? NULL : "entries in the place of committed ones";
+    return sound ? NULL : "the entries would overwrite committed entries";
 }
 
 static const char *snapshot_fault(struct raft *r, const struct raft_install_snapshot *s)
@@ -59,10 +60,11 @@ static const char *snapshot_fault(struct raft *r, const struct raft_install_snap
     }
     if (s->last_index == 0 || s->last_index > NUMBER_MAX || s->last_term == 0 ||
         s->last_term > s->term || s->conf_index > s->last_index) {
-        return "a snapshot that cannot be";
+        return "the index or term of the snapshot is invalid";
     }
-    return rewrites(r, s->last_index, s->last_term) ? "a snapshot in the place of committed entries"
-                                                    : NULL;
+    return rewrites(r, s->last_index, s->last_term)
+               ? "the snapshot would overwrite committed entries"
+               : NULL;
 }
 
 const char *guard_fault(struct raft *r, const struct raft_message *m)
@@ -76,20 +78,21 @@ const char *guard_fault(struct raft *r, const struct raft_message *m)
             return m->append_entries_result.term > NUMBER_MAX ||
                            m->append_entries_result.last_log_index > NUMBER_MAX ||
                            m->append_entries_result.rejected > NUMBER_MAX
-                       ? "an impossible answer to entries"
+                       ? "the term or index of an AppendEntries response is out of range"
                        : NULL;
         case RAFT_IO_REQUEST_VOTE:
-            return m->request_vote.term > NUMBER_MAX ? "a candidate of an impossible term" : NULL;
+            return m->request_vote.term > NUMBER_MAX ? "the candidate's term is out of range"
+                                                     : NULL;
         case RAFT_IO_REQUEST_VOTE_RESULT:
             /* A vote is for the term in which it was asked for, or, before an election, the next.
              */
             return m->request_vote_result.term > NUMBER_MAX ||
                            (m->request_vote_result.vote_granted &&
                             m->request_vote_result.term > r->current_term + 1)
-                       ? "a vote that nobody asked for"
+                       ? "the term of a vote response is invalid"
                        : NULL;
         case RAFT_IO_TIMEOUT_NOW:
-            return m->timeout_now.term > NUMBER_MAX ? "a leader of an impossible term" : NULL;
+            return m->timeout_now.term > NUMBER_MAX ? "the leader's term is out of range" : NULL;
         default:
             return NULL;
     }

@@ -59,8 +59,8 @@ int identity_load(const struct file_ops *ops,
     free(text);
     if (rc == E_TOOBIG || (rc == 0 && !good)) {
         return err_set(e, E_CORRUPT,
-                       "%s/%s does not hold the id of a cluster. Copy the file from another server "
-                       "of this one's cluster",
+                       "%s/%s does not contain a valid cluster ID. Copy the file from another "
+                       "server of the same cluster",
                        dir, FILE_NAME);
     }
     return rc;

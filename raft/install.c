@@ -82,7 +82,8 @@ static void install_end_keep(struct repl *repl)
     if (s->keep_status == 0) {
         install_deliver(repl);
     } else {
-        log_warn("raft", "Cannot write a checkpoint, the snapshot has to come again: error=\"%s\"",
+        log_warn("raft",
+                 "Cannot write a checkpoint, the leader must resend the snapshot: error=\"%s\"",
                  s->keep_why.text);
         install_drop(repl);
     }
@@ -113,10 +114,11 @@ void install_message(struct repl *repl, struct raft_message *m)
     hello.stream_index = s->token.index;
     repl->guard.fetching = true;
     atomic_store(&s->fetched, false);
-    log_info("raft", "Fetching the state: from=%s index=%" PRIu64, s->address, s->token.index);
+    log_info("raft", "Starting a state transfer: from=%s index=%" PRIu64, s->address,
+             s->token.index);
     if (stream_fetch_start(&s->fetch, repl->options.store, s->address, &hello, &repl->options.trust,
                            on_fetched, repl) != 0) {
-        log_warn("raft", "No thread for fetching the state, it is tried again");
+        log_warn("raft", "Cannot start a thread for the state transfer, will retry");
         install_drop(repl);
         return;
     }
@@ -153,7 +155,8 @@ static void install_place(struct repl *repl)
     assert(s->message.install_snapshot.conf.n <= SNAPSHOT_SERVERS_MAX); /* by the decoder */
     install_make_meta(&s->message.install_snapshot, servers, &meta);
     if (installing_note(repl->io.ops, repl->dir, &meta, &e) != 0) {
-        log_fatal("raft", "Cannot note a state transfer, ending: error=\"%s\"", e.text);
+        log_fatal("raft", "Cannot record the state transfer on disk, exiting: error=\"%s\"",
+                  e.text);
     }
     s->noted = s->fetch.raft_index;
     fsm_install(&repl->machine.fsm, s->fetch.path);
@@ -169,8 +172,8 @@ static void install_end_fetch(struct repl *repl)
     if (status == 0) {
         install_place(repl);
     } else {
-        log_warn("raft", "Cannot fetch the state, it is tried again: from=%s error=\"%s\"",
-                 s->address, s->fetch.why.text);
+        log_warn("raft", "State transfer failed, will retry: from=%s error=\"%s\"", s->address,
+                 s->fetch.why.text);
     }
     stream_fetch_stop(&s->fetch); /* the thread has ended */
     if (status != 0) {
@@ -198,13 +201,14 @@ void install_step(struct repl *repl)
     }
     s->placing = false;
     if (status != 0) {
-        log_warn("raft", "Cannot take over the state, it is tried again: error=\"%s\"", why.text);
+        log_warn("raft", "Cannot install the received state, will retry: error=\"%s\"", why.text);
         installing_clear(repl->io.ops, repl->dir);
         s->noted = 0;
         install_drop(repl);
         return;
     }
-    log_info("raft", "The state is here: raft_index=%" PRIu64, fsm_committed(&repl->machine.fsm));
+    log_info("raft", "State transfer complete: raft_index=%" PRIu64,
+             fsm_committed(&repl->machine.fsm));
     install_deliver(repl);
 }
 

@@ -59,7 +59,7 @@ static int replace_log(const struct file_ops *ops,
     }
     *last = state.next - 1;
     if (*last < m->index) {
-        log_info("raft", "Finishing a state transfer that was cut short: index=%" PRIu64, m->index);
+        log_info("raft", "Completing an interrupted state transfer: index=%" PRIu64, m->index);
         rc = logstore_snapshot(store, m, true, e);
         *last = m->index;
     }

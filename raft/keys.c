@@ -150,7 +150,7 @@ static void keys_ask(struct repl *repl,
     struct keys_question *a = relay_reaches(repl, p) ? calloc(1, sizeof *a) : NULL;
     to->n_servers++;
     if (a == NULL) {
-        keys_note_failure(to, p->hello.name, slice_str("it cannot be reached"));
+        keys_note_failure(to, p->hello.name, slice_str("the server is unreachable"));
         return;
     }
     a->round = round;
@@ -186,7 +186,7 @@ void keys_serve(struct repl *repl, struct reg_cluster_req *q)
     struct keys_round *round = calloc(1, sizeof *round);
     if (round == NULL || keyring_list(repl->options.trust.keys, none) == 0) {
         free(round);
-        members_reply(q, NULL, E_UNSUPPORTED, "there is no join secret");
+        members_reply(q, NULL, E_UNSUPPORTED, "no cluster encryption key is configured (encrypt)");
         return;
     }
     explicit_bzero(none, sizeof none);

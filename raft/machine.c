@@ -92,8 +92,9 @@ static int on_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     if (snapshot_token_decode(slice_of(buf->base, buf->len), &token) != 0 ||
         token.index > applied) {
         log_fatal("raft",
-                  "The log was cut behind what the store holds, ending. Restore the data directory "
-                  "from a backup, or delete it and let this server join again: applied=%" PRIu64,
+                  "The Raft log was compacted beyond the last applied entry, exiting. Restore the "
+                  "data directory from a backup, or delete it so that this server rejoins the "
+                  "cluster: applied=%" PRIu64,
                   applied);
     }
     machine->last_command = token;

@@ -59,8 +59,7 @@ static void on_changed(struct raft_change *req, int status)
     struct members *members = &repl->members;
     members->changing = false;
     if (status != 0) {
-        log_warn("raft", "A change of the configuration failed: error=\"%s\"",
-                 raft_strerror(status));
+        log_warn("raft", "Raft configuration change failed: error=\"%s\"", raft_strerror(status));
     }
     struct reg_cluster_req *request = members->asked;
     struct peer_call *call = members->caller;
@@ -274,16 +273,17 @@ static void members_run_autopilot(struct repl *repl)
     }
     static const char *const words[] = {
         "",
-        "Taking in a server",
-        "A server gets the log",
-        "A server gets a vote",
-        "A server stops, and loses its vote so that the others can go on",
-        "Taking out a server"};
+        "Adding a server",
+        "Starting log replication to a server",
+        "Promoting a server to voter",
+        "Demoting a stopping server to non-voter to preserve quorum",
+        "Removing a server"};
     log_info("raft", "%s: id=%" PRIu64 " address=%s", words[step.act], step.id,
              peer == NULL ? "" : peer->address);
     int rc = members_change(repl, step.act, step.id, peer == NULL ? "" : peer->address);
     if (rc != 0 && rc != RAFT_BUSY && rc != RAFT_CANTCHANGE && rc != RAFT_NOTLEADER) {
-        log_warn("raft", "That cannot be done: error=\"%s\"", raft_strerror(rc));
+        log_warn("raft", "Cannot start the Raft configuration change: error=\"%s\"",
+                 raft_strerror(rc));
     }
 }
 
@@ -394,7 +394,8 @@ static void members_hand_over(struct repl *repl)
     } else if (leads && !members->transferring && !members->draining &&
                (wanted || again || stalled)) {
         if (stalled) {
-            log_warn("raft", "The disk does not keep up, giving up leadership: waited_ms=%" PRIu64,
+            log_warn("raft",
+                     "Giving up leadership because the disk is too slow: waited_ms=%" PRIu64,
                      age_ms);
         }
         (void)members_transfer(repl, 0); /* what fails is tried with the next beat */
@@ -466,7 +467,8 @@ void members_step(struct repl *repl)
         struct reg_reply *rep = container_of(link, struct reg_reply, link);
         struct reg_cluster_req *request = container_of(rep, struct reg_cluster_req, reply);
         if (status_is_overdue(repl, request->submitted_ms)) {
-            members_reply(request, NULL, E_TIMEOUT, "timed out in a stalled server; try again");
+            members_reply(request, NULL, E_TIMEOUT,
+                          "the request timed out because the server is stalled; try again");
         } else {
             admin_serve(repl, request);
         }

@@ -14,7 +14,7 @@ enum { AGAIN_MS = 60000, RETRY_MS = 2000 };
 
 static void tell_failure(const struct errmsg *e)
 {
-    log_warn("raft", "Cannot keep a key that the servers share: error=\"%s\"", e->text);
+    log_warn("raft", "Cannot store a key shared by the servers: error=\"%s\"", e->text);
 }
 
 /* Only where there is no join secret to seal with. */

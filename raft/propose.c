@@ -148,8 +148,11 @@ static void on_apply(struct raft_apply *req, int status, void *result)
     flight->busy = false;
     metrics_observe_ns(repl->metrics.commit_time, clock_mono_ns() - flight->began_ns);
     if (status != 0) {
-        log_debug("raft", "An entry may be lost with the leadership: index=%" PRIu64 " commands=%u",
-                  (uint64_t)flight->req.index, flight->batch.count);
+        log_debug(
+            "raft",
+            "Leadership lost before an entry was committed, its outcome is unknown: index=%" PRIu64
+            " commands=%u",
+            (uint64_t)flight->req.index, flight->batch.count);
         propose_answer_all(&flight->batch.proposals, E_UNKNOWN);
     }
     assert(list_empty(&flight->batch.proposals));
@@ -180,7 +183,7 @@ static bool propose_next_entry(struct repl *repl)
     assert(!flight->busy); /* L1, C1 */
     if (proposer_join(&propose->waiting, clock_wall_ns(), propose_common_rules(repl),
                       &flight->batch) != 0) {
-        log_fatal("raft", "No memory for a log entry, ending");
+        log_fatal("raft", "Out of memory for a log entry, exiting");
     }
     reg_batch_set_passed(flight->batch.entry,
                          passing_tell(&propose->passing, repl->raft.current_term,
@@ -200,8 +203,7 @@ static bool propose_next_entry(struct repl *repl)
     flight->busy = false;
     free(flight->batch.entry);
     if (rc != RAFT_NOTLEADER) {
-        log_fatal("raft", "The consensus library refused an entry, ending: error=\"%s\"",
-                  raft_strerror(rc));
+        log_fatal("raft", "Raft rejected a log entry, exiting: error=\"%s\"", raft_strerror(rc));
     }
     proposer_put_back(&propose->waiting, &flight->batch.proposals, flight->batch.count);
     return false;

@@ -151,7 +151,7 @@ static void on_term(void *arg, int status, struct slice body)
         uint64_t voters[FOLLOWERS_MAX];
         struct readindex_state state = reads_round_state(repl, voters);
         if (readindex_answer(&repl->reads.rounds, &state, id, seq, term)) {
-            log_debug("raft", "A majority answered the read barrier: round=%" PRIu64, seq);
+            log_debug("raft", "A quorum confirmed the read barrier: round=%" PRIu64, seq);
         }
     }
 }
@@ -163,7 +163,7 @@ static void reads_ask_terms(void *arg, uint64_t seq, uint64_t term)
     struct repl *repl = arg;
     uint64_t voters[FOLLOWERS_MAX];
     unsigned n = core_voters(repl, voters);
-    log_debug("raft", "Asking the voters for a read barrier: round=%" PRIu64 " voters=%u", seq, n);
+    log_debug("raft", "Sending a read barrier to the voters: round=%" PRIu64 " voters=%u", seq, n);
     for (unsigned i = 0; repl->peers != NULL && i < n; i++) {
         struct term_asked *asked = voters[i] == repl->raft.id ? NULL : malloc(sizeof *asked);
         if (asked != NULL) { /* without memory the round is asked again */
@@ -244,7 +244,8 @@ static void on_leader_answered(void *arg, int status, struct slice body)
     uint64_t index = rd_u64(&in);
     repl->reads.asking[ask->consistent] = false;
     log_debug("raft",
-              "The leader answered a read barrier: consistent=%d index=%" PRIu64 " error=\"%s\"",
+              "The leader responded to a read barrier: consistent=%d index=%" PRIu64
+              " error=\"%s\"",
               ask->consistent, index, status == 0 ? "" : err_text(status));
     if (status == 0 && rd_done(&in)) {
         struct list *link;
@@ -282,8 +283,8 @@ static void reads_ask_leader(struct repl *repl, uint64_t leader, bool consistent
         return;
     }
     repl->reads.asking[consistent] = true;
-    log_debug("raft", "Asking the leader for a read barrier: id=%" PRIu64 " consistent=%d", leader,
-              consistent);
+    log_debug("raft", "Requesting a read barrier from the leader: id=%" PRIu64 " consistent=%d",
+              leader, consistent);
     char level = consistent ? 1 : 0;
     peers_call(repl->peers, leader, CALL_READ, slice_of(&level, 1), CORE_ASK_MS, on_leader_answered,
                ask);

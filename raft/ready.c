@@ -29,7 +29,7 @@ static bool ready_takes_part(const struct reg_cluster_view *view,
     } else if (!state->filled) {
         ready_say(why, "This server has not caught up with the leader yet");
     } else if (self == NULL || (!self->voter && !(state->non_voter && self->configured))) {
-        ready_say(why, "This server has no vote yet");
+        ready_say(why, "This server is not a voter yet");
     } else {
         return true;
     }
@@ -44,8 +44,8 @@ static bool ready_is_twin(const struct reg_cluster_view *view,
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
         if (!s->self && s->status == REG_SERVER_ALIVE && strcasecmp(s->name, self->name) == 0) {
-            (void)snprintf(why, REG_WHY, "Another server has the name of this one: %s (%s)",
-                           s->name, s->address);
+            (void)snprintf(why, REG_WHY, "Another server has the same node name: %s (%s)", s->name,
+                           s->address);
             return true;
         }
     }
@@ -63,10 +63,10 @@ static bool ready_all_well(const struct reg_cluster_view *view, char why[REG_WHY
         }
         if (s->voter && !s->self && (s->stopping || !s->healthy || s->unavailable || s->indirect)) {
             (void)snprintf(why, REG_WHY, "Another server %s: %s (%s)",
-                           s->status != REG_SERVER_ALIVE ? "is not there"
-                           : s->stopping                 ? "stops"
+                           s->status != REG_SERVER_ALIVE ? "is unreachable"
+                           : s->stopping                 ? "is shutting down"
                            : s->indirect                 ? "is reachable only through the leader"
-                                                         : "is behind",
+                                                         : "is lagging behind the leader",
                            s->name[0] == '\0' ? "unknown" : s->name, s->address);
             return false;
         }
@@ -133,8 +133,8 @@ bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
         ready_say(view->not_ready, view->not_settled);
     }
     if (stopping) {
-        ready_say(view->not_ready, "This server stops");
-        ready_say(view->not_settled, "This server stops");
+        ready_say(view->not_ready, "This server is shutting down");
+        ready_say(view->not_settled, "This server is shutting down");
     }
     return serves;
 }

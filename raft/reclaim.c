@@ -30,10 +30,13 @@ static void *reclaim_thread(void *arg)
     uint64_t term;
     while (reclaim_wait(r, &overdue)) {
         if (overdue && reg_checkpoint(r->store, &index, &term, &why) != 0) {
-            log_warn("raft", "No checkpoint, a start would take long: error=\"%s\"", why.text);
+            log_warn("raft", "Cannot write a checkpoint, the next start will be slow: error=\"%s\"",
+                     why.text);
         }
         if (!overdue && reg_reclaim(r->store, &why) != 0) {
-            log_warn("raft", "The state's file grows until the next checkpoint: error=\"%s\"",
+            log_warn("raft",
+                     "Cannot reuse free pages, the state file will grow until the next checkpoint: "
+                     "error=\"%s\"",
                      why.text);
             (void)nanosleep(&(struct timespec){.tv_sec = 1}, NULL); /* a shorter one does no harm */
         }

@@ -106,7 +106,7 @@ static int open_files(struct files *f,
     rc = logstore_open(&f->log, &lo, visit, s, &state, e);
     if (rc != 0) {
         if (e != NULL && e->text[0] == '\0') { /* visit() has only a code */
-            (void)err_set(e, rc, "cannot read the configuration in the log of %s: %s", dir,
+            (void)err_set(e, rc, "cannot read the Raft configuration from the log in %s: %s", dir,
                           err_text(rc));
         }
         votefile_close(&f->vote);
@@ -118,7 +118,7 @@ static int open_files(struct files *f,
     }
     if (s->last_index == 0) {
         close_files(f);
-        return err_set(e, E_NOTFOUND, "there is no log in %s: nothing to recover", dir);
+        return err_set(e, E_NOTFOUND, "nothing to recover: %s contains no Raft log", dir);
     }
     return 0;
 }
@@ -147,16 +147,16 @@ static int check(uint64_t id, const struct recover_server *s, unsigned n, struct
     bool self = false;
     bool votes = false;
     if (n == 0 || n > RECOVER_SERVERS_MAX) {
-        return err_set(e, E_INVAL, "a configuration has 1 to %d servers, not %u",
+        return err_set(e, E_INVAL, "the Raft configuration must have 1 to %d servers, not %u",
                        (int)RECOVER_SERVERS_MAX, n);
     }
     for (unsigned i = 0; i < n; i++) {
         if (s[i].id == 0 || s[i].address[0] == '\0') {
-            return err_set(e, E_INVAL, "a server needs an id and an address");
+            return err_set(e, E_INVAL, "every server needs an ID and an address");
         }
         for (unsigned j = 0; j < i; j++) {
             if (s[i].id == s[j].id || strcmp(s[i].address, s[j].address) == 0) {
-                return err_set(e, E_INVAL, "two servers have the same id or address (%s)",
+                return err_set(e, E_INVAL, "two servers have the same ID or address (%s)",
                                s[i].address);
             }
         }
@@ -164,9 +164,9 @@ static int check(uint64_t id, const struct recover_server *s, unsigned n, struct
         votes = votes || s[i].voter;
     }
     if (!self) {
-        return err_set(e, E_INVAL, "this server is not among the servers");
+        return err_set(e, E_INVAL, "the list of servers must include this server");
     }
-    return votes ? 0 : err_set(e, E_INVAL, "none of the servers votes");
+    return votes ? 0 : err_set(e, E_INVAL, "at least one server must be a voter");
 }
 
 /* Sorted by id, so that all survivors write the same bytes. */

@@ -83,14 +83,15 @@ static int repl_start_peers(struct repl *repl, struct errmsg *e)
 static int repl_open_dir(struct repl *repl, struct errmsg *e)
 {
     if (durable_mkdir(repl->dir, 0700) != 0) {
-        return err_set(e, err_from_errno(errno), "cannot make %s: %s", repl->dir, strerror(errno));
+        return err_set(e, err_from_errno(errno), "cannot create %s: %s", repl->dir,
+                       strerror(errno));
     }
     repl->lock_fd = open(repl->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (repl->lock_fd < 0) {
         return err_set(e, err_from_errno(errno), "cannot open %s: %s", repl->dir, strerror(errno));
     }
     if (flock(repl->lock_fd, LOCK_EX | LOCK_NB) != 0) {
-        return err_set(e, E_BUSY, "%s is used by another process", repl->dir);
+        return err_set(e, E_BUSY, "%s is in use by another process", repl->dir);
     }
     return 0;
 }
@@ -107,22 +108,19 @@ static int repl_check_log_fits_store(struct repl *repl, uint64_t applied, struct
     struct snapshot_token token;
     (void)io_token(&repl->io, &token); /* zeros without a snapshot, which fit always */
     if (last < reached && repl->install.noted == 0) {
-        return err_set(
-            e, E_CORRUPT,
-            "the log in %s ends at entry %" PRIu64
-            " but the store has applied entry "
-            "%" PRIu64
-            ": acknowledged entries are missing from the log. Restore the raft "
-            "directory from a backup, or, to start empty, delete the whole data directory",
-            repl->dir, last, reached);
+        return err_set(e, E_CORRUPT,
+                       "the Raft log in %s ends at entry %" PRIu64
+                       ", but the state store has applied entry %" PRIu64
+                       ": acknowledged entries are missing from the log. Restore the raft "
+                       "directory from a backup, or delete the whole data directory to start empty",
+                       repl->dir, last, reached);
     }
     if (token.index > applied) {
         return err_set(e, E_CORRUPT,
-                       "the log in %s was cut at entry %" PRIu64
-                       " but the store holds only what "
-                       "came up to entry %" PRIu64
-                       ". Restore the store's checkpoint from a backup, or, "
-                       "to start empty, delete the whole data directory",
+                       "the Raft log in %s was compacted up to entry %" PRIu64
+                       ", but the state store has only applied entry %" PRIu64
+                       ". Restore the checkpoint of the state store from a backup, or delete the "
+                       "whole data directory to start empty",
                        repl->dir, token.index, applied);
     }
     return 0;
@@ -148,7 +146,7 @@ static int repl_init_raft(struct repl *repl, struct errmsg *e)
     int rc = raft_init(&repl->raft, &repl->guard.io, &repl->machine.raft_fsm, repl->options.id,
                        repl->address);
     if (rc != 0) {
-        return err_set(e, rc == RAFT_NOMEM ? E_NOMEM : E_INVAL, "cannot start raft: %s",
+        return err_set(e, rc == RAFT_NOMEM ? E_NOMEM : E_INVAL, "cannot start Raft: %s",
                        raft_errmsg(&repl->raft));
     }
     repl->raft.data = repl;
@@ -187,19 +185,20 @@ static void repl_declare_metrics(struct repl_metrics *metrics)
 {
     metrics->apply =
         repl_declare_metric(METRIC_COUNTER, "consul.raft.apply", "Log entries proposed.");
-    metrics->commands =
-        repl_declare_metric(METRIC_COUNTER, "rollcall.raft.commands", "Commands in these entries.");
+    metrics->commands = repl_declare_metric(METRIC_COUNTER, "rollcall.raft.commands",
+                                            "Commands in the proposed log entries.");
     metrics->commit_time =
         repl_declare_metric(METRIC_SUMMARY, "consul.raft.commitTime",
-                            "Milliseconds from proposing an entry to its being committed.");
+                            "Time from proposing a log entry to committing it, in milliseconds.");
     metrics->forwarded = repl_declare_metric(METRIC_COUNTER, "rollcall.raft.forwarded",
-                                             "Commands that were sent to the leader.");
-    metrics->turn = repl_declare_metric(METRIC_SUMMARY, "rollcall.raft.turn",
-                                        "Milliseconds that the core's loop was busy at a stretch.");
+                                             "Commands forwarded to the leader.");
+    metrics->turn =
+        repl_declare_metric(METRIC_SUMMARY, "rollcall.raft.turn",
+                            "Busy time of one iteration of the Raft event loop, in milliseconds.");
     metrics->leader = repl_declare_metric(METRIC_COUNTER, "consul.raft.state.leader",
-                                          "How often this server began to lead.");
+                                          "Number of times this server became leader.");
     metrics->follower = repl_declare_metric(METRIC_COUNTER, "consul.raft.state.follower",
-                                            "How often this server ceased to lead.");
+                                            "Number of times this server lost leadership.");
 }
 
 /* A list of our own of the addresses to join. */
@@ -462,8 +461,8 @@ int repl_start(struct repl **out, const struct repl_options *options, struct err
     if (repl->state == REPL_FAILED) {
         const char *why =
             repl->io.why.text[0] != '\0' ? repl->io.why.text : raft_strerror(repl->start_error);
-        rc = err_set(e, repl_start_code(repl->start_error), "the log in %s cannot begin: %s",
-                     repl->dir, why);
+        rc = err_set(e, repl_start_code(repl->start_error),
+                     "cannot start Raft from the log in %s: %s", repl->dir, why);
         repl_join(repl);
         return rc;
     }

@@ -32,7 +32,7 @@ void replay_shown(struct repl *repl)
     }
     reg_commit(store);
     if (last > from) {
-        log_info("raft", "Replayed the log: from=%" PRIu64 " to=%" PRIu64 " ms=%" PRIu64, from + 1,
-                 last, clock_mono_ms() - began_ms);
+        log_info("raft", "Replayed the Raft log: from=%" PRIu64 " to=%" PRIu64 " ms=%" PRIu64,
+                 from + 1, last, clock_mono_ms() - began_ms);
     }
 }

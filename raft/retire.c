@@ -67,9 +67,10 @@ void retire_forget_gone(struct repl *repl)
         uint64_t since = peer->since_ms > led ? peer->since_ms : led;
         if (peer->state == PEER_FAILED && peer->status.stopping && peer->status.departs &&
             now >= since + repl->options.dead_ms) {
-            log_info("raft",
-                     "A server was stopped and is not back, so it has left: name=%s id=%" PRIu64,
-                     peer->hello.name, peer->raft_id);
+            log_info(
+                "raft",
+                "A stopped server did not return in time, marking it as left: name=%s id=%" PRIu64,
+                peer->hello.name, peer->raft_id);
             admin_forget(repl, peer->raft_id, false); /* a row less or another order: next time */
             return;
         }

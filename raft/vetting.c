@@ -30,10 +30,11 @@ void vetting_refuse(struct repl *repl, uint64_t from, const char *why)
         return;
     }
     const struct peer *peer = peers_find(repl->peers, from);
-    log_warn("raft",
-             "A server sent what this one refuses: name=%s address=%s refused=%u error=\"%s\"",
-             peer == NULL ? "" : peer->hello.name, peer == NULL ? "" : peer->address,
-             vetting->refused, why);
+    log_warn(
+        "raft",
+        "Rejected an invalid message from a server: name=%s address=%s refused=%u error=\"%s\"",
+        peer == NULL ? "" : peer->hello.name, peer == NULL ? "" : peer->address, vetting->refused,
+        why);
     vetting->refused = 0;
     vetting->log_ms = now + LOG_MS;
 }
@@ -72,7 +73,7 @@ bool vetting_message(struct repl *repl, const struct raft_message *message)
                reg_entry_decodes(room, slice_of(buf->base, buf->len));
     }
     if (!good && room != NULL) {
-        vetting_refuse(repl, message->server_id, "a log entry cannot be read");
+        vetting_refuse(repl, message->server_id, "a log entry cannot be decoded");
     }
     return good;
 }

@@ -19,10 +19,10 @@ static void view_log_leader(const struct repl *repl, uint64_t leader, const char
 {
     uint64_t was = repl->info.leader_id; /* only the core writes it */
     if (leader != was && leader != 0 && leader != repl->options.id) {
-        log_debug("raft", "Another server leads: id=%" PRIu64 " address=%s term=%" PRIu64, leader,
+        log_debug("raft", "Following a new leader: id=%" PRIu64 " address=%s term=%" PRIu64, leader,
                   address == NULL ? "" : address, (uint64_t)repl->raft.current_term);
     } else if (leader != was && leader == 0 && was != repl->options.id) {
-        log_debug("raft", "The leader is lost: id=%" PRIu64 " term=%" PRIu64, was,
+        log_debug("raft", "Lost the leader: id=%" PRIu64 " term=%" PRIu64, was,
                   (uint64_t)repl->raft.current_term);
     }
 }
@@ -282,8 +282,7 @@ void view_tell_waiting(struct repl *repl)
     struct buf text = BUF_INIT;
     waiting_tell(&text, &waiting);
     if (buf_ok(&text)) {
-        log_warn("raft", "No cluster leader, so nothing can be written: %.*s", (int)text.len,
-                 text.p);
+        log_warn("raft", "No cluster leader, writes are unavailable: %.*s", (int)text.len, text.p);
     }
     buf_fini(&text);
 }

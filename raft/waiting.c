@@ -77,9 +77,9 @@ static void put_servers(struct buf *out, const struct waiting *w, waiting_fn whi
         if (how && w->has_log && is_empty(w, s)) {
             buf_add_str(out, " is running without data");
         } else if (how && s->alive) {
-            buf_add_str(out, " is there");
+            buf_add_str(out, " is reachable");
         } else if (how) {
-            buf_printf(out, " is not reached: %s", s->why[0] == '\0' ? "it is silent" : s->why);
+            buf_printf(out, " is unreachable: %s", s->why[0] == '\0' ? "no response" : s->why);
         }
     }
     if (n > NAMED_MAX) {
@@ -99,30 +99,27 @@ static void tell_votes(struct buf *out, const struct waiting *w)
     voters = w->n_voters > voters ? w->n_voters : voters;
     const unsigned needed = voters / 2 + 1;
     if (alive < needed && count(w, is_empty) > 0) {
-        buf_printf(out, " waits_for=\"a quorum: %u of %u voters have their data, %u are needed; ",
+        buf_printf(out, " waiting_for=\"a quorum: %u of %u voters have their data, %u are needed; ",
                    alive, voters, needed);
         put_servers(out, w, is_empty, false);
         buf_add_str(out,
-                    " returned without data\" cure=\"restore their data directories; if the data "
+                    " returned without data\" hint=\"restore their data directories; if the data "
                     "is lost, stop this server and run: rollcall operator recover\"");
         return;
     }
     if (alive >= needed) {
-        buf_printf(
-            out,
-            " waits_for=\"an election: %u of %u voters are here\" cure=\"see that all of them "
-            "reach each other at the port for servers, and look into their logs\"",
-            alive, voters);
+        buf_printf(out,
+                   " waiting_for=\"an election: %u of %u voters are reachable\" hint=\"check that "
+                   "all servers can reach each other on ports.server, and read their logs\"",
+                   alive, voters);
         return;
     }
-    buf_printf(out,
-               " waits_for=\"%u more of %u voters, of which %u must be there: ", needed - alive,
-               voters, needed);
+    buf_printf(out, " waiting_for=\"%u more of %u voters, for a quorum of %u; unreachable: ",
+               needed - alive, voters, needed);
     put_servers(out, w, is_lost_voter, false);
-    buf_add_str(
-        out,
-        "\" cure=\"start them; if they are lost for good, stop this server and run: rollcall "
-        "operator recover\"");
+    buf_add_str(out,
+                "\" hint=\"start the unreachable servers; if they are permanently lost, stop this "
+                "server and run: rollcall operator recover\"");
 }
 
 /* It expects others to begin with. */
@@ -134,55 +131,54 @@ static void tell_forming(struct buf *out, const struct waiting *w)
     }
     if (here >= w->expect) {
         buf_printf(out,
-                   " waits_for=\"%u servers to agree with whom they begin\" cure=\"see that all of "
-                   "them reach each other at the port for servers\"",
+                   " waiting_for=\"%u servers to agree on the initial members\" hint=\"check that "
+                   "all servers can reach each other on ports.server\"",
                    here);
         return;
     }
-    buf_printf(out, " waits_for=\"%u more with bootstrap_expect = %u\" cure=\"", w->expect - here,
-               w->expect);
+    buf_printf(out, " waiting_for=\"%u more server(s) with bootstrap_expect = %u\" hint=\"",
+               w->expect - here, w->expect);
     if (count(w, expects_another) > 0) {
-        buf_add_str(out, "set the same bootstrap_expect on all; it is another one on ");
+        buf_add_str(out, "set the same bootstrap_expect on all servers; it differs on ");
         put_servers(out, w, expects_another, false);
     } else {
-        buf_add_str(out, "start them, and see that retry_join names addresses of them");
+        buf_add_str(out,
+                    "start the missing servers, and check that retry_join lists their addresses");
     }
     buf_add_char(out, '"');
 }
 
 void waiting_tell(struct buf *out, const struct waiting *w)
 {
-    buf_add_str(out, "knows=\"");
+    buf_add_str(out, "peers=\"");
     put_servers(out, w, is_any, true);
-    buf_add_str(out, w->n == 0 ? "nobody\"" : "\"");
+    buf_add_str(out, w->n == 0 ? "none\"" : "\"");
     if (w->has_log) {
         tell_votes(out, w);
     } else if (count(w, is_member) > 0) {
-        buf_add_str(out, " waits_for=\"the leader of the cluster of ");
+        buf_add_str(out, " waiting_for=\"the leader of the cluster of ");
         put_servers(out, w, is_member, false);
         buf_add_str(out,
-                    " to take this server in\" cure=\"see that it has a leader (rollcall operator "
-                    "raft list-peers); to begin a cluster without it, stop its servers and restart "
-                    "this one\"");
+                    " to add this server\" hint=\"check that the cluster has a leader (rollcall "
+                    "operator raft list-peers); to bootstrap a new cluster instead, stop its "
+                    "servers and restart this server\"");
     } else if (w->expect > 1 && count(w, shares_name) > 0) {
-        buf_add_str(out, " waits_for=\"unique node names; another server has the name of ");
+        buf_add_str(out, " waiting_for=\"unique node names; another server has the same name as ");
         put_servers(out, w, shares_name, false);
         buf_add_str(out,
-                    "\" cure=\"give each server its own node_name or -node=NAME, and restart it\"");
+                    "\" hint=\"give each server its own node_name or -node=NAME, and restart it\"");
     } else if (w->expect == 1) {
-        buf_add_str(
-            out,
-            " waits_for=\"an answer from every address of retry_join, as one may have the "
-            "cluster to join\" cure=\"see that each name has addresses and a server answers "
-            "at each; to begin a cluster without asking, restart this server with "
-            "-bootstrap\"");
+        buf_add_str(out,
+                    " waiting_for=\"a response from every retry_join address, because one of them "
+                    "may belong to an existing cluster\" hint=\"check that each name resolves and "
+                    "that a server is running at each address; to bootstrap a new cluster without "
+                    "this check, restart this server with -bootstrap\"");
     } else if (w->expect > 1) {
         tell_forming(out, w);
     } else {
-        buf_add_str(
-            out,
-            " waits_for=\"a cluster that takes this server in\" cure=\"set retry_join to "
-            "addresses of its servers, or run: rollcall join ADDRESS. To begin a new cluster, "
-            "set bootstrap_expect\"");
+        buf_add_str(out,
+                    " waiting_for=\"a cluster to join\" hint=\"set retry_join to the addresses of "
+                    "its servers, or run: rollcall join ADDRESS. To bootstrap a new cluster, set "
+                    "bootstrap_expect\"");
     }
 }

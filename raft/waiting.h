@@ -30,7 +30,7 @@ struct waiting {
     unsigned n;
 };
 
-/* Append `knows="..." waits_for="..." cure="..."`. */
+/* Append `peers="..." waiting_for="..." hint="..."`. */
 void waiting_tell(struct buf *out, const struct waiting *w);
 
 #endif

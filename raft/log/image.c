@@ -20,8 +20,7 @@ int image_read(struct image *im,
     *im = (struct image){.p = NULL};
     off_t size = ops->size(fd);
     if (size < 0 || size > SEGMENT_FILE_MAX) {
-        return err_set(e, size < 0 ? E_IO : E_CORRUPT, "cannot read %s: its size is impossible",
-                       path);
+        return err_set(e, size < 0 ? E_IO : E_CORRUPT, "cannot read %s: invalid file size", path);
     }
     im->len = (uint64_t)size;
     im->p = calloc(1, im->len + RECORD_ALIGN);

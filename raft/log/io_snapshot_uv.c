@@ -94,7 +94,7 @@ static void *io_snapshot_help(void *arg)
     struct errmsg e = {""};
     put->status = io->checkpoint(io->checkpoint_arg, &put->token, &e);
     if (put->status != 0) {
-        log_warn("raft", "Cannot write a checkpoint, the log goes on growing: error=\"%s\"",
+        log_warn("raft", "Cannot write a checkpoint, the Raft log will keep growing: error=\"%s\"",
                  e.text);
         (void)queue_push_reply(&io->done, &put->job.link); /* open while a snapshot is under way */
         return NULL;

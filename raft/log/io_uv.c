@@ -22,7 +22,7 @@ static struct io *io_of(struct raft_io *raft)
 void *io_must(void *memory)
 {
     if (memory == NULL) {
-        log_fatal("raft", "Out of memory in the consensus core, ending");
+        log_fatal("raft", "Out of memory in Raft, exiting");
     }
     return memory;
 }
@@ -111,9 +111,9 @@ static int io_check_vote(const struct io *io, const char *dir, struct errmsg *e)
         return 0;
     }
     return err_set(e, E_CORRUPT,
-                   "%s/vote is missing or empty although there is a log beside it. Nothing was "
-                   "changed. Restore the raft directory from a backup, or delete it together with "
-                   "the data of this server",
+                   "%s/vote is missing or empty, but the directory contains a Raft log. No files "
+                   "were changed. Restore the raft directory from a backup, or delete the whole "
+                   "data directory of this server",
                    dir);
 }
 
@@ -295,7 +295,7 @@ static void io_write_vote(struct io *io, uint64_t term, uint64_t voted_for)
 {
     struct errmsg e = {""};
     if (votefile_set(&io->vote, term, voted_for, &e) != 0) {
-        log_fatal("raft", "Cannot write the vote, ending: error=\"%s\"", e.text);
+        log_fatal("raft", "Cannot write the vote file, exiting: error=\"%s\"", e.text);
     }
 }
 
@@ -387,7 +387,7 @@ static int io_append(struct raft_io *raft,
     for (unsigned i = 0; i < n; i++) {
         const struct raft_entry *en = &entries[i];
         if (en->buf.len > RECORD_PAYLOAD_MAX) {
-            log_fatal("raft", "An entry is larger than the log can hold, ending: bytes=%zu",
+            log_fatal("raft", "An entry exceeds the size limit of the Raft log, exiting: bytes=%zu",
                       en->buf.len);
         }
         append->entries[i] = (struct segment_entry){en->term, (uint16_t)en->type,
@@ -403,7 +403,7 @@ static int io_append(struct raft_io *raft,
     append->job.entries = append->entries;
     append->job.n = n;
     append->job.done = on_append_done;
-    log_debug("raft", "Entries go to the log: last_index=%" PRIu64 " entries=%u",
+    log_debug("raft", "Appending entries to the Raft log: last_index=%" PRIu64 " entries=%u",
               io->entries.next - 1, n);
     writer_push(&io->writer, &append->job);
     return 0;

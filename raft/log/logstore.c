@@ -87,8 +87,8 @@ static int logstore_load_snapshot(struct logstore *store,
     }
     if (snapshot_meta_decode(buf_slice(&store->snapshot), &state->snapshot, store->servers) != 0) {
         return err_set(e, E_CORRUPT,
-                       "%s/%s is damaged. Nothing was changed. Restore the raft directory from a "
-                       "backup, or delete it together with the data of this server",
+                       "%s/%s is corrupt. No files were changed. Restore the raft directory from a "
+                       "backup, or delete the whole data directory of this server",
                        store->dir, SNAPSHOT_NAME);
     }
     state->has_snapshot = true;
@@ -169,11 +169,10 @@ static int logstore_refuse_gap(const struct logstore *store,
                                struct errmsg *e)
 {
     return err_set(e, E_CORRUPT,
-                   "the log file that holds entry %" PRIu64
-                   " is missing in %s: the next one begins "
-                   "with entry %" PRIu64
-                   ". Nothing was changed. Restore the raft directory from a "
-                   "backup, or delete it together with the data of this server",
+                   "the Raft log segment with entry %" PRIu64
+                   " is missing from %s: the next segment starts at entry %" PRIu64
+                   ". No files were changed. Restore the raft directory from a backup, or delete "
+                   "the whole data directory of this server",
                    expected, store->dir, found);
 }
 
@@ -198,19 +197,19 @@ static int logstore_check_owner(const struct logstore *store,
 {
     const struct segment *before = logstore_last(store);
     if (seg->header.server_id != store->server_id) {
-        return err_set(e, E_UNSUPPORTED,
-                       "%s was written by the server with raft id %" PRIu64 ", this is %" PRIu64
-                       ". Start the right server, or give this one an empty "
-                       "directory",
-                       seg->path, seg->header.server_id, store->server_id);
+        return err_set(
+            e, E_UNSUPPORTED,
+            "%s belongs to the server with Raft ID %" PRIu64
+            ", but this server has Raft ID %" PRIu64
+            ". Start the server that owns the data directory, or give this server an empty one",
+            seg->path, seg->header.server_id, store->server_id);
     }
     if (seg->header.incarnation != store->incarnation ||
         (before != NULL && seg->last_term != 0 && seg->last_term < before->last_term)) {
-        return err_set(
-            e, E_CORRUPT,
-            "%s does not belong to the log in its directory. Nothing was changed. Restore "
-            "the raft directory from a backup",
-            seg->path);
+        return err_set(e, E_CORRUPT,
+                       "%s does not belong to the Raft log in its directory. No files were "
+                       "changed. Restore the raft directory from a backup",
+                       seg->path);
     }
     return 0;
 }
@@ -266,8 +265,7 @@ static int logstore_load_segment(struct logstore *store,
     }
     if (seg == NULL) {
         log_warn("raft",
-                 "Removed a log file whose creation never completed: dir=%s "
-                 "first_index=%" PRIu64,
+                 "Removed a partially created Raft log segment: dir=%s first_index=%" PRIu64,
                  store->dir, first_index);
         return logstore_remove_segment(store, first_index, e);
     }
@@ -317,11 +315,10 @@ static int logstore_load(struct logstore *store,
     /* Trimming keeps the entry of the snapshot; discarding sets `first`. */
     if (next < store->next) {
         return err_set(e, E_CORRUPT,
-                       "the log in %s ends before entry %" PRIu64
-                       " but its snapshot is of entry "
-                       "%" PRIu64
-                       ". Nothing was changed. Restore the raft directory from a "
-                       "backup, or delete it together with the data of this server",
+                       "the Raft log in %s ends before entry %" PRIu64
+                       ", but its snapshot is at entry %" PRIu64
+                       ". No files were changed. Restore the raft directory from a backup, or "
+                       "delete the whole data directory of this server",
                        store->dir, next, store->next - 1);
     }
     store->next = next;

@@ -190,18 +190,17 @@ static int segment_judge_tail(const struct segment *seg,
         return 0;
     }
     if (!found) {
-        return err_set(
-            e, E_CORRUPT,
-            "%s is damaged at offset %" PRIu64 " (entry %" PRIu64
-            "), and another file follows it. Nothing was changed. Restore the raft "
-            "directory from a backup, or delete it together with the data of this server",
-            seg->path, seg->end, seg->next_index);
+        return err_set(e, E_CORRUPT,
+                       "%s is corrupt at offset %" PRIu64 " (entry %" PRIu64
+                       ") and is not the last segment. No files were changed. Restore the raft "
+                       "directory from a backup, or delete the whole data directory of this server",
+                       seg->path, seg->end, seg->next_index);
     }
     return err_set(e, E_CORRUPT,
-                   "%s is damaged at offset %" PRIu64 " (entry %" PRIu64
-                   "), but whole entries follow at offset %" PRIu64
-                   ". Nothing was changed. Restore the raft directory from a backup, or delete it "
-                   "together with the data of this server",
+                   "%s is corrupt at offset %" PRIu64 " (entry %" PRIu64
+                   "), but intact entries follow at offset %" PRIu64
+                   ". No files were changed. Restore the raft directory from a backup, or delete "
+                   "the whole data directory of this server",
                    seg->path, seg->end, seg->next_index, first_at);
 }
 
@@ -210,12 +209,12 @@ static int segment_refuse_order(const struct segment *seg,
                                 const struct record *record,
                                 struct errmsg *e)
 {
-    return err_set(
-        e, E_CORRUPT,
-        "%s holds entry %" PRIu64 " (term %" PRIu64 ") at offset %" PRIu64 " where entry %" PRIu64
-        " (term %" PRIu64
-        " or later) belongs. Nothing was changed. Restore the raft directory from a backup",
-        seg->path, record->index, record->term, seg->end, seg->next_index, seg->last_term);
+    return err_set(e, E_CORRUPT,
+                   "%s contains entry %" PRIu64 " (term %" PRIu64 ") at offset %" PRIu64
+                   ", expected entry %" PRIu64 " (term %" PRIu64
+                   " or later). No files were changed. Restore the raft directory from a backup",
+                   seg->path, record->index, record->term, seg->end, seg->next_index,
+                   seg->last_term);
 }
 
 /* Visit the valid records one after the other; seg->end is behind the last one then. */
@@ -255,7 +254,7 @@ static int segment_erase_tail(const struct file_ops *ops,
                               struct errmsg *e)
 {
     if (ops->truncate(fd, (off_t)seg->end) != 0) {
-        return segment_fail(e, "cut", seg->path, errno);
+        return segment_fail(e, "truncate", seg->path, errno);
     }
     if (ops->allocate(fd, (off_t)seg->size) != 0 || ops->fdatasync(fd) != 0) {
         return segment_fail(e, "reserve space for", seg->path, errno);
@@ -287,11 +286,11 @@ static int segment_load_file(const struct file_ops *ops,
         *whole = false;
         rc = last && im.data <= SEGMENT_HEADER
                  ? 0
-                 : err_set(e, E_CORRUPT,
-                           "the header of %s is damaged. Nothing was changed. Restore the raft "
-                           "directory from a backup, or delete it together with the data of this "
-                           "server",
-                           seg->path);
+                 : err_set(
+                       e, E_CORRUPT,
+                       "the header of %s is corrupt. No files were changed. Restore the raft "
+                       "directory from a backup, or delete the whole data directory of this server",
+                       seg->path);
         goto out;
     }
     seg->size = im.len;
@@ -301,10 +300,11 @@ static int segment_load_file(const struct file_ops *ops,
         bool torn = false;
         rc = segment_judge_tail(seg, &im, last, &torn, e);
         if (rc == 0 && torn) {
-            log_warn("raft",
-                     "Cut a write that never completed: file=%s offset=%" PRIu64 " bytes=%" PRIu64
-                     " next_index=%" PRIu64,
-                     seg->path, seg->end, im.data - seg->end, seg->next_index);
+            log_warn(
+                "raft",
+                "Truncated an incomplete write at the end of the Raft log: file=%s offset=%" PRIu64
+                " bytes=%" PRIu64 " next_index=%" PRIu64,
+                seg->path, seg->end, im.data - seg->end, seg->next_index);
         }
         rc = rc == 0 ? segment_erase_tail(ops, seg, fd, e) : rc;
     }
@@ -482,7 +482,7 @@ int segment_cut(const struct file_ops *ops, struct segment *seg, uint64_t index,
         return rc;
     }
     if (rc == 0 && copy.next_index != index) { /* E_EOF: it was found; 0: it may be the next one */
-        return err_set(e, E_CORRUPT, "%s is damaged before entry %" PRIu64, seg->path, index);
+        return err_set(e, E_CORRUPT, "%s is corrupt before entry %" PRIu64, seg->path, index);
     }
     seg->end = seek.at;
     seg->next_index = index;

@@ -41,24 +41,25 @@ static int judge(struct votefile *v,
     if (!good[0] && !good[1]) {
         return err_set(
             e, E_CORRUPT,
-            "%s is damaged: the vote of this server is lost. Nothing was changed. Restore "
-            "the raft directory from a backup, or delete it together with the data of "
-            "this server",
+            "%s is corrupt, so the vote of this server is lost. No files were changed. Restore the "
+            "raft directory from a backup, or delete the whole data directory of this server",
             v->path);
     }
     unsigned best = good[0] && (!good[1] || !newer(&slots[1], &slots[0])) ? 0 : 1;
     if (slots[best].server_id != v->now.server_id) {
-        return err_set(e, E_UNSUPPORTED,
-                       "%s was written by the server with raft id %" PRIu64 ", this is %" PRIu64
-                       ". Start the right server, or give this one an empty directory",
-                       v->path, slots[best].server_id, v->now.server_id);
+        return err_set(
+            e, E_UNSUPPORTED,
+            "%s belongs to the server with Raft ID %" PRIu64
+            ", but this server has Raft ID %" PRIu64
+            ". Start the server that owns the data directory, or give this server an empty one",
+            v->path, slots[best].server_id, v->now.server_id);
     }
     v->now = slots[best];
     unsigned other = 1 - best;
     if (good[other] && !newer(&slots[best], &slots[other])) {
         return 0;
     }
-    log_warn("raft", "Mended the vote file: file=%s term=%" PRIu64 " damaged_slot=%u", v->path,
+    log_warn("raft", "Repaired the vote file: file=%s term=%" PRIu64 " damaged_slot=%u", v->path,
              v->now.term, other);
     return write_slot(v, other, e);
 }

@@ -55,7 +55,7 @@ static void *writer_thread(void *arg)
         struct errmsg e = {""};
         owner_take(owner);
         if (writer_run_batch(writer, &jobs, &e) != 0) {
-            log_fatal("raft", "Cannot write the log, ending: error=\"%s\"", e.text);
+            log_fatal("raft", "Cannot write the Raft log, exiting: error=\"%s\"", e.text);
         }
         struct list *link;
         while ((link = list_pop(&jobs)) != NULL) {
@@ -73,7 +73,7 @@ int writer_start(struct writer *writer, struct logstore *store, struct queue *do
     writer->metric_sync = metrics_declare(&(struct metric_spec){
         .kind = METRIC_SUMMARY,
         .name = "rollcall.log.sync",
-        .help = "Milliseconds until the disk had what was written to the log.",
+        .help = "Time to sync a write to the Raft log to disk, in milliseconds.",
     });
     queue_init(&writer->jobs, WRITER_JOBS_MAX, NULL, NULL);
     if (pthread_create(&writer->thread, NULL, writer_thread, writer) != 0) {
@@ -95,7 +95,7 @@ void writer_push(struct writer *writer, struct writer_job *job)
 {
     int rc = queue_push(&writer->jobs, &job->link);
     if (rc != 0) {
-        log_fatal("raft", "The log writer does not keep up, ending: error=\"%s\" jobs=%d",
+        log_fatal("raft", "Cannot queue a write to the Raft log, exiting: error=\"%s\" jobs=%d",
                   err_text(rc), WRITER_JOBS_MAX);
     }
 }

@@ -25,9 +25,11 @@ int keyring_file_read(const char *path, struct keyring_keys *keys, struct errmsg
         rc = keyring_keys_add(keys, slice_str(json_string_value(json_array_get(list, i))), e);
     }
     json_decref(list);
-    return rc == 0
-               ? 0
-               : err_set(e, rc, "%s: not a list of keys; remove it to begin with `encrypt`", path);
+    return rc == 0 ? 0
+                   : err_set(e, rc,
+                             "%s is not a valid keyring file; delete it to use the key in the "
+                             "encrypt setting",
+                             path);
 }
 
 static int fail(struct errmsg *e, const char *path)
@@ -42,7 +44,7 @@ int keyring_file_write(const char *path, const struct keyring_keys *keys, struct
     int n = snprintf(directory, sizeof directory, "%s", path);
     char *slash = n > 0 && n < PATH_MAX - 8 ? strrchr(directory, '/') : NULL;
     if (slash == NULL) {
-        return err_set(e, E_INVAL, "%s: not a path for a file", path);
+        return err_set(e, E_INVAL, "%s: invalid file path", path);
     }
     *slash = '\0';
     if (durable_mkdir(directory, 0700) != 0) {

@@ -77,7 +77,8 @@ int keyring_keys_add(struct keyring_keys *all, struct slice text, struct errmsg 
         return 0;
     }
     if (all->n == KEYRING_MAX) {
-        return err_set(e, E_FULL, "there are %d keys already; remove old ones", KEYRING_MAX);
+        return err_set(e, E_FULL, "the keyring is full (%d keys); remove an old key first",
+                       KEYRING_MAX);
     }
     all->key[all->n++] = key;
     return 0;
@@ -91,8 +92,8 @@ static void tell_which_counts(const struct keyring *k, struct slice configured)
     struct keyring_key key;
     if (key_parse(configured, &key) && keys_find(&k->keys, &key) < 0) {
         log_warn("raft",
-                 "The keyring counts, and encrypt, which is not in it, does not. To begin with "
-                 "encrypt again, remove the file: path=%s",
+                 "Ignoring the encrypt setting because its key is not in the keyring file, which "
+                 "takes precedence. To use the setting instead, delete the file: path=%s",
                  k->path);
     }
     OPENSSL_cleanse(&key, sizeof key);
@@ -262,7 +263,7 @@ int keyring_merge(struct keyring *k, struct slice list, bool leads, struct errms
         struct slice bytes = rd_bytes(&rd);
         struct keyring_key key = {.len = (uint8_t)bytes.len};
         if (!rd_ok(&rd) || bytes.len != KEYRING_KEY_MAX) {
-            rc = err_set(e, E_PROTO, "another server sent something else than keys");
+            rc = err_set(e, E_PROTO, "another server sent a malformed list of keys");
         } else {
             memcpy(key.bytes, bytes.p, bytes.len);
             add_key(&theirs, &key);

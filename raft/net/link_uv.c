@@ -217,13 +217,13 @@ static int decide(struct link *l)
     if (!sealed) {
         return !rules.demands ? 0
                               : err_set(&l->why, E_DENIED,
-                                        "it does not encrypt, and tls.internal_rpc.verify_incoming "
-                                        "demands that");
+                                        "the peer does not use TLS, which "
+                                        "tls.internal_rpc.verify_incoming requires");
     }
     if (!rules.accepts) {
-        return err_set(&l->why, E_PROTO,
-                       "it encrypts, and this server has no certificate "
-                       "(tls.internal_rpc.cert_file)");
+        return err_set(
+            &l->why, E_PROTO,
+            "the peer uses TLS, but this server has no certificate (tls.internal_rpc.cert_file)");
     }
     take_as_sealed(l);
     return tls_new(&l->tls, l->identity, TLS_SERVER, NULL);

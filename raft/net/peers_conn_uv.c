@@ -75,7 +75,7 @@ void peers_conn_failed(struct conn *c, int status, const char *text)
     }
     peers_conn_close(c);
     if (r != NULL && was_open) {
-        log_info("raft", "Connection to a server ended: name=%s address=%s error=\"%s\"",
+        log_info("raft", "Connection to a server closed: name=%s address=%s error=\"%s\"",
                  r->pub.hello.name, r->pub.address, text);
         dial_broke(p, r, now_ms - opened_ms, now_ms);
     } else if (r != NULL && outgoing) {
@@ -295,7 +295,7 @@ static void on_end(struct link *l, int status)
 {
     struct conn *c = of(l);
     if (status == E_UNSUPPORTED && c->state == CONN_GREETING && !c->outgoing) {
-        greet_refuse(c, WIRE_WRONG_VERSION, "this server speaks version 1 of the protocol");
+        greet_refuse(c, WIRE_WRONG_VERSION, "this server supports only protocol version 1");
     } else if (!c->outgoing && c->row == NULL && l->why.text[0] != '\0') {
         greet_stranger(c, status);
     } else {

@@ -91,14 +91,14 @@ void dial_failed(struct peers *p, struct row *r, int status, int sys, const char
     dial_joins_end(p, r, status, text);
     (void)snprintf(r->pub.why, sizeof r->pub.why, "%s", text); /* may be cut: it is for the eye */
     if ((r->wanted || id != 0) && peers_may_log(p, PEERS_LOG_DIAL, r->pub.address, now_ms)) {
-        log_info("raft", "No connection to a server, will retry: address=%s error=\"%s\"",
+        log_info("raft", "Cannot connect to a server, will retry: address=%s error=\"%s\"",
                  r->pub.address, text);
     }
     if (id == 0 && !r->wanted && (!r->derived || r->tries >= PEERS_DERIVED_TRIES)) {
         row_remove(p, r);
     }
     if (died) {
-        log_info("raft", "The process of a server is gone: raft_id=%llu", (unsigned long long)id);
+        log_info("raft", "A server's process has exited: raft_id=%llu", (unsigned long long)id);
         p->on.died(p->arg, id);
     }
 }
@@ -129,7 +129,7 @@ void dial_ourselves(struct peers *p, struct row *r, const char *at)
         return;
     }
     r->next_ms = clock_mono_ms() + PEERS_OURSELVES_MS;
-    dial_joins_end(p, r, 0, "this is the server itself");
+    dial_joins_end(p, r, 0, "the address is this server's own");
     if (here != r && r->pub.raft_id == 0 && !r->wanted) {
         row_remove(p, r);
     }
@@ -358,9 +358,9 @@ void peers_join(struct peers *p,
     struct row *r = row_find_address(p, text);
     r = r != NULL ? r : row_add(p, 0, text);
     if (r == NULL) {
-        join_end(p, j, E_FULL, "too many servers are known");
+        join_end(p, j, E_FULL, "the limit of known servers is reached");
     } else if (r->ourselves) {
-        join_end(p, j, 0, "this is the server itself");
+        join_end(p, j, 0, "the address is this server's own");
     } else if (r->pub.connected) {
         join_end(p, j, 0, "");
     } else {

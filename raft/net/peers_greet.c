@@ -36,16 +36,17 @@ static void hex(const uint8_t id[WIRE_CLUSTER_ID], char out[2 * WIRE_CLUSTER_ID 
 int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errmsg *text)
 {
     if ((p->self.sole || h->sole) && h->raft_id != p->self.raft_id) {
-        (void)err_set(
-            text, E_DENIED,
-            "one keeps to itself: %s runs with -dev. Start it without, or take its address "
-            "out of retry_join",
-            p->self.sole ? p->self.name : h->name);
+        (void)err_set(text, E_DENIED,
+                      "development servers cannot form a cluster: %s runs with -dev. Start it "
+                      "without -dev, or remove its address from retry_join",
+                      p->self.sole ? p->self.name : h->name);
         return WIRE_SOLE;
     }
     if (strcmp(p->self.datacenter, h->datacenter) != 0) {
-        (void)err_set(text, E_DENIED, "datacenters differ: %s has %s, %s has %s: set the same one",
-                      p->self.name, p->self.datacenter, h->name, h->datacenter);
+        (void)err_set(
+            text, E_DENIED,
+            "datacenters differ: %s has %s, %s has %s; set the same datacenter on all servers",
+            p->self.name, p->self.datacenter, h->name, h->datacenter);
         return WIRE_OTHER_DATACENTER;
     }
     if (!is_zero(p->self.cluster) && !is_zero(h->cluster) &&
@@ -55,8 +56,8 @@ int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errm
         hex(p->self.cluster, ours);
         hex(h->cluster, theirs);
         (void)err_set(text, E_DENIED,
-                      "they belong to different clusters: %s to %s, %s to %s: empty the data "
-                      "directory of the one that is to change over",
+                      "the servers belong to different clusters: %s to %s, %s to %s; to move a "
+                      "server, empty its data directory",
                       p->self.name, ours, h->name, theirs);
         return WIRE_OTHER_CLUSTER;
     }
@@ -96,12 +97,12 @@ static void compare(struct peers *p, const struct wire_hello *h)
         (void)snprintf(key, sizeof key, "%.*s %s", (int)(s.key.len < 60 ? s.key.len : 60), s.key.p,
                        h->name); /* it fits */
         if (may_tell(p, key)) {
-            log_warn(
-                "raft",
-                "Servers have different settings, set the same on all and restart those that "
-                "change: key=%.*s server=%s value=\"%.*s\" other_server=%s other_value=\"%.*s\"",
-                (int)s.key.len, s.key.p, p->self.name, (int)s.ours.len, s.ours.p, h->name,
-                (int)s.theirs.len, s.theirs.p);
+            log_warn("raft",
+                     "A setting differs between servers. Set the same value on all servers and "
+                     "restart the changed ones: key=%.*s server=%s value=\"%.*s\" other_server=%s "
+                     "other_value=\"%.*s\"",
+                     (int)s.key.len, s.key.p, p->self.name, (int)s.ours.len, s.ours.p, h->name,
+                     (int)s.theirs.len, s.theirs.p);
         }
     }
 }
@@ -115,7 +116,7 @@ static void log_refusal(struct peers *p,
 {
     if (peers_may_log(p, PEERS_LOG_REFUSAL, key, clock_mono_ms())) {
         log_warn("raft",
-                 "Servers do not go together: address=%s server=%s other_server=%s error=\"%s\"",
+                 "Peer connection rejected: address=%s server=%s other_server=%s error=\"%s\"",
                  address, p->self.name, name[0] == '\0' ? "unknown" : name, text);
     }
 }
@@ -190,11 +191,10 @@ static void refuse_logged(struct conn *c,
 
 static void same_id_text(struct errmsg *text, const char *name, const char *other)
 {
-    (void)err_set(
-        text, 0,
-        "two servers have the same node id, %s and %s: give each its own node_id, and if a "
-        "data directory was copied, empty the copy",
-        name, other);
+    (void)err_set(text, 0,
+                  "two servers have the same node ID, %s and %s; give each its own node_id, and if "
+                  "a data directory was copied, empty the copy",
+                  name, other);
 }
 
 static void refuse_same_id(struct conn *c, const struct wire_hello *h, const char *name)
@@ -214,8 +214,7 @@ void greet_stranger(struct conn *c, int status)
                    c->link.why.text + strlen(c->link.why.text) / 2);
     log_refusal(c->p, key, from, "", c->link.why.text);
     if (status == E_DENIED && c->link.tls == NULL) {
-        greet_refuse(c, WIRE_NO_TLS,
-                     "this server takes encrypted connections only (verify_incoming)");
+        greet_refuse(c, WIRE_NO_TLS, "this server accepts only TLS connections (verify_incoming)");
     } else {
         peers_conn_close(c);
     }
@@ -250,7 +249,7 @@ static int accept_peer(struct conn *c, const struct wire_hello *h)
     struct row *r = row_find(p, h->raft_id);
     r = r != NULL ? r : row_add(p, h->raft_id, address);
     if (r == NULL) {
-        refuse_logged(c, h, WIRE_BUSY, "too many servers are known");
+        refuse_logged(c, h, WIRE_BUSY, "the limit of known servers is reached");
         return 0;
     }
     if (is_taken(r, h, now_ms)) {
@@ -334,7 +333,8 @@ int greet_on_hello(struct conn *c, struct slice payload)
             return accept_hello(c, &h);
         }
         refuse_logged(c, &h, WIRE_NO_SECRET,
-                      "it has no join secret: set encrypt to the same key on all servers");
+                      "the connecting server has no cluster encryption key; set encrypt to the "
+                      "same key on all servers");
         return 0;
     }
     c->hello = h;
@@ -351,7 +351,7 @@ int greet_on_proof(struct conn *c, struct slice payload)
     const struct wire_hello h = c->hello;
     if (!keyring_accepts(c->p->trust.keys, &c->talk, payload)) {
         refuse_logged(c, &h, WIRE_NO_SECRET,
-                      "it has another join secret: set encrypt to the same key on all servers");
+                      "cluster encryption keys differ; set encrypt to the same key on all servers");
         return 0;
     }
     if (c->link.tls != NULL) {
@@ -435,11 +435,12 @@ int greet_on_challenge(struct conn *c, struct slice payload)
         c->state = CONN_PROVING;
         link_expect(&c->link, c->talk.secret);
     }
-    return rc == E_DENIED ? turn_away(c,
-                                      "it has another join secret: set encrypt to the same key on "
-                                      "all servers")
-           : rc != 0      ? rc
-                          : sent;
+    return rc == E_DENIED
+               ? turn_away(
+                     c,
+                     "cluster encryption keys differ; set encrypt to the same key on all servers")
+           : rc != 0 ? rc
+                     : sent;
 }
 
 int greet_on_welcome(struct conn *c, struct slice payload)
@@ -452,7 +453,9 @@ int greet_on_welcome(struct conn *c, struct slice payload)
         return E_PROTO;
     }
     if (!c->proven && keyring_asks(p->trust.keys, false)) {
-        return turn_away(c, "it has no join secret: set encrypt to the same key on all servers");
+        return turn_away(c,
+                         "the connecting server has no cluster encryption key; set encrypt to the "
+                         "same key on all servers");
     }
     if (is_ourselves(p, &h)) {
         char at[WIRE_ADDRESS];
@@ -471,7 +474,7 @@ int greet_on_welcome(struct conn *c, struct slice payload)
     }
     r = r->pub.raft_id == h.raft_id ? r : rebind(c, &h);
     if (r == NULL) {
-        peers_conn_failed(c, E_FULL, "too many servers are known");
+        peers_conn_failed(c, E_FULL, "the limit of known servers is reached");
         return 0;
     }
     peers_conn_open_as(c, r);

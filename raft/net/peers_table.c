@@ -96,7 +96,7 @@ static void disconnect(struct row *r)
 void row_remove(struct peers *p, struct row *r)
 {
     disconnect(r);
-    dial_joins_end(p, r, E_CANCELED, "the server was forgotten");
+    dial_joins_end(p, r, E_CANCELED, "the server was removed from the member list");
     unsigned i = 0;
     while (p->rows[i] != r) {
         i++;
@@ -129,8 +129,8 @@ static const char *const state_names[] = {
 void row_set_state(struct peers *p, struct row *r, enum peer_state state, uint64_t now_ms)
 {
     assert((moves[r->pub.state] & MAY(state)) != 0);
-    log_info("raft", "Server changed its state: name=%s address=%s state=%s was=%s",
-             r->pub.hello.name, r->pub.address, state_names[state], state_names[r->pub.state]);
+    log_info("raft", "Server state changed: name=%s address=%s state=%s was=%s", r->pub.hello.name,
+             r->pub.address, state_names[state], state_names[r->pub.state]);
     r->pub.state = state;
     r->pub.since_ms = now_ms;
     if (state == PEER_LEFT) {
@@ -156,8 +156,8 @@ bool row_introduced(struct peers *p, struct row *r, const struct wire_hello *h, 
     const struct wire_hello *old = &r->pub.hello;
     bool moved = r->pub.has_hello && (strcmp(old->host, h->host) != 0 || old->port != h->port);
     if (moved) {
-        log_info("raft", "Server has another address now: name=%s was=%s:%u is=%s:%u", h->name,
-                 old->host, old->port, h->host, h->port);
+        log_info("raft", "Server address changed: name=%s from=%s:%u to=%s:%u", h->name, old->host,
+                 old->port, h->host, h->port);
     }
     char shared[WIRE_SHARED];
     memcpy(shared, r->pub.hello.shared, sizeof shared);

@@ -142,7 +142,7 @@ void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID])
         }
         struct errmsg text;
         if (greet_foreign(p, &c->row->pub.hello, &text) != 0) {
-            log_warn("raft", "Servers do not go together: address=%s error=\"%s\"",
+            log_warn("raft", "Peer connection rejected: address=%s error=\"%s\"",
                      c->row->pub.address, text.text);
             peers_conn_close(c);
         } else if (c->outgoing) {
@@ -229,7 +229,7 @@ static int add_joins(struct peers *p, const struct peers_options *o, struct errm
         struct address a;
         char text[WIRE_ADDRESS];
         if (address_parse(p, o->join[i], &a) != 0 || !address_text(a.host, a.port, text)) {
-            return err_set(e, E_INVAL, "%s: not an address", o->join[i]);
+            return err_set(e, E_INVAL, "%s: invalid address", o->join[i]);
         }
         if (row_find_address(p, text) != NULL) {
             continue;
@@ -237,7 +237,7 @@ static int add_joins(struct peers *p, const struct peers_options *o, struct errm
         census_add(p, text);
         struct row *r = row_add(p, 0, text);
         if (r == NULL) {
-            return err_set(e, E_NOMEM, "more than %d addresses to join", PEERS_MAX);
+            return err_set(e, E_NOMEM, "more than %d join addresses", PEERS_MAX);
         }
         r->wanted = true;
     }
@@ -428,7 +428,7 @@ void peers_close(struct peers *p, void (*closed)(void *arg), void *arg)
     }
     for (unsigned i = 0; i < p->n_rows; i++) {
         struct row *r = p->rows[i];
-        dial_joins_end(p, r, E_CANCELED, "this server stops");
+        dial_joins_end(p, r, E_CANCELED, "this server is shutting down");
         if (r->lookup != NULL) {
             r->lookup->row = NULL;
             (void)uv_cancel((uv_req_t *)&r->lookup->req); /* one under way just ends */

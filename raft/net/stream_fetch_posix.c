@@ -75,7 +75,7 @@ static int connect_to(struct stream_fetch *f, struct stream_io *io)
     struct addrinfo *found = NULL;
     memcpy(address, f->address, sizeof address);
     if (!split_address(address, &host, &port) || getaddrinfo(host, port, &hints, &found) != 0) {
-        return err_set(&f->why, E_CONN, "\"%s\" is no address", f->address);
+        return err_set(&f->why, E_CONN, "invalid address \"%s\"", f->address);
     }
     int sys = open_socket(found, io);
     freeaddrinfo(found);
@@ -91,11 +91,12 @@ static int refused(struct stream_fetch *f, struct slice payload)
     uint8_t why = rd_u8(&rd);
     struct slice text = rd_bytes(&rd);
     if (!rd_ok(&rd)) {
-        return err_set(&f->why, E_PROTO, "a refusal that cannot be read");
+        return err_set(&f->why, E_PROTO,
+                       "the sender rejected the request with a malformed message");
     }
     int rc = why == WIRE_NO_STATE ? E_NOTFOUND : why == WIRE_BUSY ? E_BUSY : E_DENIED;
     int shown = text.len < 256 ? (int)text.len : 256; /* it ends up in a log line */
-    return err_set(&f->why, rc, "%s refuses: %.*s", f->address, shown, text.p);
+    return err_set(&f->why, rc, "%s rejected the request: %.*s", f->address, shown, text.p);
 }
 
 /* The next frame; what cannot be one is worded here. */
@@ -175,7 +176,7 @@ static int prove(struct stream_fetch *f, struct stream_io *io, struct slice chal
     int rc = keyring_answer(f->trust.keys, &t, challenge, &out);
     if (rc != 0) {
         buf_fini(&out);
-        return err_set(&f->why, rc, "%s has another join secret", f->address);
+        return err_set(&f->why, rc, "%s has a different cluster encryption key", f->address);
     }
     rc = put_frame(f, io, &out);
     return rc == 0 && io->pipe.tls == NULL ? encrypt(f, io, &t) : rc;
@@ -199,15 +200,15 @@ static int introduce(struct stream_fetch *f, struct stream_io *io, struct buf *i
         return rc;
     }
     if (!proven && keyring_asks(f->trust.keys, false)) {
-        return err_set(&f->why, E_DENIED, "%s has no join secret", f->address);
+        return err_set(&f->why, E_DENIED, "%s has no cluster encryption key", f->address);
     }
     if (type != FRAME_WELCOME || (proven && io->pipe.tls == NULL) ||
         wire_hello_decode(payload, &who) != 0) {
-        return err_set(&f->why, E_PROTO, "%s does not introduce itself", f->address);
+        return err_set(&f->why, E_PROTO, "%s sent an invalid handshake", f->address);
     }
     bool member = memcmp(f->hello.cluster, none, sizeof none) != 0;
     if (member && memcmp(f->hello.cluster, who.cluster, sizeof none) != 0) {
-        return err_set(&f->why, E_DENIED, "%s is of another cluster", f->address);
+        return err_set(&f->why, E_DENIED, "%s belongs to a different cluster", f->address);
     }
     return 0;
 }
@@ -230,8 +231,8 @@ static int file_failed(struct stream_fetch *f, const char *doing)
 static int keep(struct stream_fetch *f, struct incoming *file, struct slice piece)
 {
     if (piece.len == 0 || piece.len > STREAM_SIZE_MAX - file->size) {
-        return err_set(&f->why, piece.len == 0 ? E_PROTO : E_TOOBIG, "%s sends pieces without end",
-                       f->address);
+        return err_set(&f->why, piece.len == 0 ? E_PROTO : E_TOOBIG,
+                       "%s sent an empty chunk or more data than allowed", f->address);
     }
     for (size_t done = 0; done < piece.len;) {
         ssize_t n = write(file->fd, piece.p + done, piece.len - done);
@@ -251,10 +252,12 @@ static int finish(struct stream_fetch *f, const struct incoming *file, struct sl
     uint64_t size = rd_u64(&rd);
     uint32_t crc = rd_u32(&rd);
     if (!rd_done(&rd)) {
-        return err_set(&f->why, E_PROTO, "an end that cannot be read");
+        return err_set(&f->why, E_PROTO, "malformed end-of-stream frame");
     }
     if (size != file->size || crc != file->crc) {
-        return err_set(&f->why, E_CORRUPT, "the state from %s is not what was sent", f->address);
+        return err_set(&f->why, E_CORRUPT,
+                       "the state received from %s does not match its size or checksum",
+                       f->address);
     }
     return fsync(file->fd) == 0 ? 0 : file_failed(f, "sync");
 }
@@ -268,7 +271,7 @@ static int go_on(struct stream_fetch *f, struct incoming *file, struct slice pay
     uint64_t at = rd_u64(&rd);
     bool same = id == f->hello.copy_id && at == file->size;
     if (!rd_done(&rd) || id == 0 || (!same && at != 0)) {
-        return err_set(&f->why, E_PROTO, "%s sends another part than it was asked for", f->address);
+        return err_set(&f->why, E_PROTO, "%s resumed the transfer at the wrong offset", f->address);
     }
     f->hello.copy_id = id;
     if (same) {
@@ -277,7 +280,7 @@ static int go_on(struct stream_fetch *f, struct incoming *file, struct slice pay
     file->size = 0;
     return ftruncate(file->fd, 0) == 0 && lseek(file->fd, 0, SEEK_SET) == 0
                ? 0
-               : file_failed(f, "begin anew");
+               : file_failed(f, "rewind");
 }
 
 static int receive(struct stream_fetch *f,
@@ -297,7 +300,7 @@ static int receive(struct stream_fetch *f,
         rc = keep(f, file, payload);
     }
     while (rc == 0 && type == FRAME_DATA) { /* STREAM_SIZE_MAX ends it */
-        progress_log(&progress, "raft", "Fetching the state", file->size, 0);
+        progress_log(&progress, "raft", "Receiving the state from another server", file->size, 0);
         rc = next(f, io, in, STREAM_PIECE, &type, &payload);
         if (rc == 0 && type == FRAME_DATA) {
             rc = keep(f, file, payload);
@@ -306,8 +309,9 @@ static int receive(struct stream_fetch *f,
     if (rc != 0) {
         return rc;
     }
-    return type == FRAME_END ? finish(f, file, payload)
-                             : err_set(&f->why, E_PROTO, "a frame of type %u in a stream", type);
+    return type == FRAME_END
+               ? finish(f, file, payload)
+               : err_set(&f->why, E_PROTO, "unexpected frame type %u in the state transfer", type);
 }
 
 static int check(struct stream_fetch *f)
@@ -358,8 +362,8 @@ static int talk_on(struct stream_fetch *f, struct incoming *file)
     while (rc == E_CONN && !f->gone && f->hello.copy_id != 0 && clock_mono_ms() < until_ms) {
         if (file->size > before) {
             log_info("raft",
-                     "The connection broke, asking for the rest of the state: from=%s "
-                     "received_mb=%" PRIu64 " error=\"%s\"",
+                     "Connection lost, resuming the state transfer: from=%s received_mb=%" PRIu64
+                     " error=\"%s\"",
                      f->address, file->size >> 20, f->why.text);
             before = file->size;
             until_ms = clock_mono_ms() + STREAM_RETURN_S * 1000;

@@ -222,7 +222,7 @@ static int send_copy(struct stream_sender *me, struct outgoing *o)
     int rc = send_rest(me, o);
     while ((rc == E_CONN || rc == E_TIMEOUT) && me->to.hello.resumes) {
         asker_leave(me, &me->to);
-        log_info("raft", "The connection broke while sending the state: server=%s sent_mb=%" PRIu64,
+        log_info("raft", "Connection lost while sending the state: server=%s sent_mb=%" PRIu64,
                  me->to.hello.name, o->at >> 20);
         if (!await_return(me, o)) {
             return rc;
@@ -240,12 +240,13 @@ static void sender_serve(struct stream_sender *me)
     int rc = reg_spool_open(me->all->store, &o.file, &e);
     rc = rc == 0 ? reg_copy_begin(me->all->store, &o.copy, &o.index, &e) : rc;
     if (rc == 0 && o.index < to->stream_index) {
-        rc = err_set(&e, E_NOTFOUND, "the state ends at entry %" PRIu64 ", not %" PRIu64, o.index,
-                     to->stream_index);
+        rc = err_set(&e, E_NOTFOUND,
+                     "the state ends at entry %" PRIu64 ", before the requested entry %" PRIu64,
+                     o.index, to->stream_index);
     }
     if (rc != 0) {
         if (rc != E_NOTFOUND) {
-            log_error("raft", "The state cannot be sent: error=%s", e.text);
+            log_error("raft", "Cannot send the state: error=%s", e.text);
         }
         refuse(me->to.fd, me->to.tls, WIRE_NO_STATE, e.text);
     } else {
@@ -258,7 +259,8 @@ static void sender_serve(struct stream_sender *me)
                      to->name, o.index, o.made);
         } else if (rc != E_CANCELED) { /* then it is we who stop */
             log_warn("raft",
-                     "Sending the state ended early: server=%s raft_index=%" PRIu64 " error=%s",
+                     "State transfer to another server aborted: server=%s raft_index=%" PRIu64
+                     " error=%s",
                      to->name, o.index, err_text(rc));
         }
     }
@@ -346,7 +348,7 @@ void stream_send(struct stream_senders *s, int fd, struct tls *tls, const struct
     bool started = sender_resume(s, &a) || sender_start(s, &a);
     pthread_mutex_unlock(&s->lock);
     if (!started) {
-        refuse(fd, tls, WIRE_BUSY, "too many states are being sent");
+        refuse(fd, tls, WIRE_BUSY, "too many state transfers are in progress");
         tls_free(tls);
         (void)close(fd); /* ours, see the header */
     }
