@@ -42,28 +42,28 @@ const struct acl_builtin_policy *acl_builtin_policy(struct slice id_or_name)
 
 const struct acl_template acl_templates[ACL_TEMPLATES] = {
     {"00000000-0000-0000-0000-000000000003", "builtin/service",
-     "For an instance of one service: it registers itself and finds the others.",
+     "Allows an instance of one service to register itself and to discover other services.",
      "service \"{{.Name}}\" { policy = \"write\" }\n"
      "service \"{{.Name}}-sidecar-proxy\" { policy = \"write\" }\n" SEES_CATALOG,
      true},
     {"00000000-0000-0000-0000-000000000004", "builtin/node",
-     "For an agent: it registers its own node and sees all services.",
+     "Allows an agent to register its own node and to read all services.",
      "node \"{{.Name}}\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"read\" }\n",
      true},
     {"00000000-0000-0000-0000-000000000005", "builtin/dns",
-     "For answering DNS: sees nodes, services and prepared queries.",
+     "Allows the DNS interface to read nodes, services and prepared queries.",
      "query_prefix \"\" { policy = \"read\" }\n" SEES_CATALOG, false},
     {"00000000-0000-0000-0000-000000000006", "builtin/nomad-server",
-     "For a Nomad server: registers services of any name and makes tokens for them.",
+     "Allows a Nomad server to register any service and to create tokens for those services.",
      "acl = \"write\"\nagent_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = "
      "\"read\" }\n"
      "service_prefix \"\" { policy = \"write\" }\n",
      false},
     {"00000000-0000-0000-0000-000000000008", "builtin/api-gateway",
-     "For a gateway of one name: it registers itself and sees what it leads to.",
+     "Allows one gateway to register itself and to discover its upstream services.",
      "mesh = \"read\"\nservice \"{{.Name}}\" { policy = \"write\" }\n" SEES_CATALOG, true},
     {"00000000-0000-0000-0000-000000000009", "builtin/nomad-client",
-     "For a Nomad client: registers services of any name and reads keys.",
+     "Allows a Nomad client to register any service and to read the KV store.",
      "agent_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"read\" }\n"
      "service_prefix \"\" { policy = \"write\" }\nkey_prefix \"\" { policy = \"read\" }\n",
      false},

@@ -144,7 +144,7 @@ bool acl_get(struct tx *tx, enum reg_acl_kind kind, struct slice id, struct reg_
     if (id.len == 0 || !tx_get(tx, T_ACL, key_slice(&k), &v)) {
         return false;
     }
-    stored_must(reg_acl_decode(v, out), "object of the ACLs");
+    stored_must(reg_acl_decode(v, out), "ACL object");
     return !acl_is_orphan(tx, out);
 }
 
@@ -198,9 +198,9 @@ bool reg_acls_next(struct reg_iter *it, struct reg_acl *out)
             if (!found && reg_reads_past(it->rd)) {
                 continue; /* an archive that somebody made may have brought such a name */
             }
-            stored_must(found ? 0 : E_NOTFOUND, "name in the ACLs");
+            stored_must(found ? 0 : E_NOTFOUND, "ACL name");
         } else {
-            stored_must(reg_acl_decode(v, out), "object of the ACLs");
+            stored_must(reg_acl_decode(v, out), "ACL object");
         }
         if (!acl_is_orphan(it->rd->tx, out)) {
             return true;

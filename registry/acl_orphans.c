@@ -40,7 +40,7 @@ static void orphans_store(struct reg *r, enum reg_acl_kind kind, const struct ke
 {
     struct buf row = BUF_INIT;
     buf_put_bytes(&row, key_slice(done));
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "place among objects of the ACLs");
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "ACL cursor");
     tx_put(r->tx, T_META, orphans_key(kind), buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
@@ -75,7 +75,7 @@ static unsigned orphans_collect(struct reg *r,
          more && n < ORPHANS_AT_ONCE && slice_starts(k, key_slice(&from));
          more = tx_next(c, &k, &v)) {
         struct reg_acl a;
-        stored_must(reg_acl_decode(v, &a), "object of the ACLs");
+        stored_must(reg_acl_decode(v, &a), "ACL object");
         if (acl_is_orphan(r->tx, &a)) {
             buf_put_bytes(ids, a.id);
         }
@@ -85,7 +85,7 @@ static unsigned orphans_collect(struct reg *r,
         n++;
     }
     tx_cursor_free(c);
-    stored_must(buf_ok(ids) ? 0 : E_NOMEM, "list of objects of the ACLs");
+    stored_must(buf_ok(ids) ? 0 : E_NOMEM, "list of ACL objects");
     return n;
 }
 
@@ -99,8 +99,7 @@ static unsigned orphans_sweep(struct reg *r, enum reg_acl_kind kind)
     }
     struct rd in = rd_of(v);
     const struct slice done = rd_bytes(&in);
-    stored_must(rd_done(&in) && done.len <= sizeof at.p ? 0 : E_CORRUPT,
-                "place among objects of the ACLs");
+    stored_must(rd_done(&in) && done.len <= sizeof at.p ? 0 : E_CORRUPT, "ACL cursor");
     if (done.len > 0) {
         memcpy(at.p, done.p, done.len);
         at.len = done.len;

@@ -127,7 +127,8 @@ static int each_object(const struct place *p,
         const json_t *item = json_array_get(value, i);
         rc = json_is_object(item)
                  ? each(p, label, item)
-                 : err_set(p->e, E_INVAL, "Failed to parse ACL rules: %s must hold blocks", p->key);
+                 : err_set(p->e, E_INVAL, "Failed to parse ACL rules: %s must contain blocks",
+                           p->key);
     }
     return rc;
 }
@@ -204,7 +205,7 @@ static int parse(struct slice text, bool strict, struct acl_rules *rules, struct
 {
     json_t *root;
     if (text.len > ACL_TEXT_MAX) {
-        return err_set(e, E_TOOBIG, "Failed to parse ACL rules: they are longer than %d bytes",
+        return err_set(e, E_TOOBIG, "Failed to parse ACL rules: the rules are longer than %d bytes",
                        ACL_TEXT_MAX);
     }
     int rc = parse_tree(text, strict, &root, e);
@@ -222,8 +223,7 @@ static int parse(struct slice text, bool strict, struct acl_rules *rules, struct
     }
     json_decref(root);
     if (rc == 0 && rules->n > ACL_RULES_MAX) {
-        return err_set(e, E_TOOBIG, "Failed to parse ACL rules: there are more than %d",
-                       ACL_RULES_MAX);
+        return err_set(e, E_TOOBIG, "Failed to parse ACL rules: more than %d rules", ACL_RULES_MAX);
     }
     return rc != 0 || buf_ok(&rules->rows) ? rc : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }

@@ -73,7 +73,7 @@ struct reg_acl_story *reg_acl_story(struct reg_reader *rd)
     struct reg_history h;
     struct reg_acl_story *s = calloc(1, sizeof *s);
     if (s == NULL) {
-        log_fatal("registry", "Out of memory for a story of the ACLs");
+        log_fatal("registry", "Out of memory for the ACL change log");
     }
     s->rd = rd;
     s->last = rd->state.index;
@@ -102,7 +102,7 @@ static bool acl_story_row(struct reg_acl_story *s,
     tx_go_back(s->rd->tx, number);
     const bool exists = tx_get(s->rd->tx, T_ACL, key_slice(&c->key), &v);
     tx_go_back(s->rd->tx, at);
-    stored_must(exists ? reg_acl_decode(v, out) : 0, "object of the ACLs");
+    stored_must(exists ? reg_acl_decode(v, out) : 0, "ACL object");
     return exists;
 }
 

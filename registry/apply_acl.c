@@ -190,7 +190,7 @@ static void take_orphans(struct reg *r, const struct reg_acl *a)
     if (a->kind == REG_ACL_TOKEN && a->secret.len == REG_ACL_HASH &&
         tx_get(r->tx, T_ACL_KEYS, acl_secret_key(room, a->secret.p), &id)) {
         buf_add_slice(&keep, id);
-        stored_must(buf_ok(&keep) ? 0 : E_NOMEM, "id of a token");
+        stored_must(buf_ok(&keep) ? 0 : E_NOMEM, "token ID");
         acl_take(r, REG_ACL_TOKEN, buf_slice(&keep));
     }
     buf_fini(&keep);
@@ -249,7 +249,7 @@ static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice n
     for (bool more = tx_seek(c, key_slice(&from), &k, &v);
          more && slice_starts(k, key_slice(&from)); more = tx_next(c, &k, &v)) {
         struct reg_acl a;
-        stored_must(reg_acl_decode(v, &a), "object of the ACLs");
+        stored_must(reg_acl_decode(v, &a), "ACL object");
         if (slice_ieq(a.method, name)) {
             buf_put_bytes(&ids, a.id);
         }
@@ -369,7 +369,7 @@ static bool find_expired(struct reg *r, struct buf *id)
     if (due) {
         buf_reset(id);
         buf_add_slice(id, v);
-        stored_must(buf_ok(id) ? 0 : E_NOMEM, "id of a token");
+        stored_must(buf_ok(id) ? 0 : E_NOMEM, "token ID");
     }
     tx_cursor_free(c);
     return due;

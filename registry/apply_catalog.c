@@ -542,7 +542,7 @@ void apply_check_status(struct reg *r, const struct reg_check_status *c, struct 
         result_fail(out, E_NOTFOUND, "Unknown check ID \"%.*s\"", (int)c->check_id.len,
                     c->check_id.p);
     } else if (c->modify_index != 0 && c->modify_index != was.modify_index) {
-        result_fail(out, E_BUSY, "Check \"%.*s\" was changed meanwhile", (int)c->check_id.len,
+        result_fail(out, E_BUSY, "Check \"%.*s\" was modified concurrently", (int)c->check_id.len,
                     c->check_id.p);
     } else if (!slice_eq(was.status, c->status) || !slice_eq(was.output, c->output)) {
         struct reg_check now = was;

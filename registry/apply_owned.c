@@ -181,7 +181,7 @@ bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_resu
         }
     }
     if (taken.len > 0) {
-        result_fail(out, E_BUSY, "An instance at another address has the id \"%.*s\"",
+        result_fail(out, E_BUSY, "The ID \"%.*s\" is in use by an instance at another address",
                     (int)taken.len, taken.p);
     }
     buf_fini(&hosts);

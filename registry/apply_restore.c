@@ -57,7 +57,7 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
     if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
         (r->rules < REG_RULES_STORY && reg_snapshot_past(&h) != 0)) {
-        result_fail(out, E_UNSUPPORTED, "the snapshot is of another version");
+        result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
     }
     if (r->rules >= RULES_ASIDE) {
@@ -96,7 +96,7 @@ static void add(struct reg *r, const struct reg_restore *c, struct reg_result *o
         return;
     }
     if (!under_way(r, c->id, &rows, &h) || c->count + 1 != tx_count(r->tx, T_STAGE)) {
-        result_fail(out, E_CANCELED, "another restore has begun");
+        result_fail(out, E_CANCELED, "another restore has started");
         return;
     }
     tx_put(r->tx, T_STAGE, piece_key(p, c->count), c->bytes);
@@ -119,7 +119,7 @@ static int each_staged(struct reg *r,
          more = tx_next(c, &key, &piece)) {
         buf_reset(&copy);
         buf_add_slice(&copy, piece);
-        stored_must(buf_ok(&copy) ? 0 : E_NOMEM, "piece of a restore");
+        stored_must(buf_ok(&copy) ? 0 : E_NOMEM, "restore chunk");
         struct rd rd = rd_of(buf_slice(&copy));
         unsigned pos;
         struct slice k;
@@ -386,13 +386,13 @@ static void end(struct reg *r, const struct reg_restore *c, struct reg_result *o
         return;
     }
     if (!under_way(r, c->id, &expected, &h)) {
-        result_fail(out, E_CANCELED, "another restore has begun");
+        result_fail(out, E_CANCELED, "another restore has started");
         return;
     }
     if (each_staged(r, &h, check_row, &rows) != 0 || rows != expected || rows != c->count ||
         h.index > INT64_MAX) {
         tx_clear(r->tx, T_STAGE);
-        result_fail(out, E_CORRUPT, "the snapshot's rows are damaged");
+        result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
         return;
     }
     struct buf registered = BUF_INIT;
@@ -427,6 +427,6 @@ void apply_restore(struct reg *r,
             end(r, c, out);
             return;
         default:
-            result_fail(out, E_PROTO, "no command of a restore");
+            result_fail(out, E_PROTO, "unknown restore command");
     }
 }

@@ -237,7 +237,7 @@ static bool create_allowed(struct reg *r, const struct reg_session *s, struct re
         return false;
     }
     if (session_exists(r, s->id)) {
-        result_fail(out, E_EXISTS, "session %.*s exists already", (int)s->id.len, s->id.p);
+        result_fail(out, E_EXISTS, "session %.*s already exists", (int)s->id.len, s->id.p);
         return false;
     }
     if (!rows_find_node(r, s->node, &node)) {

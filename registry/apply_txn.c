@@ -181,7 +181,9 @@ void txn_run(struct txn *t, const struct reg_txn *c)
             result_fail(&one, E_TOOBIG, "the results of the transaction are too large");
         }
         if (*t->steps > STEPS_MAX) {
-            result_fail(&one, E_TOOBIG, "the transaction reads or deletes too much");
+            result_fail(&one, E_TOOBIG,
+                        "the transaction reads or deletes too much data; split it into smaller "
+                        "transactions");
         }
         if (one.status != 0) {
             add_error(t, i, &one);

@@ -124,7 +124,9 @@ static int file_data(struct archive_reader *r, struct slice in, struct errmsg *e
     rc = rc == 0 && !hashed ? E_NOMEM : rc;
     return rc == 0 ? 0
                    : err_set(e, rc, "failed to read snapshot file: %s: %s", names[r->file],
-                             rc == E_UNSUPPORTED ? "of another program or version" : err_text(rc));
+                             rc == E_UNSUPPORTED
+                                 ? "written by another program or an unsupported version"
+                                 : err_text(rc));
 }
 
 /* What is left of the file being read is zero; end it. */
@@ -172,7 +174,9 @@ static int tar_step(struct archive_reader *r, struct slice in, size_t *used, str
             break;
         case END:
             if (!all_zero(in)) {
-                rc = err_set(e, E_CORRUPT, "failed to read snapshot file: data behind its end");
+                rc = err_set(
+                    e, E_CORRUPT,
+                    "failed to read snapshot file: unexpected data after the end of the archive");
             }
             break;
     }

@@ -62,7 +62,7 @@ static int pin_new(struct reg *r, struct tx **out, struct checkpoint *c, struct 
 static void must_be_written(int rc)
 {
     if (rc != 0) {
-        log_fatal("registry", "The state cannot be synced, ending: error=\"%s\"", err_text(rc));
+        log_fatal("registry", "Cannot sync the state file, exiting: error=\"%s\"", err_text(rc));
     }
 }
 
@@ -141,9 +141,9 @@ int checkpoint_go_back(struct reg *r, struct errmsg *e)
     if (fd < 0) {
         return rc != 0 ? rc : file_fail(e, "open", path);
     }
-    rc = fstat(fd, &st) == 0 ? 0 : file_fail(e, "look at", path);
+    rc = fstat(fd, &st) == 0 ? 0 : file_fail(e, "stat", path);
     if (rc == 0 && (uint64_t)st.st_size < 2 * (uint64_t)c->root.page_size) {
-        rc = err_set(e, E_CORRUPT, "\"%s\" is cut short. " DATA_CURE, path);
+        rc = err_set(e, E_CORRUPT, "\"%s\" is truncated. " DATA_CURE, path);
     }
     rc = rc == 0 ? undo_restore(&r->undo, salt_of(c), &c->root, fd, e) : rc;
     int sys = rc == 0 ? tables_go_back(fd, &c->root) : 0;

@@ -40,8 +40,9 @@ int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg 
 int checkpoint_load(const char *dir, struct checkpoint *c, struct errmsg *e);
 
 /* What to do about a state that cannot be used. */
-#define DATA_CURE \
-    "Restore the data directory from a backup, or delete it and let this server join again"
+#define DATA_CURE                                                                             \
+    "Restore the data directory from a backup, or delete it so that this server rejoins the " \
+    "cluster"
 
 /* Stay at what @t, just opened, holds: it is that of a stored checkpoint. E_FULL. */
 int checkpoint_hold(struct tables *t, struct tx **pin, struct errmsg *e);

@@ -119,9 +119,10 @@ int checkpoint_load(const char *dir, struct checkpoint *c, struct errmsg *e)
     }
     rc = checkpoint_decode(slice_of(bytes, n), c);
     if (rc == E_UNSUPPORTED) {
-        return err_set(e, rc, "the state in \"%s\" was written by a later version", dir);
+        return err_set(e, rc, "the state in \"%s\" was written by a newer version of Rollcall",
+                       dir);
     }
-    return rc == 0 ? 0 : err_set(e, rc, "\"%s/%s\" is damaged. " DATA_CURE, dir, NAME);
+    return rc == 0 ? 0 : err_set(e, rc, "\"%s/%s\" is corrupt. " DATA_CURE, dir, NAME);
 }
 
 int checkpoint_inspect(const char *path,
@@ -148,7 +149,7 @@ int checkpoint_inspect(const char *path,
         tx_read_end(tx);
         tx_read_free(tx);
         if (rc != 0) {
-            err_set(e, rc, "\"%s\" holds no state", path);
+            err_set(e, rc, "\"%s\" contains no state", path);
         }
     }
     tables_unref(t);

@@ -43,7 +43,7 @@ struct compact {
 
 static int canceled(struct errmsg *e)
 {
-    return err_set(e, E_CANCELED, "the state changes too much, or is being replaced");
+    return err_set(e, E_CANCELED, "the state is changing too quickly or is being replaced");
 }
 
 static int write_block(int fd, const char *p, size_t n, uint64_t at)
@@ -90,7 +90,8 @@ static int compact_copy(struct compact *c, struct errmsg *e)
     if (block == NULL) {
         rc = err_set(e, E_NOMEM, "out of memory");
     } else if (reg_spool_room(fd) < s.used) {
-        rc = err_set(e, E_NOSPACE, "there is no room for another file of the state");
+        rc = err_set(e, E_NOSPACE,
+                     "not enough free disk space for a compacted copy of the state file");
     } else {
         rc = compact_copy_to(c->reg, fd, block, e);
     }
@@ -189,7 +190,7 @@ static int compact_settle(struct compact *c, struct errmsg *e)
         tables_unref(c->from); /* that of @r */
         if (checkpoint_make(r, e) != 0) {
             log_warn("registry",
-                     "The state's old file stays until the next checkpoint: error=\"%s\"", e->text);
+                     "Keeping the old state file until the next checkpoint: error=\"%s\"", e->text);
         }
     }
     pthread_mutex_unlock(&r->durable_lock);
@@ -246,7 +247,7 @@ int compact(struct reg *r, struct errmsg *e)
     c.from = begun ? tables_ref(r->tables) : NULL;
     turn_give(&r->turn);
     if (!begun) {
-        return err_set(e, E_BUSY, "what a restore has left is still there");
+        return err_set(e, E_BUSY, "the cleanup after a restore is still in progress");
     }
     c.number = data_next(r);
     int rc = compact_try(&c, e);

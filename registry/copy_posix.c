@@ -55,7 +55,7 @@ int reg_copy_begin(struct reg *r, struct reg_copy **out, uint64_t *raft_index, s
     }
     if (c == NULL || pipe2(ends, O_CLOEXEC) != 0) {
         free(c);
-        return err_set(e, E_NOMEM, "no memory, or no descriptor, for a copy of the state");
+        return err_set(e, E_NOMEM, "out of memory or file descriptors while copying the state");
     }
     (void)fcntl(ends[0], F_SETPIPE_SZ, PIPE_SIZE); /* a smaller one only costs more turns */
     c->in = ends[0];
@@ -69,7 +69,7 @@ int reg_copy_begin(struct reg *r, struct reg_copy **out, uint64_t *raft_index, s
         (void)close(c->out);
         c->joined = true;
         reg_copy_end(c);
-        return err_set(e, E_NOMEM, "no thread for a copy of the state");
+        return err_set(e, E_NOMEM, "cannot start a thread to copy the state");
     }
     *out = c;
     return 0;

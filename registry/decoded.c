@@ -137,7 +137,7 @@ const char *reg_decoded_lacks(const struct reg_decoded *d)
             return what;
         case REG_CMD_PREPARED:
             return d->prepared.verb != REG_PREPARED_DELETE && d->prepared.q.id.len == 0
-                       ? "a prepared query without an id"
+                       ? "a prepared query without an ID"
                        : NULL;
         default:
             return NULL;
@@ -149,22 +149,22 @@ const char *reg_decoded_lacks(const struct reg_decoded *d)
 static const char *service_fault(const struct reg_service *s)
 {
     if (s->id.len == 0) {
-        return "a service without an id";
+        return "a service without an ID";
     }
     if (s->id.len > REG_NAME_MAX || s->name.len > REG_NAME_MAX) {
-        return "a name or id is too long";
+        return "a name or ID is too long";
     }
     return reg_list_count(s->meta) > 2 * REG_META_PAIRS_MAX ? "too much metadata" : NULL;
 }
 
 static const char *check_fault(const struct reg_check *c)
 {
-    return c->check_id.len == 0 ? "a check without an id" : NULL;
+    return c->check_id.len == 0 ? "a check without an ID" : NULL;
 }
 
 static const char *register_fault(const struct reg_register *c)
 {
-    const char *fault = c->node.name.len > REG_NAME_MAX ? "a name or id is too long" : NULL;
+    const char *fault = c->node.name.len > REG_NAME_MAX ? "a name or ID is too long" : NULL;
     if (fault == NULL && (c->flags & REG_REG_SERVICE) != 0) {
         fault = service_fault(&c->service);
     }
@@ -184,7 +184,7 @@ static const char *txn_fault(const struct reg_txn *c)
         }
         fault = op->kind == REG_TXN_SERVICE        ? service_fault(&op->service)
                 : op->kind == REG_TXN_CHECK        ? check_fault(&op->check)
-                : op->node.name.len > REG_NAME_MAX ? "a name or id is too long"
+                : op->node.name.len > REG_NAME_MAX ? "a name or ID is too long"
                                                    : NULL;
     }
     return fault;
@@ -199,7 +199,7 @@ static const char *session_fault(const struct reg_session_op *c)
     }
     bool good = s->behavior <= REG_SESSION_DELETE && s->lock_delay_ns >= 0 && s->ttl_ns >= 0 &&
                 s->ttl_ns <= SESSION_TTL_MAX_NS;
-    return good ? NULL : "a session that nobody can have asked for";
+    return good ? NULL : "a session with an invalid behavior, lock delay or TTL";
 }
 
 static const char *event_fault(const struct reg_event *e)
@@ -225,7 +225,7 @@ static const char *bound_broken(const struct reg_decoded *d)
                        ? "an invalid coordinate"
                        : NULL;
         case REG_CMD_PREPARED:
-            return d->prepared.q.name.len > REG_PREPARED_NAME_MAX ? "a name or id is too long"
+            return d->prepared.q.name.len > REG_PREPARED_NAME_MAX ? "a name or ID is too long"
                                                                   : NULL;
         default:
             return NULL;
@@ -256,12 +256,12 @@ int reg_command_vet(struct reg_decoded *d, struct slice command, struct errmsg *
     struct slice by;
     if (!rd_ok(&r) || len > REG_COMMAND_SIZE_MAX || len != left + 1 ||
         reg_author_split(&type, &body, &by) != 0 || reg_decode(d, type, body) != 0) {
-        return err_set(e, E_CORRUPT, "the leader cannot read the command");
+        return err_set(e, E_CORRUPT, "the leader cannot decode the command");
     }
     if (is_for_leaders(d)) {
-        return err_set(e, E_DENIED, "Permission denied: only the leader itself writes this");
+        return err_set(e, E_DENIED, "Permission denied: only the leader can issue this command");
     }
     const char *fault = reg_decoded_lacks(d);
     fault = fault == NULL ? bound_broken(d) : fault;
-    return fault == NULL ? 0 : err_set(e, E_INVAL, "the leader refuses the command: %s", fault);
+    return fault == NULL ? 0 : err_set(e, E_INVAL, "the leader rejected the command: %s", fault);
 }

@@ -93,7 +93,7 @@ int file_store(const char *dir, const char *name, struct slice bytes, struct err
     struct durable_file file = {.path = path};
     rc = durable_replace(&file, bytes, &why);
     if (rc != 0 && file.renamed) { /* either may be there after a crash */
-        log_fatal("registry", "A file cannot be replaced, ending: path=%s error=\"%s\"", path,
+        log_fatal("registry", "Cannot replace a file, exiting: path=%s error=\"%s\"", path,
                   why.text);
     }
     return rc == 0 ? 0 : err_set(e, rc, "%s", why.text);
@@ -137,7 +137,7 @@ int file_identify(const char *path, struct file_id *out, struct errmsg *e)
     struct stat st;
     struct statx more; /* statx() may omit any field, and some container runtimes forbid it. */
     if (stat(path, &st) != 0) {
-        return file_fail(e, "look at", path);
+        return file_fail(e, "stat", path);
     }
     *out = (struct file_id){.inode = st.st_ino};
     if (statx(AT_FDCWD, path, 0, STATX_BTIME, &more) == 0 && (more.stx_mask & STATX_BTIME) != 0) {

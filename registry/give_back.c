@@ -131,7 +131,7 @@ int reg_give_back(struct reg *r, struct errmsg *e)
     }
     if (given > 0 || (move && rc == 0)) {
         log_info("registry",
-                 "The state gave back what it did not need: disk_before=%" PRIu64 " disk=%" PRIu64
+                 "Reclaimed unused disk space: disk_before=%" PRIu64 " disk=%" PRIu64
                  " holes=%" PRIu64 " moved=%s ms=%" PRIu64,
                  before.disk, now.disk, given, move && rc == 0 ? "yes" : "no",
                  clock_mono_ms() - began_ms);

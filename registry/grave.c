@@ -26,7 +26,7 @@ static char grave_letter(enum table t)
 
 static void grave_copy(struct key *k, struct slice s)
 {
-    stored_must(s.len <= sizeof k->p ? 0 : E_CORRUPT, "grave");
+    stored_must(s.len <= sizeof k->p ? 0 : E_CORRUPT, "range tombstone");
     k->len = s.len;
     if (s.len > 0) {
         memcpy(k->p, s.p, s.len);
@@ -37,7 +37,7 @@ static void grave_copy(struct key *k, struct slice s)
  * behind it. */
 static void grave_row_key(struct key *k, enum table t, struct slice to, bool behind)
 {
-    stored_must(to.len + 2 <= sizeof k->p ? 0 : E_CORRUPT, "grave");
+    stored_must(to.len + 2 <= sizeof k->p ? 0 : E_CORRUPT, "range tombstone");
     k->len = 0;
     k->p[k->len++] = grave_letter(t);
     if (to.len > 0) {
@@ -55,7 +55,7 @@ static void grave_decode(struct slice key, struct slice value, struct grave *g)
     g->index = rd_u64(&in);
     g->clock_ns = (int64_t)rd_u64(&in);
     grave_copy(&g->from, rd_bytes(&in));
-    stored_must(rd_done(&in) && key.len > 0 ? 0 : E_CORRUPT, "grave");
+    stored_must(rd_done(&in) && key.len > 0 ? 0 : E_CORRUPT, "range tombstone");
     grave_copy(&g->to, slice_of(key.p + 1, key.len - 1));
     for (size_t i = 0; i < sizeof grave_tables / sizeof grave_tables[0]; i++) {
         if (grave_tables[i].letter == key.p[0]) {
@@ -63,7 +63,7 @@ static void grave_decode(struct slice key, struct slice value, struct grave *g)
             return;
         }
     }
-    stored_must(E_CORRUPT, "grave");
+    stored_must(E_CORRUPT, "range tombstone");
 }
 
 bool grave_good(struct slice key, struct slice value)
@@ -150,7 +150,7 @@ static bool grave_put(struct reg *r, const struct grave *g, struct slice from, s
     buf_put_u64(&row, g->index);
     buf_put_u64(&row, (uint64_t)g->clock_ns);
     buf_put_bytes(&row, from);
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "grave");
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "range tombstone");
     grave_row_key(&k, g->table, to, false);
     tx_put(r->tx, T_GRAVES, key_slice(&k), buf_slice(&row));
     buf_fini(&row);

@@ -120,7 +120,7 @@ static void install_announce(struct reg *r)
     state_hash_publish(r);
     struct reg_changes *c = calloc(1, sizeof *c);
     if (c == NULL) {
-        log_fatal("registry", "Out of memory announcing a received state");
+        log_fatal("registry", "Out of memory while notifying watchers of a received state");
     }
     atomic_init(&c->refs, 1);
     c->index = r->state.index;
@@ -154,8 +154,8 @@ int reg_install(struct reg *r, const char *path, struct errmsg *e)
     }
     if (s.index < r->state.index || s.raft_index < r->state.raft_index) {
         return err_set(e, E_INVAL,
-                       "the state received, up to entry %" PRIu64
-                       ", is older than what is here, up to entry %" PRIu64,
+                       "the received state (entry %" PRIu64
+                       ") is older than the local state (entry %" PRIu64 ")",
                        s.raft_index, r->state.raft_index);
     }
     f.c.raft_index = s.raft_index;
@@ -170,7 +170,8 @@ int reg_install(struct reg *r, const char *path, struct errmsg *e)
     install_announce(r);
     (void)unlink(path); /* its other name; the next start tries again */
     log_info("registry",
-             "Took over the state of another server: raft_index=%" PRIu64 " index=%" PRIu64,
+             "Installed the state received from another server: raft_index=%" PRIu64
+             " index=%" PRIu64,
              s.raft_index, s.index);
     return 0;
 }

@@ -6,7 +6,7 @@
 
 static void news_copy(struct key *to, struct slice s)
 {
-    stored_must(s.len <= sizeof to->p ? 0 : E_CORRUPT, "news of a node");
+    stored_must(s.len <= sizeof to->p ? 0 : E_CORRUPT, "deferred index update");
     to->len = s.len;
     if (s.len > 0) {
         memcpy(to->p, s.p, s.len);
@@ -20,7 +20,7 @@ static void news_decode(struct slice k, struct slice v, struct news *n)
     n->services = rd_u64(&in);
     n->checks = rd_u64(&in);
     news_copy(&n->done, rd_bytes(&in));
-    stored_must(rd_done(&in) ? 0 : E_CORRUPT, "news of a node");
+    stored_must(rd_done(&in) ? 0 : E_CORRUPT, "deferred index update");
 }
 
 void news_store(struct reg *r, const struct news *n)
@@ -29,7 +29,7 @@ void news_store(struct reg *r, const struct news *n)
     buf_put_u64(&row, n->services);
     buf_put_u64(&row, n->checks);
     buf_put_bytes(&row, key_slice(&n->done));
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "news of a node");
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "deferred index update");
     tx_put(r->tx, T_NEWS, key_slice(&n->node), buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
@@ -80,7 +80,7 @@ static bool news_concern(struct tx *tx, enum table t, struct slice service, stru
 {
     struct key k;
     news_copy(&k, service);
-    stored_must(k.len + node.len < sizeof k.p ? 0 : E_CORRUPT, "news of a node");
+    stored_must(k.len + node.len < sizeof k.p ? 0 : E_CORRUPT, "deferred index update");
     memcpy(k.p + k.len, node.p, node.len);
     k.len += node.len;
     key_separator(&k);

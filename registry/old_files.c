@@ -101,7 +101,7 @@ static int old_consider_live(struct old_state *best, const char *path, struct er
     struct errmsg why = {""};
     int rc = old_consider(best, path, &why);
     if (rc == E_CORRUPT) {
-        log_warn("registry", "The state is not used: error=\"%s\"", why.text);
+        log_warn("registry", "Ignoring a corrupt state file: error=\"%s\"", why.text);
         return 0;
     }
     return rc == 0 ? 0 : err_set(e, rc, "%s", why.text);
@@ -159,7 +159,7 @@ static int old_take_over(const char *dir,
     c->tables = 0; /* some may be missing, or not as they would be now */
     rc = rc == 0 ? checkpoint_store(dir, c, e) : rc;
     if (rc == 0) {
-        log_info("registry", "Took over the state of an older version: raft_index=%" PRIu64,
+        log_info("registry", "Migrated the state from an older data format: raft_index=%" PRIu64,
                  c->raft_index);
     }
     return rc;

@@ -150,7 +150,7 @@ static void journal_tell(struct walk *w, const struct past_moment *row, struct r
         past_item_put(&b, item.later, (uint8_t)item.table, change, item.key);
     }
     if (!buf_ok(&b)) {
-        log_fatal("registry", "Out of memory for the journal");
+        log_fatal("registry", "Out of memory for the history journal");
     }
     w->over = !w->r->journal(w->r->arg, past_journal_key(at, row->first), buf_slice(&b));
     buf_fini(&b);
@@ -218,7 +218,7 @@ static bool version_is_late(struct tx *tx, const struct past_version *v)
 static void group_write(struct tx *tx, struct past_group *g)
 {
     if (!buf_ok(&g->rows) || !buf_ok(&g->places)) {
-        log_fatal("registry", "Out of memory for what rows were: bytes=%zu", g->rows.len);
+        log_fatal("registry", "Out of memory for history rows: bytes=%zu", g->rows.len);
     }
     while (g->places.len > 0) {
         size_t at;

@@ -36,7 +36,7 @@ static void seen_grow(struct past_pending *p)
     const size_t cap = p->cap_seen == 0 ? SEEN_LEAST : p->cap_seen * 2;
     uint64_t *seen = calloc(cap, sizeof *seen);
     if (seen == NULL) {
-        log_fatal("registry", "Out of memory for what rows were: rows=%zu", p->n_seen);
+        log_fatal("registry", "Out of memory for history rows: rows=%zu", p->n_seen);
     }
     for (size_t i = 0; i < p->cap_seen; i++) {
         size_t at = p->seen[i] & (cap - 1);
@@ -141,7 +141,7 @@ static void past_put(struct tx *tx, enum table t, struct slice key, const struct
     buf_put_u8(b, none ? WAS_NONE : WAS_WHOLE);
     buf_add_slice(b, before);
     if (!buf_ok(b)) {
-        log_fatal("registry", "Out of memory for what a row was");
+        log_fatal("registry", "Out of memory for a history row");
     }
     tx_put(tx, T_PAST, slice_of(k.p, k.len), buf_slice(b));
 }
@@ -280,7 +280,7 @@ void past_settle(struct tx *tx)
     p->rows = (struct buf)BUF_INIT;
     const bool few = p->n_seen <= ITEMS_FEW && !p->again;
     if (!buf_ok(&rows)) {
-        log_fatal("registry", "Out of memory for what rows were: bytes=%zu", rows.len);
+        log_fatal("registry", "Out of memory for history rows: bytes=%zu", rows.len);
     }
     for (struct rd in = rd_of(buf_slice(&rows)); rd_left(&in) > 0;) {
         struct noted n;
@@ -311,7 +311,7 @@ void past_write(struct tx *tx)
     struct past_pending *p = &tx->t->past;
     past_tail_write(tx);
     if (!buf_ok(&p->later)) {
-        log_fatal("registry", "Out of memory for what rows were");
+        log_fatal("registry", "Out of memory for history rows");
     }
     for (struct rd in = rd_of(buf_slice(&p->later)); rd_left(&in) > 0;) {
         const struct slice key = rd_bytes(&in);
@@ -348,7 +348,7 @@ static void journal_put(struct tx *tx)
     past_journal_head(&p->value, &(struct past_moment){p->first, p->first + p->last, p->ms});
     buf_add_slice(&p->value, buf_slice(&p->items));
     if (!buf_ok(&p->items) || !buf_ok(&p->value)) {
-        log_fatal("registry", "Out of memory for the journal");
+        log_fatal("registry", "Out of memory for the history journal");
     }
     const bool again = p->first <= p->put;
     if (again || p->later.len > LATER_MAX || !past_tail_add(tx, p->first, buf_slice(&p->value))) {

@@ -38,7 +38,7 @@ void past_key(struct past_key *k, enum table t, struct slice key, uint64_t numbe
 uint64_t past_number(struct slice key)
 {
     uint64_t n = 0;
-    tables_must(key.len > NUMBER_SIZE ? 0 : MDB_CORRUPTED, "read (past)");
+    tables_must(key.len > NUMBER_SIZE ? 0 : MDB_CORRUPTED, "read (history)");
     for (size_t i = key.len - NUMBER_SIZE; i < key.len; i++) {
         n = n << 8 | (unsigned char)key.p[i];
     }
@@ -62,7 +62,7 @@ MDB_cursor *past_open(struct tx *tx, enum table t)
 {
     MDB_cursor *c;
     const MDB_dbi aside = tx->aside ? tx->t->aside[t] : 0;
-    tables_must(mdb_cursor_open(tx->txn, aside != 0 ? aside : tx->t->dbi[t], &c), "read (past)");
+    tables_must(mdb_cursor_open(tx->txn, aside != 0 ? aside : tx->t->dbi[t], &c), "read (history)");
     return c;
 }
 
@@ -89,7 +89,7 @@ struct slice past_value_new(struct tx *tx, struct slice s)
 {
     struct past_value *v = malloc(sizeof *v + s.len);
     if (v == NULL) {
-        log_fatal("registry", "Out of memory for what a row was: bytes=%zu", s.len);
+        log_fatal("registry", "Out of memory for a history row: bytes=%zu", s.len);
     }
     v->next = tx->past_values;
     tx->past_values = v;
@@ -161,10 +161,10 @@ bool past_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct past_entry
     if (rc == MDB_NOTFOUND) {
         return false;
     }
-    tables_must(rc, "read (past)");
+    tables_must(rc, "read (history)");
     const char *const p = k.mv_data;
     out->number = past_number(slice_of(p, k.mv_size));
-    tables_must(v.mv_size > 0 ? 0 : MDB_CORRUPTED, "read (past)");
+    tables_must(v.mv_size > 0 ? 0 : MDB_CORRUPTED, "read (history)");
     out->table = (enum table)(unsigned char)p[0];
     out->key = slice_of(p + 1, k.mv_size - 1 - NUMBER_SIZE);
     out->value = slice_of(v.mv_data, v.mv_size);
@@ -212,7 +212,7 @@ struct slice past_entry_value(struct tx *tx, const struct past_entry *e, char ro
     const struct slice was =
         any ? past_undiff(slice_of(in.p, rd_left(&in)), whole, room, PAST_DIFF_MAX)
             : slice_of(NULL, 0);
-    tables_must(was.p != NULL && was.len == size ? 0 : MDB_CORRUPTED, "read (past)");
+    tables_must(was.p != NULL && was.len == size ? 0 : MDB_CORRUPTED, "read (history)");
     return was;
 }
 

@@ -26,7 +26,7 @@ struct purge {
 static void purge_write(struct purge *p, enum table t, struct slice key)
 {
     if (!buf_ok(&p->value)) {
-        log_fatal("registry", "Out of memory for what a row was");
+        log_fatal("registry", "Out of memory for a history row");
     }
     tx_put(p->tx, t, key, buf_slice(&p->value));
 }
@@ -179,7 +179,7 @@ void past_purge_plain(struct tx *tx,
         purge_unfold(&p, number + 1);
         past_key(&k, t, key, number);
         tables_must(tx_get(tx, T_PAST, slice_of(k.p, k.len), &was) ? 0 : MDB_CORRUPTED,
-                    "read (past)");
+                    "read (history)");
         purge_put(&p, number, slice_of(was.p + 1, was.len - 1), true);
         number = past_went(tx, t, key, number - 1);
         tx_past_release(tx, NULL);

@@ -74,7 +74,7 @@ MDB_cursor *past_reader_cursor(struct tx *tx, enum table in, enum table of)
     if (l->cursor == NULL) {
         l->cursor = past_open(tx, in);
     } else if (l->turn != r->turn || in != T_PAST) {
-        tables_must(mdb_cursor_renew(tx->txn, l->cursor), "read (past)");
+        tables_must(mdb_cursor_renew(tx->txn, l->cursor), "read (history)");
     }
     l->turn = r->turn;
     return l->cursor;

@@ -63,7 +63,8 @@ void past_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
         }
         const int64_t step_ms = previous_ms + passed_ms - now_ms;
         move_rows(tx, after_gap.first, step_ms, before_gap.ms);
-        log_warn("registry", "The clock was set back, correcting the history's times: seconds=%lld",
+        log_warn("registry",
+                 "The system clock moved backward, correcting history timestamps: seconds=%lld",
                  (long long)(step_ms / 1000));
     }
     pending->ms = now_ms;

@@ -131,7 +131,7 @@ static struct past_tail *tail_new(void)
 {
     struct past_tail *tail = malloc(sizeof *tail);
     if (tail == NULL) {
-        log_fatal("registry", "Out of memory for the journal");
+        log_fatal("registry", "Out of memory for the history journal");
     }
     tail->refs = 1;
     tail->n = 0;

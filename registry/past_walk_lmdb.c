@@ -21,7 +21,7 @@ struct past_walk *past_walk_new(struct tx *tx, uint64_t number, bool down)
 {
     struct past_walk *w = calloc(1, sizeof *w);
     if (w == NULL) {
-        log_fatal("registry", "Out of memory for a walk through history");
+        log_fatal("registry", "Out of memory for a history scan");
     }
     w->tx = tx;
     w->number = number;
@@ -41,7 +41,7 @@ static void walk_add(struct past_walk *w, const struct past_event *e)
         w->cap = w->cap == 0 ? 64 : w->cap * 2;
         struct past_event *events = realloc(w->events, w->cap * sizeof *events);
         if (events == NULL) {
-            log_fatal("registry", "Out of memory for changes of the past: changes=%zu", w->cap);
+            log_fatal("registry", "Out of memory for history changes: changes=%zu", w->cap);
         }
         w->events = events;
     }

@@ -22,7 +22,7 @@ struct slice place_get(struct reg *r, enum place p, struct slice node, struct bu
     struct slice v;
     if (r->rules >= RULES_SWEEP_MORE && tx_get(r->tx, T_META, place_key(&k, p, node), &v)) {
         buf_add_slice(id, v);
-        stored_must(buf_ok(id) ? 0 : E_NOMEM, "place among instances");
+        stored_must(buf_ok(id) ? 0 : E_NOMEM, "instance cursor");
     }
     return buf_slice(id);
 }

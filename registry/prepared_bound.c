@@ -68,7 +68,7 @@ static void bound_store(struct reg *r, const struct key *done)
 {
     struct buf row = BUF_INIT;
     buf_put_bytes(&row, key_slice(done));
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "place among prepared queries");
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "prepared query cursor");
     tx_put(r->tx, T_META, bound_key, buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
@@ -119,8 +119,7 @@ unsigned prepareds_sweep(struct reg *r)
     }
     struct rd in = rd_of(v);
     const struct slice done = rd_bytes(&in);
-    stored_must(rd_done(&in) && done.len <= sizeof at.p ? 0 : E_CORRUPT,
-                "place among prepared queries");
+    stored_must(rd_done(&in) && done.len <= sizeof at.p ? 0 : E_CORRUPT, "prepared query cursor");
     if (done.len > 0) {
         memcpy(at.p, done.p, done.len);
         at.len = done.len;

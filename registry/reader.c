@@ -107,7 +107,7 @@ static void move_over(struct reg_reader *rd)
     }
     struct tx *tx = reg_read_tx_new(rd->reg);
     if (tx == NULL) {
-        log_fatal("registry", "No reader slot or memory is left for the new state, ending");
+        log_fatal("registry", "No reader slot or memory is left for the new state, exiting");
     }
     tx_read_free(rd->tx);
     rd->tx = tx;

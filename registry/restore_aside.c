@@ -88,7 +88,7 @@ static void get_progress(struct reg *r, struct progress *p)
 
 static void take_sums(struct reg *r, const struct progress *p)
 {
-    stored_must(sums_decode(p->sums, tx_aside_sums(r->tx)), "sums of a restore");
+    stored_must(sums_decode(p->sums, tx_aside_sums(r->tx)), "restore checksum");
 }
 
 static bool aside_get(struct tx *tx, struct aside *a)
@@ -130,7 +130,8 @@ void aside_begin(struct reg *r,
         return; /* it was sent twice */
     }
     if (!r->alone) { /* no leader writes that */
-        result_fail(out, E_INVAL, "the beginning of a restore comes with other commands");
+        result_fail(out, E_INVAL,
+                    "the first command of a restore must be in a log entry of its own");
         return;
     }
     aside_forget(r);
@@ -283,12 +284,13 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         return has_ended(r, c->id, out);
     }
     if (!r->alone) { /* no leader writes that */
-        result_fail(out, E_INVAL, "the end of a restore comes with other commands");
+        result_fail(out, E_INVAL,
+                    "the last command of a restore must be in a log entry of its own");
         return true;
     }
     if (a.options != 0 && r->rules < REG_RULES_DEGRADED) {
         aside_forget(r);
-        result_fail(out, E_UNSUPPORTED, "a server of an older version has joined the cluster");
+        result_fail(out, E_UNSUPPORTED, "a server running an older version has joined the cluster");
         return true;
     }
     if ((a.options & REG_RESTORE_KV_ONLY) != 0 && tx_lags(r->tx)) {
@@ -300,7 +302,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
     take_sums(r, &p);
     aside_forget(r); /* what is aside in a moment is what was before */
     if (p.damaged || p.rows != a.rows || a.rows != c->count || h.index > INT64_MAX) {
-        result_fail(out, E_CORRUPT, "the snapshot's rows are damaged");
+        result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
         return true;
     }
     if (r->rules >= REG_RULES_DEGRADED) {
@@ -377,7 +379,7 @@ void restore_reap(struct reg *r)
     get_progress(r, &p);
     if (r->rules < RULES_ASIDE || r->clock_ns - p.clock_ns > IDLE_NS) {
         aside_forget(r);
-        log_warn("registry", "A restore that did not go on is forgotten: rows=%llu of=%llu",
+        log_warn("registry", "Discarded an incomplete restore: rows=%llu total_rows=%llu",
                  (unsigned long long)p.rows, (unsigned long long)a.rows);
     }
 }

@@ -53,8 +53,8 @@ static int no_room(uint64_t need, uint64_t room, struct errmsg *e)
 {
     return err_set(e, E_NOSPACE,
                    "restoring this snapshot needs %" PRIu64
-                   " MB on the disk of each server's data "
-                   "directory, and here are %" PRIu64 ": make room, and try again",
+                   " MB of free space in each server's data directory, but this server has %" PRIu64
+                   " MB; free some space and try again",
                    need / MB + 1, room / MB);
 }
 
@@ -101,9 +101,9 @@ int reg_restore_look(struct reg *r,
     uint64_t need = needed(r, size) + announced;
     if (size > (has_past ? reg_restore_max_past(r, state_max) : reg_restore_max(state_max))) {
         return err_set(e, E_TOOBIG,
-                       "the snapshot holds %" PRIu64
-                       " MB, and limits.state_max_size allows a state "
-                       "of %" PRIu64 ": raise it on each server",
+                       "the snapshot contains %" PRIu64
+                       " MB of data, but limits.state_max_size allows %" PRIu64
+                       " MB; raise the limit on every server",
                        size / MB + 1, state_max / MB);
     }
     return need <= room ? 0 : no_room(need, room, e);

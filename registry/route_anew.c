@@ -83,7 +83,7 @@ static void anew_store(struct reg *r, const struct anew *a)
     struct buf row = BUF_INIT;
     buf_put_u8(&row, a->table);
     buf_put_bytes(&row, key_slice(&a->at));
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "place among routes");
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "route cursor");
     tx_put(r->tx, T_META, anew_key, buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
@@ -99,7 +99,7 @@ static bool anew_get(struct reg *r, struct anew *a)
     a->table = rd_u8(&in);
     const struct slice at = rd_bytes(&in);
     const bool good = rd_done(&in) && a->table < ANEW_TABLES && at.len <= sizeof a->at.p;
-    stored_must(good ? 0 : E_CORRUPT, "place among routes");
+    stored_must(good ? 0 : E_CORRUPT, "route cursor");
     a->at.len = at.len;
     if (at.len > 0) {
         memcpy(a->at.p, at.p, at.len);

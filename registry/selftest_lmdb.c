@@ -264,7 +264,7 @@ int selftest_lmdb(const char *dir, struct errmsg *e)
     }
     scratch_remove(&s);
     if (!scratch_fits(dir, &s)) {
-        log_warn("registry", "Skipping the LMDB self-test, as the disk is full: path=%s", dir);
+        log_warn("registry", "Skipping the LMDB self-test because the disk is full: path=%s", dir);
         return 0;
     }
     const struct isolated task = {.run = selftest_steps,

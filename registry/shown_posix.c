@@ -43,7 +43,8 @@ void shown_set(struct shown *s, uint64_t index)
     n[3] = check_of(n);
     errno = ENOSPC; /* what a short write means */
     if (pwrite(s->fd, n, sizeof n, 0) != (ssize_t)sizeof n) {
-        log_fatal("registry", "Cannot note what is applied, ending: error=\"%s\"", strerror(errno));
+        log_fatal("registry", "Cannot record the applied index, exiting: error=\"%s\"",
+                  strerror(errno));
     }
 }
 

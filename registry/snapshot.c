@@ -236,7 +236,7 @@ int reg_snapshot_check_header(const struct state_header *h, struct errmsg *e)
         enum table t;
         if (!table_of_name(h->tables[i], &t)) {
             return err_set(e, E_UNSUPPORTED,
-                           "the snapshot is of a newer version: it has a table \"%s\"",
+                           "the snapshot was written by a newer version: unknown table \"%s\"",
                            h->tables[i]);
         }
     }

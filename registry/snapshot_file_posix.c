@@ -176,7 +176,7 @@ int snapshot_folder_make(const char *dir, struct errmsg *e)
 {
     return durable_mkdir(dir, 0700) == 0
                ? 0
-               : err_set(e, err_from_errno(errno), "cannot make the folder \"%s\": %s", dir,
+               : err_set(e, err_from_errno(errno), "cannot create the directory \"%s\": %s", dir,
                          strerror(errno));
 }
 

@@ -201,7 +201,7 @@ static void rows_yield_key(const struct rows *r, struct slice key, struct slice 
 static bool rows_is_orphan(const struct rows *r, struct slice value)
 {
     struct reg_acl a;
-    stored_must(reg_acl_decode(value, &a), "object of the ACLs");
+    stored_must(reg_acl_decode(value, &a), "ACL object");
     return acl_is_orphan(r->tx, &a);
 }
 

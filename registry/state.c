@@ -106,7 +106,8 @@ void result_fail(struct reg_result *out, int status, const char *fmt, ...)
 void stored_must(int rc, const char *what)
 {
     if (rc != 0) {
-        log_fatal("registry", "A stored %s cannot be used, ending: error=%s", what, err_text(rc));
+        log_fatal("registry", "Cannot process stored data, exiting: item=\"%s\" error=%s", what,
+                  err_text(rc));
     }
 }
 

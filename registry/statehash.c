@@ -109,9 +109,9 @@ static void compare(const struct state_hash *h, uint64_t raft_index, uint64_t th
         const struct state_mark *m = &h->marks[i];
         if (m->raft_index == raft_index && m->hash != 0 && theirs != 0 && m->hash != theirs) {
             log_fatal("registry",
-                      "The state of this server is not that of the leader, ending. Delete the data "
-                      "directory of this server and let it join again: raft_index=%" PRIu64
-                      " ours=%016" PRIx64 " theirs=%016" PRIx64,
+                      "The state of this server differs from the leader's, exiting. Delete this "
+                      "server's data directory so that it rejoins the cluster: raft_index=%" PRIu64
+                      " local_hash=%016" PRIx64 " leader_hash=%016" PRIx64,
                       raft_index, m->hash, theirs);
         }
     }

@@ -49,7 +49,9 @@ static int load_state(struct reg *r, struct errmsg *e)
     tx_read_end(tx);
     tx_read_free(tx);
     if (rc != 0) {
-        return err_set(e, rc, "the state in \"%s\" was written by another version", r->dir);
+        return err_set(e, rc,
+                       "the state in \"%s\" was written by an incompatible version of Rollcall",
+                       r->dir);
     }
     return 0;
 }
@@ -120,7 +122,7 @@ static int open_state(struct reg *r, struct errmsg *e)
         rc = checkpoint_make(r, e); /* so that it is done once */
     }
     if (rc == 0 && r->state.raft_index != r->durable.raft_index) {
-        rc = err_set(e, E_CORRUPT, "the state in \"%s\" is not that of its checkpoint. " DATA_CURE,
+        rc = err_set(e, E_CORRUPT, "the state in \"%s\" does not match its checkpoint. " DATA_CURE,
                      r->dir);
     }
     return rc;
@@ -195,7 +197,8 @@ void reg_close(struct reg *r, bool clean)
     assert(list_empty(&r->readers));
     assert(r->tx == NULL);
     if (clean && checkpoint_make(r, &e) != 0) {
-        log_warn("registry", "No last checkpoint, the next start takes longer: error=\"%s\"",
+        log_warn("registry",
+                 "Cannot write the final checkpoint, the next start will be slower: error=\"%s\"",
                  e.text);
     }
     free_reg(r);
@@ -368,7 +371,7 @@ void reg_apply(struct reg *r,
         ++*n;
     }
     if (rc != E_EOF) {
-        log_fatal("registry", "A log entry cannot be applied, ending: raft_index=%llu error=%s",
+        log_fatal("registry", "Cannot apply a log entry, exiting: raft_index=%llu error=%s",
                   (unsigned long long)raft_index, err_text(rc));
     }
     settle(r);
@@ -388,7 +391,7 @@ static struct reg_changes *take_changes(struct reg *r)
 {
     struct reg_changes *c = malloc(sizeof *c + r->hashes.len + r->keys.len);
     if (c == NULL || !buf_ok(&r->hashes) || !buf_ok(&r->keys)) {
-        log_fatal("registry", "Out of memory announcing a commit");
+        log_fatal("registry", "Out of memory while notifying watchers of a commit");
     }
     char *hashes = (char *)(c + 1);
     char *keys = hashes + r->hashes.len;

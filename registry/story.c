@@ -50,7 +50,7 @@ static struct reg_story *story_new(struct reg_reader *rd)
     struct reg_history h;
     struct reg_story *s = calloc(1, sizeof *s);
     if (s == NULL) {
-        log_fatal("registry", "Out of memory for a story");
+        log_fatal("registry", "Out of memory for the change log");
     }
     reg_history(rd, &h);
     s->rd = rd;

@@ -162,7 +162,7 @@ void sweep_row(struct reg *r, const struct grave *g, struct slice key)
 {
     struct slice v;
     struct buf record = BUF_INIT; /* copied, because writing moves the map */
-    stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "grave");
+    stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "range tombstone");
     buf_add_slice(&record, v);
     stored_must(buf_ok(&record) ? 0 : E_NOMEM, "record");
     switch (g->table) {
@@ -184,7 +184,7 @@ void sweep_row(struct reg *r, const struct grave *g, struct slice key)
             }
             break;
         default:
-            stored_must(E_CORRUPT, "grave");
+            stored_must(E_CORRUPT, "range tombstone");
     }
     buf_fini(&record);
 }
@@ -194,7 +194,7 @@ static unsigned sweep_session(struct reg *r, const struct grave *g, struct slice
 {
     struct slice v;
     struct buf id = BUF_INIT;
-    stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "grave");
+    stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "range tombstone");
     buf_add_slice(&id, v);
     stored_must(buf_ok(&id) ? 0 : E_NOMEM, "record");
     const bool done = ended_sweep(r, buf_slice(&id));

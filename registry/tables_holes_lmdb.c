@@ -88,7 +88,9 @@ static int find_free(struct tables *t, uint64_t durable, uint64_t pages, struct 
     }
     tx_read_free(tx);
     if (!known) {
-        log_warn("registry", "Not punching holes: LMDB's reader list has an unknown format");
+        log_warn("registry",
+                 "Cannot punch holes in the state file because LMDB's reader list has an unknown "
+                 "format");
     }
     return known ? 0 : E_UNSUPPORTED;
 }

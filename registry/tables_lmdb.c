@@ -76,7 +76,8 @@ int tables_code(int rc)
 void tables_must(int rc, const char *doing)
 {
     if (rc != 0) {
-        log_fatal("registry", "The state cannot be %s, ending: error=%s", doing, mdb_strerror(rc));
+        log_fatal("registry", "The state file cannot be %s, exiting: error=%s", doing,
+                  mdb_strerror(rc));
     }
 }
 

@@ -92,8 +92,7 @@ void undo_shrink(struct undo *u)
 {
     struct stat st;
     if (fstat(u->fd, &st) == 0 && st.st_size > SPARE && ftruncate(u->fd, SPARE) != 0) {
-        log_warn("registry", "A file keeps more room than it needs: name=undo error=\"%s\"",
-                 strerror(errno));
+        log_warn("registry", "Cannot shrink a file: name=undo error=\"%s\"", strerror(errno));
     }
 }
 
@@ -190,8 +189,8 @@ int undo_keep(struct undo *u, int from, struct errmsg *e)
     buf_reset(&u->waiting);
     u->failed = sys != 0;
     return sys == 0 ? 0
-                    : err_set(e, err_from_errno(sys), "cannot keep pages of the checkpoint: %s",
-                              strerror(sys));
+                    : err_set(e, err_from_errno(sys),
+                              "cannot save checkpoint pages to the undo file: %s", strerror(sys));
 }
 
 /* ---- putting back ---- */
@@ -268,7 +267,8 @@ int undo_restore(struct undo *u,
     }
     sys = buf_ok(&in) ? sys : ENOMEM;
     buf_fini(&in);
-    return sys == 0 ? 0
-                    : err_set(e, err_from_errno(sys), "cannot put pages of the checkpoint back: %s",
-                              strerror(sys));
+    return sys == 0
+               ? 0
+               : err_set(e, err_from_errno(sys),
+                         "cannot restore checkpoint pages from the undo file: %s", strerror(sys));
 }

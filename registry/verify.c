@@ -71,10 +71,11 @@ int checkpoint_verify(const char *dir, struct checkpoint *c, struct errmsg *e)
     }
     if (id.born_ns == 0) {
         log_info("registry",
-                 "Verifying the state, as this file system cannot tell a file from a copy: path=%s",
+                 "Verifying the state because this file system cannot distinguish a file from its "
+                 "copy: path=%s",
                  path);
     } else {
-        log_info("registry", "The state was copied, looking whether it is whole: path=%s", path);
+        log_info("registry", "Verifying the state because the file was copied: path=%s", path);
     }
     const struct isolated task = {.run = verify_file,
                                   .arg = path,
@@ -88,8 +89,8 @@ int checkpoint_verify(const char *dir, struct checkpoint *c, struct errmsg *e)
     if (rc != 0) {
         log_error("registry", "The state failed verification: error=\"%s\"", why.text);
         return err_set(e, E_CORRUPT,
-                       "the state in \"%s\" was copied while an agent wrote to it, and is not "
-                       "whole. Copy it again while the agent is stopped, or restore a snapshot",
+                       "the state in \"%s\" is inconsistent because it was copied while an agent "
+                       "was writing to it. Stop the agent and copy it again, or restore a snapshot",
                        dir);
     }
     return verify_adopt(dir, path, c, e);
