@@ -215,7 +215,7 @@ static void units_more_put(struct answer *answer, enum dns_part part)
 
 /* An extended error tells a person with dig why the answer is REFUSED (RFC 8914 4.19). */
 enum { EDE_PROHIBITED = 18 };
-static const char ede_text[] = "the token for DNS may read nothing of this kind";
+static const char ede_text[] = "the DNS token lacks read permission for this query";
 enum { EDE_SIZE = 2 + sizeof ede_text - 1 };
 
 /* @plan may be NULL. */

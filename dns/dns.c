@@ -56,7 +56,7 @@ static void on_socket_stopped(void *arg)
 
 static int refuse_itself(const char *recursor, struct errmsg *e)
 {
-    return err_set(e, E_INVAL, "recursors: \"%s\" is this server itself", recursor);
+    return err_set(e, E_INVAL, "recursors: \"%s\" is this server's own DNS address", recursor);
 }
 
 int dns_options_check(const struct dns_options *options, struct errmsg *e)

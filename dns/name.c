@@ -68,13 +68,13 @@ int dns_zone_init(struct dns_zone *zone, const struct dns_options *options, stru
         return rc;
     }
     if (alt->len == own->len && memcmp(alt->labels, own->labels, own->len) == 0) {
-        return err_set(e, E_INVAL, "dns: alt_domain \"%s\" is the domain itself",
+        return err_set(e, E_INVAL, "dns: alt_domain \"%s\" must differ from domain",
                        zone->options.alt_domain);
     }
     uint8_t dc[DNS_LABEL_MAX + 1];
     size_t dc_len = labels_encode(slice_str(zone->options.datacenter), dc, sizeof(dc));
     if (dc_len == 0 || dc[0] != dc_len - 1) {
-        return err_set(e, E_INVAL, "dns: datacenter \"%s\" is not one DNS label",
+        return err_set(e, E_INVAL, "dns: datacenter \"%s\" is not a valid DNS label",
                        zone->options.datacenter);
     }
     zone->suffix[DNS_SUFFIX_ROOT] = (struct dns_suffix){.full_len = 1};

@@ -28,7 +28,8 @@ static int once_query(const struct dns_once *q, struct dns_out *out, struct errm
     uint8_t name[DNS_NAME_MAX];
     const size_t len = labels_encode(q->name, name, sizeof name - 1);
     if (len == 0) {
-        return err_set(e, E_INVAL, "not a DNS name: labels have 1 to 63 bytes, a name at most 253");
+        return err_set(e, E_INVAL,
+                       "invalid DNS name: a label must have 1 to 63 bytes, and a name at most 253");
     }
     dns_out_bytes(out, name, len);
     dns_out_bytes(out, "", 1);
@@ -175,7 +176,9 @@ static int once_respond(struct reg_reader *rd,
                                         .now = (uint32_t)(clock_wall_ns() / 1000000000)};
     const enum dns_outcome outcome = dns_respond(&room->responder, &request, room->answer, len);
     dns_responder_fini(&room->responder);
-    return outcome == DNS_ANSWERED ? 0 : err_set(e, E_INVAL, "this name is not below our domain");
+    return outcome == DNS_ANSWERED
+               ? 0
+               : err_set(e, E_INVAL, "the name is outside the DNS domain of this cluster");
 }
 
 int dns_answer_once(struct reg *store,
@@ -195,7 +198,7 @@ int dns_answer_once(struct reg *store,
         return rc;
     }
     if ((rc = reg_reader_open(store, NULL, NULL, &rd)) != 0) {
-        return err_set(e, rc, "too many readers");
+        return err_set(e, rc, "too many concurrent reads");
     }
     struct once_room *room = calloc(1, sizeof *room);
     rc = room == NULL ? err_set(e, E_NOMEM, "out of memory")

@@ -143,14 +143,15 @@ int dns_recursors_init(struct dns_recursors *rs,
     rs->timeout_ms =
         options->recursor_timeout_ms != 0 ? options->recursor_timeout_ms : DNS_RECURSOR_TIMEOUT_MS;
     if (options->n_recursors > DNS_RECURSORS_MAX) {
-        return err_set(e, E_INVAL, "recursors: at most %d can be given", DNS_RECURSORS_MAX);
+        return err_set(e, E_INVAL, "recursors: at most %d addresses are allowed",
+                       DNS_RECURSORS_MAX);
     }
     for (; rs->n < options->n_recursors; rs->n++) {
         const char *text = options->recursors[rs->n];
         struct sockaddr_storage *address = &rs->addr[rs->n];
         if (!recursor_address_parse(slice_str(text), address)) {
             return err_set(e, E_INVAL,
-                           "recursors: \"%s\" is not an IP address with or without port", text);
+                           "recursors: \"%s\" is not an IP address with an optional port", text);
         }
         if (dns_sockaddr_is_wildcard(address)) {
             return err_set(e, E_INVAL, "DNS recursor address cannot be: %s", text);

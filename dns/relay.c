@@ -148,7 +148,7 @@ static void exchange_log_answer(const struct exchange *exchange, const uint8_t *
     const struct dns_text_question text = dns_text_of_query(exchange->msg, exchange->n);
     uint64_t ms = uv_now(exchange->relay->attempts.loop) - exchange->asked_ms;
     log_debug("dns", "%s: recursor=%s name=%s type=%s rcode=%s ms=%llu",
-              reply == NULL ? "Recursor did not answer" : "Recursor answered",
+              reply == NULL ? "Recursor did not respond" : "Recursor responded",
               dns_text_address(exchange_recursor(exchange)).text, text.name, text.type,
               reply == NULL ? "none" : dns_text_rcode(dns_reply_rcode(reply)),
               (unsigned long long)ms);
@@ -170,10 +170,10 @@ static bool exchange_ask_next(struct exchange *exchange)
                                                     .timeout_ms = relay->recursors.timeout_ms};
         if (dns_attempt_start(&exchange->attempt, &relay->attempts, &options, on_attempt,
                               exchange) == 0) {
-            exchange_log_question(exchange, "Recursor asked");
+            exchange_log_question(exchange, "Query forwarded to recursor");
             return true;
         }
-        exchange_log_question(exchange, "Recursor cannot be reached");
+        exchange_log_question(exchange, "Recursor is unreachable");
     }
     return false;
 }

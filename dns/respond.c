@@ -30,18 +30,20 @@ static unsigned respond_metric(enum metric_kind kind,
 
 static void respond_metrics_declare(struct dns_responder *responder, const char *node)
 {
-    responder->metric_domain = respond_metric(METRIC_SUMMARY, "consul.dns.domain_query", node,
-                                              "Milliseconds to answer DNS queries other than PTR.");
+    responder->metric_domain =
+        respond_metric(METRIC_SUMMARY, "consul.dns.domain_query", node,
+                       "Time to respond to a DNS query other than PTR, in milliseconds.");
     responder->metric_ptr = respond_metric(METRIC_SUMMARY, "consul.dns.ptr_query", node,
-                                           "Milliseconds to answer PTR queries.");
-    responder->metric_relayed =
-        respond_metric(METRIC_COUNTER, "rollcall.dns.relayed", node, "Questions put to recursors.");
+                                           "Time to respond to a PTR query, in milliseconds.");
+    responder->metric_relayed = respond_metric(METRIC_COUNTER, "rollcall.dns.relayed", node,
+                                               "Queries forwarded to recursors.");
     responder->metric_shed =
         respond_metric(METRIC_COUNTER, "rollcall.dns.shed", node,
-                       "Queries dropped because they had waited too long, or refused because "
-                       "their answers would cost others too much.");
+                       "Queries shed under load: dropped after waiting too long, or refused "
+                       "because the response was too expensive to compute.");
     responder->metric_limited = respond_metric(METRIC_COUNTER, "rollcall.dns.limited", node,
-                                               "Queries over UDP that were told to come by TCP.");
+                                               "Rate-limited UDP queries that received a truncated "
+                                               "response, so that the client retries over TCP.");
 }
 
 int dns_responder_init(struct dns_responder *responder,
@@ -136,7 +138,7 @@ static void respond_log_answer(const struct dns_request *request,
         log_debug("dns", "Query refused: name=%s type=%s from=%s rcode=%s", text.name, text.type,
                   from.text, dns_text_rcode(rcode));
     } else if ((answer[2] & DNS_FLAG_TC >> 8) != 0) {
-        log_debug("dns", "Answer truncated: name=%s type=%s from=%s", text.name, text.type,
+        log_debug("dns", "Response truncated: name=%s type=%s from=%s", text.name, text.type,
                   from.text);
     }
 }

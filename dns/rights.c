@@ -33,9 +33,10 @@ static void tell_missing(struct dns_rights *rights, struct slice secret)
     bool none = rights->who != NULL && rights->who->anonymous && !acl_book_mode(rights->book).allow;
     if ((gone || none) &&
         atomic_exchange(&rights->config->dns_missed, rights->version) != rights->version) {
-        log_warn("dns", "%s, see: rollcall acl set-agent-token dns",
-                 gone ? "DNS shows nothing, for its token was deleted or has expired"
-                      : "DNS has no token here and shows only what the anonymous one may read");
+        log_warn("dns", "%s: hint=\"set a token with: rollcall acl set-agent-token dns\"",
+                 gone ? "DNS returns no records because its token was deleted or has expired"
+                      : "DNS has no token on this server and returns only records that the "
+                        "anonymous token can read");
     }
 }
 

@@ -265,7 +265,7 @@ static void on_poll_error(struct dns_udp *udp, int status)
     log_warn("dns", "UDP socket reported an error: error=%s errno=%d", uv_strerror(status), error);
     int rc = uv_poll_start(&udp->poll, UV_READABLE, on_poll);
     if (rc != 0) {
-        log_error("dns", "Cannot serve DNS over UDP any longer: error=%s", uv_strerror(rc));
+        log_error("dns", "Stopped serving DNS over UDP: error=%s", uv_strerror(rc));
     }
 }
 

@@ -159,7 +159,7 @@ void hc_check_free(struct hc_check *check, int code)
         check->proposal->check = NULL; /* its waiters are answered when it comes back */
     }
     if (!hc->stopping) {
-        log_debug("agent", "Check let go: node=%.*s check=%.*s", (int)check->node.len,
+        log_debug("agent", "Check released: node=%.*s check=%.*s", (int)check->node.len,
                   check->node.p, (int)check->id.len, check->id.p);
     }
     check_leave_run(check);

@@ -177,7 +177,7 @@ static void propose_move(struct hc_confirmation *c, struct slice server)
         .from = check->node, .to = server, .service_id = check->service_id};
     struct buf command = BUF_INIT;
     reg_command_move(&command, &move);
-    log_debug("agent", "Moving an instance to a server that reaches it: service=%.*s to=%.*s",
+    log_debug("agent", "Moving an instance to a server that can reach it: service=%.*s to=%.*s",
               (int)move.service_id.len, move.service_id.p, (int)server.len, server.p);
     if (hc_propose(hc, &command, current_term(hc), hc->confirmer.moves_metric)) {
         c->move_after_ns = hc_loop_now() + MOVE_RETRY_NS;
@@ -438,11 +438,12 @@ void hc_confirmer_init(struct hc_confirmer *confirmer)
         list_init(&confirmer->queues[i]);
     }
     for (unsigned i = 0; i < HC_OUTCOMES; i++) {
-        confirmer->outcome_metrics[i] = metrics_declare(&(struct metric_spec){
-            .kind = METRIC_COUNTER,
-            .name = "rollcall.check.confirmations",
-            .help = "Failed probes of this server that other servers repeated, by their result.",
-            .labels = {{"result", outcomes[i]}}});
+        confirmer->outcome_metrics[i] = metrics_declare(
+            &(struct metric_spec){.kind = METRIC_COUNTER,
+                                  .name = "rollcall.check.confirmations",
+                                  .help = "Failed probes of this server that another server "
+                                          "repeated for confirmation, by result.",
+                                  .labels = {{"result", outcomes[i]}}});
     }
     confirmer->unconfirmed_metric = metrics_declare(&(struct metric_spec){
         .kind = METRIC_COUNTER,
@@ -451,5 +452,5 @@ void hc_confirmer_init(struct hc_confirmer *confirmer)
     confirmer->moves_metric = metrics_declare(&(struct metric_spec){
         .kind = METRIC_COUNTER,
         .name = "rollcall.check.moves",
-        .help = "Instances that moved from this server to a server that reaches them."});
+        .help = "Instances moved from this server to a server that can reach them."});
 }

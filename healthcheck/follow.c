@@ -25,7 +25,7 @@ static struct hc_check *follow_add_check(struct hc *hc, const struct reg_check *
 {
     struct hc_check *check = hc_check_new(hc, rec);
     if (check == NULL) {
-        log_error("agent", "No memory to run a check: check=%.*s", (int)rec->check_id.len,
+        log_error("agent", "Out of memory for a check: check=%.*s", (int)rec->check_id.len,
                   rec->check_id.p);
         return NULL;
     }
@@ -33,7 +33,7 @@ static struct hc_check *follow_add_check(struct hc *hc, const struct reg_check *
      * unless this is the first reading: that finds the checks which ran here before a restart. */
     uint64_t generation = check->external ? hc->external_generation : hc->generation;
     check->moved = generation > 1 && rec->create_index < rec->modify_index;
-    log_debug("agent", "Check taken over: node=%.*s check=%.*s moved=%s", (int)check->node.len,
+    log_debug("agent", "Check adopted: node=%.*s check=%.*s moved=%s", (int)check->node.len,
               check->node.p, (int)check->id.len, check->id.p, check->moved ? "true" : "false");
     check->denied = check_is_denied(hc, rec);
     hc_stored(check, reg_status_of(rec->status), rec->output);
@@ -52,8 +52,9 @@ static void follow_take_written(struct hc_check *check, const struct reg_check *
         check->external) {
         return;
     }
-    log_debug("agent", "Somebody else wrote a status: check=%.*s from=%s to=%s", (int)check->id.len,
-              check->id.p, hc_status_text(check->status), hc_status_text(status));
+    log_debug("agent", "Check status changed by another writer: check=%.*s from=%s to=%s",
+              (int)check->id.len, check->id.p, hc_status_text(check->status),
+              hc_status_text(status));
     hc_output_drop(check);
     check->has_result = false;
     hc_reap_reset(check);

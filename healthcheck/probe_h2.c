@@ -212,7 +212,7 @@ static void on_data(struct hc_conn *c, struct slice data)
     struct hc_h2 *h2 = &probe->h2;
     ssize_t n = nghttp2_session_mem_recv(h2->session, (const uint8_t *)data.p, data.len);
     if (h2->ping_only && h2->pong) {
-        hc_probe_note(probe, "ping answered");
+        hc_probe_note(probe, "ping acknowledged");
         buf_add_str(&probe->output, "HTTP2 ping was successful");
         hc_probe_finish(probe, REG_PASSING);
     } else if (!h2->ping_only && h2->closed) {

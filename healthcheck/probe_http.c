@@ -199,7 +199,7 @@ static void http_follow_redirect(struct hc_probe *probe)
     probe->text_url = probe->scratch;
     probe->scratch = t;
     if (rc != 0) {
-        hc_probe_note(probe, "redirected to what is not a valid URL");
+        hc_probe_note(probe, "redirected to an invalid URL");
         http_fail(probe, e.text);
     } else if (http->redirects == HC_HTTP_REDIRECTS_MAX) {
         http_fail(probe, "stopped after 10 redirects");
@@ -339,7 +339,7 @@ static void http_send_request(struct hc_probe *probe)
     const struct proxy *proxy = proxy_of(&probe->loop->proxies, &http->url);
     if (proxy != NULL && proxy->error.text[0] != '\0') {
         probe->cause = HC_CAUSE_UNREACHED;
-        hc_probe_note(probe, "the address of the proxy cannot be used");
+        hc_probe_note(probe, "invalid proxy address");
         http_fail(probe, proxy->error.text);
         return;
     }
@@ -357,7 +357,7 @@ static void http_send_request(struct hc_probe *probe)
     buf_reset(&probe->scratch);
     rc = hc_http_request(&probe->scratch, &request, &e);
     if (rc != 0) {
-        hc_probe_note(probe, "the definition makes no valid request");
+        hc_probe_note(probe, "the check definition does not produce a valid request");
         http_fail(probe, e.text);
         return;
     }

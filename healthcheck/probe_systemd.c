@@ -56,7 +56,7 @@ static bool systemd_load_library(void)
 static void systemd_fail(struct hc_probe *probe, const char *what, int error)
 {
     char text[256];
-    (void)snprintf(text, sizeof text, "Cannot ask systemd for \"%.*s\": %s: %s",
+    (void)snprintf(text, sizeof text, "Cannot query systemd for \"%.*s\": %s: %s",
                    (int)(probe->def->target.len < 100 ? probe->def->target.len : 100),
                    probe->def->target.p, what, strerrordesc_np(error));
     hc_probe_fail(probe, text);
@@ -99,7 +99,7 @@ static int on_units(sd_bus_message *m, void *arg, sd_bus_error *unused)
         rc = lib.sd_bus_message_read(m, "sssss", NULL, NULL, &load, &active, &sub);
     }
     if (rc <= 0) {
-        systemd_fail(probe, "its answer", EBADMSG);
+        systemd_fail(probe, "invalid response", EBADMSG);
         return 0;
     }
     hc_probe_note(probe, "the unit is %s", active);

@@ -23,7 +23,7 @@ static void udp_fail(struct hc_probe *probe, const char *op, int uv_error)
 
 static void udp_pass(struct hc_probe *probe)
 {
-    hc_probe_note(probe, "not refused");
+    hc_probe_note(probe, "no rejection received");
     buf_add_str(&probe->output, "UDP connect ");
     buf_add_slice(&probe->output, probe->def->target);
     buf_add_str(&probe->output, ": Success");

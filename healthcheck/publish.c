@@ -301,7 +301,8 @@ static void on_reply(struct reg_reply *reply)
     assert(hc->n_proposals > 0);
     hc->n_proposals--;
     if (rp->status != 0 && !hc->stopping) {
-        log_warn("agent", "Syncing checks failed, will try again: error=%s", err_text(rp->status));
+        log_warn("agent", "Cannot write check statuses, will retry: error=%s",
+                 err_text(rp->status));
         publish_back_off(hc, HC_RETRY_NS);
     }
     metrics_count(proposal->metric, code == 0 ? 1 : 0);
@@ -408,7 +409,7 @@ void hc_proposals_next(struct hc *hc)
         }
         list_remove(&check->want);
         if (rc != 0) { /* shutting down, or a command that nobody will ever take */
-            log_warn("agent", "Check status cannot be written: check=%.*s error=%s",
+            log_warn("agent", "Cannot write a check status: check=%.*s error=%s",
                      (int)check->id.len, check->id.p, err_text(rc));
             hc_waiters_answer(&check->waiters, rc);
         }

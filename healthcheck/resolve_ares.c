@@ -300,7 +300,9 @@ static void resolver_renew(struct hc_resolver *resolver, const struct edition *c
     ares_channel channel;
     resolver->conf = *conf; /* also after a failure: the next change tries again */
     if (channel_new(resolver, &channel) != ARES_SUCCESS) {
-        log_warn("agent", "/etc/resolv.conf has changed and cannot be used, going on as before");
+        log_warn(
+            "agent",
+            "/etc/resolv.conf changed but cannot be loaded, keeping the previous name servers");
         return;
     }
     resolver->renewing = true;
@@ -318,7 +320,7 @@ static void resolver_renew(struct hc_resolver *resolver, const struct edition *c
             job_ask(job); /* frees no job: the channel lives */
         }
     }
-    log_info("agent", "/etc/resolv.conf has changed, checks use its name servers");
+    log_info("agent", "Reloaded /etc/resolv.conf for health checks");
 }
 
 int hc_lookup_start(struct hc_resolver *resolver,

@@ -69,7 +69,7 @@ static void run_log_result(struct hc_run *run, uint64_t took_ns)
     }
     buf_reset(target);
     hc_text_target(target, &run->view.probe);
-    log_debug("agent", "Check probed: node=%.*s check=%.*s target=%.*s status=%s ms=%llu why=%s",
+    log_debug("agent", "Check probed: node=%.*s check=%.*s target=%.*s status=%s ms=%llu reason=%s",
               (int)check->node.len, check->node.p, (int)check->id.len, check->id.p,
               (int)target->len, target->len == 0 ? "" : target->p, hc_status_text(found),
               (unsigned long long)(took_ns / 1000000), run->probe.why);
@@ -180,7 +180,9 @@ static void run_fail_oldest(struct hc *hc)
         hc_schedule_set(&hc->loop.schedule, &hc->room, until_ns);
     } else if (oldest->probe.state == HC_PROBE_RUNNING) {
         oldest->probe.cause = HC_CAUSE_UNREACHED;
-        hc_probe_fail(&oldest->probe, "no answer within 30s, and other checks wait");
+        hc_probe_fail(&oldest->probe,
+                      "no response within 30s; the probe was canceled because other checks are "
+                      "waiting to run");
     }
 }
 

@@ -34,8 +34,8 @@ static int session_lease_keep(struct hc *hc, const struct reg_session *session, 
     int rc =
         session->ttl_ns > 0 ? hc_leases_keep(&hc->leases, session->id, session->ttl_ns, now_ns) : 0;
     if (rc != 0) {
-        log_error("agent", "No lease for a session: session=%.*s error=%s", (int)session->id.len,
-                  session->id.p, err_text(rc));
+        log_error("agent", "Cannot track the TTL of a session: session=%.*s error=%s",
+                  (int)session->id.len, session->id.p, err_text(rc));
     }
     return rc;
 }

@@ -95,14 +95,14 @@ static unsigned state_metric(enum metric_kind kind, const char *name, const char
 
 static void state_metrics_declare(struct hc_metrics *metrics)
 {
-    metrics->probe =
-        state_metric(METRIC_SUMMARY, "rollcall.check.probe", "Milliseconds that probes took.");
-    metrics->late = state_metric(METRIC_SUMMARY, "rollcall.check.late",
-                                 "Milliseconds between the time of a probe and its beginning.");
+    metrics->probe = state_metric(METRIC_SUMMARY, "rollcall.check.probe",
+                                  "Duration of a health check probe, in milliseconds.");
+    metrics->late = state_metric(
+        METRIC_SUMMARY, "rollcall.check.late",
+        "Delay between the scheduled and the actual start of a probe, in milliseconds.");
     metrics->changes = state_metric(METRIC_COUNTER, "rollcall.check.status_changes",
-                                    "Changes of a check's status that this server wrote.");
-    metrics->running =
-        state_metric(METRIC_GAUGE, "rollcall.check.running", "Probes that are under way.");
+                                    "Check status changes written by this server.");
+    metrics->running = state_metric(METRIC_GAUGE, "rollcall.check.running", "Probes in progress.");
 }
 
 static unsigned state_runs_max(void)
