@@ -44,7 +44,7 @@ static int hcl_skip(struct hcl *h)
             }
             if (h->p == h->end) {
                 h->line = began;
-                return hcl_bad(h, "comment that does not end: expected */");
+                return hcl_bad(h, "unterminated comment: expected */");
             }
             h->p += 2;
         } else {
@@ -69,7 +69,7 @@ static json_t *text_value(struct buf *b)
 static int made(struct hcl *h, json_t **out, json_t *v)
 {
     *out = v;
-    return v != NULL ? 0 : hcl_bad(h, "text that is not valid UTF-8");
+    return v != NULL ? 0 : hcl_bad(h, "string is not valid UTF-8");
 }
 
 static int take_number(struct hcl *h, json_t **out)
@@ -128,9 +128,10 @@ static int hcl_take_word(struct hcl *h, json_t **out)
                 : slice_is(word, "null") && h->json ? json_null()
                                                     : NULL;
     if (v == NULL) {
-        return err_set(h->e, E_INVAL, "%s: line %u: expected a value, got %.*s (%s)", h->origin,
-                       h->line, (int)(n > 64 ? 64 : n), word.p,
-                       is_truth(word) ? "write true or false" : "text is \"quoted\"");
+        return err_set(
+            h->e, E_INVAL, "%s: line %u: expected a value, got %.*s (%s)", h->origin, h->line,
+            (int)(n > 64 ? 64 : n), word.p,
+            is_truth(word) ? "booleans are written true or false" : "strings must be \"quoted\"");
     }
     h->p += n;
     *out = v;
@@ -244,7 +245,7 @@ static int take_value(struct hcl *h, json_t **out)
         return take_number(h, out);
     }
     if (c == '\'' || hcl_at_text(h, "\xe2\x80\x9c") || hcl_at_text(h, "\xe2\x80\x9d")) {
-        return hcl_bad(h, "text stands in \"double quotes\", straight ones");
+        return hcl_bad(h, "strings must be in straight \"double quotes\"");
     }
     return isalpha(c) || c == '_' ? hcl_take_word(h, out) : hcl_unexpected(h, "a value");
 }
@@ -279,9 +280,7 @@ static int put_member(struct hcl *h, json_t *object, const char *key, json_t *v)
         return json_array_append_new(old, v) == 0 ? 0 : E_NOMEM;
     }
     if (!json_is_object(v) || !json_is_object(old)) {
-        return json_object_set_new(object, key, v) == 0
-                   ? 0
-                   : hcl_bad(h, "a key that is not valid UTF-8");
+        return json_object_set_new(object, key, v) == 0 ? 0 : hcl_bad(h, "key is not valid UTF-8");
     }
     json_t *both = json_array();
     bool ok = both != NULL && json_array_append(both, old) == 0;
@@ -354,7 +353,7 @@ static int take_member_value(struct hcl *h, unsigned labels, json_t **out)
             json_decref(inner);
         }
     } else if (rc == 0) {
-        rc = hcl_unexpected(h, labels == 0 ? "'=' or '{' behind a key" : "'{' behind a label");
+        rc = hcl_unexpected(h, labels == 0 ? "'=' or '{' after a key" : "'{' after a label");
     }
     buf_fini(&label);
     return rc;
@@ -456,7 +455,7 @@ static int parse(struct slice text,
     *root = json_object();
     int rc = *root == NULL ? E_NOMEM : 0;
     if (rc == 0 && text.len > 0 && memchr(text.p, '\0', text.len) != NULL) {
-        rc = err_set(e, E_INVAL, "%s: a NUL byte: this is no text file", origin);
+        rc = err_set(e, E_INVAL, "%s: not a text file: it contains a NUL byte", origin);
     }
     rc = rc == 0 ? take_all(&h, *root) : rc;
     if (rc != 0) {

@@ -128,7 +128,7 @@ int hcl_take_string(struct hcl *h, struct buf *out)
             return 0;
         }
         if (*h->p == '\n' && braces == 0) {
-            return hcl_bad(h, "string that does not end: expected \" before the end of the line");
+            return hcl_bad(h, "unterminated string: expected \" before the end of the line");
         }
         if (*h->p == '\\' && braces == 0) {
             h->p++;
@@ -150,7 +150,7 @@ int hcl_take_string(struct hcl *h, struct buf *out)
         h->line += *h->p == '\n';
         buf_add_char(out, *h->p++);
     }
-    return hcl_bad(h, "string that does not end: expected \"");
+    return hcl_bad(h, "unterminated string: expected \"");
 }
 
 /* The end of a line without its "\n", and without the "\r" before it. */
@@ -205,7 +205,7 @@ int hcl_take_heredoc(struct hcl *h, struct buf *out)
     struct slice name = slice_of(mark, (size_t)(h->p - mark));
     h->p += hcl_at(h, '\r');
     if (name.len == 0 || !hcl_at(h, '\n')) {
-        return hcl_unexpected(h, "a word and the end of the line behind <<");
+        return hcl_unexpected(h, "a heredoc marker and the end of the line after <<");
     }
     const char *body = ++h->p;
     h->line++;
@@ -224,7 +224,6 @@ int hcl_take_heredoc(struct hcl *h, struct buf *out)
         p = end == h->end ? end : end + 1;
     }
     h->line = began;
-    return err_set(h->e, E_INVAL,
-                   "%s: line %u: heredoc that does not end: expected a line \"%.*s\"", h->origin,
-                   h->line, (int)(name.len > 64 ? 64 : name.len), name.p);
+    return err_set(h->e, E_INVAL, "%s: line %u: unterminated heredoc: expected a line \"%.*s\"",
+                   h->origin, h->line, (int)(name.len > 64 ? 64 : name.len), name.p);
 }

@@ -127,7 +127,8 @@ int http_address_parse(struct http_address *a, struct slice text, bool https, st
         s = from(s, 7);
         return s.len > 1 && s.p[0] == '/' && address_take(a->host, HTTP_SOCKET_PATH_MAX, s)
                    ? 0
-                   : err_set(e, E_INVAL, "address %.*s: not of the form unix:///path, of %d bytes",
+                   : err_set(e, E_INVAL,
+                             "address %.*s: expected unix:///path, with a path of at most %d bytes",
                              text.len > 256 ? 256 : (int)text.len, text.p,
                              (int)HTTP_SOCKET_PATH_MAX - 1);
     }
@@ -149,6 +150,6 @@ int http_address_parse(struct http_address *a, struct slice text, bool https, st
     bool good = address_take(a->path, sizeof a->path, path) && address_take_user(a, user) &&
                 take_host(a, s);
     return good ? 0
-                : err_set(e, E_INVAL, "address %.*s: not of the form host:port",
+                : err_set(e, E_INVAL, "address %.*s: expected host:port",
                           s.len > 256 ? 256 : (int)s.len, s.len == 0 ? "" : s.p);
 }

@@ -17,38 +17,38 @@ enum { PROGRESS_S = 120, TOKEN_MAX = 4096, PIECE_SIZE = 256 * 1024 };
 
 const struct flag http_client_flags[] = {
     {"http-addr", FLAG_STRING, offsetof(struct http_flag_values, address), "address",
-     "Address and port of the agent's HTTP API, as host:port, http://host:port, https://host:port "
-     "http://user:password@host/path of a gateway or unix:///path; of several, with commas "
-     "between, the first "
-     "that answers is asked. The default is http://localhost:8500; ROLLCALL_HTTP_ADDR or "
-     "CONSUL_HTTP_ADDR in the environment "
-     "also set it, and .._HTTP_SSL=true makes it https."},
+     "Address of the agent's HTTP API: host:port, http://host:port, https://host:port, "
+     "unix:///path, or http://user:password@host/path for a gateway. With a comma-separated list, "
+     "the first address that responds is used. Can also be set with ROLLCALL_HTTP_ADDR or "
+     "CONSUL_HTTP_ADDR; ROLLCALL_HTTP_SSL=true or CONSUL_HTTP_SSL=true selects HTTPS. The default "
+     "is http://localhost:8500."},
     {"ca-file", FLAG_STRING, offsetof(struct http_flag_values, ca_file), "path",
-     "With https: certificates of the authorities to believe; also CONSUL_CACERT."},
+     "File with the CA certificates to trust for HTTPS. Can also be set with CONSUL_CACERT."},
     {"ca-path", FLAG_STRING, offsetof(struct http_flag_values, ca_path), "path",
-     "The same, a directory of files; also CONSUL_CAPATH."},
+     "Directory of CA certificates to trust for HTTPS. Can also be set with CONSUL_CAPATH."},
     {"client-cert", FLAG_STRING, offsetof(struct http_flag_values, client_cert), "path",
-     "Certificate to show to the agent; also CONSUL_CLIENT_CERT."},
+     "Client certificate to present to the agent (mTLS). Can also be set with CONSUL_CLIENT_CERT."},
     {"client-key", FLAG_STRING, offsetof(struct http_flag_values, client_key), "path",
-     "Its key; also CONSUL_CLIENT_KEY."},
+     "Private key of the client certificate. Can also be set with CONSUL_CLIENT_KEY."},
     {"tls-server-name", FLAG_STRING, offsetof(struct http_flag_values, tls_server_name), "name",
-     "Whose certificate the agent must have, if not the address's; also CONSUL_TLS_SERVER_NAME."},
+     "Name to expect in the agent's certificate, if it differs from the host in the address. Can "
+     "also be set with CONSUL_TLS_SERVER_NAME."},
     {"token", FLAG_STRING, offsetof(struct http_flag_values, token), "value",
-     "Token to send with the request; also ROLLCALL_HTTP_TOKEN or CONSUL_HTTP_TOKEN."},
+     "ACL token for the request. Can also be set with ROLLCALL_HTTP_TOKEN or CONSUL_HTTP_TOKEN."},
     {"token-file", FLAG_STRING, offsetof(struct http_flag_values, token_file), "path",
-     "File that holds the token; also ROLLCALL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN_FILE."},
+     "File that contains the ACL token. Can also be set with ROLLCALL_HTTP_TOKEN_FILE or "
+     "CONSUL_HTTP_TOKEN_FILE."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
 const struct flag http_query_flags[] = {
     {"datacenter", FLAG_STRING, offsetof(struct http_flag_values, datacenter), "name",
-     "Name of the datacenter to ask; the agent's own unless given."},
+     "Datacenter to query. The default is the agent's datacenter."},
     {"stale", FLAG_BOOL, offsetof(struct http_flag_values, stale), NULL,
-     "Let any server answer, not only the leader."},
+     "Allow any server to respond without contacting the leader. The result may be stale."},
     {"at", FLAG_STRING, offsetof(struct http_flag_values, at), "time",
-     "Show what was then: a time such as 14:03 or 2026-01-31T14:03:00Z, an age such as -10m, or an "
-     "index. "
-     "Servers remember it where history.max_size is set."},
+     "Show the state at an earlier point: a time such as 14:03 or 2026-01-31T14:03:00Z, an age "
+     "such as -10m, or an index. Requires history on the servers (history.max_size)."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -85,7 +85,7 @@ static int split_addresses(struct http_client *c, const char *list, bool https, 
         }
     }
     if (rc == 0 && to->n == 0) {
-        rc = err_set(e, E_INVAL, "address %s: not of the form host:port", list);
+        rc = err_set(e, E_INVAL, "address %s: expected host:port", list);
     }
     free(copy);
     return rc;
@@ -160,7 +160,9 @@ static int read_certificates(struct http_client *c,
     };
     c->tls_name = chosen(v->tls_server_name, "TLS_SERVER_NAME");
     if ((s.cert_file == NULL) != (s.key_file == NULL)) {
-        return err_set(e, E_INVAL, "both a client certificate and its key are needed");
+        return err_set(e, E_INVAL,
+                       "a client certificate and its private key must be given together "
+                       "(-client-cert and -client-key)");
     }
     return tls_identity_new(&c->tls, &s, e);
 }
@@ -371,10 +373,10 @@ static int receive(struct http_socket *from, struct http_answer *a, struct errms
             return err_set(e, a->refused, "%s", err_text(a->refused));
         }
         if (n > 0 && used != (size_t)n && !a->complete) {
-            return buf_ok(&a->body)
-                       ? err_set(e, E_PROTO, "malformed HTTP response: %s",
-                                 http_errno_description(HTTP_PARSER_ERRNO(&parser)))
-                       : err_set(e, E_TOOBIG, "answer larger than %d bytes", (int)HTTP_ANSWER_MAX);
+            return buf_ok(&a->body) ? err_set(e, E_PROTO, "malformed HTTP response: %s",
+                                              http_errno_description(HTTP_PARSER_ERRNO(&parser)))
+                                    : err_set(e, E_TOOBIG, "the response is larger than %d bytes",
+                                              (int)HTTP_ANSWER_MAX);
         }
         if (n == 0 && !a->complete) {
             return err_set(e, E_EOF, "EOF");
@@ -567,6 +569,23 @@ static int ask(const struct http_client *c,
     return rc;
 }
 
+/* Appends a remedy to the error @rc in @e, if @c is a command line client and one is known. */
+static void append_hint(const struct http_client *c, int rc, struct errmsg *e)
+{
+    if (c->hint == NULL) {
+        return;
+    }
+    const char *hint = rc == E_CONN ? c->hint : "";
+    if (strstr(e->text, "certificate signed by unknown authority") != NULL) {
+        hint = "; set CONSUL_CACERT or -ca-file to the CA that signed the agent's certificate";
+    } else if (strstr(e->text, "alert certificate required") != NULL) {
+        hint = "; the agent requires a client certificate: set CONSUL_CLIENT_CERT and "
+               "CONSUL_CLIENT_KEY";
+    }
+    const size_t len = strlen(e->text); /* a very long target truncates the hint */
+    (void)snprintf(e->text + len, sizeof e->text - len, "%s", hint);
+}
+
 /* Ask one address after the other, until one answers. @a is as it was given but for the answer. */
 static int ask_all(const struct http_client *c,
                    const char *method,
@@ -577,7 +596,7 @@ static int ask_all(const struct http_client *c,
 {
     const struct http_answer empty = *a;
     if (c->at != NULL && strcmp(method, "GET") != 0) {
-        return err_set(e, E_INVAL, "-at shows the past, which cannot be changed");
+        return err_set(e, E_INVAL, "-at cannot be used with a write: history is read-only");
     }
     for (unsigned tried = 1;; tried++) {
         const struct http_address *at = &c->to->items[c->to->at];
@@ -592,12 +611,9 @@ static int ask_all(const struct http_client *c,
         *a = empty;
         if ((rc != E_CONN && rc != E_EOF) || !harmless || tried == c->to->n) {
             if (tried > 1) {
-                err_prefix(e, "none of %u addresses answers, the last", tried);
+                err_prefix(e, "tried %u addresses; last error", tried);
             }
-            if (rc == E_CONN && c->hint != NULL) {
-                size_t len = strlen(e->text); /* cut where the target is very long */
-                (void)snprintf(e->text + len, sizeof e->text - len, "%s", c->hint);
-            }
+            append_hint(c, rc, e);
             return rc;
         }
         c->to->at = (c->to->at + 1) % c->to->n;
@@ -625,14 +641,14 @@ const char *http_cure(struct http_answer *a)
         const char *cure;
     } rows[] = {
         {401, "ACL support disabled",
-         ": to switch ACLs on, set acl { enabled = true } in the configuration of each server"},
+         ": to enable ACLs, set acl { enabled = true } in the configuration of each server"},
         {403, "ACL not found",
-         ": nobody has this token, or it has expired; see CONSUL_HTTP_TOKEN and -token"},
+         ": the token does not exist or has expired; check CONSUL_HTTP_TOKEN and -token"},
         {500, "No cluster leader",
-         ": more than half of the servers must live and see each other; rollcall members shows "
-         "them, and -stale what this one knows"},
+         ": a quorum of the servers must be running and able to reach each other; list them with "
+         "rollcall members, or use -stale to read this server's local state"},
         {500, "No path to datacenter",
-         ": there is only that of the servers; leave out -datacenter"},
+         ": Rollcall supports only the servers' own datacenter; omit -datacenter"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (a->status == rows[i].status &&
@@ -643,7 +659,7 @@ const char *http_cure(struct http_answer *a)
     if (a->status != 403 || a->rights.missing[0] == '\0') {
         return "";
     }
-    (void)snprintf(a->cure, sizeof a->cure, ": this rule grants it: %s", a->rights.missing);
+    (void)snprintf(a->cure, sizeof a->cure, ": the token needs this rule: %s", a->rights.missing);
     return a->cure;
 }
 

@@ -207,7 +207,7 @@ static int read_head(struct http_socket *s, char line[128], struct errmsg *e)
         char c;
         int rc = n < HEAD_MAX ? receive_some(&s->pipe, &c, 1, e) : 0;
         if (rc <= 0) {
-            return rc < 0 ? rc : err_set(e, E_PROTO, "the proxy's answer is not HTTP");
+            return rc < 0 ? rc : err_set(e, E_PROTO, "the proxy's response is not HTTP");
         }
         bool first = matched == 0 && len < 127 && memchr(line, '\r', len) == NULL;
         matched = c == end[matched] ? matched + 1 : c == '\r' ? 1 : 0;
@@ -237,7 +237,7 @@ static int open_tunnel(struct http_socket *s, const struct http_target *to, stru
     buf_fini(&b);
     rc = rc == 0 ? read_head(s, line, e) : rc;
     if (rc == 0 && (strncmp(line, "HTTP/1.", 7) != 0 || strncmp(line + 8, " 2", 2) != 0)) {
-        return err_set(e, E_CONN, "the proxy refuses: %s", line);
+        return err_set(e, E_CONN, "the proxy rejected the connection: %s", line);
     }
     return rc;
 }

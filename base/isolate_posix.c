@@ -74,5 +74,5 @@ int isolate_run(const struct isolated *task, struct errmsg *e)
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
         return err_set(e, E_NOMEM, "the child process was killed, probably for lack of memory");
     }
-    return err_set(e, E_CORRUPT, "the child process ended without a result");
+    return err_set(e, E_CORRUPT, "the child process exited without a result");
 }

@@ -259,7 +259,8 @@ static void tell_lost(void)
 {
     char line[LOG_LINE_MAX];
     char text[128];
-    int n = snprintf(text, sizeof text, "Lines were lost, as nobody read the log: lines=%lu", lost);
+    int n = snprintf(text, sizeof text,
+                     "Log lines were dropped because the log output was blocked: lines=%lu", lost);
     write_out(line, log_format(line, LOG_LEVEL_WARN, "log", slice_of(text, (size_t)n), out_json));
 }
 

@@ -178,7 +178,7 @@ int log_copy_to_syslog(const char *path, const char *facility, const char *tag, 
     syslog_at.tag = tag;
     syslog_at.to = (struct sockaddr_un){.sun_family = AF_UNIX};
     if (syslog_at.facility < 0 || strlen(path) >= sizeof syslog_at.to.sun_path) {
-        return err_set(e, E_INVAL, "no such facility: %.32s", facility);
+        return err_set(e, E_INVAL, "unknown syslog facility: %.32s", facility);
     }
     memcpy(syslog_at.to.sun_path, path, strlen(path) + 1);
     syslog_at.fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);

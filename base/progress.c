@@ -28,7 +28,7 @@ void progress_log(struct progress *p,
             log_info(area, "%s: done_mb=%" PRIu64, what, done >> 20);
             return;
         }
-        log_info(area, "%s: done_mb=%" PRIu64 " of_mb=%" PRIu64 " percent=%u", what, done >> 20,
+        log_info(area, "%s: done_mb=%" PRIu64 " total_mb=%" PRIu64 " percent=%u", what, done >> 20,
                  size >> 20, progress_percent(done, size));
     }
 }

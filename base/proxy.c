@@ -148,7 +148,7 @@ static int proxy_read(struct proxy *proxy, const char *value)
     if (url_parse(buf_slice(&proxy->text), &proxy->url, &proxy->error) != 0) {
         err_prefix(&proxy->error, "invalid proxy address");
     } else if (proxy->url.tls) {
-        (void)err_set(&proxy->error, E_UNSUPPORTED, "proxies are spoken to over http only");
+        (void)err_set(&proxy->error, E_UNSUPPORTED, "only http:// proxies are supported");
     }
     return 0;
 }

@@ -96,7 +96,7 @@ static int file_error(struct errmsg *e, const char *path)
         return err_set(e, err_from_errno(sys), "%s: %s", path, strerror(sys));
     }
     const char *why = ERR_reason_error_string(code);
-    return err_set(e, E_INVAL, "%s: %s", path, why != NULL ? why : "no PEM file");
+    return err_set(e, E_INVAL, "%s: %s", path, why != NULL ? why : "not a PEM file");
 }
 
 static int add_authorities(SSL_CTX *ctx, const char *path, struct errmsg *e)
@@ -138,7 +138,7 @@ static int add_directory(SSL_CTX *ctx, const char *path, struct errmsg *e)
                                 : add_authorities(ctx, file, e);
     }
     (void)closedir(dir); /* only read from */
-    return rc == 0 && n == 0 ? err_set(e, E_NOTFOUND, "%s: no certificates in it", path) : rc;
+    return rc == 0 && n == 0 ? err_set(e, E_NOTFOUND, "%s: no certificates found", path) : rc;
 }
 
 /* OpenSSL would ask whoever sits at the terminal, and wait for him. */
@@ -156,10 +156,11 @@ static int key_error(struct errmsg *e, const struct tls_settings *s)
 {
     switch (ERR_GET_REASON(ERR_peek_error())) {
         case X509_R_KEY_VALUES_MISMATCH:
-            return err_set(e, E_INVAL, "%s is not the key of the certificate in %s", s->key_file,
-                           s->cert_file);
+            return err_set(e, E_INVAL, "the private key in %s does not match the certificate in %s",
+                           s->key_file, s->cert_file);
         case ERR_R_INTERRUPTED_OR_CANCELLED:
-            return err_set(e, E_INVAL, "%s: the key needs a password", s->key_file);
+            return err_set(e, E_INVAL, "%s: password-protected keys are not supported",
+                           s->key_file);
         default:
             return file_error(e, s->key_file);
     }
@@ -203,7 +204,8 @@ static int set_ciphers(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg
     }
     return SSL_CTX_set_cipher_list(ctx, list) == 1
                ? 0
-               : err_set(e, E_INVAL, "tls_cipher_suites: none of them can be used");
+               : err_set(e, E_INVAL,
+                         "tls_cipher_suites: none of the listed cipher suites can be used");
 }
 
 /* "X25519MLKEM768,P-256", of which older OpenSSLs lack the first: the others count then. */
@@ -221,8 +223,8 @@ static int set_curves(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg 
         }
         if (i == 5) {
             return err_set(e, E_INVAL,
-                           "tls_ecdh_curves: %.*s is none of X25519MLKEM768, X25519, P-256, P-384 "
-                           "and P-521",
+                           "tls_ecdh_curves: unknown curve %.*s; use X25519MLKEM768, X25519, "
+                           "P-256, P-384 or P-521",
                            n > 64 ? 64 : (int)n, names);
         }
         if (!seen[i] && SSL_CTX_set1_groups_list(ctx, known[i]) == 1) {
@@ -234,7 +236,9 @@ static int set_curves(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg 
     ERR_clear_error();
     return !given(s->curves) || (list[0] != '\0' && SSL_CTX_set1_groups_list(ctx, list) == 1)
                ? 0
-               : err_set(e, E_INVAL, "tls_ecdh_curves: this OpenSSL has none of them");
+               : err_set(
+                     e, E_INVAL,
+                     "tls_ecdh_curves: the installed OpenSSL supports none of the listed curves");
 }
 
 /* The client's list of what it speaks: pairs of length and name. Whoever names none of ours is
@@ -330,7 +334,7 @@ static int fill(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
     if (rc == 0 && given(s->peer_name) &&
         (X509_VERIFY_PARAM_set1_host(SSL_CTX_get0_param(ctx), s->peer_name, 0) != 1 ||
          SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER) != 1)) { /* also of one that calls */
-        rc = err_set(e, E_INVAL, "%s is no name for a certificate", s->peer_name);
+        rc = err_set(e, E_INVAL, "%s is not a valid certificate name", s->peer_name);
     }
     heed_lists(ctx);
     return rc;
@@ -427,7 +431,7 @@ static bool takes_itself(SSL_CTX *ctx, struct errmsg *e)
         X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(v), SSL_CTX_get0_param(ctx)) == 1 &&
         X509_verify_cert(v) == 1;
     if (!good) {
-        (void)err_set(e, E_DENIED, "other servers would not take the new certificate: %s",
+        (void)err_set(e, E_DENIED, "other servers would reject the new certificate: %s",
                       X509_verify_cert_error_string(X509_STORE_CTX_get_error(v)));
     }
     X509_STORE_CTX_free(v);

@@ -23,7 +23,7 @@ static int make_way(const char *path, const struct sockaddr_un *at, struct errms
         return 0; /* bind() tells what else is wrong */
     }
     if (!S_ISSOCK(st.st_mode)) {
-        return err_set(e, E_EXISTS, "unix://%s: there is a file that is no socket", path);
+        return err_set(e, E_EXISTS, "unix://%s: the file exists and is not a socket", path);
     }
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     bool answers = fd >= 0 && connect(fd, (const struct sockaddr *)at, sizeof *at) == 0;
@@ -31,7 +31,8 @@ static int make_way(const char *path, const struct sockaddr_un *at, struct errms
         (void)close(fd); /* never used */
     }
     if (answers) {
-        return err_set(e, E_ADDRINUSE, "unix://%s: another process listens there", path);
+        return err_set(e, E_ADDRINUSE, "unix://%s: another process is listening on this socket",
+                       path);
     }
     (void)unlink(path); /* bind() tells if it stays */
     return 0;
@@ -63,11 +64,12 @@ static int give_away(const char *path, const struct unix_socket_owner *o, struct
         (has_mode && (*end != '\0' || mode > 0777))) {
         return err_set(
             e, E_INVAL,
-            "unix_sockets: there is no such user or group, or mode is not like \"0770\"");
+            "unix_sockets: unknown user or group, or mode is not an octal value such as \"0770\"");
     }
     return chown(path, user, group) == 0 && (!has_mode || chmod(path, (mode_t)mode) == 0)
                ? 0
-               : err_set(e, err_from_errno(errno), "unix_sockets: cannot give %s away: %s", path,
+               : err_set(e, err_from_errno(errno),
+                         "unix_sockets: cannot set the owner or mode of %s: %s", path,
                          strerror(errno));
 }
 
@@ -75,7 +77,7 @@ int unix_socket_listen(const char *path, const struct unix_socket_owner *owner, 
 {
     struct sockaddr_un at = {.sun_family = AF_UNIX};
     if (strlen(path) >= sizeof at.sun_path) {
-        return err_set(e, E_INVAL, "unix://%.64s...: this path is too long", path);
+        return err_set(e, E_INVAL, "unix://%.64s...: the path is too long", path);
     }
     memcpy(at.sun_path, path, strlen(path) + 1);
     int rc = make_way(path, &at, e);
