@@ -86,7 +86,7 @@ class OddPki(Pki):
         return cert, key
 
     def revoke(self, cert):
-        """docs/guides/tls.md, "A stolen certificate"; the list is past its date at once."""
+        """docs/guides/tls.md, "Revoke a certificate"; the list is past its date at once."""
         by = ['-config', 'ca.cnf', '-cert', self.ca, '-keyfile', self.ca_key]
         self.openssl('ca', *by, '-revoke', cert)
         self.openssl('ca', *by, '-gencrl', '-crlsec', '1', '-out', 'revoked.pem')
