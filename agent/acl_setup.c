@@ -84,7 +84,8 @@ static uint64_t acl_setup_reset(void *arg, bool used)
         return 0;
     }
     if (fscanf(f, "%llu", &index) != 1) {
-        log_warn("acl", "The file for a new bootstrap holds no number: path=%s", s->reset);
+        log_warn("acl", "The ACL bootstrap reset file does not contain an index: path=%s",
+                 s->reset);
     }
     (void)fclose(f); /* nothing was written */
     return index;
@@ -158,24 +159,23 @@ void acl_setup_tell(const struct config *c, const struct acl_agreed *now, bool o
         return;
     }
     if (!now->on && c->acl_enabled == CONFIG_UNSET) {
-        log_warn(
-            "acl",
-            "Other servers have ACLs, and this one has not yet: whoever reaches it may read and "
-            "change everything until all have them, or the cluster is bootstrapped. Set the "
-            "stanza acl as there");
+        log_warn("acl",
+                 "ACLs are enabled on other servers but not on this one. Any client of this server "
+                 "has full access until all servers enable ACLs or the cluster is bootstrapped. "
+                 "Copy the acl settings from the other servers");
         return;
     }
     if (c->acl_enabled == CONFIG_OFF) {
         log_warn("acl",
-                 "The cluster has ACLs and this server has not: whoever reaches it may read and "
-                 "change everything. Take acl.enabled = false out of its configuration and restart "
-                 "it");
+                 "ACLs are enabled in the cluster but disabled on this server, so any client of "
+                 "this server has full access. Remove acl.enabled = false from its configuration "
+                 "and restart it");
         return;
     }
     const bool denies = c->acl_default_policy != NULL && strcmp(c->acl_default_policy, "deny") == 0;
     log_warn("acl",
-             "acl.enabled is not configured, so this server goes by its cluster, which has ACLs. "
-             "Set the stanza acl as on the other servers: default_policy=%s",
+             "acl.enabled is not set, so this server follows the cluster, which has ACLs enabled. "
+             "Copy the acl settings from the other servers: default_policy=%s",
              now->told && now->allow && !denies ? "allow" : "deny");
 }
 
@@ -211,7 +211,7 @@ static int acl_setup_write_agreed(const struct config *c,
     if (same || (c->acl_enabled != CONFIG_ON && !known->told)) {
         return 0;
     }
-    log_debug("acl", "Writing what the servers agree on: default_policy=%s all=%d",
+    log_debug("acl", "Storing the cluster-wide ACL settings: default_policy=%s all=%d",
               allow ? "allow" : "deny", next.all);
     struct buf cmd = BUF_INIT;
     acl_agree(&cmd, &now, &next);
@@ -238,7 +238,7 @@ static int acl_setup_salt(struct reg_reader *rd,
             return 0;
         }
         rand_bytes(salt, REG_ACL_SALT);
-        log_debug("acl", "Writing a salt for the tokens: reason=missing");
+        log_debug("acl", "Storing the token salt: reason=missing");
         const struct reg_acl_op op = {.verb = REG_ACL_INIT,
                                       .object = {.kind = REG_ACL_SYSTEM,
                                                  .id = SLICE_LIT("system"),
@@ -248,7 +248,7 @@ static int acl_setup_salt(struct reg_reader *rd,
             return rc;
         }
     }
-    return err_set(e, E_UNKNOWN, "the salt of the tokens was not stored");
+    return err_set(e, E_UNKNOWN, "the token salt was not stored");
 }
 
 /* A token with this secret, unless there is one. @verb: how it is made. */
@@ -276,8 +276,8 @@ static int acl_setup_ensure_token(struct reg_reader *rd,
     int rc = acl_setup_propose(proposer, &op, e);
     if (rc == E_DENIED) { /* the cluster was bootstrapped before */
         log_warn("acl",
-                 "The management token of the configuration is missing and made anew. If it was "
-                 "deleted on purpose, remove acl.tokens.initial_management");
+                 "Recreating the configured management token, which is missing. If it was deleted "
+                 "on purpose, remove acl.tokens.initial_management");
         op.verb = REG_ACL_CREATE;
         rc = acl_setup_propose(proposer, &op, e);
     }

@@ -69,7 +69,7 @@ static int backups_save(struct backups *b, const char *path, struct errmsg *e)
     int rc = snapshot_file_open(&one.file, path, e);
     rc = rc == 0 ? reg_snapshot_open(b->options.store, &s, e) : rc;
     if (rc == 0 && b->options.history && !reg_snapshot_with_past(s)) {
-        log_warn("agent", "There is no history to save: history.max_size is 0");
+        log_warn("agent", "Scheduled snapshots contain no history, because history.max_size is 0");
     }
     if (rc == 0) {
         rc = backups_note(b, s) ? reg_snapshot_put(s, &sink, &by, e) : E_CANCELED;
@@ -109,7 +109,7 @@ static uint64_t backups_run(struct backups *b)
     }
     if (rc != 0) {
         metrics_count(b->metric_failures, 1);
-        log_error("agent", "A scheduled snapshot was not saved: error=\"%s\"", e.text);
+        log_error("agent", "Failed to save a scheduled snapshot: error=\"%s\"", e.text);
         return clock_mono_ms() + (interval_ms < RETRY_MAX_MS ? interval_ms : RETRY_MAX_MS);
     }
     return began_ms + interval_ms;
@@ -164,10 +164,11 @@ int backups_start(struct backups **out, const struct backups_options *o, struct 
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     b->options = *o;
-    b->metric_saved = metrics_declare(&(struct metric_spec){
-        .kind = METRIC_GAUGE,
-        .name = "rollcall.snapshot.saved_time",
-        .help = "When this server saved its last scheduled snapshot, as Unix time; 0: not yet."});
+    b->metric_saved = metrics_declare(
+        &(struct metric_spec){.kind = METRIC_GAUGE,
+                              .name = "rollcall.snapshot.saved_time",
+                              .help = "Unix time of the last scheduled snapshot that this server "
+                                      "saved, or 0 if it has saved none."});
     b->metric_failures = metrics_declare(
         &(struct metric_spec){.kind = METRIC_COUNTER,
                               .name = "rollcall.snapshot.failures",
@@ -180,7 +181,7 @@ int backups_start(struct backups **out, const struct backups_options *o, struct 
     (void)pthread_condattr_destroy(&steady);
     if (pthread_create(&b->thread, NULL, backups_thread, b) != 0) {
         free(b);
-        return err_set(e, E_NOMEM, "no thread for scheduled snapshots");
+        return err_set(e, E_NOMEM, "cannot start the thread for scheduled snapshots");
     }
     (void)pthread_setname_np(b->thread, "backups"); /* only for display */
     *out = b;

@@ -2,6 +2,7 @@
 #include "agent/banner.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/buf.h"
 #include "base/log.h"
@@ -17,12 +18,43 @@ static void banner_write(const struct buf *b)
     }
 }
 
-static void add_addresses(struct buf *b, const struct addresses *http, const struct addresses *dns)
+/* Appends each address on which a client listener is bound, once. */
+static void add_client_addresses(struct buf *b, const struct daemon_identity *id)
 {
-    const struct addresses *a = http->n > 0 ? http : dns;
-    for (size_t i = 0; i < a->n; i++) {
-        buf_printf(b, "%s%s", i == 0 ? "" : " ", a->text[i]);
+    const struct addresses *const lists[] = {&id->http, &id->https, &id->dns};
+    const char *seen[3 * ADDRESSES_MAX];
+    size_t n = 0;
+    for (size_t l = 0; l < 3; l++) {
+        for (size_t i = 0; i < lists[l]->n; i++) {
+            size_t k = 0;
+            while (k < n && strcmp(seen[k], lists[l]->text[i]) != 0) {
+                k++;
+            }
+            if (k == n) {
+                buf_printf(b, "%s%s", n == 0 ? "" : " ", lists[l]->text[i]);
+                seen[n++] = lists[l]->text[i];
+            }
+        }
     }
+}
+
+/* Appends the banner line of one listener, unless the listener is disabled. */
+static void add_listener(struct buf *b, const char *label, const struct addresses *a, int64_t port)
+{
+    if (a->n == 0) {
+        return;
+    }
+    buf_printf(b, "%18s:", label);
+    for (size_t i = 0; i < a->n; i++) {
+        const char *address = a->text[i];
+        if (address[0] == '/') {
+            buf_printf(b, " unix://%s", address);
+        } else {
+            buf_printf(b, strchr(address, ':') != NULL ? " [%s]:%lld" : " %s:%lld", address,
+                       (long long)port);
+        }
+    }
+    buf_add_char(b, '\n');
 }
 
 void banner_print(const struct config *c, const struct daemon_identity *id)
@@ -40,9 +72,15 @@ void banner_print(const struct config *c, const struct daemon_identity *id)
     buf_printf(&b, "        Datacenter: '%s' (Segment: '<all>')\n", c->datacenter);
     buf_printf(&b, "            Server: true (Bootstrap: %s)\n       Client Addr: [",
                c->bootstrap ? "true" : "false");
-    add_addresses(&b, &id->http, &id->dns);
+    add_client_addresses(&b, id);
     buf_printf(&b, "] (HTTP: %lld, HTTPS: %lld, gRPC: -1, DNS: %lld)\n", (long long)c->port_http,
                (long long)c->port_https, (long long)c->port_dns);
+    add_listener(&b, "HTTP Addr", &id->http, c->port_http);
+    add_listener(&b, "HTTPS Addr", &id->https, c->port_https);
+    add_listener(&b, "DNS Addr", &id->dns, c->port_dns);
+    if (c->port_dns_tls > 0) {
+        add_listener(&b, "DNS TLS Addr", &id->dns, c->port_dns_tls);
+    }
     buf_printf(&b, "      Cluster Addr: %s (LAN: %lld, WAN: %lld)\n\n", id->address,
                (long long)c->port_serf_lan, (long long)c->port_serf_wan);
     buf_add_str(&b, "==> Log data will now stream in as it occurs:\n\n");
@@ -94,7 +132,7 @@ static void log_listener(const char *what, const char *address, int64_t port)
 void banner_log_started(const struct config *c, const struct daemon_identity *id)
 {
     for (size_t i = 0; i < c->notes.n; i++) {
-        log_warn("agent", "Configuration key has no effect here: key=%s", c->notes.items[i]);
+        log_warn("agent", "Setting is not supported and has no effect: key=%s", c->notes.items[i]);
     }
     banner_log_warnings(c);
     for (size_t i = 0; i < id->dns.n; i++) {
@@ -111,5 +149,5 @@ void banner_log_started(const struct config *c, const struct daemon_identity *id
     for (size_t i = 0; i < id->https.n; i++) {
         log_listener("HTTPS", id->https.text[i], c->port_https);
     }
-    log_info("agent", "Consul agent running!");
+    log_info("agent", "Rollcall agent running!");
 }

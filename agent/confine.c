@@ -171,7 +171,7 @@ static const char *name_of(int number)
             return denied[i].name;
         }
     }
-    return number == SYS_clone ? "clone" : "of another kind of machine";
+    return number == SYS_clone ? "clone" : "foreign architecture";
 }
 
 static sem_t refusing; /* posted when the thread of refuse_calls() runs */
@@ -190,8 +190,7 @@ static void *refuse_calls(void *arg)
             (void)close(fd); /* from now on the kernel answers ENOSYS */
             return NULL;
         }
-        log_error("agent",
-                  "A system call was denied, which this program never makes: call=\"%s\" number=%d",
+        log_error("agent", "Blocked an unexpected system call: call=\"%s\" number=%d",
                   name_of(call.data.nr), call.data.nr);
         struct seccomp_notif_resp answer = {.id = call.id, .error = -EPERM};
         (void)ioctl(fd, SECCOMP_IOCTL_NOTIF_SEND, &answer); /* fails for one that was killed */
@@ -252,7 +251,7 @@ int confine(bool programs, struct errmsg *e)
 {
     (void)programs;
     return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
-               ? err_set(e, E_UNSUPPORTED, "seccomp: no filter for this kind of machine")
+               ? err_set(e, E_UNSUPPORTED, "seccomp: no filter for this CPU architecture")
                : err_set(e, E_UNSUPPORTED, "no_new_privs: %s", strerror(errno));
 }
 

@@ -472,15 +472,15 @@ static const struct part {
     {"address space", start_mapping, NULL},
     {"TTLs", start_ttls, stop_ttls},
     {"counters", start_counters, stop_counters},
-    {"pictures", start_pictures, stop_pictures},
+    {"health snapshots", start_pictures, stop_pictures},
     {"certificates", start_identities, stop_identities},
     /* Before the store: a port that is taken is told at once. */
-    {"look at ports", probe_ports, NULL},
+    {"port check", probe_ports, NULL},
     {"LMDB self-test", check_lmdb, NULL}, /* forks, so before the parts that start threads */
     {"ACLs", start_acl, stop_acl},
-    {"audit trail", start_audit, stop_audit},
+    {"audit log", start_audit, stop_audit},
     {"keyring", start_keyring, stop_keyring}, /* the other servers are spoken to with it */
-    {"keys of the servers", start_server_keys, stop_server_keys},
+    {"server keys", start_server_keys, stop_server_keys},
     {"store", start_store, stop_store},
     {"registrations", NULL, stop_registrations},          /* noted while replication starts */
     {"replication", start_replication, stop_replication}, /* applies the log to the store */
@@ -492,7 +492,7 @@ static const struct part {
      * replication, which answers its last proposals. */
     {"checks", start_checks, stop_checks},
     /* The serving threads must have answered what the watches wait for. */
-    {"ends of watches", NULL, stop_watches},
+    {"watch shutdown", NULL, stop_watches},
     /* A server that leads at once, because it is alone, is in the catalog before the first answer:
      * no client ever meets a catalog without it. */
     {"own entries", start_own_entries, NULL},
@@ -501,7 +501,7 @@ static const struct part {
     {"scheduled snapshots", start_backups, stop_backups},
     {"watches", start_watches, end_watches}, /* they ask the serving threads */
     /* Stops first, and in daemon_retire() already: it would write what is about to change. */
-    {"end of keeper", NULL, stop_keeper},
+    {"keeper shutdown", NULL, stop_keeper},
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };
 
@@ -516,7 +516,7 @@ static int start_parts(struct daemon *d, struct errmsg *e)
         if (rc != 0) {
             return rc;
         }
-        log_trace("agent", "Part started: part=\"%s\"", parts[i].name);
+        log_trace("agent", "Component started: part=\"%s\"", parts[i].name);
     }
     d->n_started = PARTS;
     return 0;
@@ -567,7 +567,7 @@ void daemon_stop(struct daemon *d)
         }
         parts[i].stop(d);
         if (i < d->n_started) {
-            log_trace("agent", "Part stopped: part=\"%s\"", parts[i].name);
+            log_trace("agent", "Component stopped: part=\"%s\"", parts[i].name);
         }
     }
     config_fini(&d->fresh);
@@ -601,17 +601,18 @@ void daemon_retire(struct daemon *d, bool leave)
     serve_change(d->serve, tell_clients, d);
     if (!leave) {
         if (!repl_handover(d->repl, HANDOVER_MS)) {
-            log_warn("agent", "Leadership was not handed over in time; the others will elect");
+            log_warn("agent",
+                     "Leadership transfer timed out; the other servers will hold an election");
         }
         if (!repl_await_spare(d->repl, SPARE_MS)) {
-            log_warn("agent", "The other servers are too few to go on without this one");
+            log_warn("agent", "The remaining servers have no quorum without this server");
         }
         daemon_drain(d, now_ms);
         return;
     }
     daemon_drain(d, now_ms); /* once it has left, it can ask nobody */
     if (repl_leave(d->repl, LEAVE_MS, &e) != 0) {
-        log_warn("agent", "Cannot leave the cluster, ending all the same: error=%s", e.text);
+        log_warn("agent", "Failed to leave the cluster, shutting down anyway: error=%s", e.text);
     }
 }
 

@@ -181,7 +181,7 @@ void daemon_measure(struct daemon *d)
     const size_t dns = d->id->dns.n;
     machine_share(&d->shares, &d->machine, threads * (unsigned)(http + (http == 0)),
                   threads * (unsigned)(dns + (dns == 0)));
-    log_info("agent", "Room on this machine: memory=%lluMiB cores=%u serving_threads=%u",
+    log_info("agent", "Detected resource limits: memory=%lluMiB cores=%u serving_threads=%u",
              (unsigned long long)(d->machine.memory >> 20), d->machine.cores, threads);
 }
 

@@ -80,8 +80,8 @@ static void close_to_others(const char *path)
         return;
     }
     if (!datadir_is_ours(path) || chmod(path, 0700) != 0) {
-        log_warn("agent", "Others may look into the data directory: path=%s mode=%03o", path,
-                 (unsigned)st.st_mode & 0777);
+        log_warn("agent", "The data directory is accessible to other users: path=%s mode=%03o",
+                 path, (unsigned)st.st_mode & 0777);
     }
 }
 
@@ -195,11 +195,10 @@ static int read_id(const char *file, char out[UUID_LEN + 1], struct errmsg *e)
     text[n] = '\0';
     text[strcspn(text, " \t\r\n")] = '\0';
     if (!uuid_valid(slice_str(text))) {
-        return err_set(
-            e, E_INVAL,
-            "%s: not a UUID; write the id of this server into it again (the log in raft/ belongs "
-            "to that id), or begin anew with an empty data directory",
-            file);
+        return err_set(e, E_INVAL,
+                       "%s: not a UUID; restore this server's node ID in the file (the log in "
+                       "raft/ belongs to that ID), or start with an empty data directory",
+                       file);
     }
     memcpy(out, text, UUID_LEN + 1);
     return 0;

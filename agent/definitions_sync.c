@@ -189,8 +189,9 @@ static int sync_deregister_undefined(const struct sync *s, bool services)
             .service_id = services ? id : slice_of(NULL, 0),
             .check_id = services ? slice_of(NULL, 0) : id,
         };
-        log_debug("agent", "Deregistering what no file defines any more: id=%.*s", (int)id.len,
-                  id.p);
+        log_debug("agent",
+                  "Deregistering a definition that was removed from the configuration: id=%.*s",
+                  (int)id.len, id.p);
         reg_command_deregister(&cmd, &d);
         rc = propose_and_wait(s->proposer, &cmd, NULL, s->e);
         buf_fini(&cmd);
@@ -232,7 +233,7 @@ int definitions_sync(const struct config *c,
                      .ports = reg_rules(store) >= REG_RULES_PORTS};
     int rc = reg_reader_open(store, NULL, NULL, &s.reader);
     if (rc != 0) {
-        return err_set(e, rc, "cannot open a reader of the store: %s", err_text(rc));
+        return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
     rc = sync_in_order(&s);
     reg_reader_close(s.reader);

@@ -18,43 +18,47 @@
 #include "registry/query.h"
 
 /* name, help, label or NULL. */
-#define GAUGES(X)                                                                                 \
-    X(NODES, "consul.state.nodes", "Nodes in the catalog.", "datacenter")                         \
-    X(SERVICES, "consul.state.services", "Names of services in the catalog.", "datacenter")       \
-    X(INSTANCES, "consul.state.service_instances", "Instances of services in the catalog.",       \
-      "datacenter")                                                                               \
-    X(KEYS, "consul.state.kv_entries", "Keys in the KV store.", "datacenter")                     \
-    X(CHECKS, "rollcall.state.checks", "Checks in the catalog.", "datacenter")                    \
-    X(GW_CURRENT, "rollcall.gateways.current", "Gateways that run the newest routes.", NULL)      \
-    X(GW_REFUSED, "rollcall.gateways.refused", "Gateways that have refused newer routes.", NULL)  \
-    X(GW_WAITING, "rollcall.gateways.waiting", "Gateways that let newer routes wait.", NULL)      \
-    X(GW_SILENT, "rollcall.gateways.silent", "Gateways that have ceased to report.", NULL)        \
-    X(USED, "rollcall.state.used_bytes", "Bytes that the stored rows take.", NULL)                \
-    X(DISK, "rollcall.state.disk_bytes", "Bytes of the disk that the state's files take.", NULL)  \
-    X(FREE, "rollcall.state.free_bytes",                                                          \
-      "Bytes of the state's file that are free: on the disk, or given back.", NULL)               \
-    X(GIVEN, "rollcall.state.given_back_bytes",                                                   \
-      "Bytes of the disk that the state has given back.", NULL)                                   \
-    X(AVAILABLE, "rollcall.disk.available_bytes", "Bytes that the disk with the state has left.", \
-      NULL)                                                                                       \
-    X(SERVERS, "consul.members.servers", "Servers of the cluster that are alive.", "datacenter")  \
-    X(APPLIED, "consul.raft.applied_index", "Last log entry applied to the state.", NULL)         \
-    X(LAST, "consul.raft.last_index", "Last log entry.", NULL)                                    \
-    X(LEADER, "consul.server.isLeader", "1 while this server leads.", NULL)                       \
-    X(HEALTHY, "consul.autopilot.healthy", "1 while every server of the cluster is healthy.",     \
-      NULL)                                                                                       \
-    X(TOLERANCE, "consul.autopilot.failure_tolerance", "Servers that may fail.", NULL)            \
-    X(VERSION, "consul.version", "1; the version is a label.", "version")                         \
-    X(ALLOC, "consul.runtime.alloc_bytes", "Bytes in use by the allocator.", NULL)                \
-    X(SYSTEM, "consul.runtime.sys_bytes", "Bytes the allocator has from the system.", NULL)       \
-    X(RESIDENT, "process.resident_memory_bytes",                                                  \
-      "Memory that is resident, the store's map "                                                 \
-      "included.",                                                                                \
-      NULL)                                                                                       \
-    X(VIRTUAL, "process.virtual_memory_bytes", "Address space, the store's map included.", NULL)  \
-    X(OPEN, "process.open_fds", "Open file descriptors.", NULL)                                   \
-    X(OPEN_MAX, "process.max_fds", "File descriptors that may be open.", NULL)                    \
-    X(CPU, "process.cpu_seconds_total", "User and system time.", NULL)
+#define GAUGES(X)                                                                                  \
+    X(NODES, "consul.state.nodes", "Nodes in the catalog.", "datacenter")                          \
+    X(SERVICES, "consul.state.services", "Distinct service names in the catalog.", "datacenter")   \
+    X(INSTANCES, "consul.state.service_instances", "Service instances in the catalog.",            \
+      "datacenter")                                                                                \
+    X(KEYS, "consul.state.kv_entries", "Keys in the KV store.", "datacenter")                      \
+    X(CHECKS, "rollcall.state.checks", "Checks in the catalog.", "datacenter")                     \
+    X(GW_CURRENT, "rollcall.gateways.current", "Gateways that run the latest routes.", NULL)       \
+    X(GW_REFUSED, "rollcall.gateways.refused", "Gateways that rejected newer routes.", NULL)       \
+    X(GW_WAITING, "rollcall.gateways.waiting", "Gateways that are delaying newer routes.", NULL)   \
+    X(GW_SILENT, "rollcall.gateways.silent", "Gateways that have stopped reporting.", NULL)        \
+    X(USED, "rollcall.state.used_bytes", "Size of the stored data in bytes.", NULL)                \
+    X(DISK, "rollcall.state.disk_bytes", "Disk space used by the state files in bytes.", NULL)     \
+    X(FREE, "rollcall.state.free_bytes",                                                           \
+      "Free space in the state file in bytes, including space released to the file system.", NULL) \
+    X(GIVEN, "rollcall.state.given_back_bytes",                                                    \
+      "Bytes of the state file that were released to the file system.", NULL)                      \
+    X(AVAILABLE, "rollcall.disk.available_bytes",                                                  \
+      "Available bytes on the file system that holds the state.", NULL)                            \
+    X(SERVERS, "consul.members.servers", "Servers of the cluster that are alive.", "datacenter")   \
+    X(APPLIED, "consul.raft.applied_index",                                                        \
+      "Index of the last Raft log entry applied to the state.", NULL)                              \
+    X(LAST, "consul.raft.last_index", "Index of the last Raft log entry.", NULL)                   \
+    X(LEADER, "consul.server.isLeader", "1 if this server is the leader, otherwise 0.", NULL)      \
+    X(HEALTHY, "consul.autopilot.healthy",                                                         \
+      "1 if all servers of the cluster are healthy, otherwise 0.", NULL)                           \
+    X(TOLERANCE, "consul.autopilot.failure_tolerance",                                             \
+      "Number of servers that can fail without loss of quorum.", NULL)                             \
+    X(VERSION, "consul.version", "Always 1. The label holds the version.", "version")              \
+    X(ALLOC, "consul.runtime.alloc_bytes", "Bytes in use by the allocator.", NULL)                 \
+    X(SYSTEM, "consul.runtime.sys_bytes",                                                          \
+      "Bytes that the allocator has obtained from the operating system.", NULL)                    \
+    X(RESIDENT, "process.resident_memory_bytes",                                                   \
+      "Resident memory in bytes, including the memory-mapped store."                               \
+      "included.",                                                                                 \
+      NULL)                                                                                        \
+    X(VIRTUAL, "process.virtual_memory_bytes",                                                     \
+      "Virtual memory in bytes, including the memory-mapped store.", NULL)                         \
+    X(OPEN, "process.open_fds", "Open file descriptors.", NULL)                                    \
+    X(OPEN_MAX, "process.max_fds", "Maximum number of open file descriptors.", NULL)               \
+    X(CPU, "process.cpu_seconds_total", "User and system CPU time in seconds.", NULL)
 
 #define ENUM_ROW(id, name, help, label) GAUGE_##id,
 #define SPEC_ROW(id, name, help, label) {METRIC_GAUGE, name, help, {{label, NULL}, {NULL, NULL}}},

@@ -151,10 +151,11 @@ static void refresh_one(struct tls_identity *i, const char *name)
     int rc = i == NULL ? 0 : tls_identity_refresh(i, &changed, &e);
     if (rc != 0) {
         log_error("agent.tls",
-                  "Cannot read changed certificates, the old ones stay: port=%s error=\"%s\"", name,
-                  e.text);
+                  "Failed to reload changed certificates, keeping the previous ones: port=%s "
+                  "error=\"%s\"",
+                  name, e.text);
     } else if (changed) {
-        log_info("agent.tls", "Certificates were read again: port=%s", name);
+        log_info("agent.tls", "Reloaded certificates: port=%s", name);
     }
 }
 
@@ -212,8 +213,7 @@ static void log_soon(enum urgency urgency,
 static void tell_end(const struct config_certificates *c, const struct port_expiry *p)
 {
     if (p->own_s < 0) {
-        log_error("agent.tls", "The certificate has expired, put a new one in its place: port=%s",
-                  p->port);
+        log_error("agent.tls", "The certificate has expired. Install a new one: port=%s", p->port);
     }
     log_soon(urgency_of(c, p->own_s), "The certificate", p->port, p->own_s, "");
     if (p->chain.left_s < p->own_s) {
@@ -260,7 +260,7 @@ static void measure_ends(struct identities *all,
                          const struct port_expiry *https)
 {
     measure_end(all->config, "consul.agent.tls.cert.expiry",
-                "Seconds until the first of the agent's certificates ends.",
+                "Seconds until the first of the agent's certificates expires.",
                 least(rpc->own_s, https->own_s));
     measure_end(
         all->config, "rollcall.tls.chain_expiry",

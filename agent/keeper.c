@@ -252,7 +252,7 @@ static int keeper_write_own(struct keeper *k, struct errmsg *e)
     }
     uint64_t index = keeper_node_created(k);
     if (k->unsynced || index != k->node_created) {
-        log_debug("agent", "Comparing the definitions of files with the catalog: reason=%s",
+        log_debug("agent", "Comparing configured definitions with the catalog: reason=%s",
                   k->unsynced ? "configuration" : "new_node");
         rc = definitions_sync(&k->config, k->config.node_name, k->o.store, k->o.proposer, e);
         k->unsynced = rc != 0;
@@ -297,7 +297,7 @@ static int keeper_write_autopilot(struct keeper *k, struct errmsg *e)
             .redundancy_zone_tag = slice_str(c->redundancy_zone_tag),
             .upgrade_version_tag = slice_str(c->upgrade_version_tag),
         };
-        log_debug("agent.server", "Writing the configured settings of autopilot: reason=unset");
+        log_debug("agent.server", "Storing the configured Autopilot settings: reason=unset");
         reg_command_autopilot(&cmd, &a, true, 1);
         rc = propose_and_wait(&k->leader.proposer, &cmd, NULL, e);
         buf_fini(&cmd);
@@ -464,7 +464,7 @@ static int keeper_end_maintenance(struct keeper *k, struct errmsg *e)
         rc = propose_and_wait(&k->leader.proposer, &cmd, &result, e);
         free(result.payload);
         if (rc == 0) {
-            log_info("agent.server", "Maintenance has ended at its time");
+            log_info("agent.server", "Disabled maintenance mode at its scheduled end time");
         }
         buf_fini(&cmd);
     }
@@ -608,11 +608,11 @@ static void keeper_pass_if_due(struct keeper *k)
     keeper_look(k);
     const char *reason = keeper_due(k);
     if (reason != NULL) {
-        log_trace("agent", "Comparing the catalog with what it should say: reason=%s", reason);
+        log_trace("agent", "Reconciling the catalog: reason=%s", reason);
     }
     int rc = reason != NULL ? keeper_write(k, &e) : 0;
     if (rc != 0 && !k->warned) {
-        log_warn("agent", "Cannot bring the catalog up to date, trying again: error=%s", e.text);
+        log_warn("agent", "Failed to update the catalog, retrying: error=%s", e.text);
     }
     k->warned = rc != 0 || (k->warned && k->view_hash == 0);
     keeper_unlock(k);
@@ -660,7 +660,7 @@ static int keeper_subscribe(struct keeper *k, struct errmsg *e)
 {
     int rc = reg_reader_open(k->o.store, NULL, NULL, &k->reader);
     if (rc != 0) {
-        return err_set(e, rc, "cannot open a reader of the store: %s", err_text(rc));
+        return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
     struct reg_watch *w = reg_reader_watch(k->reader);
     k->sub_node = (struct reg_sub){.touched = on_node_touched, .lazy = true};

@@ -79,7 +79,7 @@ static uint64_t stop_began_ms;
  * what follows the first at once is no second order. */
 static void end_now(int sig)
 {
-    static const char slow[] = "==> The agent did not stop in time; ending it\n";
+    static const char slow[] = "==> The agent did not stop in time; forcing exit\n";
     if (sig == SIGALRM) {
         ssize_t n = write(STDERR_FILENO, slow, sizeof slow - 1);
         (void)n; /* nothing is left to try */
@@ -121,8 +121,8 @@ static int check_programs(const struct config *c, struct errmsg *e)
     return may_start_programs || !watches_need_programs(c)
                ? 0
                : err_set(e, E_UNSUPPORTED,
-                         "watches: this agent began with no program to run, and may start none any "
-                         "more: restart it");
+                         "watches: this agent was started without permission to run programs; "
+                         "restart it to add a watch that runs one");
 }
 
 /* Give up what is not needed, before there is anything worth stealing. */
@@ -137,8 +137,8 @@ static void process_confine(const struct config *c)
     if (c->confine == CONFIG_UNSET && may_start_programs && geteuid() != 0) {
         /* ping and sudo would start without the privileges that they live by. */
         log_info("agent",
-                 "Not confined, as programs of checks and watches may need privileges: "
-                 "set confine if none does");
+                 "Process confinement is off, because script checks and watch handlers may need "
+                 "privileges. Set confine = true if they do not");
         return;
     }
     if (confine(may_start_programs, &e) != 0) {
@@ -152,10 +152,10 @@ static void warn_of_exposure(const struct config *c)
     const char *exposed[EXPOSED_MAX];
     unsigned n = config_exposed(c, exposed);
     for (unsigned i = 0; i < n; i++) {
-        log_warn("agent", "Not secure: %s", exposed[i]);
+        log_warn("agent", "Insecure configuration: %s", exposed[i]);
     }
     if (geteuid() == 0) {
-        log_warn("agent", "Running as root, which nothing here needs");
+        log_warn("agent", "Running as root, which Rollcall does not require");
     }
 }
 
@@ -199,7 +199,7 @@ static void process_reload(const struct config_sources *from, struct daemon *d)
     if (rc != 0) {
         log_error("agent", "Failed to reload the configuration: error=%s", e.text);
     } else if (e.text[0] != '\0') {
-        log_warn("agent", "Changed settings wait for a restart: keys=\"%s\"", e.text);
+        log_warn("agent", "Changed settings require a restart: keys=\"%s\"", e.text);
     }
     config_fini(&c);
     reload_end(rc, &e);
@@ -213,8 +213,8 @@ static atomic_bool end_asked;
 static void process_end_twin(const char *at)
 {
     (void)err_set(&end_why, E_INVAL,
-                  "Another server, at %s, has the name of this one: give this one its own, by "
-                  "-node=NAME or node_name in its configuration",
+                  "The server at %s already uses this node name. Choose a unique name with "
+                  "-node=NAME or the setting node_name",
                   at);
     atomic_store(&end_asked, true);
     (void)kill(getpid(), SIGTERM); /* taken by the main thread, in wait_for_end() */

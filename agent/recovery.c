@@ -30,7 +30,8 @@ static int recovery_add(struct recovery_set *set,
     }
     struct recover_server *s = &set->servers[set->n];
     if (len == 0 || len >= sizeof s->address || memchr(address, ':', len) == NULL) {
-        return err_set(e, E_INVAL, "\"%.*s\" is no address (write host:port)", (int)len, address);
+        return err_set(e, E_INVAL, "\"%.*s\" is not a valid address (expected host:port)", (int)len,
+                       address);
     }
     *s = (struct recover_server){.id = id, .voter = voter};
     memcpy(s->address, address, len);
@@ -55,7 +56,7 @@ int recovery_parse_flag(struct recovery_set *out, const char *text, struct errms
         }
         p += len + (p[len] == ',' ? 1 : 0);
     }
-    return out->n > 0 ? 0 : err_set(e, E_INVAL, "-servers: no server is named");
+    return out->n > 0 ? 0 : err_set(e, E_INVAL, "-servers: the list is empty");
 }
 
 /* Only an address: who is that? */
@@ -74,8 +75,8 @@ static int recovery_add_address(struct recovery_set *out,
     }
     if (id == 0) {
         return err_set(e, E_INVAL,
-                       "the log knows no server at \"%.100s\": write an object with its id and its "
-                       "address",
+                       "the Raft log has no server at \"%.100s\": use an object with the server's "
+                       "id and address",
                        text);
     }
     return recovery_add(out, id, text, strlen(text), true, e);
@@ -117,7 +118,7 @@ int recovery_parse_json(struct recovery_set *out,
                             : add_object(out, item, e);
     }
     if (rc == 0 && out->n == 0) {
-        rc = err_set(e, E_INVAL, "no server is named");
+        rc = err_set(e, E_INVAL, "the list of servers is empty");
     }
     json_decref(root);
     return rc;
@@ -153,8 +154,8 @@ static int recovery_apply(const struct datadir *d,
         return rc;
     }
     log_warn("raft",
-             "Recovering: the servers of peers.json become the cluster: servers=%u "
-             "last_index=%" PRIu64 " last_term=%" PRIu64,
+             "Recovering the cluster with the servers in peers.json: servers=%u last_index=%" PRIu64
+             " last_term=%" PRIu64,
              set.n, state.last_index, state.last_term);
     return recover_apply(d->raft, id, set.servers, set.n, &state, e);
 }

@@ -235,7 +235,8 @@ int registrations_put_back(struct registrations *r,
     struct rd it = rd_of(rest);
     int rc = 0;
     if (r->at == 0) {
-        log_info("agent", "The node is new in the catalog, putting its registrations back: node=%s",
+        log_info("agent",
+                 "The node is new in the catalog, restoring its saved registrations: node=%s",
                  node);
     }
     for (unsigned i = 0; rc == 0 && i < AT_ONCE && rd_left(&it) > 0; i++) {
@@ -244,7 +245,7 @@ int registrations_put_back(struct registrations *r,
     }
     *done = r->at == r->commands.len;
     if (rc != 0) {
-        err_prefix(e, "cannot put registrations back");
+        err_prefix(e, "cannot restore the saved registrations");
     }
     return rc;
 }

@@ -227,17 +227,17 @@ static int serve_open_loop(struct serve *s, struct loop *l, bool *opened, struct
 {
     *opened = false;
     if (uv_loop_init(&l->uv) != 0) {
-        return err_set(e, E_NOMEM, "cannot make an event loop");
+        return err_set(e, E_NOMEM, "cannot create an event loop");
     }
     if (uv_async_init(&l->uv, &l->wake, on_wake) != 0) {
         (void)uv_loop_close(&l->uv); /* it has no handle */
-        return err_set(e, E_NOMEM, "cannot make an event loop");
+        return err_set(e, E_NOMEM, "cannot create an event loop");
     }
     queue_init(&l->replies, REPLIES_MAX, serve_wake_loop, l);
     *opened = true;
     int rc = reg_reader_open(s->o.store, serve_wake_loop, l, &l->reader);
     if (rc != 0) {
-        return err_set(e, rc, "cannot open a reader of the store: %s", err_text(rc));
+        return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
     return serve_open_listeners(s, l, e);
 }

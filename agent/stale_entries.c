@@ -251,7 +251,7 @@ int stale_entries_start(struct stale_entries **out,
     const int rc = reg_reader_open(options->store, NULL, NULL, &s->reader);
     if (rc != 0) {
         free(s);
-        return err_set(e, rc, "cannot open a reader of the store: %s", err_text(rc));
+        return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
     (void)sem_init(&s->wake, 0, 0); /* cannot fail with these arguments */
     if (pthread_create(&s->thread, NULL, run_thread, s) != 0) {

@@ -51,7 +51,7 @@ static int open_ends(struct ends *f, struct slice input, struct errmsg *e)
     }
     good = good && lseek(f->input, 0, SEEK_SET) == 0;
     if (!good) {
-        int rc = err_set(e, E_IO, "cannot hand over the input: %s", strerror(errno));
+        int rc = err_set(e, E_IO, "cannot pass the input to the handler: %s", strerror(errno));
         close_all(f);
         return rc;
     }

@@ -117,7 +117,8 @@ int watch_view_ask(const struct watch_view *v,
         buf_fini(&a->body);
     }
     if (rc == 0 && a->rights.missing[0] != '\0') { /* the handler would believe that all is gone */
-        rc = err_set(e, E_DENIED, "the token may read none of it; it needs %s", a->rights.missing);
+        rc = err_set(e, E_DENIED, "the token cannot read any of the watched data; it needs %s",
+                     a->rights.missing);
         buf_fini(&a->body);
     }
     return rc;

@@ -85,10 +85,10 @@ static void call_handler(const struct watch *w, struct slice input, uint64_t ind
     int rc = buf_ok(&lines) ? http_call(&target, w->method, w->target_path, input, &a, &e)
                             : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
     if (rc != 0) {
-        log_warn("agent", "The handler of a watch failed: type=%s error=%s", w->type, e.text);
+        log_warn("agent", "Watch handler failed: type=%s error=%s", w->type, e.text);
     } else {
         if (a.status < 200 || a.status > 299) {
-            log_warn("agent", "The handler of a watch failed: type=%s host=%s status=%d", w->type,
+            log_warn("agent", "Watch handler failed: type=%s host=%s status=%d", w->type,
                      target.to->items[0].host, a.status);
         }
         buf_fini(&a.body);
@@ -104,13 +104,12 @@ static void run_handler(struct watch *w, struct slice input, uint64_t index)
     int rc = watch_handler_run((const char *const *)w->args, input, index, &w->stop, &output,
                                &status, &e);
     if (rc != 0) {
-        log_error("agent", "Failed to run the handler of a watch: type=%s error=%s", w->type,
-                  e.text);
+        log_error("agent", "Failed to run a watch handler: type=%s error=%s", w->type, e.text);
     } else if (status != 0) {
-        log_warn("agent", "The handler of a watch failed: type=%s handler=%s status=%d", w->type,
-                 w->args[0], status);
+        log_warn("agent", "Watch handler failed: type=%s handler=%s status=%d", w->type, w->args[0],
+                 status);
     }
-    log_debug("agent", "The handler of a watch has run: type=%s handler=%s output=%.*s", w->type,
+    log_debug("agent", "Watch handler finished: type=%s handler=%s output=%.*s", w->type,
               w->args[0], (int)output.len, output.len == 0 ? "" : output.p);
     buf_fini(&output);
 }
@@ -153,8 +152,8 @@ static void *watch_thread(void *arg)
             continue;
         }
         if (!atomic_load(&w->stop)) {
-            log_warn("agent", "A watch failed, trying again: type=%s retry_ms=%lld error=%s",
-                     w->type, (long long)rest_ms, e.text);
+            log_warn("agent", "Watch failed, retrying: type=%s retry_ms=%lld error=%s", w->type,
+                     (long long)rest_ms, e.text);
             watch_rest(w, rest_ms);
             rest_ms = 2 * rest_ms < REST_MAX_MS ? 2 * rest_ms : REST_MAX_MS;
         }

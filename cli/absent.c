@@ -79,13 +79,13 @@ void absent_tell(const struct http_client *c, const char *kind, const char *name
     char *meant = absent_search(c, kind, name);
     meant = meant != NULL ? meant : absent_guess(c, kind, name);
     if (meant == NULL) {
-        (void)cli_error("Nothing is remembered of a %s \"%s\"", kind, name);
+        (void)cli_error("No history found for %s \"%s\"", kind, name);
     } else if (strcmp(meant, name) == 0) {
-        (void)cli_error("Nothing is remembered of the %s \"%s\" in that time", kind, name);
+        (void)cli_error("No history found for %s \"%s\" in this time range", kind, name);
     } else {
         struct buf shown = BUF_INIT;
         escape_add(&shown, slice_str(meant), ESCAPE_FIELD);
-        (void)cli_error("Nothing is remembered of a %s \"%s\". Did you mean \"%.*s\"?", kind, name,
+        (void)cli_error("No history found for %s \"%s\". Did you mean \"%.*s\"?", kind, name,
                         (int)shown.len, shown.p);
         buf_fini(&shown);
     }

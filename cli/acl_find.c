@@ -11,8 +11,7 @@
 
 int acl_no_id(const struct cli_call *call)
 {
-    return cli_misuse(call,
-                      "Must specify which one: -id (for tokens also -accessor-id, -self) or -name");
+    return cli_misuse(call, "Specify -id or -name (for a token: -accessor-id or -self)");
 }
 
 int acl_find_id(const struct cli_call *call, const char *kind, const char *given, struct buf *out)
@@ -109,7 +108,8 @@ json_t *acl_read(struct cli_call *call, struct buf *path, struct buf *id)
     http_escape_path(path, slice_str(buf_ok(id) ? id->p : ""));
     buf_add_char(path, '\0');
     if (o == NULL || !buf_ok(path) || !buf_ok(id)) {
-        (void)cli_error("%s", o == NULL ? "the agent's answer is not JSON" : err_text(E_NOMEM));
+        (void)cli_error("%s",
+                        o == NULL ? "the agent's response is not valid JSON" : err_text(E_NOMEM));
         json_decref(o);
         return NULL;
     }

@@ -190,8 +190,9 @@ static int add_template_file(json_t *o, const char *key, const char *path)
         }
     }
     json_decref(root);
-    return n > 0 ? 0
-                 : cli_error("%s: no block such as TemplatedPolicy \"builtin/dns\" {} in it", path);
+    return n > 0
+               ? 0
+               : cli_error("%s: expected a block such as TemplatedPolicy \"builtin/dns\" {}", path);
 }
 
 void acl_set_pairs(json_t *o, const char *key, const struct flag_list *l)
@@ -272,7 +273,7 @@ static int set_single(const struct acl_values *v, json_t *o, const struct member
     json_t *item =
         m->how == JSON ? json_loads(text, 0, NULL) : json_string(m->how == TEXT ? value : text);
     if (item == NULL) {
-        (void)cli_error("%s is no %s", m->key, m->how == JSON ? "JSON" : "valid UTF-8");
+        (void)cli_error("%s is not %s", m->key, m->how == JSON ? "JSON" : "valid UTF-8");
     }
     free(text);
     return item == NULL || json_object_set_new(o, m->key, item) != 0 ? 1 : 0;

@@ -30,13 +30,15 @@ int answer_tell_hidden(const struct http_client *c,
 {
     if (rights->missing[0] != '\0') {
         return c->token != NULL
-                   ? cli_error("The token may read no %s: it needs %s", what, rights->missing)
+                   ? cli_error("The token is not allowed to read any %s: it needs %s", what,
+                               rights->missing)
                    : cli_error(
-                         "Without a token no %s may be read: set CONSUL_HTTP_TOKEN to one with %s",
+                         "Reading %s requires a token: set CONSUL_HTTP_TOKEN to a token with %s",
                          what, rights->missing);
     }
     if (strcmp(rights->filtered, "true") == 0) {
-        (void)cli_error("Warning: there are %s that the token may not read", what);
+        (void)cli_error("Warning: some %s are hidden because the token is not allowed to read them",
+                        what);
     }
     return 0;
 }
@@ -55,7 +57,7 @@ int answer_get_list(const struct http_client *c,
     *rights = a.rights;
     *root = input_json(buf_slice(&a.body), NULL);
     buf_fini(&a.body);
-    return *root == NULL ? err_set(e, E_PROTO, "the agent's answer is not JSON") : 0;
+    return *root == NULL ? err_set(e, E_PROTO, "the agent's response is not valid JSON") : 0;
 }
 
 static int answer_print(const char *format,
@@ -80,11 +82,11 @@ static void answer_tell_since(const struct http_rights *rights)
 {
     char text[MOMENT_TYPED_MAX];
     if (rights->cut[0] != '\0') {
-        (void)cli_error("These are too many changes for one look: -to=%s shows what was before",
+        (void)cli_error("Too many changes for one request: use -to=%s to see earlier changes",
                         moment_text(rights->cut, text));
     } else if (rights->since[0] != '\0') {
         (void)cli_error(
-            "History begins at %s: with a restore, or the oldest that there is room for",
+            "History starts at %s: a snapshot was restored then, or older entries are not retained",
             moment_text(rights->since, text));
     }
 }
@@ -122,7 +124,7 @@ void answer_tell_more(size_t n, const char *limit, size_t usual)
 {
     const size_t most = limit == NULL ? usual : strtoul(limit, NULL, 10);
     if (n == most && n > 0 && terminal_width() > 0) {
-        (void)cli_error("There may be more: -limit=%zu", 10 * most);
+        (void)cli_error("More results may exist: use -limit=%zu", 10 * most);
     }
 }
 

@@ -56,7 +56,7 @@ static int signer_load(struct signer *s, const struct certificate_spec *spec, st
     }
     return X509_check_private_key(s->cert, s->key) == 1
                ? 0
-               : err_set(e, E_INVAL, "%s is not the key of %s", spec->signer_key,
+               : err_set(e, E_INVAL, "%s is not the private key of %s", spec->signer_key,
                          spec->signer_cert);
 }
 
@@ -146,7 +146,7 @@ int certificate_make(const struct certificate_spec *s,
         EVP_PKEY *own = EVP_EC_gen("P-256");
         X509 *x = own == NULL ? NULL : X509_new();
         bool ok = x != NULL && fill(x, s, &by, own) && write_pem(x, own, cert, key);
-        rc = ok ? 0 : ssl_error(e, "cannot make the certificate");
+        rc = ok ? 0 : ssl_error(e, "cannot create the certificate");
         X509_free(x);
         EVP_PKEY_free(own);
     }

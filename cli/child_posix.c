@@ -232,7 +232,7 @@ int child_run(const struct child *asked, unsigned limit_s, struct buf *said, str
     if (rc == 0) {
         rc = child_await(&c, pid, ends[0], limit_s, said, &status);
         child_result(status, how);
-        rc = rc != 0          ? err_set(e, rc, "it took longer than %us", limit_s)
+        rc = rc != 0          ? err_set(e, rc, "timed out after %us", limit_s)
              : how[0] != '\0' ? err_set(e, E_INVAL, "%s", how)
                               : 0;
     }

@@ -223,13 +223,33 @@ static int run_bootstrap(struct cli_call *call)
     return rc;
 }
 
+/* Warns if the server reports that it keeps agent tokens in memory only. The token is already set,
+ * so a server that does not report the setting causes neither a warning nor an error. */
+static void warn_unless_persisted(const struct http_client *client, const char *type)
+{
+    struct errmsg ignored;
+    json_t *self = NULL;
+    if (answer_get(client, "/v1/agent/self", &self, &ignored) != 0) {
+        return;
+    }
+    const json_t *tokens = json_object_get(json_object_get(self, "DebugConfig"), "ACLTokens");
+    if (json_is_false(json_object_get(tokens, "EnablePersistence"))) {
+        (void)cli_error(
+            "Warning: the server will lose the %s token when it restarts. Set "
+            "acl.enable_token_persistence = true, restart the server and run this command again, "
+            "or set the token under acl.tokens in its configuration.",
+            type);
+    }
+    json_decref(self);
+}
+
 static int run_set_agent_token(struct cli_call *call)
 {
     struct errmsg e;
     struct http_answer a;
     struct buf path = BUF_INIT;
     if (call->n_args != 2) {
-        return cli_misuse(call, "This command takes the kind of token and the token");
+        return cli_misuse(call, "Expected two arguments, the token type and the token");
     }
     json_t *o = json_pack("{s:s}", "Token", call->args[1]);
     char *body = json_dumps(o, 0);
@@ -244,6 +264,7 @@ static int run_set_agent_token(struct cli_call *call)
         return cli_error("Failed to set ACL token \"%s\": %s", call->args[0], e.text);
     }
     buf_fini(&a.body);
+    warn_unless_persisted(&call->client, call->args[0]);
     return printf("ACL token \"%s\" set successfully\n", call->args[0]) < 0 ? 1 : 0;
 }
 
@@ -265,71 +286,108 @@ static int run_set_agent_token(struct cli_call *call)
     {                                  \
         NULL, FLAG_BOOL, 0, NULL, NULL \
     }
-#define FORMAT S("format", format, "pretty|json", "How to print the answer.")
-#define MERGE B("no-merge", no_merge, "Replace the object instead of changing what flags name.")
-#define SHOW_META B("meta", meta, "Show hash and indexes, too.")
-#define LINKS                                                                                    \
-    L("policy-id", policy_ids, "id", "A policy, by its id; may be repeated."),                   \
-        L("policy-name", policy_names, "name", "A policy, by its name; may be repeated."),       \
-        L("service-identity", services, "name[:dc,dc]",                                          \
-          "Rights to be this service; may be repeated."),                                        \
-        L("node-identity", nodes, "name:dc", "Rights to be this node; may be repeated."),        \
-        L("templated-policy", templates, "name", "A templated policy, such as builtin/dns."),    \
-        S("var", variable, "name:value", "The name that the templated policy is for."),          \
-        S("templated-policy-file", template_file, "path",                                        \
-          "A file of templated policies: "                                                       \
-          "TemplatedPolicy \"builtin/service\" { Name = \"web\" }."),                            \
-        L("replace-templated-policy", new_templates, "name",                                     \
-          "One that takes the place of all that there are."),                                    \
-        S("replace-templated-policy-file", new_template_file, "path", "The same, from a file."), \
-        L("append-templated-policy", add_templates, "name", "One more templated policy."),       \
-        S("append-templated-policy-file", add_template_file, "path", "More of them, from a file.")
+#define FORMAT S("format", format, "pretty|json", "Output format: pretty (default) or json.")
+#define MERGE               \
+    B("no-merge", no_merge, \
+      "With update: replace the whole object instead of changing only the given fields.")
+#define SHOW_META B("meta", meta, "Also show the hash and the Raft indexes.")
+#define LINKS                                                                                      \
+    L("policy-id", policy_ids, "id", "ID of a policy to attach; may be repeated."),                \
+        L("policy-name", policy_names, "name", "Name of a policy to attach; may be repeated."),    \
+        L("service-identity", services, "name[:dc,dc]",                                            \
+          "Service identity to attach, which grants the permissions that this service needs; may " \
+          "be repeated."),                                                                         \
+        L("node-identity", nodes, "name:dc",                                                       \
+          "Node identity to attach, which grants the permissions that this node needs; may be "    \
+          "repeated."),                                                                            \
+        L("templated-policy", templates, "name",                                                   \
+          "Templated policy to attach, such as builtin/dns."),                                     \
+        S("var", variable, "name:value", "Variable for the templated policy, such as name:web."),  \
+        S("templated-policy-file", template_file, "path",                                          \
+          "File with templated policies to attach, such as "                                       \
+          "TemplatedPolicy \"builtin/service\" { Name = \"web\" }."),                              \
+        L("replace-templated-policy", new_templates, "name",                                       \
+          "Templated policy that replaces all attached templated policies."),                      \
+        S("replace-templated-policy-file", new_template_file, "path",                              \
+          "File with templated policies that replace all attached templated policies."),           \
+        L("append-templated-policy", add_templates, "name",                                        \
+          "Templated policy to add to the attached ones."),                                        \
+        S("append-templated-policy-file", add_template_file, "path",                               \
+          "File with templated policies to add to the attached ones.")
 
 static const struct flag token_flags[] = {
-    S("accessor-id", id, "id", "Accessor of the token."),
-    S("accessor", id, "id", "The same."),
-    S("id", id, "id", "The same."),
-    S("secret", secret, "uuid", "Secret of a new token; a random one otherwise."),
-    S("name", name, "text", "A name for the token; several may have the same."),
-    S("description", description, "text", "What the token is for."),
-    S("expires-ttl", ttl, "duration", "How long a new token lives, 1m to 24h."),
-    L("role-id", role_ids, "id", "A role, by its id; may be repeated."),
-    L("role-name", role_names, "name", "A role, by its name; may be repeated."),
-    L("append-policy-id", add_policy_ids, "id", "One more policy; those that are there stay."),
-    L("append-policy-name", add_policy_names, "name", "The same, by its name."),
-    L("append-role-id", add_role_ids, "id", "One more role."),
-    L("append-role-name", add_role_names, "name", "The same, by its name."),
-    L("append-service-identity", add_services, "name[:dc,dc]", "One more service identity."),
-    L("append-node-identity", add_nodes, "name:dc", "One more node identity."),
+    S("accessor-id", id, "id", "Accessor ID of the token."),
+    S("accessor", id, "id", "Alias of -accessor-id."),
+    S("id", id, "id", "Alias of -accessor-id."),
+    S("secret", secret, "uuid", "Secret ID of a new token. The default is a random UUID."),
+    S("name", name, "text", "Name of the token. Names do not have to be unique."),
+    S("description", description, "text", "Description of the token."),
+    S("expires-ttl", ttl, "duration", "Time until a new token expires, from 1m to 24h."),
+    L("role-id", role_ids, "id", "ID of a role to attach; may be repeated."),
+    L("role-name", role_names, "name", "Name of a role to attach; may be repeated."),
+    L("append-policy-id",
+      add_policy_ids,
+      "id",
+      "ID of a policy to add to the attached ones; may be repeated."),
+    L("append-policy-name",
+      add_policy_names,
+      "name",
+      "Name of a policy to add to the attached ones; may be repeated."),
+    L("append-role-id",
+      add_role_ids,
+      "id",
+      "ID of a role to add to the attached ones; may be repeated."),
+    L("append-role-name",
+      add_role_names,
+      "name",
+      "Name of a role to add to the attached ones; may be repeated."),
+    L("append-service-identity",
+      add_services,
+      "name[:dc,dc]",
+      "Service identity to add to the attached ones; may be repeated."),
+    L("append-node-identity",
+      add_nodes,
+      "name:dc",
+      "Node identity to add to the attached ones; may be repeated."),
     B("merge-policies",
       merge_policies,
-      "Add the policies to those that are there. Older than "
-      "-append-policy-..."),
-    B("merge-roles", merge_roles, "The same for roles."),
-    B("merge-service-identities", merge_services, "The same for service identities."),
-    B("merge-node-identities", merge_nodes, "The same for node identities."),
-    B("local", local, "A token of this datacenter only."),
-    B("self", self, "The token that the request is made with."),
-    B("expanded", expanded, "Show the policies and roles behind the token, too."),
+      "Add the given policies instead of replacing the attached ones. Prefer -append-policy-id or "
+      "-append-policy-name."),
+    B("merge-roles", merge_roles, "Add the given roles instead of replacing the attached ones."),
+    B("merge-service-identities",
+      merge_services,
+      "Add the given service identities instead of replacing the attached ones."),
+    B("merge-node-identities",
+      merge_nodes,
+      "Add the given node identities instead of replacing the attached ones."),
+    B("local", local, "Create a token that is local to this datacenter."),
+    B("self", self, "Select the token that authenticates this request."),
+    B("expanded", expanded, "With read: also show the contents of the token's policies and roles."),
     LINKS,
     MERGE,
     SHOW_META,
     FORMAT,
     END};
 static const struct flag policy_flags[] = {
-    S("id", id, "id", "Id of the policy."),
+    S("id", id, "id", "ID of the policy."),
     S("name", name, "name", "Name of the policy."),
-    S("description", description, "text", "What the policy is for."),
-    S("rules", rules, "text|@file|-", "The rules, in HCL or JSON."),
-    L("valid-datacenter", datacenters, "dc", "Only for this datacenter; may be repeated."),
+    S("description", description, "text", "Description of the policy."),
+    S("rules",
+      rules,
+      "text|@file|-",
+      "Policy rules in HCL or JSON: inline text, @file, or - for standard input."),
+    L("valid-datacenter",
+      datacenters,
+      "dc",
+      "Datacenter in which the policy applies; may be repeated."),
     MERGE,
     SHOW_META,
     FORMAT,
     END};
 static const struct flag role_flags[] = {
-    S("id", id, "id", "Id of the role."),
+    S("id", id, "id", "ID of the role."),
     S("name", name, "name", "Name of the role."),
-    S("description", description, "text", "What the role is for."),
+    S("description", description, "text", "Description of the role."),
     LINKS,
     MERGE,
     SHOW_META,
@@ -337,90 +395,299 @@ static const struct flag role_flags[] = {
     END};
 static const struct flag method_flags[] = {
     S("name", name, "name", "Name of the auth method."),
-    S("type", type, "jwt|kubernetes", "Who issues the bearer tokens."),
-    S("display-name", display_name, "text", "Its name for people."),
-    S("description", description, "text", "What it is for."),
-    S("config", config, "json|@file|-", "Keys, audiences and mappings."),
-    S("max-token-ttl", max_ttl, "duration", "How long the tokens live that it gives."),
-    S("token-locality", locality, "local|global", "Of the tokens that it gives."),
+    S("type", type, "jwt|kubernetes", "Type of the auth method."),
+    S("display-name", display_name, "text", "Display name of the auth method."),
+    S("description", description, "text", "Free-form description."),
+    S("config",
+      config,
+      "json|@file|-",
+      "Configuration in JSON (public keys, audiences, claim mappings): inline text, @file, or - "
+      "for standard input."),
+    S("max-token-ttl", max_ttl, "duration", "Lifetime of the tokens that the auth method issues."),
+    S("token-locality",
+      locality,
+      "local|global",
+      "Locality of the tokens that the auth method issues."),
     S("token-name-format",
       name_format,
       "text",
-      "Their names: ${value.x} stands for a claim, ${auth_method_name} for the method."),
+      "Template for the names of issued tokens. ${value.x} expands to a mapped claim, and "
+      "${auth_method_name} to the name of the auth method."),
     MERGE,
     SHOW_META,
     FORMAT,
     END};
 static const struct flag binding_flags[] = {
-    S("id", id, "id", "Id of the binding rule."),
-    S("description", description, "text", "What it is for."),
-    S("method", method, "name", "The auth method."),
-    S("selector", selector, "expression", "For whom, by their claims; everybody otherwise."),
-    S("bind-type", bind_type, "type", "service, node, role, policy or templated-policy."),
-    S("bind-name", bind_name, "name", "Which one; ${value.x} stands for a claim."),
-    L("bind-vars", bind_vars, "name=value", "Variables of a templated policy."),
+    S("id", id, "id", "ID of the binding rule."),
+    S("description", description, "text", "Free-form description."),
+    S("method", method, "name", "Name of the auth method."),
+    S("selector",
+      selector,
+      "expression",
+      "Expression that the claims of a login must match. By default, the rule applies to every "
+      "login."),
+    S("bind-type",
+      bind_type,
+      "type",
+      "Type of object to bind: service, node, role, policy or templated-policy."),
+    S("bind-name",
+      bind_name,
+      "name",
+      "Name of the object to bind. ${value.x} expands to a mapped claim."),
+    L("bind-vars", bind_vars, "name=value", "Variable for a templated policy; may be repeated."),
     MERGE,
     SHOW_META,
     FORMAT,
     END};
 static const struct flag template_flags[] = {
     S("name", name, "name", "Name of the templated policy."), SHOW_META, FORMAT, END};
+static const struct flag bootstrap_flags[] = {SHOW_META, FORMAT, END};
 static const struct flag preview_flags[] = {
-    L("name", templates, "name", "The templated policy."),
-    S("var", variable, "name:value", "The name that it is filled in with."),
-    S("file", template_file, "path", "A file with the templated policy and its name."), FORMAT,
-    END};
+    L("name", templates, "name", "Name of the templated policy."),
+    S("var", variable, "name:value", "Variable for the templated policy, such as name:web."),
+    S("file", template_file, "path", "File that contains the templated policy and its variables."),
+    FORMAT, END};
 
-#define COMMAND(symbol, name_, what, flags_, run_)                               \
+#define COMMAND(symbol, name_, flags_, run_, synopsis_, help_, example_)         \
     const struct cli_command symbol = {.name = (name_),                          \
                                        .args = "[options]",                      \
-                                       .synopsis = (what),                       \
-                                       .help = what ".",                         \
+                                       .synopsis = (synopsis_),                  \
+                                       .help = (help_),                          \
+                                       .example = (example_),                    \
                                        .flags = (flags_),                        \
                                        .values_size = sizeof(struct acl_values), \
                                        .http = true,                             \
                                        .query = true,                            \
                                        .run = (run_)}
-#define KIND(symbol, name, what, flags)                                                 \
-    COMMAND(symbol##_create, "acl " name " create", "Create " what, flags, run_create); \
-    COMMAND(symbol##_delete, "acl " name " delete", "Delete " what, flags, run_delete); \
-    COMMAND(symbol##_list, "acl " name " list", "List all of " name, flags, run_list);  \
-    COMMAND(symbol##_read, "acl " name " read", "Show " what, flags, run_read);         \
-    COMMAND(symbol##_update, "acl " name " update", "Change " what, flags, run_update)
 
-KIND(cli_acl_auth_method, "auth-method", "an auth method", method_flags);
-KIND(cli_acl_binding_rule, "binding-rule", "a binding rule", binding_flags);
-KIND(cli_acl_policy, "policy", "a policy", policy_flags);
-KIND(cli_acl_role, "role", "a role", role_flags);
-KIND(cli_acl_token, "token", "a token", token_flags);
-COMMAND(cli_acl_token_clone,
-        "acl token clone",
-        "Make a token like another",
-        token_flags,
-        run_clone);
+COMMAND(cli_acl_auth_method_create,
+        "acl auth-method create",
+        method_flags,
+        run_create,
+        "Create an auth method",
+        "Creates an auth method, which lets clients exchange an external JWT for an ACL token with "
+        "`rollcall login`. Binding rules determine the permissions of these tokens.",
+        "rollcall acl auth-method create -name=ci -type=jwt -config=@ci.json");
+COMMAND(cli_acl_auth_method_delete,
+        "acl auth-method delete",
+        method_flags,
+        run_delete,
+        "Delete an auth method",
+        "Deletes the auth method given by -name, together with its binding rules and the tokens "
+        "that it issued.",
+        "rollcall acl auth-method delete -name=ci");
+COMMAND(cli_acl_auth_method_list,
+        "acl auth-method list",
+        method_flags,
+        run_list,
+        "List auth methods",
+        "Lists all auth methods.",
+        "rollcall acl auth-method list");
+COMMAND(cli_acl_auth_method_read,
+        "acl auth-method read",
+        method_flags,
+        run_read,
+        "Show an auth method",
+        "Shows the auth method given by -name.",
+        "rollcall acl auth-method read -name=ci");
+COMMAND(cli_acl_auth_method_update,
+        "acl auth-method update",
+        method_flags,
+        run_update,
+        "Update an auth method",
+        "Changes the given fields of the auth method selected by -name.",
+        "rollcall acl auth-method update -name=ci -max-token-ttl=1h");
+
+COMMAND(cli_acl_binding_rule_create,
+        "acl binding-rule create",
+        binding_flags,
+        run_create,
+        "Create a binding rule",
+        "Creates a binding rule, which attaches an identity, a role or a policy to the tokens that "
+        "an auth method issues.",
+        "rollcall acl binding-rule create -method=ci -bind-type=service -bind-name=web");
+COMMAND(cli_acl_binding_rule_delete,
+        "acl binding-rule delete",
+        binding_flags,
+        run_delete,
+        "Delete a binding rule",
+        "Deletes the binding rule given by -id.",
+        "rollcall acl binding-rule delete -id=\"$RULE_ID\"");
+COMMAND(cli_acl_binding_rule_list,
+        "acl binding-rule list",
+        binding_flags,
+        run_list,
+        "List binding rules",
+        "Lists all binding rules.",
+        "rollcall acl binding-rule list");
+COMMAND(cli_acl_binding_rule_read,
+        "acl binding-rule read",
+        binding_flags,
+        run_read,
+        "Show a binding rule",
+        "Shows the binding rule given by -id.",
+        "rollcall acl binding-rule read -id=\"$RULE_ID\"");
+COMMAND(cli_acl_binding_rule_update,
+        "acl binding-rule update",
+        binding_flags,
+        run_update,
+        "Update a binding rule",
+        "Changes the given fields of the binding rule selected by -id.",
+        "rollcall acl binding-rule update -id=\"$RULE_ID\" -bind-name=api");
+
+COMMAND(cli_acl_policy_create,
+        "acl policy create",
+        policy_flags,
+        run_create,
+        "Create a policy",
+        "Creates a policy, a named set of rules that can be attached to tokens and roles.",
+        "rollcall acl policy create -name=app-read \\\n"
+        "    -rules='key_prefix \"app/\" { policy = \"read\" }'");
+COMMAND(cli_acl_policy_delete,
+        "acl policy delete",
+        policy_flags,
+        run_delete,
+        "Delete a policy",
+        "Deletes the policy given by -id or -name.",
+        "rollcall acl policy delete -name=app-read");
+COMMAND(cli_acl_policy_list,
+        "acl policy list",
+        policy_flags,
+        run_list,
+        "List policies",
+        "Lists all policies.",
+        "rollcall acl policy list");
+COMMAND(cli_acl_policy_read,
+        "acl policy read",
+        policy_flags,
+        run_read,
+        "Show a policy",
+        "Shows the policy given by -id or -name, including its rules.",
+        "rollcall acl policy read -name=app-read");
+COMMAND(cli_acl_policy_update,
+        "acl policy update",
+        policy_flags,
+        run_update,
+        "Update a policy",
+        "Changes the given fields of the policy selected by -id or -name.",
+        "rollcall acl policy update -name=app-read -rules=@app-read.hcl");
+
+COMMAND(cli_acl_role_create,
+        "acl role create",
+        role_flags,
+        run_create,
+        "Create a role",
+        "Creates a role, a named set of policies and identities that can be attached to tokens.",
+        "rollcall acl role create -name=developers -policy-name=app-read");
+COMMAND(cli_acl_role_delete,
+        "acl role delete",
+        role_flags,
+        run_delete,
+        "Delete a role",
+        "Deletes the role given by -id or -name.",
+        "rollcall acl role delete -name=developers");
+COMMAND(cli_acl_role_list,
+        "acl role list",
+        role_flags,
+        run_list,
+        "List roles",
+        "Lists all roles.",
+        "rollcall acl role list");
+COMMAND(cli_acl_role_read,
+        "acl role read",
+        role_flags,
+        run_read,
+        "Show a role",
+        "Shows the role given by -id or -name.",
+        "rollcall acl role read -name=developers");
+COMMAND(cli_acl_role_update,
+        "acl role update",
+        role_flags,
+        run_update,
+        "Update a role",
+        "Changes the given fields of the role selected by -id or -name. The given policies and "
+        "identities are added to the attached ones, unless -no-merge is set.",
+        "rollcall acl role update -name=developers -service-identity=web");
+
 COMMAND(cli_acl_templated_policy_list,
         "acl templated-policy list",
-        "List the templated policies",
         template_flags,
-        run_list);
+        run_list,
+        "List templated policies",
+        "Lists the built-in templated policies.",
+        "rollcall acl templated-policy list");
 COMMAND(cli_acl_templated_policy_preview,
         "acl templated-policy preview",
-        "Show the rules that a templated policy makes",
         preview_flags,
-        run_preview);
+        run_preview,
+        "Show the rules that a templated policy generates",
+        "Fills in the variables of a templated policy and prints the resulting rules.",
+        "rollcall acl templated-policy preview -name=builtin/service -var=name:web");
 COMMAND(cli_acl_templated_policy_read,
         "acl templated-policy read",
-        "Show a templated policy",
         template_flags,
-        run_read);
+        run_read,
+        "Show a templated policy",
+        "Shows the templated policy given by -name.",
+        "rollcall acl templated-policy read -name=builtin/dns");
+
+COMMAND(cli_acl_token_clone,
+        "acl token clone",
+        token_flags,
+        run_clone,
+        "Copy a token",
+        "Creates a token with the same permissions as the token given by -accessor-id.",
+        "rollcall acl token clone -accessor-id=\"$ACCESSOR_ID\" -description=\"Copy\"");
+COMMAND(cli_acl_token_create,
+        "acl token create",
+        token_flags,
+        run_create,
+        "Create a token",
+        "Creates a token and prints it. Clients authenticate with its SecretID. Its AccessorID "
+        "identifies the token in other commands.",
+        "rollcall acl token create -description=\"DNS\" -templated-policy=builtin/dns");
+COMMAND(cli_acl_token_delete,
+        "acl token delete",
+        token_flags,
+        run_delete,
+        "Delete a token",
+        "Deletes the token given by -accessor-id or -self.",
+        "rollcall acl token delete -accessor-id=\"$ACCESSOR_ID\"");
+COMMAND(cli_acl_token_list,
+        "acl token list",
+        token_flags,
+        run_list,
+        "List tokens",
+        "Lists all tokens.",
+        "rollcall acl token list");
+COMMAND(cli_acl_token_read,
+        "acl token read",
+        token_flags,
+        run_read,
+        "Show a token",
+        "Shows the token given by -accessor-id or -self.",
+        "rollcall acl token read -self -expanded");
+COMMAND(cli_acl_token_update,
+        "acl token update",
+        token_flags,
+        run_update,
+        "Update a token",
+        "Changes the given fields of the token selected by -accessor-id. Flags such as "
+        "-policy-name replace the attached items of their type; the -append flags add to them.",
+        "rollcall acl token update -accessor-id=\"$ACCESSOR_ID\" -append-role-name=developers");
+
 const struct cli_command cli_acl_bootstrap = {
     .name = "acl bootstrap",
     .args = "[options] [SECRET|@file|-]",
-    .synopsis = "Make the first token, which may do everything",
+    .synopsis = "Create the initial management token",
     .help =
-        "Works once for a cluster. The secret is shown this one time: keep it. To be able to do it "
-        "again, write the number that the refusal names into DATA_DIR/acl-bootstrap-reset.",
-    .flags = template_flags,
+        "Creates the first management token of the cluster and prints it. Store the secret safely. "
+        "To choose the secret yourself, pass it as an argument, as @file, or as - for standard "
+        "input.\n\n"
+        "A cluster can be bootstrapped only once. To bootstrap it again, write the reset index "
+        "from the error message to DATA_DIR/acl-bootstrap-reset.",
+    .example = "rollcall acl bootstrap",
+    .flags = bootstrap_flags,
     .values_size = sizeof(struct acl_values),
     .http = true,
     .query = true,
@@ -428,11 +695,14 @@ const struct cli_command cli_acl_bootstrap = {
 };
 const struct cli_command cli_acl_set_agent_token = {
     .name = "acl set-agent-token",
-    .args = "[options] KIND TOKEN",
-    .synopsis = "Set a token that the agent uses itself",
+    .args = "[options] TYPE TOKEN",
+    .synopsis = "Set a token that the agent uses for its own requests",
     .help =
-        "KIND is default, agent, agent_recovery, replication, dns or "
-        "config_file_service_registration.",
+        "Sets one of the agent's own tokens on the server that receives the request. TYPE is "
+        "default, agent, agent_recovery, replication, dns or config_file_service_registration.\n\n"
+        "The server loses the token when it restarts, unless acl.enable_token_persistence is true "
+        "in its configuration. The command prints a warning if the token is not persisted.",
+    .example = "rollcall acl set-agent-token dns \"$SECRET_ID\"",
     .http = true,
     .query = true,
     .run = run_set_agent_token,

@@ -9,88 +9,118 @@
 #include "agent/identities.h"
 #include "agent/process.h"
 #include "cli/command.h"
+#include "cli/help.h"
 
 /* flag, configuration key, kind, name of the value, help. */
-#define AGENT_FLAGS(X)                                                                            \
-    X("advertise", "advertise_addr", NOTE, "address", "Address that others reach this node at.")  \
-    X("advertise-wan", "advertise_addr_wan", NOTE, "address", "The same for other datacenters.")  \
-    X("allow-write-http-from", "allow_write_http_from", NOTE, "cidr",                             \
-      "Networks from which the HTTP API may be written to.")                                      \
-    X("alt-domain", "alt_domain", NOTE, "domain", "Second domain for DNS.")                       \
-    X("auto-reload-config", "auto_reload_config", NOTE_BOOL, NULL,                                \
-      "Reload the configuration when its files change.")                                          \
-    X("bind", "bind_addr", NOTE, "address", "Address for traffic inside the cluster.")            \
-    X("bootstrap", "bootstrap", NOTE_BOOL, NULL, "Start a cluster of one server.")                \
-    X("bootstrap-expect", "bootstrap_expect", NOTE, "number", "Servers that begin the cluster.")  \
-    X("bootstrap-strict", "bootstrap_strict", NOTE_BOOL, NULL,                                    \
-      "With -bootstrap-expect=1, bootstrap only after every join address has responded.")         \
-    X("check_output_max_size", "check_output_max_size", NOTE, "bytes",                            \
-      "How much of a check's output is kept.")                                                    \
-    X("client", "client_addr", NOTE, "address",                                                   \
-      "Address to serve HTTP and DNS on; the default is 127.0.0.1. May be several, separated by " \
-      "spaces.")                                                                                  \
-    X("data-dir", "data_dir", NOTE, "path", "Directory for the data; made when missing.")         \
-    X("datacenter", "datacenter", NOTE, "name", "Datacenter of this agent; dc1 unless given.")    \
-    X("default-query-time", "default_query_time", NOTE, "duration",                               \
-      "How long a blocking query waits that does not say.")                                       \
-    X("disable-host-node-id", "disable_host_node_id", NOTE_BOOL, NULL,                            \
-      "Make a random node id (always so).")                                                       \
-    X("disable-keyring-file", "disable_keyring_file", NOTE_BOOL, NULL,                            \
-      "Do not keep the keyring in a file.")                                                       \
-    X("dns-port", "ports.dns", NOTE, "port", "DNS port; the default is 8600, -1 is off.")         \
-    X("domain", "domain", NOTE, "domain", "Domain for DNS; the default is consul.")               \
-    X("enable-local-script-checks", "enable_local_script_checks", NOTE_BOOL, NULL,                \
-      "Allow script checks from configuration files.")                                            \
-    X("enable-script-checks", "enable_script_checks", NOTE_BOOL, NULL, "Allow script checks.")    \
-    X("encrypt", "encrypt", NOTE, "key", "Gossip encryption key.")                                \
-    X("grpc-port", "ports.grpc", NOTE, "port", "gRPC port.")                                      \
-    X("grpc-tls-port", "ports.grpc_tls", NOTE, "port", "gRPC port with TLS.")                     \
-    X("http-port", "ports.http", NOTE, "port", "HTTP port; the default is 8500, -1 is off.")      \
-    X("https-port", "ports.https", NOTE, "port", "HTTPS port.")                                   \
-    X("join", "start_join", NOTE, "address", "Server to join at the start.")                      \
-    X("join-wan", "start_join_wan", NOTE, "address", "Server of another datacenter to join.")     \
-    X("log-file", "log_file", NOTE, "path", "File for the log, besides standard output.")         \
-    X("log-json", "log_json", NOTE_BOOL, NULL, "Log lines as JSON objects.")                      \
-    X("log-level", "log_level", NOTE, "level", "trace, debug, info, warn or err.")                \
-    X("log-rotate-bytes", "log_rotate_bytes", NOTE, "bytes", "Size at which to rotate the log.")  \
-    X("log-rotate-duration", "log_rotate_duration", NOTE, "duration",                             \
-      "Age at which to rotate the log.")                                                          \
-    X("log-rotate-max-files", "log_rotate_max_files", NOTE, "number", "Old logs to keep.")        \
-    X("max-query-time", "max_query_time", NOTE, "duration",                                       \
-      "How long a blocking query may wait at most.")                                              \
-    X("node", "node_name", NOTE, "name", "Name of this node; the host name unless given.")        \
-    X("node-id", "node_id", NOTE, "uuid", "Id of this node; kept in the data directory.")         \
-    X("node-meta", "node_meta", NOTE, "key:value", "Metadata of this node; may be repeated.")     \
-    X("non-voting-server", "non_voting_server", NOTE_BOOL, NULL, "Never vote in elections.")      \
-    X("pid-file", "pid_file", NOTE, "path", "File to write the process id to.")                   \
-    X("primary-gateway", "primary_gateways", NOTE, "address", "Gateway of the primary.")          \
-    X("protocol", "protocol", NOTE, "number", "Gossip protocol version.")                         \
-    X("raft-protocol", "raft_protocol", NOTE, "number", "Raft protocol version.")                 \
-    X("read-replica", "read_replica", NOTE_BOOL, NULL, "The same as -non-voting-server.")         \
-    X("recursor", "recursors", NOTE, "address", "Upstream DNS server; may be repeated.")          \
-    X("rejoin", "rejoin_after_leave", NOTE_BOOL, NULL, "Join again after having left.")           \
-    X("retry-interval", "retry_interval", NOTE, "duration", "Time between attempts to join.")     \
-    X("retry-interval-wan", "retry_interval_wan", NOTE, "duration",                               \
-      "Time between attempts to join other datacenters.")                                         \
-    X("retry-join", "retry_join", NOTE, "address", "Server to join, with retries.")               \
-    X("retry-join-wan", "retry_join_wan", NOTE, "address",                                        \
-      "Server of another datacenter to join, with retries.")                                      \
-    X("retry-max", "retry_max", NOTE, "number", "Attempts to join; 0 is without end.")            \
-    X("retry-max-wan", "retry_max_wan", NOTE, "number", "Attempts to join other datacenters.")    \
-    X("serf-lan-allowed-cidrs", "serf_lan_allowed_cidrs", NOTE, "cidr",                           \
-      "Networks whose members may join.")                                                         \
-    X("serf-lan-bind", "serf_lan", NOTE, "address", "Address for the LAN pool.")                  \
-    X("serf-lan-port", "ports.serf_lan", NOTE, "port", "Port of the LAN pool.")                   \
-    X("serf-wan-allowed-cidrs", "serf_wan_allowed_cidrs", NOTE, "cidr",                           \
-      "Networks whose servers may join.")                                                         \
-    X("serf-wan-bind", "serf_wan", NOTE, "address", "Address for the WAN pool.")                  \
-    X("serf-wan-port", "ports.serf_wan", NOTE, "port", "Port of the WAN pool.")                   \
-    X("server", "server", NOTE_BOOL, NULL, "Run as a server.")                                    \
-    X("server-port", "ports.server", NOTE, "port", "Port for the other servers.")                 \
-    X("syslog", "enable_syslog", NOTE_BOOL, NULL, "Log to syslog too.")                           \
-    X("ui", "ui", NOTE_BOOL, NULL, "Serve the web console.")                                      \
-    X("ui-content-path", "ui_content_path", NOTE, "path", "Path of the web console.")             \
-    X("ui-dir", "ui_dir", NOTE, "path", "Directory of the web console's files.")
+#define AGENT_FLAGS(X)                                                                             \
+    X("advertise", "advertise_addr", NOTE, "address",                                              \
+      "Address at which other servers and clients reach this node.")                               \
+    X("advertise-wan", "advertise_addr_wan", NOTE, "address",                                      \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("allow-write-http-from", "allow_write_http_from", NOTE, "cidr",                              \
+      "Network from which the HTTP API accepts writes; may be repeated.")                          \
+    X("alt-domain", "alt_domain", NOTE, "domain", "Additional DNS domain.")                        \
+    X("auto-reload-config", "auto_reload_config", NOTE_BOOL, NULL,                                 \
+      "Reload the configuration when its files change.")                                           \
+    X("bind", "bind_addr", NOTE, "address", "Address to listen on for traffic between servers.")   \
+    X("bootstrap", "bootstrap", NOTE_BOOL, NULL,                                                   \
+      "Bootstrap a cluster with this server as its only member.")                                  \
+    X("bootstrap-expect", "bootstrap_expect", NOTE, "number",                                      \
+      "Number of servers to wait for before bootstrapping the cluster.")                           \
+    X("bootstrap-strict", "bootstrap_strict", NOTE_BOOL, NULL,                                     \
+      "With -bootstrap-expect=1, bootstrap only after every join address has responded.")          \
+    X("check_output_max_size", "check_output_max_size", NOTE, "bytes",                             \
+      "Maximum size of the stored output of a check.")                                             \
+    X("client", "client_addr", NOTE, "address",                                                    \
+      "Addresses to serve HTTP and DNS on, separated by spaces. The default is 127.0.0.1."         \
+      "spaces.")                                                                                   \
+    X("data-dir", "data_dir", NOTE, "path", "Data directory. It is created if it does not exist.") \
+    X("datacenter", "datacenter", NOTE, "name", "Name of the datacenter. The default is dc1.")     \
+    X("default-query-time", "default_query_time", NOTE, "duration",                                \
+      "Wait time of a blocking query that does not specify one.")                                  \
+    X("disable-host-node-id", "disable_host_node_id", NOTE_BOOL, NULL,                             \
+      "Accepted for Consul compatibility; generated node IDs are always random.")                  \
+    X("disable-keyring-file", "disable_keyring_file", NOTE_BOOL, NULL,                             \
+      "Keep the cluster encryption keys in memory only.")                                          \
+    X("dns-port", "ports.dns", NOTE, "port", "DNS port. The default is 8600; -1 disables DNS.")    \
+    X("domain", "domain", NOTE, "domain", "DNS domain. The default is `consul`.")                  \
+    X("enable-local-script-checks", "enable_local_script_checks", NOTE_BOOL, NULL,                 \
+      "Allow script checks from configuration files.")                                             \
+    X("enable-script-checks", "enable_script_checks", NOTE_BOOL, NULL,                             \
+      "Allow script checks from configuration files and from the HTTP API.")                       \
+    X("encrypt", "encrypt", NOTE, "key",                                                           \
+      "Cluster encryption key, as printed by `rollcall keygen`.")                                  \
+    X("grpc-port", "ports.grpc", NOTE, "port",                                                     \
+      "Accepted for Consul compatibility; nothing listens on this port.")                          \
+    X("grpc-tls-port", "ports.grpc_tls", NOTE, "port",                                             \
+      "Accepted for Consul compatibility; nothing listens on this port.")                          \
+    X("http-port", "ports.http", NOTE, "port",                                                     \
+      "HTTP port. The default is 8500; -1 disables HTTP.")                                         \
+    X("https-port", "ports.https", NOTE, "port", "HTTPS port. HTTPS is disabled by default.")      \
+    X("join", "start_join", NOTE, "address", "Same as -retry-join.")                               \
+    X("join-wan", "start_join_wan", NOTE, "address",                                               \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("log-file", "log_file", NOTE, "path",                                                        \
+      "Write the log to this file as well as to standard output.")                                 \
+    X("log-json", "log_json", NOTE_BOOL, NULL, "Write log lines as JSON objects.")                 \
+    X("log-level", "log_level", NOTE, "level", "Log level: trace, debug, info, warn or err.")      \
+    X("log-rotate-bytes", "log_rotate_bytes", NOTE, "bytes",                                       \
+      "Size at which the log file is rotated.")                                                    \
+    X("log-rotate-duration", "log_rotate_duration", NOTE, "duration",                              \
+      "Age at which the log file is rotated.")                                                     \
+    X("log-rotate-max-files", "log_rotate_max_files", NOTE, "number",                              \
+      "Number of rotated log files to keep.")                                                      \
+    X("max-query-time", "max_query_time", NOTE, "duration",                                        \
+      "Maximum wait time of a blocking query.")                                                    \
+    X("node", "node_name", NOTE, "name", "Name of this node. The default is the host name.")       \
+    X("node-id", "node_id", NOTE, "uuid",                                                          \
+      "ID of this node. By default, an ID is generated and stored in the data directory.")         \
+    X("node-meta", "node_meta", NOTE, "key:value", "Metadata of this node; may be repeated.")      \
+    X("non-voting-server", "non_voting_server", NOTE_BOOL, NULL,                                   \
+      "Run as a non-voter, which replicates all data but never votes.")                            \
+    X("pid-file", "pid_file", NOTE, "path", "File to write the process ID to.")                    \
+    X("primary-gateway", "primary_gateways", NOTE, "address",                                      \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("protocol", "protocol", NOTE, "number", "Accepted for Consul compatibility; has no effect.") \
+    X("raft-protocol", "raft_protocol", NOTE, "number",                                            \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("read-replica", "read_replica", NOTE_BOOL, NULL, "Same as -non-voting-server.")              \
+    X("recursor", "recursors", NOTE, "address", "Upstream DNS server; may be repeated.")           \
+    X("rejoin", "rejoin_after_leave", NOTE_BOOL, NULL,                                             \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("retry-interval", "retry_interval", NOTE, "duration",                                        \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("retry-interval-wan", "retry_interval_wan", NOTE, "duration",                                \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("retry-join", "retry_join", NOTE, "address",                                                 \
+      "Address of a server to join; may be repeated. The agent retries until it succeeds.")        \
+    X("retry-join-wan", "retry_join_wan", NOTE, "address",                                         \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("retry-max", "retry_max", NOTE, "number",                                                    \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("retry-max-wan", "retry_max_wan", NOTE, "number",                                            \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("serf-lan-allowed-cidrs", "serf_lan_allowed_cidrs", NOTE, "cidr",                            \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("serf-lan-bind", "serf_lan", NOTE, "address",                                                \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("serf-lan-port", "ports.serf_lan", NOTE, "port",                                             \
+      "Port that `members` shows, for Consul compatibility. In a join address, this port stands "  \
+      "for the server port.")                                                                      \
+    X("serf-wan-allowed-cidrs", "serf_wan_allowed_cidrs", NOTE, "cidr",                            \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("serf-wan-bind", "serf_wan", NOTE, "address",                                                \
+      "Accepted for Consul compatibility; has no effect.")                                         \
+    X("serf-wan-port", "ports.serf_wan", NOTE, "port",                                             \
+      "Accepted for Consul compatibility; nothing listens on this port.")                          \
+    X("server", "server", NOTE_BOOL, NULL, "Run as a server. Required unless -dev is given.")      \
+    X("server-port", "ports.server", NOTE, "port",                                                 \
+      "Port for traffic between servers. The default is 8300.")                                    \
+    X("syslog", "enable_syslog", NOTE_BOOL, NULL, "Also write the log to syslog.")                 \
+    X("ui", "ui", NOTE_BOOL, NULL, "Serve the web console.")                                       \
+    X("ui-content-path", "ui_content_path", NOTE, "path",                                          \
+      "URL path of the web console. The default is /ui/.")                                         \
+    X("ui-dir", "ui_dir", NOTE, "path", "Accepted for Consul compatibility; has no effect.")
 
 #define NOTE_ROW(name, key, kind, value, help) \
     {name, FLAG_##kind, offsetof(struct config_sources, flags), value, help},
@@ -99,17 +129,19 @@
 /* All flags that fill a struct config_sources. */
 #define SOURCE_ROWS                                                                           \
     {"dev", FLAG_BOOL, offsetof(struct config_sources, dev), NULL,                            \
-     "Try-out mode: one server, data in a temporary directory that is removed at the end, "   \
-     "nothing synced to disk, every setting with a default."},                                \
+     "Development mode: run a single server that needs no configuration. Data is kept in a "  \
+     "temporary directory, "                                                                  \
+     "is not synced to disk, and is deleted on exit."},                                       \
         {"config-file", FLAG_LIST, offsetof(struct config_sources, files), "path",            \
-         "JSON or HCL file to read; may be repeated, later ones win."},                       \
+         "Configuration file in JSON or HCL; may be repeated. Later files take precedence."}, \
         {"config-dir", FLAG_LIST, offsetof(struct config_sources, files), "path",             \
-         "Directory whose .json and .hcl files are read in the order of their names; may be " \
+         "Directory of .json and .hcl files, which are read in name order; may be repeated."  \
          "repeated."},                                                                        \
         {"config-format", FLAG_STRING, offsetof(struct config_sources, format), "format",     \
-         "Read every file as this, hcl or json, whatever its name."},                         \
+         "Parse all configuration files as hcl or json, regardless of their extension."},     \
         {"hcl", FLAG_LIST, offsetof(struct config_sources, hcl), "text",                      \
-         "A piece of HCL configuration; may be repeated, wins over everything else."},        \
+         "Inline HCL configuration; may be repeated. Takes precedence over files and other "  \
+         "flags."},                                                                           \
         AGENT_FLAGS(NOTE_ROW)
 
 static const struct flag agent_flags[] = {SOURCE_ROWS{NULL, FLAG_BOOL, 0, NULL, NULL}};
@@ -157,10 +189,17 @@ static int agent_run(struct cli_call *call)
 const struct cli_command cli_agent = {
     .name = "agent",
     .args = "[options]",
-    .synopsis = "Runs a Rollcall agent",
+    .synopsis = "Run a Rollcall server",
     .help =
-        "Runs the agent until it is interrupted. The quickest start is `agent -dev`; a server "
-        "that keeps its data runs with `agent -server -bootstrap-expect=1 -data-dir=<path>`.",
+        "Runs a server until it receives SIGINT or SIGTERM. Use -dev for a temporary server that "
+        "needs no configuration. SIGHUP reloads the configuration.\n\n"
+        "Settings are read in this order, and later values take precedence: configuration files, "
+        "JSON in the environment variable ROLLCALL_LOCAL_CONFIG, other flags, -hcl.",
+    .example =
+        "# A temporary server for development\n"
+        "rollcall agent -dev\n"
+        "# A single server that keeps its data\n"
+        "rollcall agent -server -bootstrap-expect=1 -data-dir=/var/lib/rollcall",
     .flags = agent_flags,
     .values_size = sizeof(struct config_sources),
     .run = agent_run,
@@ -209,7 +248,7 @@ static int validate_certificates(struct identities *files,
         return rc;
     }
     if (!quiet) {
-        (void)cli_error("Warning: not looked at: %s", e->text);
+        (void)cli_error("Warning: not checked: %s", e->text);
     }
     return 0;
 }
@@ -257,12 +296,14 @@ static void validate_warn(const struct config *c, const struct config_sources *f
         (void)cli_error("Warning: %s", c->warnings.items[i]);
     }
     if (from->data_dir != NULL && c->data_dir == from->data_dir) {
-        (void)cli_error("Warning: data_dir is not in these files, so the agent needs -data-dir");
+        (void)cli_error(
+            "Warning: these files do not set data_dir, so the agent must be started with "
+            "-data-dir");
     }
     if (from->server && c->server_said == CONFIG_UNSET) {
         (void)cli_error(
-            "Warning: server is not in these files, so the agent needs -server. Its flags may "
-            "follow the files here, too");
+            "Warning: these files do not set server, so the agent must be started with -server. "
+            "You can pass the agent's flags to this command too");
     }
 }
 
@@ -274,7 +315,7 @@ static int validate_run(struct cli_call *call)
     int rc = validate_arguments(call, &e);
     if (rc == FLAGS_HELP) {
         struct buf usage = BUF_INIT;
-        cli_command_usage(&usage, call->program, call->command);
+        help_command(&usage, call->program, call->command);
         int status = cli_print(&usage);
         buf_fini(&usage);
         return status;
@@ -306,10 +347,12 @@ static int validate_run(struct cli_call *call)
 const struct cli_command cli_validate = {
     .name = "validate",
     .args = "[options] FILE_OR_DIRECTORY... [options]",
-    .synopsis = "Validate config files/directories",
+    .synopsis = "Check configuration files",
     .help =
-        "Reads configuration files as the agent would and tells whether it could start with "
-        "them. Give the flags of the agent, too, if it has some: then both are judged together.",
+        "Loads configuration files in the same way as the agent and reports whether the agent "
+        "could start with them. If you start the agent with flags, pass the same flags here, so "
+        "that files and flags are checked together.",
+    .example = "rollcall validate -data-dir=/var/lib/rollcall server.json",
     .flags = validate_flags,
     .values_size = sizeof(struct validate_values),
     .run = validate_run,

@@ -85,8 +85,9 @@ static int datacenters_run(struct cli_call *call)
 const struct cli_command cli_catalog_datacenters = {
     .name = "catalog datacenters",
     .args = "[options]",
-    .synopsis = "Lists all known datacenters",
-    .help = "Lists the names of all known datacenters, one a line.",
+    .synopsis = "List datacenters",
+    .help = "Prints the name of each known datacenter on its own line.",
+    .example = "rollcall catalog datacenters",
     .http = true,
     .query = true,
     .run = datacenters_run,
@@ -102,9 +103,9 @@ static const struct flag nodes_flags[] = {
     {"detailed", FLAG_BOOL, offsetof(struct nodes_values, detailed), NULL,
      "Show full IDs, tagged addresses and metadata."},
     {"filter", FLAG_STRING, offsetof(struct nodes_values, filter), "expression",
-     "Filter expression that the server applies."},
+     "Show only results that match this filter expression."},
     {"near", FLAG_STRING, offsetof(struct nodes_values, near), "node",
-     "Sort by distance from this node, or from _agent."},
+     "Sort by estimated round-trip time from this node. _agent means the agent's own node."},
     {"node-meta", FLAG_LIST, offsetof(struct nodes_values, node_meta), "key=value",
      "Show only nodes with this metadata; may be repeated."},
     {"service", FLAG_STRING, offsetof(struct nodes_values, service), "name",
@@ -179,8 +180,11 @@ static int nodes_run(struct cli_call *call)
 const struct cli_command cli_catalog_nodes = {
     .name = "catalog nodes",
     .args = "[options]",
-    .synopsis = "Lists all nodes in the given datacenter",
-    .help = "Lists the nodes of the catalog, or those that provide one service.",
+    .synopsis = "List nodes",
+    .help =
+        "Lists the nodes in the catalog. With -service, lists only the nodes that run that "
+        "service.",
+    .example = "rollcall catalog nodes -service=web",
     .flags = nodes_flags,
     .values_size = sizeof(struct nodes_values),
     .http = true,
@@ -200,7 +204,7 @@ static const struct flag services_flags[] = {
     {"node-meta", FLAG_LIST, offsetof(struct services_values, node_meta), "key=value",
      "Show only services on nodes with this metadata; may be repeated."},
     {"tags", FLAG_BOOL, offsetof(struct services_values, tags), NULL,
-     "Show each service's tags beside its name."},
+     "Show the tags of each service next to its name."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -289,8 +293,11 @@ static int services_run(struct cli_call *call)
 const struct cli_command cli_catalog_services = {
     .name = "catalog services",
     .args = "[options]",
-    .synopsis = "Lists all registered services in a datacenter",
-    .help = "Lists the names of all services, or those of one node.",
+    .synopsis = "List services",
+    .help =
+        "Lists the names of the services in the catalog. With -node, lists only the services on "
+        "that node.",
+    .example = "rollcall catalog services -tags",
     .flags = services_flags,
     .values_size = sizeof(struct services_values),
     .http = true,

@@ -10,7 +10,7 @@ struct join_values {
 
 static const struct flag join_flags[] = {
     {"wan", FLAG_BOOL, offsetof(struct join_values, wan), NULL,
-     "Join the servers of another datacenter."},
+     "Accepted for Consul compatibility. Joining another datacenter is not supported."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -52,10 +52,11 @@ static int join_run(struct cli_call *call)
 const struct cli_command cli_join = {
     .name = "join",
     .args = "[options] ADDRESS...",
-    .synopsis = "Tell the agent to join a cluster",
+    .synopsis = "Join a server to a cluster",
     .help =
-        "Tells the agent to join the servers at these addresses: \"host\" or \"host:port\". "
-        "Servers of another cluster or datacenter are refused.",
+        "Makes the agent join the servers at the given addresses. An address is \"host\" or "
+        "\"host:port\". Servers that belong to another cluster or datacenter are rejected.",
+    .example = "rollcall join 10.0.0.1 10.0.0.2",
     .flags = join_flags,
     .values_size = sizeof(struct join_values),
     .http = true,
@@ -68,9 +69,9 @@ struct force_values {
 
 static const struct flag force_flags[] = {
     {"prune", FLAG_BOOL, offsetof(struct force_values, prune), NULL,
-     "Also take it off the list of members."},
+     "Also remove the server from the member list."},
     {"wan", FLAG_BOOL, offsetof(struct force_values, wan), NULL,
-     "Take it from the servers of all datacenters."},
+     "Accepted for Consul compatibility; has no effect."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -101,10 +102,11 @@ static int force_leave_run(struct cli_call *call)
 const struct cli_command cli_force_leave = {
     .name = "force-leave",
     .args = "[options] NAME",
-    .synopsis = "Forces a member of the cluster to enter the \"left\" state",
+    .synopsis = "Mark a failed server as having left the cluster",
     .help =
-        "Says that a failed server will not come back, so that nobody waits for it. A server that "
-        "lives is not harmed: it stays a member.",
+        "Declares that the failed server NAME will not return, so that the cluster stops waiting "
+        "for it. A server that is still running remains a member.",
+    .example = "rollcall force-leave -prune registry-3",
     .flags = force_flags,
     .values_size = sizeof(struct force_values),
     .http = true,
@@ -130,10 +132,11 @@ static int reload_run(struct cli_call *call)
 const struct cli_command cli_reload = {
     .name = "reload",
     .args = "[options]",
-    .synopsis = "Triggers the agent to reload configuration files",
+    .synopsis = "Reload the agent's configuration",
     .help =
-        "Makes the agent read its configuration again, as the signal HUP does, and names the "
-        "changed keys that wait for a restart.",
+        "Makes the agent read its configuration again, as SIGHUP does. The command lists any "
+        "changed settings that require a restart.",
+    .example = "rollcall reload",
     .http = true,
     .run = reload_run,
 };

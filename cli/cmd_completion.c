@@ -21,11 +21,12 @@ static int bash_run(struct cli_call *call)
 const struct cli_command cli_completion_bash = {
     .name = "completion bash",
     .args = "",
-    .synopsis = "Print the script for bash",
+    .synopsis = "Print the completion script for bash",
     .help =
-        "Prints what switches completion on: source <(rollcall completion bash). With "
-        "-autocomplete-install in the place of a command it is written to ~/.bashrc and ~/.zshrc, "
-        "as far as they are there; -autocomplete-uninstall takes it out.",
+        "Prints a script that enables tab completion in bash.\n\n"
+        "To enable completion permanently, run `rollcall -autocomplete-install`, which adds it to "
+        "~/.bashrc and ~/.zshrc if they exist. `rollcall -autocomplete-uninstall` removes it.",
+    .example = "source <(rollcall completion bash)",
     .run = bash_run,
 };
 
@@ -37,7 +38,8 @@ static int zsh_run(struct cli_call *call)
 const struct cli_command cli_completion_zsh = {
     .name = "completion zsh",
     .args = "",
-    .synopsis = "Print the script for zsh",
-    .help = "Prints what switches completion on: source <(rollcall completion zsh)",
+    .synopsis = "Print the completion script for zsh",
+    .help = "Prints a script that enables tab completion in zsh.",
+    .example = "source <(rollcall completion zsh)",
     .run = zsh_run,
 };

@@ -47,17 +47,19 @@ struct debug_values {
 };
 
 static const struct flag debug_flags[] = {
-    {"capture", FLAG_LIST, offsetof(struct debug_values, capture), "what",
-     "host, agent, members, metrics or logs; may be repeated. All of them unless given."},
+    {"capture", FLAG_LIST, offsetof(struct debug_values, capture), "target",
+     "Data to capture: host, agent, members, metrics or logs; may be repeated. The default is all "
+     "of them."},
     {"duration", FLAG_STRING, offsetof(struct debug_values, duration), "duration",
-     "How long log and metrics are recorded; 5m unless given, 10s at least."},
+     "How long to record logs and metrics. The default is 5m, and the minimum is 10s."},
     {"interval", FLAG_STRING, offsetof(struct debug_values, interval), "duration",
-     "Taken for scripts of Consul's users, where it is about profiles, which there are none of."},
+     "Accepted for Consul compatibility. Rollcall captures no profiles."},
     {"output", FLAG_STRING, offsetof(struct debug_values, output), "path",
-     "The folder that is made, and without its ending the archive; consul-debug-TIME unless "
-     "given."},
+     "Name of the output directory, and of the archive without its extension. The default is "
+     "`consul-debug-TIME`."},
     {"archive", FLAG_NOTE_BOOL, offsetof(struct debug_values, archive), NULL,
-     "Pack the folder into a .tar.gz file. The default; -archive=false leaves the folder."},
+     "Pack the output into a .tar.gz file. The default is true; -archive=false keeps the "
+     "directory."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -251,7 +253,7 @@ static int pack_folder(int dir, const char *path, const char *archive)
     if (fd >= 0) {
         (void)unlink(archive); /* it is of no use */
     }
-    return cli_error("==> Archive creation failed: %s: %s; what was captured is in %s", archive,
+    return cli_error("==> Archive creation failed: %s: %s; the captured files are in %s", archive,
                      strerror(sys), path);
 }
 
@@ -264,7 +266,7 @@ static int debug_times(const struct debug_values *v, int64_t *duration)
     *duration = 300 * DEBUG_SECOND_NS;
     if ((v->interval != NULL && duration_parse(slice_str(v->interval), &interval) != 0) ||
         (v->duration != NULL && duration_parse(slice_str(v->duration), duration) != 0)) {
-        return cli_error("==> Capture validation failed: durations are such as 30s or 2m");
+        return cli_error("==> Capture validation failed: expected a duration such as 30s or 2m");
     }
     if (*duration < 10 * DEBUG_SECOND_NS) {
         return cli_error("==> Capture validation failed: duration must be longer than 10s");
@@ -289,7 +291,7 @@ static int debug_targets(const struct debug_values *v)
             return cli_error("==> Capture validation failed: target not found: %s", given);
         }
         if (strcmp(given, "pprof") == 0) {
-            (void)cli_error("==> [WARN] Unable to capture pprof: there are no profiles of Go");
+            (void)cli_error("==> [WARN] Unable to capture pprof: Rollcall has no Go profiles");
         }
     }
     return 0;
@@ -328,7 +330,7 @@ static int debug_capture(const struct cli_call *call,
     bool pack = cli_unless_no(&((const struct debug_values *)call->values)->archive);
     struct buf out = BUF_INIT;
     if (mkdir(path, 0700) != 0) {
-        return cli_error("==> Capture validation failed: cannot make the folder %s: %s", path,
+        return cli_error("==> Capture validation failed: cannot create the directory %s: %s", path,
                          strerror(errno));
     }
     int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -398,11 +400,12 @@ static int debug_run(struct cli_call *call)
 const struct cli_command cli_debug = {
     .name = "debug",
     .args = "[options]",
-    .synopsis = "Records a debugging archive for operators",
+    .synopsis = "Capture logs, metrics and agent state in an archive",
     .help =
-        "Records log, metrics and the state of the agent for some minutes, and packs them into one "
-        "file for those who look for a fault. Ctrl-C ends the recording early. Tokens and keys are "
-        "not in it; names of services, nodes and keys are.",
+        "Records the agent's logs, metrics and state for a period and packs them into one archive "
+        "for troubleshooting. Ctrl-C stops the recording early. The archive contains no tokens or "
+        "encryption keys, but it does contain the names of services, nodes and KV keys.",
+    .example = "rollcall debug -duration=1m -output=incident",
     .flags = debug_flags,
     .values_size = sizeof(struct debug_values),
     .http = true,

@@ -43,14 +43,14 @@ static int dig_run(struct cli_call *call)
     const struct dig_values *v = call->values;
     struct buf path = BUF_INIT;
     if (call->n_args < 1 || call->n_args > 2) {
-        return cli_misuse(call, "This command takes a name, and the type of its records");
+        return cli_misuse(call, "Expected a DNS name and, optionally, a record type");
     }
     buf_add_str(&path, "/v1/x/dns?");
     query_add(&path, "name", call->args[0]);
     query_add(&path, "type", call->n_args == 2 ? call->args[1] : NULL);
     buf_add_char(&path, '\0');
-    const int status =
-        answer_show(&call->client, v->format, "DNS", buf_ok(&path) ? path.p : "/", dig_pretty);
+    const int status = answer_show(&call->client, v->format, "DNS records",
+                                   buf_ok(&path) ? path.p : "/", dig_pretty);
     buf_fini(&path);
     return status;
 }
@@ -58,12 +58,15 @@ static int dig_run(struct cli_call *call)
 const struct cli_command cli_dig = {
     .name = "dig",
     .args = "[options] NAME [TYPE]",
-    .synopsis = "Shows what DNS answers, now or at a moment of the past",
+    .synopsis = "Show the current or an earlier DNS response for a name",
     .help =
-        "Prints the records of a name below the domain, as your token may see them.\n"
-        "\n"
-        "    rollcall dig web.service.consul SRV\n"
-        "    rollcall dig -at=-10m web.service.consul   # what clients were told ten minutes ago",
+        "Prints the DNS records for a name in the cluster's domain. The result is limited to the "
+        "records that your token can read. With -at, the command shows the response that clients "
+        "received at that time.",
+    .example =
+        "rollcall dig web.service.consul SRV\n"
+        "# The response ten minutes ago\n"
+        "rollcall dig -at=-10m web.service.consul",
     .flags = dig_flags,
     .values_size = sizeof(struct dig_values),
     .http = true,

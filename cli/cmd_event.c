@@ -13,11 +13,11 @@ static const struct flag event_flags[] = {
     {"name", FLAG_STRING, offsetof(struct event_values, name), "name",
      "Name of the event; required."},
     {"node", FLAG_STRING, offsetof(struct event_values, node), "regexp",
-     "Only for agents whose node name matches."},
+     "Deliver the event only to agents whose node name matches this regular expression."},
     {"service", FLAG_STRING, offsetof(struct event_values, service), "regexp",
-     "Only for agents with a service whose name matches."},
+     "Deliver the event only to agents with a service whose name matches this regular expression."},
     {"tag", FLAG_STRING, offsetof(struct event_values, tag), "regexp",
-     "... and with a tag that matches; needs -service."},
+     "With -service: the service must also have a tag that matches this regular expression."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -68,8 +68,11 @@ static int event_run(struct cli_call *call)
 const struct cli_command cli_event = {
     .name = "event",
     .args = "[options] [PAYLOAD]",
-    .synopsis = "Fire a new event",
-    .help = "Fires a user event that agents and watchers list with /v1/event/list.",
+    .synopsis = "Send a user event",
+    .help =
+        "Sends a user event with an optional payload and prints its ID. Clients receive events "
+        "from /v1/event/list or with a watch of type event.",
+    .example = "rollcall event -name=deploy v1.4.2",
     .flags = event_flags,
     .values_size = sizeof(struct event_values),
     .http = true,

@@ -20,16 +20,22 @@ struct explain_values {
     }
 
 static const struct flag explain_flags[] = {
-    ROW("accessor", accessor, "id", "The AccessorID of the token that asks; default: yours."),
-    ROW("as", as, "{http|dns|gateway}", "How the service is asked for; default: http."),
-    ROW("auth-by", auth_by, "name", "With -as=gateway: what the gateway authenticates by."),
+    ROW("accessor",
+        accessor,
+        "id",
+        "Evaluate the query for the token with this accessor ID. The default is your own token."),
+    ROW("as", as, "{http|dns|gateway}", "Type of query to explain. The default is http."),
+    ROW("auth-by",
+        auth_by,
+        "name",
+        "With -as=gateway: name of the gateway's authentication mechanism."),
     ROW("format", format, "{pretty|json}", "Output format: pretty (default) or json."),
     ROW("gateway",
         gateway,
         "name",
-        "With -as=gateway: the one that is meant, or the format of its configuration; default: "
-        "all."),
-    ROW("tag", tag, "tag", "Only instances with this tag are asked for."),
+        "With -as=gateway: name of a gateway, or its configuration format. The default is all "
+        "gateways."),
+    ROW("tag", tag, "tag", "Explain a query that filters by this tag."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -61,7 +67,8 @@ static void explain_add_row(struct table *t, const json_t *root, const json_t *i
 
 static void explain_add_table(struct buf *out, const json_t *root)
 {
-    static const char *const head[] = {"Instance", "Node", "Address", "Answer", "Since", "Why"};
+    static const char *const head[] = {"Instance", "Node",  "Address",
+                                       "Returned", "Since", "Reason"};
     const json_t *instances = json_object_get(root, "Instances");
     struct table t;
     table_init(&t, 6, 2);
@@ -106,10 +113,10 @@ static void explain_add_gone(struct buf *out, const json_t *root)
         return;
     }
     table_init(&t, 5, 2);
-    table_add_str(&t, "Gone");
+    table_add_str(&t, "Deregistered");
     table_add_str(&t, "Node");
     moment_add_title(&t, "Since");
-    table_add_str(&t, "Why");
+    table_add_str(&t, "Reason");
     table_add_str(&t, "By");
     for (size_t i = 0; i < json_array_size(gone); i++) {
         const json_t *one = json_array_get(gone, i);
@@ -127,7 +134,10 @@ static void explain_add_gone(struct buf *out, const json_t *root)
         buf_printf(out, "... and %lld more\n", more);
     }
     if (*answer_str(root, "Undo") != '\0') {
-        buf_add_str(out, "\nTo bring back what was deregistered by mistake:\n    ");
+        buf_add_str(out,
+                    "\n"
+                    "To restore instances that were deregistered by mistake:\n"
+                    "    ");
         escape_line(out, "%s", answer_str(root, "Undo"));
     }
 }
@@ -136,8 +146,8 @@ static void explain_pretty(struct buf *out, const json_t *root)
 {
     const long long shown = (long long)json_array_size(json_object_get(root, "Instances"));
     const long long total = answer_int(root, "Total");
-    escape_line(out, "%lld of %lld instances of %s are in the answer to", answer_int(root, "In"),
-                total, answer_str(root, "Service"));
+    escape_line(out, "%lld of %lld instances of %s are returned by", answer_int(root, "In"), total,
+                answer_str(root, "Service"));
     escape_line(out, "    %s", answer_str(root, "Ask"));
     buf_add_str(out, "\n");
     explain_add_table(out, root);
@@ -164,7 +174,7 @@ static void explain_add_need(struct table *t, const json_t *need)
     moment_add(t, answer_str(need, "Since"));
     buf_reset(&text);
     if (*cause != '\0') {
-        buf_printf(&text, "%s, which it reads, failed before it: ", cause);
+        buf_printf(&text, "its dependency %s failed first: ", cause);
     }
     buf_add_str(&text, answer_str(need, "Why"));
     table_add(t, buf_slice(&text));
@@ -176,17 +186,18 @@ static void explain_add_calm(struct buf *out, const json_t *root)
 {
     const json_t *roll = json_object_get(root, "Roll"); /* the worst first */
     if (json_array_size(roll) == 0) {
-        buf_add_str(out, "There are no services\n");
+        buf_add_str(out, "No services are registered\n");
         return;
     }
-    buf_printf(out, "None of %lld services needs you", answer_int(root, "Services"));
+    const long long services = answer_int(root, "Services");
+    buf_printf(out, "No service needs attention (%lld registered)", services);
     for (size_t i = 0; i < json_array_size(roll) && i < EXPLAIN_UNWELL; i++) {
         const json_t *one = json_array_get(roll, i);
         if (json_integer_value(json_array_get(one, 1)) == 0) {
             break;
         }
         const char *name = json_string_value(json_array_get(one, 0));
-        buf_add_str(out, i == 0 ? " yet. Not all well: " : ", ");
+        buf_add_str(out, i == 0 ? ". Degraded: " : ", ");
         escape_add(out, slice_str(name == NULL ? "" : name), ESCAPE_FIELD);
         buf_printf(out, " (%lld of %lld healthy)",
                    (long long)json_integer_value(json_array_get(one, 2)),
@@ -208,7 +219,7 @@ static void explain_all_pretty(struct buf *out, const json_t *root)
     table_add_str(&t, "Service");
     table_add_str(&t, "Healthy");
     moment_add_title(&t, "Since");
-    table_add_str(&t, "Why");
+    table_add_str(&t, "Reason");
     for (size_t i = 0; i < json_array_size(needs); i++) {
         explain_add_need(&t, json_array_get(needs, i));
     }
@@ -225,7 +236,8 @@ static int explain_all(struct cli_call *call)
     const struct explain_values *v = call->values;
     if (v->as != NULL || v->tag != NULL || v->accessor != NULL || v->gateway != NULL ||
         v->auth_by != NULL) {
-        return cli_misuse(call, "These flags are about one service");
+        return cli_misuse(call,
+                          "-as, -tag, -accessor, -gateway and -auth-by require a service name");
     }
     size_t ignored;
     return answer_show_list(&call->client, v->format, "services", "/v1/x/overview?",
@@ -241,7 +253,7 @@ static int explain_run(struct cli_call *call)
         return explain_all(call);
     }
     if (call->n_args != 1) {
-        return cli_misuse(call, "This command takes the name of a service, or none");
+        return cli_misuse(call, "Expected at most one service name");
     }
     buf_add_str(&path, "/v1/x/explain?");
     query_add(&path, "service", call->args[0]);
@@ -255,8 +267,8 @@ static int explain_run(struct cli_call *call)
     query_add(&path, "here", buf_ok(&here) && here.len > 1 ? here.p : NULL);
     buf_fini(&here);
     buf_add_char(&path, '\0');
-    const int status =
-        answer_show(&call->client, v->format, "why", buf_ok(&path) ? path.p : "/", explain_pretty);
+    const int status = answer_show(&call->client, v->format, "the status of the service",
+                                   buf_ok(&path) ? path.p : "/", explain_pretty);
     buf_fini(&path);
     return status;
 }
@@ -264,17 +276,23 @@ static int explain_run(struct cli_call *call)
 const struct cli_command cli_explain = {
     .name = "explain",
     .args = "[options] [SERVICE]",
-    .synopsis = "Says what is wrong, and why an instance is not in an answer",
+    .synopsis = "Explain why a service is unhealthy or an instance is not returned",
     .help =
-        "Lists the instances of a service: which of them clients get, why not the\n"
-        "others, since when, and what brings them back. Without a name it lists the\n"
-        "services that need somebody, the worst first.\n"
-        "\n"
-        "    rollcall explain                      # what is wrong\n"
-        "    rollcall explain web                  # by /v1/health/service/web\n"
-        "    rollcall explain -as=dns -tag=v2 web  # by v2.web.service.consul\n"
-        "    rollcall explain -as=gateway web      # by the routes of gateways\n"
-        "    rollcall explain -at=-10m web         # ten minutes ago",
+        "Lists the instances of SERVICE and shows whether each is returned to clients. For an "
+        "instance that is not returned, the command shows the reason, the time of the change and a "
+        "suggested fix. Without SERVICE, it lists the services that need attention, most severe "
+        "first.",
+    .example =
+        "# Services that need attention\n"
+        "rollcall explain\n"
+        "# The result of /v1/health/service/web\n"
+        "rollcall explain web\n"
+        "# The DNS response for v2.web.service.consul\n"
+        "rollcall explain -as=dns -tag=v2 web\n"
+        "# The instances that gateways use\n"
+        "rollcall explain -as=gateway web\n"
+        "# The result ten minutes ago\n"
+        "rollcall explain -at=-10m web",
     .flags = explain_flags,
     .values_size = sizeof(struct explain_values),
     .http = true,

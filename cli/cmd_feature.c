@@ -71,10 +71,11 @@ static int feature_list_run(struct cli_call *call)
 const struct cli_command cli_operator_feature_list = {
     .name = "operator feature list",
     .args = "[options]",
-    .synopsis = "List cluster feature gates",
+    .synopsis = "List feature gates",
     .help =
-        "Lists the feature gates of the servers. Rollcall has none; those of Consul 2.1 belong "
-        "to its mesh.",
+        "Lists the feature gates of the cluster. This command exists for Consul compatibility: "
+        "Rollcall has no feature gates.",
+    .example = "rollcall operator feature list",
     .http = true,
     .query = true,
     .run = feature_list_run,
@@ -86,7 +87,7 @@ static int feature_get_run(struct cli_call *call)
     json_t *root = NULL;
     struct buf path = BUF_INIT;
     if (call->n_args != 1) {
-        return cli_misuse(call, "The name of one feature gate is wanted");
+        return cli_misuse(call, "Expected the name of one feature gate");
     }
     buf_add_str(&path, "/v1/operator/feature/");
     http_escape_path(&path, slice_str(call->args[0]));
@@ -104,8 +105,11 @@ static int feature_get_run(struct cli_call *call)
 const struct cli_command cli_operator_feature_get = {
     .name = "operator feature get",
     .args = "[options] NAME",
-    .synopsis = "Get a cluster feature gate",
-    .help = "Shows one feature gate of the servers.",
+    .synopsis = "Show a feature gate",
+    .help =
+        "Shows one feature gate. This command exists for Consul compatibility: Rollcall has no "
+        "feature gates, so it reports an error for every name.",
+    .example = "rollcall operator feature get example",
     .http = true,
     .query = true,
     .run = feature_get_run,

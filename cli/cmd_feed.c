@@ -18,7 +18,7 @@ struct feed_values {
 
 static const struct flag feed_flags[] = {
     {"key", FLAG_STRING, offsetof(struct feed_values, key), "prefix",
-     "Tell the keys that begin so; \"\" for all."},
+     "Stream the KV keys with this prefix instead of the whole catalog. Use \"\" for all keys."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -127,16 +127,19 @@ static int feed_run(struct cli_call *call)
         rc = feed_ask(call, &o, &e);
     }
     buf_fini(&o.rest);
-    return cli_error("Error following the feed: %s", e.text[0] != '\0' ? e.text : err_text(rc));
+    return cli_error("Error reading the change feed: %s",
+                     e.text[0] != '\0' ? e.text : err_text(rc));
 }
 
 const struct cli_command cli_feed = {
     .name = "feed",
-    .args = "[options] [service]",
-    .synopsis = "Print all instances, then each change",
+    .args = "[options] [SERVICE]",
+    .synopsis = "Stream the catalog and its changes",
     .help =
-        "Prints all instances and nodes, or those of one service, as lines of JSON, then each "
-        "change as it comes, until it is interrupted. When a server fails it goes on at another.",
+        "Prints all instances and nodes as JSON lines, then prints each change until it is "
+        "interrupted. With SERVICE, the output is limited to that service. If the server fails, "
+        "the command continues on another server.",
+    .example = "rollcall feed web",
     .flags = feed_flags,
     .values_size = sizeof(struct feed_values),
     .http = true,

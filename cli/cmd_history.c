@@ -24,17 +24,23 @@ struct history_values {
     }
 
 static const struct flag history_flags[] = {
-    ROW("by", by, "who", "Only what this one did: a token's name or AccessorID, or an address."),
+    ROW("by",
+        by,
+        "author",
+        "Show only changes made by this token (name or accessor ID) or client address."),
     ROW("format", format, "{pretty|json}", "Output format: pretty (default) or json."),
-    ROW("from", from, "time", "Nothing before this time, such as 14:03, or this age, such as -2h."),
-    ROW("key", key, "prefix", "Changes of keys that begin so."),
-    ROW("limit", limit, "number", "So many events at most; default: 40."),
-    ROW("node", node, "name", "Only what happened on this node."),
-    ROW("to", to, "time", "Nothing after this time, or this age."),
+    ROW("from",
+        from,
+        "time",
+        "Start of the time range: a time such as 14:03, or an offset such as -2h."),
+    ROW("key", key, "prefix", "Show changes to KV keys with this prefix."),
+    ROW("limit", limit, "number", "Maximum number of events. The default is 40."),
+    ROW("node", node, "name", "Show only events on this node."),
+    ROW("to", to, "time", "End of the time range, in the same format as -from."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Whom it is about: "web (web-1)", "3 of web", a node. */
+/* Whom it is about: "web (web-1)", "3 instances of web", a node. */
 static void history_add_subject(struct buf *out, const json_t *e)
 {
     const char *service = answer_str(e, "Service");
@@ -43,7 +49,7 @@ static void history_add_subject(struct buf *out, const json_t *e)
     if (*service == '\0') {
         buf_printf(out, "node %s", answer_str(e, "Node"));
     } else if (count > 1 && strcmp(answer_str(e, "Kind"), "flaps") != 0) {
-        buf_printf(out, "%lld of %s", count, service);
+        buf_printf(out, "%lld instances of %s", count, service);
     } else {
         buf_printf(out, strcmp(service, instance) == 0 ? "%s" : "%s (%s)", service, instance);
     }
@@ -65,6 +71,17 @@ static void history_add_flaps(struct buf *out, const json_t *e)
     duration_format(out, (to_ns - from_ns) / SECOND_NS * SECOND_NS);
 }
 
+/* The API reports both a deregistered instance and an unreachable node as "away". */
+static const char *history_new_status(const json_t *e)
+{
+    const char *to = answer_str(e, "To");
+    if (strcmp(to, "away") != 0) {
+        return to;
+    }
+    return slice_starts(slice_str(answer_str(e, "Why")), SLICE_LIT("deregistered")) ? "deregistered"
+                                                                                    : "unreachable";
+}
+
 static void history_add_what(struct buf *out, const json_t *e)
 {
     const char *kind = answer_str(e, "Kind");
@@ -77,12 +94,13 @@ static void history_add_what(struct buf *out, const json_t *e)
         history_add_flaps(out, e);
     } else if (strcmp(kind, "version") != 0) {
         const char *from = answer_str(e, "From");
+        const bool plural = *answer_str(e, "Service") != '\0' && answer_int(e, "Count") > 1;
         if (*from != '\0') {
-            buf_printf(out, " %s ->", from);
+            buf_printf(out, " %s ->", strcmp(from, "away") == 0 ? "unavailable" : from);
         } else {
-            buf_add_str(out, " is");
+            buf_add_str(out, plural ? " are" : " is");
         }
-        buf_printf(out, " %s", answer_str(e, "To"));
+        buf_printf(out, " %s", history_new_status(e));
     }
 }
 
@@ -91,8 +109,8 @@ static void history_pretty(struct buf *out, const json_t *root)
     struct table t;
     table_init(&t, 4, 2);
     moment_add_title(&t, "Time");
-    table_add_str(&t, "What");
-    table_add_str(&t, "Why");
+    table_add_str(&t, "Event");
+    table_add_str(&t, "Reason");
     table_add_str(&t, "By");
     for (size_t i = 0; i < json_array_size(root); i++) {
         const json_t *e = json_array_get(root, i);
@@ -118,7 +136,7 @@ static int history_run(struct cli_call *call)
     const char *to = v->to;
     char room[2][MOMENT_TYPED_MAX];
     if (call->n_args > 1) {
-        return cli_misuse(call, "This command takes the name of a service, or none");
+        return cli_misuse(call, "Expected at most one service name");
     }
     if (!moment_typed("from", &from, room[0]) || !moment_typed("to", &to, room[1])) {
         return 1;
@@ -147,15 +165,18 @@ static int history_run(struct cli_call *call)
 const struct cli_command cli_history = {
     .name = "history",
     .args = "[options] [SERVICE]",
-    .synopsis = "Tells what happened, and who did it",
+    .synopsis = "List recent changes with their causes and authors",
     .help =
-        "Lists changes, newest first: which instances failed or came back, and why; what was\n"
-        "registered, taken out or brought back; which keys were changed with a note; and for who\n"
-        "may read ACLs, who changed these.\n"
-        "\n"
-        "    rollcall history                          # what happened just now\n"
-        "    rollcall history -from=-2h web            # to one service\n"
-        "    rollcall history -key=app/ -by=alice      # what somebody did to keys",
+        "Lists events from the history, newest first: health changes and their causes, "
+        "registrations, deregistrations, maintenance, and KV changes that have a note. If your "
+        "token can read ACLs, the list includes ACL changes. With SERVICE, it is limited to that "
+        "service.",
+    .example =
+        "rollcall history\n"
+        "# One service in the last two hours\n"
+        "rollcall history -from=-2h web\n"
+        "# KV changes by the token named alice\n"
+        "rollcall history -key=app/ -by=alice",
     .flags = history_flags,
     .values_size = sizeof(struct history_values),
     .http = true,

@@ -17,18 +17,18 @@ struct keyring_values {
 
 static const struct flag keyring_flags[] = {
     {"install", FLAG_STRING, offsetof(struct keyring_values, install), "key",
-     "Give all servers a further key; they go on using the one before."},
+     "Add a key on all servers. The primary key does not change."},
     {"use", FLAG_STRING, offsetof(struct keyring_values, use), "key",
-     "Let all servers use a key that they have."},
+     "Make an installed key the primary key on all servers."},
     {"remove", FLAG_STRING, offsetof(struct keyring_values, remove), "key",
-     "Take a key from all servers that is not in use."},
-    {"list", FLAG_BOOL, offsetof(struct keyring_values, list), NULL, "Print all keys."},
+     "Remove a key from all servers. The primary key cannot be removed."},
+    {"list", FLAG_BOOL, offsetof(struct keyring_values, list), NULL, "List all installed keys."},
     {"list-primary", FLAG_BOOL, offsetof(struct keyring_values, list_primary), NULL,
-     "Print the keys in use."},
+     "List the primary keys."},
     {"local-only", FLAG_BOOL, offsetof(struct keyring_values, local), NULL,
-     "With -list: of the server that is asked alone."},
+     "With -list: list only the keys of the server that receives the request."},
     {"relay-factor", FLAG_U64, offsetof(struct keyring_values, relay), "number",
-     "0 to 5; without effect: servers answer directly."},
+     "Accepted for Consul compatibility (0 to 5); has no effect."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -86,7 +86,7 @@ static int change(struct cli_call *call, const char *method, const char *key, co
     char *text = body == NULL ? NULL : json_dumps(body, 0);
     json_decref(body);
     if (status == 0 && text == NULL) {
-        status = cli_error("\"%s\" is no key", key);
+        status = cli_error("\"%s\" is not a valid encryption key", key);
     } else if (status == 0 && http_call_ok(&call->client, method, "/v1/operator/keyring",
                                            slice_str(text), &a, &e) != 0) {
         status = cli_error("error: %s", e.text);
@@ -122,10 +122,16 @@ static int keyring_run(struct cli_call *call)
 const struct cli_command cli_keyring = {
     .name = "keyring",
     .args = "[options]",
-    .synopsis = "Manages gossip layer encryption keys",
+    .synopsis = "Manage the cluster encryption keys",
     .help =
-        "Shows and changes the keys by which servers know each other (`encrypt`), on all servers "
-        "at once. To replace a key: -install the new one, -use it, -remove the old one.",
+        "Lists and changes the cluster encryption keys (the setting `encrypt`) on all servers. "
+        "Servers use these keys to authenticate each other and to encrypt their traffic. To rotate "
+        "a key, run -install and then -use with the new key, and -remove with the old key.",
+    .example =
+        "key=$(rollcall keygen)\n"
+        "rollcall keyring -install=\"$key\"\n"
+        "rollcall keyring -use=\"$key\"\n"
+        "rollcall keyring -list",
     .flags = keyring_flags,
     .values_size = sizeof(struct keyring_values),
     .http = true,

@@ -55,16 +55,15 @@ struct get_values {
 };
 
 static const struct flag get_flags[] = {
-    {"base64", FLAG_BOOL, offsetof(struct get_values, base64), NULL,
-     "Print the value in base64, as the API delivers it."},
+    {"base64", FLAG_BOOL, offsetof(struct get_values, base64), NULL, "Print values in base64."},
     {"detailed", FLAG_BOOL, offsetof(struct get_values, detailed), NULL,
-     "Print indexes, flags and session beside the value."},
+     "Also print the indexes, flags and session of each key."},
     {"keys", FLAG_BOOL, offsetof(struct get_values, keys), NULL,
      "List the keys that start with KEY, without values."},
     {"recurse", FLAG_BOOL, offsetof(struct get_values, recurse), NULL,
      "Print every entry whose key starts with KEY."},
     {"separator", FLAG_STRING, offsetof(struct get_values, separator), "text",
-     "With -keys: list keys only up to the first of these behind the prefix. The default is "
+     "With -keys: cut each key after the first separator that follows the prefix. The default is "
      "\"/\"."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -134,8 +133,8 @@ static int print_answer(const struct get_values *v, const json_t *root)
             rc = E_PROTO;
         }
     }
-    int status = rc == 0 ? cli_print_raw(&out)
-                         : cli_error("Error! The agent's answer could not be understood");
+    int status =
+        rc == 0 ? cli_print_raw(&out) : cli_error("Error! Cannot parse the agent's response");
     buf_fini(&out);
     return status;
 }
@@ -163,7 +162,7 @@ static int get_run(struct cli_call *call)
     int rc = http_call(&call->client, "GET", path_text(&path), slice_str(""), &a, &e);
     buf_fini(&path);
     if (rc != 0) {
-        return cli_error("Error querying Consul agent: %s", e.text);
+        return cli_error("Error querying agent: %s", e.text);
     }
     int status;
     json_t *root = NULL;
@@ -173,8 +172,8 @@ static int get_run(struct cli_call *call)
     } else if (a.status == 404) {
         status = cli_error("Error! No key exists at: %s", key);
     } else if (a.status != 200) {
-        status = cli_error("Error querying Consul agent: Unexpected response code: %d (%.*s)%s",
-                           a.status, (int)a.body.len, a.body.p, http_cure(&a));
+        status = cli_error("Error querying agent: Unexpected response code: %d (%.*s)%s", a.status,
+                           (int)a.body.len, a.body.p, http_cure(&a));
     } else {
         root = input_json(buf_slice(&a.body), &e);
         status = print_answer(v, root);
@@ -187,10 +186,13 @@ static int get_run(struct cli_call *call)
 const struct cli_command cli_kv_get = {
     .name = "kv get",
     .args = "[options] [KEY_OR_PREFIX]",
-    .synopsis = "Retrieves or lists data from the KV store",
+    .synopsis = "Read a key, or list keys by prefix",
     .help =
-        "Prints the value of a key, the entries below a prefix, or the names of keys. A key "
-        "that is not there is an error (status 1).",
+        "Prints the value of a key. With -recurse, prints all entries under a prefix; with -keys, "
+        "prints only their names. Exits with 1 if the key does not exist.",
+    .example =
+        "rollcall kv get app/limit\n"
+        "rollcall kv get -recurse app/",
     .flags = get_flags,
     .values_size = sizeof(struct get_values),
     .http = true,
@@ -206,21 +208,22 @@ struct put_values {
 
 static const struct flag put_flags[] = {
     {"cas", FLAG_BOOL, offsetof(struct put_values, cas), NULL,
-     "Write only if the key's ModifyIndex is still -modify-index; 0 means: only if it is absent."},
+     "Check-and-set: write only if the key's ModifyIndex equals -modify-index. An index of 0 "
+     "writes only if the key does not exist."},
     {"modify-index", FLAG_U64, offsetof(struct put_values, modify_index), "index",
      "The ModifyIndex that -cas expects."},
     {"flags", FLAG_U64, offsetof(struct put_values, flags), "number",
-     "A number to keep beside the value; its meaning is up to you."},
+     "Unsigned integer to store with the value, for use by applications."},
     {"base64", FLAG_BOOL, offsetof(struct put_values, base64), NULL,
-     "The data is base64 and is decoded before it is sent."},
+     "Decode DATA from base64 before writing it."},
     {"acquire", FLAG_BOOL, offsetof(struct put_values, acquire), NULL,
-     "Take the lock on the key for -session; the write happens only if that succeeds."},
+     "Acquire the key's lock for -session. The value is written only if the lock is acquired."},
     {"release", FLAG_BOOL, offsetof(struct put_values, release), NULL,
-     "Let go of the lock that -session has on the key; the write happens only if it has it."},
+     "Release the key's lock. The value is written only if -session holds the lock."},
     {"session", FLAG_STRING, offsetof(struct put_values, session), "id",
-     "The session for -acquire and -release."},
+     "Session ID for -acquire and -release."},
     {"note", FLAG_STRING, offsetof(struct put_values, note), "text",
-     "Why it is changed: `kv history` shows it."},
+     "Reason for the change, shown by `kv history`."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -321,10 +324,11 @@ static int put_run(struct cli_call *call)
 const struct cli_command cli_kv_put = {
     .name = "kv put",
     .args = "[options] KEY [DATA]",
-    .synopsis = "Sets or updates data in the KV store",
+    .synopsis = "Write a key",
     .help =
-        "Writes DATA to KEY. DATA is text, @file for the content of a file, or - for standard "
-        "input; without it the value is empty.",
+        "Writes DATA to KEY. DATA is inline text, @file for the contents of a file, or - for "
+        "standard input. Without DATA, the value is empty.",
+    .example = "rollcall kv put -note=\"Raise the limit for the sale\" app/limit 200",
     .flags = put_flags,
     .values_size = sizeof(struct put_values),
     .http = true,
@@ -339,7 +343,7 @@ struct delete_values {
 
 static const struct flag delete_flags[] = {
     {"cas", FLAG_BOOL, offsetof(struct delete_values, cas), NULL,
-     "Delete only if the key's ModifyIndex is still -modify-index."},
+     "Check-and-set: delete only if the key's ModifyIndex equals -modify-index."},
     {"modify-index", FLAG_U64, offsetof(struct delete_values, modify_index), "index",
      "The ModifyIndex that -cas expects."},
     {"recurse", FLAG_BOOL, offsetof(struct delete_values, recurse), NULL,
@@ -405,8 +409,13 @@ static int delete_run(struct cli_call *call)
 const struct cli_command cli_kv_delete = {
     .name = "kv delete",
     .args = "[options] KEY_OR_PREFIX",
-    .synopsis = "Removes data from the KV store",
-    .help = "Deletes a key, or with -recurse every key below a prefix (an empty prefix is all).",
+    .synopsis = "Delete a key, or all keys under a prefix",
+    .help =
+        "Deletes a key. With -recurse, deletes every key under the prefix; an empty prefix deletes "
+        "all keys.",
+    .example =
+        "rollcall kv delete app/limit\n"
+        "rollcall kv delete -recurse app/",
     .flags = delete_flags,
     .values_size = sizeof(struct delete_values),
     .http = true,

@@ -44,7 +44,7 @@ static const struct flag kv_history_flags[] = {
     {"format", FLAG_STRING, offsetof(struct kv_history_values, format), "{pretty|json}",
      "Output format: pretty (default) or json."},
     {"limit", FLAG_STRING, offsetof(struct kv_history_values, limit), "number",
-     "So many versions at most; default: 100."},
+     "Maximum number of versions. The default is 100."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -114,10 +114,12 @@ static int kv_history_run(struct cli_call *call)
 const struct cli_command cli_kv_history = {
     .name = "kv history",
     .args = "[options] KEY",
-    .synopsis = "Tells what a key was, and who changed it",
+    .synopsis = "List the versions of a key",
     .help =
-        "Lists the versions of a key, newest first, with who wrote each and why (kv put -note).\n"
-        "`rollcall kv get -at=INDEX KEY` prints one of them whole.",
+        "Lists the versions of a key, newest first, with the author and the note (`kv put -note`) "
+        "of each. Long values are shortened. To print a complete version, run `rollcall kv get "
+        "-at=INDEX KEY`.",
+    .example = "rollcall kv history app/limit",
     .flags = kv_history_flags,
     .values_size = sizeof(struct kv_history_values),
     .http = true,
@@ -134,16 +136,18 @@ struct kv_undo_values {
 
 static const struct flag kv_undo_flags[] = {
     {"dry-run", FLAG_BOOL, offsetof(struct kv_undo_values, dry_run), NULL,
-     "Only say what would be changed."},
+     "Print the changes without applying them."},
     {"force", FLAG_BOOL, offsetof(struct kv_undo_values, force), NULL,
-     "Undo what came after the change -index, too."},
+     "With -index: also revert the later changes to the key."},
     {"index", FLAG_STRING, offsetof(struct kv_undo_values, index), "index",
-     "The change to undo, as kv history has it; default: the last one."},
-    {"note", FLAG_STRING, offsetof(struct kv_undo_values, note), "text", "Why, for kv history."},
+     "Index of the change to revert, as shown by `kv history`. The default is the latest change."},
+    {"note", FLAG_STRING, offsetof(struct kv_undo_values, note), "text",
+     "Reason for the revert, shown by `kv history`."},
     {"recurse", FLAG_BOOL, offsetof(struct kv_undo_values, recurse), NULL,
-     "Bring back all keys that begin with KEY, as they were at the time -to."},
+     "Revert all keys that start with the prefix. Requires -to."},
     {"to", FLAG_STRING, offsetof(struct kv_undo_values, to), "time",
-     "Bring back what was at this time, such as 14:03, or -10m; also an index."},
+     "Revert to the state at this point: a time such as 14:03, an offset such as -10m, or an "
+     "index."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -157,9 +161,10 @@ static int kv_undo_tell(const struct kv_undo_values *v, const struct http_answer
         escape_line(&out, "%s %s", answer_str(k, "Act"), answer_str(k, "Key"));
     }
     if (json_array_size(keys) == 0) {
-        buf_add_str(&out, "All is as it was already\n");
+        buf_add_str(&out, "No keys need to be reverted\n");
     } else if (!v->dry_run) {
-        buf_printf(&out, "Success! Brought back: %zu\n", json_array_size(keys));
+        buf_printf(&out, "Success! Reverted %zu key%s\n", json_array_size(keys),
+                   json_array_size(keys) == 1 ? "" : "s");
     }
     const int status = cli_print(&out);
     buf_fini(&out);
@@ -179,7 +184,7 @@ static int kv_undo_run(struct cli_call *call)
         return cli_misuse(call, "Error! Missing KEY argument");
     }
     if (v->recurse && v->to == NULL) {
-        return cli_error("Error! -recurse needs -to: as of when");
+        return cli_error("Error! -recurse requires -to, the time or index to revert to");
     }
     if (!moment_typed("to", &to, room)) {
         return 1;
@@ -204,14 +209,15 @@ static int kv_undo_run(struct cli_call *call)
 const struct cli_command cli_kv_undo = {
     .name = "kv undo",
     .args = "[options] KEY_OR_PREFIX",
-    .synopsis = "Brings back what a key was",
+    .synopsis = "Revert changes to a key or a prefix",
     .help =
-        "Undoes the last change of a key, or all since a moment; with -recurse those of all keys\n"
-        "below a prefix, in one step. What somebody changes at the same time is not overwritten.\n"
-        "\n"
-        "    rollcall kv undo app/limit\n"
-        "    rollcall kv undo -to=14:03 app/limit\n"
-        "    rollcall kv undo -recurse -to=-10m -dry-run app/",
+        "Reverts the latest change to a key. With -to, reverts all changes since that time. With "
+        "-recurse and -to, reverts all keys under a prefix in one transaction. Concurrent changes "
+        "by other clients are not overwritten.",
+    .example =
+        "rollcall kv undo app/limit\n"
+        "# Preview a revert of all keys under app/ to their state ten minutes ago\n"
+        "rollcall kv undo -recurse -to=-10m -dry-run app/",
     .flags = kv_undo_flags,
     .values_size = sizeof(struct kv_undo_values),
     .http = true,
@@ -241,7 +247,7 @@ static int kv_purge_run(struct cli_call *call)
         }
         buf_fini(&a.body);
     }
-    buf_printf(&out, "Success! Purged key, and what it was: %s\n", key);
+    buf_printf(&out, "Success! Purged key and its history: %s\n", key);
     const int status = cli_print(&out);
     buf_fini(&out);
     return status;
@@ -250,12 +256,13 @@ static int kv_purge_run(struct cli_call *call)
 const struct cli_command cli_kv_purge = {
     .name = "kv purge",
     .args = "[options] KEY",
-    .synopsis = "Deletes a key, and erases all that it ever was",
+    .synopsis = "Delete a key and erase its values from the history",
     .help =
-        "Deletes a key and erases its values from history: for a secret that should not have\n"
-        "been there. When it changed and who did it stays. Snapshots that were saved still have "
-        "it,\n"
-        "and so has each server's log until it is compacted.",
+        "Deletes a key and erases all of its values from the history. Use it to remove a secret "
+        "that was stored by mistake. The history keeps the time and author of each change.\n\n"
+        "The values remain in snapshots that were saved earlier, and in each server's Raft log "
+        "until the log is compacted.",
+    .example = "rollcall kv purge app/password",
     .http = true,
     .run = kv_purge_run,
 };

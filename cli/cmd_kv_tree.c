@@ -67,13 +67,13 @@ static int export_run(struct cli_call *call)
                           : http_call(&call->client, "GET", text, slice_str(""), &a, &e);
     buf_fini(&path);
     if (rc != 0) {
-        return cli_error("Error querying Consul agent: %s", e.text);
+        return cli_error("Error querying agent: %s", e.text);
     }
     int status = 0;
     json_t *list = NULL;
     if (a.status != 200 && a.status != 404) {
-        status = cli_error("Error querying Consul agent: Unexpected response code: %d (%.*s)%s",
-                           a.status, (int)a.body.len, a.body.p, http_cure(&a));
+        status = cli_error("Error querying agent: Unexpected response code: %d (%.*s)%s", a.status,
+                           (int)a.body.len, a.body.p, http_cure(&a));
     } else {
         status = answer_tell_hidden(&call->client, &a.rights, "keys");
         list = a.status == 404 ? json_array() : input_json(buf_slice(&a.body), &e);
@@ -81,9 +81,7 @@ static int export_run(struct cli_call *call)
     buf_fini(&a.body);
     if (status == 0) {
         status = json_is_array(list) ? print_tree(list)
-                                     : cli_error(
-                                           "Error! The agent's answer could not be "
-                                           "understood");
+                                     : cli_error("Error! Cannot parse the agent's response");
     }
     json_decref(list);
     return status;
@@ -92,10 +90,11 @@ static int export_run(struct cli_call *call)
 const struct cli_command cli_kv_export = {
     .name = "kv export",
     .args = "[options] [KEY_OR_PREFIX]",
-    .synopsis = "Exports a tree from the KV store as JSON",
+    .synopsis = "Export keys as JSON",
     .help =
-        "Prints all entries whose key starts with the prefix, or all there are, in the format that "
-        "`kv import` reads, here and in Consul.",
+        "Prints all entries under the prefix as JSON, or all entries if no prefix is given. `kv "
+        "import` reads this format, which is compatible with Consul's.",
+    .example = "rollcall kv export app/ > app.json",
     .http = true,
     .query = true,
     .run = export_run,
@@ -109,7 +108,7 @@ struct import_values {
 
 static const struct flag import_flags[] = {
     {"prefix", FLAG_STRING, offsetof(struct import_values, prefix), "text",
-     "Put all keys below this folder."},
+     "Import the keys under this prefix."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -165,8 +164,7 @@ static int read_tree_entry(const struct import_values *v,
                        at + 1);
     }
     if (flags != NULL && !json_is_null(flags) && !input_u64(flags, &out->flags)) {
-        return err_set(e, E_INVAL,
-                       "Cannot unmarshal data: the flags of the key %s are no whole number",
+        return err_set(e, E_INVAL, "Cannot unmarshal data: the flags of key %s are not an integer",
                        json_string_value(name));
     }
     join_key(&out->key, v->prefix == NULL ? "" : v->prefix,
@@ -319,10 +317,10 @@ static int import_run(struct cli_call *call)
     if (list == NULL) {
         bool file = call->args[0][0] == '@' || strcmp(call->args[0], "-") == 0;
         status = cli_error("Cannot unmarshal data: %s%s", e.text,
-                           file ? "" : "; for a file write @ before its name");
+                           file ? "" : "; to read a file, put @ before its name");
     } else if (!json_is_array(list) && !json_is_null(list)) {
-        status =
-            cli_error("Cannot unmarshal data: it is no list of entries, as `kv export` prints");
+        status = cli_error(
+            "Cannot unmarshal data: expected a list of entries, as printed by `kv export`");
     }
     status = status == 0 ? import_all(call, list) : status;
     json_decref(list);
@@ -332,11 +330,13 @@ static int import_run(struct cli_call *call)
 const struct cli_command cli_kv_import = {
     .name = "kv import",
     .args = "[options] DATA",
-    .synopsis = "Imports a tree stored as JSON to the KV store",
+    .synopsis = "Import keys from JSON",
     .help =
-        "Writes the entries that `kv export` printed, here or in Consul. DATA is @file, - for "
-        "standard input, or the text itself. Keys that exist are replaced, others stay. It ends at "
-        "the first entry that cannot be written.",
+        "Writes the entries from the output of `kv export`, whose format is compatible with "
+        "Consul's. DATA is @file, - for standard input, or inline JSON. Imported keys overwrite "
+        "existing keys of the same name; other keys are unchanged. The import stops at the first "
+        "entry that cannot be written.",
+    .example = "rollcall kv import @app.json",
     .flags = import_flags,
     .values_size = sizeof(struct import_values),
     .http = true,

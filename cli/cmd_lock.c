@@ -36,22 +36,22 @@ struct lock_values {
 
 static const struct flag lock_flags_table[] = {
     {"n", FLAG_STRING, offsetof(struct lock_values, n), "number",
-     "How many may hold it at a time; 1 unless given. More make it a semaphore."},
+     "Maximum number of concurrent holders. The default is 1; a higher number creates a "
+     "semaphore."},
     {"name", FLAG_STRING, offsetof(struct lock_values, name), "text",
-     "The name of the session; made from the program unless given."},
+     "Name of the session. The default is derived from the program."},
     {"timeout", FLAG_STRING, offsetof(struct lock_values, timeout), "duration",
-     "Give up when the lock is not ours after this time, such as 10s; else wait for ever."},
-    {"try", FLAG_STRING, offsetof(struct lock_values, try), "duration",
-     "The old name of -timeout."},
+     "Maximum time to wait for the lock, such as 10s. By default, wait indefinitely."},
+    {"try", FLAG_STRING, offsetof(struct lock_values, try), "duration", "Alias of -timeout."},
     {"monitor-retry", FLAG_STRING, offsetof(struct lock_values, monitor_retry), "number",
      "Give up the lock after this many consecutive retries, one second apart, in which every "
      "address fails. By default, retry until the lease expires."},
     {"pass-stdin", FLAG_BOOL, offsetof(struct lock_values, pass_stdin), NULL,
-     "Let the program read our standard input."},
+     "Connect standard input to the program."},
     {"child-exit-code", FLAG_BOOL, offsetof(struct lock_values, child_exit_code), NULL,
-     "End with status 2 when the program fails; else its status does not count."},
+     "Exit with 2 if the program fails. By default, the program's exit status is ignored."},
     {"shell", FLAG_NOTE_BOOL, offsetof(struct lock_values, shell), NULL, CHILD_SHELL_HELP},
-    {"verbose", FLAG_BOOL, offsetof(struct lock_values, verbose), NULL, "Tell each step."},
+    {"verbose", FLAG_BOOL, offsetof(struct lock_values, verbose), NULL, "Print each step."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -413,15 +413,16 @@ static int lock_run(struct cli_call *call)
 const struct cli_command cli_lock = {
     .name = "lock",
     .args = "[options] PREFIX PROGRAM...",
-    .synopsis = "Execute a command holding a lock",
+    .synopsis = "Run a program while holding a lock",
     .help =
-        "Acquires the lock at the key PREFIX/.lock, runs the program, and releases the lock. If "
-        "the "
-        "lock is lost, or no server has renewed the session for 14 seconds, the program and its "
-        "descendants receive SIGTERM, and SIGKILL at most 5 seconds later. The lock delay of 20 "
-        "seconds keeps other holders out until then. With several addresses in -http-addr, the "
-        "lock survives the failure of a server. The program's environment contains "
-        "CONSUL_LOCK_HELD=true. Consul's own command can wait for the same lock.",
+        "Acquires the lock at the key PREFIX/.lock, runs the program, and releases the lock. The "
+        "program's environment contains CONSUL_LOCK_HELD=true. The lock is compatible with "
+        "Consul's lock command, so both can wait for the same key.\n\n"
+        "If the lock is lost, or no server has renewed the session for 14 seconds, the program and "
+        "its descendants receive SIGTERM, and SIGKILL at most 5 seconds later. The lock delay of "
+        "20 seconds keeps other holders out until then. With several addresses in -http-addr, the "
+        "lock survives the failure of a server.",
+    .example = "rollcall lock -timeout=10s locks/migrate ./migrate.sh",
     .flags = lock_flags_table,
     .values_size = sizeof(struct lock_values),
     .http = true,

@@ -17,14 +17,16 @@ struct login_values {
 };
 
 static const struct flag login_flags[] = {
-    {"method", FLAG_STRING, offsetof(struct login_values, method), "name", "The auth method."},
-    {"type", FLAG_STRING, offsetof(struct login_values, type), "type", "Its type; not needed."},
+    {"method", FLAG_STRING, offsetof(struct login_values, method), "name",
+     "Name of the auth method. Required."},
+    {"type", FLAG_STRING, offsetof(struct login_values, type), "type",
+     "Accepted for Consul compatibility; has no effect."},
     {"bearer-token-file", FLAG_STRING, offsetof(struct login_values, bearer), "path",
-     "File with the token of the other issuer."},
+     "File that contains the external JWT. Required."},
     {"token-sink-file", FLAG_STRING, offsetof(struct login_values, sink), "path",
-     "File to write the new token to."},
+     "File to write the new token's secret to. Required."},
     {"meta", FLAG_LIST, offsetof(struct login_values, meta), "name=value",
-     "Shown in the description of the token; may be repeated."},
+     "Metadata to add to the token's description; may be repeated."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -74,10 +76,11 @@ static int login_run(struct cli_call *call)
 const struct cli_command cli_login = {
     .name = "login",
     .args = "[options]",
-    .synopsis = "Get a token for one of another issuer",
+    .synopsis = "Exchange an external JWT for an ACL token",
     .help =
-        "Shows the token of another issuer, such as Kubernetes, to an auth method, and writes "
-        "the token that it gives to a file.",
+        "Sends an external JWT, such as a Kubernetes service account token, to an auth method and "
+        "writes the resulting ACL token to a file.",
+    .example = "rollcall login -method=ci -bearer-token-file=job.jwt -token-sink-file=token",
     .flags = login_flags,
     .values_size = sizeof(struct login_values),
     .http = true,
@@ -99,8 +102,11 @@ static int logout_run(struct cli_call *call)
 const struct cli_command cli_logout = {
     .name = "logout",
     .args = "[options]",
-    .synopsis = "End a token that was got by a login",
-    .help = "Ends the token that the request is made with, which a login gave.",
+    .synopsis = "Delete a token that was created by login",
+    .help =
+        "Deletes the token that authenticates this request. The token must have been created by "
+        "`rollcall login`.",
+    .example = "rollcall logout -token-file=token",
     .http = true,
     .query = true,
     .run = logout_run,

@@ -11,12 +11,13 @@ struct maint_values {
 };
 
 static const struct flag maint_flags[] = {
-    {"enable", FLAG_BOOL, offsetof(struct maint_values, enable), NULL, "Begin maintenance."},
-    {"disable", FLAG_BOOL, offsetof(struct maint_values, disable), NULL, "End maintenance."},
+    {"enable", FLAG_BOOL, offsetof(struct maint_values, enable), NULL, "Enable maintenance mode."},
+    {"disable", FLAG_BOOL, offsetof(struct maint_values, disable), NULL,
+     "Disable maintenance mode."},
     {"reason", FLAG_STRING, offsetof(struct maint_values, reason), "text",
-     "Why it is; others see it in the notes of the check."},
+     "Reason for the maintenance, stored in the notes of the maintenance check."},
     {"service", FLAG_STRING, offsetof(struct maint_values, service), "id",
-     "The id of a service, which it is about in place of the node."},
+     "ID of the service instance to change. By default, the command changes the node."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -55,7 +56,7 @@ static int list_maintenance(const struct cli_call *call)
     json_t *self = NULL;
     json_t *checks = NULL;
     if (answer_get(&call->client, "/v1/agent/self", &self, &e) != 0) {
-        return cli_error("Error querying Consul agent: %s", e.text);
+        return cli_error("Error querying agent: %s", e.text);
     }
     if (answer_get(&call->client, "/v1/agent/checks", &checks, &e) != 0) {
         json_decref(self);
@@ -121,11 +122,15 @@ static int maint_run(struct cli_call *call)
 const struct cli_command cli_maint = {
     .name = "maint",
     .args = "[options]",
-    .synopsis = "Controls node or service maintenance mode",
+    .synopsis = "Enable or disable maintenance mode",
     .help =
-        "Begins or ends the maintenance of the agent's node, or with -service of one service: a "
-        "critical check takes it out of the answers for healthy instances until maintenance ends. "
-        "Without flags it lists what is in maintenance.",
+        "Enables or disables maintenance mode for the agent's node or, with -service, for one "
+        "service instance. Maintenance mode adds a critical check, so queries for healthy "
+        "instances no longer return the affected instances. Without flags, the command lists the "
+        "node and the services that are in maintenance mode.",
+    .example =
+        "rollcall maint -enable -service=web-1 -reason=\"Kernel upgrade\"\n"
+        "rollcall maint -disable -service=web-1",
     .flags = maint_flags,
     .values_size = sizeof(struct maint_values),
     .http = true,

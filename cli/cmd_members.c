@@ -22,9 +22,9 @@ static const struct flag members_flags[] = {
     {"status", FLAG_STRING, offsetof(struct members_values, status), "regexp",
      "Show only members whose status matches: alive, leaving, left, failed."},
     {"filter", FLAG_STRING, offsetof(struct members_values, filter), "expression",
-     "Filter expression that the agent applies."},
+     "Show only members that match this filter expression."},
     {"wan", FLAG_BOOL, offsetof(struct members_values, wan), NULL,
-     "Show the servers of all datacenters."},
+     "Show the servers as WAN members, for Consul compatibility."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -158,10 +158,11 @@ static int members_run(struct cli_call *call)
 const struct cli_command cli_members = {
     .name = "members",
     .args = "[options]",
-    .synopsis = "Lists the members of the cluster",
+    .synopsis = "List the servers of the cluster",
     .help =
-        "Lists the members that the agent knows, with their status. Exits with 2 when none "
-        "matches.",
+        "Lists the cluster members that the agent knows, with their status. Exits with 2 if no "
+        "member matches.",
+    .example = "rollcall members -status=alive",
     .flags = members_flags,
     .values_size = sizeof(struct members_values),
     .http = true,

@@ -42,8 +42,11 @@ static int info_run(struct cli_call *call)
 const struct cli_command cli_info = {
     .name = "info",
     .args = "[options]",
-    .synopsis = "Provides debugging information for operators.",
-    .help = "Prints the agent's figures, section by section.",
+    .synopsis = "Show the agent's runtime statistics",
+    .help =
+        "Prints the agent's statistics, such as its Raft state and build information, grouped by "
+        "section.",
+    .example = "rollcall info",
     .http = true,
     .run = info_run,
 };
@@ -68,8 +71,9 @@ static int keygen_run(struct cli_call *call)
 const struct cli_command cli_keygen = {
     .name = "keygen",
     .args = "",
-    .synopsis = "Generates a new encryption key",
-    .help = "Prints a new random key of 32 bytes in base64, for the setting `encrypt`.",
+    .synopsis = "Generate a cluster encryption key",
+    .help = "Prints a random 32-byte key in base64, for the setting `encrypt`.",
+    .example = "rollcall keygen",
     .run = keygen_run,
 };
 
@@ -90,8 +94,9 @@ static int cli_leave_run(struct cli_call *call)
 const struct cli_command cli_leave = {
     .name = "leave",
     .args = "[options]",
-    .synopsis = "Gracefully leaves the cluster and shuts down",
-    .help = "Makes the server leave its cluster for good, then ends the agent in an orderly way.",
+    .synopsis = "Remove a server from the cluster and stop it",
+    .help = "Makes the server leave its cluster permanently and then shut down gracefully.",
+    .example = "rollcall leave",
     .http = true,
     .run = cli_leave_run,
 };
@@ -102,7 +107,7 @@ struct version_values {
 
 static const struct flag version_flags[] = {
     {"format", FLAG_STRING, offsetof(struct version_values, format), "pretty|json",
-     "How to print it."},
+     "Output format: pretty (default) or json."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -136,8 +141,9 @@ static int version_run(struct cli_call *call)
 const struct cli_command cli_version = {
     .name = "version",
     .args = "[options]",
-    .synopsis = "Prints the version",
-    .help = "Prints which version this is, and which version of Consul it speaks for.",
+    .synopsis = "Print the version",
+    .help = "Prints the version of Rollcall and the version of Consul with which it is compatible.",
+    .example = "rollcall version -format=json",
     .flags = version_flags,
     .values_size = sizeof(struct version_values),
     .run = version_run,

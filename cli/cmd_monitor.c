@@ -14,9 +14,9 @@ struct monitor_values {
 
 static const struct flag monitor_flags[] = {
     {"log-level", FLAG_STRING, offsetof(struct monitor_values, level), "level",
-     "trace, debug, info, warn or err; info unless given."},
+     "Log level: trace, debug, info, warn or err. The default is info."},
     {"log-json", FLAG_BOOL, offsetof(struct monitor_values, json), NULL,
-     "Log lines as JSON objects."},
+     "Print log lines as JSON objects."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -67,9 +67,7 @@ static int monitor_run(struct cli_call *call)
     buf_fini(&rest);
     buf_fini(&a.body);
     if (rc == E_EOF) {
-        return cli_error(
-            "Remote side ended the monitor! This usually means that the\n"
-            "remote side has exited or crashed.");
+        return cli_error("The agent closed the log stream. It has probably stopped or crashed.");
     }
     return rc == 0 ? 0
                    : cli_error("Error starting monitor: %s", rc == E_NOMEM ? err_text(rc) : e.text);
@@ -78,10 +76,11 @@ static int monitor_run(struct cli_call *call)
 const struct cli_command cli_monitor = {
     .name = "monitor",
     .args = "[options]",
-    .synopsis = "Stream logs from an agent",
+    .synopsis = "Follow the agent's log",
     .help =
-        "Prints the agent's log lines as they come, at a level of its own, until it is "
-        "interrupted.",
+        "Prints the agent's log lines as they are written, until it is interrupted. The log level "
+        "of this command is independent of the agent's own log level.",
+    .example = "rollcall monitor -log-level=debug",
     .flags = monitor_flags,
     .values_size = sizeof(struct monitor_values),
     .http = true,

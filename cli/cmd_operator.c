@@ -87,8 +87,11 @@ static int list_peers_run(struct cli_call *call)
 const struct cli_command cli_operator_raft_list_peers = {
     .name = "operator raft list-peers",
     .args = "[options]",
-    .synopsis = "Display the current Raft peer configuration",
-    .help = "Lists the servers of the cluster and how far each has got.",
+    .synopsis = "List the Raft peers",
+    .help =
+        "Lists the servers in the Raft configuration with their role, voting status and "
+        "replication progress.",
+    .example = "rollcall operator raft list-peers",
     .http = true,
     .query = true,
     .run = list_peers_run,
@@ -128,9 +131,8 @@ struct remove_values {
 
 static const struct flag remove_flags[] = {
     {"address", FLAG_STRING, offsetof(struct remove_values, address), "ip:port",
-     "The address of the server to remove."},
-    {"id", FLAG_STRING, offsetof(struct remove_values, id), "id",
-     "The id of the server to remove."},
+     "Address of the server to remove."},
+    {"id", FLAG_STRING, offsetof(struct remove_values, id), "id", "ID of the server to remove."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -165,10 +167,11 @@ static int remove_peer_run(struct cli_call *call)
 const struct cli_command cli_operator_raft_remove_peer = {
     .name = "operator raft remove-peer",
     .args = "[options]",
-    .synopsis = "Remove a server from the Raft configuration",
+    .synopsis = "Remove a Raft peer",
     .help =
-        "Takes a server that is gone for good out of the Raft configuration. One that only fails "
-        "needs no such help.",
+        "Removes a permanently lost server from the Raft configuration. Do not use it for a server "
+        "that is only temporarily down.",
+    .example = "rollcall operator raft remove-peer -address=10.0.0.3:8300",
     .flags = remove_flags,
     .values_size = sizeof(struct remove_values),
     .http = true,
@@ -182,7 +185,7 @@ struct transfer_values {
 
 static const struct flag transfer_flags[] = {
     {"id", FLAG_STRING, offsetof(struct transfer_values, id), "id",
-     "The id of the server that is to lead; without it the best one does."},
+     "ID of the server that should become leader. By default, the leader chooses a voter."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -202,8 +205,9 @@ static int transfer_run(struct cli_call *call)
 const struct cli_command cli_operator_raft_transfer_leader = {
     .name = "operator raft transfer-leader",
     .args = "[options]",
-    .synopsis = "Transfer raft leadership to another node",
+    .synopsis = "Transfer leadership to another voter",
     .help = "Makes another voter the leader of the cluster.",
+    .example = "rollcall operator raft transfer-leader",
     .flags = transfer_flags,
     .values_size = sizeof(struct transfer_values),
     .http = true,
@@ -263,8 +267,9 @@ static int get_config_run(struct cli_call *call)
 const struct cli_command cli_operator_autopilot_get_config = {
     .name = "operator autopilot get-config",
     .args = "[options]",
-    .synopsis = "Display the current Autopilot configuration",
-    .help = "Prints the settings of Autopilot, which the servers share.",
+    .synopsis = "Show the Autopilot settings",
+    .help = "Prints the Autopilot settings, which apply to all servers of the cluster.",
+    .example = "rollcall operator autopilot get-config",
     .http = true,
     .query = true,
     .run = get_config_run,
@@ -281,20 +286,29 @@ struct set_values {
         name, FLAG_STRING, offsetof(struct set_values, given) + (i) * sizeof(char *), value, help \
     }
 static const struct flag set_config_flags[] = {
-    SET_FLAG("cleanup-dead-servers", 0, "true|false", "Remove servers that have failed."),
+    SET_FLAG("cleanup-dead-servers", 0, "true|false", "Remove failed servers automatically."),
     SET_FLAG("last-contact-threshold",
              1,
              "duration",
-             "How long a healthy server may be without contact to the leader."),
-    SET_FLAG("max-trailing-logs", 2, "number", "How far a healthy server's log may be behind."),
-    SET_FLAG("min-quorum", 3, "number", "Servers below which none is removed."),
+             "Maximum time without contact with the leader before a server is unhealthy."),
+    SET_FLAG("max-trailing-logs",
+             2,
+             "number",
+             "Maximum number of log entries that a server can lag before it is unhealthy."),
+    SET_FLAG("min-quorum",
+             3,
+             "number",
+             "Minimum number of voters to keep when failed servers are removed."),
     SET_FLAG("server-stabilization-time",
              4,
              "duration",
-             "How long a new server must be healthy before it may vote."),
-    SET_FLAG("redundancy-zone-tag", 5, "key", "Node metadata that names the zone."),
-    SET_FLAG("disable-upgrade-migration", 6, "true|false", "Do not wait for servers to upgrade."),
-    SET_FLAG("upgrade-version-tag", 7, "key", "Node metadata that names the version."),
+             "Time for which a new server must be healthy before it becomes a voter."),
+    SET_FLAG("redundancy-zone-tag", 5, "key", "Stored for Consul compatibility; has no effect."),
+    SET_FLAG("disable-upgrade-migration",
+             6,
+             "true|false",
+             "Stored for Consul compatibility; has no effect."),
+    SET_FLAG("upgrade-version-tag", 7, "key", "Stored for Consul compatibility; has no effect."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -369,8 +383,9 @@ static int set_config_run(struct cli_call *call)
 const struct cli_command cli_operator_autopilot_set_config = {
     .name = "operator autopilot set-config",
     .args = "[options]",
-    .synopsis = "Modify the current Autopilot configuration",
-    .help = "Changes the settings that are given and keeps the others.",
+    .synopsis = "Change the Autopilot settings",
+    .help = "Changes the given Autopilot settings. Other settings keep their values.",
+    .example = "rollcall operator autopilot set-config -min-quorum=3",
     .flags = set_config_flags,
     .values_size = sizeof(struct set_values),
     .http = true,
@@ -385,7 +400,7 @@ struct state_values {
 
 static const struct flag state_flags[] = {
     {"format", FLAG_STRING, offsetof(struct state_values, format), "pretty|json",
-     "How to print it."},
+     "Output format: pretty (default) or json."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -473,8 +488,11 @@ static int state_run(struct cli_call *call)
 const struct cli_command cli_operator_autopilot_state = {
     .name = "operator autopilot state",
     .args = "[options]",
-    .synopsis = "Display the current Autopilot state",
-    .help = "Prints which servers there are, which of them vote, and how they are.",
+    .synopsis = "Show the health of the servers",
+    .help =
+        "Prints the health and failure tolerance of the cluster, its leader and voters, and the "
+        "state of each server.",
+    .example = "rollcall operator autopilot state",
     .flags = state_flags,
     .values_size = sizeof(struct state_values),
     .http = true,

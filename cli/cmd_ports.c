@@ -19,10 +19,10 @@ struct ports_values {
 
 static const struct flag ports_flags[] = {
     {"host", FLAG_STRING, offsetof(struct ports_values, host), "name",
-     "The server, by name or address. This can also be specified via the CONSUL_HTTP_ADDR "
+     "Host name or address of the server. The default is the host in the CONSUL_HTTP_ADDR "
      "environment variable."},
     {"ports", FLAG_STRING, offsetof(struct ports_values, ports), "numbers",
-     "The ports, with commas between; 8500, 8501, 8600 and 8300 unless given."},
+     "Comma-separated list of ports. The default is 8500, 8501, 8600 and 8300."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -86,13 +86,12 @@ static int ports_run(struct cli_call *call)
         return cli_error("%s", e.text);
     }
     if (to.host[0] == '/') {
-        return cli_error("-host is required: %s is no host with ports", given);
+        return cli_error("-host is required: %s is not a network host", given);
     }
     size_t n = parse_ports(v->ports == NULL ? default_ports : v->ports, to.host, knocks);
     if (n == 0) {
         return cli_error(
-            "-ports: at most %d numbers from 1 to 65535 with commas between are "
-            "wanted, such as 8500,8600",
+            "-ports: expected at most %d comma-separated ports from 1 to 65535, such as 8500,8600",
             (int)PORTS_AT_ONCE);
     }
     for (size_t i = 0; i < n; i++) { /* side by side, as one that is filtered takes seconds */
@@ -117,9 +116,11 @@ static int ports_run(struct cli_call *call)
 const struct cli_command cli_troubleshoot_ports = {
     .name = "troubleshoot ports",
     .args = "[options]",
-    .synopsis = "Prints open and closed ports of a server",
+    .synopsis = "Check which TCP ports of a server are reachable",
     .help =
-        "Connects to the TCP ports of a server, and tells which answer. It needs no agent here.",
+        "Connects to TCP ports of a server and reports which of them are open. The command does "
+        "not need a local agent.",
+    .example = "rollcall troubleshoot ports -host=10.0.0.1 -ports=8300,8500",
     .flags = ports_flags,
     .values_size = sizeof(struct ports_values),
     .run = ports_run,

@@ -14,7 +14,7 @@ static const struct flag ready_flags[] = {
     {"prefer-leader", FLAG_BOOL, offsetof(struct ready_values, prefer_leader), NULL,
      "Require contact with a leader, unless the server knows that no server has one."},
     {"settled", FLAG_BOOL, offsetof(struct ready_values, settled), NULL,
-     "Ask whether one of the servers may be restarted now."},
+     "Check whether it is safe to restart one of the servers."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -57,11 +57,15 @@ static int ready_run(struct cli_call *call)
 const struct cli_command cli_ready = {
     .name = "ready",
     .args = "[options]",
-    .synopsis = "Tells whether clients may be sent to a server",
+    .synopsis = "Check whether a server is ready for client traffic",
     .help =
-        "Ends with status 0 if so; else it says why not. For probes, and for scripts that restart "
-        "one server after the other:\n\n"
-        "    until rollcall ready -settled; do sleep 1; done",
+        "Checks whether the server is ready for client traffic. Exits with 0 if it is; otherwise "
+        "prints the reason and exits with a non-zero status. Use it in readiness probes, and with "
+        "-settled between the steps of a rolling restart.",
+    .example =
+        "rollcall ready\n"
+        "# Wait until it is safe to restart the next server\n"
+        "until rollcall ready -settled; do sleep 1; done",
     .flags = ready_flags,
     .values_size = sizeof(struct ready_values),
     .http = true,

@@ -20,9 +20,9 @@ static const struct flag recover_flags[] = {
     {"data-dir", FLAG_STRING, offsetof(struct recover_values, data_dir), "path",
      "Data directory of the stopped agent."},
     {"servers", FLAG_STRING, offsetof(struct recover_values, servers), "id=host:port,...",
-     "What the cluster is to be: node ids and addresses. This server alone unless given. With "
-     "several, do the same on each of them."},
-    {"yes", FLAG_BOOL, offsetof(struct recover_values, yes), NULL, "Do not ask before it is done."},
+     "Node IDs and addresses of the servers that form the recovered cluster. The default is this "
+     "server alone. If you list several servers, run the same command on each of them."},
+    {"yes", FLAG_BOOL, offsetof(struct recover_values, yes), NULL, "Do not ask for confirmation."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -37,8 +37,11 @@ static void add_found(struct buf *out,
                       const char *node_id,
                       const struct recover_state *s)
 {
-    buf_printf(out, "Data directory   %s\nNode id          %s\n", d->path, node_id);
-    buf_printf(out, "Last log entry   %" PRIu64 ", of term %" PRIu64 "\n", s->last_index,
+    buf_printf(out,
+               "Data directory   %s\n"
+               "Node ID          %s\n",
+               d->path, node_id);
+    buf_printf(out, "Last log entry   %" PRIu64 ", term %" PRIu64 "\n", s->last_index,
                s->last_term);
     buf_printf(out, "Current term     %" PRIu64 "\n", s->term);
     buf_printf(out, "Checkpoint       up to entry %" PRIu64 "\n", s->snapshot_index);
@@ -50,21 +53,27 @@ static void add_found(struct buf *out,
 
 static void add_plan(struct buf *out, const struct recovery_set *set, uint64_t self)
 {
-    buf_add_str(out, "\nThe servers of the cluster become\n");
+    buf_add_str(out,
+                "\n"
+                "Servers after recovery:\n");
     for (unsigned i = 0; i < set->n; i++) {
         add_server(out, &set->servers[i], self);
     }
-    buf_add_str(
-        out,
-        "\nEverything in this server's log counts as committed from then on, also entries of which "
-        "it\nnever learned whether they were. Writes that only other servers acknowledged, and "
-        "this "
-        "one never\nreceived, are lost; how many cannot be known here. Compare the last entry and "
-        "its term on every\nsurvivor first, and recover the one with the highest term, and of "
-        "those "
-        "the highest entry.\n\nThe servers that are not named may never run on their data again: "
-        "delete their data directories\nbefore they join. Together they could still elect a leader "
-        "of their own, and the cluster's id\nstays, so nothing else tells them apart.\n");
+    buf_add_str(out,
+                "\n"
+                "Recovery commits every entry in this server's log, including entries that the old "
+                "cluster may\n"
+                "not have committed. Writes that this server never received are lost, and it "
+                "cannot tell how\n"
+                "many there are. Before you continue, compare the last log entry on all surviving "
+                "servers.\n"
+                "Recover the server with the highest term and, if the terms are equal, the highest "
+                "index.\n\n"
+                "Never start an unlisted server with its old data: delete its data directory "
+                "before it joins.\n"
+                "The unlisted servers could otherwise elect their own leader, and the two clusters "
+                "would have\n"
+                "the same cluster ID.\n");
 }
 
 /* 0: go on. */
@@ -75,9 +84,13 @@ static int ask(bool yes)
         return 0;
     }
     if (!isatty(STDIN_FILENO)) {
-        return cli_error("Nothing was changed: give -yes to go on without a terminal");
+        return cli_error(
+            "Nothing was changed: use -yes to confirm when standard input is not a terminal");
     }
-    (void)fputs("\nType yes to go on: ", stdout);
+    (void)fputs(
+        "\n"
+        "Type yes to continue: ",
+        stdout);
     (void)fflush(stdout);
     if (fgets(line, sizeof line, stdin) == NULL || strcmp(line, "yes\n") != 0) {
         return cli_error("Nothing was changed");
@@ -104,9 +117,10 @@ static int wanted(struct recovery_set *set,
             return 0;
         }
     }
-    return err_set(e, E_NOTFOUND,
-                   "the log does not know the address of this server: give -servers=NODE_ID=%s",
-                   "HOST:PORT");
+    return err_set(
+        e, E_NOTFOUND,
+        "the Raft log does not contain this server's address: specify -servers=NODE_ID=%s",
+        "HOST:PORT");
 }
 
 static int recover(const struct recover_values *v, const struct datadir *d, struct errmsg *e)
@@ -131,8 +145,9 @@ static int recover(const struct recover_values *v, const struct datadir *d, stru
     if (rc == 0) {
         buf_reset(&out);
         buf_printf(&out,
-                   "\nDone: entry %" PRIu64 " of term %" PRIu64
-                   " says so. Start the agent on %s now.\n",
+                   "\n"
+                   "Recovery complete: wrote entry %" PRIu64 " in term %" PRIu64
+                   ". Start the agent with the data directory %s.\n",
                    state.last_index, state.last_term, d->path);
         rc = cli_print(&out) == 0 ? 0 : E_CANCELED;
     }
@@ -150,12 +165,12 @@ static int recover_run(struct cli_call *call)
         return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     if (v->data_dir == NULL || v->data_dir[0] == '\0') {
-        return cli_error("Must give -data-dir=<directory of the stopped agent>");
+        return cli_error("Missing -data-dir=<directory of the stopped agent>");
     }
     int n = snprintf(file, sizeof file, "%s/node-id", v->data_dir);
     if (n < 0 || (size_t)n >= sizeof file || access(file, R_OK) != 0) { /* else one is made */
-        return cli_error("%s is no data directory: cannot read node-id in it: %s", v->data_dir,
-                         strerror(errno));
+        return cli_error("%s is not a data directory: cannot read its node-id file: %s",
+                         v->data_dir, strerror(errno));
     }
     int rc = datadir_open(&d, v->data_dir, &e);
     if (rc == 0) {
@@ -170,11 +185,13 @@ static int recover_run(struct cli_call *call)
 const struct cli_command cli_operator_recover = {
     .name = "operator recover",
     .args = "[options]",
-    .synopsis = "Make a stopped survivor the whole cluster, after most servers were lost",
+    .synopsis = "Recover a cluster that has permanently lost quorum",
     .help =
-        "For when so many servers are lost for good that no leader can be elected. Run it on a "
-        "survivor whose agent is stopped. It shows what the survivor has and what will happen, and "
-        "asks before it changes anything.",
+        "Rewrites the Raft configuration in the data directory of a surviving server, so that it "
+        "can elect a leader without the lost servers. Use it only when quorum is lost permanently. "
+        "Stop the agent first. The command shows the server's Raft state and the planned change, "
+        "and asks for confirmation.",
+    .example = "rollcall operator recover -data-dir=/var/lib/rollcall",
     .flags = recover_flags,
     .values_size = sizeof(struct recover_values),
     .run = recover_run,

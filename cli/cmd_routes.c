@@ -103,7 +103,7 @@ static void pretty_list(struct buf *out, const json_t *root)
 {
     struct table t;
     if (json_array_size(root) == 0) {
-        buf_add_str(out, "No routes match the given query - try expanding your search.\n");
+        buf_add_str(out, "No routes match the query.\n");
         return;
     }
     begin_table(&t);
@@ -120,7 +120,7 @@ static void pretty_match(struct buf *out, const json_t *root)
     const json_t *instances = json_object_get(root, "Instances");
     struct table t;
     if (!json_is_object(route)) {
-        buf_add_str(out, "No route takes this request.\n");
+        buf_add_str(out, "No route matches this request.\n");
         return;
     }
     begin_table(&t);
@@ -130,9 +130,10 @@ static void pretty_match(struct buf *out, const json_t *root)
     const char *path = answer_str(root, "Path"); /* an older server does not tell */
     buf_add_str(out, "\n");
     if (*path != '\0') {
-        escape_line(out, "The service sees %s", path);
+        escape_line(out, "The service receives the path %s", path);
     }
-    buf_add_str(out, json_array_size(instances) == 0 ? "No instance passes its checks.\n" : "");
+    buf_add_str(out,
+                json_array_size(instances) == 0 ? "The service has no healthy instance.\n" : "");
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *one = json_array_get(instances, i);
         escape_line(out, "%s  %s:%lld", answer_str(one, "ID"), answer_str(one, "Address"),
@@ -165,14 +166,22 @@ static void pretty_conflicts(struct buf *out, const json_t *root)
 
 static const struct flag list_flags[] = {
     FORMAT_ROW,
-    ROW("service", STRING, service, "name", "Only routes of this service."),
-    ROW("host", STRING, host, "name", "Only routes that take this host."),
-    ROW("method", STRING, method, "name", "Only routes that take this method."),
-    ROW("path", STRING, path, "path", "Only routes that take this path."),
-    ROW("auth", STRING, auth, "{none|optional|required}", "Only routes that want this."),
-    ROW("label", STRING, label, "name[:value]", "Only routes with this label."),
-    ROW("filter", STRING, filter, "expression", "Filter expression that the server applies."),
-    ROW("passing", BOOL, passing, NULL, "Only routes of services with a healthy instance."),
+    ROW("service", STRING, service, "name", "Show only routes of this service."),
+    ROW("host", STRING, host, "name", "Show only routes that match this host."),
+    ROW("method", STRING, method, "name", "Show only routes that match this method."),
+    ROW("path", STRING, path, "path", "Show only routes that match this path."),
+    ROW("auth",
+        STRING,
+        auth,
+        "{none|optional|required}",
+        "Show only routes with this authentication requirement."),
+    ROW("label", STRING, label, "name[:value]", "Show only routes with this label."),
+    ROW("filter",
+        STRING,
+        filter,
+        "expression",
+        "Show only routes that match this filter expression."),
+    ROW("passing", BOOL, passing, NULL, "Show only routes of services with a healthy instance."),
     END_ROW,
 };
 
@@ -190,8 +199,9 @@ static int list_run(struct cli_call *call)
 const struct cli_command cli_routes_list = {
     .name = "routes list",
     .args = "[options]",
-    .synopsis = "Lists routes in the order in which they match",
-    .help = "Lists what services publish as routes, in the order in which they match.",
+    .synopsis = "List routes in matching order",
+    .help = "Lists the routes that services publish, in the order in which they are matched.",
+    .example = "rollcall routes list -service=web",
     .flags = list_flags,
     .values_size = sizeof(struct routes_values),
     .http = true,
@@ -202,7 +212,7 @@ const struct cli_command cli_routes_list = {
 static const struct flag match_flags[] = {
     FORMAT_ROW,
     ROW("host", STRING, host, "name", "Host of the request."),
-    ROW("method", STRING, method, "name", "Method of the request; the default is GET."),
+    ROW("method", STRING, method, "name", "Method of the request. The default is GET."),
     END_ROW,
 };
 
@@ -223,8 +233,11 @@ static int match_run(struct cli_call *call)
 const struct cli_command cli_routes_match = {
     .name = "routes match",
     .args = "[options] PATH",
-    .synopsis = "Shows which route and instances serve a request",
-    .help = "Shows which route takes a request, and the healthy instances behind it.",
+    .synopsis = "Show the route and instances that serve a request",
+    .help =
+        "Shows the route that matches a request for PATH, and the healthy instances of the route's "
+        "service.",
+    .example = "rollcall routes match -method=GET /shop/cart",
     .flags = match_flags,
     .values_size = sizeof(struct routes_values),
     .http = true,
@@ -247,8 +260,11 @@ static int conflicts_run(struct cli_call *call)
 const struct cli_command cli_routes_conflicts = {
     .name = "routes conflicts",
     .args = "[options]",
-    .synopsis = "Lists routes that hide each other",
-    .help = "Lists routes that take the same requests, with the one that serves them first.",
+    .synopsis = "List conflicting routes",
+    .help =
+        "Lists groups of routes that match the same requests. The first route in each group serves "
+        "the requests, and the others are never used.",
+    .example = "rollcall routes conflicts",
     .flags = conflicts_flags,
     .values_size = sizeof(struct routes_values),
     .http = true,

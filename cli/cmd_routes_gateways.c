@@ -45,7 +45,7 @@ static void add_reason(struct buf *out, const json_t *gateway, const char *key, 
         return;
     }
     buf_add_char(out, '\n');
-    escape_line(out, "%s %s the routes of index %lld:", answer_str(gateway, "Name"), what,
+    escape_line(out, "%s %s the routes at index %lld:", answer_str(gateway, "Name"), what,
                 answer_int(newer, "Index"));
     const char *line = answer_str(newer, "Error");
     while (*line != '\0') {
@@ -69,10 +69,10 @@ static void add_gateway(struct table *t, const json_t *gateway)
 
 static void pretty_gateways(struct buf *out, const json_t *root)
 {
-    static const char *const head[] = {"Name", "Format", "State", "Index", "Since", "Heard of"};
+    static const char *const head[] = {"Name", "Format", "State", "Index", "Since", "Last seen"};
     struct table t;
     if (json_array_size(root) == 0) {
-        buf_add_str(out, "No gateway has reported.\n");
+        buf_add_str(out, "No gateway has reported its status.\n");
         return;
     }
     table_init(&t, 6, 2);
@@ -85,8 +85,8 @@ static void pretty_gateways(struct buf *out, const json_t *root)
     table_print(&t, out);
     table_fini(&t);
     for (size_t i = 0; i < json_array_size(root); i++) {
-        add_reason(out, json_array_get(root, i), "Refused", "has refused");
-        add_reason(out, json_array_get(root, i), "Waiting", "lets wait");
+        add_reason(out, json_array_get(root, i), "Refused", "rejected");
+        add_reason(out, json_array_get(root, i), "Waiting", "is delaying");
     }
 }
 
@@ -101,11 +101,12 @@ static int gateways_run(struct cli_call *call)
 const struct cli_command cli_routes_gateways = {
     .name = "routes gateways",
     .args = "[options]",
-    .synopsis = "Shows which routes each gateway runs",
+    .synopsis = "Show the status of each gateway",
     .help =
-        "Shows what gateways have reported: which routes they run and since when, whether they "
-        "have refused newer ones or let them wait, and why. `routes render -watch` reports for its "
-        "gateway.",
+        "Shows the status that each gateway has reported: the index of its active routes, when it "
+        "applied them, and the reason if it rejected or is delaying newer routes. `routes render "
+        "-watch` sends these reports.",
+    .example = "rollcall routes gateways",
     .flags = gateways_flags,
     .values_size = sizeof(struct gateways_values),
     .http = true,
@@ -138,7 +139,7 @@ static int release_run(struct cli_call *call)
 {
     int status = 0;
     if (call->n_args == 0) {
-        return cli_misuse(call, "Expected the name of a gateway that lets routes wait");
+        return cli_misuse(call, "Expected the name of a gateway that is delaying routes");
     }
     for (int i = 0; i < call->n_args; i++) {
         status |= release_routes(call, call->args[i]);
@@ -149,10 +150,11 @@ static int release_run(struct cli_call *call)
 const struct cli_command cli_routes_release = {
     .name = "routes release",
     .args = "[options] GATEWAY...",
-    .synopsis = "Lets a gateway take the routes that wait",
+    .synopsis = "Apply delayed routes on a gateway",
     .help =
-        "Lets gateways at once take the routes that wait until another gateway has run them "
-        "(`routes render -share`).",
+        "Makes the given gateways apply their delayed routes immediately. A gateway that runs "
+        "`routes render -share` delays a large change until another gateway has applied it.",
+    .example = "rollcall routes release edge-2",
     .http = true,
     .query = true,
     .run = release_run,

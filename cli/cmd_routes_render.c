@@ -21,57 +21,72 @@ struct render_values {
     }
 
 static const struct flag render_flags[] = {
-    ROW("service", STRING, service, "name", "Only routes of this service."),
+    ROW("service", STRING, service, "name", "Render only the routes of this service."),
     ROW("gateway",
         STRING,
         gateway,
         "name",
-        "Leave out routes whose label \"gateway\" names another one. With -watch also the name "
-        "under which the gateway reports: the host's unless given."),
+        "Omit routes whose \"gateway\" label names another gateway. With -watch, this is also the "
+        "name in status reports, where the default is the host name."),
     ROW("endpoints",
         STRING,
         endpoints,
         "{discovery|inline}",
-        "Let the gateway find the instances, or list those that are healthy."),
-    ROW("listen", STRING, listen, "address", "Where the gateway is to listen, if it is told."),
-    ROW("auth-by", STRING, auth_by, "name", "What the gateway calls its way to authenticate."),
+        "With discovery, the gateway looks up instances itself. With inline, the configuration "
+        "lists the healthy instances."),
+    ROW("listen",
+        STRING,
+        listen,
+        "address",
+        "Listen address of the gateway, for formats that contain one."),
+    ROW("auth-by",
+        STRING,
+        auth_by,
+        "name",
+        "Name of the authentication mechanism in the gateway's configuration."),
     ROW("unprotected",
         STRING,
         unprotected,
         "{deny|serve}",
-        "Routes with auth=required for which the gateway cannot ask: answer 403 (default), or "
-        "serve them, as something in front of the gateway asks."),
+        "Handling of routes with auth=required that the gateway cannot authenticate. deny "
+        "(default) returns 403. Use serve if a proxy in front of the gateway authenticates "
+        "requests."),
     ROW("ca-file",
         STRING,
         ca_file,
         "file",
-        "Authorities by which the gateway verifies targets behind https; the default is its "
-        "system's."),
-    ROW("out", STRING, out, "file", "Write to this file, in one step; the default is to print."),
+        "CA file with which the gateway verifies HTTPS upstreams. The default is the gateway's "
+        "system CAs."),
+    ROW("out", STRING, out, "file", "File to replace atomically. The default is standard output."),
     ROW("check",
         STRING,
         check,
         "{auto|command}",
-        "Run this line of the shell first, and keep the file of before if it fails. {} is the new "
-        "file; without {} it is in its place already. auto: what haproxy, kong and nginx have for "
-        "it."),
+        "Shell command that validates the new file. If it fails, the previous file is kept. {} "
+        "expands to the path of the new file; without {}, the new file is put in place before the "
+        "command runs. auto selects a built-in check for envoy, haproxy, kong or nginx."),
     ROW("timeout",
         STRING,
         timeout,
         "duration",
-        "How long the check, and COMMAND, may take; 2m unless given."),
+        "Timeout for the check and for COMMAND. The default is 2m."),
     ROW("watch",
         BOOL,
         watch,
         NULL,
-        "Go on: write the file again, and run COMMAND, when it changes; at most once a second."),
+        "Keep running. When the configuration changes, rewrite the file and run COMMAND, at most "
+        "once per second."),
     ROW("share",
         STRING,
         share,
         "percent",
-        "With -watch: a change that takes more than this from a service's requests waits until "
-        "another gateway has run it. Gateways without this flag go first."),
-    ROW("after", STRING, after, "duration", "... for so long; 5m unless given."),
+        "With -watch: delay a change that removes more than this share of a service's routes until "
+        "another gateway has run it. Gateways without this flag apply changes first."),
+    ROW("after",
+        STRING,
+        after,
+        "duration",
+        "With -share: how long another gateway must have run the change. The default is 5m."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -141,7 +156,7 @@ static bool take_check(const struct cli_call *call, struct gateway_file *f)
     if (check != NULL && strcmp(check, "auto") == 0) {
         check = gateway_check_of(call->args[0]);
         if (check == NULL) {
-            (void)cli_error("-check=auto knows a check for haproxy, kong and nginx, not for %s",
+            (void)cli_error("-check=auto supports envoy, haproxy, kong and nginx, but not %s",
                             call->args[0]);
             return false;
         }
@@ -182,7 +197,7 @@ static int render_watch(const struct cli_call *call, struct gateway_watch *w)
     if (buf_ok(&list) && gateway_routes_open(&w->routes, v->out, &e) == 0) {
         gateway_watch_forever(w);
     }
-    return cli_error("Error reading what the gateway has: %s",
+    return cli_error("Error reading the gateway's current routes: %s",
                      buf_ok(&list) ? e.text : err_text(E_NOMEM));
 }
 
@@ -197,7 +212,7 @@ static int render_run(struct cli_call *call)
         return cli_misuse(call, "Expected a format, such as nginx or traefik");
     }
     if (v->out == NULL && (v->watch || v->check != NULL || call->n_args > 1)) {
-        return cli_misuse(call, "-watch, -check and a command need -out");
+        return cli_misuse(call, "-watch, -check and COMMAND require -out");
     }
     if (!take_check(call, &w.file) || !take_share(v, &w.routes)) {
         return 1;
@@ -223,13 +238,13 @@ static int render_run(struct cli_call *call)
 const struct cli_command cli_routes_render = {
     .name = "routes render",
     .args = "[options] FORMAT [COMMAND...]",
-    .synopsis = "Writes routes as the configuration of a gateway",
+    .synopsis = "Generate a gateway configuration from the routes",
     .help =
-        "Writes routes in the format of a gateway: apisix-json, apisix-yaml, caddy, envoy, "
-        "haproxy, "
-        "kong, kong-expressions, nginx, openapi, prometheus-sd or traefik. With -out, COMMAND runs "
-        "when the file is "
-        "written. With -watch it also reports what the gateway runs: `routes gateways` shows that.",
+        "Generates the configuration for a gateway. FORMAT is apisix-json, apisix-yaml, caddy, "
+        "envoy, haproxy, kong, kong-expressions, nginx, openapi, prometheus-sd or traefik. With "
+        "-out, COMMAND runs after the file is written, typically to reload the gateway. With "
+        "-watch, the command also reports the gateway's status, which `routes gateways` shows.",
+    .example = "rollcall routes render -out=routes.conf nginx",
     .flags = render_flags,
     .values_size = sizeof(struct render_values),
     .http = true,

@@ -12,7 +12,7 @@ struct rtt_values {
 
 static const struct flag rtt_flags[] = {
     {"wan", FLAG_BOOL, offsetof(struct rtt_values, wan), NULL,
-     "Use the coordinates of servers; nodes are named NODE.DATACENTER."},
+     "Use the WAN coordinates of servers. Specify nodes as NODE.DATACENTER."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -65,14 +65,14 @@ static int print_estimate(const json_t *root, bool wan, const char *a, const cha
     struct reg_coord to;
     if (!find_node(root, wan, a, &from)) {
         return cli_error(
-            "Could not find a coordinate for node \"%s\": none is measured here, PUT "
-            "/v1/coordinate/update brings them",
+            "Could not find a coordinate for node \"%s\": Rollcall does not measure coordinates; "
+            "set them with PUT /v1/coordinate/update",
             a);
     }
     if (!find_node(root, wan, b, &to)) {
         return cli_error(
-            "Could not find a coordinate for node \"%s\": none is measured here, PUT "
-            "/v1/coordinate/update brings them",
+            "Could not find a coordinate for node \"%s\": Rollcall does not measure coordinates; "
+            "set them with PUT /v1/coordinate/update",
             b);
     }
     struct buf out = BUF_INIT;
@@ -127,10 +127,12 @@ static int rtt_run(struct cli_call *call)
 const struct cli_command cli_rtt = {
     .name = "rtt",
     .args = "[options] NODE1 [NODE2]",
-    .synopsis = "Estimates network round trip time between nodes",
+    .synopsis = "Estimate the round-trip time between two nodes",
     .help =
-        "Estimates the round-trip time between two nodes from their coordinates; the second\n"
-        "is the agent's own node if it is left out.",
+        "Estimates the round-trip time between two nodes from their network coordinates. NODE2 "
+        "defaults to the agent's own node. Rollcall does not measure coordinates; clients set them "
+        "with PUT /v1/coordinate/update.",
+    .example = "rollcall rtt registry-1",
     .flags = rtt_flags,
     .values_size = sizeof(struct rtt_values),
     .http = true,

@@ -23,20 +23,21 @@ struct service_values {
 
 static const struct flag register_flags[] = {
     {"format", FLAG_STRING, offsetof(struct service_values, format), "{pretty|json}",
-     "How to say what was done: pretty (default) or json."},
+     "Output format: pretty (default) or json."},
     {"id", FLAG_STRING, offsetof(struct service_values, id), "value",
-     "ID of the service; the default is its name."},
+     "ID of the instance. The default is the service name."},
     {"name", FLAG_STRING, offsetof(struct service_values, name), "value", "Name of the service."},
     {"address", FLAG_STRING, offsetof(struct service_values, address), "value",
-     "Address of the service; the default is the node's."},
-    {"port", FLAG_U64, offsetof(struct service_values, port), "number", "Port of the service."},
+     "Address of the instance. The default is the node's address."},
+    {"port", FLAG_U64, offsetof(struct service_values, port), "number", "Port of the instance."},
     {"socket", FLAG_STRING, offsetof(struct service_values, socket), "path",
      "Path of the Unix domain socket that the service listens on."},
     {"meta", FLAG_LIST, offsetof(struct service_values, meta), "key=value",
-     "Metadata; may be repeated."},
-    {"tag", FLAG_LIST, offsetof(struct service_values, tag), "value", "A tag; may be repeated."},
+     "Metadata of the instance; may be repeated."},
+    {"tag", FLAG_LIST, offsetof(struct service_values, tag), "value",
+     "Tag of the instance; may be repeated."},
     {"tagged-address", FLAG_LIST, offsetof(struct service_values, tagged_address),
-     "name=address:port", "A tagged address; may be repeated."},
+     "name=address:port", "Tagged address of the instance; may be repeated."},
     {"route", FLAG_LIST, offsetof(struct service_values, route), "'[METHODS] PATH [options]'",
      "A route for gateways, such as 'GET,POST /v1/orders/{id} auth=required'; may be repeated."},
     {"kind", FLAG_STRING, offsetof(struct service_values, kind), "value",
@@ -45,7 +46,7 @@ static const struct flag register_flags[] = {
 };
 
 static const struct flag deregister_flags[] = {
-    {"id", FLAG_STRING, offsetof(struct service_values, id), "value", "ID of the service."},
+    {"id", FLAG_STRING, offsetof(struct service_values, id), "value", "ID of the instance."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -124,8 +125,8 @@ static int check_service_address(const char *flag, const char *text, struct errm
     const char *colon = strchr(text, ':');
     bool v6 = colon != NULL && strchr(colon + 1, ':') != NULL;
     if (text[0] == '[' || (colon != NULL && !v6)) {
-        return err_set(e, E_INVAL, "%s %s: an address without a port or brackets belongs here",
-                       flag, text);
+        return err_set(e, E_INVAL, "%s %s: expected an address without a port or brackets", flag,
+                       text);
     }
     bool v4 = text[0] != '\0' && text[strspn(text, "0123456789.")] == '\0';
     bool good = (!v6 && !v4) || inet_pton(v6 ? AF_INET6 : AF_INET, text, parsed) == 1;
@@ -240,7 +241,7 @@ static int definitions(const struct cli_call *call, json_t *list, struct errmsg 
     }
     return rc != 0 || json_array_size(list) > 0
                ? rc
-               : err_set(e, E_INVAL, "%s: neither \"service\" nor \"services\" in it",
+               : err_set(e, E_INVAL, "%s: contains neither \"service\" nor \"services\"",
                          call->args[0]);
 }
 
@@ -307,11 +308,14 @@ static int register_run(struct cli_call *call)
 const struct cli_command cli_services_register = {
     .name = "services register",
     .args = "[options] [FILE...]",
-    .synopsis = "Register services with the local agent",
+    .synopsis = "Register service instances",
     .help =
-        "Registers a service described by flags, or the services defined in configuration files, "
-        "HCL or JSON. A folder stands for its files that end in .hcl or .json, - for standard "
+        "Registers one instance from flags, or the instances that are defined in HCL or JSON "
+        "files. If FILE is a directory, its .hcl and .json files are read. Use - for standard "
         "input.",
+    .example =
+        "rollcall services register -name=web -id=web-1 -address=10.0.0.5 -port=8080 \\\n"
+        "    -tag=v2 -route='GET /shop/cart'",
     .flags = register_flags,
     .values_size = sizeof(struct service_values),
     .http = true,
@@ -369,15 +373,15 @@ static bool tell_owner(const struct http_client *c, const char *id)
     bool any = node[0] != '\0';
     if (any && is_agent(c, node)) {
         (void)cli_error(
-            "Error deregistering service \"%s\": it was registered at the server \"%s\". "
-            "Ask that one, by -http-addr",
+            "Error deregistering service \"%s\": its owning server is \"%s\". Use -http-addr to "
+            "send the request to that server",
             id, node);
     } else if (any) {
         json_t *body = json_pack("{s:s,s:s}", "Node", node, "ServiceID", id);
         char *text = json_dumps(body, JSON_COMPACT | JSON_ENSURE_ASCII);
         (void)cli_error(
-            "Error deregistering service \"%s\": no agent looks after it, for it was registered in "
-            "the catalog. Take it out there: PUT /v1/catalog/deregister with %s",
+            "Error deregistering service \"%s\": it was registered through the catalog API, so no "
+            "agent owns it. Use PUT /v1/catalog/deregister with %s",
             id, text == NULL ? "its Node and ServiceID" : text);
         free(text);
         json_decref(body);
@@ -436,10 +440,11 @@ static int deregister_run(struct cli_call *call)
 const struct cli_command cli_services_deregister = {
     .name = "services deregister",
     .args = "[options] [FILE...]",
-    .synopsis = "Deregister services with the local agent",
+    .synopsis = "Deregister service instances",
     .help =
-        "Deregisters the service with the given ID, or the services defined in files, which are "
-        "read as by `services register`.",
+        "Deregisters the instance with the ID given by -id, or the instances that are defined in "
+        "files. Files are read in the same way as by `services register`.",
+    .example = "rollcall services deregister -id=web-1",
     .flags = deregister_flags,
     .values_size = sizeof(struct service_values),
     .http = true,

@@ -21,7 +21,7 @@ static int undo_tell(const struct http_answer *a)
     json_t *root = json_loadb(a->body.p, a->body.len, 0, NULL);
     const json_t *ids = json_object_get(root, "Restored");
     for (size_t i = 0; i < json_array_size(ids); i++) {
-        escape_line(&out, "Registered again: %s", json_string_value(json_array_get(ids, i)));
+        escape_line(&out, "Restored instance: %s", json_string_value(json_array_get(ids, i)));
     }
     const int status = cli_print(&out);
     buf_fini(&out);
@@ -34,16 +34,15 @@ static int services_undo_run(struct cli_call *call)
     struct http_answer a = {.status = 0};
     struct errmsg e;
     if (call->n_args < 2) {
-        return cli_misuse(
-            call,
-            "This command takes the name of a service, and ids of instances; `explain` names those "
-            "that are gone");
+        return cli_misuse(call,
+                          "Expected a service name and one or more instance IDs; `rollcall explain "
+                          "SERVICE` lists deregistered instances");
     }
     json_t *body = undo_body(call);
     char *text = body == NULL ? NULL : json_dumps(body, JSON_COMPACT);
     json_decref(body);
     if (text == NULL) {
-        return cli_error("Error! The ids must be UTF-8");
+        return cli_error("Error! Instance IDs must be valid UTF-8");
     }
     const int rc = http_call_ok(&call->client, "PUT", "/v1/x/deregister", slice_str(text), &a, &e);
     free(text);
@@ -53,7 +52,7 @@ static int services_undo_run(struct cli_call *call)
             "Use a token with node:read on their nodes.");
     }
     if (rc != 0) {
-        return cli_error("Error! Nothing came back: %s", e.text);
+        return cli_error("Error! No instances were restored: %s", e.text);
     }
     const int status = undo_tell(&a);
     buf_fini(&a.body);
@@ -63,12 +62,12 @@ static int services_undo_run(struct cli_call *call)
 const struct cli_command cli_services_undo = {
     .name = "services undo",
     .args = "[options] SERVICE ID...",
-    .synopsis = "Brings back instances that were deregistered",
+    .synopsis = "Restore deregistered instances",
     .help =
-        "Registers instances again as they were, with their checks, as far as history goes back.\n"
-        "What was registered since then stays as it is.\n"
-        "\n"
-        "    rollcall services undo web web-1 web-2",
+        "Registers deregistered instances again with their previous definitions and checks. The "
+        "instances must still be in the history. An instance that has been registered again in the "
+        "meantime is not changed.",
+    .example = "rollcall services undo web web-1",
     .http = true,
     .run = services_undo_run,
 };

@@ -37,7 +37,8 @@ struct save_values {
 
 static const struct flag save_flags[] = {
     {"append-filename", FLAG_STRING, offsetof(struct save_values, append), "version,dc,node,status",
-     "Which of these the name of the file gets before its extension: `backup-dc1.snap`."},
+     "Comma-separated fields to add to the file name before its extension, as in "
+     "`backup-dc1.snap`."},
     {"history", FLAG_BOOL, offsetof(struct save_values, wish.history), NULL, CLI_HISTORY_HELP},
     {"quiet", FLAG_BOOL, offsetof(struct save_values, wish.quiet), NULL, CLI_QUIET_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
@@ -78,7 +79,7 @@ static int name_of_save(const struct http_client *c,
         const char *part = part_of_name(slice_of(append, n), self);
         if (part == NULL) {
             rc = err_set(e, E_INVAL,
-                         "-append-filename knows version, dc, node and status, not \"%.*s\"",
+                         "-append-filename accepts version, dc, node and status, not \"%.*s\"",
                          (int)n, append);
         }
         buf_add_char(out, '-');
@@ -132,8 +133,10 @@ int cli_snapshot_fetch(const struct http_client *c,
     if (rc == 0) {
         rc = snapshot_file_keep(d.file, meta, e);
         if (rc == 0 && wish->history && !cli_snapshot_has_past(path)) {
-            rc = err_set(e, E_UNSUPPORTED,
-                         "Saved without history, as the server's version cannot do that: %s", path);
+            rc = err_set(
+                e, E_UNSUPPORTED,
+                "Saved without history, because the server's version does not support -history: %s",
+                path);
         }
     } else {
         snapshot_file_drop(d.file);
@@ -141,8 +144,8 @@ int cli_snapshot_fetch(const struct http_client *c,
             *e = d.e;
         } else if (d.taken > 0) {
             err_prefix(e,
-                       "Error saving snapshot: it broke off after %" PRIu64
-                       " MB, and nothing was saved; the server's log may say why",
+                       "Error saving snapshot: the transfer failed after %" PRIu64
+                       " MB and nothing was saved; check the server's log",
                        d.taken / 1000000);
         } else {
             err_prefix(e, "Error saving snapshot");
@@ -164,7 +167,8 @@ static int save_run(struct cli_call *call)
         return 1;
     }
     if (strcmp(path, "-") == 0) {
-        return v->append != NULL ? cli_misuse(call, "Standard output has no name to append to")
+        return v->append != NULL
+                   ? cli_misuse(call, "-append-filename cannot be used with standard output")
                : cli_snapshot_print(&call->client, &v->wish, &e) == 0 ? 0
                                                                       : cli_error("%s", e.text);
     }
@@ -185,10 +189,12 @@ static int save_run(struct cli_call *call)
 const struct cli_command cli_snapshot_save = {
     .name = "snapshot save",
     .args = "[options] FILE",
-    .synopsis = "Saves snapshot of Consul server state",
+    .synopsis = "Save a snapshot to a file",
     .help =
-        "Writes an archive of the whole state to FILE, and verifies it before it gets that name. "
-        "With - it goes to standard output: it is whole if the exit status is 0.",
+        "Saves a snapshot of the cluster state. The archive is verified before it is renamed to "
+        "FILE. If FILE is -, the archive is written to standard output, and it is complete only if "
+        "the command exits with 0.",
+    .example = "rollcall snapshot save backup.snap",
     .flags = save_flags,
     .values_size = sizeof(struct save_values),
     .http = true,
@@ -279,8 +285,9 @@ static void on_idle(void *arg)
         cli_progress_end(&u->progress);
         cli_progress_begin(&u->progress, "Restoring", u->quiet);
         cli_interrupt(NULL,
-                      "\nInterrupted, but the servers have the snapshot and go on: their log says "
-                      "when it is restored.\n");
+                      "\n"
+                      "Interrupted. The servers have already received the snapshot and continue to "
+                      "restore it; their logs show the result.\n");
     }
     double done = u->quiet ? -1 : ask_progress(u->client);
     if (done >= 0) {
@@ -432,12 +439,13 @@ static int restore_run(struct cli_call *call)
 const struct cli_command cli_snapshot_restore = {
     .name = "snapshot restore",
     .args = "[options] FILE",
-    .synopsis = "Restores snapshot of Consul server state",
+    .synopsis = "Restore a snapshot from a file",
     .help =
         "Restores the archive FILE, or standard input for -. It replaces the KV store, ACLs and "
         "prepared queries. Registered instances, sessions and held locks are unchanged. Instances "
         "that only the archive has are critical until they have a fresh check result. The server "
         "saves the current state first, and the command prints how to undo the restore.",
+    .example = "rollcall snapshot restore backup.snap",
     .flags = restore_flags,
     .values_size = sizeof(struct restore_values),
     .http = true,

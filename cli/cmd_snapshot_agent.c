@@ -21,11 +21,11 @@ struct agent_values {
 
 static const struct flag agent_flags[] = {
     {"interval", FLAG_STRING, offsetof(struct agent_values, interval), "duration",
-     "Time from one snapshot to the next; 1h unless given. 0: save one, and end."},
+     "Time between snapshots. The default is 1h; 0 saves one snapshot and exits."},
     {"retain", FLAG_STRING, offsetof(struct agent_values, retain), "number",
-     "How many stay; of more the oldest are deleted. 30 unless given; 0: all stay."},
+     "Number of snapshots to keep; older ones are deleted. The default is 30; 0 keeps all."},
     {"local-path", FLAG_STRING, offsetof(struct agent_values, path), "path",
-     "The folder to save them in; the current one unless given."},
+     "Directory for the snapshots. The default is the current directory."},
     {"history", FLAG_BOOL, offsetof(struct agent_values, history), NULL, CLI_HISTORY_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -96,7 +96,7 @@ static int agent_run(struct cli_call *call)
         }
         uint64_t wait_ms = s.interval_ms;
         if (rc != 0) {
-            log_error("snapshot", "A snapshot was not saved: error=\"%s\"", e.text);
+            log_error("snapshot", "Failed to save a snapshot: error=\"%s\"", e.text);
             wait_ms = wait_ms < RETRY_MAX_MS ? wait_ms : RETRY_MAX_MS;
         }
         uint64_t took_ms = clock_mono_ms() - began_ms;
@@ -110,11 +110,12 @@ static int agent_run(struct cli_call *call)
 const struct cli_command cli_snapshot_agent = {
     .name = "snapshot agent",
     .args = "[options]",
-    .synopsis = "Periodically saves snapshots of Consul server state",
+    .synopsis = "Save snapshots at regular intervals",
     .help =
-        "Saves a snapshot at each interval, until it is interrupted, as consul-<time>.snap. It "
-        "runs on any machine that reaches the HTTP API, so the copies are elsewhere than the "
-        "servers. Servers can save their own: see snapshot_agent in their configuration.",
+        "Saves a snapshot named `consul-<time>.snap` at each interval until it is interrupted. Run "
+        "it on any machine that can reach the HTTP API to keep backups away from the servers. "
+        "Servers can also save snapshots themselves; see the setting `snapshot_agent`.",
+    .example = "rollcall snapshot agent -interval=1h -retain=24 -local-path=backups",
     .flags = agent_flags,
     .values_size = sizeof(struct agent_values),
     .http = true,

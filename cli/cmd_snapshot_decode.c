@@ -351,12 +351,12 @@ static int decode_run(struct cli_call *call)
 const struct cli_command cli_snapshot_decode = {
     .name = "snapshot decode",
     .args = "FILE",
-    .synopsis = "Prints the content of a snapshot file as lines of JSON",
+    .synopsis = "Print the contents of a snapshot file as JSON lines",
     .help =
-        "Reads the archive FILE, checks it, and prints each entry of the state as a line, "
-        "{\"Data\": {...}, \"Type\": \"KVS\"}, for jq and its like. An archive with history also "
-        "has "
-        "lines {\"Until\": 28, \"Was\": {...}}: what an entry was up to the change of that index. "
-        "Needs no agent. Secrets of tokens are not in it.",
+        "Verifies the archive FILE and prints each entry as a JSON line, such as `{\"Data\": "
+        "{...}, \"Type\": \"KVS\"}`. An archive with history also produces lines such as "
+        "`{\"Until\": 28, \"Was\": {...}}`, which give the value of an entry before the change at "
+        "that index. The output contains no token secrets. The command does not need an agent.",
+    .example = "rollcall snapshot decode backup.snap",
     .run = decode_run,
 };

@@ -118,13 +118,13 @@ struct inspect_values {
 
 static const struct flag inspect_flags[] = {
     {"format", FLAG_STRING, offsetof(struct inspect_values, format), "pretty|json",
-     "How to print it."},
+     "Output format: pretty (default) or json."},
     {"kvdetails", FLAG_BOOL, offsetof(struct inspect_values, kv_details), NULL,
-     "Also print what keys take, by the first parts of their names."},
+     "Also show the space that KV entries use, grouped by key prefix."},
     {"kvdepth", FLAG_U64, offsetof(struct inspect_values, kv_depth), "number",
-     "With -kvdetails: how many parts of a name count (default 2)."},
+     "With -kvdetails: number of path segments to group by. The default is 2."},
     {"kvfilter", FLAG_STRING, offsetof(struct inspect_values, kv_filter), "prefix",
-     "With -kvdetails: only keys that begin so."},
+     "With -kvdetails: include only keys with this prefix."},
     {"quiet", FLAG_BOOL, offsetof(struct inspect_values, quiet), NULL, CLI_QUIET_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -254,7 +254,7 @@ static bool take_key_flags(const struct inspect_values *v, struct snapshot_keys 
     *k = (struct snapshot_keys){.filter = v->kv_filter == NULL ? "" : v->kv_filter,
                                 .depth = v->kv_depth == 0 ? 2 : (unsigned)v->kv_depth};
     if (!v->kv_details && (v->kv_depth != 0 || v->kv_filter != NULL)) {
-        (void)cli_error("-kvdepth and -kvfilter go with -kvdetails");
+        (void)cli_error("-kvdepth and -kvfilter require -kvdetails");
         return false;
     }
     if (v->kv_depth > KEY_PARTS_MAX) {
@@ -309,9 +309,11 @@ static int inspect_run(struct cli_call *call)
 const struct cli_command cli_snapshot_inspect = {
     .name = "snapshot inspect",
     .args = "[options] FILE",
-    .synopsis = "Displays information about a Consul snapshot file",
+    .synopsis = "Verify and summarize a snapshot file",
     .help =
-        "Reads the archive FILE to its end, checks it, and prints what it holds. Needs no agent.",
+        "Verifies the archive FILE and prints its metadata and the number and size of its entries "
+        "by type. The command does not need an agent.",
+    .example = "rollcall snapshot inspect -kvdetails backup.snap",
     .flags = inspect_flags,
     .values_size = sizeof(struct inspect_values),
     .run = inspect_run,

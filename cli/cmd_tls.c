@@ -24,7 +24,7 @@ static bool is_name(const char *s)
 static int check_common(const char *domain, uint64_t days)
 {
     if (!is_name(domain)) {
-        return cli_error("-domain: \"%s\" is no domain", domain);
+        return cli_error("-domain: \"%s\" is not a valid domain", domain);
     }
     return days >= 1 && days <= DAYS_MAX ? 0
                                          : cli_error("-days: must be between 1 and %d", DAYS_MAX);
@@ -75,15 +75,15 @@ struct ca_values {
 
 static const struct flag ca_flags[] = {
     {"domain", FLAG_STRING, offsetof(struct ca_values, domain), "name",
-     "Domain of the cluster; consul unless given."},
+     "DNS domain of the cluster. The default is `consul`."},
     {"days", FLAG_U64, offsetof(struct ca_values, days), "number",
-     "Days that it is good for; 1825 unless given."},
+     "Validity period in days. The default is 1825."},
     {"common-name", FLAG_STRING, offsetof(struct ca_values, common_name), "name",
-     "Name of the authority."},
+     "Common name of the CA."},
     {"name-constraint", FLAG_BOOL, offsetof(struct ca_values, constrain), NULL,
-     "It can sign for names below the domain and for localhost only."},
+     "Add a name constraint, so that the CA can sign only for the domain and localhost."},
     {"additional-name-constraint", FLAG_LIST, offsetof(struct ca_values, more), "name",
-     "... and for this name; may be repeated."},
+     "With -name-constraint: another name for which the CA can sign; may be repeated."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -114,7 +114,9 @@ static int ca_run(struct cli_call *call)
     int status = 0;
     for (size_t i = 0; status == 0 && i < v->more.n; i++) {
         buf_printf(&allowed, ",permitted;DNS:%s", v->more.items[i]);
-        status = is_name(v->more.items[i]) ? 0 : cli_error("\"%s\" is no name", v->more.items[i]);
+        status = is_name(v->more.items[i])
+                     ? 0
+                     : cli_error("\"%s\" is not a valid DNS name", v->more.items[i]);
     }
     buf_add_char(&allowed, '\0');
     const struct certificate_spec s = {.use = CERTIFICATE_AUTHORITY,
@@ -129,12 +131,12 @@ static int ca_run(struct cli_call *call)
 const struct cli_command cli_tls_ca_create = {
     .name = "tls ca create",
     .args = "[options]",
-    .synopsis = "Create a new consul CA",
+    .synopsis = "Create a certificate authority (CA)",
     .help =
-        "Makes a certificate authority for a cluster: <domain>-agent-ca.pem, which every server "
-        "and "
-        "client gets, and <domain>-agent-ca-key.pem, which nobody gets and which signs "
-        "certificates.",
+        "Creates a CA for a cluster in the current directory. Distribute the certificate, "
+        "`<domain>-agent-ca.pem`, to all servers and clients. Keep the private key, "
+        "`<domain>-agent-ca-key.pem`, secret: it is needed only to sign certificates.",
+    .example = "rollcall tls ca create",
     .flags = ca_flags,
     .values_size = sizeof(struct ca_values),
     .run = ca_run,
@@ -157,24 +159,28 @@ struct cert_values {
 };
 
 static const struct flag cert_flags[] = {
-    {"server", FLAG_BOOL, offsetof(struct cert_values, server), NULL, "For a server."},
-    {"client", FLAG_BOOL, offsetof(struct cert_values, client), NULL, "For a program that calls."},
-    {"cli", FLAG_BOOL, offsetof(struct cert_values, cli), NULL, "For the command line."},
+    {"server", FLAG_BOOL, offsetof(struct cert_values, server), NULL,
+     "Create a server certificate."},
+    {"client", FLAG_BOOL, offsetof(struct cert_values, client), NULL,
+     "Create a client certificate for an application."},
+    {"cli", FLAG_BOOL, offsetof(struct cert_values, cli), NULL,
+     "Create a client certificate for the command line."},
     {"ca", FLAG_STRING, offsetof(struct cert_values, ca), "path",
-     "Certificate of the authority; <domain>-agent-ca.pem unless given."},
+     "CA certificate. The default is `<domain>-agent-ca.pem`."},
     {"key", FLAG_STRING, offsetof(struct cert_values, key), "path",
-     "Its key; <domain>-agent-ca-key.pem unless given."},
-    {"dc", FLAG_STRING, offsetof(struct cert_values, dc), "name", "Datacenter; dc1 unless given."},
+     "Private key of the CA. The default is `<domain>-agent-ca-key.pem`."},
+    {"dc", FLAG_STRING, offsetof(struct cert_values, dc), "name",
+     "Name of the datacenter. The default is dc1."},
     {"domain", FLAG_STRING, offsetof(struct cert_values, domain), "name",
-     "Domain of the cluster; consul unless given."},
+     "DNS domain of the cluster. The default is `consul`."},
     {"node", FLAG_STRING, offsetof(struct cert_values, node), "name",
-     "With -server: name of the node, for <node>.server.<dc>.<domain>."},
+     "With -server: node name, which adds `<node>.server.<dc>.<domain>` to the certificate."},
     {"days", FLAG_U64, offsetof(struct cert_values, days), "number",
-     "Days that it is good for; 365 unless given."},
+     "Validity period in days. The default is 365."},
     {"additional-dnsname", FLAG_LIST, offsetof(struct cert_values, names), "name",
-     "A further name to be reached by; may be repeated."},
+     "Additional DNS name (SAN); may be repeated."},
     {"additional-ipaddress", FLAG_LIST, offsetof(struct cert_values, addresses), "address",
-     "A further address to be reached at; may be repeated."},
+     "Additional IP address (SAN); may be repeated."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -190,7 +196,7 @@ static int check_cert(const struct cert_values *v,
         return cli_error("-node requires -server");
     }
     if (!is_name(dc) || (v->node != NULL && !is_name(v->node))) {
-        return cli_error("-dc, -node: not a name");
+        return cli_error("-dc and -node must be valid DNS names");
     }
     return check_common(domain, days);
 }
@@ -199,7 +205,8 @@ static int add_names(struct buf *b, const struct cert_values *v)
 {
     for (size_t i = 0; i < v->names.n; i++) {
         if (!is_name(v->names.items[i])) {
-            return cli_error("-additional-dnsname: \"%s\" is no name", v->names.items[i]);
+            return cli_error("-additional-dnsname: \"%s\" is not a valid DNS name",
+                             v->names.items[i]);
         }
         buf_printf(b, ",DNS:%s", v->names.items[i]);
     }
@@ -207,7 +214,7 @@ static int add_names(struct buf *b, const struct cert_values *v)
         unsigned char a[sizeof(struct in6_addr)];
         const char *text = v->addresses.items[i];
         if (inet_pton(AF_INET, text, a) != 1 && inet_pton(AF_INET6, text, a) != 1) {
-            return cli_error("-additional-ipaddress: \"%s\" is no IP address", text);
+            return cli_error("-additional-ipaddress: \"%s\" is not a valid IP address", text);
         }
         buf_printf(b, ",IP:%s", text);
     }
@@ -233,10 +240,9 @@ static int free_paths(const char *prefix, char cert[PATH_SIZE], char key[PATH_SI
 static int cert_run(struct cli_call *call)
 {
     static const char warning[] =
-        "==> WARNING: Server Certificates grants authority to become a\n"
-        "    server and access all state in the cluster including root keys\n"
-        "    and all ACL tokens. Do not distribute them to production hosts\n"
-        "    that are not server nodes. Store them as securely as CA keys.\n";
+        "==> WARNING: A server certificate and its key allow a host to join the\n"
+        "    cluster as a server and read all data, including ACL tokens. Copy\n"
+        "    them only to servers, and protect the key like the key of the CA.\n";
     const struct cert_values *v = call->values;
     const char *domain = v->domain == NULL ? "consul" : v->domain;
     const char *dc = v->dc == NULL ? "dc1" : v->dc;
@@ -285,11 +291,13 @@ static int cert_run(struct cli_call *call)
 const struct cli_command cli_tls_cert_create = {
     .name = "tls cert create",
     .args = "[options]",
-    .synopsis = "Create a new certificate",
+    .synopsis = "Create a certificate signed by the CA",
     .help =
-        "Makes a certificate and its key, signed by the authority that `tls ca create` made: "
-        "<dc>-server-<domain>-0.pem and so on, in the current directory. Those of servers are made "
-        "out to server.<dc>.<domain>, which verify_server_hostname asks for.",
+        "Creates a certificate and its private key in the current directory, with names such as "
+        "`<dc>-server-<domain>-0.pem`. The CA from `tls ca create` signs the certificate. Server "
+        "certificates are issued for `server.<dc>.<domain>`, the name that "
+        "`verify_server_hostname` requires.",
+    .example = "rollcall tls cert create -server -additional-ipaddress=10.0.0.1",
     .flags = cert_flags,
     .values_size = sizeof(struct cert_values),
     .run = cert_run,

@@ -12,11 +12,11 @@ struct usage_values {
 
 static const struct flag usage_flags[] = {
     {"all-datacenters", FLAG_BOOL, offsetof(struct usage_values, all), NULL,
-     "Of each datacenter, with the sum."},
+     "Show each datacenter and the total."},
     {"billable", FLAG_BOOL, offsetof(struct usage_values, billable), NULL,
-     "Only the services that are not of the mesh."},
+     "Show only services that are not part of a service mesh."},
     {"connect", FLAG_BOOL, offsetof(struct usage_values, connect), NULL,
-     "Only the instances of the mesh."},
+     "Show only service mesh instances."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -131,8 +131,10 @@ static int usage_run(struct cli_call *call)
 const struct cli_command cli_operator_usage_instances = {
     .name = "operator usage instances",
     .args = "[options]",
-    .synopsis = "Display service instance usage information",
-    .help = "Counts services and their instances, those of the mesh by their type.",
+    .synopsis = "Count services and instances",
+    .help =
+        "Prints the number of services and instances. Service mesh instances are counted by kind.",
+    .example = "rollcall operator usage instances",
     .flags = usage_flags,
     .values_size = sizeof(struct usage_values),
     .http = true,

@@ -28,22 +28,23 @@ struct watch_values {
 
 static const struct flag watch_flags[] = {
     {"type", FLAG_STRING, offsetof(struct watch_values, type), "type",
-     "What to watch: key, keyprefix, services, nodes, service, checks or event."},
-    {"key", FLAG_STRING, offsetof(struct watch_values, key), "key", "The key, for \"key\"."},
+     "Type of watch: key, keyprefix, services, nodes, service, checks or event. Required."},
+    {"key", FLAG_STRING, offsetof(struct watch_values, key), "key",
+     "For type key: the key to watch."},
     {"prefix", FLAG_STRING, offsetof(struct watch_values, prefix), "text",
-     "How the keys begin, for \"keyprefix\"."},
+     "For type keyprefix: the prefix to watch."},
     {"service", FLAG_STRING, offsetof(struct watch_values, service), "name",
-     "The service, for \"service\" and \"checks\"."},
+     "For types service and checks: the service to watch."},
     {"tag", FLAG_LIST, offsetof(struct watch_values, tag), "tag",
-     "For \"service\": only instances that have this tag; may be repeated."},
+     "For type service: include only instances with this tag; may be repeated."},
     {"passingonly", FLAG_STRING, offsetof(struct watch_values, passing), "{true|false}",
-     "For \"service\": only instances whose checks pass."},
+     "For type service: include only instances whose checks are passing."},
     {"state", FLAG_STRING, offsetof(struct watch_values, state), "status",
-     "For \"checks\": any, passing, warning or critical."},
+     "For type checks: the status to watch (any, passing, warning or critical)."},
     {"name", FLAG_STRING, offsetof(struct watch_values, name), "name",
-     "For \"event\": only events of this name."},
+     "For type event: include only events with this name."},
     {"filter", FLAG_STRING, offsetof(struct watch_values, filter), "expression",
-     "Only what this filter selects."},
+     "Include only results that match this filter expression."},
     {"shell", FLAG_NOTE_BOOL, offsetof(struct watch_values, shell), NULL, CHILD_SHELL_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -173,7 +174,7 @@ static int watch_loop(const struct cli_call *call, const char *path, bool shell)
         struct errmsg e;
         int rc = watch_view_ask(&view, &call->client, path, ASK_WAIT_S, &a, &e);
         if (rc != 0 && !view.any && rc != E_BUSY) {
-            return cli_error("Error querying Consul agent: %s", e.text);
+            return cli_error("Error querying agent: %s", e.text);
         }
         if (rc != 0) {
             (void)cli_error("Watch errored: type=%s error=\"%s\" retry=%us", v->type, e.text,
@@ -224,11 +225,13 @@ static int watch_run(struct cli_call *call)
 const struct cli_command cli_watch = {
     .name = "watch",
     .args = "[options] [PROGRAM...]",
-    .synopsis = "Watch for changes in Consul",
+    .synopsis = "Run a program when keys, services, nodes or checks change",
     .help =
-        "Prints what there is now as JSON; or, with a program, runs it with that as its standard "
-        "input, and again whenever it has changed. CONSUL_INDEX is in its environment. It ends "
-        "when the program fails.",
+        "Without PROGRAM, prints the current result as JSON and exits. With PROGRAM, runs it with "
+        "the result on standard input, and runs it again whenever the result changes. The "
+        "environment variable CONSUL_INDEX contains the index of the result. The command exits if "
+        "the program fails.",
+    .example = "rollcall watch -type=service -service=web -passingonly=true",
     .flags = watch_flags,
     .values_size = sizeof(struct watch_values),
     .http = true,

@@ -7,9 +7,11 @@
 
 #include "base/suggest.h"
 #include "cli/complete.h"
+#include "cli/help.h"
 #include "cli/moment.h"
 
 enum { STATUS_UNKNOWN = 127 }; /* what Consul exits with when there is no such command */
+enum { NAME_WIDTH = 13 };      /* minimum width of the name column in command lists */
 
 #define X(command) &command,
 const struct cli_command *const cli_commands[] = {CLI_COMMANDS(X)};
@@ -17,16 +19,16 @@ const struct cli_command *const cli_commands[] = {CLI_COMMANDS(X)};
 const size_t cli_commands_count = sizeof cli_commands / sizeof cli_commands[0];
 
 const struct cli_group cli_groups[] = {
-    {"acl", "Interact with tokens, policies and all else of access control"},
-    {"catalog", "Interact with the catalog"},
-    {"completion", "Print a completion script for a shell"},
-    {"kv", "Interact with the key-value store"},
-    {"operator", "Provides cluster-level tools for operators"},
-    {"routes", "Interact with the routes that services publish"},
-    {"services", "Interact with services"},
-    {"snapshot", "Saves, restores and inspects snapshots of Consul server state"},
-    {"troubleshoot", "Provides tools to find out why something is not reached"},
-    {"tls", "Builtin helpers for creating CAs and certificates"},
+    {"acl", "Manage ACL tokens, policies, roles and auth methods"},
+    {"catalog", "List datacenters, nodes and services"},
+    {"completion", "Print a shell completion script"},
+    {"kv", "Read and write the KV store"},
+    {"operator", "Inspect and repair the server cluster"},
+    {"routes", "Inspect routes and generate gateway configurations"},
+    {"services", "Register, deregister and restore service instances"},
+    {"snapshot", "Back up and restore the cluster state"},
+    {"tls", "Create a CA and TLS certificates"},
+    {"troubleshoot", "Diagnose connection problems"},
 };
 const size_t cli_groups_count = sizeof cli_groups / sizeof cli_groups[0];
 
@@ -75,9 +77,9 @@ static const struct cli_group *find_group(const char *word)
     return NULL;
 }
 
-static void command_add_row(struct buf *out, const char *name, const char *synopsis)
+static void command_add_row(struct buf *out, size_t width, const char *name, const char *synopsis)
 {
-    buf_printf(out, "    %-14s %s\n", name, synopsis);
+    buf_printf(out, "    %-*s  %s\n", (int)width, name, synopsis);
 }
 
 static void top_usage(struct buf *out, const char *program)
@@ -90,29 +92,46 @@ static void top_usage(struct buf *out, const char *program)
         const struct cli_command *cmd = cli_commands[i];
         const char *space = strchr(cmd->name, ' ');
         if (space == NULL) {
-            command_add_row(out, cmd->name, cmd->synopsis);
+            command_add_row(out, NAME_WIDTH, cmd->name, cmd->synopsis);
             continue;
         }
         char word[32];
         (void)snprintf(word, sizeof word, "%.*s", (int)(space - cmd->name), cmd->name);
         const struct cli_group *group = find_group(word);
         if (group != NULL && group != last) {
-            command_add_row(out, group->name, group->synopsis);
+            command_add_row(out, NAME_WIDTH, group->name, group->synopsis);
             last = group;
         }
     }
-    buf_printf(out, "\nRun `%s <command> --help` to see what a command does and takes.\n", program);
+    buf_printf(out,
+               "\nRun `%s <command> --help` for the options and an example of a command.\n"
+               "Run `%s help options` for the common options and environment variables.\n",
+               program, program);
+}
+
+/* Returns the name of @cmd within @group, or NULL if @cmd is not in the group. */
+static const char *subcommand_name(const struct cli_command *cmd, const struct cli_group *group)
+{
+    const size_t n = strlen(group->name);
+    return strncmp(cmd->name, group->name, n) == 0 && cmd->name[n] == ' ' ? cmd->name + n + 1
+                                                                          : NULL;
 }
 
 static void group_usage(struct buf *out, const char *program, const struct cli_group *group)
 {
-    size_t n = strlen(group->name);
     buf_printf(out, "Usage: %s %s <subcommand> [options] [args]\n\n  %s.\n\nSubcommands:\n",
                program, group->name, group->synopsis);
+    size_t width = NAME_WIDTH;
     for (size_t i = 0; i < cli_commands_count; i++) {
-        const struct cli_command *cmd = cli_commands[i];
-        if (strncmp(cmd->name, group->name, n) == 0 && cmd->name[n] == ' ') {
-            command_add_row(out, cmd->name + n + 1, cmd->synopsis);
+        const char *name = subcommand_name(cli_commands[i], group);
+        if (name != NULL && strlen(name) > width) {
+            width = strlen(name);
+        }
+    }
+    for (size_t i = 0; i < cli_commands_count; i++) {
+        const char *name = subcommand_name(cli_commands[i], group);
+        if (name != NULL) {
+            command_add_row(out, width, name, cli_commands[i]->synopsis);
         }
     }
 }
@@ -136,25 +155,16 @@ static size_t flag_groups(const struct cli_command *cmd,
     return n;
 }
 
-void cli_command_usage(struct buf *out, const char *program, const struct cli_command *cmd)
-{
-    struct flag_group groups[3];
-    size_t n = flag_groups(cmd, NULL, NULL, groups);
-    buf_printf(out, "Usage: %s %s %s\n\n", program, cmd->name, cmd->args);
-    flags_wrap(out, cmd->help, 2);
-    flags_usage(out, groups, n);
-}
-
 /* Commands of Consul that are not here on purpose. */
 static const struct {
     const char *name, *why;
 } left_out[] = {
-#define MESH "it belongs to the service mesh, which this program does not have"
-#define ENTERPRISE "it requires Consul Enterprise"
+#define MESH "it is part of the service mesh, which Rollcall does not implement"
+#define ENTERPRISE "it is a Consul Enterprise feature, which Rollcall does not implement"
     {"config", MESH},
     {"connect", MESH},
     {"exec",
-     "a registry should not be able to run programs on every machine; ssh or Ansible do it"},
+     "Rollcall does not run commands on remote machines; use a tool such as ssh or Ansible"},
     {"exported-services", MESH},
     {"intention", MESH},
     {"license", ENTERPRISE},
@@ -179,7 +189,8 @@ static int unknown_command(const char *program, int argc, char **argv)
 {
     for (size_t i = 0; i < sizeof left_out / sizeof left_out[0]; i++) {
         if (command_match(left_out[i].name, argc, argv) > 0) {
-            return cli_error("There is no `%s %s`: %s", program, left_out[i].name, left_out[i].why);
+            return cli_error("`%s %s` is not supported: %s", program, left_out[i].name,
+                             left_out[i].why);
         }
     }
     struct buf out = BUF_INIT;
@@ -219,6 +230,8 @@ static int show_help(const char *program, int argc, char **argv)
     const struct cli_group *group = argc > 0 ? find_group(argv[0]) : NULL;
     if (group != NULL) {
         group_usage(&out, program, group);
+    } else if (argc > 0 && strcmp(argv[0], "options") == 0) {
+        help_common_options(&out);
     } else {
         top_usage(&out, program);
     }
@@ -244,18 +257,22 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
     int status = 1;
     if (rc == FLAGS_HELP) {
         struct buf out = BUF_INIT;
-        cli_command_usage(&out, program, cmd);
+        help_command(&out, program, cmd);
         status = cli_print(&out);
         buf_fini(&out);
     } else if (rc != 0) {
-        (void)cli_error("%s\nRun `%s %s --help` for its flags.", e.text, program, cmd->name);
+        (void)cli_error(
+            "%s\n"
+            "Run `%s %s --help` to list the options.",
+            e.text, program, cmd->name);
     } else if (!moment_typed("at", &http.at, at)) {
         status = 1; /* it has said what is wrong */
     } else if (cmd->http && http_client_init(&call.client, &http, &e) != 0) {
         (void)cli_error("Error connecting to the agent: %s", e.text);
     } else {
         call.client.hint =
-            "; is a server running there? -http-addr and CONSUL_HTTP_ADDR name others";
+            "; check that a server is running at this address, or set -http-addr or "
+            "CONSUL_HTTP_ADDR";
         call.args = argv + rest;
         call.n_args = argc - rest;
         status = cmd->run(&call);

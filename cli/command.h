@@ -17,6 +17,7 @@ struct cli_command {
     const char *args;         /* what follows the name in the usage line: "[options] KEY" */
     const char *synopsis;     /* one line for lists */
     const char *help;         /* paragraphs for its own page */
+    const char *example;      /* shell lines, printed without wrapping; tests run them */
     const struct flag *flags; /* its own; NULL = none */
     size_t values_size;       /* of the struct that they fill */
     bool http;                /* takes the flags of the HTTP client; call->client is ready */
@@ -47,9 +48,6 @@ extern const size_t cli_groups_count;
 
 /* Run the program: find the command, parse its flags, run it. Returns the exit status. */
 int cli_run(int argc, char **argv);
-
-/* Append a command's page. */
-void cli_command_usage(struct buf *out, const char *program, const struct cli_command *cmd);
 
 /* ---- output.c ---- */
 

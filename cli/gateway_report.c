@@ -107,7 +107,7 @@ static unsigned report_send(const struct gateway_report *r, struct slice body)
         return AGAIN_S; /* the next question for routes says why */
     }
     if (a.status != 200 && a.status != 404 && a.status != 409 && a.status < 500) {
-        (void)cli_error("The registry takes no reports of this gateway, %s: %.*s", r->name,
+        (void)cli_error("The server rejected the status report of gateway %s: %.*s", r->name,
                         (int)a.body.len, a.body.len == 0 ? "" : a.body.p);
     }
     buf_fini(&a.body);

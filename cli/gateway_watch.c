@@ -39,7 +39,7 @@ static int watch_complain(struct gateway_watch *w,
 static int watch_complain_kept(struct gateway_watch *w, const char *what, const struct errmsg *e)
 {
     char text[300];
-    (void)snprintf(text, sizeof text, "%s, %s stays as it is", what, w->file.path); /* cut to fit */
+    (void)snprintf(text, sizeof text, "%s (%s is unchanged)", what, w->file.path); /* cut to fit */
     return watch_complain(w, text, e, none);
 }
 
@@ -54,7 +54,7 @@ static int run_command(struct gateway_watch *w)
         return 0;
     }
     err_prefix(&e, "\"%s\" failed", w->command[0]);
-    return watch_complain(w, "Error telling the gateway", &e, none);
+    return watch_complain(w, "Error reloading the gateway", &e, none);
 }
 
 /* Take the body of @a. */
@@ -96,8 +96,8 @@ static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
     move_body(&w->refused, a);
     w->again_ms = clock_mono_ms() + WAIT_S * 1000;
     gateway_report_keeps(&w->report, NEWER_REFUSED, a->index, e.text, buf_slice(&w->file.said));
-    (void)watch_complain(w, "The check refused the new routes, those of before stay", &e,
-                         buf_slice(&w->file.said));
+    (void)watch_complain(w, "The new routes failed the check, so the previous routes stay active",
+                         &e, buf_slice(&w->file.said));
     return PLACE_REFUSED;
 }
 
@@ -140,7 +140,7 @@ static int watch_settle(struct gateway_watch *w, uint64_t index)
     const bool news = !w->told;
     struct errmsg e;
     if (gateway_routes_keep(&w->routes, &e) != 0) {
-        (void)watch_complain(w, "Error keeping the list of routes", &e,
+        (void)watch_complain(w, "Error saving the list of routes", &e,
                              none); /* the next start misses it */
     }
     if (news && run_command(w) != 0) {
@@ -171,7 +171,7 @@ static int watch_follow(struct gateway_watch *w, struct http_answer *a)
         placed = rc == 0 ? watch_place(w, a) : PLACE_FAILED;
     }
     if (placed == PLACE_FAILED && rc != 0) {
-        (void)watch_complain_kept(w, "Error choosing routes", &e);
+        (void)watch_complain_kept(w, "Error selecting routes", &e);
     }
     buf_fini(&a->body);
     return placed == PLACED ? watch_settle(w, a->index) : placed == PLACE_FAILED;

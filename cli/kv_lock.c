@@ -347,7 +347,9 @@ int kv_lock_open(struct kv_lock *l, const char *name, struct errmsg *e)
     if (rc == 0) {
         json_t *got = input_json(buf_slice(&a.body), e);
         int n = snprintf(l->session, sizeof l->session, "%s", answer_str(got, "ID"));
-        rc = n > 0 && (size_t)n < sizeof l->session ? 0 : err_set(e, E_PROTO, "it has no id");
+        rc = n > 0 && (size_t)n < sizeof l->session
+                 ? 0
+                 : err_set(e, E_PROTO, "the response contains no session ID");
         json_decref(got);
         buf_fini(&a.body);
     }

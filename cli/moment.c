@@ -31,8 +31,7 @@ bool moment_typed(const char *flag, const char **value, char room[MOMENT_TYPED_M
     }
     date_format(&text, ns);
     if (ns > now_ns + FUTURE_NS) {
-        (void)cli_error("-%s: \"%s\" is still to come: it means %.*s", flag, typed, (int)text.len,
-                        text.p);
+        (void)cli_error("-%s: \"%s\" is in the future (%.*s)", flag, typed, (int)text.len, text.p);
         buf_fini(&text);
         return false;
     }

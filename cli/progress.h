@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CLI_QUIET_HELP "Do not say how far it is."
+#define CLI_QUIET_HELP "Do not print progress."
 
 struct cli_progress {
     const char *doing; /* "Saving"; borrowed; NULL: say nothing */

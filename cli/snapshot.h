@@ -14,9 +14,8 @@ struct snapshot_wish {
     bool history; /* with the past */
     bool quiet;   /* no progress is shown */
 };
-#define CLI_HISTORY_HELP                                                                       \
-    "Let it hold what the servers remember of the past, too; only servers that know that can " \
-    "restore it."
+#define CLI_HISTORY_HELP \
+    "Include the history. Only servers that support history can restore such a snapshot."
 /* Fetch a snapshot from the agent into the file @path, which gets that name when all of it is
  * there. On an error, or when the process is interrupted, nothing of it is left. */
 int cli_snapshot_fetch(const struct http_client *c,

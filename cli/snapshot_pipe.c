@@ -115,7 +115,7 @@ static int pour(struct outpour *o, const struct http_client *c, const char *path
     }
     rc = rc == 0 ? archive_reader_end(o->reader, &meta, &rows, e) : rc;
     if (rc != 0) {
-        err_prefix(e, "Error saving snapshot: what was written is not whole");
+        err_prefix(e, "Error saving snapshot: the output is incomplete");
     }
     return rc;
 }

@@ -2,8 +2,10 @@
 #include "cli/table.h"
 
 #include <assert.h>
+#include <locale.h>
 #include <stdbool.h>
 #include <string.h>
+#include <wchar.h>
 
 #include "base/escape.h"
 
@@ -20,13 +22,39 @@ void table_fini(struct table *t)
     buf_fini(&t->cells);
 }
 
-static size_t width_of(const char *cell)
+/* Returns the number of terminal columns of the UTF-8 character at @text, and stores its length in
+ * bytes in *@len. A character without a known width counts as one column, as does every character
+ * if the C library has no UTF-8 locale. The locale of the process is not changed. */
+static size_t char_width(const char *text, size_t *len)
 {
-    size_t n = 0;
-    for (; *cell != '\0'; cell++) {
-        n += ((unsigned char)*cell & 0xc0) != 0x80;
+    static locale_t utf8; /* loaded on first use and never freed; commands have one thread */
+    *len = 1;
+    if ((unsigned char)text[0] < 0x80) {
+        return 1;
     }
-    return n;
+    while (((unsigned char)text[*len] & 0xc0) == 0x80) {
+        ++*len;
+    }
+    if (utf8 == (locale_t)0 &&
+        (utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0)) == (locale_t)0) {
+        return 1;
+    }
+    const locale_t previous = uselocale(utf8);
+    mbstate_t state = {0};
+    wchar_t c;
+    const int width = mbrtowc(&c, text, *len, &state) == *len ? wcwidth(c) : -1;
+    (void)uselocale(previous);
+    return width < 0 ? 1 : (size_t)width;
+}
+
+/* Returns the number of terminal columns of the first @n bytes of @text. */
+static size_t width_of(const char *text, size_t n)
+{
+    size_t columns = 0;
+    for (size_t i = 0, len; i < n; i += len) {
+        columns += char_width(text + i, &len);
+    }
+    return columns;
 }
 
 void table_add(struct table *t, struct slice cell)
@@ -42,7 +70,7 @@ void table_add(struct table *t, struct slice cell)
     if (!buf_ok(&t->cells)) {
         return;
     }
-    size_t w = width_of(t->cells.p + start);
+    size_t w = width_of(t->cells.p + start, t->cells.len - 1 - start);
     unsigned column = (unsigned)(t->n % t->columns);
     if (w > t->width[column]) {
         t->width[column] = w;
@@ -84,13 +112,12 @@ static size_t table_line(const char *cell, size_t width)
     size_t columns = 0;
     size_t blank = 0;
     size_t i = 0;
-    for (; cell[i] != '\0'; i++) {
-        const bool starts = ((unsigned char)cell[i] & 0xc0) != 0x80;
+    for (size_t len; cell[i] != '\0'; i += len) {
+        columns += char_width(cell + i, &len);
         blank = cell[i] == ' ' ? i + 1 : blank;
-        if (starts && columns == width) {
+        if (columns > width) {
             return blank > 0 ? blank : i;
         }
-        columns += starts;
     }
     return i;
 }
@@ -106,10 +133,7 @@ static bool table_print_line(const struct table *t, const char *cells[], struct 
         while (cells[i][n] != '\0' && shown > 0 && cells[i][shown - 1] == ' ') {
             shown--; /* it stands where the line is broken */
         }
-        size_t columns = 0;
-        for (size_t k = 0; k < shown; k++) {
-            columns += ((unsigned char)cells[i][k] & 0xc0) != 0x80;
-        }
+        const size_t columns = width_of(cells[i], shown);
         for (; shown > 0 && blanks > 0; blanks--) {
             buf_add_char(out, ' ');
         }

@@ -19,9 +19,9 @@ struct table {
 
 void table_init(struct table *t, unsigned columns, unsigned gap);
 void table_fini(struct table *t);
-/* Add the next cell, from left to right and from top to bottom. Bytes are counted as columns but
- * for UTF-8 continuation bytes; ASCII control characters become spaces, and other unsafe characters
- * are escaped (base/escape.h). */
+/* Add the next cell, from left to right and from top to bottom. Its width is the display width of
+ * its UTF-8 text. ASCII control characters become spaces, and other unsafe characters are escaped
+ * (base/escape.h). */
 void table_add(struct table *t, struct slice cell);
 void table_add_str(struct table *t, const char *cell);
 /* Make the table @columns wide at most, if that can be: cells of the columns in @wraps, 1 << column

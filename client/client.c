@@ -48,7 +48,7 @@ static int read_certificates(struct tls_identity **out,
         return fail(e, ROLLCALL_EINVAL, "both a client certificate and its key are needed");
     }
     if (!openssl_hold()) {
-        return fail(e, ROLLCALL_EPLACE, "the program ends");
+        return fail(e, ROLLCALL_EPLACE, "the program is exiting");
     }
     int rc = tls_identity_new(out, &s, &why);
     openssl_release();

@@ -83,7 +83,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     }
     if (a->status != 200) {
         (void)refused(a, &d->trouble);
-        loop_log(t->loop, "the registry refuses the instances of %s: %s", d->name, d->trouble.text);
+        loop_log(t->loop, "the server rejected the lookup of %s: %s", d->name, d->trouble.text);
         t->due_ms = now_ms + REFUSED_MS;
         return true;
     }
@@ -146,7 +146,7 @@ int rollcall_discover(struct rollcall *c,
     d->name = strdup(name);
     d->tag = tag != NULL ? strdup(tag) : NULL;
     (void)pthread_mutex_init(&d->lock, NULL); /* cannot fail with default attributes */
-    (void)fail(&d->trouble, 0, "no server has answered yet");
+    (void)fail(&d->trouble, 0, "no server has responded yet");
     uint64_t start;
     rand_bytes(&start, sizeof start); /* so that not all clients begin with the same instance */
     atomic_init(&d->next, start >> 1);

@@ -90,7 +90,7 @@ bool exchange_begin(struct exchange *x,
     x->deadline_ms = now_ms + limit_ms;
     x->connect_by_ms = now_ms + CONNECT_MS;
     if (to->name->https && c.tls == NULL) { /* never in the clear */
-        (void)failed(x, "tls", "no session can be had");
+        (void)failed(x, "tls", "cannot create a TLS session");
         return false;
     }
     if (c.tls != NULL) {
@@ -159,10 +159,11 @@ static enum exchange_state read_answer(struct exchange *x, const char *p, size_t
         case ANSWER_DONE:
             return EXCHANGE_DONE;
         case ANSWER_TOO_BIG:
-            (void)failed(x, "read", "the answer is larger than 16 MiB");
+            (void)failed(x, "read", "the response is larger than 16 MiB");
             return EXCHANGE_TOO_BIG;
         case ANSWER_BROKEN:
-            return failed(x, "read", n == 0 ? "the connection was closed" : "not an HTTP answer");
+            return failed(x, "read",
+                          n == 0 ? "the connection was closed" : "invalid HTTP response");
     }
     return EXCHANGE_GOING;
 }
@@ -256,9 +257,9 @@ enum exchange_state exchange_step(struct exchange *x, short found, uint64_t now_
     if (now_ms < exchange_deadline(x)) {
         return EXCHANGE_GOING;
     }
-    return x->connecting       ? failed(x, "connect", "no answer in time")
-           : x->unsent.len > 0 ? failed(x, x->name, "tls: no answer in time")
-                               : failed(x, "read", "no answer in time");
+    return x->connecting       ? failed(x, "connect", "timed out")
+           : x->unsent.len > 0 ? failed(x, x->name, "tls: handshake timed out")
+                               : failed(x, "read", "timed out");
 }
 
 struct connection exchange_take_connection(struct exchange *x)

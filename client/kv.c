@@ -30,11 +30,11 @@ int rollcall_get(struct rollcall *c,
     }
     struct values v = {.count = 0};
     if (a.status == 404) {
-        rc = fail(e, ROLLCALL_ENOTFOUND, "there is no key %s", key);
+        rc = fail(e, ROLLCALL_ENOTFOUND, "key %s does not exist", key);
     } else if (a.status != 200) {
         rc = refused(&a, e);
     } else if (!values_decode(buf_slice(&a.body), &v) || v.count != 1) {
-        rc = fail(e, ROLLCALL_EREFUSED, "the server's answer is no key");
+        rc = fail(e, ROLLCALL_EREFUSED, "the server's response is not a valid KV entry");
     } else {
         *out = v.all[0];
         v.count = 0;
@@ -60,7 +60,7 @@ static int change(struct rollcall *c, struct request *r, const char *key, struct
     if (a.status != 200) {
         rc = refused(&a, e);
     } else if (!slice_starts(buf_slice(&a.body), SLICE_LIT("true"))) {
-        rc = fail(e, ROLLCALL_ECONFLICT, "key %s was changed by somebody else", key);
+        rc = fail(e, ROLLCALL_ECONFLICT, "key %s was changed by another client", key);
     }
     answer_fini(&a);
     return rc;

@@ -86,7 +86,7 @@ static bool lose_if_expired(struct rollcall_lock *l)
 {
     const bool expired = lease_has_expired(l);
     if (expired) {
-        lose(l, "no server has renewed it in time");
+        lose(l, "no server renewed the session in time");
     }
     return expired;
 }
@@ -131,7 +131,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
         return true;
     }
     if (l->renewing && a->status == 404) {
-        lose(l, "its session has ended");
+        lose(l, "the session was invalidated");
     } else if (l->renewing && a->status == 200) {
         atomic_store(&l->renewed_ms, l->asked_ms);
         t->lease_end_ms = l->asked_ms + LEASE_MS;
@@ -139,7 +139,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     } else if (l->renewing) {
         t->due_ms = now_ms + DELAY_MS;
     } else if (!is_ours(l, a)) {
-        lose(l, "the key is not held by it any more");
+        lose(l, "the session no longer holds the key");
     } else {
         t->due_ms = follow_answered(&l->follow, a->index, now_ms);
     }
@@ -223,7 +223,7 @@ static int try_once(struct rollcall_lock *l, const char *value, struct rollcall_
         bool got = slice_starts(buf_slice(&a.body), SLICE_LIT("true"));
         rc = a.status != 200 ? refused(&a, e)
              : got           ? 0
-                             : fail(e, ROLLCALL_ECONFLICT, "somebody else holds %s", l->key);
+                   : fail(e, ROLLCALL_ECONFLICT, "another session holds the lock %s", l->key);
         answer_fini(&a);
     }
     return rc;

@@ -102,7 +102,7 @@ static struct tls *new_session(struct loop *l, const struct server *to)
     t = tls_new(&t, l->tls, TLS_CLIENT, name) == 0 ? t : NULL;
     openssl_release();
     if (rc != 0) {
-        loop_log(l, "cannot read the new certificates, the old ones stay: %s", why.text);
+        loop_log(l, "cannot read the new certificates, keeping the previous ones: %s", why.text);
     }
     return t;
 }
@@ -150,7 +150,7 @@ static void server_failed(struct loop *l, uint64_t server, const char *why)
     servers_failed(&l->servers, server);
     if (server != 0 && l->answering == server) {
         l->answering = 0;
-        loop_log(l, "lost a registry server, asking another: %s", why);
+        loop_log(l, "lost a registry server, trying another: %s", why);
     }
 }
 
@@ -163,14 +163,14 @@ static void task_failed(struct loop *l, struct task *t, int code, const char *wh
         l->told = l->told && l->distrust[0] != '\0';                /* this is news */
         (void)snprintf(l->distrust, sizeof l->distrust, "%s", why); /* of the same size */
     } else if (l->distrust[0] != '\0') {
-        (void)snprintf(both, sizeof both, "%s (before: %s)", why, l->distrust); /* fits */
+        (void)snprintf(both, sizeof both, "%s (previous error: %s)", why, l->distrust); /* fits */
         why = both;
     }
     t->failures++;
     t->due_ms = now_ms + rest_ms(l, t->failures);
     if (l->answering == 0 && !l->told && t->failures >= servers_count(&l->servers)) {
         l->told = true;
-        loop_log(l, "no registry server answers, going on to try: %s", why);
+        loop_log(l, "no registry server responds, retrying: %s", why);
     }
     t->kind->failed(t, code, why, now_ms);
 }
@@ -181,7 +181,7 @@ static void begin(struct loop *l, struct task *t, uint64_t now_ms)
     struct server to;
     if (!servers_current(&l->servers, &to)) {
         servers_failed(&l->servers, 0);
-        task_failed(l, t, ROLLCALL_ETIMEOUT, "the name of the server leads to no address", now_ms);
+        task_failed(l, t, ROLLCALL_ETIMEOUT, "cannot resolve the server's host name", now_ms);
         return;
     }
     struct request r = {.method = NULL};
@@ -221,7 +221,7 @@ static void answered(struct loop *l, struct task *t, uint64_t now_ms)
         t->failures = 0;
         if (l->told) {
             l->told = false;
-            loop_log(l, "a registry server answers again");
+            loop_log(l, "a registry server is responding again");
         }
         return;
     }
@@ -454,7 +454,7 @@ int loop_usable(struct loop *l, bool waits, struct rollcall_error *e)
         return fail(e, ROLLCALL_EPLACE, "this client belongs to the parent process");
     }
     if (waits && pthread_equal(l->thread, pthread_self())) {
-        return fail(e, ROLLCALL_EPLACE, "a callback must not wait");
+        return fail(e, ROLLCALL_EPLACE, "a blocking function cannot be called from a callback");
     }
     return 0;
 }
@@ -474,7 +474,8 @@ int task_start(struct loop *l, struct task *t, struct rollcall_error *e)
         wake(l);
     }
     (void)pthread_mutex_unlock(&l->lock);
-    return room ? 0 : fail(e, ROLLCALL_ELIMIT, "more than %d handles and calls at once", TASKS_MAX);
+    return room ? 0
+                : fail(e, ROLLCALL_ELIMIT, "more than %d concurrent handles and calls", TASKS_MAX);
 }
 
 void task_poke(struct task *t)

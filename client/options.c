@@ -53,7 +53,7 @@ int options_take(struct rollcall_options *out,
 {
     *out = (struct rollcall_options){.size = sizeof *out};
     if (given != NULL && given->size < sizeof given->size) {
-        return fail(e, ROLLCALL_EINVAL, "size of the options is not set");
+        return fail(e, ROLLCALL_EINVAL, "the size field of the options is not set");
     }
     if (given != NULL) {
         memcpy(out, given, given->size < sizeof *out ? given->size : sizeof *out);

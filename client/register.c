@@ -146,7 +146,8 @@ static void set_refused(struct rollcall_registration *r, const struct answer *a)
     r->refused = true;
     (void)refused(a, &r->trouble);
     if (first) {
-        loop_log(r->task.loop, "the registry refuses %s: %s", r->service.id, r->trouble.text);
+        loop_log(r->task.loop, "the server rejected the registration of %s: %s", r->service.id,
+                 r->trouble.text);
     }
 }
 
@@ -168,7 +169,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     } else if (unknown && r->state == PRESENT) {
         r->state = ABSENT;
         t->due_ms = now_ms;
-        loop_log(t->loop, "the registry has lost %s, registering it again", r->service.id);
+        loop_log(t->loop, "%s is missing from the registry, registering it again", r->service.id);
     } else if (a->status != 200) {
         t->due_ms = now_ms + REFUSED_MS;
         set_refused(r, a);
@@ -232,7 +233,7 @@ int rollcall_register(struct rollcall *c,
     r->task.kind = &kind;
     r->client = c;
     r->status = "passing";
-    (void)fail(&r->trouble, 0, "no server has answered yet");
+    (void)fail(&r->trouble, 0, "no server has responded yet");
     rc = service_init(&r->service, s, e);
     rc = rc == 0 ? task_start(&c->loop, &r->task, e) : rc;
     if (rc != 0) {

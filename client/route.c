@@ -124,20 +124,19 @@ static int check_one(struct slice word, struct slice rest, struct rollcall_error
         struct slice value = word;
         struct slice key = cut(&value, "=");
         if (!key_good(key, value)) {
-            return wrong(word, "is no key with a value that gateways know", e);
+            return wrong(word, "is not a supported key=value option", e);
         }
         regex = regex || (slice_is(key, "match") && slice_ieq(value, SLICE_LIT("regex")));
     }
     if (path.p[regex && path.p[0] == '~' ? 1 : 0] != '/') {
-        return wrong(path, "is no path: it must begin with '/'", e);
+        return wrong(path, "is not a valid path: it must begin with '/'", e);
     }
     return regex || path_good(path)
                ? 0
-               : wrong(
-                     path,
-                     "has a character that gateways read differently, or a {name} that is no whole "
-                     "segment",
-                     e);
+               : wrong(path,
+                       "contains a character that gateways interpret differently, or a {name} that "
+                       "is not a complete path segment",
+                       e);
 }
 
 int route_check(const char *line, struct rollcall_error *e)

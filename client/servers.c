@@ -112,8 +112,7 @@ static int read_names(struct servers *s,
         size_t n = strcspn(p + skip, ", \t");
         if (n > 0) {
             if (s->n_names == SERVERS_NAMES_MAX) {
-                return fail(e, ROLLCALL_EINVAL, "more than %d addresses of servers",
-                            SERVERS_NAMES_MAX);
+                return fail(e, ROLLCALL_EINVAL, "more than %d server addresses", SERVERS_NAMES_MAX);
             }
             int rc = read_name(&s->names[s->n_names], slice_of(p + skip, n), https, e);
             if (rc != 0) {
@@ -123,7 +122,7 @@ static int read_names(struct servers *s,
         }
         p += skip + n;
     }
-    return s->n_names > 0 ? 0 : fail(e, ROLLCALL_EINVAL, "no address of a server is given");
+    return s->n_names > 0 ? 0 : fail(e, ROLLCALL_EINVAL, "no server address is configured");
 }
 
 /* ---- the list of servers ---- */

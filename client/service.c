@@ -18,7 +18,7 @@ static int take_struct(struct rollcall_service *out,
                        struct rollcall_error *e)
 {
     if (from->size < sizeof from->size) {
-        return fail(e, ROLLCALL_EINVAL, "size of the service is not set");
+        return fail(e, ROLLCALL_EINVAL, "the size field of the service is not set");
     }
     *out = (struct rollcall_service){.size = 0};
     memcpy(out, from, from->size < sizeof *out ? from->size : sizeof *out);
@@ -47,7 +47,7 @@ static int add_meta(json_t *meta, const char *key, const char *value, struct rol
     if (strlen(value) > SERVICE_META_VALUE_MAX ||
         json_object_set_new(meta, key, json_string(value)) != 0) {
         return fail(e, ROLLCALL_EINVAL,
-                    "meta \"%s\": the value is longer than %d bytes, or no UTF-8", key,
+                    "meta \"%s\": the value is longer than %d bytes or is not valid UTF-8", key,
                     SERVICE_META_VALUE_MAX);
     }
     return 0;
@@ -65,11 +65,10 @@ static int add_pair(json_t *meta,
     int n = at == NULL ? -1 : snprintf(key, sizeof key, "%s%.*s", prefix, (int)(at - pair), pair);
     if (n <= 0 || (size_t)n >= sizeof key || (size_t)n == strlen(prefix) ||
         !key_good(key, (size_t)n)) {
-        return fail(
-            e, ROLLCALL_EINVAL,
-            "\"%s\": a name of letters, digits, '-' and '_' (at most %d, not beginning with "
-            "consul-) must stand before the first '%c'",
-            pair, SERVICE_META_KEY_MAX, separator);
+        return fail(e, ROLLCALL_EINVAL,
+                    "\"%s\": expected a name of letters, digits, '-' and '_' (at most %d "
+                    "characters, not starting with consul-) before the first '%c'",
+                    pair, SERVICE_META_KEY_MAX, separator);
     }
     int rc = separator == ' ' ? route_check(at + 1, e) : 0;
     return rc == 0 ? add_meta(meta, key, at + 1, e) : rc;
@@ -91,7 +90,7 @@ static int add_tags(json_t *tags, const char *const *from, struct rollcall_error
 {
     for (size_t i = 0; from != NULL && from[i] != NULL; i++) {
         if (i == TAGS_MAX || json_array_append_new(tags, json_string(from[i])) != 0) {
-            return fail(e, ROLLCALL_EINVAL, "tags: more than %d, or no UTF-8", TAGS_MAX);
+            return fail(e, ROLLCALL_EINVAL, "tags: more than %d tags, or invalid UTF-8", TAGS_MAX);
         }
     }
     return 0;
@@ -110,14 +109,14 @@ static int add_port(json_t *ports,
     {
         const char *taken = json_string_value(json_object_get(other, "Name"));
         if (taken != NULL && strlen(taken) == n && memcmp(taken, name, n) == 0) {
-            return fail(e, ROLLCALL_EINVAL, "ports: \"%s\" is there twice", taken);
+            return fail(e, ROLLCALL_EINVAL, "ports: duplicate name \"%s\"", taken);
         }
     }
     json_t *port = json_pack("{s:s%, s:i, s:b}", "Name", name, n, "Port", (int)number, "Default",
                              (int)is_default);
     return i < PORTS_MAX && json_array_append_new(ports, port) == 0
                ? 0
-               : fail(e, ROLLCALL_EINVAL, "ports: more than %d, or no UTF-8", PORTS_MAX);
+               : fail(e, ROLLCALL_EINVAL, "ports: more than %d ports, or invalid UTF-8", PORTS_MAX);
 }
 
 /* Each as the registry wants it, one of them being that of all who ask for none. */
@@ -148,10 +147,11 @@ static int set_ports(json_t *body, const struct rollcall_service *s, struct roll
         return 0;
     }
     json_t *ports = json_array();
-    int rc = s->port == 0 ? fail(e, ROLLCALL_EINVAL,
-                                 "ports: set port, too, to the one of clients that "
-                                 "ask for none")
-                          : add_ports(ports, s, e);
+    int rc =
+        s->port == 0
+            ? fail(e, ROLLCALL_EINVAL,
+                   "ports: also set port, the default for clients that do not request a named port")
+            : add_ports(ports, s, e);
     if (rc == 0 &&
         (json_object_del(body, "Port") != 0 || json_object_set(body, "Ports", ports) != 0)) {
         rc = fail(e, ROLLCALL_ENOMEM, "out of memory");
@@ -184,7 +184,7 @@ static int copy(char **to, const char *from, const char *field, struct rollcall_
 {
     json_t *text = from != NULL ? json_string(from) : NULL;
     if (from != NULL && text == NULL) {
-        return fail(e, ROLLCALL_EINVAL, "%s is no UTF-8", field);
+        return fail(e, ROLLCALL_EINVAL, "%s is not valid UTF-8", field);
     }
     json_decref(text);
     *to = from != NULL ? strdup(from) : NULL;
@@ -201,7 +201,8 @@ static int set_checks(struct service *s,
     s->ttl_ms = from->ttl_ms != 0 || probed ? from->ttl_ms : 15000;
     s->forget_ms = from->forget_ms != 0 ? from->forget_ms : 600000;
     if (s->interval_ms < 1000 || (s->ttl_ms != 0 && s->ttl_ms < 1000) || s->forget_ms < 60000) {
-        return fail(e, ROLLCALL_EINVAL, "interval_ms and ttl_ms: at least 1000, forget_ms: 60000");
+        return fail(e, ROLLCALL_EINVAL,
+                    "interval_ms and ttl_ms must be at least 1000, and forget_ms at least 60000");
     }
     int rc = copy(&s->address, from->address, "address", e);
     rc = rc == 0 ? copy(&s->http, from->http, "http", e) : rc;
@@ -229,7 +230,7 @@ int service_init(struct service *s, const struct rollcall_service *given, struct
                         "Port", from.port, "Tags", tags, "Meta", meta, "Weights", "Passing",
                         from.weight != 0 ? from.weight : 1, "Warning", 1);
     if (rc == 0 && s->body == NULL) {
-        rc = fail(e, ROLLCALL_EINVAL, "name or id is no UTF-8");
+        rc = fail(e, ROLLCALL_EINVAL, "name or id is not valid UTF-8");
     }
     rc = rc == 0 ? set_ports(s->body, &from, e) : rc;
     if (rc != 0) {

@@ -50,7 +50,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     if (a->status != 200 && a->status != 404) {
         struct rollcall_error e;
         (void)refused(a, &e);
-        loop_log(t->loop, "the registry refuses the key %s: %s", w->key, e.text);
+        loop_log(t->loop, "the server rejected the watch of key %s: %s", w->key, e.text);
         t->due_ms = now_ms + REFUSED_MS;
         return true;
     }
@@ -71,7 +71,7 @@ static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
 {
     (void)now_ms;
     if (code == ROLLCALL_ELIMIT) {
-        loop_log(t->loop, "cannot follow the key %s: %s", watch_of(t)->key, why);
+        loop_log(t->loop, "cannot watch key %s: %s", watch_of(t)->key, why);
     }
 }
 

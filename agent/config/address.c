@@ -124,9 +124,10 @@ static int address_add(struct addresses *out, const char *key, const char *word,
     memcpy(to, word + in_brackets, n + 1 - in_brackets);
     to[n - 2 * (size_t)in_brackets] = '\0';
     if (!address_is_ip(to)) {
-        return err_set(e, E_INVAL,
-                       "%s: \"%.64s\" is not an IP address (write one, or a template such as %s)",
-                       key, word, "{{ GetInterfaceIP \"eth0\" }}");
+        return err_set(
+            e, E_INVAL,
+            "%s: \"%.64s\" is not an IP address (use an address or a template such as %s)", key,
+            word, "{{ GetInterfaceIP \"eth0\" }}");
     }
     out->n++;
     return 0;

@@ -199,7 +199,7 @@ static int call_offset(struct value *v, const struct call *c, struct errmsg *e)
     long n = atol(c->args[0]);
     size_t away = (size_t)labs(n);
     if (away > v->list.n) {
-        return err_set(e, E_INVAL, "offset %ld: there are %zu addresses", n, v->list.n);
+        return err_set(e, E_INVAL, "offset %ld is out of range for %zu addresses", n, v->list.n);
     }
     size_t from = n < 0 ? v->list.n - away : away;
     memmove(v->list.items, v->list.items + from, (v->list.n - from) * sizeof v->list.items[0]);
@@ -254,16 +254,17 @@ static int run_call(struct value *v, const struct call *c, bool first_one, struc
         }
         if (functions[i].begins != first_one || v->is_text) {
             return err_set(e, E_INVAL,
-                           first_one ? "%s needs a list before it, and \"|\""
-                                     : "%s cannot go on with what stands before it",
+                           first_one
+                               ? "%s needs a list as input, passed with \"|\""
+                               : "%s cannot be applied to the result of the previous function",
                            c->name);
         }
         return functions[i].n_args == c->n_args
                    ? functions[i].run(v, c, e)
-                   : err_set(e, E_INVAL, "%s takes %u values in quotes, not %u", c->name,
+                   : err_set(e, E_INVAL, "%s expects %u quoted arguments, got %u", c->name,
                              functions[i].n_args, c->n_args);
     }
-    return err_set(e, E_INVAL, "there is no function \"%s\"", c->name);
+    return err_set(e, E_INVAL, "unknown function \"%s\"", c->name);
 }
 
 /* Run the calls of @text, which begins with the list @dot, into *@v, which the caller frees. */
@@ -282,10 +283,9 @@ static int run_pipeline(struct value *v,
         struct call c;
         p = read_call(begins ? p : p + 1, &c);
         if (p == NULL) {
-            return err_set(
-                e, E_INVAL,
-                "write for example GetInterfaceIP \"eth0\", or a list and what to choose "
-                "of it, with \"|\" between");
+            return err_set(e, E_INVAL,
+                           "expected a function such as GetInterfaceIP \"eth0\", or a list "
+                           "followed by filters that are separated by \"|\"");
         }
         rc = run_call(v, &c, begins && !c.takes_dot, e);
     }
@@ -345,7 +345,7 @@ static int next_action(struct run *r, struct slice *before, struct action *out)
         return 0;
     }
     if (end == NULL) {
-        return err_set(r->e, E_INVAL, "a template ends with }}");
+        return err_set(r->e, E_INVAL, "missing }} at the end of the template");
     }
     const char *from = open + 2 + (open[2] == '-');
     from = template_skip_space(from);
@@ -355,7 +355,7 @@ static int next_action(struct run *r, struct slice *before, struct action *out)
         n--;
     }
     if (n >= sizeof out->text) {
-        return err_set(r->e, E_INVAL, "a template has at most %d characters", ACTION_SIZE - 1);
+        return err_set(r->e, E_INVAL, "the template is longer than %d characters", ACTION_SIZE - 1);
     }
     memcpy(out->text, from, n);
     out->text[n] = '\0';
@@ -380,7 +380,7 @@ static int skip_block(struct run *r)
     while (open > 0) {
         int rc = next_action(r, &before, &a);
         if (rc != 0 || a.kind == ACTION_NONE) {
-            return rc != 0 ? rc : err_set(r->e, E_INVAL, "a block ends with {{end}}");
+            return rc != 0 ? rc : err_set(r->e, E_INVAL, "missing {{end}} at the end of a block");
         }
         open += a.kind == ACTION_RANGE || a.kind == ACTION_WITH;
         open -= a.kind == ACTION_END;
@@ -427,8 +427,8 @@ static int run_action(struct run *r, const struct action *a, const struct interf
     int rc = run_pipeline(v, a->text, anew ? r->all : dot, r->e);
     if (rc == 0 && v->is_text != (a->kind == ACTION_SHOW)) {
         rc = err_set(r->e, E_INVAL,
-                     v->is_text ? "range and with take a list of interfaces"
-                                : "this is a list: add | attr \"address\"");
+                     v->is_text ? "range and with require a list of interfaces"
+                                : "the result is a list: add | attr \"address\"");
     }
     if (rc == 0 && a->kind != ACTION_SHOW) {
         rc = expand_blocks(r, &v->list, a->kind == ACTION_RANGE);
@@ -450,8 +450,8 @@ static int template_expand(struct run *r, const struct interface_list *dot)
         if (rc != 0 || a.kind == ACTION_NONE || a.kind == ACTION_END) {
             bool ended = a.kind == ACTION_END;
             return rc != 0 || ended == (r->depth > 0) ? rc
-                   : ended ? err_set(r->e, E_INVAL, "{{end}} belongs to {{range}} or {{with}}")
-                           : err_set(r->e, E_INVAL, "a block ends with {{end}}");
+                   : ended ? err_set(r->e, E_INVAL, "{{end}} without {{range}} or {{with}}")
+                           : err_set(r->e, E_INVAL, "missing {{end}} at the end of a block");
         }
         rc = run_action(r, &a, dot);
         if (rc != 0) {

@@ -267,10 +267,12 @@ static int finish_version(struct config *c, struct errmsg *e)
         bool good = digits > 0 && digits < 6 && p[digits] == (i < 2 ? '.' : '\0');
         p = good ? p + digits + 1 : NULL;
     }
-    return p != NULL ? 0
-                     : err_set(e, E_INVAL,
-                               "consul_version: \"%.32s\" is no version such as " CONSUL_VERSION,
-                               c->consul_version);
+    return p != NULL
+               ? 0
+               : err_set(
+                     e, E_INVAL,
+                     "consul_version: \"%.32s\" is not a version number such as " CONSUL_VERSION,
+                     c->consul_version);
 }
 
 /* With exactly one dot at its end, so that equal names are equal strings. */
@@ -306,8 +308,8 @@ static int finish_ui(struct config *c, struct errmsg *e)
 {
     if (c->ui && !c->dev && c->ui_dir != NULL && c->ui_dir[0] != '\0') {
         return err_set(e, E_INVAL,
-                       "ui and ui_dir (ui_config.enabled and ui_config.dir) exclude each other: "
-                       "leave out ui_dir for the page that comes with the program");
+                       "ui and ui_dir (ui_config.enabled and ui_config.dir) are mutually "
+                       "exclusive: remove ui_dir to use the built-in web console");
     }
     const char *from = c->ui_path + strspn(c->ui_path, "/");
     size_t n = strlen(from);
@@ -324,8 +326,8 @@ static int finish_ui(struct config *c, struct errmsg *e)
         bool plain = isalnum((unsigned char)*p) || strchr("-_/", *p) != NULL;
         if (!plain || (p[0] == '/' && p[1] == 'v' && isdigit((unsigned char)p[2]))) {
             return err_set(e, E_INVAL,
-                           "ui_config.content_path can hold letters, digits, \"-\", \"_\" and "
-                           "\"/\", and no version such as \"v1\": \"%.64s\"",
+                           "ui_config.content_path may contain only letters, digits, \"-\", \"_\" "
+                           "and \"/\", and must not be an API version such as \"v1\": \"%.64s\"",
                            c->ui_path);
         }
     }
@@ -413,7 +415,7 @@ static int finish_ports(struct config *c, struct errmsg *e)
         }
     }
     if (c->port_server < 0 && !c->dev) {
-        return err_set(e, E_INVAL, "ports.server: a server needs this port");
+        return err_set(e, E_INVAL, "ports.server: this port cannot be disabled on a server");
     }
     return 0;
 }
@@ -472,10 +474,10 @@ static int finish_audit(struct config *c, struct errmsg *e)
     char *end;
     unsigned long mode = strtoul(c->audit_mode, &end, 8);
     if (*end != '\0' || mode > 0775 || (mode & 0202) != 0200) {
-        return err_set(
-            e, E_INVAL,
-            "audit.mode: must be like \"600\" and let the owner write, not others: \"%s\"",
-            c->audit_mode);
+        return err_set(e, E_INVAL,
+                       "audit.mode: must be an octal mode such as \"600\" that is writable only by "
+                       "the owner, not \"%s\"",
+                       c->audit_mode);
     }
     c->audit_mode_bits = (unsigned)mode;
     return 0;
@@ -505,16 +507,18 @@ static int finish_syslog(struct config *c, struct errmsg *e)
 {
     return !c->syslog || log_facility(c->syslog_facility) >= 0
                ? 0
-               : err_set(e, E_INVAL,
-                         "syslog_facility: \"%.32s\" is none (write for example LOCAL0)",
-                         c->syslog_facility);
+               : err_set(
+                     e, E_INVAL,
+                     "syslog_facility: \"%.32s\" is not a valid facility (for example, use LOCAL0)",
+                     c->syslog_facility);
 }
 
 static int finish_watches(struct config *c, struct errmsg *e)
 {
     return c->watches.n > 0 && c->port_http <= 0 && c->port_https <= 0
                ? err_set(e, E_INVAL,
-                         "watches: they need the HTTP API, which is off (ports.http, ports.https)")
+                         "watches: the HTTP API is required but disabled (set ports.http or "
+                         "ports.https)")
                : 0;
 }
 
@@ -544,7 +548,8 @@ int config_finish(struct config *c, struct errmsg *e)
     enum log_level level;
     if (!c->dev && (c->data_dir == NULL || c->data_dir[0] == '\0')) {
         return err_set(e, E_INVAL,
-                       "data_dir cannot be empty: give -data-dir=<directory>, or -dev to try out");
+                       "data_dir cannot be empty: specify -data-dir=<directory>, or use -dev for a "
+                       "temporary server");
     }
     if (c->data_dir != NULL && c->data_dir[0] == '\0') {
         c->data_dir = NULL;

@@ -22,7 +22,7 @@ static int address_find_all(struct addresses *out,
     if (rc == 0 && out->n == 0) {
         char text[512];
         (void)snprintf(text, sizeof text,
-                       "%s: %.200s finds no address on this machine: the default counts", key,
+                       "%s: %.200s matches no address on this machine; using the default", key,
                        value);
         (void)config_list_add(c, &c->warnings, text); /* past the bound it is left out */
     }
@@ -40,7 +40,7 @@ static int address_find_one(char out[ADDRESS_SIZE],
     int rc = address_find_all(&all, key, value, c, e);
     out[0] = '\0';
     if (rc == 0 && all.n > 1) {
-        return err_set(e, E_INVAL, "%s: one address only, not %s and %s", key, all.text[0],
+        return err_set(e, E_INVAL, "%s: expected one address, got %s and %s", key, all.text[0],
                        all.text[1]);
     }
     if (rc == 0 && all.n == 1 && all.text[0][0] == '/') {
@@ -81,7 +81,7 @@ static int find_served(struct addresses *out,
     }
     int rc = address_find_all(out, key, own, c, e);
     if (rc == 0 && out->n == 0 && strstr(c->client_addr, "unix://") != NULL) {
-        return err_set(e, E_INVAL, "client_addr cannot be a unix socket: write addresses.http");
+        return err_set(e, E_INVAL, "client_addr cannot be a unix socket: use addresses.http");
     }
     rc = rc == 0 && out->n == 0 ? address_find_all(out, "client_addr", c->client_addr, c, e) : rc;
     return rc == 0 && out->n == 0 ? addresses_expand(out, "client_addr", "127.0.0.1", e) : rc;
@@ -109,7 +109,7 @@ int config_find_addresses(struct config_addresses *out, struct config *c, struct
     if (rc == 0 && out->bind[0] == '\0') {
         bool later = c->bind_addr != NULL && strstr(c->bind_addr, "{{") != NULL;
         return err_set(e, later ? E_NOADDR : E_INVAL, "bind_addr cannot be empty%s",
-                       later ? ": its template finds no address on this machine" : "");
+                       later ? ": its template matches no address on this machine" : "");
     }
     rc = rc == 0 ? find_advertised(out, c, e) : rc;
     for (size_t i = 0; rc == 0 && i < sizeof rows / sizeof rows[0]; i++) {

@@ -59,8 +59,8 @@ int config_check_join(const char *key, const char *address, struct errmsg *e)
 {
     if (strncmp(address, "exec=", 5) == 0 || strstr(address, "provider=") != NULL) {
         return err_set(e, E_UNSUPPORTED,
-                       "%s: \"%.64s\": finding servers by a cloud provider or a program is not "
-                       "available; list their addresses, or a DNS name that has them all",
+                       "%s: \"%.64s\": cloud auto-join and exec= are not supported; list the "
+                       "server addresses, or use a DNS name that resolves to all of them",
                        key, address);
     }
     const char *colon = strchr(address, ':');
@@ -69,8 +69,8 @@ int config_check_join(const char *key, const char *address, struct errmsg *e)
                               : (is_name(address, (size_t)(colon - address)) && is_port(colon + 1));
     if (!fits || !(good || is_v6(address) || is_bracketed(address))) {
         return err_set(e, E_INVAL,
-                       "%s: \"%.64s\" is no address (write a name or an IP address, with or "
-                       "without \":port\"; \"[v6]:port\" for IPv6 with a port)",
+                       "%s: \"%.64s\" is not a valid address (expected a host name or IP address "
+                       "with an optional \":port\", or \"[v6]:port\")",
                        key, address);
     }
     return 0;
@@ -80,7 +80,7 @@ int config_check_join(const char *key, const char *address, struct errmsg *e)
 static void warn_of_join(struct config *c, const struct errmsg *why)
 {
     char text[sizeof why->text + 64];
-    (void)snprintf(text, sizeof text, "%s. Left out; the other addresses count", why->text);
+    (void)snprintf(text, sizeof text, "%s. Ignoring this address and using the others", why->text);
     (void)config_list_add(c, &c->warnings, text); /* past the bound it is left out */
 }
 
@@ -142,16 +142,16 @@ static int check_mode(const struct config *c, struct errmsg *e)
         return err_set(e, E_INVAL, "auto_encrypt.allow_tls can only be used on a server");
     }
     if (!c->server) {
-        return err_set(e, E_UNSUPPORTED,
-                       "client mode is not built yet: start with -server -bootstrap-expect=1, or "
-                       "with -dev");
+        return err_set(
+            e, E_UNSUPPORTED,
+            "client mode is not supported: start with -server -bootstrap-expect=1, or with -dev");
     }
     if (c->dev && c->bootstrap_expect > 1) {
         return err_set(e, E_INVAL, "'bootstrap_expect > 0' not allowed in dev mode");
     }
     if (c->server && c->auto_encrypt_ask) {
         return err_set(e, E_INVAL,
-                       "auto_encrypt.tls can only be used on a client; on a server write "
+                       "auto_encrypt.tls can only be used on a client; on a server, use "
                        "auto_encrypt.allow_tls");
     }
     if (c->bootstrap_expect > 1 && c->bootstrap && !c->dev) {
@@ -165,7 +165,7 @@ static int check_mode(const struct config *c, struct errmsg *e)
     if (c->non_voter && (c->bootstrap || c->bootstrap_expect > 0) && !c->dev) {
         return err_set(e, E_INVAL,
                        "'read_replica = true' cannot be combined with 'bootstrap' or "
-                       "'bootstrap_expect': a server that never votes cannot begin a cluster");
+                       "'bootstrap_expect': a non-voter cannot bootstrap a cluster");
     }
     return 0;
 }
@@ -193,16 +193,17 @@ static void add_warnings(struct config *c)
                               "servers does not achieve optimum fault tolerance");
     }
     if (c->founds && !c->dev && c->join.n > 0) {
-        (void)config_list_add(c, &c->warnings,
-                              "bootstrap = true with addresses to join: an empty data directory "
-                              "becomes a cluster of its own, which others may join; it joins none");
+        (void)config_list_add(
+            c, &c->warnings,
+            "bootstrap = true with join addresses: if its data directory is empty, this server "
+            "creates a new cluster instead of joining one. Other servers can join it");
     }
     if (c->expect == 0 && c->join.n == 0) {
         (void)config_list_add(c, &c->warnings,
-                              "neither bootstrap, bootstrap_expect nor retry_join is set: with an "
-                              "empty data directory this server waits until another one reaches "
-                              "it. Set bootstrap_expect to the number of servers and retry_join to "
-                              "their addresses, or run `rollcall join ADDRESS`");
+                              "none of bootstrap, bootstrap_expect and retry_join is set: if its "
+                              "data directory is empty, this server waits until another server "
+                              "contacts it. Set bootstrap_expect to the number of servers and "
+                              "retry_join to their addresses, or run `rollcall join ADDRESS`");
     }
 }
 

@@ -29,14 +29,14 @@ static const char *between_servers(const struct config *c)
     if (c->rpc.verify_incoming) {
         return secret || c->rpc.peer_name != NULL
                    ? NULL
-                   : "whoever has any certificate of the authority may join as a server: set "
+                   : "any certificate signed by the CA can be used to join as a server: set "
                      "tls.internal_rpc.verify_server_hostname";
     }
     if (!secret) {
-        return "any server that reaches this one may join and read everything: set encrypt, or "
-               "better tls.internal_rpc with verify_incoming";
+        return "any host that can reach the server port can join and read all data: set encrypt "
+               "or, preferably, tls.internal_rpc with verify_incoming";
     }
-    return c->rpc.verify_outgoing ? "servers may still come without a certificate: set "
+    return c->rpc.verify_outgoing ? "servers can still connect without a certificate: set "
                                     "tls.internal_rpc.verify_incoming"
                                   : NULL;
 }
@@ -57,27 +57,27 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
     const bool acls = c->acl_enabled == CONFIG_ON;
     const bool denies = c->acl_default_policy != NULL && strcmp(c->acl_default_policy, "deny") == 0;
     if (reached && !acls) {
-        out[n++] =
-            c->acl_enabled == CONFIG_OFF
-                ? "whoever reaches the HTTP API may read and change everything: ACLs are off "
-                  "(acl.enabled)"
-                : "whoever reaches the HTTP API may read and change everything: ACLs are off, "
-                  "unless the cluster has them (acl.enabled)";
+        out[n++] = c->acl_enabled == CONFIG_OFF
+                       ? "any client of the HTTP API can read and change all data: ACLs are "
+                         "disabled (acl.enabled)"
+                       : "any client of the HTTP API can read and change all data: ACLs are "
+                         "disabled unless the cluster has enabled them (acl.enabled)";
     } else if (reached && !denies) {
         out[n++] =
-            "whoever reaches the HTTP API may do what no rule forbids: acl.default_policy is not "
+            "the HTTP API allows every request that no rule denies: acl.default_policy is not "
             "\"deny\"";
     }
     if (open) {
         out[n++] =
-            "the HTTP API can be reached from other machines without TLS, so tokens and values "
-            "can be read on the way: set ports.https, and ports.http to -1 or "
-            "addresses.http to 127.0.0.1";
+            "the HTTP API is reachable from other machines without TLS, so tokens and values can "
+            "be intercepted: set ports.https, and set ports.http to -1 or addresses.http to "
+            "127.0.0.1";
     }
     if (c->enable_script_checks && (c->port_http > 0 || c->port_https > 0) && !(acls && denies)) {
         out[n++] =
-            "whoever reaches the HTTP API may have programs run here: enable_script_checks needs "
-            "acl.default_policy \"deny\"; enable_local_script_checks is for checks in files";
+            "any client of the HTTP API can run programs on this server: use enable_script_checks "
+            "only with acl.default_policy \"deny\", or use enable_local_script_checks for checks "
+            "in files";
     }
     const char *between = c->port_server > 0 && !is_local(c->bind_addr) ? between_servers(c) : NULL;
     if (between != NULL) {
@@ -86,11 +86,13 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
     const char *dns = c->addresses_dns != NULL ? c->addresses_dns : c->client_addr;
     if (c->port_dns > 0 && !is_local(dns) && c->recursors.n > 0 && c->dns_response_rate == 0) {
         out[n++] =
-            "whoever reaches DNS may ask it for any name, also in the name of a victim, who then "
-            "gets the answers: set dns_config.response_rate_limit";
+            "DNS is an open resolver and can be used for amplification attacks: set "
+            "dns_config.response_rate_limit";
     }
     if (is_readable(c->https.key_file) || is_readable(c->rpc.key_file)) {
-        out[n++] = "everybody on this machine may read a private key (tls, key_file): chmod o-r";
+        out[n++] =
+            "a TLS private key (key_file) is readable by all users of this machine: run chmod o-r "
+            "on it";
     }
     if (c->secret_shown != NULL) {
         out[n++] = c->secret_shown;

@@ -66,8 +66,7 @@ static int config_check_mode(const char *path, const struct stat *st, struct err
     bool open = (st->st_mode & S_IWOTH) != 0 && (S_ISREG(st->st_mode) || S_ISDIR(st->st_mode));
     return !open || is_without_modes(path)
                ? 0
-               : err_set(e, E_DENIED, "%s: everybody may write to it; run: chmod o-w %s", path,
-                         path);
+               : err_set(e, E_DENIED, "%s: writable by all users; run: chmod o-w %s", path, path);
 }
 
 /* So could a user who may put another file in its place. With the sticky bit, as /tmp has it, only

@@ -61,8 +61,8 @@ static void mend(struct config *c, const char *name, int64_t *at, int64_t min, i
         memcpy(&best, (const char *)&fresh + ((const char *)at - (const char *)c), sizeof best);
         config_fini(&fresh);
     }
-    (void)snprintf(text, sizeof text, "%s: %lld is out of bounds, %lld counts", name,
-                   (long long)*at, (long long)best);
+    (void)snprintf(text, sizeof text, "%s: %lld is out of range; using %lld", name, (long long)*at,
+                   (long long)best);
     (void)config_list_add(c, &c->warnings, text); /* past the bound it is left out */
     *at = best;
 }
@@ -168,8 +168,8 @@ static int check_rates(struct config *c, struct errmsg *e)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (rows[i].rate != -1 && !(rows[i].rate >= 0.001 && rows[i].rate <= 1e9)) {
             return err_set(e, E_INVAL,
-                           "limits.request_limits.%s: must be -1, for no limit, or between 0.001 "
-                           "and 1e9 a second, not %g",
+                           "limits.request_limits.%s: must be -1 (no limit) or between 0.001 and "
+                           "1e9 per second, not %g",
                            rows[i].name, rows[i].rate);
         }
     }

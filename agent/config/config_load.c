@@ -64,8 +64,9 @@ static int place_sink(const struct place *p, const char *path, json_t *v, unsign
     {
         const char *other = p->c->audit_sink;
         if (rc == 0 && other != NULL && strcmp(other, name) != 0) {
-            rc = place_refuse(p, path, "%s: there is one audit trail: leave out \"%s\" or \"%s\"",
-                              path, other, name);
+            rc = place_refuse(p, path,
+                              "%s: only one audit sink is supported: remove \"%s\" or \"%s\"", path,
+                              other, name);
         }
         p->c->audit_sink = config_strdup(p->c, name);
         rc = rc == 0 ? place_objects(p, "audit", sink, depth) : rc;
@@ -154,9 +155,9 @@ static bool config_is_blank(struct slice text)
 static const char *json_remedy(const char *why)
 {
     if (strstr(why, "near '#") != NULL || strstr(why, "near '/") != NULL) {
-        return "; JSON has no comments: leave it out, or write HCL in a file *.hcl";
+        return "; JSON does not allow comments: remove the comment, or use HCL in a .hcl file";
     }
-    return strstr(why, "near '\'") != NULL ? "; text stands in \"double quotes\"" : "";
+    return strstr(why, "near '\'") != NULL ? "; JSON strings need \"double quotes\"" : "";
 }
 
 int config_load_text(struct config *c,

@@ -134,7 +134,10 @@ static int read_strings(const struct place *p,
     if (json_is_string(v)) {
         const char *text = json_string_value(v);
         return text[0] == '[' && strpbrk(text, "\"',") != NULL /* "[::1]:8300" is an address */
-                   ? place_refuse(p, path, "%s: a list in quotes: write [\"a\", \"b\"]", path)
+                   ? place_refuse(p, path,
+                                  "%s: the list is inside a string: write [\"a\", \"b\"] without "
+                                  "the outer quotes",
+                                  path)
                    : place_count(p, path, config_list_add(p->c, to, text));
     }
     if (!json_is_array(v)) {
@@ -241,7 +244,7 @@ static void tell_shown(const struct place *p, const char *path)
     if (p->c->readable_file != NULL && p->c->secret_shown == NULL) {
         size_t size = strlen(path) + 2 * strlen(p->c->readable_file) + 100;
         char *text = config_alloc(p->c, size);
-        (void)snprintf(text, size, "everybody on this machine may read %s in %s: chmod o-r %s",
+        (void)snprintf(text, size, "all users of this machine can read %s in %s: run chmod o-r %s",
                        path, p->c->readable_file, p->c->readable_file); /* it fits */
         p->c->secret_shown = text;
     }

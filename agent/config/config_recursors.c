@@ -72,9 +72,7 @@ static int add_recursor(struct config *c, const char *text, config_lookup_fn *lo
     }
     if (!look(host, ip)) {
         (void)snprintf(out, sizeof out,
-                       "recursors: \"%s\" is not known to this machine, and is left out until a "
-                       "reload",
-                       host);
+                       "recursors: cannot resolve \"%s\"; ignoring it until the next reload", host);
         (void)config_list_add(c, &c->warnings, out); /* past the bound it is left out */
         return 0;
     }

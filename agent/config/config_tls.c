@@ -34,14 +34,17 @@ static int read_version(struct config *c,
         if (strcmp(rows[i].text, text) == 0) {
             *tls13 = rows[i].version == 13;
             if (rows[i].version < 12) {
-                (void)config_list_add(c, &c->warnings,
-                                      "tls_min_version: nothing below TLSv1_2 is spoken");
+                (void)config_list_add(
+                    c, &c->warnings,
+                    "tls_min_version: versions below TLSv1_2 are not supported; using TLSv1_2");
             }
             return 0;
         }
     }
-    return err_set(e, E_INVAL, "tls.%s.tls_min_version: \"%.32s\" is none (TLSv1_2 or TLSv1_3)",
-                   name, text);
+    return err_set(
+        e, E_INVAL,
+        "tls.%s.tls_min_version: \"%.32s\" is not a valid version (use TLSv1_2 or TLSv1_3)", name,
+        text);
 }
 
 static int merge(struct config *c,
@@ -67,25 +70,20 @@ static int check(const char *name, const struct tls_settings *s, struct errmsg *
     bool cert = s->cert_file[0] != '\0';
     bool authority = s->ca_file[0] != '\0' || s->ca_path[0] != '\0';
     if (cert != (s->key_file[0] != '\0')) {
-        return err_set(e, E_INVAL, "tls.%s: cert_file and key_file go together: one is missing",
-                       name);
+        return err_set(e, E_INVAL, "tls.%s: cert_file and key_file must be set together", name);
     }
     if (s->verify_incoming && !authority) {
-        return err_set(e, E_INVAL,
-                       "tls.%s: verify_incoming is set, but no certificate authority is "
-                       "(ca_file or ca_path)",
+        return err_set(e, E_INVAL, "tls.%s: verify_incoming requires a CA (ca_file or ca_path)",
                        name);
     }
     if (s->verify_incoming && !cert) {
-        return err_set(e, E_INVAL,
-                       "tls.%s: verify_incoming is set, but there is no certificate of this server "
-                       "(cert_file, key_file)",
-                       name);
+        return err_set(
+            e, E_INVAL,
+            "tls.%s: verify_incoming requires a server certificate (cert_file and key_file)", name);
     }
     if (s->verify_outgoing && !authority) {
-        return err_set(e, E_INVAL,
-                       "tls.%s: %s is set, but no certificate authority is (ca_file or ca_path)",
-                       name, s->peer_name != NULL ? "verify_server_hostname" : "verify_outgoing");
+        return err_set(e, E_INVAL, "tls.%s: %s requires a CA (ca_file or ca_path)", name,
+                       s->peer_name != NULL ? "verify_server_hostname" : "verify_outgoing");
     }
     return 0;
 }
@@ -118,8 +116,8 @@ int config_finish_tls(struct config *c, struct errmsg *e)
     rc = rc == 0 ? check("https", &c->https, e) : rc;
     if (rc == 0 && c->https.cert_file[0] == '\0') {
         (void)config_list_add(c, &c->warnings,
-                              "ports.https, ports.dns_tls: nothing listens there without "
-                              "tls.https.cert_file and key_file");
+                              "ports.https and ports.dns_tls stay closed, because "
+                              "tls.https.cert_file and key_file are not set");
         c->port_https = -1;
         c->port_dns_tls = -1;
     }

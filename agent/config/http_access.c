@@ -61,8 +61,8 @@ static int finish_headers(struct config *c, struct errmsg *e)
     for (size_t i = 0; rc == 0 && i < m->n; i++) {
         const char *name = m->items[i].key;
         if (!name_is_valid(name) || !value_is_valid(m->items[i].value)) {
-            rc = err_set(e, E_INVAL, "http_config.response_headers: \"%.64s\" is no valid header",
-                         name);
+            rc = err_set(e, E_INVAL,
+                         "http_config.response_headers: \"%.64s\" is not a valid header", name);
         } else if (frames_answer(name)) {
             rc = err_set(e, E_INVAL, "http_config.response_headers: %s cannot be set", name);
         } else if (strcasecmp(name, "Content-Type") != 0 && strcasecmp(name, "Date") != 0) {
@@ -87,8 +87,8 @@ static int finish_writers(struct config *c, struct errmsg *e)
     for (size_t i = 0; i < l->n; i++) {
         if (!access_network_parse(l->items[i], &networks[i])) {
             return err_set(e, E_INVAL,
-                           "http_config.allow_write_http_from: \"%.64s\" is no network (write for "
-                           "example \"10.0.0.0/8\")",
+                           "http_config.allow_write_http_from: \"%.64s\" is not a valid CIDR block "
+                           "such as \"10.0.0.0/8\"",
                            l->items[i]);
         }
     }

@@ -315,7 +315,7 @@ int interfaces_filter(struct interface_list *l,
             for (const char *rest = what; interface_word(&rest, '|', word);) {
                 int held = rows[r].holds(&l->items[i], word);
                 if (held < 0) {
-                    return err_set(e, E_INVAL, "\"%s\" is no %s", word, by);
+                    return err_set(e, E_INVAL, "\"%s\" is not a valid %s", word, by);
                 }
                 any = any || held > 0;
             }
@@ -326,7 +326,7 @@ int interfaces_filter(struct interface_list *l,
         l->n = n;
         return 0;
     }
-    return err_set(e, E_INVAL, "cannot choose by \"%.32s\"", by);
+    return err_set(e, E_INVAL, "cannot filter by \"%.32s\"", by);
 }
 
 /* ---- order ---- */
@@ -399,7 +399,7 @@ int interfaces_unique(struct interface_list *l, const char *by, struct errmsg *e
     bool name = strcasecmp(by, "name") == 0;
     size_t n = 0;
     if (!name && strcasecmp(by, "address") != 0) {
-        return err_set(e, E_INVAL, "cannot be unique by \"%.32s\"", by);
+        return err_set(e, E_INVAL, "unique does not support \"%.32s\"", by);
     }
     for (size_t i = 0; i < l->n; i++) {
         const struct interface_address *a = &l->items[i];
@@ -427,8 +427,10 @@ int interfaces_math(struct interface_list *l, const char *what, const char *by, 
     bool is_signed = by[0] == '+' || by[0] == '-';
     if (*end != '\0' || errno != 0 || (!mask && !network && strcasecmp(what, "address") != 0) ||
         is_signed == mask || (mask && (n < 0 || n > 128))) {
-        return err_set(e, E_INVAL,
-                       "math \"%.32s\" \"%.32s\" (write for example \"address\" \"+1\")", what, by);
+        return err_set(
+            e, E_INVAL,
+            "invalid arguments: math \"%.32s\" \"%.32s\" (for example, use \"address\" \"+1\")",
+            what, by);
     }
     const ip_number step = (ip_number)(uint64_t)n | (n < 0 ? ~(ip_number)0 << 64 : 0);
     for (size_t i = 0; i < l->n; i++) {
@@ -493,7 +495,7 @@ int interface_attribute(struct buf *out,
             buf_printf(out, "/%u", a->bits);
         }
     } else {
-        return err_set(e, E_INVAL, "an address has no \"%.32s\"", name);
+        return err_set(e, E_INVAL, "unknown address attribute \"%.32s\"", name);
     }
     return 0;
 }

@@ -140,7 +140,7 @@ static int add_tags(const struct place *p, const char *key, struct request *r, j
     for (size_t i = 0; i < json_array_size(tag); i++) { /* NULL has none */
         const char *one = json_string_value(json_array_get(tag, i));
         if (one == NULL) {
-            return refuse(p, key, "tag: a list of strings is wanted");
+            return refuse(p, key, "tag: expected a list of strings");
         }
         param(r, "tag", one);
     }
@@ -224,13 +224,13 @@ static int read_args(const struct place *p, const char *key, json_t *args, const
     const bool alone = json_is_string(args);
     size_t n = alone ? 1 : json_array_size(args);
     if (n == 0 || n > WATCH_ARGS_MAX) {
-        return refuse(p, key, "args: a program and at most 63 arguments are wanted");
+        return refuse(p, key, "args: expected a program and at most 63 arguments");
     }
     const char **list = config_alloc(p->c, (n + 1) * sizeof *list);
     for (size_t i = 0; i < n; i++) {
         const char *one = json_string_value(alone ? args : json_array_get(args, i));
         if (one == NULL) {
-            return refuse(p, key, "args: a list of strings is wanted");
+            return refuse(p, key, "args: expected a list of strings");
         }
         list[i] = config_strdup(p->c, one);
     }
@@ -248,7 +248,8 @@ static int split_url(const struct place *p, const char *key, const char *url, st
 {
     const bool https = strncasecmp(url, "https://", 8) == 0;
     if ((!https && strncasecmp(url, "http://", 7) != 0) || has_line_break(url)) {
-        return refuse(p, key, "http_handler_config.path: a URL is wanted, http://host:port/path");
+        return refuse(p, key,
+                      "http_handler_config.path: expected a URL such as http://host:port/path");
     }
     const char *host = url + (https ? 8 : 7);
     size_t n = strcspn(host, "/?");
@@ -276,8 +277,7 @@ static int split_url(const struct place *p, const char *key, const char *url, st
     }
     buf_fini(&address);
     buf_fini(&path);
-    return rc == 0 ? 0
-                   : refuse(p, key, "http_handler_config.path: host and port are not understood");
+    return rc == 0 ? 0 : refuse(p, key, "http_handler_config.path: invalid host or port");
 }
 
 /* {name: value} or {name: [value, ...]} as lines of a request. */
@@ -293,9 +293,9 @@ static int read_headers(const struct place *p, const char *key, json_t *v, struc
                 json_string_value(json_is_array(values) ? json_array_get(values, i) : values);
             if (one == NULL || has_line_break(one) || has_line_break(name) ||
                 strchr(name, ':') != NULL || name[0] == '\0') {
-                return refuse(p, key,
-                              "http_handler_config.header: names and lists of values are "
-                              "wanted");
+                return refuse(
+                    p, key,
+                    "http_handler_config.header: expected header names with lists of values");
             }
             buf_printf(out, "%s: %s\r\n", name, one);
         }
@@ -319,7 +319,7 @@ static int read_url_member(const struct place *p,
         out->unverified = json_is_true(v);
         return json_is_boolean(v)
                    ? 0
-                   : refuse(p, key, "http_handler_config.tls_skip_verify: true or false is wanted");
+                   : refuse(p, key, "http_handler_config.tls_skip_verify: expected true or false");
     }
     if (strcmp(name, "path") == 0 && text != NULL) {
         return split_url(p, key, text, out);
@@ -335,13 +335,13 @@ static int read_url_member(const struct place *p,
         out->timeout_s = s == 0 || s > WATCH_TIMEOUT_MAX_S ? WATCH_TIMEOUT_MAX_S : (int)s;
         if (s > WATCH_TIMEOUT_MAX_S) {
             (void)config_list_add(p->c, &p->c->warnings, /* past the bound it is left out */
-                                  "watches: http_handler_config.timeout: a call has 10s at most");
+                                  "watches: http_handler_config.timeout is limited to 10s");
         }
         return 0;
     }
     return err_set(
         p->e, E_INVAL, "%s: %s: http_handler_config.%.100s: %s", p->origin, key, name,
-        strcmp(name, "timeout") == 0 ? "a duration such as \"10s\" is wanted" : "not understood");
+        strcmp(name, "timeout") == 0 ? "expected a duration such as \"10s\"" : "unknown setting");
 }
 
 static int read_url(const struct place *p, const char *key, json_t *v, struct watch_url *out)

@@ -140,7 +140,7 @@ static int listen_on(const char *address, uint16_t port)
     char text[8];
     snprintf(text, sizeof text, "%u", port);
     if (getaddrinfo(address, text, &hints, &at) != 0) {
-        errx(1, "%s is no address", address);
+        errx(1, "%s is not a valid address", address);
     }
     int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||

@@ -137,7 +137,7 @@ static int listen_on(const char *address, uint16_t port)
     char text[8];
     snprintf(text, sizeof text, "%u", port);
     if (getaddrinfo(address, text, &hints, &at) != 0) {
-        errx(1, "%s is no address", address);
+        errx(1, "%s is not a valid address", address);
     }
     int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
@@ -162,8 +162,8 @@ int main(int argc, char **argv)
             own = argv[i + 1];
         } else {
             printf(
-                "usage: grpc [--port 9101] [--address WHERE-OTHERS-REACH-IT] [--listen ADDRESS]\n"
-                "Without an address only this machine reaches it.\n"
+                "usage: grpc [--port 9101] [--address ADVERTISED-ADDRESS] [--listen ADDRESS]\n"
+                "Without --address, only this machine can reach the service.\n"
                 "The registry: CONSUL_HTTP_ADDR=host:port,host:port (127.0.0.1:8500)\n");
             return strcmp(argv[i], "--help") == 0 ? 0 : 2;
         }

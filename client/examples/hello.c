@@ -79,7 +79,7 @@ static int listen_on(const char *address, uint16_t port)
     char text[8];
     snprintf(text, sizeof text, "%u", port);
     if (getaddrinfo(address, text, &hints, &at) != 0) {
-        errx(1, "%s is no address", address);
+        errx(1, "%s is not a valid address", address);
     }
     int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
@@ -114,8 +114,8 @@ int main(int argc, char **argv)
             own = optarg;
         } else {
             printf(
-                "usage: hello [--port 9001] [--address WHERE-OTHERS-REACH-IT] [--listen ADDRESS]\n"
-                "Without an address only this machine reaches it.\n"
+                "usage: hello [--port 9001] [--address ADVERTISED-ADDRESS] [--listen ADDRESS]\n"
+                "Without --address, only this machine can reach the service.\n"
                 "The registry: CONSUL_HTTP_ADDR=host:port,host:port (127.0.0.1:8500)\n");
             return o == 'h' ? 0 : 2;
         }
