@@ -6,7 +6,7 @@ import subprocess
 from dataclasses import dataclass, field
 
 SHELL = ('', 'sh')      # indented blocks, and fenced ones of this language, are commands
-MARKER = re.compile(r'^<!-- (skip|run|ctrl-c|on|copy): (.*?) -->$', re.DOTALL)
+MARKER = re.compile(r'^<!-- (skip|run|ctrl-c|on|copy|install): (.*?) -->$', re.DOTALL)
 PRINTS = re.compile(r'\s+# prints (.*)$')
 
 
@@ -61,7 +61,7 @@ def blocks(page: str) -> list[Block]:
     while i < len(lines):
         line, start = lines[i], i + 1
         i += 1
-        if line.startswith('<!-- ') and re.match(r'<!-- (skip|run|ctrl-c|on|copy): ', line):
+        if line.startswith('<!-- ') and re.match(r'<!-- (skip|run|ctrl-c|on|copy|install): ', line):
             while not lines[i - 1].endswith('-->'):
                 i += 1
             found = MARKER.match('\n'.join(lines[start - 1:i]))
