@@ -15,7 +15,7 @@ LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmd
                  libnghttp2-dev libc-ares-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
-                 e2fsprogs xz-utils procps mount
+                 e2fsprogs xz-utils procps mount jq
 # The test runner starts with these, and installs the other packages while it builds the program.
 RUNNER_PACKAGES := python3-minimal libpython3-stdlib
 # Real clients and gateways. A test that lacks one of them fails, unless tests/expected-skips.txt lists it.
@@ -58,7 +58,7 @@ endif
 # Packages come first, whatever -j says: objects wait for those of building, and targets that need those
 # of testing name them and call $(MAKE) for the rest.
 
-## make            install what is missing and build build/rollcall
+## make                 install missing packages and build build/rollcall
 .PHONY: all
 all: $(B)/rollcall
 
@@ -167,17 +167,17 @@ $(B)/examples/%: client/examples/%.c client/rollcall.h $(B)/librollcall.a
 $(B)/client-worker: tests/client/worker.c client/rollcall.h $(B)/librollcall.a
 	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS)
 
-## make client     the C library for services, build/librollcall.{a,so}, and its examples
+## make client          build the C client library (build/librollcall.{a,so}) and its examples
 .PHONY: client
 client: $(B)/$(CLIENT_SO) $(B)/librollcall.a $(EXAMPLES:client/examples/%.c=$(B)/examples/%)
 
-## make run        ... and start a server with nothing to set up (HTTP 8500, DNS 8600)
+## make run             build and start a development server (HTTP on port 8500, DNS on port 8600)
 .PHONY: run
 run: all
 	$(B)/rollcall agent -dev $(ARGS)
 
-## make test       build, then run the unit tests and the quick system tests (at most 10 minutes on 2 cores)
-## make test-long  the slow suites: chaos, fuzzing, thread sanitizer, deployments, the other Debian release
+## make test            build and run the unit tests and the quick system tests (at most 10 minutes on 2 cores)
+## make test-long       run the slow suites: chaos, fuzzing, thread sanitizer, deployments, the other Debian release
 .PHONY: test test-long runner-deps
 test: runner-deps
 	@tests/run quick
@@ -186,7 +186,7 @@ test-long: runner-deps
 runner-deps:
 	@deploy/install-packages $(PACKAGES) $(RUNNER_PACKAGES)
 
-## make coverage   line and branch coverage of the suites of `make test`, by folder; ARGS="unit" for some suites
+## make coverage        report line and branch coverage of `make test` by directory; ARGS="unit" selects suites
 .PHONY: coverage
 coverage: runner-deps
 	@deploy/install-packages $(TEST_PACKAGES) libclang-rt-dev llvm
@@ -209,47 +209,53 @@ tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/test_raft_cluster \
 test-bins: quick-deps
 	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood client-worker asan/rollcall sim)
 
-## make unit       unit tests under ASan and UBSan
+## make unit            run the unit tests under ASan and UBSan
 .PHONY: unit
 unit: unit-deps
 	@$(MAKE) unit-bins
 	@for t in $(UNIT_BINS); do echo "== $$t"; $$t || exit 1; done
 
-## make sim        simulate clusters on a fake clock, network and disk: SEEDS of them, from FIRST on
+## make sim             simulate clusters with a fake clock, network and disk; runs SEEDS seeds, starting at FIRST
 SEEDS ?= 2000
 FIRST ?= 1
 .PHONY: sim
 sim: $(B)/sim
 	@tests/sim/run $(SEEDS) $(FIRST)
 
-## make conformance  replay recorded exchanges; ARGS="--scenario 'kv-*' -v" for less and more
+## make conformance     replay recorded Consul exchanges; ARGS="--scenario 'kv-*' -v" selects some and shows details
 .PHONY: conformance
 conformance: $(B)/rollcall
 	@python3 tests/conformance/replay.py --bin $(B)/rollcall --threshold 0 $(ARGS)
 
-## make e2e        the platforms of tests/e2e for longer than `make test` plays them; ARGS="orion" for some
+## make e2e             run the scenarios of tests/e2e at full length; ARGS="orion" selects scenarios
 .PHONY: e2e
 e2e: test-deps
 	@$(MAKE) $(B)/rollcall
 	@E2E_FULL=1 E2E_SECONDS=1800 tests/e2e/run $(B)/rollcall $(ARGS)
 
-## make test-docs  every command of the documentation, on machines of its own; ARGS="docs/guides/tls.md" for a page
+## make docs            regenerate the API and command references from docs/openapi.json and the program's help
+.PHONY: docs
+docs: $(B)/rollcall
+	docs/generate/api.py
+	docs/generate/cli.py $(B)/rollcall
+
+## make test-docs       run the commands of the documentation on throwaway machines; ARGS="docs/guides/tls.md" selects a page
 .PHONY: test-docs
 test-docs: test-deps
 	@$(MAKE) $(B)/rollcall client
 	@tests/docs/run $(B)/rollcall $(ARGS)
 
-## make test-all   both levels, then packages for both Debian releases, arm64, Go's tests, Spring, other gateway versions
+## make test-all        run test and test-long, then packaging, arm64, the Go and Spring clients, and other gateway versions
 .PHONY: test-all
 test-all: runner-deps
 	@tests/run quick long extra
 
-## make bench      print figures beside their targets; ARGS="--quick 'kv-*'" for some of them
+## make bench           run the benchmarks and compare the results with their targets; ARGS="--quick 'kv-*'" selects some
 .PHONY: bench
 bench: all $(B)/bench-load
 	@tests/bench/run $(B)/rollcall $(ARGS)
 
-## make soak       a cluster under faults and load for HOURS=1, or SECONDS=; SEED= repeats a schedule
+## make soak            run a cluster under load and faults for HOURS=1 or SECONDS=; SEED= repeats a fault schedule
 HOURS   ?= 1
 SECONDS ?= $(shell expr $(HOURS) '*' 3600)
 .PHONY: soak
@@ -257,20 +263,20 @@ soak: test-deps
 	@$(MAKE) $(B)/rollcall
 	@tests/chaos/run $(B)/rollcall $(SECONDS) $(SEED)
 
-## make attacks    hostile clients against a live server; CONNECTIONS=100000 for a larger crowd
+## make attacks         run malicious clients against a test server; CONNECTIONS=100000 raises the number of connections
 .PHONY: attacks
 attacks: test-deps
 	@$(MAKE) $(B)/rollcall
 	@tests/attacks/run $(B)/rollcall $(ARGS)
 
-## make fuzz       run every fuzz target for SECONDS_EACH (default 600) seconds
+## make fuzz            run each fuzz target for SECONDS_EACH seconds (default 600)
 SECONDS_EACH ?= 600
 .PHONY: fuzz
 fuzz: unit-deps
 	@$(MAKE) fuzz-bins
 	@tests/fuzz/run $(B)/fuzz/tests/fuzz $(SECONDS_EACH)
 
-## make install    to $(DESTDIR)$(PREFIX): program, client library, man pages, completions, systemd unit
+## make install         install the program, client library, man pages, completions and systemd unit in $(DESTDIR)$(PREFIX)
 PREFIX ?= /usr/local
 UNITS  ?= $(PREFIX)/lib/systemd/system
 LIBDIR ?= $(PREFIX)/lib
@@ -286,14 +292,14 @@ install: $(B)/rollcall install-client
 	$(B)/rollcall completion bash > \
 		"$(DESTDIR)$(PREFIX)/share/bash-completion/completions/rollcall"
 
-## make install-consul  ... a command `consul` that is rollcall, for scripts; not beside Consul itself
+## make install-consul  install, and add the command `consul` as an alias for scripts; conflicts with Consul itself
 install-consul: install
 	ln -sf rollcall "$(DESTDIR)$(PREFIX)/bin/consul"
 	install -D -m 644 deploy/man/consul.1 "$(DESTDIR)$(PREFIX)/share/man/man1/consul.1"
 	sed 's/rollcall/consul/g' "$(DESTDIR)$(PREFIX)/share/bash-completion/completions/rollcall" > \
 		"$(DESTDIR)$(PREFIX)/share/bash-completion/completions/consul"
 
-## make install-client  ... only the client library: header, librollcall.{a,so}, pkg-config file, man page
+## make install-client  install only the client library: header, librollcall.{a,so}, pkg-config file and man pages
 install-client: $(B)/librollcall.a $(B)/$(CLIENT_SO)
 	install -D -m 644 client/rollcall.h "$(DESTDIR)$(PREFIX)/include/rollcall.h"
 	install -D -m 644 $(B)/librollcall.a "$(DESTDIR)$(LIBDIR)/librollcall.a"
@@ -306,7 +312,7 @@ install-client: $(B)/librollcall.a $(B)/$(CLIENT_SO)
 	install -D -m 644 deploy/man/librollcall.3 "$(DESTDIR)$(PREFIX)/share/man/man3/librollcall.3"
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig # programs find it at once
 
-## make deb        Debian packages, in build/deb, looked at by lintian (LINTIAN= leaves that out)
+## make deb             build Debian packages in build/deb and check them with lintian (LINTIAN= skips the check)
 LINTIAN      ?= lintian
 DEB_PACKAGES := build-essential debhelper dpkg-dev fakeroot $(LINTIAN)
 .PHONY: deb
@@ -319,7 +325,7 @@ deb:
 	$(Q)cd $(B)/deb/tree && B=../.. dpkg-buildpackage -b -us -uc
 	$(if $(LINTIAN),$(LINTIAN) --fail-on error$(comma)warning $(B)/deb/*.changes)
 
-## make packages   ... for each Debian release, built in an empty system of it, in build/packages; needs root
+## make packages        build packages for each Debian release in a clean system, into build/packages; needs root
 RELEASES := bookworm trixie
 .PHONY: packages
 packages:
@@ -330,22 +336,22 @@ packages:
 		ls $(B)/packages/$$r/*; \
 	done
 
-## make manifests  the plain Kubernetes manifest from the Helm chart; needs helm
+## make manifests       regenerate the plain Kubernetes manifest from the Helm chart; needs helm
 .PHONY: manifests
 manifests:
 	helm template rollcall deploy/helm/rollcall > deploy/kubernetes/rollcall.yaml
 
-## make lint       linters and type checkers, on the files added after 316b969; FILES="a.c b.py" for others
+## make lint            run the linters and type checkers on the files added after 316b969; FILES="a.c b.py" selects files
 .PHONY: lint
 lint: unit-deps $(B)/gen/revision.h $(B)/gen/openapi.inc $(B)/gen/console.inc
 	@tests/lint/run $(FILES)
 
-## make format     clang-format the C files added after 316b969, or FILES
+## make format          run clang-format on the C files added after 316b969, or on FILES
 .PHONY: format
 format:
 	@tests/lint/run --format $(FILES)
 
-## make clean      remove build/
+## make clean           remove build/
 .PHONY: clean
 clean:
 	rm -rf $(B)
