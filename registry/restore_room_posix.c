@@ -103,7 +103,7 @@ int reg_restore_look(struct reg *r,
         return err_set(e, E_TOOBIG,
                        "the snapshot contains %" PRIu64
                        " MB of data, but limits.state_max_size allows %" PRIu64
-                       " MB; raise the limit on every server",
+                       " MB; raise the limit on each server",
                        size / MB + 1, state_max / MB);
     }
     return need <= room ? 0 : no_room(need, room, e);

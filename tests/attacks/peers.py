@@ -69,7 +69,7 @@ def lie(binary, tally):
         line.sock.close()
         status, body, _ = s.call('PUT', '/v1/kv/after', b'lies')
         tally.ok('peers: a server that lies ends nobody', status == 200 and answers == 3, f'{status} {body} {answers}')
-        tally.ok('peers: the log names it', 'refuses: name=stranger' in s.log(), s.log()[-500:])
+        tally.ok('peers: the log names it', 'invalid message from a server: name=stranger' in s.log(), s.log()[-500:])
 
 
 def run(binary, tally):

@@ -171,7 +171,7 @@ def check_self(binary, tally):
         s.start()
         tally.ok('a server that is its own recursor is refused', False, 'it started')
     except RuntimeError as e:
-        tally.ok('a server that is its own recursor is refused', 'this server itself' in str(e),
+        tally.ok('a server that is its own recursor is refused', 'own DNS address' in str(e),
                  str(e)[-300:])
     finally:
         s.__exit__()

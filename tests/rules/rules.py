@@ -396,18 +396,18 @@ def rule_21_what_does_not_work_as_given_is_taken_and_named(server):
     check = {'Name': '21', 'CheckID': '21', 'HTTP': '/health', 'Interval': 10}
     probe = {'HTTP': '/health', 'Interval': 10}
     node = {'Node': '21', 'Address': '10.0.0.21'}
-    bad_url = 'HTTP of check "21" is no whole URL'
+    bad_url = 'HTTP of check "21" is not a complete URL'
     for target, body, said in [
             ('agent/service/register', {'Name': '21.Api', 'Port': 80800},
-             ['Name "21.Api" cannot be looked up by DNS', 'Port 80800 is no port']),
-            ('agent/service/register', {'Name': '21', 'Check': check}, [bad_url, 'is 10ns, for a number']),
-            ('agent/check/register', {'ID': '21', 'Name': 'x', **probe}, [bad_url, 'is 10ns, for a number']),
+             ['Name "21.Api" is not a valid DNS label', 'Port 80800 is not a valid port']),
+            ('agent/service/register', {'Name': '21', 'Check': check}, [bad_url, 'is 10ns, because a number']),
+            ('agent/check/register', {'ID': '21', 'Name': 'x', **probe}, [bad_url, 'is 10ns, because a number']),
             ('catalog/register', dict(node, Service={'Service': '21', 'Port': -1},
                                       Check={'CheckID': '21', 'Status': 'up', 'Definition': probe}),
-             ['Port -1 is no port', bad_url, 'Status "up"']),
+             ['Port -1 is not a valid port', bad_url, 'Status "up"']),
             ('txn', [{'Service': {'Verb': 'set', 'Node': '21', 'Service': {'Service': '21', 'Port': 80800}}},
                      {'Node': {'Verb': 'set', 'Node': dict(node, Address='10.0.0.321')}}],
-             ['Port 80800 is no port', 'Address of the node "10.0.0.321" is neither']),
+             ['Port 80800 is not a valid port', 'Address of the node "10.0.0.321" is not a valid']),
             ('agent/service/register', {'Name': '21', 'Port': 80}, [])]:
         told = put(server, f'/v1/{target}', body).header('X-Definition-Warnings') or ''
         assert all(s in told for s in said) and bool(told) == bool(said), (target, body, told)
@@ -446,9 +446,9 @@ def command(server, *words, address=None, **more):
 def rule_24_the_command_line_names_the_cure(server):
     for words, said in [(('services', 'register', '-port=80'), '-name=NAME'),
                         (('acl', 'bootstrap'), 'acl { enabled = true }'),
-                        (('kv', 'get', 'a', '-recurse'), 'options come first'),
+                        (('kv', 'get', 'a', '-recurse'), 'options must come before arguments'),
                         (('kv', 'put'), 'usage: rollcall kv put [options] KEY [DATA]'),
-                        (('catalog', 'nodes', '-datacenter=x'), 'leave out -datacenter')]:
+                        (('catalog', 'nodes', '-datacenter=x'), 'omit -datacenter')]:
         status, text = command(server, *words)
         assert status != 0 and said in text and text.count('\n') == 1, (words, text)
     path = os.path.join(server.dir, 'service.json')
@@ -457,7 +457,7 @@ def rule_24_the_command_line_names_the_cure(server):
                    'services': [{'name': '24.Api'}]}, f)
     for words in (('services', 'register', '-name=24.Api'), ('services', 'register', path), ('validate', path)):
         status, text = command(server, *words)
-        assert status == 0 and 'Name "24.Api" cannot be looked up by DNS' in text, (words, text)
+        assert status == 0 and 'Name "24.Api" is not a valid DNS label' in text, (words, text)
 
 
 def rule_25_the_command_line_passes_over_dead_servers(server):
@@ -466,7 +466,7 @@ def rule_25_the_command_line_passes_over_dead_servers(server):
         same(command(server, 'kv', 'put', '25', 'x', address=address)[0], 0)
         same(command(server, 'kv', 'get', f'-http-addr={address}', '25', address=dead), (0, 'x\n'))
     status, text = command(server, 'kv', 'get', '25', address=f'{dead},{dead}')
-    assert status == 1 and 'none of 2 addresses answers' in text and 'CONSUL_HTTP_ADDR' in text, text
+    assert status == 1 and 'tried 2 addresses' in text and 'CONSUL_HTTP_ADDR' in text, text
 
 
 def rule_26_zero_means_the_default(server):

@@ -8,7 +8,7 @@ import pytest
 from harness import until
 from server import free_ports
 
-WAITING = "No cluster leader, so nothing can be written"  # logged after 10 s without a leader
+WAITING = "No cluster leader, writes are unavailable"  # logged after 10 s without a leader
 
 
 def unused_address():
@@ -71,7 +71,7 @@ def test_servers_with_the_same_name_do_not_bootstrap(cluster):
         each.config.update(node_name=name, bootstrap_expect=3, retry_join=addresses)
         each.start(wait=False)
     for each in servers:
-        wait_for_log(each, "unique node names; another server has the name of")
+        wait_for_log(each, "unique node names; another server has the same name as")
         assert each.get("/v1/status/leader") == ""
     assert "Two servers have the same name" in servers[0].log()
 
@@ -110,5 +110,5 @@ def test_survivor_reports_peers_that_returned_without_data(cluster):
     wait_for_log(servers[0], "returned without data")
     report = next(line for line in servers[0].log().splitlines() if "returned without" in line)
     assert "1 of 3 voters have their data" in report and "operator recover" in report
-    assert "is there" not in report
+    assert "is reachable" not in report
     assert [each.get("/v1/status/leader") for each in servers] == ["", "", ""]

@@ -23,7 +23,7 @@ def test_blocking_query_with_too_many_watch_keys_wakes(server):
     index = node.request("GET", path).headers["X-Consul-Index"]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         blocked = pool.submit(node.get, f"{path}&index={index}&wait=10m")
-        until("the query to block", lambda: "Blocking query waits" in node.log())
+        until("the query to block", lambda: "Blocking query started waiting" in node.log())
         node.put("/v1/routes/service/web/a", {"Path": "/a"})
         assert blocked.result()["Total"] == 1
     node.put("/v1/routes/service/web/b", {"Path": "/b"})

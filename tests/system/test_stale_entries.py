@@ -92,7 +92,8 @@ def test_only_stale_entries_are_removed(network, listen):
     assert addresses(node, "other-name") == [old]
     line = f"service=refused old_address={old} new_address={new}"
     until("the log line", lambda: line in node.log())
-    assert "its ID is registered at a new address" in node.cli("history", "refused").stdout.decode()
+    history = node.cli("history", "refused").stdout.decode()
+    assert "its ID was registered at a new address" in history
     assert node.request("PUT", "/v1/agent/service/deregister/refused", source=old).status == 404
     assert node.cli("services", "deregister", "-id=refused").returncode == 0
     assert addresses(node, "refused") == []

@@ -175,7 +175,7 @@ def test_a_backup_starts_under_an_address_space_limit(server, release_binary, li
     s.prefix = address_space(limit_gib * GIB)
     s.start()
     assert s.request("GET", "/v1/kv/kept?raw").text == "yes"
-    assert "The state was copied" in s.log()
+    assert "Verifying the state because the file was copied" in s.log()
 
 
 @pytest.mark.long
@@ -193,5 +193,5 @@ def test_the_smallest_address_space_limits_the_state_and_fits_a_transfer(server,
 
     join = {"bootstrap_expect": 0, "retry_join": [f"127.0.0.1:{leader.server_port}"]}
     follower = server(config=join, **options)
-    until("the transfer", lambda: "Took over the state of another server" in follower.log())
+    until("the transfer", lambda: "Installed the state received from another" in follower.log())
     until("the keys", lambda: follower.request("GET", "/v1/kv/large/0?raw&stale").body == value)

@@ -56,7 +56,7 @@ def test_instances_move_and_a_follower_catches_up_by_state_transfer(cluster, ser
 
         failing.start(wait=False)
         model.fill_and_delete(BACKGROUND)
-        until("the state transfer", lambda: "Took over the state of another" in failing.log())
+        until("the state transfer", lambda: "Installed the state received" in failing.log())
         failing.wait_ready()
         model.save_and_restore(history=True)
 

@@ -47,15 +47,16 @@ static void what_is_no_address_is_refused_without_its_password(void **state)
         const char *text;
         const char *why;
     } rows[] = {
-        {"", "address : not of the form host:port"},
-        {":8500", "address :8500: not of the form host:port"},
-        {"a:b", "address a:b: not of the form host:port"},
-        {"a:", "address a:: not of the form host:port"},
-        {"[::1", "address [::1: not of the form host:port"},
-        {"[::1]8500", "address [::1]8500: not of the form host:port"},
-        {"http://me:secret@a:b", "address a:b: not of the form host:port"},
-        {"http://a/b\r\nX: y", "address a: not of the form host:port"},
-        {"unix://run/x", "address unix://run/x: not of the form unix:///path, of 107 bytes"},
+        {"", "address : expected host:port"},
+        {":8500", "address :8500: expected host:port"},
+        {"a:b", "address a:b: expected host:port"},
+        {"a:", "address a:: expected host:port"},
+        {"[::1", "address [::1: expected host:port"},
+        {"[::1]8500", "address [::1]8500: expected host:port"},
+        {"http://me:secret@a:b", "address a:b: expected host:port"},
+        {"http://a/b\r\nX: y", "address a: expected host:port"},
+        {"unix://run/x",
+         "address unix://run/x: expected unix:///path, with a path of at most 107 bytes"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct http_address a;

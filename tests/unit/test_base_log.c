@@ -22,7 +22,8 @@ static int check(char *text, unsigned long *lost)
     int next = 0;
     *lost = 0;
     for (char *line = strtok(text, "\n"); line != NULL; line = strtok(NULL, "\n")) {
-        const char *told = strstr(line, "Lines were lost, as nobody read the log: lines=");
+        const char *told =
+            strstr(line, "Log lines were dropped because the log output was blocked: lines=");
         const char *number = strstr(line, "number=");
         if (told != NULL) {
             *lost = strtoul(strchr(told, '=') + 1, NULL, 10);

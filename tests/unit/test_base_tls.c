@@ -376,7 +376,7 @@ static void settings_that_cannot_work_are_named(void **state)
     struct errmsg e = {""};
     struct tls_settings s = {.cert_file = cert, .key_file = key};
     assert_int_equal(tls_identity_new(&i, &s, &e), E_INVAL);
-    assert_non_null(strstr(e.text, "is not the key of the certificate"));
+    assert_non_null(strstr(e.text, "does not match the certificate"));
     pki_write("locked.pem", SLICE_LIT("-----BEGIN EC PRIVATE KEY-----\n"
                                       "Proc-Type: 4,ENCRYPTED\n"
                                       "DEK-Info: AES-256-CBC,00112233445566778899AABBCCDDEEFF\n\n"
@@ -384,7 +384,7 @@ static void settings_that_cannot_work_are_named(void **state)
                                       "-----END EC PRIVATE KEY-----\n"));
     s.key_file = pki_path("locked.pem");
     assert_int_equal(tls_identity_new(&i, &s, &e), E_INVAL);
-    assert_non_null(strstr(e.text, "locked.pem: the key needs a password"));
+    assert_non_null(strstr(e.text, "locked.pem: password-protected keys are not supported"));
     s = (struct tls_settings){.ca_file = "/does/not/exist.pem"};
     assert_int_equal(tls_identity_new(&i, &s, &e), E_NOTFOUND);
     assert_string_equal(e.text, "/does/not/exist.pem: No such file or directory");
@@ -402,9 +402,10 @@ static void settings_that_cannot_work_are_named(void **state)
     tls_identity_free(i);
     s.curves = "X25519,P-192";
     assert_int_equal(tls_identity_new(&i, &s, &e), E_INVAL);
-    assert_string_equal(e.text,
-                        "tls_ecdh_curves: P-192 is none of X25519MLKEM768, X25519, P-256, P-384 "
-                        "and P-521");
+    assert_string_equal(
+        e.text,
+        "tls_ecdh_curves: unknown curve P-192; use X25519MLKEM768, X25519, P-256, P-384 "
+        "or P-521");
     /* Nothing asked for: there are no sessions, and no rules. */
     s = (struct tls_settings){0};
     assert_int_equal(tls_identity_new(&i, &s, &e), 0);

@@ -1210,7 +1210,7 @@ static void debug_lines_name_queries_that_are_refused_or_truncated(void **state)
     free(answer_of(w, &q, DNS_UDP));
     log_set_tap(NULL, LOG_LEVEL_ERROR);
     assert_string_equal(logged,
-                        "Answer truncated: name=n1.node.consul. type=A from=\n"
+                        "Response truncated: name=n1.node.consul. type=A from=\n"
                         "Query refused: name=example.test. type=A from= rcode=REFUSED\n");
     world_free(w);
 }

@@ -529,10 +529,10 @@ static void debug_lines_tell_which_recursor_was_asked_and_answered(void **state)
     wait_for_all(w);
     log_set_tap(NULL, LOG_LEVEL_ERROR);
     const char *at = logged;
-    assert_true(is_next(w, &at, "Recursor asked", 0));
-    assert_true(is_next(w, &at, "Recursor did not answer", 0));
-    assert_true(is_next(w, &at, "Recursor asked", 1));
-    assert_true(is_next(w, &at, "Recursor answered", 1));
+    assert_true(is_next(w, &at, "Query forwarded to recursor", 0));
+    assert_true(is_next(w, &at, "Recursor did not respond", 0));
+    assert_true(is_next(w, &at, "Query forwarded to recursor", 1));
+    assert_true(is_next(w, &at, "Recursor responded", 1));
     assert_string_equal(at, "");
     world_free(w);
 }

@@ -199,7 +199,7 @@ static void who_may_see_nothing_denies_nothing(void **state)
             assert_int_equal(c.rcode, may == 0 ? DNS_RCODE_REFUSED
                                       : there  ? DNS_RCODE_NOERROR
                                                : DNS_RCODE_NXDOMAIN);
-            assert_int_equal(memmem(out, n, "may read nothing", 16) != NULL, may == 0);
+            assert_int_equal(memmem(out, n, "lacks read permission", 21) != NULL, may == 0);
         }
         token(may == 0 ? REG_ACL_CREATE : REG_ACL_DELETE, 0);
     }

@@ -521,16 +521,16 @@ static void debug_lines_tell_a_checks_story_without_secrets(void **state)
     log_set_tap(on_line, LOG_LEVEL_DEBUG);
     start();
     add_check("web", "c", &p, "passing");
-    wait_logged("Check taken over: node=node1 check=c moved=false\n");
+    wait_logged("Check adopted: node=node1 check=c moved=false\n");
     (void)snprintf(want, sizeof want,
                    "Check probed: node=node1 check=c target=http://127.0.0.1:%u ", port);
     wait_logged(want);
-    (void)snprintf(want, sizeof want, " why=dial tcp 127.0.0.1:%u: connect: connection refused\n",
-                   port);
+    (void)snprintf(want, sizeof want,
+                   " reason=dial tcp 127.0.0.1:%u: connect: connection refused\n", port);
     wait_logged(want);
     wait_logged("Check status published: node=node1 check=c status=critical index=");
     remove_service("web");
-    wait_logged("Check let go: node=node1 check=c\n");
+    wait_logged("Check released: node=node1 check=c\n");
     hc_stop(w.hc);
     w.hc = NULL;
     log_set_tap(NULL, LOG_LEVEL_ERROR);

@@ -151,7 +151,7 @@ static void a_unit_passes_while_it_is_active(void **state)
         {{"not-found", "inactive", "dead"},
          REG_CRITICAL,
          "Service \"web\" is unhealthy: not-found (inactive)"},
-        {{NULL}, REG_CRITICAL, "Cannot ask systemd for \"web\": org.freedesktop.DBus.Error.*"},
+        {{NULL}, REG_CRITICAL, "Cannot query systemd for \"web\": org.freedesktop.DBus.Error.*"},
     };
     const struct reg_probe def = {.kind = REG_PROBE_OS_SERVICE, .target = SLICE_LIT("web")};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -175,7 +175,7 @@ static void a_bus_that_says_nothing_times_out(void **state)
     const struct reg_probe def = {
         .kind = REG_PROBE_OS_SERVICE, .timeout_ns = SHORT_NS, .target = SLICE_LIT("web")};
     fake.silent = true;
-    expect(&def, REG_CRITICAL, "Cannot ask systemd for \"web\": D-Bus: Connection timed out");
+    expect(&def, REG_CRITICAL, "Cannot query systemd for \"web\": D-Bus: Connection timed out");
 }
 
 static void without_a_bus_the_check_says_so(void **state)
@@ -183,7 +183,8 @@ static void without_a_bus_the_check_says_so(void **state)
     (void)state;
     const struct reg_probe def = {.kind = REG_PROBE_OS_SERVICE, .target = SLICE_LIT("web")};
     (void)unlink(fake.path);
-    expect(&def, REG_CRITICAL, "Cannot ask systemd for \"web\": D-Bus: No such file or directory");
+    expect(&def, REG_CRITICAL,
+           "Cannot query systemd for \"web\": D-Bus: No such file or directory");
 }
 
 #define U(name) cmocka_unit_test_setup_teardown(name, open_bus, close_bus)

@@ -225,7 +225,7 @@ static void a_proxy_that_cannot_be_used_says_why(void **state)
     assert_int_equal(proxies_init(&p, "socks5://proxy", "https://proxy", NULL), 0);
     assert_string_equal(p.http.error.text,
                         "invalid proxy address: unsupported protocol scheme \"socks5\"");
-    assert_string_equal(p.https.error.text, "proxies are spoken to over http only");
+    assert_string_equal(p.https.error.text, "only http:// proxies are supported");
     proxies_fini(&p);
 }
 

@@ -443,7 +443,7 @@ static void no_command_of_another_server_ends_the_cluster(void **state)
     buf_add(&cmd, "\x05\0\0\0\x04kkkk", 9); /* a KV command that is nonsense */
     assert_int_equal(propose(other, &cmd, &result), 0);
     assert_int_equal(result.status, E_CORRUPT);
-    assert_string_equal(result.text, "the leader cannot read the command");
+    assert_string_equal(result.text, "the leader cannot decode the command");
     size_t at = reg_command_begin(&cmd, REG_CMD_STATE_HASH);
     buf_add(&cmd, "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 17);
     reg_command_end(&cmd, at);

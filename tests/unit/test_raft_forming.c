@@ -558,58 +558,54 @@ static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
          3,
          {gone, gone},
          2,
-         "knows=\"c (10.0.0.3:8300) is not reached: refused; c (10.0.0.3:8300) is not reached: "
-         "refused\" waits_for=\"1 more of 3 voters, of which 2 must be there: c (10.0.0.3:8300), c "
+         "peers=\"c (10.0.0.3:8300) is unreachable: refused; c (10.0.0.3:8300) is unreachable: "
+         "refused\" waiting_for=\"1 more of 3 voters, for a quorum of 2; unreachable: c "
+         "(10.0.0.3:8300), c "
          "(10.0.0.3:8300)\" ",
          "operator recover"},
         {true,
          3,
          {here, gone},
          2,
-         "knows=\"b (10.0.0.2:8300) is there; c (10.0.0.3:8300) is not reached: refused\" "
-         "waits_for=\"an election: 2 of 3 voters are here\" ",
+         "peers=\"b (10.0.0.2:8300) is reachable; c (10.0.0.3:8300) is unreachable: refused\" "
+         "waiting_for=\"an election: 2 of 3 voters are reachable\" ",
          "reach each other"},
-        {false,
-         0,
-         {address},
-         0,
-         "knows=\"nobody\" waits_for=\"a cluster that takes this server in\" ",
-         "retry_join"},
+        {false, 0, {address}, 0, "peers=\"none\" waiting_for=\"a cluster to join\" ", "retry_join"},
         {false,
          0,
          {address, here},
          2,
-         "knows=\"10.0.0.5:8300 is not reached: no route; b (10.0.0.2:8300) is there\" "
-         "waits_for=\"the leader of the cluster of b (10.0.0.2:8300) to take this server in\" ",
+         "peers=\"10.0.0.5:8300 is unreachable: no route; b (10.0.0.2:8300) is reachable\" "
+         "waiting_for=\"the leader of the cluster of b (10.0.0.2:8300) to add this server\" ",
          "list-peers"},
         {false,
          1,
          {address},
          1,
-         "knows=\"10.0.0.5:8300 is not reached: no route\" waits_for=\"an answer from every "
-         "address "
-         "of retry_join, as one may have the cluster to join\" ",
+         "peers=\"10.0.0.5:8300 is unreachable: no route\" waiting_for=\"a response from every "
+         "retry_join address, because one of them may belong to an existing cluster\" ",
          "-bootstrap"},
         {false,
          3,
          {new, address},
          2,
-         "knows=\"b (10.0.0.2:8300) is there; 10.0.0.5:8300 is not reached: no route\" "
-         "waits_for=\"1 more with bootstrap_expect = 3\" ",
+         "peers=\"b (10.0.0.2:8300) is reachable; 10.0.0.5:8300 is unreachable: no route\" "
+         "waiting_for=\"1 more server(s) with bootstrap_expect = 3\" ",
          "retry_join"},
         {false,
          3,
          {new, other},
          2,
-         "knows=\"b (10.0.0.2:8300) is there; d (10.0.0.4:8300) is there\" waits_for=\"1 more with "
+         "peers=\"b (10.0.0.2:8300) is reachable; d (10.0.0.4:8300) is reachable\" waiting_for=\"1 "
+         "more server(s) with "
          "bootstrap_expect = 3\" ",
-         "it is another one on d (10.0.0.4:8300)"},
+         "it differs on d (10.0.0.4:8300)"},
         {false,
          2,
          {{"b", "10.0.0.2:8300", "", true, false, false, 2, false}},
          1,
-         "knows=\"b (10.0.0.2:8300) is there\" waits_for=\"2 servers to agree with whom they "
-         "begin\" ",
+         "peers=\"b (10.0.0.2:8300) is reachable\" waiting_for=\"2 servers to agree on the initial "
+         "members\" ",
          "reach each other"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -621,7 +617,7 @@ static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
         struct buf out = BUF_INIT;
         waiting_tell(&out, &now);
         buf_add_char(&out, '\0');
-        char *cure = strstr(out.p, "cure=");
+        char *cure = strstr(out.p, "hint=");
         assert_non_null(cure);
         assert_non_null(strstr(cure, rows[i].cure));
         *cure = '\0';
@@ -641,7 +637,7 @@ static void a_long_list_of_servers_is_cut(void **state)
     struct buf out = BUF_INIT;
     waiting_tell(&out, &now);
     buf_add_char(&out, '\0');
-    assert_non_null(strstr(out.p, "s (a), s (a) and 12 more\" cure="));
+    assert_non_null(strstr(out.p, "s (a), s (a) and 12 more\" hint="));
     buf_fini(&out);
 }
 

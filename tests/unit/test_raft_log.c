@@ -150,7 +150,7 @@ static void check_flip(const struct tree *t, size_t file, size_t at)
     }
     if (corrupt) {
         assert_non_null(strstr(e.text, ".log"));
-        assert_non_null(strstr(e.text, "Nothing was changed"));
+        assert_non_null(strstr(e.text, "No files were changed"));
         return;
     }
     append_and_reload(s);

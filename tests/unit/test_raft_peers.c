@@ -484,7 +484,7 @@ static void a_second_server_with_the_same_id_is_refused_while_the_first_is_alive
     node_start(&o);
     join(4, address_of(1));
     assert_int_equal(joined.status, E_DENIED);
-    assert_non_null(strstr(joined.text, "node id"));
+    assert_non_null(strstr(joined.text, "node ID"));
     assert_true(connected(1, 2));
     assert_string_equal(seen(1, 2)->address, address_of(2));
     /* And one with the id of the server that it calls. */

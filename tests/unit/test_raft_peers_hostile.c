@@ -142,7 +142,7 @@ static void who_is_refused_is_logged_once_whatever_it_calls_itself(void **state)
     log_watch_take(watch, &lines);
     log_watch_stop(watch);
     buf_add_char(&lines, '\0');
-    for (const char *at = lines.p; (at = strstr(at, "do not go together")) != NULL; at++) {
+    for (const char *at = lines.p; (at = strstr(at, "Peer connection rejected")) != NULL; at++) {
         n++;
     }
     buf_fini(&lines);

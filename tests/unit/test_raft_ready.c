@@ -56,10 +56,10 @@ static void a_server_is_ready_when_the_cluster_can_bear_a_loss(void **state)
     judge(well(), &fresh, "", "");
     struct reg_cluster_view v = well();
     v.servers[2].healthy = false;
-    judge(v, &fresh, "is behind: c", "is behind: c");
+    judge(v, &fresh, "is lagging behind the leader: c", "is lagging behind the leader: c");
     v.servers[2].status = REG_SERVER_FAILED;
-    judge(v, &fresh, "is not there: c", "is not there: c");
-    judge(v, &served, "", "is not there: c"); /* it stays so */
+    judge(v, &fresh, "is unreachable: c", "is unreachable: c");
+    judge(v, &served, "", "is unreachable: c"); /* it stays so */
     v.servers[2].voter = false;               /* it was taken out */
     judge(v, &fresh, "", "");
 }
@@ -71,7 +71,7 @@ static void what_keeps_a_server_out_keeps_it_from_being_ready(void **state)
     const struct ready_state empty = {.filled = false};
     judge(v, &empty, "not caught up", "not caught up");
     v.servers[0].voter = false;
-    judge(v, &fresh, "no vote", "no vote");
+    judge(v, &fresh, "not a voter", "not a voter");
     v.leader_id = 0;
     judge(v, &fresh, "No cluster leader", "No cluster leader");
     v.n = 0;
@@ -83,8 +83,8 @@ static void the_second_of_a_name_is_not_ready(void **state)
     (void)state;
     struct reg_cluster_view v = well();
     (void)strcpy(v.servers[2].name, "A");
-    judge(v, &fresh, "the name of this one: A", "the name of this one: A");
-    judge(v, &served, "", "the name of this one: A"); /* it had it first */
+    judge(v, &fresh, "the same node name: A", "the same node name: A");
+    judge(v, &served, "", "the same node name: A");   /* it had it first */
     v.servers[2].status = REG_SERVER_FAILED;          /* an earlier life */
     v.servers[2].voter = false;
     judge(v, &fresh, "", "");
@@ -104,9 +104,9 @@ static void one_that_was_taken_out_meanwhile_begins_anew(void **state)
     (void)state;
     struct reg_cluster_view v = well();
     v.servers[0].voter = false;
-    judge(v, &served, "no vote", "no vote");
+    judge(v, &served, "not a voter", "not a voter");
     v.servers[1].idle = v.servers[2].idle = true; /* nobody else would answer */
-    judge(v, &served, "", "no vote");
+    judge(v, &served, "", "not a voter");
 }
 
 static void while_nobody_serves_a_majority_is_enough(void **state)
@@ -116,9 +116,9 @@ static void while_nobody_serves_a_majority_is_enough(void **state)
     v.servers[1].idle = true;
     v.servers[2].healthy = false;
     v.servers[2].status = REG_SERVER_FAILED;
-    judge(v, &fresh, "", "is not there: c");
+    judge(v, &fresh, "", "is unreachable: c");
     v.servers[1].idle = false;
-    judge(v, &fresh, "is not there: c", "is not there: c");
+    judge(v, &fresh, "is unreachable: c", "is unreachable: c");
 }
 
 static void a_read_replica_needs_no_vote(void **state)
@@ -129,7 +129,7 @@ static void a_read_replica_needs_no_vote(void **state)
     v.servers[0].voter = false;
     judge(v, &replica, "", "");
     v.servers[0].configured = false;
-    judge(v, &replica, "no vote", "no vote");
+    judge(v, &replica, "not a voter", "not a voter");
 }
 
 static void one_that_stops_is_neither(void **state)
@@ -137,10 +137,10 @@ static void one_that_stops_is_neither(void **state)
     (void)state;
     struct reg_cluster_view v = well();
     v.servers[0].stopping = true;
-    judge(v, &served, "stops", "stops");
+    judge(v, &served, "is shutting down", "is shutting down");
     v.servers[0].stopping = false;
     v.servers[1].stopping = true;
-    judge(v, &served, "", "Another server stops: b");
+    judge(v, &served, "", "Another server is shutting down: b");
 }
 
 static struct reg_cluster_view judged(struct reg_cluster_view v)
@@ -169,7 +169,7 @@ static void a_partly_working_voter_keeps_the_cluster_from_being_settled(void **s
     (void)state;
     struct reg_cluster_view v = well();
     v.servers[2].unavailable = true;
-    judge(v, &served, "", "is behind: c");
+    judge(v, &served, "", "is lagging behind the leader: c");
     v.servers[2].indirect = true;
     judge(v, &served, "", "only through the leader: c");
 }

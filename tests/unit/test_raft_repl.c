@@ -319,7 +319,7 @@ static void a_log_that_lost_applied_entries_is_refused(void **state)
     assert_int_equal(truncate(path, 200), 0);
     struct errmsg e = {""};
     assert_int_equal(server_start(&s, 1, 0, &e), E_CORRUPT);
-    assert_non_null(strstr(e.text, "the store has applied entry"));
+    assert_non_null(strstr(e.text, "the state store has applied entry"));
     remove_tree(sub("raft"));
     assert_int_equal(server_start(&s, 1, 0, &e), E_CORRUPT);
 }
@@ -336,7 +336,7 @@ static void a_store_older_than_the_trimmed_log_is_refused(void **state)
     remove_tree(sub("store"));
     struct errmsg e = {""};
     assert_int_equal(server_start(&s, 1, SMALL, &e), E_CORRUPT);
-    assert_non_null(strstr(e.text, "was cut at entry"));
+    assert_non_null(strstr(e.text, "was compacted up to entry"));
 }
 
 static void another_server_id_is_refused(void **state)

@@ -75,7 +75,7 @@ static void keys_are_replaced_one_step_at_a_time(void **state)
     assert_true(fputs("[\"x\"]", f) >= 0);
     assert_int_equal(fclose(f), 0);
     assert_int_equal(keyring_new(&k, &o, &e), E_INVAL);
-    assert_non_null(strstr(e.text, "not a list of keys"));
+    assert_non_null(strstr(e.text, "not a valid keyring file"));
 }
 
 static void a_proof_is_good_once_and_one_way(void **state)
@@ -273,13 +273,13 @@ static void servers_with_another_secret_or_none_do_not_get_in(void **state)
         const char *why;
     } rows[] = {
         {{KEY_A, KEY_A}, {true, true}, true, ""},
-        {{KEY_A, KEY_B}, {true, true}, false, "it has another join secret"},
-        {{KEY_A, ""}, {true, true}, false, "it has no join secret"},
-        {{"", KEY_A}, {true, true}, false, "it has no join secret"},
+        {{KEY_A, KEY_B}, {true, true}, false, "cluster encryption keys differ"},
+        {{KEY_A, ""}, {true, true}, false, "has no cluster encryption key"},
+        {{"", KEY_A}, {true, true}, false, "has no cluster encryption key"},
         /* On the way there: nobody asks yet. */
         {{KEY_A, ""}, {false, false}, true, ""},
         {{"", KEY_A}, {false, false}, true, ""},
-        {{KEY_A, KEY_B}, {false, false}, false, "it has another join secret"},
+        {{KEY_A, KEY_B}, {false, false}, false, "cluster encryption keys differ"},
         {{KEY_A, KEY_A}, {true, false}, true, ""},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -313,7 +313,7 @@ static void certificates_decide_who_gets_in(void **state)
          {true, true},
          false,
          "certificate is not valid for server.dc1.consul"},
-        {{"server", NULL}, {true, false}, {true, false}, false, "encrypted connections only"},
+        {{"server", NULL}, {true, false}, {true, false}, false, "accepts only TLS connections"},
         /* Moving over: certificates everywhere; then they are used; then they are demanded. */
         {{"server", NULL}, {false, false}, {false, false}, true, ""},
         {{"server", "server"}, {false, false}, {true, false}, true, ""},

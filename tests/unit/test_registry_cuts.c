@@ -437,7 +437,7 @@ static void a_copy_with_damaged_pages_is_whole_or_refused(void **state)
             assert_int_equal(hash_of(r), hash);
             reg_close(r, false);
         } else {
-            assert_non_null(strstr(e.text, "Copy it again"));
+            assert_non_null(strstr(e.text, "copy it again"));
             refused++;
         }
         remove_all(copy);

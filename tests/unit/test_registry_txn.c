@@ -211,7 +211,8 @@ static void its_work_is_bounded(void **state)
     for (unsigned i = 1; i < COUNT(too_much); i++) {
         too_much[i] = (struct reg_txn_op)OP(REG_KV_GET_TREE, "x/");
     }
-    expect(too_much, COUNT(too_much), false, "9:the transaction reads or deletes too much|");
+    expect(too_much, COUNT(too_much), false,
+           "9:the transaction reads or deletes too much data; split it into smaller transactions|");
     too_much[COUNT(too_much) - 1] = (struct reg_txn_op)OP(REG_KV_GET, "none");
     S.old_rules = true; /* servers that know no bound must come to the same */
     expect(too_much, COUNT(too_much), false, "11:key \"none\" doesn't exist|");
