@@ -1,15 +1,16 @@
 # Three servers on one machine:  docker compose -f deploy/container/compose.yaml up --build
 #
-# HTTP at 127.0.0.1:8501, 8502 and 8503, DNS at port 8601, 8602 and 8603. Kill any of them.
+# The servers publish HTTP on 127.0.0.1, ports 8501 to 8503, and DNS on ports 8601 to 8603. The cluster
+# tolerates the failure of any one server.
 #
-# docs/services.md explains two optional settings: unique_service_ids, for containers that return with the same
-# service ID and a new address, and registration_scope "host", for clients such as Nomad.
+# docs/concepts/ownership.md explains two optional settings: unique_service_ids, for containers that return with
+# the same service ID and a new address, and registration_scope "host", for clients such as Nomad.
 name: rollcall
 
 x-server: &server
   image: rollcall
   restart: unless-stopped
-  user: "8500:8500" # else it begins as root, to take over volumes, which needs rights
+  user: "8500:8500" # without capabilities, the entrypoint cannot switch from root to this user
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]

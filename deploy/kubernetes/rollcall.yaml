@@ -34,11 +34,11 @@ data:
         "leave_drain_time": "5s"
       }
     }
-  # How many begin the cluster. Here, as scaling is not to restart the pods.
+  # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: "3"
 ---
 # Source: rollcall/templates/servers.yaml
-# What clients use: HTTP, and DNS at the port where other resolvers forward to.
+# The Service for clients: HTTP, and DNS on the standard port.
 apiVersion: v1
 kind: Service
 metadata:
@@ -56,7 +56,7 @@ spec:
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
 ---
 # Source: rollcall/templates/servers.yaml
-# All pods, ready or not: a second address for DNS and stale reads when a majority is lost.
+# All pods, ready or not: a second address for DNS and stale reads when quorum is lost.
 apiVersion: v1
 kind: Service
 metadata:
@@ -76,7 +76,7 @@ spec:
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
 ---
 # Source: rollcall/templates/servers.yaml
-# Where the servers find each other, also before they are ready.
+# The servers find each other through this headless Service, even before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -104,7 +104,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: rollcall-servers
-  podManagementPolicy: Parallel # they begin together
+  podManagementPolicy: Parallel # the pods must start together to form a quorum
   selector:
     matchLabels:
       app.kubernetes.io/instance: rollcall
@@ -130,7 +130,7 @@ spec:
         fsGroup: 8500
         seccompProfile: {type: RuntimeDefault}
       affinity:
-        podAntiAffinity: # two servers on one machine fail together
+        podAntiAffinity: # a node failure should affect only one server
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
@@ -150,11 +150,11 @@ spec:
             - -bootstrap-strict # a new pod never starts a second cluster
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
-            - -client=0.0.0.0 # on a pod of IPv6 this is :: too
+            - -client=0.0.0.0 # in an IPv6 pod, this also listens on ::
             - -data-dir=/var/lib/rollcall
             - -config-dir=/etc/rollcall.d
             - -retry-join=rollcall-0.rollcall-servers
-            - -retry-join=rollcall-servers # all others
+            - -retry-join=rollcall-servers # resolves to all pods
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -162,7 +162,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: SERVERS
               valueFrom: {configMapKeyRef: {name: rollcall, key: servers}}
-            # The join secret: without it every pod that reaches port 8300 may be a server.
+            # The cluster encryption key. Without it, any pod that can reach port 8300 can join as a server.
             - name: ROLLCALL_ENCRYPT
               valueFrom: {secretKeyRef: {name: rollcall, key: encrypt, optional: true}}
           ports:
@@ -170,9 +170,9 @@ spec:
             - {name: dns, containerPort: 8600, protocol: UDP}
             - {name: dns-tcp, containerPort: 8600}
             - {name: server, containerPort: 8300}
-          # Ready: it takes part in the cluster, which can bear that the next pod is restarted. So a change
-          # that keeps servers out goes no further than the first. A partitioned pod is not ready. A pod
-          # that knows that no server has a leader stays ready, because it still answers stale reads.
+          # A pod becomes ready when it has joined and the cluster can tolerate the next restart, so a bad
+          # update stops at the first pod. A partitioned pod is not ready. A pod that knows that no server
+          # has a leader stays ready, because it still serves stale reads.
           readinessProbe:
             httpGet: {path: "/v1/status/ready?prefer-leader", port: http, scheme: HTTP}
             periodSeconds: 2

@@ -17,7 +17,7 @@ from pathlib import Path
 import sandbox
 
 ROOT = Path(__file__).resolve().parents[2]
-BALANCER = sandbox.SUBNET + "10"  # docs/deploying.md has 10.0.0.10, and servers at 10.0.0.1 to 3
+BALANCER = sandbox.SUBNET + "10"  # the guide has 10.0.0.10, and servers at 10.0.0.1 to 3
 RESOLVER = sandbox.SUBNET + "53"
 SERVICE_ADDRESSES = [f"{sandbox.SUBNET}{n}" for n in range(100, 132)]
 SERVICE_PORT, CLOSED_PORT = 8080, 8081
@@ -141,8 +141,8 @@ class Services:
 
 @contextlib.contextmanager
 def haproxy(directory):
-    """Run HAProxy with the configuration of docs/deploying.md. Only the subnet is replaced."""
-    page = (ROOT / "docs/deploying.md").read_text()
+    """Run HAProxy as in docs/guides/load-balancers.md. Only the subnet is replaced."""
+    page = (ROOT / "docs/guides/load-balancers.md").read_text()
     (text,) = re.findall(r"^```haproxy\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     config = Path(directory, "haproxy.cfg")
     config.write_text(text.replace("10.0.0.", sandbox.SUBNET))

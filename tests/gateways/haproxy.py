@@ -16,7 +16,7 @@ class Driver(Gateway):
     def start(self, binary: str, registry, folder: str) -> None:
         self.prepare(binary, registry, folder)
         self.credentials = {'Authorization': 'Basic ' + base64.b64encode(f'anna:{PASSWORD}'.encode()).decode()}
-        members = with_places(snippet('haproxy', '# who may use'), {
+        members = with_places(snippet('haproxy', '# Authentication for'), {
             'password HASH': f'insecure-password {PASSWORD}'})
         self.write('haproxy.cfg', members + snippet('haproxy', '# /etc/haproxy') +
                    snippet('haproxy', 'resolvers rollcall'))

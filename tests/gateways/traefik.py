@@ -28,7 +28,7 @@ class Driver(Gateway):
         staff = self.write('staff.yml', with_places(snippet('traefik', '# /etc/traefik/staff.yml'), {
             'alice:$apr1$...': USER}))
         text = snippet('traefik', '# traefik.yml\nentryPoints').partition('providers:')[0]
-        text += snippet('traefik', '# traefik.yml, in the place')
+        text += snippet('traefik', '# traefik.yml, replacing')
         config = self.write('traefik.yml', with_places(text, {
             'auth_by=staff@file': f'auth_by=staff@file&ca_file={self.ca_file}',
             '127.0.0.1:8000': f'127.0.0.1:{self.port}', '127.0.0.1:8500': f'127.0.0.1:{registry.http_port}',

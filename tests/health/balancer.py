@@ -1,4 +1,4 @@
-"""HAProxy or nginx before three servers, set up as docs/deploying.md says."""
+"""HAProxy or nginx before three servers, set up as docs/guides/load-balancers.md says."""
 from __future__ import annotations
 
 import os
@@ -12,7 +12,7 @@ from typing import Self
 from cluster import until
 from trio import Trio
 
-PAGE = Path(__file__).resolve().parents[2] / 'docs' / 'deploying.md'
+PAGE = Path(__file__).resolve().parents[2] / 'docs' / 'guides' / 'load-balancers.md'
 NGINX = """daemon off; {user} worker_processes 1; pid {dir}/pid; error_log {dir}/error.log;
 events {{}}
 http {{

@@ -1,4 +1,4 @@
-"""HAProxy and nginx, configured as in docs/deploying.md, in front of a degraded cluster."""
+"""HAProxy and nginx, as in docs/guides/load-balancers.md, in front of a degraded cluster."""
 
 import contextlib
 import http.client
@@ -16,7 +16,7 @@ from test_stalls import stopped
 
 pytestmark = pytest.mark.long
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/deploying.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/guides/load-balancers.md"
 PORTS = {"haproxy": 8500, "nginx": 8501}
 NGINX = """daemon off; master_process off; user root; pid {dir}/pid; events {{}}
 http {{

@@ -1,41 +1,41 @@
-# How many servers: 1, 3 or 5. Three go on when one fails.
+# The number of servers: 1, 3 or 5. Three servers tolerate one failure.
 replicas: 3
 
 image:
   repository: rollcall
-  tag: "" # the chart's appVersion
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
-  pullSecrets: [] # as [{name: registry}]
+  pullSecrets: [] # for example [{name: registry}]
 
 datacenter: dc1
 
 tls:
-  # A Secret with ca.crt, tls.crt and tls.key, as cert-manager writes them, for server.<datacenter>.consul:
-  # HTTPS at port 8501 instead of HTTP at 8500, and TLS between servers.
+  # The name of a Secret with ca.crt, tls.crt and tls.key, valid for server.<datacenter>.consul. It enables
+  # TLS between the servers, and HTTPS on port 8501 instead of HTTP on port 8500.
   secret: ""
-  # For a release that runs without TLS: the README has the steps.
-  servers: require # or `offer`, `accept`
-  http: false # also plain HTTP at port 8500
+  # Use these two values to add TLS to a running release. The README has the steps.
+  servers: require # TLS between the servers: accept, offer or require
+  http: false # also serve plain HTTP on port 8500
 
-# Further configuration of the agent, by the keys of docs/reference/configuration.md. It is kept in a Secret, so it may have tokens.
+# Server settings; see docs/reference/configuration.md. They are stored in a Secret, so they can include tokens.
 # See "Settings for clients" in docs/guides/kubernetes.md for these two:
 #   unique_service_ids: true   # pods return with the same service ID and a new address
 #   registration_scope: host   # clients such as Nomad deregister services that they do not know
 config: {}
-configSecret: "" # an existing Secret whose .json and .hcl files are configuration, too
+configSecret: "" # the name of an existing Secret with additional .json or .hcl configuration files
 
-# The service for clients. `type`, `clusterIP`, `ipFamilyPolicy` and others of a Service's spec go here. A clusterIP of
-# your own is what CoreDNS can forward to.
+# The Service for clients. You can add fields of a Service spec, such as `type`, `clusterIP` and `ipFamilyPolicy`.
+# A fixed clusterIP gives CoreDNS a stable address to forward to.
 service:
   annotations: {}
 
 storage:
-  size: 1Gi # log 128 MiB, and three times the size of the state
-  className: "" # the cluster's default
+  size: 1Gi # allow 128 MiB for the log, plus three times the size of the state
+  className: "" # defaults to the cluster's default storage class
 
 resources:
   requests: {cpu: 50m, memory: 64Mi}
-  limits: {memory: 256Mi} # the agent keeps to it
+  limits: {memory: 256Mi} # the server sizes its memory use to fit this limit
 
 podDisruptionBudget:
   enabled: true
@@ -43,23 +43,23 @@ podDisruptionBudget:
 
 nodeSelector: {}
 tolerations: []
-affinity: {} # instead of: no two servers on one machine, where that is possible
-topologySpread: [] # as [{topologyKey: topology.kubernetes.io/zone}]
+affinity: {} # replaces the default, which prefers a separate node for each server
+topologySpread: [] # for example [{topologyKey: topology.kubernetes.io/zone}]
 priorityClassName: ""
 serviceAccountName: ""
 
 podLabels: {}
 podAnnotations: {}
-env: [] # more of the container's
-volumes: [] # more of the pod's
+env: [] # additional environment variables
+volumes: [] # additional volumes
 volumeMounts: []
 
-# For the Prometheus Operator.
+# Objects for the Prometheus Operator.
 serviceMonitor:
   enabled: false
   interval: 15s
-  labels: {} # by which your Prometheus selects
-  tokenSecret: "" # a Secret with a token for agent:read in `token`, where ACLs ask for one
+  labels: {} # the labels that your Prometheus selects
+  tokenSecret: "" # with ACLs: the name of a Secret whose key `token` holds a token with agent:read
 alerts:
   enabled: false
   labels: {}

@@ -24,7 +24,7 @@ spec:
       {{- with .tokenSecret }}
       authorization: {credentials: {name: {{ . }}, key: token}}
       {{- end }}
-      relabelings: # a pod keeps its name, not its address
+      relabelings: # a pod's name is stable, but its address is not
         - {sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
 {{- end }}
 {{- end }}

@@ -2,10 +2,10 @@
 {{- $name := .Release.Name }}
 {{- $http := dict "name" "http" "port" 8500 "scheme" "HTTP" }}
 {{- $config := dict "log_json" true "datacenter" .Values.datacenter }}
-{{- /* A pod that stops answers until nobody is sent to it; one that does not come back was scaled down. */}}
+{{- /* A stopping pod serves requests until the Service has removed it. A pod that does not return was scaled down. */}}
 {{- $_ := set $config "performance" (dict "leave_drain_time" "5s") }}
 {{- $_ := set $config "leave_after_terminate" true }}
-{{- /* `helm upgrade --reuse-values` brings the values of the release before, which lack what is new. */}}
+{{- /* `helm upgrade --reuse-values` passes the previous release's values, which can lack newer keys. */}}
 {{- $tls := merge (dict) .Values.tls (dict "servers" "require" "http" false) }}
 {{- $service := .Values.service | default dict }}
 {{- $budget := .Values.podDisruptionBudget | default (dict "enabled" true "maxUnavailable" 1) }}
@@ -29,11 +29,11 @@ data:
   # service ID and a new address; "registration_scope": "host" for clients such as Nomad.
   rollcall.json: |
     {{- toPrettyJson $config | nindent 4 }}
-  # How many begin the cluster. Here, as scaling is not to restart the pods.
+  # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: {{ .Values.replicas | quote }}
 {{- with .Values.config }}
 ---
-# What the values say under `config`. It may hold tokens, and is read after the file above.
+# The settings from the value `config`. They can include tokens, and are read after the file above.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -44,7 +44,7 @@ stringData:
     {{- toPrettyJson . | nindent 4 }}
 {{- end }}
 ---
-# What clients use: HTTP, and DNS at the port where other resolvers forward to.
+# The Service for clients: HTTP, and DNS on the standard port.
 apiVersion: v1
 kind: Service
 metadata:
@@ -66,7 +66,7 @@ spec:
     - {name: dns, port: 53, targetPort: dns, protocol: UDP}
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
 ---
-# All pods, ready or not: a second address for DNS and stale reads when a majority is lost.
+# All pods, ready or not: a second address for DNS and stale reads when quorum is lost.
 apiVersion: v1
 kind: Service
 metadata:
@@ -87,7 +87,7 @@ spec:
     - {name: dns, port: 53, targetPort: dns, protocol: UDP}
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
 ---
-# Where the servers find each other, also before they are ready.
+# The servers find each other through this headless Service, even before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -123,7 +123,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-servers
-  podManagementPolicy: Parallel # they begin together
+  podManagementPolicy: Parallel # the pods must start together to form a quorum
   selector:
     matchLabels: {{- toYaml $labels | nindent 6 }}
   template:
@@ -163,7 +163,7 @@ spec:
       affinity: {{- toYaml . | nindent 8 }}
       {{- else }}
       affinity:
-        podAntiAffinity: # two servers on one machine fail together
+        podAntiAffinity: # a node failure should affect only one server
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
@@ -172,7 +172,7 @@ spec:
                   matchLabels: {{- toYaml $labels | nindent 20 }}
       {{- end }}
       {{- with .Values.topologySpread }}
-      topologySpreadConstraints: # more than half of the servers in one zone fail with it
+      topologySpreadConstraints: # a zone failure should not cause a loss of quorum
         {{- range . }}
         - topologyKey: {{ .topologyKey }}
           maxSkew: {{ .maxSkew | default 1 }}
@@ -199,14 +199,14 @@ spec:
             - -node=$(POD_NAME)
             - -advertise=$(POD_IP)
             {{- if contains "DualStack" ($service.ipFamilyPolicy | default "") }}
-            - "-client=::" # both families
+            - "-client=::" # IPv4 and IPv6
             {{- else }}
-            - -client=0.0.0.0 # on a pod of IPv6 this is :: too
+            - -client=0.0.0.0 # in an IPv6 pod, this also listens on ::
             {{- end }}
             - -data-dir=/var/lib/rollcall
             - -config-dir=/etc/rollcall.d
             - -retry-join={{ $name }}-0.{{ $name }}-servers
-            - -retry-join={{ $name }}-servers # all others
+            - -retry-join={{ $name }}-servers # resolves to all pods
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -214,11 +214,11 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: SERVERS
               valueFrom: {configMapKeyRef: {name: {{ $name }}, key: servers}}
-            # The join secret: without it every pod that reaches port 8300 may be a server.
+            # The cluster encryption key. Without it, any pod that can reach port 8300 can join as a server.
             - name: ROLLCALL_ENCRYPT
               valueFrom: {secretKeyRef: {name: {{ $name }}, key: encrypt, optional: true}}
             {{- if eq $http.scheme "HTTPS" }}
-            # For `rollcall` in the container.
+            # These variables configure the `rollcall` command inside the container.
             - {name: ROLLCALL_HTTP_ADDR, value: "https://127.0.0.1:8501"}
             - {name: CONSUL_CACERT, value: /etc/rollcall/tls/ca.crt}
             - {name: CONSUL_TLS_SERVER_NAME, value: server.{{ .Values.datacenter }}.consul}
@@ -234,9 +234,9 @@ spec:
             - {name: dns, containerPort: 8600, protocol: UDP}
             - {name: dns-tcp, containerPort: 8600}
             - {name: server, containerPort: 8300}
-          # Ready: it takes part in the cluster, which can bear that the next pod is restarted. So a change
-          # that keeps servers out goes no further than the first. A partitioned pod is not ready. A pod
-          # that knows that no server has a leader stays ready, because it still answers stale reads.
+          # A pod becomes ready when it has joined and the cluster can tolerate the next restart, so a bad
+          # update stops at the first pod. A partitioned pod is not ready. A pod that knows that no server
+          # has a leader stays ready, because it still serves stale reads.
           readinessProbe:
             httpGet: {path: "/v1/status/ready?prefer-leader", port: {{ $http.name }}, scheme: {{ $http.scheme }}}
             periodSeconds: 2
