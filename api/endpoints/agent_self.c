@@ -6,6 +6,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/json/json.h"
 #include "api/json/render.h"
+#include "registry/acl_config.h"
 
 static void str(struct json *j, const char *key, const char *value)
 {
@@ -72,6 +73,10 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     const struct reg_server *self = handler_self(v);
     json_key(j, "DebugConfig");
     json_obj(j);
+    json_key(j, "ACLTokens");
+    json_obj(j);
+    boolean(j, "EnablePersistence", r->server->acl != NULL && r->server->acl->keep != NULL);
+    json_obj_end(j);
     boolean(j, "ACLsEnabled", r->acl != NULL);
     str(j, "AdvertiseAddrLAN", s->address);
     str(j, "BindAddr", s->bind);
