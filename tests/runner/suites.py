@@ -89,6 +89,7 @@ SUITES = [
     Suite("sim", QUICK, "nice tests/sim/run 1000", "sim", pool=COMPUTING),
     Suite("chaos", LONG, "tests/chaos/run {bin} 120"),
     Suite("chaos-partial", LONG, "tests/chaos/partial {bin} 120"),
+    Suite("docs-long", LONG, "tests/docs/run {bin} --long"),
     Suite("console-page", LONG, "tests/console/page {bin}"),
     Suite("clients", LONG, "tests/clients/run {bin}"),
     Suite("deploy-files", LONG, "tests/deploy/run {bin}"),
