@@ -35,7 +35,7 @@ def certificates(pki, port, who):
     for name, how, code, why in rows:
         r = curl(pki, port, **how)
         check(name, r.returncode == code and why in r.stderr, f'{r.returncode} {r.stderr}')
-    check('the log says why', who.log().count('TLS session ended') >= 3, who.log())
+    check('the log says why', who.log().count('TLS session closed') >= 3, who.log())
 
 
 def versions(pki, ports):
@@ -199,7 +199,9 @@ def clients(pki, port):
     r = [run(BIN, 'snapshot', what, file, env=env) for what in ('save', 'inspect', 'restore')]
     check('... also for snapshots', all(x.returncode == 0 for x in r), r)
     r = run(BIN, 'members', env=dict(env, CONSUL_CACERT=pki.other_ca))
-    check('... and looks whom it speaks to', 'unknown authority' in r.stderr, r.stderr)
+    check('... and looks whom it speaks to', 'unknown authority' in r.stderr and 'CONSUL_CACERT' in r.stderr, r.stderr)
+    r = run(BIN, 'members', env=dict(env, CONSUL_CLIENT_CERT='', CONSUL_CLIENT_KEY=''))
+    check('... and names the variable for a missing client certificate', r.returncode != 0 and 'CONSUL_CLIENT_CERT' in r.stderr, r.stderr)
     r = run(BIN, 'members', env=dict(env, CONSUL_CACERT='', CONSUL_HTTP_SSL_VERIFY='false'))
     check('... unless told not to', 'alive' in r.stdout, r.stderr)
     r = run(BIN, 'members', f'-http-addr=https://127.0.0.1:{port}', '-tls-server-name=server.dc1.consul',
@@ -243,7 +245,7 @@ def renewal(pki, port, agent, own, kept):
     check('connections outlive it', kept.getresponse().read() != b'')
     with open(own[0], 'w') as f:
         f.write('-----BEGIN CERTIFICATE-----\nhalf')
-    told = until(lambda: 'the old ones stay' in agent.log())
+    told = until(lambda: 'keeping the previous ones' in agent.log())
     check('a broken file changes nothing', told and shown(port, pki) == first, agent.log())
 
 
