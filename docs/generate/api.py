@@ -81,7 +81,7 @@ def type_name(schema: Json) -> str:
         return f"map of {type_name(values)}"
     if schema.get("format") == "binary":
         return "bytes"
-    return str(schema.get("type", "any"))
+    return str(schema.get("type", "JSON value"))
 
 
 class Reference:
