@@ -51,9 +51,7 @@
     X(SYSTEM, "consul.runtime.sys_bytes",                                                          \
       "Bytes that the allocator has obtained from the operating system.", NULL)                    \
     X(RESIDENT, "process.resident_memory_bytes",                                                   \
-      "Resident memory in bytes, including the memory-mapped store."                               \
-      "included.",                                                                                 \
-      NULL)                                                                                        \
+      "Resident memory in bytes, including the memory-mapped store.", NULL)                        \
     X(VIRTUAL, "process.virtual_memory_bytes",                                                     \
       "Virtual memory in bytes, including the memory-mapped store.", NULL)                         \
     X(OPEN, "process.open_fds", "Open file descriptors.", NULL)                                    \

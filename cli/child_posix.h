@@ -22,8 +22,6 @@ struct child {
 /* The flag -shell of such commands, for cli_unless_no(). */
 #define CHILD_SHELL_HELP                                                                           \
     "Run the program through the shell named by SHELL. The default is true; -shell=false runs it " \
-    "directly."                                                                                    \
-    "it "                                                                                          \
     "directly."
 
 /* Start it; output and errors go where ours go. E_NOTFOUND and others: it does not run, @e says

@@ -21,7 +21,7 @@
       "Network from which the HTTP API accepts writes; may be repeated.")                          \
     X("alt-domain", "alt_domain", NOTE, "domain", "Additional DNS domain.")                        \
     X("auto-reload-config", "auto_reload_config", NOTE_BOOL, NULL,                                 \
-      "Reload the configuration when its files change.")                                           \
+      "Accepted for Consul compatibility; has no effect.")                                         \
     X("bind", "bind_addr", NOTE, "address", "Address to listen on for traffic between servers.")   \
     X("bootstrap", "bootstrap", NOTE_BOOL, NULL,                                                   \
       "Bootstrap a cluster with this server as its only member.")                                  \
@@ -32,8 +32,7 @@
     X("check_output_max_size", "check_output_max_size", NOTE, "bytes",                             \
       "Maximum size of the stored output of a check.")                                             \
     X("client", "client_addr", NOTE, "address",                                                    \
-      "Addresses to serve HTTP and DNS on, separated by spaces. The default is 127.0.0.1."         \
-      "spaces.")                                                                                   \
+      "Addresses to serve HTTP and DNS on, separated by spaces. The default is 127.0.0.1.")        \
     X("data-dir", "data_dir", NOTE, "path", "Data directory. It is created if it does not exist.") \
     X("datacenter", "datacenter", NOTE, "name", "Name of the datacenter. The default is dc1.")     \
     X("default-query-time", "default_query_time", NOTE, "duration",                                \
@@ -127,21 +126,20 @@
 #define KEY_ROW(name, key, kind, value, help) {name, key},
 
 /* All flags that fill a struct config_sources. */
-#define SOURCE_ROWS                                                                           \
-    {"dev", FLAG_BOOL, offsetof(struct config_sources, dev), NULL,                            \
-     "Development mode: run a single server that needs no configuration. Data is kept in a "  \
-     "temporary directory, "                                                                  \
-     "is not synced to disk, and is deleted on exit."},                                       \
-        {"config-file", FLAG_LIST, offsetof(struct config_sources, files), "path",            \
-         "Configuration file in JSON or HCL; may be repeated. Later files take precedence."}, \
-        {"config-dir", FLAG_LIST, offsetof(struct config_sources, files), "path",             \
-         "Directory of .json and .hcl files, which are read in name order; may be repeated."  \
-         "repeated."},                                                                        \
-        {"config-format", FLAG_STRING, offsetof(struct config_sources, format), "format",     \
-         "Parse all configuration files as hcl or json, regardless of their extension."},     \
-        {"hcl", FLAG_LIST, offsetof(struct config_sources, hcl), "text",                      \
-         "Inline HCL configuration; may be repeated. Takes precedence over files and other "  \
-         "flags."},                                                                           \
+#define SOURCE_ROWS                                                                            \
+    {"dev", FLAG_BOOL, offsetof(struct config_sources, dev), NULL,                             \
+     "Development mode: run a single server that needs no configuration. Data is kept in a "   \
+     "temporary directory, "                                                                   \
+     "is not synced to disk, and is deleted on exit."},                                        \
+        {"config-file", FLAG_LIST, offsetof(struct config_sources, files), "path",             \
+         "Configuration file in JSON or HCL; may be repeated. Later files take precedence."},  \
+        {"config-dir", FLAG_LIST, offsetof(struct config_sources, files), "path",              \
+         "Directory of .json and .hcl files, which are read in name order; may be repeated."}, \
+        {"config-format", FLAG_STRING, offsetof(struct config_sources, format), "format",      \
+         "Parse all configuration files as hcl or json, regardless of their extension."},      \
+        {"hcl", FLAG_LIST, offsetof(struct config_sources, hcl), "text",                       \
+         "Inline HCL configuration; may be repeated. Takes precedence over files and other "   \
+         "flags."},                                                                            \
         AGENT_FLAGS(NOTE_ROW)
 
 static const struct flag agent_flags[] = {SOURCE_ROWS{NULL, FLAG_BOOL, 0, NULL, NULL}};

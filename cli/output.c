@@ -51,24 +51,6 @@ int cli_print_text(const char *text)
     return rc;
 }
 
-/* Returns advice for a message about a failed TLS connection to the agent, or "". A TLS error that
- * the agent itself reports in a response is about another connection. */
-static const char *tls_hint(const char *message)
-{
-    if (strstr(message, "Unexpected response code") != NULL) {
-        return "";
-    }
-    if (strstr(message, "certificate signed by unknown authority") != NULL) {
-        return "; set CONSUL_CACERT or -ca-file to the certificate of the CA that signed the "
-               "server's certificate";
-    }
-    if (strstr(message, "alert certificate required") != NULL) {
-        return "; the server requires a client certificate: set CONSUL_CLIENT_CERT and "
-               "CONSUL_CLIENT_KEY, or -client-cert and -client-key";
-    }
-    return "";
-}
-
 int cli_error(const char *fmt, ...)
 {
     char *text;
@@ -78,8 +60,6 @@ int cli_error(const char *fmt, ...)
     va_end(ap);
     if (n < 0 || !write_escaped(stderr, slice_of(text, (size_t)n))) {
         (void)fputs(err_text(E_NOMEM), stderr); /* nowhere is left to report a failure */
-    } else {
-        (void)fputs(tls_hint(text), stderr);
     }
     free(n < 0 ? NULL : text);
     (void)fputc('\n', stderr);
