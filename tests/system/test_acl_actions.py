@@ -79,7 +79,7 @@ def test_undo_warns_about_instances_on_hidden_nodes(node):
     token = node.create_token(WEB_ON_OPEN)
     node.put("/v1/x/deregister", ALL_OF_WEB)
     result = node.cli("services", "undo", "web", "web-1", "web-2", token=token)
-    assert (result.returncode, result.stdout) == (0, b"Registered again: web-1\n")
+    assert (result.returncode, result.stdout) == (0, b"Restored instance: web-1\n")
     assert passing(node) == ["web-1"]
     assert b"node:read" in result.stderr
     result = node.cli("services", "undo", "web", "web-2", token=token)

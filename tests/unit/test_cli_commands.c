@@ -49,8 +49,9 @@ static void each_command_says_what_it_does(void **state)
         const struct cli_command *c = cli_commands[i];
         assert_non_null(c->run);
         assert_non_null(c->args);
-        if (c->synopsis == NULL || c->synopsis[0] == '\0' || c->help == NULL || !*c->help) {
-            fail_msg("%s: no synopsis or help", c->name);
+        if (c->synopsis == NULL || c->synopsis[0] == '\0' || c->help == NULL || !*c->help ||
+            c->example == NULL) {
+            fail_msg("%s: no synopsis, help or example", c->name);
         }
         assert_true(c->http || !c->query); /* a query needs the client */
     }

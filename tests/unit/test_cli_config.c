@@ -45,7 +45,8 @@ static void mistakes_are_named_with_file_and_key(void **state)
          "f.json: line 1: invalid config key no_such_thing_at_all"},
         {"{\"ports\": {\"htp\": 1}}",
          "f.json: line 1: invalid config key ports.htp (did you mean ports.http?)"},
-        {"{\"consul_version\": \"1.21\"}", "consul_version: \"1.21\" is no version such as 2.1.0"},
+        {"{\"consul_version\": \"1.21\"}",
+         "consul_version: \"1.21\" is not a version number such as 2.1.0"},
         {"{\"node_name\": 5}",
          "f.json: line 1: node_name: expected a string, got a number; write it in double quotes"},
         {"{\"ports\": {\"http\": \"80\"}}",
@@ -92,7 +93,8 @@ static void values_that_cannot_work_are_refused(void **state)
         const char *error;
     } rows[] = {
         {"{\"data_dir\": \"\"}",
-         "data_dir cannot be empty: give -data-dir=<directory>, or -dev to try out"},
+         "data_dir cannot be empty: specify -data-dir=<directory>, or use -dev for a temporary "
+         "server"},
         {"{\"datacenter\": \"\"}", "datacenter cannot be empty"},
         {"{\"datacenter\": \"a.b\"}",
          "datacenter can only contain lowercase alphanumeric, - or _ characters."},
@@ -102,13 +104,13 @@ static void values_that_cannot_work_are_refused(void **state)
         {"{\"ports\": {\"http\": 70000}}",
          "ports.http: invalid port: 70000 (use 1 to 65535, or -1 for none)"},
         {"{\"ports\": {\"dns\": 8500}}", "ports.dns: port 8500 is already used for ports.http"},
-        {"{\"ports\": {\"server\": -1}}", "ports.server: a server needs this port"},
+        {"{\"ports\": {\"server\": -1}}", "ports.server: this port cannot be disabled on a server"},
         {"{\"performance\": {\"raft_multiplier\": 11}}",
          "performance.raft_multiplier cannot be 11. Must be between 1 and 10"},
         {"{\"dns_config\": {\"recursor_strategy\": \"nearest\"}}",
          "dns_config.recursor_strategy: must be \"sequential\" or \"random\", not \"nearest\""},
         {"{\"recursors\": [\"10.0.0.53\", \"10.0.0.2:dns\"]}",
-         "recursors: \"10.0.0.2:dns\" is not an IP address with or without port"},
+         "recursors: \"10.0.0.2:dns\" is not an IP address with an optional port"},
         {"{\"check_output_max_size\": 0}",
          "check_output_max_size: must be between 1 and 1048576, not 0"},
         {"{\"bootstrap_expect\": 3}",
@@ -122,53 +124,52 @@ static void values_that_cannot_work_are_refused(void **state)
          "'bootstrap_expect > 0' requires 'server = true'"},
         {"{\"read_replica\": true}",
          "'read_replica = true' cannot be combined with 'bootstrap' or 'bootstrap_expect': a "
-         "server "
-         "that never votes cannot begin a cluster"},
+         "non-voter cannot bootstrap a cluster"},
         {"{\"dead_server_timeout\": \"10ms\"}",
          "dead_server_timeout: must be between 1000000000 and 2592000000000000 ns, not 10000000"},
         {"{\"autopilot\": {\"min_quorum\": 65}}",
          "autopilot.min_quorum: must be between 0 and 64, not 65"},
         {"{\"server\": false, \"bootstrap\": false}",
-         "client mode is not built yet: start with -server -bootstrap-expect=1, or with -dev"},
+         "client mode is not supported: start with -server -bootstrap-expect=1, or with -dev"},
         {"{\"retry_join\": [\"{{ GetMyIP }}\"]}",
-         "retry_join: {{ GetMyIP }}: there is no function \"GetMyIP\""},
+         "retry_join: {{ GetMyIP }}: unknown function \"GetMyIP\""},
         {"{\"ui\": true, \"ui_dir\": \"/x\"}",
-         "ui and ui_dir (ui_config.enabled and ui_config.dir) exclude each other: leave out ui_dir "
-         "for the page that comes with the program"},
+         "ui and ui_dir (ui_config.enabled and ui_config.dir) are mutually exclusive: remove "
+         "ui_dir to use the built-in web console"},
         {"{\"auto_encrypt\": {\"tls\": true}}",
-         "auto_encrypt.tls can only be used on a client; on a server write auto_encrypt.allow_tls"},
+         "auto_encrypt.tls can only be used on a client; on a server, use auto_encrypt.allow_tls"},
         {"{\"recursor\": \"10.0.0.2\"}",
          "f.json: line 1: invalid config key recursor (did you mean recursors?)"},
         {"{\"retry_join\": \"['10.0.0.1', '10.0.0.2']\"}",
-         "f.json: line 1: retry_join: a list in quotes: write [\"a\", \"b\"]"},
+         "f.json: line 1: retry_join: the list is inside a string: write [\"a\", \"b\"] without "
+         "the outer quotes"},
         {"{\"acl\": {\"default_policy\": \"ask\"}}",
          "acl.default_policy: must be \"allow\" or \"deny\", not \"ask\""},
         {"{\"limits\": {\"request_limits\": {\"mode\": \"strict\"}}}",
          "limits.request_limits.mode: must be \"disabled\", \"permissive\" or \"enforcing\", not "
          "\"strict\""},
         {"{\"limits\": {\"request_limits\": {\"token_read_rate\": 0}}}",
-         "limits.request_limits.token_read_rate: must be -1, for no limit, or between 0.001 and "
-         "1e9 "
-         "a second, not 0"},
+         "limits.request_limits.token_read_rate: must be -1 (no limit) or between 0.001 and 1e9 "
+         "per second, not 0"},
         {"{\"limits\": {\"state_max_size\": 1}}",
          "limits.state_max_size: must be between 16777216 and 12884901888, not 1"},
         {"{\"verify_incoming\": true}",
-         "tls.internal_rpc: verify_incoming is set, but no certificate authority is (ca_file or "
+         "tls.internal_rpc: verify_incoming requires a CA (ca_file or "
          "ca_path)"},
         {"{\"verify_incoming\": true, \"ca_file\": \"a\"}",
-         "tls.internal_rpc: verify_incoming is set, but there is no certificate of this server "
-         "(cert_file, key_file)"},
-        {"{\"cert_file\": \"a\"}",
-         "tls.internal_rpc: cert_file and key_file go together: one is missing"},
+         "tls.internal_rpc: verify_incoming requires a server certificate (cert_file and "
+         "key_file)"},
+        {"{\"cert_file\": \"a\"}", "tls.internal_rpc: cert_file and key_file must be set together"},
         {"{\"tls\": {\"internal_rpc\": {\"tls_min_version\": \"SSLv3\"}}}",
-         "tls.internal_rpc.tls_min_version: \"SSLv3\" is none (TLSv1_2 or TLSv1_3)"},
+         "tls.internal_rpc.tls_min_version: \"SSLv3\" is not a valid version (use TLSv1_2 or "
+         "TLSv1_3)"},
         {"{\"http_config\": {\"allow_write_http_from\": [\"10.0.0.1\"]}}",
-         "http_config.allow_write_http_from: \"10.0.0.1\" is no network (write for example "
-         "\"10.0.0.0/8\")"},
+         "http_config.allow_write_http_from: \"10.0.0.1\" is not a valid CIDR block such as "
+         "\"10.0.0.0/8\""},
         {"{\"http_config\": {\"response_headers\": {\"a b\": \"c\"}}}",
-         "http_config.response_headers: \"a b\" is no valid header"},
+         "http_config.response_headers: \"a b\" is not a valid header"},
         {"{\"http_config\": {\"response_headers\": {\"X-A\": \"c\\r\\nX-B: d\"}}}",
-         "http_config.response_headers: \"X-A\" is no valid header"},
+         "http_config.response_headers: \"X-A\" is not a valid header"},
         {"{\"http_config\": {\"response_headers\": {\"content-length\": \"5\"}}}",
          "http_config.response_headers: content-length cannot be set"},
         {"{\"node_meta\": {\"a b\": \"c\"}}",
@@ -237,11 +238,11 @@ static void numbers_out_of_bounds_are_mended(void **state)
         const char *text, *warning;
     } rows[] = {
         {"{\"limits\": {\"kv_max_value_size\": 8388608}}",
-         "limits.kv_max_value_size: 8388608 is out of bounds, 4128768 counts"},
+         "limits.kv_max_value_size: 8388608 is out of range; using 4128768"},
         {"{\"dns_config\": {\"udp_answer_limit\": 0}}",
-         "dns_config.udp_answer_limit: 0 is out of bounds, 3 counts"},
+         "dns_config.udp_answer_limit: 0 is out of range; using 3"},
         {"{\"http_config\": {\"max_header_bytes\": 1000}}",
-         "http_config.max_header_bytes: 1000 is out of bounds, 1024 counts"},
+         "http_config.max_header_bytes: 1000 is out of range; using 1024"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct config c;
@@ -335,15 +336,18 @@ static void a_cluster_may_begin_in_several_ways(void **state)
          3, 3, NULL},
         {"{\"bootstrap\": false, \"bootstrap_expect\": 2}", 2, 0, "no failure tolerance"},
         {"{\"bootstrap\": false, \"bootstrap_expect\": 4}", 4, 0, "even number"},
-        {"{\"bootstrap\": false}", 0, 0, "waits until another one reaches it"},
+        {"{\"bootstrap\": false}", 0, 0, "waits until another server contacts it"},
         {"{\"bootstrap\": false, \"retry_join\": [\"a\"]}", 0, 1, NULL},
-        {"{\"retry_join\": [\"a\"]}", 1, 1, "a cluster of its own"},
+        {"{\"retry_join\": [\"a\"]}", 1, 1, "creates a new cluster instead of joining one"},
         {"{\"bootstrap_expect\": 1}", 1, 0, NULL},
         {"{\"bootstrap\": false, \"retry_join\": [\"provider=aws tag_key=a tag_value=b\", \"a\"]}",
-         0, 1, "list their addresses, or a DNS name that has them all. Left out"},
+         0, 1,
+         "list the server addresses, or use a DNS name that resolves to all of them. Ignoring this "
+         "address"},
         {"{\"bootstrap\": false, \"start_join\": [\"exec=/bin/servers\", \"\", \"a\"]}", 0, 1,
-         "Left out"},
-        {"{\"bootstrap\": false, \"retry_join\": [\"<server>\", \"a\"]}", 0, 1, "is no address"},
+         "Ignoring this address"},
+        {"{\"bootstrap\": false, \"retry_join\": [\"<server>\", \"a\"]}", 0, 1,
+         "is not a valid address"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct config c;
@@ -469,36 +473,36 @@ static void what_is_open_to_others_is_named(void **state)
     } rows[] = {
         {"{\"bind_addr\": \"127.0.0.1\"}", 0, NULL},
         {"{\"bind_addr\": \"127.0.0.1\", \"client_addr\": \"127.0.0.2 ::1\"}", 0, NULL},
-        {"{}", 1, "any server that reaches this one may join"},
+        {"{}", 1, "any host that can reach the server port can join"},
         {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\"}", 0, NULL},
         {"{\"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\", \"encrypt_verify_incoming\": false}", 1,
-         "any server that reaches this one may join"},
+         "any host that can reach the server port can join"},
         {"{\"tls\": {\"internal_rpc\": {\"ca_file\": \"a\", \"cert_file\": \"b\", \"key_file\": "
          "\"c\","
          " \"verify_incoming\": true}}}",
          1, "set tls.internal_rpc.verify_server_hostname"},
         {"{\"bind_addr\": \"127.0.0.1\", \"client_addr\": \"127.0.0.1 10.0.0.1\"}", 2,
-         "ACLs are off"},
+         "ACLs are disabled"},
         {"{\"bind_addr\": \"127.0.0.1\", \"addresses\": {\"http\": \"0.0.0.0\"}}", 2,
-         "ACLs are off"},
+         "ACLs are disabled"},
         {"{\"client_addr\": \"10.0.0.1\", \"ports\": {\"http\": -1, \"https\": 8501}, \"tls\":"
          " {\"defaults\": {\"ca_file\": \"a\", \"cert_file\": \"b\", \"key_file\": \"c\","
          " \"verify_incoming\": true}}}",
-         1, "may join as a server"},
+         1, "can be used to join as a server"},
         {"{\"client_addr\": \"10.0.0.1\", \"ports\": {\"http\": -1, \"https\": 8501}, \"tls\":"
          " {\"defaults\": {\"ca_file\": \"a\", \"cert_file\": \"b\", \"key_file\": \"c\","
          " \"verify_incoming\": true}, \"https\": {\"verify_incoming\": false},"
          " \"internal_rpc\": {\"verify_server_hostname\": true}}}",
-         1, "ACLs are off"},
+         1, "ACLs are disabled"},
         {"{\"tls\": {\"internal_rpc\": {\"ca_file\": \"a\", \"cert_file\": \"b\", \"key_file\": "
          "\"c\","
          " \"verify_outgoing\": true}}, \"encrypt\": \"YWFhYWFhYWFhYWFhYWFhYQ==\"}",
-         1, "may still come without a certificate"},
+         1, "can still connect without a certificate"},
         {"{\"bind_addr\": \"127.0.0.1\", \"addresses\": {\"dns\": \"0.0.0.0\"}, \"recursors\": "
          "[\"10.0.0.1\"]}",
-         1, "also in the name of a victim"},
+         1, "amplification attacks"},
         {"{\"bind_addr\": \"127.0.0.1\", \"enable_script_checks\": true}", 1,
-         "may have programs run here"},
+         "can run programs on this server"},
         {"{\"bind_addr\": \"127.0.0.1\", \"enable_script_checks\": true, \"acl\": "
          "{\"enabled\": true, \"default_policy\": \"deny\"}}",
          0, NULL},
@@ -571,13 +575,14 @@ static void a_sink_of_consul_is_the_audit_trail(void **state)
         const char *text, *error;
     } rows[] = {
         {"{\"audit\": {\"sink\": {\"a\": {\"path\": \"1\"}, \"b\": {\"path\": \"2\"}}}}",
-         "f.json: line 1: audit.sink: there is one audit trail: leave out \"a\" or \"b\""},
+         "f.json: line 1: audit.sink: only one audit sink is supported: remove \"a\" or \"b\""},
         {"{\"audit\": {\"sink\": {\"a\": {\"pth\": \"1\"}}}}",
          "f.json: invalid config key audit.pth (did you mean audit.path?)"},
         {"{\"audit\": {\"sink\": {\"a\": {\"delivery_guarantee\": \"enforced\"}}}}",
          "audit.delivery_guarantee: must be \"best-effort\", not \"enforced\""},
         {"{\"audit\": {\"mode\": \"666\"}}",
-         "audit.mode: must be like \"600\" and let the owner write, not others: \"666\""},
+         "audit.mode: must be an octal mode such as \"600\" that is writable only by the owner, "
+         "not \"666\""},
         {"{\"audit\": {\"sink\": 1}}",
          "f.json: line 1: audit.sink: expected an object, got a number"},
     };

@@ -133,7 +133,7 @@ static void what_is_denied_fails_and_is_named(void **state)
         skip();
     }
     assert_int_equal(rc, FINE);
-    assert_non_null(strstr(log, "A system call was denied"));
+    assert_non_null(strstr(log, "Blocked an unexpected system call"));
     assert_non_null(strstr(log, "call=\"execve\""));
     assert_int_equal(confined(false, leave_namespace, log, sizeof log), FINE);
     assert_non_null(strstr(log, "call=\"unshare\""));

@@ -107,7 +107,8 @@ static void what_is_taken_and_does_not_work_becomes_a_warning(void **state)
             "services { name = \"web\", port = 80800 }\nservices { name = \"db\" }\n"
             "check { name = \"c\", http = \"/health\", interval = \"10s\" }");
     assert_int_equal(c.warnings.n, 2);
-    assert_non_null(strstr(c.warnings.items[0], "f.hcl: services \"web\": Port 80800 is no port"));
+    assert_non_null(
+        strstr(c.warnings.items[0], "f.hcl: services \"web\": Port 80800 is not a valid port"));
     assert_non_null(strstr(c.warnings.items[1], "f.hcl: check \"c\": HTTP of check \"c\" is no"));
     config_fini(&c);
 }

@@ -314,7 +314,7 @@ static void the_environment_names_servers_and_token(void **state)
 
 static void count_line(void *arg, const char *line)
 {
-    assert_memory_equal(line, "no registry server answers", 26);
+    assert_memory_equal(line, "no registry server responds", 27);
     atomic_fetch_add((atomic_uint *)arg, 1);
 }
 

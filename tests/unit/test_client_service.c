@@ -183,7 +183,7 @@ static void bad_definitions_are_refused_by_name(void **state)
           .name = "a",
           .port = 1,
           .ports = LIST("x=1", "x=2")},
-         "twice"},
+         "duplicate name"},
         {{.size = sizeof(struct rollcall_service), .name = "a", .routes = LIST("r GET")},
          "followed by a path"},
     };

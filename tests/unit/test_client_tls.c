@@ -204,7 +204,7 @@ static void certificates_that_cannot_be_read_are_named(void **state)
     } rows[] = {
         {"missing.pem", NULL, NULL, "missing.pem: No such file or directory"},
         {"ca.pem", "client.pem", "missing.pem", "missing.pem: No such file or directory"},
-        {"ca.pem", "client.pem", "server-key.pem", "server-key.pem is not the key of"},
+        {"ca.pem", "client.pem", "server-key.pem", "server-key.pem does not match the certificate"},
         {"ca.pem", "client.pem", NULL, "both a client certificate and its key are needed"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -336,7 +336,7 @@ static void a_handshake_has_an_end(void **state)
     struct tls_identity *own = identity("server", false);
     struct fake *mute = fake_start(fake_hang, NULL);
     struct fake *good = fake_start_tls(count, &s, own);
-    expect_trouble(asking(mute, NULL), "127.0.0.1: tls: no answer in time");
+    expect_trouble(asking(mute, NULL), "127.0.0.1: tls: handshake timed out");
     unsigned before = fake_connections(mute);
     /* With another server that is an occasion to ask it; new clients, until one begins at the mute.
      */
