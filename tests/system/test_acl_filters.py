@@ -82,7 +82,7 @@ def test_reused_id_does_not_inherit_the_history_of_a_hidden_service(node):
     token = node.create_token(WEB_ON_OPEN)
     assert "hidden-tag" in node.request("GET", "/v1/x/events?service=web").text
     events = node.get("/v1/x/events", token=token)
-    assert [(event["Service"], event["Why"]) for event in events] == [("web", "is registered")]
+    assert [(event["Service"], event["Why"]) for event in events] == [("web", "registered")]
     assert critical_on_tape(node, token) == [0]
     assert node.get("/v1/x/service/web", token=token)["Flaps"] == 0
     (row,) = node.get("/v1/x/list/instances?service=web&from=-1h", token=token)["Rows"]
@@ -203,7 +203,7 @@ def test_kv_search_counts_only_listable_keys(server):
         node.put(f"/v1/kv/{key}", "needle")
     response = node.request("GET", "/v1/x/kv-search?q=needle&limit=2", token=token)
     assert [match["Key"] for match in response.json()] == ["b/1", "b/2"]
-    assert response.headers["X-Rollcall-Cut"].startswith("2 keys ")
+    assert response.headers["X-Rollcall-Cut"] == "The search stopped after 2 keys"
 
 
 def test_reverse_dns_finds_only_visible_instances(node):

@@ -32,4 +32,5 @@ def test_ambiguous_id_error_lists_only_readable_services(server):
         register_from(node, address, service, node.token)
     response = node.request("PUT", "/v1/agent/service/deregister/shared", token=token)
     assert response.status == 409
-    assert response.text.strip().endswith("Use one of these IDs: shared@127.0.0.7, shared@127.0.0.9")
+    choices = "Use one of these IDs: shared@127.0.0.7, shared@127.0.0.9"
+    assert response.text.strip().endswith(choices)
