@@ -4,7 +4,8 @@
 Compares the page with the tables in agent/config/config_keys.c (key, effect, type) and cli/cmd_agent.c (flag, key).
 With BIN, a rollcall program, deploy/examples are also put through `validate`. On the page a block begins
 with `<!-- keys: EFFECT -->` or `<!-- flags -->` and ends with `<!-- end -->`; its keys are what stands in
-backticks, in tables only in the first cell."""
+backticks, in tables only in the first cell. A setting that the text of a page mentions must exist, too."""
+import glob
 import os
 import re
 import subprocess
@@ -15,6 +16,9 @@ TYPES = {'STRING': 'string', 'BOOL': 'bool', 'SWITCH': 'bool', 'INT': 'int', 'DU
          'NUMBER': 'number',
          'STRINGS': 'strings', 'MAP': 'map', 'TTLS': 'durations', 'SERVICES': 'service', 'CHECKS': 'check',
          'WATCHES': 'watch', 'SINK': 'object', 'SECRET': 'string', 'ADDRESS': 'string'}
+
+FILE_SUFFIXES = ('.json', '.hcl', '.log', '.pem', '.crt', '.key', '.md')
+NOT_SETTINGS = ('lan_ipv4', 'wan_ipv4', 'consul_agent_tls_cert_expiry')
 
 
 def read(*path):
@@ -64,7 +68,7 @@ def compare(what, code, page):
 
 
 def check_types(page, used):
-    documented = {r[0].strip('`'): r[1] for r in rows(block(page, 'keys: USED'))}
+    documented = {key: r[1] for r in rows(block(page, 'keys: USED')) for key in re.findall(r'`([^`]+)`', r[0])}
     return [f'key {k}: the type is {TYPES[t]}, not {documented[k]}'
             for k, t in sorted(used.items()) if k in documented and documented[k] != TYPES[t]]
 
@@ -74,6 +78,24 @@ def check_flags(page, flags):
     wrong = compare('flag', list(flags), list(documented))
     return wrong + [f'flag -{f} sets {k}, not {documented[f]}' for f, k in sorted(flags.items())
                     if f in documented and documented[f] != k]
+
+
+def check_mentions(page: str) -> list[str]:
+    """Returns a complaint for each name in backticks that looks like a setting but is not one.
+
+    On every user page, that is a dotted name that begins like a setting, such as limits.state_max. On the
+    configuration page it is also a name with an underscore, except in the section on the fields of watches."""
+    known = set(re.findall(r'^    [A-Z]+\("([^"]+)"', read('agent', 'config', 'config_keys.c'), re.MULTILINE))
+    groups = '|'.join(sorted({key.split('.')[0] for key in known if '.' in key}))
+    mentions = set()
+    for path in glob.glob('docs/**/*.md', root_dir=ROOT, recursive=True):
+        if not path.startswith('docs/internals/'):
+            names = re.findall(rf'`((?:{groups})(?:\.[a-z0-9_]+)+)[` ]', read(path))
+            mentions |= {(path, name) for name in names if not name.endswith(FILE_SUFFIXES)}
+    text = re.sub(r'^## Watches\n.*?(?=^## )', '', page, flags=re.DOTALL | re.MULTILINE)
+    mentions |= {('docs/reference/configuration.md', name)
+                 for name in re.findall(r'`([a-z0-9]+(?:_[a-z0-9]+)+)`', text) if name not in NOT_SETTINGS}
+    return [f'{path} mentions {name}, which is not a setting' for path, name in sorted(mentions) if name not in known]
 
 
 def check_examples(binary: str) -> list[str]:
@@ -95,7 +117,7 @@ def main():
     if not keys['USED'] or not flags:
         print('FAIL the tables in the code were not found\n0 passed, 1 failed')
         return 1
-    wrong = check_types(page, keys['USED']) + check_flags(page, flags)
+    wrong = check_types(page, keys['USED']) + check_flags(page, flags) + check_mentions(page)
     for effect, code in keys.items():
         wrong += compare(f'{effect} key', list(code), page_keys(page, effect))
     if len(sys.argv) > 1:
