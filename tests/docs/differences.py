@@ -24,7 +24,7 @@ Server: Any = runpy.run_path(os.path.join(ROOT, 'tests', 'support', 'server.py')
 BINARY = os.path.abspath(sys.argv[1]) if len(sys.argv) > 1 else ''
 BOSS = '11111111-2222-4333-8444-00000000d1ff'      # a token that may do everything
 ABSENT = '0a1b2c3d-0000-4000-8000-00000000dead'
-MORE = ('api.md', 'services.md', 'limits.md')       # what Consul does not have at all
+MORE = ('limits.md',)       # other pages with rows that are tested here
 Test = Callable[[Any], None]
 TESTS: dict[str, list[Test]] = {}
 WITH_ACLS: set[Test] = set()
@@ -101,13 +101,13 @@ def until(condition: Callable[[], Any]) -> None:
 LONG = 'x' * 1025
 # Row, method, path, body, status, what the answer has.
 ASKED: list[tuple[str, str, str, Any, int, str]] = [
-    ('Endpoints that are not built', 'GET', 'nope', None, 404, 'Invalid URL path: not a recognized HTTP API endpoint'),
-    ('Endpoints that are not built', 'OPTIONS', 'nope', None, 404, 'Invalid URL path: not a recognized HTTP API endpoint'),
-    ('`/v1/openapi.json`', 'GET', 'openapi.json', None, 200, '"openapi"'),
-    ('`/v1/routes`, `/v3/discovery:*`, `Routes` in a registration', 'PUT', 'agent/service/register',
+    ('Unimplemented endpoints', 'GET', 'nope', None, 404, 'Invalid URL path: not a recognized HTTP API endpoint'),
+    ('Unimplemented endpoints', 'OPTIONS', 'nope', None, 404, 'Invalid URL path: not a recognized HTTP API endpoint'),
+    ('OpenAPI description', 'GET', 'openapi.json', None, 200, '"openapi"'),
+    ('Routes', 'PUT', 'agent/service/register',
      {'Name': 'routed', 'Routes': ['GET /routed']}, 200, ''),
-    ('`/v1/routes`, `/v3/discovery:*`, `Routes` in a registration', 'GET', 'routes', None, 200, '/routed'),
-    ('`/v1/routes`, `/v3/discovery:*`, `Routes` in a registration', 'POST', '/v3/discovery:clusters',
+    ('Routes', 'GET', 'routes', None, 200, '/routed'),
+    ('Routes', 'POST', '/v3/discovery:clusters',
      {'node': {'id': 'x'}}, 200, 'resources'),
     ('Service mesh', 'GET', 'catalog/connect/x', None, 200, '[]'),
     ('Service mesh', 'GET', 'health/connect/x', None, 200, '[]'),
@@ -120,28 +120,28 @@ ASKED: list[tuple[str, str, str, Any, int, str]] = [
     ('Service mesh', 'GET', 'peerings', None, 404, 'Invalid URL path'),
     ('Service mesh', 'GET', 'exported-services', None, 404, 'Invalid URL path'),
     ('Service mesh', 'GET', 'internal/ui/services', None, 404, 'Invalid URL path'),
-    ('The console (`ui_config`)', 'GET', '/', None, 200, 'Consul Agent'),
-    ('A long URL', 'GET', 'kv/' + 'a' * 66000, None, 414, ''),
-    ('Text for a body that is a list or a string instead of an object', 'PUT', 'agent/service/register', [1], 400, ''),
+    ('Service mesh pages', 'GET', '/', None, 200, 'Consul Agent'),
+    ('Long URLs', 'GET', 'kv/' + 'a' * 66000, None, 414, ''),
+    ('Error for a body that is not an object', 'PUT', 'agent/service/register', [1], 400, ''),
     ('`health/service` with an index', 'GET', 'health/service/consul?index=1', None, 200, ''),
-    ('Coordinates', 'GET', 'coordinate/nodes', None, 200, '[]'),
-    ('Bad filters', 'GET', 'catalog/nodes?filter=Node%20nope%20%22a%22', None, 500, 'no match found, expected: '),
-    ('`matches`', 'GET', 'catalog/nodes?filter=Node%20matches%20%22(%22', None, 500, 'missing closing )'),
-    ('Names and ids of nodes, services and checks', 'PUT', 'agent/service/register', {'Name': LONG}, 400, ''),
-    ('Length of a name', 'POST', 'query', {'Name': LONG, 'Service': {'Service': 'x'}}, 500, 'Name is too long'),
-    ('payload of a user event; with name and filters, encoded', 'PUT', 'event/fire/big', b'x' * 301, 413, ''),
-    ('payload of a user event; with name and filters, encoded', 'PUT', 'event/fire/' + 'x' * 99, b'x' * 300, 413, ''),
+    ('Network coordinates', 'GET', 'coordinate/nodes', None, 200, '[]'),
+    ('Filter syntax errors', 'GET', 'catalog/nodes?filter=Node%20nope%20%22a%22', None, 500, 'no match found, expected: '),
+    ('`matches` in a filter', 'GET', 'catalog/nodes?filter=Node%20matches%20%22(%22', None, 500, 'missing closing )'),
+    ('Length of names and IDs', 'PUT', 'agent/service/register', {'Name': LONG}, 400, ''),
+    ('Length of a query name', 'POST', 'query', {'Name': LONG, 'Service': {'Service': 'x'}}, 500, 'Name is too long'),
+    ('Payload of a user event', 'PUT', 'event/fire/big', b'x' * 301, 413, ''),
+    ('Payload of a user event', 'PUT', 'event/fire/' + 'x' * 99, b'x' * 300, 413, ''),
     ('`Ports` together with `Connect`', 'PUT', 'agent/service/register',
      {'Name': 'native', 'Connect': {'Native': True}, 'Ports': [{'Name': 'a', 'Port': 1, 'Default': True}]}, 200, ''),
-    ('More than 64 `Ports`; one above 65,535', 'PUT', 'agent/service/register',
+    ('More than 64 `Ports`, or a port above 65,535', 'PUT', 'agent/service/register',
      {'Name': 'x', 'Ports': [{'Name': f'p{i}', 'Port': 1, 'Default': not i} for i in range(65)]}, 400, '64 ports'),
-    ('Content type of a 409 of `txn`', 'PUT', 'txn', [{'KV': {'Verb': 'check-index', 'Key': 'none', 'Index': 1}}], 409, 'Errors'),
-    ('`AI` of a registration (Consul Enterprise)', 'PUT', 'agent/service/register', {'Name': 'aided', 'AI': {'a': 1}}, 200, ''),
-    ('A user event that is too large', 'PUT', 'event/fire/big', b'x' * 600, 413, ''),
-    ('`SamenessGroup`, `Peer`', 'POST', 'query',
+    ('Content type of a 409 from `txn`', 'PUT', 'txn', [{'KV': {'Verb': 'check-index', 'Key': 'none', 'Index': 1}}], 409, 'Errors'),
+    ('`AI` field of Consul Enterprise', 'PUT', 'agent/service/register', {'Name': 'aided', 'AI': {'a': 1}}, 200, ''),
+    ('Oversized user event', 'PUT', 'event/fire/big', b'x' * 600, 413, ''),
+    ('`SamenessGroup` and `Peer`', 'POST', 'query',
      {'Name': 'mesh', 'Service': {'Service': 'x', 'SamenessGroup': 'g', 'Peer': 'p'}}, 200, ''),
-    ('`agent/metrics`: Prometheus text', 'GET', 'agent/metrics?format=prometheus', None, 200, 'consul_'),
-    ('`agent/metrics`: names', 'GET', 'agent/metrics', None, 200, '"consul.'),
+    ('Prometheus format of `agent/metrics`', 'GET', 'agent/metrics?format=prometheus', None, 200, 'consul_'),
+    ('Host name in gauge names', 'GET', 'agent/metrics', None, 200, '"consul.'),
     ('`agent/join?wan`', 'PUT', 'agent/join/127.0.0.1?wan=1', b'', 200, ''),
     ('`agent/join?wan`', 'PUT', 'agent/join/10.0.0.99?wan=1', b'', 500, ''),
 ]
@@ -149,7 +149,7 @@ ASKED: list[tuple[str, str, str, Any, int, str]] = [
 
 # ---- everywhere, HTTP ----
 
-@row('Number of servers')
+@row('Client agents')
 def clients_are_not_built(_: Any) -> None:
     refused({'server': False}, 'server')
 
@@ -168,7 +168,7 @@ def no_grpc(s: Any) -> None:
     assert not raw(s, b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n').startswith('HTTP/2')
 
 
-@row('Lines that end in a bare LF')
+@row('Bare LF line endings')
 def strict_lines(s: Any) -> None:
     for text in (b'GET /v1/status/leader HTTP/1.1\nHost: a\n\n',
                  b'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\nX-A: 1\r\n 2\r\n\r\n',
@@ -183,21 +183,21 @@ def one_host(s: Any) -> None:
     assert told.startswith('HTTP/1.1 400') and 'ost' in told.split('\r\n\r\n')[1], told
 
 
-@row('A `POST` that a page of another site makes a browser send')
+@row('Cross-site `POST` from a browser')
 def foreign_pages_change_nothing(s: Any) -> None:
     text = b'POST /v1/query HTTP/1.1\r\nHost: localhost\r\nOrigin: %s\r\nContent-Length: 0\r\n\r\n'
     assert raw(s, text % b'http://b').startswith('HTTP/1.1 403')
     assert raw(s, text % b'http://localhost').startswith('HTTP/1.1 400')
 
 
-@row('A browser request over loopback with an unknown host name')
+@row('Browser request over loopback with an unknown host name')
 def dns_rebinding_is_rejected(s: Any) -> None:
     text = b'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\nUser-Agent: %s\r\n\r\n'
     assert raw(s, text % b'Mozilla/5.0').startswith('HTTP/1.1 403')
     assert raw(s, text % b'curl/8').startswith('HTTP/1.1 200')
 
 
-@row('A state that grows without end')
+@row('Growth of the state')
 def the_state_is_bounded(_: Any) -> None:
     with Server(BINARY, {'limits': {'state_max_size': 16 << 20}}) as s:
         until(lambda: ask(s, 'PUT', f'kv/{time.monotonic()}', b'x' * 500_000)[0] == 507)
@@ -205,7 +205,7 @@ def the_state_is_bounded(_: Any) -> None:
 
 # ---- snapshots ----
 
-@row('`state.bin` in the archive')
+@row('Snapshot format')
 def archives_of_consul_are_refused(s: Any) -> None:
     parts = {'meta.json': b'{"Version":1,"ID":"2-9-1","Index":9,"Term":2}', 'state.bin': b'\x81\xa9LastIndex\x09'}
     sums = ''
@@ -219,7 +219,7 @@ def archives_of_consul_are_refused(s: Any) -> None:
             info.size = len(data)
             tar.addfile(info, io.BytesIO(data))
     status, text, _ = ask(s, 'PUT', 'snapshot', out.getvalue())
-    assert status != 200 and 'state.bin: of another program or version' in text, (status, text)
+    assert status != 200 and 'state.bin: written by another program or an unsupported version' in text, (status, text)
 
 
 @row('Indexes after a restore')
@@ -235,7 +235,7 @@ def records_keep_theirs(s: Any) -> None:
     assert get(s, 'kv/new')[0]['ModifyIndex'] > gone
 
 
-@row('Size of an archive')
+@row('Snapshot size')
 def archives_are_bounded(_: Any) -> None:
     with Server(BINARY, {'limits': {'snapshot_max_size': 100}}) as s:
         assert ask(s, 'PUT', 'snapshot', b'x' * 101)[0] == 413
@@ -257,7 +257,7 @@ def a_plain_query(s: Any) -> None:
     assert ask(s, 'GET', 'health/service/consul?index=1')[2]['X-Consul-Query-Backend'] == 'blocking-query'
 
 
-@row('A node asked for by its id: `catalog/node/:id`, `catalog/node-services/:id`, `<id>.node.consul`')
+@row('Node lookup by ID')
 def a_whole_id(s: Any) -> None:
     node = {'Node': 'by-id', 'ID': 'abcdef12-0000-4000-8000-000000000001', 'Address': '10.0.0.8'}
     put(s, 'catalog/register', node)
@@ -275,13 +275,13 @@ def coordinates_are_seen_at_once(s: Any) -> None:
         assert len(get(s, 'coordinate/node/node1')) == min(n + 1, 8)
 
 
-@row('Bad filters of `agent/*`')
+@row('Invalid filter on `agent/*`')
 def a_fault_of_the_filter_is_the_clients(s: Any) -> None:
     for path in ('agent/services', 'agent/checks', 'agent/members'):
         assert ask(s, 'GET', path + '?filter=bad==')[0] == 400, path
 
 
-@row('`cached`')
+@row('`?cached`')
 def every_answer_is_current(s: Any) -> None:
     get(s, 'health/service/fresh?cached')
     put(s, 'agent/service/register', {'Name': 'fresh'})
@@ -290,20 +290,20 @@ def every_answer_is_current(s: Any) -> None:
 
 # ---- registering ----
 
-@row('`ServiceTags` of a check whose service has more than 4 KiB of tags')
+@row('`ServiceTags` of a check')
 def long_tags_are_not_copied(s: Any) -> None:
     put(s, 'agent/service/register', {'Name': 'tags', 'Tags': ['t' * 5000], 'Check': {'TTL': '1m'}})
     assert get(s, 'health/checks/tags')[0]['ServiceTags'] == []
 
 
-@row('A changed output with the same status')
+@row('Changed output with an unchanged status')
 def output_is_shown_at_once(s: Any) -> None:
     put(s, 'agent/check/register', {'Name': 'out', 'TTL': '1m', 'Status': 'passing'})
     put(s, 'agent/check/update/out', {'Status': 'passing', 'Output': 'new'})
     assert get(s, 'agent/checks')['out']['Output'] == 'new'
 
 
-@row('Very long metadata in an error')
+@row('Long metadata in an error message')
 def the_text_is_cut(s: Any) -> None:
     status, text, _ = ask(s, 'PUT', 'agent/service/register', {'Name': 'm', 'Meta': {'k' * 5000: 'v'}})
     assert status == 400 and len(text) < 1000, (status, len(text))
@@ -322,7 +322,7 @@ def watches_that_stop_the_start(_: Any) -> None:
         refused({'watches': [{'type': kind, 'args': ['true']}]}, kind)
 
 
-@row('Files for registrations below the data directory')
+@row('Registration files in the data directory')
 def no_files(s: Any) -> None:
     put(s, 'agent/service/register', {'Name': 'filed'})
     assert not {'services', 'checks'} & set(os.listdir(s.data))
@@ -330,13 +330,13 @@ def no_files(s: Any) -> None:
 
 # ---- keys, sessions, transactions ----
 
-@row('Content type of `?raw`, and of an empty answer')
+@row('Content type of `?raw` and of empty responses')
 def bytes_have_no_charset(s: Any) -> None:
     assert ask(s, 'PUT', 'kv/typed', b'x')[0] == 200
     assert ask(s, 'GET', 'kv/typed?raw')[2]['Content-Type'] == 'text/plain'
 
 
-@row('Registering again with only `Default` at another of the `Ports`')
+@row('Re-registration that changes only the default port')
 def another_default(s: Any) -> None:
     for first in (True, False):
         put(s, 'agent/service/register', {'Name': 'moved', 'Ports': [
@@ -344,9 +344,9 @@ def another_default(s: Any) -> None:
     assert get(s, 'agent/service/moved')['Port'] == 2
 
 
-@row('The port of a service with `Ports`, in filters, `catalog/node*`, `execute` and `txn`')
-@row('`web.service.admin.port`, when an instance has no such port')
-@row('`services register` of a file whose `ports` are wrong')
+@row('`Port` of a service with `Ports`')
+@row('Named port that an instance lacks')
+@row('`services register` with invalid `ports`')
 def named_ports(s: Any) -> None:
     ports = [{'Name': 'http', 'Port': 80, 'Default': True}, {'Name': 'admin', 'Port': 90}]
     for i in (1, 2):
@@ -372,20 +372,20 @@ def a_restart_forgets_none(_: Any) -> None:
         assert put(s, f'kv/lock?acquire={second}', b'') is False
 
 
-@row('`Checks` of a session (old)')
+@row('Deprecated `Checks` of a session')
 def old_checks_are_node_checks(s: Any) -> None:
     made = put(s, 'session/create', {'Checks': ['serfHealth']})['ID']
     assert get(s, 'session/info/' + made)[0]['NodeChecks'] == ['serfHealth']
 
 
-@row('Session ids')
+@row('Case of session IDs')
 def in_any_case(s: Any) -> None:
     made = put(s, 'session/create', {})['ID']
     assert put(s, f'kv/case?acquire={made}', b'') and put(s, f'kv/case?release={made.upper()}', b'')
 
 
-@row('Ids of instances and checks in another case of letters')
-@row('`catalog/services`: names that differ only in the case of letters')
+@row('IDs that differ only in case')
+@row('Service names that differ only in case')
 def two_instances_of_one_service(s: Any) -> None:
     for name in ('spelt', 'SPELT'):
         put(s, 'catalog/register', {'Node': 'speller', 'Address': '10.0.0.9', 'Service': {'Service': name}})
@@ -393,7 +393,7 @@ def two_instances_of_one_service(s: Any) -> None:
     assert [x for x in get(s, 'catalog/services') if x.lower() == 'spelt'] in (['spelt'], ['SPELT'])
 
 
-@row('`service` of an event')
+@row('`service` filter of an event')
 def of_an_id_or_a_name(s: Any) -> None:
     put(s, 'agent/service/register', {'Name': 'heard', 'ID': 'number-1'})
     for asked in ('heard', 'number-1', 'nobody'):
@@ -401,14 +401,14 @@ def of_an_id_or_a_name(s: Any) -> None:
     assert [x['ServiceFilter'] for x in get(s, 'event/list?name=call')] == ['heard', 'number-1']
 
 
-@row('`txn` on services')
+@row('Service operations in `txn`')
 def nothing_is_dropped(s: Any) -> None:
     more = {'ID': 'txs', 'Service': 'txs', 'TaggedAddresses': {'x': {'Address': '10.0.0.9', 'Port': 1}}}
     put(s, 'txn', [{'Service': {'Verb': 'set', 'Node': 'node1', 'Service': more}}])
     assert get(s, 'catalog/service/txs')[0]['ServiceTaggedAddresses']['x']['Address'] == '10.0.0.9'
 
 
-@row('What one `txn` reads')
+@row('Size of `txn` results')
 def not_more_than_16_mib(s: Any) -> None:
     for n in range(33):
         put(s, f'kv/heap/{n}', b'x' * 524288)
@@ -425,7 +425,7 @@ def not_more_than_1024(s: Any) -> None:
 
 # ---- events, prepared queries ----
 
-@row('Filters')
+@row('Event filters')
 def looked_at_when_listed(s: Any) -> None:
     put(s, 'event/fire/early?service=late', b'')
     assert not get(s, 'event/list?name=early')
@@ -450,7 +450,7 @@ def targets_too(s: Any) -> None:
     assert get(s, 'query/' + made)[0]['Service']['Failover'] == {'NearestN': 0, 'Datacenters': None, 'Targets': targets}
 
 
-@row('`Tags` and `ServiceTags` in `execute`, of an instance without tags')
+@row('`Tags` and `ServiceTags` of an untagged instance in a result')
 def no_tags_are_a_list(s: Any) -> None:
     put(s, 'agent/service/register', {'Name': 'untagged', 'Check': {'TTL': '1m', 'Status': 'passing'}})
     ask(s, 'POST', 'query', {'Name': 'untagged', 'Service': {'Service': 'untagged'}})
@@ -458,7 +458,7 @@ def no_tags_are_a_list(s: Any) -> None:
     assert found['Service']['Tags'] == [] and all(c['ServiceTags'] == [] for c in found['Checks']), found
 
 
-@row('Templates')
+@row('Query templates')
 def templates_know_a_few_words(s: Any) -> None:
     def store(service: str) -> int:
         return ask(s, 'POST', 'query', {'Name': 'geo-', 'Template': {'Type': 'name_prefix_match', 'Regexp': '^geo-(.*)$'},
@@ -478,7 +478,7 @@ def with_rules(s: Any, name: str, rules: str) -> Any:
     return made_token(s, Policies=[{'Name': name}])
 
 
-@row('SecretID of tokens that are read', acls=True)
+@row('Reading the `SecretID` of a token', acls=True)
 def secrets_can_be_read(s: Any) -> None:
     with Server(BINARY, {'acl': {'enabled': True, 'readable_secrets': False, 'tokens': {'initial_management': BOSS}}}) as plain:
         until(lambda: ask(plain, 'GET', 'acl/tokens', token=BOSS)[0] == 200)
@@ -491,7 +491,7 @@ def secrets_can_be_read(s: Any) -> None:
             assert (ask(server, 'POST', 'query', query, BOSS)[0] == 200) == shown
 
 
-@row('`Token`', acls=True)
+@row('`Token` of a query', acls=True)
 def queries_tell_theirs(s: Any) -> None:
     body = {'Name': 'tok', 'Token': BOSS, 'Service': {'Service': 'x'}}
     made = json.loads(ask(s, 'POST', 'query', body, BOSS)[1])['ID']
@@ -500,7 +500,7 @@ def queries_tell_theirs(s: Any) -> None:
     assert get(s, 'query/' + made, BOSS)[0]['Token'] == ABSENT
 
 
-@row('Text of a denial', acls=True)
+@row('Permission denied message', acls=True)
 def a_denial_names_the_rule(s: Any) -> None:
     token = made_token(s)['SecretID']
     _, text, headers = ask(s, 'PUT', 'kv/app/a', b'', token)
@@ -508,13 +508,13 @@ def a_denial_names_the_rule(s: Any) -> None:
     assert {k.lower(): v for k, v in headers.items()}['x-acl-missing-rule'] == 'key "app/a" { policy = "write" }', headers
 
 
-@row('Names in rules', acls=True)
+@row('Case of names in rules', acls=True)
 def names_in_any_case(s: Any) -> None:
     token = with_rules(s, 'case', 'service "db" { policy = "deny" } service_prefix "" { policy = "write" }')['SecretID']
     assert ask(s, 'PUT', 'agent/service/register', {'Name': 'DB'}, token)[0] == 403
 
 
-@row('`get` of a key in a `txn` that the caller may not read', acls=True)
+@row('`get` of an unreadable key in `txn`', acls=True)
 def hidden_keys_are_left_out(s: Any) -> None:
     put(s, 'kv/hidden', b'1', BOSS)
     token = made_token(s)['SecretID']
@@ -522,7 +522,7 @@ def hidden_keys_are_left_out(s: Any) -> None:
     assert answers[0][:2] == answers[1][:2] and answers[0][0] == 200, answers
 
 
-@row('`catalog/register` of a node as it is, `catalog/deregister` of a service that is not there, by who may not write them', acls=True)
+@row('Catalog write without effect or permission', acls=True)
 def no_write_tells(s: Any) -> None:
     node = {'Node': 'told', 'Address': '10.0.0.7'}
     put(s, 'catalog/register', node, BOSS)
@@ -531,7 +531,7 @@ def no_write_tells(s: Any) -> None:
     assert ask(s, 'PUT', 'catalog/deregister', {'Node': 'told', 'ServiceID': 'none'}, token)[0] == 403
 
 
-@row('An alias check', acls=True)
+@row('Permissions for an alias check', acls=True)
 def aliases_need_reading(s: Any) -> None:
     token = with_rules(s, 'alias', 'service "mine" { policy = "write" }')['SecretID']
     put(s, 'agent/service/register', {'Name': 'theirs'}, BOSS)
@@ -539,7 +539,7 @@ def aliases_need_reading(s: Any) -> None:
     assert ask(s, 'PUT', 'agent/service/register', alias, token)[0] == 403
 
 
-@row('`acl/token/self` without a token, where the agent has a default one')
+@row("`acl/token/self` with the server's default token")
 def the_default_one_is_hidden(_: Any) -> None:
     with Server(BINARY, {'acl': {'enabled': True, 'tokens': {'initial_management': BOSS, 'default': BOSS}}}) as s:
         until(lambda: ask(s, 'GET', 'acl/token/self')[0] == 200)
@@ -549,13 +549,13 @@ def the_default_one_is_hidden(_: Any) -> None:
         assert get(s, 'acl/token/self')['SecretID'] == '<hidden>'
 
 
-@row('Auth methods `oidc`, `aws-iam`', acls=True)
+@row('Auth methods `oidc` and `aws-iam`', acls=True)
 def two_methods_less(s: Any) -> None:
     for kind in ('oidc', 'aws-iam'):
         assert ask(s, 'PUT', 'acl/auth-method', {'Name': kind, 'Type': kind, 'Config': {}}, BOSS)[0] != 200
 
 
-@row('`down_policy`, replication', acls=True)
+@row('`down_policy` and ACL replication', acls=True)
 def nothing_to_replicate(s: Any) -> None:
     assert get(s, 'acl/replication', BOSS)['Enabled'] is False
 
@@ -569,17 +569,17 @@ def the_issuer_is_asked_later(s: Any) -> None:
 
 # ---- the agent ----
 
-@row('`agent/metrics`: families')
+@row('Metric families')
 def others_are_ours(s: Any) -> None:
     told = ask(s, 'GET', 'agent/metrics?format=prometheus')[1]
-    with open(os.path.join(ROOT, 'docs', 'operations.md'), encoding='utf-8') as f:
+    with open(os.path.join(ROOT, 'docs', 'reference', 'metrics.md'), encoding='utf-8') as f:
         page = f.read()
     for name in re.findall(r'^# TYPE (\w+)', told, re.MULTILINE):
         assert name.startswith(('consul_', 'rollcall_', 'process_')), name
-        assert name.removeprefix('consul_') in page, f'{name} is not in operations.md'
+        assert name.removeprefix('consul_') in page, f'{name} is not in metrics.md'
 
 
-@row('`agent/self`: `DebugConfig`')
+@row('`DebugConfig` in `agent/self`')
 def what_clients_read(s: Any) -> None:
     assert 0 < len(get(s, 'agent/self')['DebugConfig']) < 100
 
@@ -593,7 +593,7 @@ def any_instance_wakes(s: Any) -> None:
     assert len(indexes) == 2
 
 
-@row('`operator/raft/configuration`, `operator/autopilot/health`, `state`')
+@row('Raft and autopilot status')
 def seen_without_a_leader(_: Any) -> None:
     class Lonely(Server):  # type: ignore[misc]
         def args(self) -> list[str]:
@@ -625,7 +625,7 @@ def stored_and_given_back(s: Any) -> None:
     assert {k: shown[k] for k in change} == change
 
 
-@row('HUP')
+@row('Reload')
 def some_settings_wait_for_a_restart(_: Any) -> None:
     with Server(BINARY, {'discovery_max_stale': '7s'}) as s:
         path = os.path.join(s.dir, 'agent.json')
@@ -638,44 +638,44 @@ def some_settings_wait_for_a_restart(_: Any) -> None:
         assert status == 200 and 'discovery_max_stale' in told, told
 
 
-@row('Configuration keys of what is not built')
+@row('Settings of unimplemented features')
 def noted_at_the_start(_: Any) -> None:
     with Server(BINARY, {'auto_reload_config': True}) as s:
-        until(lambda: 'Configuration key has no effect here: key=auto_reload_config' in s.log())
+        until(lambda: 'Setting is not supported and has no effect: key=auto_reload_config' in s.log())
 
 
 @row('`retry_join` with `provider=` or `exec=`')
 def providers_are_left_out(_: Any) -> None:
     with Server(BINARY, {'retry_join': ['provider=aws tag_key=a tag_value=b', '127.0.0.1']}) as s:
-        until(lambda: 'a DNS name that has them all. Left out; the other addresses count' in s.log())
+        until(lambda: 'a DNS name that resolves to all of them. Ignoring this address and using the others' in s.log())
 
 
 @row('`auto_encrypt.allow_tls`')
 def clients_get_no_certificates(_: Any) -> None:
     with Server(BINARY, {'auto_encrypt': {'allow_tls': True}}) as s:
-        until(lambda: 'Configuration key has no effect here: key=auto_encrypt.allow_tls' in s.log())
+        until(lambda: 'Setting is not supported and has no effect: key=auto_encrypt.allow_tls' in s.log())
 
 
-@row('A template that finds no address, in `client_addr` or `addresses`')
+@row('Template without a result in `client_addr` or `addresses`')
 def the_default_counts(_: Any) -> None:
     with Server(BINARY, {'addresses': {'http': '{{ GetInterfaceIP "nosuch0" }}'}}) as s:
-        until(lambda: 'finds no address on this machine: the default counts' in s.log())
+        until(lambda: 'matches no address on this machine; using the default' in s.log())
 
 
 # ---- DNS ----
 
-@row('PTR of an unknown address, with no recursor')
+@row('PTR query for an unknown address, without recursors')
 def unknown_addresses(s: Any) -> None:
     told = dig(s, '-x', '10.9.9.9')
     assert 'NXDOMAIN' in told and 'SOA' in told, told
 
 
-@row('A node in an unknown datacenter, asked for SRV or another type that nodes lack')
+@row('Node in an unknown datacenter')
 def nodes_elsewhere(s: Any) -> None:
     assert all('NXDOMAIN' in dig(s, 'node1.node.dc9.consul', kind) for kind in ('SRV', 'A'))
 
 
-@row('A recursor that is the server itself')
+@row('Recursor that is the server itself')
 def no_loops(_: Any) -> None:
     try:
         with Server(BINARY) as s:
@@ -701,7 +701,7 @@ def names_as_asked_for(_: Any) -> None:
         assert re.search(r'^0a000009\.addr\.other\.\s.*10\.0\.0\.9', dig(s, '0a000009.addr.other'), re.MULTILINE)
 
 
-@row('A service whose address is another name in our domain, asked for AAAA')
+@row('AAAA query for a service whose address is a name in the domain')
 def only_what_was_asked_for(s: Any) -> None:
     put(s, 'agent/service/register', {'Name': 'named', 'Address': 'node1.node.consul'})
     assert '127.0.0.1' not in dig(s, 'named.service.consul', 'AAAA', '+short', '+dnssec')
@@ -726,7 +726,7 @@ def both_names(_: Any) -> None:
 
 
 @row('`exec`')
-@row('`config`, `connect`, `intention`, `peering` and others of the mesh; those of Consul Enterprise')
+@row('Service mesh and Enterprise commands')
 def commands_left_out(s: Any) -> None:
     for name, why in (('exec', 'ssh or Ansible'), ('connect', 'service mesh'), ('license', 'Consul Enterprise')):
         status, told = cli(s, name)
@@ -736,81 +736,81 @@ def commands_left_out(s: Any) -> None:
 @row('`troubleshoot ports` without `-ports`')
 def ports_of_a_server(s: Any) -> None:
     told = ' '.join(cli(s, 'troubleshoot', 'ports', '-help')[1].split())  # to ask is for tests with ports of their own
-    assert '8500, 8501, 8600 and 8300 unless given' in told, told
+    assert 'The default is 8500, 8501, 8600 and 8300.' in told, told
 
 
 # ---- what other tests show ----
 
 # Row: a test's file, and words in it.
 ELSEWHERE: dict[str, tuple[str, str]] = {
-    'A TTL session from another machine that names no node checks':
+    'TTL session from another machine, without node checks':
         ('tests/system/test_cluster_sessions.py', 'test_leader_failure_invalidates_only_sessions_that_depend_on_the_node'),
-    'Fields that a body has and the server does not know':
+    'Unknown fields in a request body':
         ('tests/unit/test_api_decode.c', 'an_unknown_field_without_a_value_is_no_fault'),
-    'An empty text for a duration; an empty `Node` of a session; `Weights` of an agent\'s service that are 0 and 0':
+    'Empty values in a request body':
         ('tests/unit/test_api_define.c', 'zero_means_the_default'),
-    'Half a character (`\\ud83d`) in a body':
+    'Unpaired surrogate (`\\ud83d`) in a request body':
         ('tests/unit/test_api_decode.c', 'a_remark_that_was_cut_inside_an_emoji_is_mended'),
-    '`note` and `reason` with a `%` or `;` that is not escaped':
+    'Unescaped `%` or `;` in `?note=` and `?reason=`':
         ('tests/unit/test_api_router.c', 'a_remark_is_taken_however_it_was_cut'),
-    '`Address` that is a URL, or has a port':
+    '`Address` that is a URL or has a port':
         ('tests/unit/test_api_define.c', 'an_address_that_cannot_be_meant_is_mended_or_refused'),
-    'A recursor\'s name that is not found at the start':
+    'Recursor name that does not resolve at startup':
         ('tests/unit/test_cli_config.c', 'recursors_may_be_names'),
     '`Policy = "READ"` in rules':
         ('tests/unit/test_api_acl_method.c', 'rules_are_stored_in_lower_case'),
     '`CONSUL_HTTP_ADDR` without a port':
         ('tests/unit/test_base_http_address.c', 'addresses_are_read_as_by_consuls_client'),
-    'Keys such as `a//b`, `a/../b` and ` a`, written with escapes, and by `kv import`':
+    'Unusual keys':
         ('tests/rules/surface.py', 'def rule_36_keys_stay_as_they_are_written('),
     '`ServicePorts` of a service without named ports':
         ('tests/rules/surface.py', 'def rule_35_a_service_has_several_ports_with_names('),
-    '`watch` without a program, when the agent refuses the query': ('tests/commands/run', 'def watching_without_rights('),
+    '`watch` without a handler, if the query is rejected': ('tests/commands/run', 'def watching_without_rights('),
     '`debug`': ('tests/commands/run', 'def debugging('),
     '`snapshot decode`': ('tests/commands/run', 'def snapshot_of_rights('),
-    '`acl token update` that names no service or node identity': ('tests/commands/run', 'def acl_merging('),
-    'Whose a registration is': ('tests/health/run', 'def it_moves('),
-    'One id on several hosts': ('tests/health/owners', 'def test_hosts_that_share_an_id_have_an_instance_each('),
-    '`agent/maintenance`, checks without `ServiceID`': ('tests/health/owners', 'takes out no stranger'),
-    '`bootstrap_expect` 1 with addresses to join, an empty directory':
+    '`acl token update` without identity flags': ('tests/commands/run', 'def acl_merging('),
+    'Registration ownership': ('tests/health/run', 'def it_moves('),
+    'Same service ID on several hosts': ('tests/health/owners', 'def test_hosts_that_share_an_id_have_an_instance_each('),
+    'Node maintenance and node checks': ('tests/health/owners', 'takes out no stranger'),
+    '`bootstrap_expect` 1 with join addresses':
         ('tests/unit/test_raft_cluster.c', 'one_that_could_begin_alone_joins_the_cluster_that_it_finds'),
     'DNS over TLS': ('tests/tls/https.py', 'def dns('),
     '`encrypt`': ('tests/tls/run', 'def part_secret('),
-    'Too much at once': ('tests/unit/test_api_read_barrier.c', 'Retry-After'),
+    'Overload': ('tests/unit/test_api_read_barrier.c', 'Retry-After'),
     '`limits.http_max_conns_per_client`': ('tests/unit/test_api_clients.c', 'one_connection_too_many_is_told_so_and_closed'),
     '`limits.request_limits`': ('tests/attacks/greedy.py', 'request_limits'),
-    'Filters that take very long': ('tests/attacks/costly.py', 'def attack('),
-    'Time-outs of slow clients': ('tests/attacks/crowds.py', 'def slow('),
+    'Expensive filters': ('tests/attacks/costly.py', 'def attack('),
+    'Timeouts for slow clients': ('tests/attacks/crowds.py', 'def slow('),
     'Blocking queries and a restore': ('tests/unit/test_api_blocking.c', 'a_restore_wakes_all'),
     'Script checks': ('tests/unit/test_api_define.c', 'script_checks_are_taken_where_scripts_are_enabled'),
-    'A script that leaves a program in the background holding its output':
+    'Script that leaves a background process':
         ('tests/unit/test_healthcheck_script.c', 'what_stays_in_the_background_is_not_waited_for'),
     'OS service checks': ('tests/unit/test_healthcheck_systemd.c', 'a_unit_passes_while_it_is_active'),
-    'Proxies of HTTP checks': ('tests/unit/test_healthcheck_http.c', 'a_proxy_that_refuses_or_is_gone_says_so'),
-    'Checks of nodes without an agent': ('tests/health/run', 'external-probe'),
-    'Thresholds when probing begins: after a restart, a change of the definition, or with a `Status` in the registration':
+    'Proxies for HTTP checks': ('tests/unit/test_healthcheck_http.c', 'a_proxy_that_refuses_or_is_gone_says_so'),
+    'Checks of external nodes': ('tests/health/run', 'external-probe'),
+    'Thresholds when probing starts':
         ('tests/unit/test_healthcheck_agent.c', 'a_status_from_before_a_restart_is_held_by_its_threshold'),
     'Connections of HTTP checks': ('tests/unit/test_healthcheck_http.c', 'a_connection_serves_the_next_run_and_no_more'),
     'Targets of SRV records': ('tests/support/dnsmsg.c', 'compressed target'),
-    '`Timeout` of a check above 30 s': ('tests/unit/test_healthcheck_sim.c', 'targets_that_hang_together_are_all_noticed'),
-    'Definitions in files': ('tests/unit/test_cli_definitions.c', 'a_check_that_exists_keeps_its_status'),
-    'Rows that one `txn` reads below prefixes, or deletes': ('tests/unit/test_registry_txn.c', 'its_work_is_bounded'),
-    'What a registration takes away: a node that is renamed by its id, a check whose id is taken, an instance that moves here':
+    'Check `Timeout` above 30 s': ('tests/unit/test_healthcheck_sim.c', 'targets_that_hang_together_are_all_noticed'),
+    'Check from a file after a restart': ('tests/unit/test_cli_definitions.c', 'a_check_that_exists_keeps_its_status'),
+    'Rows that a writing `txn` reads or deletes': ('tests/unit/test_registry_txn.c', 'its_work_is_bounded'),
+    'Entries that a registration replaces':
         ('tests/acl/bypass.py', 'def a_node_is_not_renamed_away_by_its_id('),
-    '`agent/monitor`, `agent/metrics/stream` when the token changes': ('tests/acl/bypass.py', 'def a_stream_ends_with_its_token('),
+    'Token change during `agent/monitor` or `agent/metrics/stream`': ('tests/acl/bypass.py', 'def a_stream_ends_with_its_token('),
     'Auth method `kubernetes`': ('tests/acl/story.py', 'kubernetes.default.svc'),
     '`raft_prevote_disabled`': ('tests/unit/test_raft_guard.c', 'NO_PRE_VOTE'),
     '`server_rejoin_age_max`': ('tests/acl/story.py', 'def a_server_that_was_away_lets_no_deleted_token_change_anything('),
-    'Tokens of registrations': ('tests/acl/story.py', 'no secret is to be found on any disk'),
-    '`agent/metrics`: `Min`, `Max`, `Stddev`, quantiles':
+    'Token of a registration': ('tests/acl/story.py', 'no secret is to be found on any disk'),
+    '`Min`, `Max`, `Stddev` and quantiles of metrics':
         ('tests/unit/test_base_metrics.c', 'a_summary_knows_the_quantiles_of_its_last_interval'),
-    '`agent/monitor`: a client that reads too slowly':
+    'Slow reader of `agent/monitor`':
         ('tests/unit/test_base_log.c', 'a_slow_reader_is_not_waited_for_all_the_time'),
-    'The same question from several clients at once': ('tests/unit/test_dns_relay.c', 'equal_questions_are_asked_once'),
-    'What an alias to another domain leads to': ('tests/unit/test_dns_answers.c', 'what_an_alias_leads_to_goes_beside_it'),
-    'More queries over UDP than can be served': ('tests/unit/test_dns_shed.c', 'a_backlog_that_lasts_is_shed_by_age'),
+    'Identical concurrent recursive queries': ('tests/unit/test_dns_relay.c', 'equal_questions_are_asked_once'),
+    'Target of a CNAME to another domain': ('tests/unit/test_dns_answers.c', 'what_an_alias_leads_to_goes_beside_it'),
+    'UDP overload': ('tests/unit/test_dns_shed.c', 'a_backlog_that_lasts_is_shed_by_age'),
     'Too many records for the message': ('tests/unit/test_dns_sizes.c', 'an_answer_is_filled_before_anything_beside_it'),
-    'Broken packets (no question, two OPT records, opcode 4, type OPT)': ('tests/unit/test_dns_answers.c', 'NOTIMP'),
+    'Malformed queries': ('tests/unit/test_dns_answers.c', 'NOTIMP'),
 }
 
 
@@ -828,7 +828,7 @@ def shown() -> dict[str, tuple[str, str]]:
 def rows_of(page: str) -> list[str]:
     """The first cells of the page's tables, without their heads."""
     with open(os.path.join(ROOT, 'docs', 'reference', page), encoding='utf-8') as f:
-        return [name for name in re.findall(r'^\| (.*?) \| .*\|$', f.read(), re.MULTILINE) if name != 'what']
+        return [name for name in re.findall(r'^\| (.*?) \| .*\|$', f.read(), re.MULTILINE) if name != 'Topic']
 
 
 def main() -> int:
