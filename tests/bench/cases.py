@@ -1,4 +1,4 @@
-"""The cases of the benchmark, in the order of the table in docs/reference/performance.md. A case is a function from the bench to
+"""The cases of the benchmark, whose results are in docs/reference/performance.md. A case is a function from the bench to
 its rows; the decorator gives it its name and the target that the table states."""
 import http.client
 import json
@@ -461,7 +461,7 @@ def parked(name_, what, target_path):
                 time.sleep(0.1)
             after = settled_rss(s)
         each = (there - before) / count / 1024
-        return [Row(name, target, value=each, rss=rss, figure=f'{each:.2f} KiB of {count:,} {what}',
+        return [Row(name, target, value=each, rss=rss, figure=f'{each:.2f} KiB each, {count:,} {what}',
                     p50=f'last wake {woken:.0f} ms' if one else '–',
                     p99=f'{(after - before) / count / 1024:.2f} KiB remain')]
 

@@ -149,7 +149,7 @@ def gap(t, sig):
 def gap_row(bench, t, sig, label, limit):
     gaps = sorted(gap(t, sig) for _ in range(2 if bench.quick else 10))
     middle = statistics.median(gaps)
-    return Row(label, limit, value=gaps[-1], figure=f'{gaps[-1]:.0f} ms at most of {len(gaps)}',
+    return Row(label, limit, value=gaps[-1], figure=f'{gaps[-1]:.0f} ms, worst of {len(gaps)}',
                p50=f'{middle:.0f} ms', p99=f'{gaps[-1]:.0f} ms')
 
 

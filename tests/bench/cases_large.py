@@ -64,7 +64,7 @@ def large(bench: Bench, name: str, _: str) -> list[Row]:
                             figure=f'{rss[1] / MIB:,.0f} MiB, and page cache'))
         times = sorted(handed_over(t) for _ in range(2 if bench.quick else 10))
         rows.append(Row(f'{name}: lead handed over', '≤ 100 ms', value=times[-1],
-                        figure=f'{times[-1]:.0f} ms at most of {len(times)}', p50=f'{statistics.median(times):.0f} ms'))
+                        figure=f'{times[-1]:.0f} ms, worst of {len(times)}', p50=f'{statistics.median(times):.0f} ms'))
         away = t.follower()
         away.kill()
         away.start()
@@ -72,5 +72,5 @@ def large(bench: Bench, name: str, _: str) -> list[Row]:
                         figure=f'{away.start_ms / 1e3:.2f} s'))
         gaps = sorted(gap(t, 9) for _ in range(1 if bench.quick else 5))
         rows.append(Row(f'{name}: leader killed', '≤ 1,000 ms', value=gaps[-1],
-                        figure=f'{gaps[-1]:.0f} ms at most of {len(gaps)}', p50=f'{statistics.median(gaps):.0f} ms'))
+                        figure=f'{gaps[-1]:.0f} ms, worst of {len(gaps)}', p50=f'{statistics.median(gaps):.0f} ms'))
     return rows
