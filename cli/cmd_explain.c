@@ -146,8 +146,9 @@ static void explain_pretty(struct buf *out, const json_t *root)
 {
     const long long shown = (long long)json_array_size(json_object_get(root, "Instances"));
     const long long total = answer_int(root, "Total");
-    escape_line(out, "%lld of %lld instances of %s are returned by", answer_int(root, "In"), total,
-                answer_str(root, "Service"));
+    escape_line(out, "%lld of %lld %s of %s %s returned by", answer_int(root, "In"), total,
+                total == 1 ? "instance" : "instances", answer_str(root, "Service"),
+                total == 1 ? "is" : "are");
     escape_line(out, "    %s", answer_str(root, "Ask"));
     buf_add_str(out, "\n");
     explain_add_table(out, root);

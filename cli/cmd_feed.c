@@ -2,7 +2,7 @@
  *
  * The stream breaks when a server stops; then it goes on at whichever answers, behind the last line
  * that was complete. What was printed of a change that was not is told again: a reader of the
- * output takes a change to be over with its Index, as docs/guides/console.md says. */
+ * output takes a change to be over with its Index, as docs/reference/feed.md says. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

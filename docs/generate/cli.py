@@ -24,6 +24,20 @@ boolean option, write `-name=false`. A command exits with 0 on success and with 
 its description says otherwise. An unknown command exits with 127. The exit statuses of
 `rollcall agent` are in the [storage reference](storage.md), and its settings are in the
 [configuration reference](configuration.md).
+
+Most commands are clients of the [HTTP API](api.md). They send their requests to the servers given
+by `-http-addr` or `CONSUL_HTTP_ADDR`.
+"""
+ESCAPING = r"""## Control characters in output
+
+Commands escape control characters, bidirectional controls and invalid UTF-8 in text from the
+server, for example as `\x1b` or `\u202e`. The server's log is escaped in the same way. These
+outputs differ:
+
+- Tables show ASCII control characters as spaces.
+- JSON output uses JSON escapes, so it decodes to the original text.
+- `kv get` prints values unchanged, but escapes key names. `kv export` contains the exact names.
+- `routes render` escapes its output only on a terminal.
 """
 # Options, paths, settings, variables and placeholders, which the page sets in code font.
 CODE = re.compile(
@@ -142,6 +156,7 @@ def render(binary: str) -> str:
         table("Option", common["Query Options"]),
         "### Environment variables",
         table("Variable", common["Environment Variables"]),
+        ESCAPING.rstrip(),
         "## Commands",
     ]
     for position, command in enumerate(commands):

@@ -244,6 +244,12 @@ def test_explain_error_names_the_operation(server):
     assert result.stderr.startswith(b"Error reading the status of the service: ")
 
 
+def test_explain_uses_the_singular_for_one_instance(server):
+    node = server()
+    node.put("/v1/agent/service/register", {"Name": "web"})
+    assert node.cli("explain", "web").stdout.startswith(b"1 of 1 instance of web is returned by\n")
+
+
 def test_history_counts_instances_and_names_deregistration(server):
     node = server()
     ids = ("geo-1", "geo-2")
