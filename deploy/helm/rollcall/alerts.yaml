@@ -1,5 +1,5 @@
-# Alerts for Prometheus (rule_files). Servers of one cluster have a `job` of their own, whatever its name:
-# deploy/monitoring/scrape.yaml has examples.
+# Prometheus alerting rules for Rollcall. Add this file to rule_files.
+# The rules group servers by `job`, so give each cluster its own job, with any name. See scrape.yaml for examples.
 groups:
   - name: rollcall
     rules:
@@ -8,120 +8,120 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Registry server {{ $labels.instance }} does not answer
-          description: The others go on without it. Replace it before another one fails.
+          summary: Rollcall server {{ $labels.instance }} is down
+          description: Prometheus cannot scrape this server. Restart or replace it before another server fails.
       - alert: RollcallServerMissing
         expr: max by (job) (consul_members_servers) % 2 == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The registry has {{ $value }} servers
-          description: One has been lost, or was never added. Clusters have 1, 3 or 5, as one more than these makes them no safer.
+          summary: The Rollcall cluster has {{ $value }} live servers
+          description: An even number usually means that a server has failed or was never added. It tolerates no more failures than one server fewer. Run 1, 3 or 5 servers.
       - alert: RollcallAllDown
         expr: count by (job) (max_over_time(rollcall_http_connections[1h])) unless on (job) count by (job) (rollcall_http_connections)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No registry server answers
-          description: Nobody can register, and nobody finds services. Do the servers run, and can Prometheus reach them?
+          summary: All Rollcall servers are down
+          description: Prometheus cannot scrape any server, so registration and service discovery are probably unavailable. Check that the servers are running and that Prometheus can reach them.
       - alert: RollcallNoLeader
         expr: max by (job) (consul_server_isLeader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: The registry has no leader
-          description: Nothing can be written, and reads must take an old state. Are a majority of the servers up, and does port 8300 connect them?
+          summary: The Rollcall cluster has no leader
+          description: Writes fail, and only stale reads work. Check that a quorum of the servers is running and that they can reach each other on port 8300.
       - alert: RollcallTwoClusters
         expr: sum by (job) (consul_server_isLeader) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The registry has become {{ $value }} clusters
-          description: Clients of one do not find what is registered at another. A server has begun anew, after it lost its data for example. Stop it, empty its data directory, and let it join the others.
+          summary: The Rollcall servers form {{ $value }} separate clusters
+          description: Clients of one cluster cannot see registrations in another. A server has bootstrapped a new cluster, for example after it lost its data. Stop that server, empty its data directory and let it rejoin.
       - alert: RollcallNoFaultTolerance
         expr: max by (job) (consul_autopilot_failure_tolerance) == 0 and on (job) max by (job) (consul_members_servers) > 1 and on (job) max by (job) (consul_server_isLeader) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The next failure of a registry server stops all writes
-          description: Fewer servers vote and are healthy than there should be; see "rollcall operator autopilot state".
+          summary: The Rollcall cluster cannot tolerate another server failure
+          description: One more failure will break quorum and stop all writes. Run "rollcall operator autopilot state" to find unhealthy servers and non-voters.
       - alert: RollcallLeaderChanges
         expr: sum by (job) (increase(consul_raft_state_leader[15m])) > 4
         labels: {severity: warning}
         annotations:
-          summary: The registry's leader changes again and again
-          description: Disks or the network between the servers stall for longer than an election timeout. See performance.raft_multiplier.
+          summary: The Rollcall leader changes frequently
+          description: A disk or the network between the servers may be stalling for longer than the election timeout. Fix the cause or raise performance.raft_multiplier.
       - alert: RollcallServerBehind
         expr: (max by (job) (consul_raft_applied_index) - on (job) group_right () consul_raft_applied_index) > 20000
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Registry server {{ $labels.instance }} is {{ $value }} log entries behind
-          description: It answers reads that take an old state with a very old one. Its disk or processor is too slow, or it cannot reach the leader.
+          summary: Rollcall server {{ $labels.instance }} is {{ $value }} log entries behind
+          description: Stale reads from this server return outdated data. Check its disk, its CPU load and its connection to the leader.
       - alert: RollcallDiskFull
         expr: rollcall_disk_available_bytes < 400e6
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The disk of registry server {{ $labels.instance }} has {{ $value | humanize1024 }}B left
-          description: Below 100 to 230 MB the cluster is not settled, and rejects growth if its quorum depends on this server. Make the disk larger, or delete something.
+          summary: Rollcall server {{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space
+          description: Below 100 to 230 MB, the cluster is not settled. If the quorum depends on this server, writes that enlarge the state then return 507. Free some space or enlarge the disk.
       - alert: RollcallDiskSlow
         expr: rate(rollcall_log_sync_sum[5m]) / rate(rollcall_log_sync_count[5m]) > 100
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The disk of registry server {{ $labels.instance }} takes {{ $value | humanize }} ms to store a write
-          description: Each write waits for the disks of a majority of the servers. Give the data directory a disk of its own, or a faster one.
+          summary: Rollcall server {{ $labels.instance }} needs {{ $value | humanize }} ms to sync a write to disk
+          description: Every write waits for the disks of a quorum of the servers. Move the data directory to a dedicated or faster disk.
       - alert: RollcallCertificateExpires
         expr: (rollcall_tls_chain_expiry or consul_agent_tls_cert_expiry) < 7 * 86400 and on (job, instance) rollcall_http_connections
         labels: {severity: critical}
         annotations:
-          summary: A certificate or CA of registry server {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
-          description: New connections fail from then on. The server's log names the certificate. Replace it; no restart is needed.
+          summary: A certificate or CA of Rollcall server {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: New TLS connections will fail after it expires. The server's log names the certificate. Replace the file; no restart is needed.
       - alert: RollcallRevocationListExpired
         expr: rollcall_tls_crl_expiry < 0
         labels: {severity: warning}
         annotations:
-          summary: A certificate revocation list of registry server {{ $labels.instance }} has expired
-          description: The list still applies, but may lack recent revocations. Install a new one in ca_file.
+          summary: A CRL of Rollcall server {{ $labels.instance }} has expired
+          description: The CRL still applies, but may lack recent revocations. Install a new CRL in ca_file.
       - alert: RollcallChecksFlap
         expr: sum by (job) (increase(rollcall_check_status_changes[15m])) > 60
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Checks changed their status {{ $value | humanize }} times in 15 minutes
-          description: Services come and go for clients. The servers' logs name the checks ("Check status changed"); a longer timeout or failures_before_critical calms them.
+          summary: Health checks are flapping ({{ $value | humanize }} status changes in 15 minutes)
+          description: Instances repeatedly enter and leave query results. Search the server logs for "Check status changed", then fix those services or raise the timeout or failures_before_critical of their checks.
       - alert: RollcallGatewayBehind
         expr: max by (job) (rollcall_gateways_refused + rollcall_gateways_silent) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} gateways do not run the newest routes"
-          description: They have refused them, or ceased to report. "rollcall routes gateways" says which, and why.
+          summary: "{{ $value }} gateways are not running the latest routes"
+          description: These gateways have rejected the routes or stopped reporting. Run "rollcall routes gateways" for their names and the reasons.
       - alert: RollcallDnsOverload
         expr: rate(rollcall_dns_shed[5m]) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Registry server {{ $labels.instance }} drops DNS queries
-          description: More come than it can answer in time. Let resolvers cache (dns_config.service_ttl), or add servers.
+          summary: Rollcall server {{ $labels.instance }} is dropping DNS queries
+          description: Queries arrive faster than the server can respond. Set dns_config.service_ttl so that resolvers cache responses, or add servers.
       - alert: RollcallSnapshotFails
         expr: increase(rollcall_snapshot_failures[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: Registry server {{ $labels.instance }} could not save its scheduled snapshot
-          description: Its log says why. Without snapshots there is no backup.
+          summary: Rollcall server {{ $labels.instance }} failed to save a scheduled snapshot
+          description: The latest backup is older than planned. The server's log has the error.
       - alert: RollcallAuditTrail
         expr: increase(rollcall_audit_failed[5m]) > 0 or increase(rollcall_audit_lost[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: Registry server {{ $labels.instance }} cannot write its audit trail
-          description: Lines wait in memory, and are lost when 4 MiB do. Its log says why.
+          summary: Rollcall server {{ $labels.instance }} cannot write its audit log
+          description: The server buffers up to 4 MiB of audit log lines in memory and drops further lines. The server's log has the error.
       - alert: RollcallFileDescriptors
-        # What the log, the state and the probes need is kept for them: 4352, or half of a small limit.
+        # The server reserves 4352 descriptors, or half of a small limit, for the Raft log, the state and probes.
         expr: process_open_fds / (process_max_fds - clamp_max(process_max_fds / 2, 4352)) > 0.8 and on (job, instance) rollcall_http_connections
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Registry server {{ $labels.instance }} runs out of file descriptors
-          description: Each connection, parked query and running probe takes one. Raise LimitNOFILE.
+          summary: Rollcall server {{ $labels.instance }} is running out of file descriptors
+          description: Each connection and each running probe uses one descriptor. New clients get 429 when the limit is reached. Raise LimitNOFILE.
