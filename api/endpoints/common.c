@@ -6,6 +6,7 @@
 #include "api/endpoints/key_listing.h"
 #include "api/json/json.h"
 #include "registry/route_import.h"
+#include "registry/route_message.h"
 #include "registry/visibility.h"
 
 static void *alloc_from_request(void *arg, size_t n)
@@ -94,7 +95,8 @@ static void on_route_error(void *arg, const char *where, const char *text)
     if ((v->passes_imports && route_where_is_import(slice_str(where))) || v->errors++ > 0) {
         return;
     }
-    (void)snprintf(v->first, sizeof v->first, "%s%s%s", where, *where != '\0' ? ": " : "", text);
+    (void)snprintf(v->first, sizeof v->first, "%s%s%.200s", where, *where != '\0' ? ": " : "",
+                   route_message(slice_str(text)).text);
     for (char *p = v->first; *p != '\0'; p++) {
         *p = *p < ' ' || *p > '~' ? '?' : *p; /* it may quote what was written */
     }

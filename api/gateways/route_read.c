@@ -10,6 +10,7 @@
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
 #include "registry/route_import.h"
+#include "registry/route_message.h"
 #include "registry/service_names.h"
 #include "registry/visibility.h"
 
@@ -315,7 +316,7 @@ void routes_errors_render(struct api_req *r, struct buf *out)
         json_key(&j, "Where");
         json_str(&j, e.where);
         json_key(&j, "Error");
-        json_str(&j, e.text);
+        json_cstr(&j, route_message(e.text).text);
         json_obj_end(&j);
     }
     reg_iter_end(&it);

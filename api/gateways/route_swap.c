@@ -6,6 +6,7 @@
 
 #include "api/endpoints/common.h"
 #include "registry/route_json.h"
+#include "registry/route_message.h"
 #include "registry/route_text.h"
 
 struct swap_in {
@@ -44,7 +45,8 @@ static void on_error(void *arg, const char *where, const char *text)
     struct swap_route *to = arg;
     (void)where;
     to->rc = err_set(to->e, E_INVAL, "a route of \"%.*s\": %s",
-                     to->service.len > 64 ? 64 : (int)to->service.len, to->service.p, text);
+                     to->service.len > 64 ? 64 : (int)to->service.len, to->service.p,
+                     route_message(slice_str(text)).text);
 }
 
 /* The text at "ID" of the object @route, which is where a key would have it. */
