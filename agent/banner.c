@@ -149,5 +149,6 @@ void banner_log_started(const struct config *c, const struct daemon_identity *id
     for (size_t i = 0; i < id->https.n; i++) {
         log_listener("HTTPS", id->https.text[i], c->port_https);
     }
-    log_info("agent", "Rollcall agent running!");
+    /* Testcontainers and other tools wait for Consul's message. */
+    log_info("agent", "Rollcall is running (for tools that wait for it: Consul agent running!)");
 }

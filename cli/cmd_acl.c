@@ -441,7 +441,8 @@ static const struct flag binding_flags[] = {
     END};
 static const struct flag template_flags[] = {
     S("name", name, "name", "Name of the templated policy."), SHOW_META, FORMAT, END};
-static const struct flag bootstrap_flags[] = {SHOW_META, FORMAT, END};
+static const struct flag bootstrap_flags[] = {S("name", name, "name", "Has no effect."), SHOW_META,
+                                              FORMAT, END};
 static const struct flag preview_flags[] = {
     L("name", templates, "name", "Name of the templated policy."),
     S("var", variable, "name:value", "Variable for the templated policy, such as name:web."),

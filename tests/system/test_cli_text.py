@@ -278,9 +278,10 @@ def test_table_columns_use_display_width(server, binary):
 
 def test_banner_shows_each_listener(server):
     node = server(config={"addresses": {"dns": "127.0.0.2"}})
-    until("the start message", lambda: "Rollcall agent running!" in node.log())
+    until("the start message", lambda: "Rollcall is running" in node.log())
+    assert "Consul agent running!" in node.log()  # Testcontainers waits for this text
     log = node.log()
     assert "Client Addr: [127.0.0.1 127.0.0.2] " in log
     assert f" HTTP Addr: 127.0.0.1:{node.http_port}\n" in log
     assert f" DNS Addr: 127.0.0.2:{node.dns_port}\n" in log
-    assert "HTTPS Addr" not in log and "Consul agent" not in log
+    assert "HTTPS Addr" not in log and log.count("Consul agent") == 1
