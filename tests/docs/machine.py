@@ -51,6 +51,16 @@ def child_of(parent: int) -> int:
     raise OSError('the first process of the machine is gone')
 
 
+def group_is_running(group: int) -> bool:
+    """Return whether the process group has a member that is not a zombie."""
+    for name in filter(str.isdigit, os.listdir('/proc')):
+        with contextlib.suppress(OSError), open(f'/proc/{name}/stat', encoding='utf-8', errors='replace') as f:
+            state, _, member_of = f.read().rpartition(')')[2].split()[:3]
+            if int(member_of) == group and state != 'Z':
+                return True
+    return False
+
+
 def run(*command: str) -> None:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
