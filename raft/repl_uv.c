@@ -111,16 +111,17 @@ static int repl_check_log_fits_store(struct repl *repl, uint64_t applied, struct
         return err_set(e, E_CORRUPT,
                        "the Raft log in %s ends at entry %" PRIu64
                        ", but the state store has applied entry %" PRIu64
-                       ": acknowledged entries are missing from the log. Restore the raft "
-                       "directory from a backup, or delete the whole data directory to start empty",
+                       ": acknowledged entries are missing from the log. In a cluster, empty the "
+                       "data directory so that this server rejoins. On a single server, restore "
+                       "the data directory from a backup",
                        repl->dir, last, reached);
     }
     if (token.index > applied) {
         return err_set(e, E_CORRUPT,
                        "the Raft log in %s was compacted up to entry %" PRIu64
                        ", but the state store has only applied entry %" PRIu64
-                       ". Restore the checkpoint of the state store from a backup, or delete the "
-                       "whole data directory to start empty",
+                       ". In a cluster, empty the data directory so that this server rejoins. On a "
+                       "single server, restore the data directory from a backup",
                        repl->dir, token.index, applied);
     }
     return 0;

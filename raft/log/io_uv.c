@@ -112,8 +112,8 @@ static int io_check_vote(const struct io *io, const char *dir, struct errmsg *e)
     }
     return err_set(e, E_CORRUPT,
                    "%s/vote is missing or empty, but the directory contains a Raft log. No files "
-                   "were changed. Restore the raft directory from a backup, or delete the whole "
-                   "data directory of this server",
+                   "were changed. In a cluster, empty the data directory so that this server "
+                   "rejoins. On a single server, restore the data directory from a backup",
                    dir);
 }
 

@@ -87,8 +87,9 @@ static int logstore_load_snapshot(struct logstore *store,
     }
     if (snapshot_meta_decode(buf_slice(&store->snapshot), &state->snapshot, store->servers) != 0) {
         return err_set(e, E_CORRUPT,
-                       "%s/%s is corrupt. No files were changed. Restore the raft directory from a "
-                       "backup, or delete the whole data directory of this server",
+                       "%s/%s is corrupt. No files were changed. In a cluster, empty the data "
+                       "directory so that this server rejoins. On a single server, restore the "
+                       "data directory from a backup",
                        store->dir, SNAPSHOT_NAME);
     }
     state->has_snapshot = true;
@@ -171,8 +172,8 @@ static int logstore_refuse_gap(const struct logstore *store,
     return err_set(e, E_CORRUPT,
                    "the Raft log segment with entry %" PRIu64
                    " is missing from %s: the next segment starts at entry %" PRIu64
-                   ". No files were changed. Restore the raft directory from a backup, or delete "
-                   "the whole data directory of this server",
+                   ". No files were changed. In a cluster, empty the data directory so that this "
+                   "server rejoins. On a single server, restore the data directory from a backup",
                    expected, store->dir, found);
 }
 
@@ -208,7 +209,8 @@ static int logstore_check_owner(const struct logstore *store,
         (before != NULL && seg->last_term != 0 && seg->last_term < before->last_term)) {
         return err_set(e, E_CORRUPT,
                        "%s does not belong to the Raft log in its directory. No files were "
-                       "changed. Restore the raft directory from a backup",
+                       "changed. In a cluster, empty the data directory so that this server "
+                       "rejoins. On a single server, restore the data directory from a backup",
                        seg->path);
     }
     return 0;
@@ -314,12 +316,13 @@ static int logstore_load(struct logstore *store,
     uint64_t next = seg != NULL ? seg->next_index : store->first;
     /* Trimming keeps the entry of the snapshot; discarding sets `first`. */
     if (next < store->next) {
-        return err_set(e, E_CORRUPT,
-                       "the Raft log in %s ends before entry %" PRIu64
-                       ", but its snapshot is at entry %" PRIu64
-                       ". No files were changed. Restore the raft directory from a backup, or "
-                       "delete the whole data directory of this server",
-                       store->dir, next, store->next - 1);
+        return err_set(
+            e, E_CORRUPT,
+            "the Raft log in %s ends before entry %" PRIu64
+            ", but its snapshot is at entry %" PRIu64
+            ". No files were changed. In a cluster, empty the data directory so that this server "
+            "rejoins. On a single server, restore the data directory from a backup",
+            store->dir, next, store->next - 1);
     }
     store->next = next;
     rc = seg != NULL ? segment_open(store->ops, seg, e) : 0;

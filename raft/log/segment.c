@@ -192,15 +192,16 @@ static int segment_judge_tail(const struct segment *seg,
     if (!found) {
         return err_set(e, E_CORRUPT,
                        "%s is corrupt at offset %" PRIu64 " (entry %" PRIu64
-                       ") and is not the last segment. No files were changed. Restore the raft "
-                       "directory from a backup, or delete the whole data directory of this server",
+                       ") and is not the last segment. No files were changed. In a cluster, empty "
+                       "the data directory so that this server rejoins. On a single server, "
+                       "restore the data directory from a backup",
                        seg->path, seg->end, seg->next_index);
     }
     return err_set(e, E_CORRUPT,
                    "%s is corrupt at offset %" PRIu64 " (entry %" PRIu64
                    "), but intact entries follow at offset %" PRIu64
-                   ". No files were changed. Restore the raft directory from a backup, or delete "
-                   "the whole data directory of this server",
+                   ". No files were changed. In a cluster, empty the data directory so that this "
+                   "server rejoins. On a single server, restore the data directory from a backup",
                    seg->path, seg->end, seg->next_index, first_at);
 }
 
@@ -209,12 +210,13 @@ static int segment_refuse_order(const struct segment *seg,
                                 const struct record *record,
                                 struct errmsg *e)
 {
-    return err_set(e, E_CORRUPT,
-                   "%s contains entry %" PRIu64 " (term %" PRIu64 ") at offset %" PRIu64
-                   ", expected entry %" PRIu64 " (term %" PRIu64
-                   " or later). No files were changed. Restore the raft directory from a backup",
-                   seg->path, record->index, record->term, seg->end, seg->next_index,
-                   seg->last_term);
+    return err_set(
+        e, E_CORRUPT,
+        "%s contains entry %" PRIu64 " (term %" PRIu64 ") at offset %" PRIu64
+        ", expected entry %" PRIu64 " (term %" PRIu64
+        " or later). No files were changed. In a cluster, empty the data directory so that this "
+        "server rejoins. On a single server, restore the data directory from a backup",
+        seg->path, record->index, record->term, seg->end, seg->next_index, seg->last_term);
 }
 
 /* Visit the valid records one after the other; seg->end is behind the last one then. */
@@ -286,11 +288,11 @@ static int segment_load_file(const struct file_ops *ops,
         *whole = false;
         rc = last && im.data <= SEGMENT_HEADER
                  ? 0
-                 : err_set(
-                       e, E_CORRUPT,
-                       "the header of %s is corrupt. No files were changed. Restore the raft "
-                       "directory from a backup, or delete the whole data directory of this server",
-                       seg->path);
+                 : err_set(e, E_CORRUPT,
+                           "the header of %s is corrupt. No files were changed. In a cluster, "
+                           "empty the data directory so that this server rejoins. On a single "
+                           "server, restore the data directory from a backup",
+                           seg->path);
         goto out;
     }
     seg->size = im.len;

@@ -39,11 +39,11 @@ static int judge(struct votefile *v,
                  struct errmsg *e)
 {
     if (!good[0] && !good[1]) {
-        return err_set(
-            e, E_CORRUPT,
-            "%s is corrupt, so the vote of this server is lost. No files were changed. Restore the "
-            "raft directory from a backup, or delete the whole data directory of this server",
-            v->path);
+        return err_set(e, E_CORRUPT,
+                       "%s is corrupt, so the vote of this server is lost. No files were changed. "
+                       "In a cluster, empty the data directory so that this server rejoins. On a "
+                       "single server, restore the data directory from a backup",
+                       v->path);
     }
     unsigned best = good[0] && (!good[1] || !newer(&slots[1], &slots[0])) ? 0 : 1;
     if (slots[best].server_id != v->now.server_id) {
