@@ -9,7 +9,7 @@ import textwrap
 from dataclasses import dataclass
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[1] / "reference/cli.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/cli.md"
 MIN_SHARED_OPTIONS = 6
 INTRODUCTION = """\
 # Command-line reference

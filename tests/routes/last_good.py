@@ -111,7 +111,7 @@ def last_good_returns(binary: str, registry, folder: str, until: Until) -> None:
     with Keeper(binary, registry, folder, 'place', '-check=' + check) as keeper:
         until('the first file', lambda: keeper.has('/good'))
         publish(registry, '/bad')
-        until('it is refused', lambda: 'refused the new routes' in keeper.log())
+        until('it is refused', lambda: 'The new routes failed the check' in keeper.log())
         assert '/good' in keeper.text(), keeper.text()
         os.unlink(slow)
         publish(registry, '/slow')
@@ -140,7 +140,7 @@ def slow_check_ends(binary: str, registry, folder: str, until: Until) -> None:
                 f'-check=if grep -q endless {{}}; then sh -c "sleep 3; touch {mark}"; fi') as keeper:
         until('the first file', lambda: keeper.has('/good'))
         publish(registry, '/endless')
-        until('it is told', lambda: 'longer than 1s' in keeper.log())
+        until('it is told', lambda: 'timed out after 1s' in keeper.log())
         publish(registry, '/next')
         until('it goes on', lambda: keeper.has('/next'))
         time.sleep(2.5)     # what the check had started would have made its mark by now
