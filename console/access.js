@@ -2,12 +2,12 @@
 
 import { changes } from './diff.js';
 import { asked, go, place, set, to } from './place.js';
-import { read, request, stir } from './server.js';
+import { read, request, stir, writeBlocked } from './server.js';
 import { inWords, known, parse, rulesField } from './rules.js';
 import { age, sign } from './signs.js';
 import { firstRow, table } from './table.js';
-import { ask, choose, closeDialog, confirmByName, copy, dialog, facts, submit, told, trouble, typed } from './talk.js';
-import { count, names, past } from './time.js';
+import { ask, button, cancel, choose, closeDialog, confirmByName, copy, dialog, facts, submit, told, trouble, typed } from './talk.js';
+import { count, names } from './time.js';
 import { draw, each, html, own } from './view.js';
 
 /** @typedef {{ ID: string, Name: string }} Link */
@@ -38,11 +38,11 @@ function chooser(label, chosen, all, change) {
     if (all.includes(value)) add(); // picked from the list
   };
   /** @param {string} name */
-  const chip = (name) => html`<li>${name} <button type="button" class="plain" aria-label="Without ${name}"
+  const chip = (name) => html`<li>${name} <button type="button" class="plain" aria-label="Remove ${name}"
     @click=${() => change(chosen.filter((n) => n !== name))}>×</button></li>`;
   return html`<div class="field"><label for=${`in-${id}`}>${label}</label>
     ${chosen.length > 0 && html`<ul class="chips">${each(chosen, (n) => n, chip)}</ul>`}
-    <input id=${`in-${id}`} list=${id} autocomplete="off" spellcheck="false" value=${me.text} placeholder="Add one" @input=${typed(type)}
+    <input id=${`in-${id}`} list=${id} autocomplete="off" spellcheck="false" value=${me.text} placeholder="Add by name" @input=${typed(type)}
       @keydown=${key} @change=${add}>
     <datalist id=${id}>${all.filter((n) => !chosen.includes(n)).map((n) => html`<option value=${n}></option>`)}</datalist></div>`;
 }
@@ -100,25 +100,25 @@ function edit(kind, old) {
       }
       closeDialog();
       if (kind === 'token' && !old) ask(() => secretOnce(a.body));
-      else told(a, `${old ? 'Saved' : 'Made'}: ${me.name || me.description || id}.`);
+      else told(a, `${old ? 'Saved' : 'Created'} ${kind} ${me.name || me.description || id}.`);
       go(['access', ...(kind === 'token' ? [a.body.AccessorID] : [])], kind === 'role' ? { role: me.name } : {});
       stir();
     };
-    const title = old ? `Change ${old.Name || old.Description || id}` : `Make a ${kind}`;
-    const ends = html`<label class="field"><span>Ends after</span><input value=${me.ttl} @input=${typed((v) => (me.ttl = v))}
-      pattern="[0-9]+(s|m|h)" placeholder="8h; never, if you leave it out"></label>`;
+    const title = old ? `Edit ${old.Name || old.Description || id}` : `Create ${kind}`;
+    const ends = html`<label class="field"><span>Expiration TTL</span><input value=${me.ttl} @input=${typed((v) => (me.ttl = v))}
+      pattern="[0-9]+(s|m|h)" placeholder="For example 8h; empty for no expiration"></label>`;
     return dialog(
       title,
       html`<form @submit=${submit(send)}>
         ${kind === 'role' && html`<label class="field"><span>Name</span><input required autofocus value=${me.name} @input=${typed((v) => (me.name = v))}></label>`}
-        <label class="field"><span>${kind === 'token' ? 'Who or what uses it' : 'What it is for'}</span>
+        <label class="field"><span>Description</span>
           <input autofocus value=${me.description} @input=${typed((v) => (me.description = v))}></label>
         ${chooser('Policies', me.policies, allNames('policies'), (v) => (me.policies = v))}
         ${kind === 'token' && chooser('Roles', me.roles, allNames('roles'), (v) => (me.roles = v))}
-        ${services('May register these services', me.services, (v) => (me.services = v))}
+        ${services('Service identities', me.services, (v) => (me.services = v))}
         ${kind === 'token' && !old && ends}
         ${me.says && html`<p class="bad" role="alert">${me.says}</p>`}
-        <footer><button type="button" @click=${closeDialog}>Cancel</button><button class="main">${old ? 'Save' : 'Make it'}</button></footer>
+        <footer>${cancel()}<button class="main">${old ? 'Save' : 'Create'}</button></footer>
       </form>`,
     );
   });
@@ -126,10 +126,10 @@ function edit(kind, old) {
 /** @param {any} t */
 const secretOnce = (t) =>
   dialog(
-    'The secret of the new token',
-    html`<p>Give it to who will use it. It is not shown here again.</p>
+    'Secret ID of the new token',
+    html`<p>Copy the secret ID now. The console does not show it again.</p>
       <pre>${copy(t.SecretID)}</pre>
-      <footer><button type="button" class="main" autofocus @click=${closeDialog}>I have it</button></footer>`,
+      <footer><button type="button" class="main" autofocus @click=${closeDialog}>Done</button></footer>`,
     { firm: true },
   );
 
@@ -141,7 +141,7 @@ const remove = (kind, id, name, text) =>
     name,
     verb: 'Delete',
     act: async () => {
-      if (told(await request('DELETE', `acl/${kind}/${encodeURIComponent(id)}`), `${name} is deleted.`)) go(['access']);
+      if (told(await request('DELETE', `acl/${kind}/${encodeURIComponent(id)}`), `Deleted ${kind} ${name}.`)) go(['access']);
       stir();
     },
   });
@@ -160,16 +160,16 @@ function question(accessor) {
   const { data: a, error } = read((whole || name) && `x/access?${query}`);
   const hits = read(!whole && `x/complete?resource=${resource}&q=${encodeURIComponent(name)}`).data;
   const because = a?.Rule
-    ? html`, because of ${a.PolicyID === undefined && a.Policy ? html`<a href=${to(['access'], { policy: a.Policy })}>${a.Policy}</a>` : a.Policy}:`
-    : ', no rule speaks of it.';
+    ? html` by ${a.PolicyID === undefined && a.Policy ? html`<a href=${to(['access'], { policy: a.Policy })}>${a.Policy}</a>` : a.Policy}:`
+    : ' by the default policy: no rule matches.';
   const answer =
     a &&
-    html`<div class="verdict"><p>${sign(a.Allowed ? 'passing' : 'critical', true)} <b>${a.Allowed ? 'Yes' : 'No'}</b>${because}</p>
+    html`<div class="verdict"><p>${sign(a.Allowed ? 'passing' : 'critical', true)} <b>${a.Allowed ? 'Allowed' : 'Denied'}</b>${because}</p>
       ${a.Rule && html`<pre>${a.Rule}</pre>`}
-      ${a.Needs && html`<p>The least rule that would allow it:</p><pre>${copy(a.Needs)}</pre>`}</div>`;
+      ${a.Needs && html`<p>Narrowest rule that grants this access:</p><pre>${copy(a.Needs)}</pre>`}</div>`;
   return html`<div class="question-box">
-    <p>May it ${choose('Access', access, ['read', 'write'], (v) => set({ may: v }))} ${choose('Kind', resource, RESOURCES, (v) => set({ res: v }))}</p>
-    ${!whole && html`<input list="names" spellcheck="false" autocomplete="off" aria-label="Name" placeholder="name" value=${name} @input=${typed((v) => set({ name: v }))}>`}
+    <p>Test a permission: ${choose('Access level', access, ['read', 'write'], (v) => set({ may: v }))} ${choose('Resource type', resource, RESOURCES, (v) => set({ res: v }))}</p>
+    ${!whole && html`<input list="names" spellcheck="false" autocomplete="off" aria-label="Resource name" placeholder="Resource name" value=${name} @input=${typed((v) => set({ name: v }))}>`}
     <datalist id="names">${(Array.isArray(hits) ? hits : []).map((h) => html`<option value=${h}></option>`)}</datalist>
     ${answer || (error && html`<p class="dim">${error.Message}</p>`)}
   </div>`;
@@ -181,7 +181,9 @@ function rulesOf(policies) {
 }
 /** @param {string} kind @param {string[]} list */
 const links = (kind, list) => list.length > 0 && list.map((n, i) => html`${i > 0 && ', '}<a href=${to(['access'], { [kind]: n })}>${n}</a>`);
-const closing = (/** @type {() => void} */ f) => html`<button type="button" class="plain only-s" @click=${f}>Close</button>`;
+const closing = (/** @type {() => void} */ f) => button('Close', f, false, 'plain only-s');
+/** Returns a button that requires acl:write. @param {string} label @param {() => unknown} click @param {unknown} [off] @param {string} [kind] */
+const aclButton = (label, click, off, kind) => button(label, click, writeBlocked('acl') || off, kind);
 
 /** @param {string} id */
 function token(id) {
@@ -195,21 +197,21 @@ function token(id) {
     rulesOf([...new Set([...named(t.Policies), ...fromRoles])]),
     ...identities.map((n) => `service "${n}" { policy = "write" }\nservice_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }`),
   ].join('\n');
-  const gone = 'Who uses it is refused from then on.';
+  const gone = 'Requests with this token will be rejected.';
   return html`<header><h2>${name}</h2>${closing(() => go(['access']))}</header>
     ${question(t.AccessorID)}
-    ${facts(named(t.Policies).includes('global-management') ? [['May change', 'everything']] : inWords(rules), 'may')}
+    ${facts(named(t.Policies).includes('global-management') ? [['Write access', 'all resources']] : inWords(rules), 'may')}
     ${facts([
       ['Policies', links('policy', named(t.Policies))],
       ['Roles', links('role', roles)],
-      ['Services', names(identities)],
-      ['Accessor', copy(t.AccessorID)],
-      ['Made', html`${age(t.CreateTime)} ago`],
-      ['Ends', t.ExpirationTime && age(t.ExpirationTime)],
+      ['Service identities', names(identities)],
+      ['Accessor ID', copy(t.AccessorID)],
+      ['Created', html`${age(t.CreateTime)} ago`],
+      ['Expires in', t.ExpirationTime && age(t.ExpirationTime)],
     ])}
     <div class="acts">
-      <button type="button" disabled=${past() > 0} @click=${() => edit('token', t)}>Change…</button>
-      <button type="button" disabled=${past() > 0} @click=${() => remove('token', t.AccessorID, name, gone)}>Delete…</button>
+      ${aclButton('Edit…', () => edit('token', t))}
+      ${aclButton('Delete…', () => remove('token', t.AccessorID, name, gone))}
     </div>`;
 }
 
@@ -241,28 +243,26 @@ function policy(name) {
       dialog(
         `Save ${name}`,
         html`${changes(p.Rules, text)}
-          <p class="preview">${count(using.length, 'token uses', 'tokens use')} this policy${who.length > 0 && `: ${names(who, using.length)}`}. The change counts at once.</p>
-          <footer><button type="button" @click=${closeDialog}>Cancel</button>
+          <p class="preview">${count(using.length, 'token uses', 'tokens use')} this policy${who.length > 0 && `: ${names(who, using.length)}`}. The change takes effect immediately.</p>
+          <footer>${cancel()}
             <button type="button" class="main" autofocus @click=${() => {
               const was = p.Rules;
               closeDialog();
-              void put(text, `${name} is saved.`, () => put(was, 'The former rules are back.'));
+              void put(text, `Saved policy ${name}.`, () => put(was, 'Reverted to the previous rules.'));
             }}>Save</button></footer>`,
         { kind: 'wide' },
       ),
     );
   const fresh = () => html`<label class="field"><span>Name</span><input required value=${me.name} use=${(/** @type {HTMLElement} */ f) => f.focus()}
       pattern="[A-Za-z0-9_\\-]+" @input=${typed((v) => (me.name = v))}></label>
-    <label class="field"><span>What it is for</span><input value=${me.description} @input=${typed((v) => (me.description = v))}></label>`;
-  const make = html`<button type="button" class="main" disabled=${!me.name || !text.trim() || wrong > 0 || past() > 0}
-    @click=${() => put(text, `${me.name} is made.`)}>Make it</button>`;
-  const change = html`<button type="button" disabled=${past() > 0 || builtin}
-      @click=${() => remove('policy', p.ID, name, `${count(using.length, 'token loses', 'tokens lose')} what it allows.`)}>Delete…</button>
-    <button type="button" class="main" disabled=${text === p?.Rules || wrong > 0 || past() > 0 || builtin} @click=${save}>Compare and save…</button>`;
-  return html`<header><h2>${name || 'A new policy'}</h2>${closing(() => set({ policy: '', make: '' }))}</header>
-    ${p ? html`<p class="dim">${p.Description && `${p.Description}. `}${count(using.length, 'token')}.</p>` : fresh()}
+    <label class="field"><span>Description</span><input value=${me.description} @input=${typed((v) => (me.description = v))}></label>`;
+  const make = aclButton('Create', () => put(text, `Created policy ${me.name}.`), !me.name || !text.trim() || wrong, 'main');
+  const change = html`${aclButton('Delete…', () => remove('policy', p.ID, name, `${count(using.length, 'token')} will lose the permissions of this policy.`), builtin)}
+    ${aclButton('Review and save…', save, text === p?.Rules || wrong || builtin, 'main')}`;
+  return html`<header><h2>${name || 'New policy'}</h2>${closing(() => set({ policy: '', make: '' }))}</header>
+    ${p ? html`<p class="dim">${p.Description && `${p.Description}. `}Used by ${count(using.length, 'token')}.</p>` : fresh()}
     ${rulesField(`Rules of ${name || 'the new policy'}`, text, (v) => (me.draft = v))}
-    <footer><span class="dim">${wrong ? html`${sign('warning', true)} Line ${wrong} is not a rule yet.` : 'Suggestions appear as you write.'}</span>
+    <footer><span class="dim">${wrong ? html`${sign('warning', true)} Line ${wrong} is not a valid rule.` : 'Suggestions appear as you type.'}</span>
       <span class="push"></span>${p ? change : make}</footer>
     ${facts(inWords(text), 'may')}`;
 }
@@ -277,11 +277,11 @@ function role(name) {
     ${facts(inWords(rulesOf(policies)), 'may')}
     ${facts([
       ['Policies', links('policy', policies)],
-      ['Services', names(named(r.ServiceIdentities))],
+      ['Service identities', names(named(r.ServiceIdentities))],
     ])}
     <div class="acts">
-      <button type="button" disabled=${past() > 0} @click=${() => edit('role', r)}>Change…</button>
-      <button type="button" disabled=${past() > 0} @click=${() => remove('role', r.ID, name, 'Tokens with this role lose what it allows.')}>Delete…</button>
+      ${aclButton('Edit…', () => edit('role', r))}
+      ${aclButton('Delete…', () => remove('role', r.ID, name, 'Tokens with this role will lose its permissions.'))}
     </div>`;
 }
 
@@ -291,17 +291,17 @@ function role(name) {
 const tokens = (chosen) => /** @type {import('./table.js').Table} */ ({
   url: 'x/list/tokens',
   what: 'token',
-  find: 'Filter by name, accessor or policy',
+  find: 'Filter by description, ID or policy',
   key: (r) => r.AccessorID,
   chosen,
   href: (r) => to(['access', r.AccessorID], { res: asked('res'), may: asked('may'), name: asked('name'), sort: asked('sort'), q: asked('q') }),
-  tools: html`<button type="button" disabled=${past() > 0} @click=${() => edit('token')}>Make a token…</button>`,
+  tools: aclButton('Create token…', () => edit('token')),
   columns: [
     { sort: 'Description', title: 'Token', width: 'w-instance', cell: (r) => r.Description || r.AccessorID, more: (r) => r.May },
-    { sort: 'AccessorID', title: 'Accessor', width: 'w-address', hide: 'm', cell: (r) => html`<span class="dim">${r.AccessorID.slice(0, 8)}</span>` },
-    { sort: 'May', title: 'May act by', hide: 's', cell: (r) => r.May },
+    { sort: 'AccessorID', title: 'Accessor ID', width: 'w-address', hide: 'm', cell: (r) => html`<span class="dim">${r.AccessorID.slice(0, 8)}</span>` },
+    { sort: 'May', title: 'Policies and roles', hide: 's', cell: (r) => r.May },
     { sort: 'LastUsed', title: 'Last used', width: 'w-age', number: true, cell: (r) => age(r.LastUsed) },
-    { sort: 'Expires', title: 'Ends in', width: 'w-age', number: true, hide: 's', cell: (r) => age(r.Expires) },
+    { sort: 'Expires', title: 'Expires in', width: 'w-age', number: true, hide: 's', cell: (r) => age(r.Expires) },
   ],
 });
 /** @param {'policy' | 'role'} kind @param {string} chosen */
@@ -317,7 +317,7 @@ function small(kind, chosen) {
   </tr>`;
   return html`<div class="list">
     <div class="tools"><span class="dim">${count(data.length, kind, many)}</span><span class="push"></span>
-      <button type="button" disabled=${past() > 0} @click=${make}>Make a ${kind}…</button></div>
+      ${aclButton(`Create ${kind}…`, make)}</div>
     <table aria-label=${many}><tbody>${each(data, (r) => r.ID, row)}</tbody></table>
   </div>`;
 }
@@ -331,8 +331,8 @@ export function access() {
   const all = read('acl/policies');
   const off = all.error?.Status === 401;
   if (all.error && !all.data) {
-    const open = html`<p class="lead">Access control is off: everybody may do everything. <code>acl.enabled</code> switches it on.</p>`;
-    return html`<div class="head"><h1>Access</h1>${off && open}</div>${!off && trouble(all.error)}`;
+    const open = html`<p class="lead">ACLs are disabled, so all requests are allowed. Set <code>acl.enabled</code> to enable them.</p>`;
+    return html`<div class="head"><h1>ACL</h1>${off && open}</div>${!off && trouble(all.error)}`;
   }
   const firstPolicy = all.data?.[0]?.Name;
   const firstRole = read('acl/roles').data?.[0]?.Name || ' ';
@@ -343,11 +343,11 @@ export function access() {
   const chosen = id || first || '';
   const detail = () => {
     if (tab === 'policy') return policy(making ? '' : byName);
-    if (tab === 'role') return byRole.trim() ? role(byRole) : html`<p class="none">A role is a bundle of policies that tokens share.</p>`;
+    if (tab === 'role') return byRole.trim() ? role(byRole) : html`<p class="none">A role is a named set of policies that tokens can share.</p>`;
     return chosen && token(chosen);
   };
-  return html`<div class="head"><h1>Access</h1>
-      <nav class="tabs" aria-label="Access">
+  return html`<div class="head"><h1>ACL</h1>
+      <nav class="tabs" aria-label="ACL">
         ${tabLink('token', 'Tokens', to(['access']))}${tabLink('policy', 'Policies', to(['access'], { policy: firstPolicy }))}${tabLink('role', 'Roles', to(['access'], { role: firstRole }))}
       </nav></div>
     <div class="split ${id || byName || making || byRole.trim() ? 'open' : ''} ${tab === 'token' ? '' : 'narrow'}">

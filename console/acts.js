@@ -1,9 +1,9 @@
 /** Acting on instances: the server says beforehand what would happen, and afterwards there is a way back. */
 
 import { go } from './place.js';
-import { request, stir } from './server.js';
-import { ask, closeDialog, dialog, submit, told, typed } from './talk.js';
-import { count, iso, minute, MINUTE, names, past } from './time.js';
+import { request, stir, writeBlocked } from './server.js';
+import { ask, button, cancel, closeDialog, dialog, submit, told, typed } from './talk.js';
+import { count, iso, minute, MINUTE, names } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** @typedef {{ service: string, ids?: string[], node?: string, held?: boolean }} Aim without ids: the whole service */
@@ -28,64 +28,65 @@ function rehearse(act, body) {
 function preview(dry, error, back) {
   if (error) return html`<div class="preview risky"><p>${error}</p></div>`;
   if (!dry) return html`<div class="preview"></div>`;
-  if (dry.filtered) return preview(null, 'This also changes instances that your token cannot read.', back);
+  if (dry.filtered) return preview(null, 'This action also changes instances that your token cannot read.', back);
   const readers = dry.Readers || [];
   const left = dry.HealthyAfter;
-  if (back) return html`<div class="preview"><p>${count(dry.Changes, 'instance')} may be asked again.</p></div>`;
+  if (back) return html`<div class="preview"><p>${count(dry.Changes, 'instance')} will leave maintenance mode.</p></div>`;
   const healthy = dry.HealthyNow
-    ? html`Healthy instances in the answers: <b>${dry.HealthyNow} → ${left}</b>`
-    : 'None of its instances is healthy, so nobody loses an answer.';
+    ? html`Healthy instances: <b>${dry.HealthyNow} → ${left}</b>`
+    : 'The service has no healthy instances, so query results do not change.';
   const routes = dry.Routes > 0 && `, and ${count(dry.Routes, 'route')}`;
-  const hurt = `${left ? 'They go on with the others' : 'Without an answer'}: ${names(readers.slice(0, 4), readers.length)}`;
+  const hurt = `${left ? 'Consumers that will use the remaining instances' : 'Consumers left without an instance'}: ${names(readers.slice(0, 4), readers.length)}`;
   return html`<div class="preview ${dry.Risky ? 'risky' : ''}">
     <p>${healthy}</p>
-    ${readers.length > 0 ? html`<p>${hurt}${routes}.</p>` : left > 0 && html`<p>Nobody loses an answer.</p>`}
+    ${readers.length > 0 ? html`<p>${hurt}${routes}.</p>` : left > 0 && html`<p>Clients will use the remaining instances.</p>`}
   </div>`;
 }
 /** @param {string} why @param {string} service @param {{ sure: string }} me */
 const sureField = (why, service, me) => html`<label class="field">
-  <span>${why} Type <b>${service}</b> to go on</span>
+  <span>${why} Type <b>${service}</b> to confirm</span>
   <input spellcheck="false" autocomplete="off" value=${me.sure} @input=${typed((v) => (me.sure = v))}>
 </label>`;
 
 const ENDS = [
-  ['15', 'in 15 min'],
-  ['60', 'in 1 h'],
-  ['240', 'in 4 h'],
-  ['', 'when I say so'],
+  ['15', '15 min'],
+  ['60', '1 h'],
+  ['240', '4 h'],
+  ['', 'until disabled'],
 ];
 /** @param {Aim} aim */
 function maintenance({ service, ids, node, held = false }) {
   const me = own('maintenance', () => ({ reason: '', minutes: '60', sure: '' }));
-  const what = ids?.length === 1 ? ids[0] : `all of ${service}`;
+  const what = ids?.length === 1 ? ids[0] : `all instances of ${service}`;
   const body = { Service: service, IDs: ids, Node: node, Enable: !held };
   const { dry, error } = rehearse('maintenance', body);
   const risky = !held && dry?.Risky;
+  const verb = held ? 'End maintenance' : 'Start maintenance';
   const send = async () => {
     const until = !held && me.minutes ? Date.now() + +me.minutes * MINUTE : 0;
     closeDialog();
     const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, Until: until ? iso(until) : '' });
-    const said = held ? `${what} is back.` : `${what} is in maintenance${until ? ` until ${minute(until)}` : ''}.`;
+    const said = `Maintenance ${held ? 'ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
-      told(await request('PUT', 'x/maintenance', { ...body, Enable: held, Reason: me.reason, Undo: held }), 'Taken back.');
+      told(await request('PUT', 'x/maintenance', { ...body, Enable: held, Reason: me.reason, Undo: held }), 'Maintenance change reverted.');
       stir();
     };
     told(a, said, undo);
     stir();
   };
   const why = html`<label class="field"><span>Reason</span>
-      <input required autofocus value=${me.reason} @input=${typed((v) => (me.reason = v))} placeholder="What others should know"></label>
-    <fieldset class="choice"><legend>Ends</legend>${ENDS.map(
+      <input required autofocus value=${me.reason} @input=${typed((v) => (me.reason = v))} placeholder="Shown to other operators"></label>
+    <fieldset class="choice"><legend>Duration</legend>${ENDS.map(
       ([v, text]) => html`<label><input type="radio" name="ends" checked=${me.minutes === v} @change=${() => (me.minutes = v)}> <span>${text}</span></label>`,
     )}</fieldset>`;
   return dialog(
-    held ? `Bring ${what} back` : `Maintenance for ${what}`,
+    `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
       ${!held && why}${preview(dry, error, held)}
-      ${risky && sureField('This leaves nobody to answer.', service, me)}
+      ${risky && sureField('No healthy instance will remain.', service, me)}
       <footer>
-        <button type="button" @click=${closeDialog}>Cancel</button>
-        <button class="main" disabled=${!dry || (risky && me.sure !== service)}>${held ? 'Bring back' : 'Start maintenance'}</button>
+        ${cancel()}
+        <button class="main" disabled=${!dry || (risky && me.sure !== service)}>${verb}</button>
       </footer>
     </form>`,
   );
@@ -103,21 +104,21 @@ function deregister({ service, ids, node }) {
     const a = await request('PUT', 'x/deregister', body);
     const undo = async () => {
       const back = await request('PUT', 'x/deregister', { ...body, IDs: a.body?.Removed, Index: a.body?.Index, Undo: true });
-      told(back, `${what} is registered again.`);
+      told(back, `Restored ${what}.`);
       stir();
     };
-    if (told(a, `${what} is no longer registered.`, a.body?.Removed && undo) && !ids) go(['services']);
+    if (told(a, `Deregistered ${what}.`, a.body?.Removed && undo) && !ids) go(['services']);
     stir();
   };
-  const why = dry?.Risky ? 'This leaves nobody to answer.' : 'This removes every instance.';
+  const why = dry?.Risky ? 'No healthy instance will remain.' : 'All instances will be removed.';
   return dialog(
     `Deregister ${what}`,
     html`<form @submit=${submit(send)}>
-      <p>It leaves the registry. The program itself goes on running, and may register again.</p>
+      <p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
       ${preview(dry, error, false)}
       ${must && sureField(why, service, me)}
       <footer>
-        <button type="button" @click=${closeDialog}>Cancel</button>
+        ${cancel()}
         <button class="main ${must ? 'risky' : ''}" disabled=${!dry || (must && me.sure !== service)}>Deregister${
           dry?.Changes > 1 && ` ${dry.Changes} instances`
         }</button>
@@ -128,9 +129,8 @@ function deregister({ service, ids, node }) {
 
 /** The two buttons. @param {Aim} aim */
 export function acts(aim) {
-  const no = past() > 0;
-  const tip = no ? 'Not in the past' : null;
-  return html`<button type="button" disabled=${no} data-tip=${tip} data-maintenance=${aim.ids ? null : ''}
+  const blocked = writeBlocked('service', aim.service);
+  return html`<button type="button" disabled=${!!blocked} data-tip=${blocked} data-maintenance=${aim.ids ? null : ''}
       @click=${() => ask(() => maintenance(aim))}>${aim.held ? 'End maintenance' : 'Maintenance'}…</button>
-    <button type="button" disabled=${no} data-tip=${tip} @click=${() => ask(() => deregister(aim))}>Deregister…</button>`;
+    ${button('Deregister…', () => ask(() => deregister(aim)), blocked)}`;
 }

@@ -9,8 +9,9 @@ const CELLS = 4e6; // lines times lines; what is longer is shown as replaced
 
 /** @param {string} before @param {string} after @returns {Line[]} */
 export function compare(before, after) {
-  const a = before.split('\n');
-  const b = after.split('\n');
+  // An empty text has no lines. A final newline is a line of its own only if the other text ends without one.
+  const terminated = [before, after].every((t) => !t || t.endsWith('\n'));
+  const [a, b] = [before, after].map((t) => (t ? t.split('\n').slice(0, terminated ? -1 : undefined) : []));
   let head = 0;
   while (head < a.length && head < b.length && a[head] === b[head]) head++;
   let tail = 0;
@@ -69,7 +70,7 @@ export function changes(before, after) {
     let end = i;
     while (end < lines.length && !near[end]) end++;
     if (end - i >= 5) {
-      out.push(html`<div class="same">${count(end - i, 'line')} the same</div>`);
+      out.push(html`<div class="same">${count(end - i, 'unchanged line')}</div>`);
       i = end;
       continue;
     }

@@ -2,11 +2,11 @@
 
 import { changes, tally } from './diff.js';
 import { asked, go, place, set, to } from './place.js';
-import { read, request, stir } from './server.js';
+import { read, request, stir, writeBlocked } from './server.js';
 import { age, sign } from './signs.js';
 import { table } from './table.js';
-import { ask, closeDialog, confirmByName, dialog, told, trouble, typed } from './talk.js';
-import { clock, count, full, ms, past } from './time.js';
+import { ask, button, cancel, closeDialog, confirmByName, dialog, say, told, trouble, typed } from './talk.js';
+import { clock, count, full, ms, past, shortDuration } from './time.js';
 import { draw, each, html, own } from './view.js';
 
 /** @param {string} key */
@@ -31,13 +31,13 @@ const MOST = 500; // names of one folder that are drawn
 function folder(prefix, open) {
   const { data, error } = read(`${pathOf(prefix)}?keys&separator=/`);
   const none = Array.isArray(data) && !data.length;
-  if ((none && !error) || error?.Status === 404) return prefix === '' && html`<p class="none">There is no key yet.</p>`;
+  if ((none && !error) || error?.Status === 404) return prefix === '' && html`<p class="none">No keys.</p>`;
   if (none || !Array.isArray(data)) return trouble(error);
   /** @param {string} key */
   const entry = (key) => {
     const name = key.slice(prefix.length);
     if (!key.endsWith('/') || key === prefix) {
-      return html`<li><a data-row href=${to(['keys', key])} aria-current=${open === key ? 'true' : null}>${name || '(the folder itself)'}</a></li>`;
+      return html`<li><a data-row href=${to(['keys', key])} aria-current=${open === key ? 'true' : null}>${name || '(folder key)'}</a></li>`;
     }
     const shown = unfolded.get(key) ?? open.startsWith(key);
     const turn = () => {
@@ -48,7 +48,7 @@ function folder(prefix, open) {
       aria-hidden="true"><path d="M2 1l4 3-4 3z"></path></svg>${name}</button>${shown && folder(key, open)}</li>`;
   };
   const rest = data.length - MOST;
-  return html`<ul>${each(data.slice(0, MOST), (k) => k, entry)}${rest > 0 && html`<li class="dim">and ${count(rest, 'more', 'more')}: find them above</li>`}</ul>`;
+  return html`<ul>${each(data.slice(0, MOST), (k) => k, entry)}${rest > 0 && html`<li class="dim">and ${count(rest, 'more entry', 'more entries')}: use the search field</li>`}</ul>`;
 }
 
 /** @param {string} text */
@@ -63,7 +63,7 @@ function found(text) {
       (h) => h.Key,
       (h) => html`<li><a data-row href=${to(['keys', h.Key], { find: text })}>${h.Key}${h.Line && html`<code>${h.Line}</code>`}</a></li>`,
     )}
-    ${fresh && html`<li><a data-row href=${to(['keys', name])}>Make the key “${name}”</a></li>`}
+    ${fresh && html`<li><a data-row href=${to(['keys', name])}>Create key “${name}”</a></li>`}
   </ul>`;
 }
 
@@ -107,7 +107,7 @@ function editor(name) {
   const base = draft ? draft.base : now;
   const mine = draft ? draft.text : now.text;
   const moved = draft && now.index !== base.index;
-  const still = past() > 0;
+  const still = writeBlocked('key', name);
   const last = history[0];
 
   /** @param {string | null} text */
@@ -123,8 +123,8 @@ function editor(name) {
   };
   const undo = async () => {
     const current = baseOf((await request('GET', pathOf(name))).body?.[0]);
-    const a = entry ? await put(now.text, current, 'taken back') : await request('DELETE', `${pathOf(name)}?cas=${current.index}`);
-    told(a, a.body === false ? 'Somebody has changed it since.' : entry ? 'The former value is back.' : 'The key is gone again.');
+    const a = entry ? await put(now.text, current, 'reverted') : await request('DELETE', `${pathOf(name)}?cas=${current.index}`);
+    told(a, a.body === false ? 'Not reverted: another client modified the key.' : entry ? 'Reverted to the previous value.' : `Deleted ${name}.`);
     stir();
   };
   const save = async () => {
@@ -141,17 +141,17 @@ function editor(name) {
   const remove = () =>
     confirmByName({
       title: `Delete ${name}`,
-      text: 'Who reads this key gets nothing any more.',
+      text: 'Requests for this key will return 404.',
       name,
       verb: 'Delete',
       act: async () => {
         const a = await request('DELETE', `${pathOf(name)}?cas=${now.index}`);
         const back = async () => {
-          told(await put(now.text, { ...now, index: 0 }, 'taken back'), `${name} is back.`);
+          told(await put(now.text, { ...now, index: 0 }, 'reverted'), `Restored ${name}.`);
           stir();
         };
-        if (a.status === 200 && a.body !== true) told({ ...a, status: 409 }, '');
-        else if (told(a, `${name} is deleted.`, textOf(entry?.Value) === null ? undefined : back)) write(null);
+        if (a.status === 200 && a.body !== true) say('Not deleted: another client modified the key.');
+        else if (told(a, `Deleted ${name}.`, textOf(entry?.Value) === null ? undefined : back)) write(null);
         stir();
       },
     });
@@ -163,7 +163,7 @@ function editor(name) {
       if (drafts.has(name)) me.step = 'compare';
       return true;
     }
-    if (e.key === 'Enter' && me.step === 'compare' && !moved) void save();
+    if (e.key === 'Enter' && me.step === 'compare' && !moved && !still) void save();
     return true;
   };
 
@@ -173,63 +173,64 @@ function editor(name) {
     <p><b>${old.By}</b>, ${full(ms(old.Time))}${old.Note && `: ${old.Note}`}${old.Value === null && ': deleted'}</p>
     ${changes(history[me.seen + 1]?.Value ?? '', old.Value ?? '')}
     <footer>
-      <button type="button" @click=${() => (me.seen = -1)}>Close</button>
+      ${button('Close', () => (me.seen = -1))}
       ${
         (me.seen > 0 || missing) &&
         old.Value !== null &&
         !still &&
         html`<button type="button" class="main" @click=${() => {
           write(old.Value);
-          Object.assign(me, { note: `as it was at ${clock(old.Time)}`, seen: -1, step: 'compare' });
-        }}>Bring this value back…</button>`
+          Object.assign(me, { note: `reverted to the value of ${clock(old.Time)}`, seen: -1, step: 'compare' });
+        }}>Revert to this value…</button>`
       }
     </footer>
   </div>`;
   const comparison = () => html`<div class="compare">
     ${changes(base.text, mine)}
-    <label class="field"><span>Why?</span><input value=${me.note} use=${(/** @type {HTMLElement} */ f) => f.focus()}
-      @input=${typed((v) => (me.note = v))} placeholder="For those who read the history. You may leave it out."></label>
+    <label class="field"><span>Note</span><input value=${me.note} use=${(/** @type {HTMLElement} */ f) => f.focus()}
+      @input=${typed((v) => (me.note = v))} placeholder="Optional; stored in the history of the key"></label>
     <footer>
-      <button type="button" @click=${() => (me.step = 'write')}>Go on writing</button>
-      <button type="button" class="main" disabled=${!!moved} @click=${save}>Save <kbd>Ctrl ↵</kbd></button>
+      ${button('Continue editing', () => (me.step = 'write'))}
+      ${button(html`Save <kbd>Ctrl ↵</kbd>`, save, still || moved, 'main')}
     </footer>
   </div>`;
   const wrong = mistake(name, mine);
   const binary = entry && textOf(entry.Value) === null;
   const size = count(binary ? bytes(entry.Value).length : new TextEncoder().encode(mine).length, 'byte');
   const rows = Math.min(28, Math.max(6, mine.split('\n').length + 1));
-  const writing = () => html`<textarea spellcheck="false" aria-label="Value of ${name}" readonly=${still} rows=${rows} value=${mine}
+  const review = () => {
+    if (!draft) drafts.set(name, { text: mine, base });
+    me.step = 'compare';
+  };
+  const writing = () => html`<textarea spellcheck="false" aria-label="Value of ${name}" readonly=${!!still} rows=${rows} value=${mine}
       @input=${typed(write)}></textarea>
     <footer>
       <span class="dim">${wrong ? html`${sign('warning', true)} ${wrong}` : size}</span><span class="push"></span>
-      ${entry && !draft && html`<button type="button" disabled=${still} @click=${remove}>Delete…</button>`}
-      ${draft && html`<button type="button" @click=${() => write(null)}>Drop my changes</button>`}
-      <button type="button" class="main" disabled=${!draft && (!missing || still)} @click=${() => {
-        if (!draft) drafts.set(name, { text: mine, base });
-        me.step = 'compare';
-      }}>Compare and save… <kbd>Ctrl S</kbd></button>
+      ${entry && !draft && button('Delete…', remove, still)}
+      ${draft && button('Discard changes', () => write(null))}
+      ${button(html`Review and save… <kbd>Ctrl S</kbd>`, review, still || (!draft && !missing), 'main')}
     </footer>`;
   const face = () => {
     if (old) return version();
     if (binary) {
-      return html`<p class="none">Its value is no text: ${size}.</p><footer><button type="button" disabled=${still} @click=${remove}>Delete…</button></footer>`;
+      return html`<p class="none">Binary value: ${size}.</p><footer>${button('Delete…', remove, still)}</footer>`;
     }
     return me.step === 'compare' && draft ? comparison() : writing();
   };
   const parts = name.split('/');
   const says = missing
-    ? `This key does not exist${still ? ' at this moment' : ' yet. Saving makes it'}.`
-    : last && html`${last.By || 'Somebody'} changed it ${age(last.Time)} ago${last.Note && `: ${last.Note}`}`;
+    ? `This key ${past() ? 'did not exist at this time' : 'does not exist'}.${still ? '' : ' Save a value to create it.'}`
+    : last && html`Modified ${age(last.Time)} ago${last.By && ` by ${last.By}`}${last.Note && `: ${last.Note}`}.`;
   const warning = () => html`<div class="banner warns">${sign('warning', true)}<p>
-    <b>${last?.By || 'Somebody'} saved another value${last && ` at ${clock(last.Time)}`}, while you were writing.</b> Nothing of yours is lost.
+    <b>${last?.By || 'Another client'} modified this key${last && ` at ${clock(last.Time)}`} while you were editing.</b> Your draft is kept.
     <button type="button" @click=${() => {
       drafts.set(name, { text: mine, base: now });
       me.step = 'compare';
-    }}>Compare mine with it</button>
+    }}>Compare with my draft</button>
     <button type="button" @click=${() => {
       drafts.delete(name);
       me.step = 'write';
-    }}>Take theirs</button></p></div>`;
+    }}>Discard my draft</button></p></div>`;
   /** @param {any} h @param {number} i */
   const step = (h, i) => html`<li><button type="button" class="plain" aria-pressed=${me.seen === i} data-tip=${full(ms(h.Time))}
       @click=${() => (me.seen = me.seen === i ? -1 : i)}>${clock(h.Time)}</button>
@@ -238,7 +239,7 @@ function editor(name) {
     <div>
       <header>
         <h2>${parts.map((p, i) => (i < parts.length - 1 ? html`<span class="dim">${p}/</span>` : p))}</h2>
-        <p class="dim">${says}${entry?.Session && html` The session <b>${entry.Session}</b> holds its lock.`}</p>
+        <p class="dim">${says}${entry?.Session && html` Locked by session <b>${entry.Session}</b>.`}</p>
       </header>
       ${moved && warning()}${face()}
     </div>
@@ -252,19 +253,19 @@ async function bringBack(prefix, to) {
   const plan = await request('PUT', `${path}&dry-run`);
   const keys = plan.body?.Keys || [];
   if (plan.status !== 200 || !keys.length) {
-    told(plan, 'Nothing has changed since.');
+    told(plan, 'No keys have changed since that time.');
     return;
   }
   const send = async () => {
     closeDialog();
-    told(await request('PUT', `${path}&cas=${plan.body.Index}`), `${count(keys.length, 'key is', 'keys are')} as before.`);
+    told(await request('PUT', `${path}&cas=${plan.body.Index}`), `Reverted ${count(keys.length, 'key')}.`);
     stir();
   };
   const list = keys.slice(0, 20).map((/** @type {any} */ k) => html`<li><span class="dim">${k.Act}</span> ${k.Key}</li>`);
-  const text = html`<p>In one step, and only if nobody changes any of them meanwhile:</p>
-    <ul>${list}${keys.length > 20 && html`<li>and ${keys.length - 20} more</li>`}</ul>
-    <footer><button type="button" @click=${closeDialog}>Cancel</button><button type="button" class="main" @click=${send}>Bring back</button></footer>`;
-  ask(() => dialog(`Bring back ${count(keys.length, 'key')}`, text));
+  const text = html`<p>These changes are applied in one transaction, which fails if another client modifies one of the keys first:</p>
+    <ul>${list}${keys.length > 20 && html`<li>and ${count(keys.length - 20, 'more key')}</li>`}</ul>
+    <footer>${cancel()}${button('Revert', send, false, 'main')}</footer>`;
+  ask(() => dialog(`Revert ${count(keys.length, 'key')}`, text));
 }
 /** A folder: a new key in it, what was in it, or an end to all of it. @param {string} prefix */
 function folderPane(prefix) {
@@ -274,11 +275,11 @@ function folderPane(prefix) {
   const remove = () =>
     confirmByName({
       title: `Delete ${count(all, 'key')}`,
-      text: html`Everything that begins with <b>${prefix}</b> goes, also what others add meanwhile.`,
+      text: html`All keys with the prefix <b>${prefix}</b> will be deleted, including keys created after this dialog opened.`,
       name: prefix,
       verb: 'Delete all',
       act: async () => {
-        if (told(await request('DELETE', `${pathOf(prefix)}?recurse`), `All of ${prefix} is deleted.`)) go(['keys']);
+        if (told(await request('DELETE', `${pathOf(prefix)}?recurse`), `Deleted all keys under ${prefix}.`)) go(['keys']);
         stir();
       },
     });
@@ -289,43 +290,43 @@ function folderPane(prefix) {
   };
   return html`<h2>${prefix}</h2><p class="dim">${count(all, 'key')}</p>
     <form class="inline" @submit=${make}>
-      <input aria-label="Name of a new key" placeholder="name of a new key" spellcheck="false" value=${me.name} @input=${typed((v) => (me.name = v))}>
-      <button disabled=${!me.name || past() > 0}>Make it…</button>
+      <input aria-label="New key name" placeholder="New key name" spellcheck="false" value=${me.name} @input=${typed((v) => (me.name = v))}>
+      <button disabled=${!me.name || past() > 0}>Create key…</button>
     </form>
     <div class="inline">
-      <input aria-label="An age or a time" size="8" value=${me.to} @input=${typed((v) => (me.to = v))}>
-      <button type="button" disabled=${past() > 0} @click=${() => bringBack(prefix, me.to)}>Bring back what was then…</button>
-      <button type="button" disabled=${!all || past() > 0} @click=${remove}>Delete all…</button>
+      <input aria-label="Time to revert to" size="8" value=${me.to} @input=${typed((v) => (me.to = v))}>
+      ${button('Revert to this time…', () => bringBack(prefix, me.to), writeBlocked('key', prefix))}
+      ${button('Delete all…', remove, writeBlocked('key', prefix, 'write-prefix') || !all)}
     </div>`;
 }
 
 /** @param {any} r */
 const endSession = (r) =>
   confirmByName({
-    title: `End the session of ${r.Name || r.ID}`,
-    text: 'Its locks are free at once. Who holds them may not notice, and go on.',
+    title: `Invalidate session ${r.Name || r.ID}`,
+    text: 'The locks of this session are released immediately. The lock holder may not notice and may keep running.',
     name: r.Name || r.ID,
-    verb: 'End it',
+    verb: 'Invalidate',
     act: async () => {
-      told(await request('PUT', `session/destroy/${encodeURIComponent(r.ID)}`), 'The session has ended.');
+      told(await request('PUT', `session/destroy/${encodeURIComponent(r.ID)}`), 'Session invalidated.');
       stir();
     },
   });
-const sessions = () => html`<h2>Sessions and their locks</h2>${table({
+const sessions = () => html`<h2>Lock sessions</h2>${table({
   url: 'x/list/sessions',
   what: 'session',
-  empty: 'Nobody holds a lock.',
+  empty: 'No locks are held.',
   key: (r) => `${r.ID} ${r.Key}`,
   columns: [
     { sort: 'Key', title: 'Key', cell: (r) => (r.Key ? html`<a href=${to(['keys', r.Key])}>${r.Key}</a>` : html`<span class="dim">none</span>`) },
-    { sort: 'Name', title: 'Held by', cell: (r) => r.Name || html`<span class="dim">${r.ID}</span>` },
-    { sort: 'Node', title: 'On', hide: 's', cell: (r) => html`<a href=${to(['node', r.Node])}>${r.Node}</a>` },
-    { title: 'Ends without a sign of life after', hide: 'm', number: true, cell: (r) => r.TTL || html`<span class="dim">–</span>` },
+    { sort: 'Name', title: 'Session', cell: (r) => r.Name || html`<span class="dim">${r.ID}</span>` },
+    { sort: 'Node', title: 'Node', hide: 's', cell: (r) => html`<a href=${to(['node', r.Node])}>${r.Node}</a>` },
+    { title: 'Session TTL', hide: 'm', number: true, cell: (r) => shortDuration(r.TTL || '') || html`<span class="dim">–</span>` },
     {
-      title: html`<span class="unseen">End it</span>`,
-      width: 'w-number',
+      title: html`<span class="unseen">Actions</span>`,
+      width: 'w-has',
       number: true,
-      cell: (r) => html`<button type="button" class="plain" disabled=${past() > 0} @click=${() => endSession(r)}>End…</button>`,
+      cell: (r) => button('Invalidate…', () => endSession(r), writeBlocked('session', r.Node), 'plain'),
     },
   ],
 })}`;
@@ -338,12 +339,12 @@ export function keysRead() {
 export function keys() {
   const name = place.args.join('/');
   const text = asked('find');
-  const back = html`<button type="button" class="plain only-s" @click=${() => go(['keys'])}>‹ All keys</button>`;
+  const back = button('‹ All keys', () => go(['keys']), false, 'plain only-s');
   const pane = !name ? sessions() : name.endsWith('/') ? folderPane(name) : editor(name);
-  return html`<div class="head"><h1>Keys</h1></div>
+  return html`<div class="head"><h1>Key/Value</h1></div>
     <div class="split tree ${name && !name.endsWith('/') ? 'open' : ''}">
       <nav aria-label="Keys">
-        <input type="search" class="filter" data-filter placeholder="Find by name or value" aria-label="Find keys by name or value"
+        <input type="search" class="filter" data-filter placeholder="Search by name or value" aria-label="Search keys by name or value"
           value=${text} @input=${typed((v) => set({ find: v }))}>
         ${text ? found(text) : folder('', name)}
       </nav>

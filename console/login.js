@@ -29,8 +29,8 @@ function byIssuer() {
     draw();
   };
   return html`<form @submit=${submit(send)}>
-    <label class="field"><span>Login method</span><input required spellcheck="false" value=${me.method} @input=${typed((v) => (me.method = v))}></label>
-    <label class="field"><span>Token that the issuer gave you (JWT)</span>
+    <label class="field"><span>Auth method</span><input required spellcheck="false" value=${me.method} @input=${typed((v) => (me.method = v))}></label>
+    <label class="field"><span>JWT</span>
       <textarea required rows="5" spellcheck="false" autocomplete="off" value=${me.jwt} @input=${typed((v) => (me.jwt = v))}></textarea></label>
     ${me.says && html`<p class="bad" role="alert">${me.says}</p>`}
     <button class="main">Log in</button>
@@ -40,10 +40,10 @@ function byIssuer() {
 export function login() {
   if (hasToken()) {
     return html`<div class="start"><h1>You are logged in as ${self?.Description || self?.AccessorID}.</h1>
-      <p class="lead">${self?.ExpirationTime && html`Until ${age(self.ExpirationTime, { both: true })}. `}The token is in the memory of this page, and nowhere else: a reload forgets it.</p>
+      <p class="lead">${self?.ExpirationTime && html`Token expiration: ${age(self.ExpirationTime, { both: true })}. `}The token is kept in memory only. Reloading the page logs you out.</p>
       <div class="acts"><button type="button" class="main" @click=${logOut}>Log out</button></div></div>`;
   }
   return html`<div class="start"><h1>Log in</h1>
-    <section><h2>With a token</h2>${tokenForm()}</section>
-    <section><h2>With a token of another issuer</h2>${byIssuer()}</section></div>`;
+    <section><h2>ACL token</h2>${tokenForm()}</section>
+    <section><h2>External JWT</h2>${byIssuer()}</section></div>`;
 }

@@ -7,7 +7,7 @@ import { alarms, overview } from './overview.js';
 import { place, to } from './place.js';
 import { routes } from './routes.js';
 import { help, search, SCREENS } from './search.js';
-import { follow, hasToken, link, read, self, watch } from './server.js';
+import { follow, hasAcls, hasToken, link, read, self, watch } from './server.js';
 import { serversScreen } from './servers.js';
 import { explain, node, nodes, service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
@@ -40,25 +40,24 @@ function live() {
 }
 function person() {
   if (hasToken()) return html`<a class="person" href=${to(['login'])}>${self?.Description || 'logged in'}</a>`;
-  const off = read('acl/token/self', { now: true, still: true }).error?.Status === 401;
-  return !off && html`<a class="person" href=${to(['login'])}>Log in</a>`;
+  return hasAcls() && html`<a class="person" href=${to(['login'])}>Log in</a>`;
 }
 function banners() {
   const t = past();
-  const silent = html`<div class="banner warns" role="alert">${sign('warning', true)}<p><b>The server does not answer.</b> You see what was true at ${clock(link.heard)}, ${duration(Date.now() - link.heard)} ago. Services go on without this page; it asks again every 2 seconds.</p></div>`;
-  const old = html`<div class="banner old" role="status"><p>You see everything as it was on <b>${full(t)}</b>. Nothing can be changed here.</p></div>`;
+  const silent = html`<div class="banner warns" role="alert">${sign('warning', true)}<p><b>The server is not responding.</b> This data is from ${clock(link.heard)}, ${duration(Date.now() - link.heard)} ago. The console retries every 2 seconds.</p></div>`;
+  const old = html`<div class="banner old" role="status"><p>You are viewing the state on <b>${full(t)}</b>. History is read-only.</p></div>`;
   return html`${!link.up && silent}${t > 0 && old}`;
 }
 /** A fault in one screen leaves the others and the frame. */
 function screen() {
   const known = Object.hasOwn(screens, place.screen) && screens[place.screen];
-  if (!known) return html`<h1>There is no such page.</h1><p class="lead"><a href="#/">Back to the overview</a></p>`;
+  if (!known) return html`<h1>Page not found</h1><p class="lead"><a href="#/">Back to the overview</a></p>`;
   try {
     return known[0]();
   } catch (e) {
     console.error(e);
-    return html`<h1>This screen could not be drawn.</h1>
-      <p class="lead">That is a fault of this page, not of your services. <a href="#/">Back to the overview</a></p>`;
+    return html`<h1>This screen could not be displayed.</h1>
+      <p class="lead">This is a bug in the console. Your services are not affected. <a href="#/">Back to the overview</a></p>`;
   }
 }
 
@@ -66,7 +65,7 @@ let shown = '';
 let title = '';
 function settle() {
   const bad = alarms();
-  const now = bad ? `${bad} need you · Rollcall` : 'Rollcall';
+  const now = bad ? `${bad} unhealthy · Rollcall` : 'Rollcall';
   if (now !== title) {
     title = now;
     document.title = now;
@@ -102,7 +101,7 @@ function page() {
       <span class="push"></span>
       <button type="button" class="find" @click=${search}><span>Search</span><kbd>/</kbd></button>
       ${live()}${person()}
-      <button type="button" class="plain keys" aria-label="Keys and settings" @click=${help}><kbd>?</kbd></button>
+      <button type="button" class="plain keys" aria-label="Keyboard shortcuts and settings" @click=${help}><kbd>?</kbd></button>
     </header>
     ${tape()}${banners()}
     <main id="main" tabindex="-1">${[{ ...html`${screen()}`, key: pane }]}</main>

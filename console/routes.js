@@ -5,7 +5,7 @@ import { read } from './server.js';
 import { age, of, sign, strip } from './signs.js';
 import { table } from './table.js';
 import { typed } from './talk.js';
-import { names } from './time.js';
+import { count, names } from './time.js';
 import { html } from './view.js';
 
 /** "POST https://shop.example/v1/payments", as people paste it. @param {string} text */
@@ -25,7 +25,7 @@ function spread(r, all) {
   if (!all.length) return html`<span class="dim">–</span>`;
   const late = without(r, all);
   const states = '1'.repeat(late.length) + '0'.repeat(all.length - late.length);
-  const tip = late.length ? `Not yet at ${names(late.slice(0, 8), late.length)}` : 'Every gateway has it';
+  const tip = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}` : 'Applied on all gateways';
   return html`<span class="has" data-tip=${tip}>${strip(states, 40)} ${of(all.length - late.length, all.length)}</span>`;
 }
 /** @param {any} r */
@@ -36,21 +36,21 @@ function verdict(u, m, all) {
   const r = m.Route;
   const asks = html`<b>${u.method} ${u.host}${u.path}</b>`;
   if (!r) {
-    return html`<div class="verdict"><p>${sign('warning')} No route takes ${asks}. Gateways answer 404.</p>${(m.Nearly || []).map(
-      (/** @type {any} */ n) => html`<p class="dim">${pattern(n)} of ${owner(n)} would fit, but ${n.Because}.</p>`,
+    return html`<div class="verdict"><p>${sign('warning')} No route matches ${asks}. Gateways return 404.</p>${(m.Nearly || []).map(
+      (/** @type {any} */ n) => html`<p class="dim">${pattern(n)} of ${owner(n)} does not match: ${n.Because}.</p>`,
     )}</div>`;
   }
   const able = r.Healthy ?? m.Instances?.length;
   const healthy = able
-    ? `${able} of ${r.Instances} instances can take it.`
-    : html`<b class="bad">None of its ${r.Instances} instances is healthy, so gateways answer 503.</b>`;
+    ? `${able} of ${count(r.Instances, 'instance')} healthy.`
+    : html`<b class="bad">The service has no healthy instances, so gateways return 503.</b>`;
   const late = r.Gateways ? without(r, all) : [];
-  const login = r.Auth && r.Auth !== 'none' && `Who asks must log in${r.Scopes?.length ? ` and may ${r.Scopes.join(', ')}` : ''}. `;
-  const has = late.length ? `Not yet at ${names(late.slice(0, 8), late.length)}.` : r.Gateways && all.length > 0 && 'Every gateway has this route.';
+  const login = r.Auth && r.Auth !== 'none' && `The route requires authentication${r.Scopes?.length ? ` (scopes: ${r.Scopes.join(', ')})` : ''}. `;
+  const has = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}.` : r.Gateways && all.length > 0 && 'Applied on all gateways.';
   const next = m.Next?.[0];
   return html`<div class="verdict">
-    <p>${sign(able ? 'passing' : 'critical')} ${asks} goes to ${owner(r)} by its route ${pattern(r)}. ${healthy}</p>
-    <p class="dim">${login}${has}${next && html` Without it, ${pattern(next)} of ${owner(next)} would serve.`}</p>
+    <p>${sign(able ? 'passing' : 'critical')} ${asks} is sent to ${owner(r)} by the route ${pattern(r)}. ${healthy}</p>
+    <p class="dim">${login}${has}${next && html` Next match: ${pattern(next)} of ${owner(next)}.`}</p>
   </div>`;
 }
 /** @param {any[]} all */
@@ -59,7 +59,7 @@ function which(all) {
   const u = parse(text);
   const { data, error } = read(u.path && `routes/match?${new URLSearchParams(u)}`);
   return html`<section class="which">
-    <div><label for="url">Which route serves this request?</label>
+    <div><label for="url">Test a request</label>
       <input id="url" spellcheck="false" autocomplete="off" placeholder="POST https://shop.example/v1/payments" value=${text}
         @input=${typed((v) => set({ url: v }))}></div>
     ${u.path && (data ? verdict(u, data, all) : error && html`<p class="verdict">${error.Message}</p>`)}
@@ -70,11 +70,11 @@ function issues(all) {
   const conflicts = read('routes/conflicts').data;
   const errors = read('routes/errors').data;
   /** @param {any} c */
-  const conflict = (c) => html`${pattern(c.Serves)} is published by ${owner(c.Serves)} and by ${owner(c.Hidden[0])}. Only their names decide: <b>${c.Serves.Service}</b> gets it all. Give one of them a <code>prio</code>.`;
+  const conflict = (c) => html`${pattern(c.Serves)} is published by ${owner(c.Serves)} and by ${owner(c.Hidden[0])}. <b>${c.Serves.Service}</b> receives all requests because of its name. Set <code>prio</code> on one of the routes.`;
   const lines = [
     ...(Array.isArray(conflicts) ? conflicts.filter((c) => c.Serves && c.Hidden?.length).slice(0, 5) : []).map(conflict),
     ...(Array.isArray(errors) ? errors.slice(0, 10) : []).map((e) => html`${e.Where || `${e.Service} ${e.ID || ''}`} cannot be used: ${e.Error}`),
-    ...all.filter((g) => g.Error).map((g) => html`<b>${g.Name}</b> has not taken a change for ${age(g.Synced)}: it ${g.Error}`),
+    ...all.filter((g) => g.Error).map((g) => html`Gateway <b>${g.Name}</b> (configuration ${age(g.Synced)} old) ${g.Error}`),
   ];
   return lines.length > 0 && html`<section class="issues">${lines.map((l) => html`<p>${sign('warning')}<span>${l}</span></p>`)}</section>`;
 }
@@ -85,9 +85,9 @@ export function routes() {
   return html`<div class="head"><h1>Routes</h1></div>${which(all)}${issues(all)}${table({
     url: 'x/list/routes',
     what: 'route',
-    find: 'Path, service, “missing” or “conflict”',
+    find: 'Filter by path, service or “conflict”',
     key: (r) => `${r.Service} ${r.ID} ${r.Path}`,
-    empty: 'No service publishes a route yet.',
+    empty: 'No routes are published.',
     columns: [
       { sort: 'Order', title: 'Order', width: 'w-zone', number: true, hide: 's', cell: (r) => html`<span class="dim">${r.Order}</span>` },
       {
@@ -100,20 +100,20 @@ export function routes() {
       {
         sort: 'Path',
         title: 'Path',
-        cell: (r) => html`${pattern(r)}${r.Enabled === false && html` <span class="dim">switched off</span>`}${r.Conflict && html` ${sign('warning')}`}`,
+        cell: (r) => html`${pattern(r)}${r.Enabled === false && html` <span class="dim">disabled</span>`}${r.Conflict && html` ${sign('warning')}`}`,
         more: (r) => `${(r.Methods || []).join(' ')} ${r.Service}`,
       },
       { sort: 'Service', title: 'Service', width: 'w-name', hide: 's', cell: (r) => html`${sign(r.State)} ${owner(r)}` },
       { sort: 'Healthy', title: 'Healthy', width: 'w-of', number: true, cell: (r) => of(r.Healthy, r.Instances) },
       {
         sort: 'Auth',
-        title: 'Login',
+        title: 'Auth',
         width: 'w-method',
         hide: 'm',
-        cell: (r) => (!r.Auth || r.Auth === 'none' ? html`<span class="dim">no</span>` : r.Auth),
+        cell: (r) => (!r.Auth || r.Auth === 'none' ? html`<span class="dim">none</span>` : r.Auth),
       },
       { title: 'Gateways', width: 'w-has', hide: 's', number: true, cell: (r) => spread(r, all) },
-      { sort: 'Changed', title: 'Changed', width: 'w-age', number: true, hide: 'm', cell: (r) => age(r.Changed) },
+      { sort: 'Changed', title: 'Modified', width: 'w-age', number: true, hide: 'm', cell: (r) => age(r.Changed) },
     ],
   })}`;
 }

@@ -1,7 +1,6 @@
 /** Rules of policies: what they mean in words, where one is wrong, and help while somebody writes them. */
 
-import { request } from './server.js';
-import { past } from './time.js';
+import { request, writeBlocked } from './server.js';
 import { draw, html, own } from './view.js';
 
 const NAMED = 'key service node session event query agent identity intention'.split(' ');
@@ -34,9 +33,9 @@ export function parse(text) {
   return { rules, wrong: at < 0 ? 0 : text.slice(0, at).split('\n').length };
 }
 
-const VERBS = { write: 'May change', list: 'May list', read: 'May read', deny: 'Is refused' };
+const VERBS = { write: 'Write access', list: 'List access', read: 'Read access', deny: 'Denied' };
 /** @type {Record<string, string>} */
-const THINGS = { acl: 'tokens and policies', operator: 'settings of the servers', keyring: 'the join secret', query: 'querie' };
+const THINGS = { acl: 'tokens and policies', operator: 'cluster operations', keyring: 'cluster encryption key', query: 'querie' };
 /** Rules as sentences: what may be changed, what may be read. @param {string} text @returns {[string, unknown][]} */
 export function inWords(text) {
   const { rules } = parse(text);
@@ -59,24 +58,24 @@ export function inWords(text) {
 
 /** @type {[string, string][]} */
 const BEGINNINGS = [
-  ['key_prefix', 'keys that begin with …'],
+  ['key_prefix', 'keys by prefix'],
   ['key', 'one key'],
-  ['service_prefix', 'services that begin with …'],
+  ['service_prefix', 'services by prefix'],
   ['service', 'one service'],
-  ['node_prefix', 'nodes that begin with …'],
+  ['node_prefix', 'nodes by prefix'],
   ['node', 'one node'],
   ['session_prefix', 'sessions'],
   ['event_prefix', 'events'],
   ['query_prefix', 'prepared queries'],
-  ['agent_prefix', 'the servers themselves'],
-  ['operator', 'settings of the cluster'],
+  ['agent_prefix', 'agent endpoints'],
+  ['operator', 'cluster operations'],
   ['acl', 'tokens and policies'],
 ];
 /** @type {[string, string][]} */
 const GRANTS = [
-  ['read', 'may look'],
-  ['write', 'may look and change'],
-  ['deny', 'may not, whatever else says'],
+  ['read', 'read only'],
+  ['write', 'read and write'],
+  ['deny', 'no access'],
 ];
 
 /** Names that exist and begin so. @param {string} kind @param {string} begins @returns {Promise<string[]>} */
@@ -179,7 +178,7 @@ export function rulesField(label, text, change) {
     { ...html`<ul class="hints" role="listbox" aria-label="Suggestions" use=${place}>${me.hints.map(option)}</ul>`, key: me.asked },
   ];
   return html`<div class="code">
-    <textarea spellcheck="false" aria-label=${label} readonly=${past() > 0} rows=${Math.max(8, text.split('\n').length + 2)} value=${text}
+    <textarea spellcheck="false" aria-label=${label} readonly=${!!writeBlocked('acl')} rows=${Math.max(8, text.split('\n').length + 2)} value=${text}
       @input=${(/** @type {any} */ e) => {
         change(e.target.value);
         void look(e.target);

@@ -3,7 +3,7 @@
 import { logOut } from './login.js';
 import { go, place, set, wish, wishes } from './place.js';
 import { atMoment, hasToken, request } from './server.js';
-import { jump, sign } from './signs.js';
+import { jump, sign, STATES, WORDS } from './signs.js';
 import { ask, closeDialog, dialog, typed } from './talk.js';
 import { clock, DAY, iso, past } from './time.js';
 import { draw, html, own } from './view.js';
@@ -14,8 +14,8 @@ export const SCREENS = [
   ['services', 'Services', 'S'],
   ['nodes', 'Nodes', 'N'],
   ['routes', 'Routes', 'R'],
-  ['keys', 'Keys', 'K'],
-  ['access', 'Access', 'A'],
+  ['keys', 'Key/Value', 'K'],
+  ['access', 'ACL', 'A'],
   ['servers', 'Servers', 'V'],
 ];
 
@@ -23,19 +23,19 @@ export const SCREENS = [
 
 /** @param {boolean} all @returns {Hit[]} */
 function acts(all) {
-  const screens = SCREENS.map(([s, name, key]) => ({ kind: 'go to', name, keys: `G ${key}`, run: () => go([s]) }));
+  const screens = SCREENS.map(([s, name, key]) => ({ kind: 'screen', name, keys: `G ${key}`, run: () => go([s]) }));
   if (!all) return screens;
   const [service] = ['service', 'explain'].includes(place.screen) ? place.args : [];
   /** @type {(Hit | 0 | '' | undefined | false)[]} */
   const more = [
-    service && { kind: 'do', name: `Why is an instance of ${service} left out?`, keys: 'E', run: () => go(['explain', service]) },
-    past() && { kind: 'do', name: 'Back to now', keys: 'N', run: () => set({ at: '' }) },
-    { kind: 'do', name: wishes.clock ? 'Show ages' : 'Show clock times instead of ages', keys: 'T', run: () => wish({ clock: !wishes.clock }) },
-    { kind: 'do', name: 'Use the light look', run: () => wish({ theme: 'light' }) },
-    { kind: 'do', name: 'Use the dark look', run: () => wish({ theme: 'dark' }) },
-    { kind: 'do', name: 'Follow the look of this device', run: () => wish({ theme: '' }) },
-    { kind: 'do', name: 'Show all keys', keys: '?', run: help },
-    hasToken() ? { kind: 'do', name: 'Log out', run: logOut } : { kind: 'do', name: 'Log in', run: () => go(['login']) },
+    service && { kind: 'action', name: `Explain query results for ${service}`, keys: 'E', run: () => go(['explain', service]) },
+    past() && { kind: 'action', name: 'Back to now', keys: 'N', run: () => set({ at: '' }) },
+    { kind: 'action', name: wishes.clock ? 'Show relative times' : 'Show absolute times', keys: 'T', run: () => wish({ clock: !wishes.clock }) },
+    { kind: 'action', name: 'Use the light theme', run: () => wish({ theme: 'light' }) },
+    { kind: 'action', name: 'Use the dark theme', run: () => wish({ theme: 'dark' }) },
+    { kind: 'action', name: 'Use the system theme', run: () => wish({ theme: '' }) },
+    { kind: 'action', name: 'Show keyboard shortcuts', keys: '?', run: help },
+    hasToken() ? { kind: 'action', name: 'Log out', run: logOut } : { kind: 'action', name: 'Log in', run: () => go(['login']) },
   ];
   return [...screens, .../** @type {Hit[]} */ (more.filter(Boolean))];
 }
@@ -45,7 +45,7 @@ function moments(text) {
   if (!m || +m[1] > 23 || +m[2] > 59) return [];
   const t = new Date().setHours(+m[1], +m[2], +(m[3] || 0), 0);
   const then = t > Date.now() ? t - DAY : t;
-  return [{ kind: 'time', name: `Show everything as it was at ${clock(then, Date.now())}`, run: () => set({ at: iso(then) }, true) }];
+  return [{ kind: 'time', name: `View the state at ${clock(then, Date.now())}`, run: () => set({ at: iso(then) }, true) }];
 }
 /** @param {any} h @returns {Hit} */
 function found(h) {
@@ -105,13 +105,13 @@ function searching() {
   return dialog(
     'Search',
     html`<input type="text" role="combobox" aria-expanded="true" aria-controls="hits" aria-activedescendant="hit${me.on}" autofocus
-        spellcheck="false" autocomplete="off" placeholder="Service, address, key, value, route, token, or a time such as 14:03"
-        aria-label="Search everything" value=${me.text} @keydown=${key} @input=${typed((v) => {
+        spellcheck="false" autocomplete="off" placeholder="Service, node, address, key, route, or a time such as 14:03"
+        aria-label="Search" value=${me.text} @keydown=${key} @input=${typed((v) => {
           me.text = v;
           void look(me);
         })}>
-      <ul id="hits" role="listbox" aria-label="Found">${all.map(row)}</ul>
-      ${me.text && !waits && !all.length && html`<p class="none">Nothing has “${me.text}” in its name, address or value.</p>`}`,
+      <ul id="hits" role="listbox" aria-label="Results">${all.map(row)}</ul>
+      ${me.text && !waits && !all.length && html`<p class="none">No results for “${me.text}”.</p>`}`,
     { kind: 'search' },
   );
 }
@@ -122,39 +122,39 @@ export const search = () => ask(searching);
 /** @type {[string, [string, string][]][]} */
 const KEYS = [
   [
-    'Anywhere',
+    'General',
     [
-      ['/ or Ctrl K', 'search everything'],
-      ['G then O S N R K A V', 'go to Overview, Services, Nodes, Routes, Keys, Access, Servers'],
-      ['J K', 'next, previous row'],
+      ['/ or Ctrl K', 'search'],
+      ['G then O S N R K A V', 'go to Overview, Services, Nodes, Routes, Key/Value, ACL, Servers'],
+      ['J K', 'next or previous row'],
       ['Enter', 'open the row'],
       ['F', 'filter the table'],
-      ['Esc', 'close, or leave the field'],
-      ['?', 'this list'],
+      ['Esc', 'close the dialog or leave the field'],
+      ['?', 'show keyboard shortcuts'],
     ],
   ],
   [
-    'Time',
+    'Timeline',
     [
-      ['[ ]', 'previous, next change'],
+      ['[ ]', 'previous or next change'],
       ['N', 'back to now'],
-      ['T', 'ages or clock times'],
-      ['← →', 'with the tape in focus: a minute back, a minute on'],
+      ['T', 'relative or absolute times'],
+      ['← →', 'move the focused timeline by one minute'],
     ],
   ],
   [
-    'A service',
+    'Service',
     [
-      ['E', 'explain: why is an instance left out'],
-      ['M', 'maintenance'],
-      ['U', 'up: from a service to the list'],
+      ['E', 'explain query results'],
+      ['M', 'start or end maintenance'],
+      ['U', 'go to the parent screen'],
     ],
   ],
   [
-    'A key',
+    'Key editor',
     [
-      ['Ctrl S', 'compare, then save'],
-      ['Ctrl Enter', 'save what is compared'],
+      ['Ctrl S', 'review changes'],
+      ['Ctrl Enter', 'save the reviewed changes'],
     ],
   ],
 ];
@@ -162,20 +162,18 @@ const KEYS = [
 const caps = (k) => k.split(' ').map((x) => (/^(or|then)$/.test(x) ? html` ${x} ` : html`<kbd>${x}</kbd> `));
 const helping = () =>
   dialog(
-    'Keys',
+    'Keyboard shortcuts',
     html`<div class="key-map">${KEYS.map(
       ([title, keys]) => html`<section><h3>${title}</h3><dl>${keys.map(
         ([k, what]) => html`<div><dt>${caps(k)}</dt><dd>${what}</dd></div>`,
       )}</dl></section>`,
     )}</div>
-    <h3>What the signs mean</h3>
-    <p class="legend">${['passing', 'warning', 'critical', 'maintenance', 'away'].map(
-      (s, i) => html`<span>${sign(s, true)} ${['healthy', 'warning', 'failing', 'maintenance', 'restarting, or its machine is silent'][i]}</span>`,
-    )}</p>
+    <h3>Status icons</h3>
+    <p class="legend">${STATES.map((s) => html`<span>${sign(s, true)} ${WORDS[s]}</span>`)}</p>
     <div class="settings">
-      <label><input type="checkbox" checked=${wishes.keys} @change=${(/** @type {any} */ e) => wish({ keys: e.target.checked })}> Single keys work</label>
-      <label>Look <select value=${wishes.theme} @change=${typed((theme) => wish({ theme }))}>
-        <option value="">as this device</option><option value="light">light</option><option value="dark">dark</option></select></label>
+      <label><input type="checkbox" checked=${wishes.keys} @change=${(/** @type {any} */ e) => wish({ keys: e.target.checked })}> Single-key shortcuts</label>
+      <label>Theme <select value=${wishes.theme} @change=${typed((theme) => wish({ theme }))}>
+        <option value="">system</option><option value="light">light</option><option value="dark">dark</option></select></label>
     </div>`,
     { kind: 'wide' },
   );

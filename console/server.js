@@ -32,7 +32,7 @@ function refusal(r, text) {
     // most refusals are plain text
   }
   if (!Message || Message[0] === '<' || /^Invalid URL path/.test(Message)) {
-    Message = r.status === 404 ? 'This server does not offer that.' : `The server answered ${r.status}.`;
+    Message = r.status === 404 ? 'The server returned 404 (not found).' : `The server returned ${r.status}.`;
   }
   return { Status: r.status, Message, Needs };
 }
@@ -63,13 +63,13 @@ export async function request(method, path, body, { signal, file, token } = {}) 
     return {
       status: r.status,
       body: blob || (json && text ? JSON.parse(text) : text),
-      error: needs ? { Status: 403, Message: 'Your token may not see this.', Needs: needs } : undefined,
+      error: needs ? { Status: 403, Message: 'Your token lacks permission to read this data.', Needs: needs } : undefined,
       index,
       filtered: r.headers.has('X-Consul-Results-Filtered-By-Acls'),
     };
   } catch {
     if (!signal?.aborted) lost();
-    return { status: 0, body: null, error: { Status: 0, Message: 'The server does not answer.' }, index: '' };
+    return { status: 0, body: null, error: { Status: 0, Message: 'The server is not responding.' }, index: '' };
   }
 }
 function heard() {
@@ -85,7 +85,7 @@ function lost() {
 
 // ---- reads that follow ----
 
-/** @typedef {{ url: string, data?: any, error?: Trouble, subject: string, busy: boolean, again: boolean, used: number, live: boolean }} Read */
+/** @typedef {{ url: string, data?: any, error?: Trouble, subject: string, busy: boolean, again: boolean, used: number, live: boolean, body?: unknown }} Read */
 /** @type {Map<string, Read>} */
 const reads = new Map();
 /** The newest answer to each question, whatever its order, filter or moment: shown until the asked one is there. */
@@ -103,7 +103,8 @@ const subject = (path, exact) => path.replace(exact ? /([?&])(from|at)=[^&]*/g :
 
 /**
  * The answer to a read, as far as it is known: @data, or @error. A @still one does not follow changes.
- * @param {string | null | false | undefined} path @param {{ still?: boolean, now?: boolean, exact?: boolean }} [how]
+ * With a @body the request is a POST, and @path must identify that body.
+ * @param {string | null | false | undefined} path @param {{ still?: boolean, now?: boolean, exact?: boolean, body?: unknown }} [how]
  * @returns {{ data?: any, error?: Trouble }}
  */
 export function read(path, how = {}) {
@@ -111,7 +112,7 @@ export function read(path, how = {}) {
   const url = how.now ? path : atMoment(path);
   let r = reads.get(url);
   if (!r) {
-    r = { url, subject: subject(url, how.exact), busy: false, again: false, used: 0, live: !how.still && (how.now || !past()) };
+    r = { url, subject: subject(url, how.exact), busy: false, again: false, used: 0, live: !how.still && (how.now || !past()), body: how.body };
     reads.set(url, r);
     void load(r);
   }
@@ -138,7 +139,7 @@ async function load(r) {
   }
   r.busy = true;
   const token = secret;
-  const a = await request('GET', r.url);
+  const a = await request(r.body ? 'POST' : 'GET', r.url, r.body);
   r.busy = false;
   if (token === secret) keep(r, a);
   if (token !== secret || r.again) {
@@ -244,3 +245,15 @@ export async function useToken(token) {
   return null;
 }
 export const hasToken = () => secret !== '';
+/** Returns false once the server has reported that ACLs are disabled. */
+export const hasAcls = () => hasToken() || read('acl/token/self', { now: true, still: true }).error?.Status !== 401;
+/**
+ * Returns the reason why a write is unavailable, or null if it is available or the server has not responded yet.
+ * @param {string} Resource @param {string} [Segment] @param {string} [Access]
+ */
+export function writeBlocked(Resource, Segment = '', Access = 'write') {
+  if (past()) return 'History is read-only';
+  const query = { Resource, Segment, Access };
+  const { data } = read(hasAcls() && `internal/acl/authorize?${new URLSearchParams(query)}`, { still: true, body: [query] });
+  return data?.[0].Allow === false ? `Requires ${Resource}:write permission` : null;
+}

@@ -1,20 +1,20 @@
 /** The registry's own servers: who leads, who is behind, and what one does with them and their data. */
 
-import { read, request, stir } from './server.js';
+import { read, request, stir, writeBlocked } from './server.js';
 import { age, sign } from './signs.js';
-import { ask, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
-import { amount, count, iso, past } from './time.js';
+import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
+import { amount, count, iso } from './time.js';
 import { each, html, own } from './view.js';
 
 /** @param {any} s */
 const lead = (s) =>
   confirmByName({
-    title: `Let ${s.Name} lead`,
-    text: 'Writes wait for about a second while the lead changes.',
+    title: `Transfer leadership to ${s.Name}`,
+    text: 'Writes pause for about a second during the transfer.',
     name: s.Name,
-    verb: 'Let it lead',
+    verb: 'Transfer leadership',
     act: async () => {
-      told(await request('PUT', `operator/raft/transfer-leader?id=${encodeURIComponent(s.ID)}`), `${s.Name} leads.`);
+      told(await request('POST', `operator/raft/transfer-leader?id=${encodeURIComponent(s.ID)}`), `Transferred leadership to ${s.Name}.`);
       stir();
     },
   });
@@ -22,11 +22,11 @@ const lead = (s) =>
 const remove = (s, health) =>
   confirmByName({
     title: `Remove ${s.Name}`,
-    text: `For a server that does not come back. ${health.FailureTolerance > 0 || !s.Healthy ? 'The others go on without it.' : 'The others need it: without it nobody may be able to write.'}`,
+    text: `Remove a server only if it will not return. ${health.FailureTolerance > 0 || !s.Healthy ? 'The remaining servers keep quorum.' : 'The cluster may lose quorum without this server.'}`,
     name: s.Name,
     verb: 'Remove',
     act: async () => {
-      told(await request('DELETE', `operator/raft/peer?id=${encodeURIComponent(s.ID)}`), `${s.Name} is no longer a server.`);
+      told(await request('DELETE', `operator/raft/peer?id=${encodeURIComponent(s.ID)}`), `Removed ${s.Name} from the cluster.`);
       stir();
     },
   });
@@ -39,12 +39,12 @@ const join = () =>
       stir();
     };
     return dialog(
-      'Join other servers',
+      'Join a cluster',
       html`<form @submit=${submit(send)}>
-        <p>This server becomes one of theirs. Its own data must be empty.</p>
-        <label class="field"><span>Address of one of them</span>
+        <p>This server joins an existing cluster. It must not hold data of its own.</p>
+        <label class="field"><span>Address of a cluster member</span>
           <input required autofocus value=${me.address} @input=${typed((v) => (me.address = v.trim()))} placeholder="10.0.0.11"></label>
-        <footer><button type="button" @click=${closeDialog}>Cancel</button><button class="main">Join</button></footer>
+        <footer>${cancel()}<button class="main">Join</button></footer>
       </form>`,
     );
   });
@@ -53,7 +53,7 @@ const join = () =>
 
 async function save() {
   const a = await request('GET', 'snapshot', undefined, { file: true });
-  if (!told(a, 'The snapshot is saved.')) return;
+  if (!told(a, 'Snapshot saved.')) return;
   const link = document.createElement('a');
   link.href = URL.createObjectURL(a.body);
   link.download = `rollcall-${iso(Date.now()).replaceAll(':', '')}.tgz`;
@@ -64,11 +64,11 @@ async function save() {
 const restore = (file) =>
   confirmByName({
     title: 'Restore a snapshot',
-    text: html`All services, keys, sessions and tokens become those of <b>${file.name}</b> (${amount(Math.ceil(file.size / 1024))} KiB). What came later is lost.`,
+    text: html`All services, keys, sessions and tokens are replaced with the contents of <b>${file.name}</b> (${amount(Math.ceil(file.size / 1024))} KiB). Changes made after the snapshot are lost.`,
     name: 'restore',
     verb: 'Restore',
     act: async () => {
-      told(await request('PUT', 'snapshot', file), 'The state is that of the snapshot.');
+      told(await request('PUT', 'snapshot', file), 'Snapshot restored.');
       stir();
     },
   });
@@ -80,12 +80,12 @@ const snapshots = () => {
     field.value = '';
     if (file) restore(file);
   };
-  const no = past() > 0;
+  const blocked = writeBlocked('acl');
   return html`<section><h2>Snapshots</h2>
-    <p class="dim">All that the servers know, in one file. From a terminal: ${copy('rollcall snapshot save backup.tgz')}</p>
+    <p class="dim">A snapshot is a backup of the cluster state in one file. Command line: ${copy('rollcall snapshot save backup.tgz')}</p>
     <div class="acts">
-      <button type="button" disabled=${no} @click=${save}>Save one</button>
-      <label class="button ${no ? 'off' : ''}">Restore one… <input type="file" class="unseen" disabled=${no} @change=${pick}></label>
+      ${button('Save snapshot', save, blocked)}
+      <label class="button ${blocked ? 'off' : ''}" data-tip=${blocked}>Restore snapshot… <input type="file" class="unseen" disabled=${!!blocked} @change=${pick}></label>
     </div></section>`;
 };
 
@@ -95,35 +95,36 @@ export function serversScreen() {
     h?.Servers &&
     html`<p class="lead">${
       h.Servers.length === 1
-        ? 'One server: nothing takes over if it is lost.'
+        ? 'The cluster has a single server and cannot tolerate its failure.'
         : h.FailureTolerance > 0
-          ? `${count(h.FailureTolerance, 'server')} may fail, and writes go on.`
-          : html`<b class="bad">If one more fails, nobody can write.</b>`
+          ? `The cluster keeps quorum if ${count(h.FailureTolerance, 'server fails', 'servers fail')}.`
+          : html`<b class="bad">The cluster loses quorum if another server fails.</b>`
     }</p>`
   }</div>`;
   if (!h?.Servers) return html`${head}${trouble(error)}`;
-  const no = past() > 0;
+  const blocked = writeBlocked('operator');
+  const node = read('agent/self', { now: true, still: true }).data?.Config?.NodeName;
   /** @param {any} s */
   const row = (s) => html`<tr>
-    <td>${sign(s.Healthy ? 'passing' : 'critical')} <b>${s.Name}</b>${s.Leader && html` <span class="dim">leads</span>`}</td>
+    <td>${sign(s.Healthy ? 'passing' : 'critical')} <b>${s.Name}</b>${s.Leader && html` <span class="dim">leader</span>`}</td>
     <td class="not-s">${copy(s.Address)}</td>
     <td class="not-m">${s.Version}</td>
-    <td class="not-s">${s.Voter ? 'yes' : html`<span class="dim">not yet</span>`}</td>
+    <td class="not-s">${s.Voter ? 'yes' : html`<span class="dim">no</span>`}</td>
     <td class="number not-m">${amount(s.LastIndex)}</td>
     <td class="number">${age(s.StableSince)}</td>
     <td class="number">${
       !s.Leader &&
-      html`<button type="button" class="plain" disabled=${no || !s.Healthy || !s.Voter} @click=${() => lead(s)}>Let it lead…</button>
-      <button type="button" class="plain" disabled=${no} @click=${() => remove(s, h)}>Remove…</button>`
+      html`${button('Make leader…', () => lead(s), blocked || !s.Healthy || !s.Voter, 'plain')}
+      ${button('Remove…', () => remove(s, h), blocked, 'plain')}`
     }</td>
   </tr>`;
   return html`${head}
     <table aria-label="Servers">
       <thead><tr><th scope="col">Server</th><th scope="col" class="not-s">Address</th><th scope="col" class="not-m">Version</th>
-        <th scope="col" class="not-s">Votes</th><th scope="col" class="number not-m">Log entry</th><th scope="col" class="number">Up for</th>
-        <th scope="col"><span class="unseen">Acts</span></th></tr></thead>
+        <th scope="col" class="not-s">Voter</th><th scope="col" class="number not-m">Last log index</th><th scope="col" class="number">Stable for</th>
+        <th scope="col"><span class="unseen">Actions</span></th></tr></thead>
       <tbody>${each(h.Servers, (s) => s.ID, row)}</tbody>
     </table>
-    <div class="acts below"><button type="button" disabled=${no} @click=${join}>Join other servers…</button></div>
+    <div class="acts below">${button('Join a cluster…', join, writeBlocked('agent', node))}</div>
     ${snapshots()}`;
 }

@@ -5,8 +5,8 @@ import { asked, here, place, set, to } from './place.js';
 import { read } from './server.js';
 import { age, axis, lane, of, sign, STATES, strip, WORDS } from './signs.js';
 import { firstRow, table } from './table.js';
-import { choose, copy, facts, trouble } from './talk.js';
-import { amount, clock, full, iso, minute, past, SECOND, sentence, span } from './time.js';
+import { button, choose, copy, facts, trouble } from './talk.js';
+import { amount, clock, count, full, iso, minute, past, SECOND, sentence, shortDuration, span } from './time.js';
 import { each, html } from './view.js';
 
 export function services() {
@@ -14,27 +14,27 @@ export function services() {
   return html`<div class="head"><h1>Services</h1></div>${table({
     url: `x/list/services${bad ? '?state=bad' : ''}`,
     what: 'service',
-    find: 'Filter by name, team or reason',
+    find: 'Filter by name, owner or reason',
     key: (r) => r.Service,
     href: (r) => to(['service', r.Service]),
     tools: html`<label class="check"><input type="checkbox" checked=${bad}
-      @change=${(/** @type {any} */ e) => set({ state: e.target.checked && 'bad' })}> only with trouble</label>`,
-    empty: bad ? 'No service has trouble.' : 'No service has registered yet.',
+      @change=${(/** @type {any} */ e) => set({ state: e.target.checked && 'bad' })}> Hide passing services</label>`,
+    empty: bad ? 'All services are passing.' : 'No services are registered.',
     columns: [
       {
         sort: 'Service',
         title: 'Service',
         width: 'w-name',
         cell: (r) => html`${sign(r.State)} ${r.Service}`,
-        more: (r) => r.Why || (r.Owner && `team ${r.Owner}`),
+        more: (r) => r.Why || (r.Owner && `Owner: ${r.Owner}`),
       },
       { sort: 'Healthy', title: 'Healthy', width: 'w-of', number: true, cell: (r) => of(r.Healthy, r.Total) },
       { width: 'w-strip', hide: 's', cell: (r) => strip(r.Marks || '') },
       { sort: 'Since', title: 'Since', width: 'w-age', number: true, cell: (r) => age(r.Since) },
-      { sort: 'Why', title: 'Why', hide: 's', cell: (r) => r.Why },
-      { sort: 'Owner', title: 'Team', width: 'w-team', hide: 'm', cell: (r) => r.Owner },
-      { sort: 'Readers', title: 'Readers', width: 'w-number', number: true, hide: 'm', cell: (r) => amount(r.Readers) },
-      { sort: 'LastRead', title: 'Last read', width: 'w-age', number: true, hide: 's', cell: (r) => age(r.LastRead, { never: 'never' }) },
+      { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => r.Why },
+      { sort: 'Owner', title: 'Owner', width: 'w-team', hide: 'm', cell: (r) => r.Owner },
+      { sort: 'Readers', title: 'Consumers', width: 'w-has', number: true, hide: 'm', cell: (r) => amount(r.Readers) },
+      { sort: 'LastRead', title: 'Last lookup', width: 'w-has', number: true, hide: 's', cell: (r) => age(r.LastRead, { never: 'none seen' }) },
       { sort: 'Routes', title: 'Routes', width: 'w-number', number: true, hide: 'm', cell: (r) => r.Routes || html`<span class="dim">–</span>` },
     ],
   })}`;
@@ -44,7 +44,7 @@ export function services() {
 
 /** Two nodes may each have an instance of one name. @param {any} r */
 const placeOf = (r) => `${r.Node}/${r.ID}`;
-const narrow = matchMedia('(max-width: 759px)');
+const narrow = matchMedia('(max-width: 899px)');
 /**
  * @param {'service' | 'node'} by @param {string} name @param {string} chosen
  * @returns {import('./table.js').Table}
@@ -52,11 +52,11 @@ const narrow = matchMedia('(max-width: 759px)');
 const instancesOf = (by, name, chosen) => ({
   url: `x/list/instances?${by}=${encodeURIComponent(name)}&from=${iso(span().from)}`,
   what: 'instance',
-  find: 'Filter by name, address, tag, zone or reason',
+  find: 'Filter by ID, address, tag or zone',
   chosen,
   key: by === 'node' ? (r) => `${r.Service}/${r.ID}` : placeOf,
   href: (r) => here({ i: by === 'node' ? `${r.Service}/${r.ID}` : placeOf(r) }),
-  empty: past() ? 'There was none at that moment.' : 'There is none.',
+  empty: 'No instances.',
   columns: [
     {
       sort: 'ID',
@@ -74,28 +74,27 @@ const instancesOf = (by, name, chosen) => ({
   ],
 });
 
-/** @type {Record<string, string>} */
-const VERBS = { http: 'asks', h2ping: 'asks', grpc: 'asks', tcp: 'connects', udp: 'sends', script: 'runs', ttl: 'is told' };
+const closeDetail = () => button('Close', () => set({ i: '' }), false, 'plain only-s');
 /** @param {any} c */
 const held = (c) => c.Type === 'maintenance' || /^_(node|service)_maintenance/.test(c.CheckID);
 /** @param {any} c */
 function check(c) {
-  const often = c.Interval && c.Interval !== '0s' && `${VERBS[c.Type] || 'looks'} every ${c.Interval.replace(/(\d)([a-z]+)$/, '$1 $2')}`;
+  const often = c.Interval && c.Interval !== '0s' && `Interval: ${shortDuration(c.Interval)}`;
   return html`<div class="check-row">
     ${sign(held(c) ? 'maintenance' : c.Status)}<b>${c.Name || c.CheckID}</b><span class="dim">${often}</span>
     <span class="push"></span>${age(c.LastChange, { never: '' })}
   </div>`;
 }
 /** @param {any} c */
-const output = (c) => (c.Output || c.Notes) && html`<pre class="output ${c.Status}" tabindex="0" aria-label="Output">${c.Output || c.Notes}</pre>`;
+const output = (c) => (c.Output || c.Notes) && html`<pre class="output ${c.Status}" tabindex="0" aria-label="Check output">${c.Output || c.Notes}</pre>`;
 
 /** @param {any} row */
-const history = (row) => html`<h3>Changes</h3><ol class="changes">${(row.History || [])
+const history = (row) => html`<h3>Status changes</h3><ol class="changes">${(row.History || [])
   .slice(-12)
   .reverse()
   .map((/** @type {any} */ [time, state, why, by]) => {
     const then = to(['service', row.Service], { at: iso(time + SECOND - 1), i: placeOf(row) });
-    return html`<li><a href=${then} data-tip=${`${full(time)}\nSee everything as it was then`}>${clock(time)}</a>
+    return html`<li><a href=${then} data-tip=${`${full(time)}\nView the state at this time`}>${clock(time)}</a>
       <span>${sign(STATES[state], true)} ${why || WORDS[STATES[state]]}${by && html` <span class="dim">${by}</span>`}</span></li>`;
   })}</ol>`;
 
@@ -107,10 +106,9 @@ export function instance(service, id) {
   const x = data?.Rows?.find((/** @type {any} */ r) => r.ID === id || placeOf(r) === id);
   const filter = x && `ServiceID == ${JSON.stringify(x.ID)} or ServiceID == ""`;
   const checks = read(x && `health/node/${encodeURIComponent(x.Node)}?${new URLSearchParams({ filter })}`);
-  const close = html`<button type="button" class="plain only-s" @click=${() => set({ i: '' })}>Close</button>`;
-  const head = html`<header><h2>${x?.ID || id}</h2>${close}</header>`;
+  const head = html`<header><h2>${x?.ID || id}</h2>${closeDetail()}</header>`;
   if (!x) {
-    const text = data && `${id} is not registered ${past() ? 'at this moment' : 'any more'}.`;
+    const text = data && `Instance ${id} ${past() ? 'was not registered at this time' : 'is not registered'}.`;
     return html`${head}${error ? trouble(error) : html`<p class="none">${text}</p>`}`;
   }
   const all = Array.isArray(checks.data) ? checks.data : [];
@@ -135,27 +133,27 @@ export function instance(service, id) {
 
 /** @param {string} name */
 const related = (name) => html`<div class="related">
-  <section><h2>Who reads it</h2>${table({
+  <section><h2>Consumers</h2>${table({
     id: 'r.',
     url: `x/list/readers?service=${encodeURIComponent(name)}`,
-    what: 'reader',
-    empty: 'Nobody is known to read it.',
+    what: 'consumer',
+    empty: 'No lookups seen on this server.',
     key: (r) => r.Reader,
     columns: [
       {
         sort: 'Reader',
-        title: 'Reader',
+        title: 'Client',
         cell: (r) => (r.State ? html`${sign(r.State)}<a href=${to(['service', r.Reader])}>${r.Reader}</a>` : r.Reader),
       },
-      { sort: 'PerMinute', title: 'A minute', width: 'w-number', number: true, cell: (r) => amount(r.PerMinute) },
-      { sort: 'Last', title: 'Last', width: 'w-last', number: true, cell: (r) => age(r.Last) },
+      { sort: 'PerMinute', title: 'Lookups per minute', width: 'w-team', number: true, cell: (r) => (r.PerMinute < 1 ? '<1' : amount(Math.round(r.PerMinute))) },
+      { sort: 'Last', title: 'Last lookup', width: 'w-last', number: true, cell: (r) => age(r.Last) },
     ],
   })}</section>
-  <section><h2>What it reads</h2>${table({
+  <section><h2>Dependencies</h2>${table({
     id: 's.',
     url: `x/list/reads?service=${encodeURIComponent(name)}`,
     what: 'service',
-    empty: 'Nothing, as far as is known.',
+    empty: 'No lookups by this service seen on this server.',
     key: (r) => r.Service,
     columns: [
       { sort: 'Service', title: 'Service', cell: (r) => html`${sign(r.State)}<a href=${to(['service', r.Service])}>${r.Service}</a>` },
@@ -166,7 +164,7 @@ const related = (name) => html`<div class="related">
     id: 'p.',
     url: `x/list/routes?service=${encodeURIComponent(name)}`,
     what: 'route',
-    empty: 'It publishes none.',
+    empty: 'No routes.',
     key: (r) => `${r.ID} ${r.Path}`,
     columns: [
       {
@@ -179,21 +177,23 @@ const related = (name) => html`<div class="related">
   })}</section>
 </div>`;
 
+/** Returns "2 of 3 instances". @param {number} some @param {number} all */
+const share = (some, all) => `${amount(some)} of ${count(all, 'instance')}`;
 /** What the title says of a service. @param {any} s */
 function summary(s) {
-  const some = s.Healthy ? `${amount(s.Healthy)} of ${amount(s.Total)}` : s.Total ? `None of ${amount(s.Total)}` : 'No instance';
+  const some = s.Total ? share(s.Healthy, s.Total) : 'No instances';
   const bad = s.State !== 'passing' && s.Total > 0;
   const cause = s.Cause?.Service;
   const why = cause && (s.Reads || []).find((/** @type {any} */ r) => r.Service === cause)?.Why;
   return html`<p class="lead">
-      <b>${some}</b>${s.Total ? ' healthy' : ' at this moment'}${bad && s.Since && html` since ${clock(s.Since)}, ${age(s.Since)}`}.${
+      <b>${some}</b>${s.Total ? ' healthy' : ' at this time'}${bad && s.Since && html` since ${clock(s.Since)} (${age(s.Since)})`}.${
         s.Why && html` <span class="why">${sentence(s.Why)}.</span>`
-      }${s.State === 'maintenance' && s.Until && ` Until ${minute(+new Date(s.Until))}.`}${s.Owner && ` Team ${s.Owner}.`}${
-        s.Notes && html` <a href=${to(['keys', s.Notes])}>What to do</a>`
+      }${s.State === 'maintenance' && s.Until && ` In maintenance until ${minute(+new Date(s.Until))}.`}${s.Owner && ` Owner: ${s.Owner}.`}${
+        s.Notes && html` <a href=${to(['keys', s.Notes])}>Runbook</a>`
       }</p>
     ${
       cause &&
-      html`<p class="cause">${sign('critical', true)} Likely cause: <a href=${to(['service', cause])}>${cause}</a> failed before it.${why && ` ${sentence(why)}.`}</p>`
+      html`<p class="cause">${sign('critical', true)} Likely cause: the dependency <a href=${to(['service', cause])}>${cause}</a> failed first.${why && ` ${sentence(why)}.`}</p>`
     }`;
 }
 
@@ -221,9 +221,9 @@ export function service() {
 
 /** @type {[string, string][]} */
 const WAYS = [
-  ['http', 'by HTTP'],
-  ['dns', 'by DNS'],
-  ['gateway', 'at a gateway'],
+  ['http', 'An HTTP query'],
+  ['dns', 'A DNS query'],
+  ['gateway', 'A gateway lookup'],
 ];
 
 /** The way of one instance, from the left until where it falls out. @param {any} x @param {any} chosen */
@@ -233,14 +233,14 @@ const stageRow = (x, chosen) => (/** @type {any} */ r) => {
   const cell = (_, i) => {
     if (i < r.Stage) {
       const end = r.In && i === Stages.length - 1 && sign('passing', true);
-      return html`<td class="number through"><span class="unseen">yes</span>${end}</td>`;
+      return html`<td class="number through"><span class="unseen">passed</span>${end}</td>`;
     }
     if (i > r.Stage) return html`<td></td>`;
-    return html`<td class="number out">${sign(r.State === 'passing' ? 'warning' : r.State, true)}<span class="unseen">left out here</span></td>`;
+    return html`<td class="number out">${sign(r.State === 'passing' ? 'warning' : r.State, true)}<span class="unseen">excluded at this stage</span></td>`;
   };
   const on = r === chosen;
   const id = placeOf(r);
-  const more = r.In ? 'in the answer' : `${Stages[r.Stage]?.Else || 'left out'}: ${r.Why}`;
+  const more = r.In ? 'included' : `${Stages[r.Stage]?.Else || 'excluded'}: ${r.Why}`;
   /** @param {MouseEvent} e */
   const pick = (e) => void (/** @type {Element} */ (e.target).closest('a') || set({ i: id }));
   return html`<tr class="${on ? 'on' : ''} ${r.In ? 'in' : ''}" @click=${pick}>
@@ -260,12 +260,12 @@ function stages(x) {
 }
 /** @param {any} x @param {any} r @param {string} name */
 function detail(x, r, name) {
-  const why = html`<p>It is left out${r.Since && ` since ${clock(r.Since)}`}, because <b>${x.Stages[r.Stage]?.Else}</b>:</p>
-    <pre class="output critical" tabindex="0" aria-label="Why">${r.Why}</pre>
-    ${r.Fix && html`<h3>What brings it back</h3><p>${r.Fix}</p>`}${r.Command && html`<pre>${copy(r.Command)}</pre>`}`;
-  return html`<header><h2>${r.ID}</h2><button type="button" class="plain only-s" @click=${() => set({ i: '' })}>Close</button></header>
-    ${r.In ? html`<p>It is in the answer, as <b>${r.Address}</b>.</p>` : why}
-    <div class="acts"><a class="button" href=${to(['service', name], { i: placeOf(r) })}>See its checks</a></div>`;
+  const why = html`<p>Excluded${r.Since && ` since ${clock(r.Since)}`}: <b>${x.Stages[r.Stage]?.Else}</b></p>
+    <pre class="output critical" tabindex="0" aria-label="Reason">${r.Why}</pre>
+    ${r.Fix && html`<h3>Suggested fix</h3><p>${r.Fix}</p>`}${r.Command && html`<pre>${copy(r.Command)}</pre>`}`;
+  return html`<header><h2>${r.ID}</h2>${closeDetail()}</header>
+    ${r.In ? html`<p>Included in the response with the address <b>${r.Address}</b>.</p>` : why}
+    <div class="acts"><a class="button" href=${to(['service', name], { i: placeOf(r) })}>View health checks</a></div>`;
 }
 
 export function explain() {
@@ -274,16 +274,15 @@ export function explain() {
   const tag = asked('tag');
   const { data: x, error } = read(`x/explain?service=${encodeURIComponent(name)}&as=${as}&tag=${encodeURIComponent(tag)}`);
   const crumb = html`<p class="crumb"><a href=${to(['service', name])}>${name}</a></p>`;
-  if (!x) return html`<div class="head">${crumb}<h1>Who gets an answer?</h1></div>${trouble(error)}`;
+  if (!x) return html`<div class="head">${crumb}<h1>Explain</h1></div>${trouble(error)}`;
   const list = x.Instances || [];
   const id = asked('i');
   const chosen = list.find((/** @type {any} */ r) => placeOf(r) === id) || list.find((/** @type {any} */ r) => !r.In) || list[0];
   const tags = [...new Set([...(x.Tags || []), tag])].filter(Boolean);
-  const all = /** @type {[string, string][]} */ ([['', 'any tag'], ...tags.map((t) => [t, `the tag ${t}`])]);
-  const gets = x.In ? `${amount(x.In)} of ${amount(x.Total)}` : `none of ${amount(x.Total)}`;
+  const all = /** @type {[string, string][]} */ ([['', 'without a tag filter'], ...tags.map((t) => [t, `for the tag ${t}`])]);
   return html`<div class="head">
       ${crumb}
-      <h1 class="question">Who asks ${choose('How', as, WAYS, (v) => set({ as: v }))} for ${choose('Tag', tag, all, (v) => set({ tag: v }))} gets <b class=${x.In ? '' : 'bad'}>${gets}</b> instances.</h1>
+      <h1 class="question">${choose('Query type', as, WAYS, (v) => set({ as: v }))} ${choose('Tag filter', tag, all, (v) => set({ tag: v }))} returns <b class=${x.In ? '' : 'bad'}>${share(x.In, x.Total)}</b>.</h1>
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
     </div>
     <div class="split ${id ? 'open' : ''}">
@@ -291,8 +290,8 @@ export function explain() {
         <ol class="funnel">${x.Stages.map(
           (/** @type {any} */ s) => html`<li><span>${s.Name}</span><b class=${s.Left ? '' : 'bad'}>${amount(s.Left)}</b></li>`,
         )}</ol>
-        <table class="sieve" aria-label="Where each instance leaves the answer">
-          <colgroup><col class="w-instance">${x.Stages.map(() => html`<col>`)}</colgroup>
+        <table class="sieve" aria-label="Instances by filter stage">
+          <colgroup><col class="w-address">${x.Stages.map(() => html`<col>`)}</colgroup>
           <thead><tr><th scope="col">Instance</th>${stages(x)}</tr></thead>
           <tbody>${each(list, placeOf, stageRow(x, chosen))}</tbody>
         </table>
@@ -306,10 +305,10 @@ export function explain() {
 export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
   url: 'x/list/nodes',
   what: 'node',
-  find: 'Filter by name, address, zone-a or version',
+  find: 'Filter by name, address, zone or version',
   key: (r) => r.Node,
   href: (r) => to(['node', r.Node]),
-  empty: 'No node has registered yet.',
+  empty: 'No nodes are registered.',
   columns: [
     { sort: 'Node', title: 'Node', width: 'w-instance', cell: (r) => html`${sign(r.State)} ${r.Node}`, more: (r) => r.Address },
     { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (r) => copy(r.Address) },
@@ -323,8 +322,8 @@ export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
       cell: (r) => (r.Failing ? html`<b class="bad">${amount(r.Failing)}</b>` : html`<span class="dim">–</span>`),
     },
     { width: 'w-strip', hide: 's', cell: (r) => strip(r.Marks || '') },
-    { sort: 'Why', title: 'Why', hide: 's', cell: (r) => r.Why },
-    { sort: 'Kind', title: 'Size', width: 'w-number', hide: 'm', cell: (r) => r.Kind },
+    { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => r.Why },
+    { sort: 'Kind', title: 'Kind', width: 'w-number', hide: 'm', cell: (r) => r.Kind },
     { sort: 'Version', title: 'Version', width: 'w-number', hide: 'm', cell: (r) => r.Version },
     { sort: 'Since', title: 'Since', width: 'w-age', number: true, hide: 's', cell: (r) => age(r.Since) },
   ],
@@ -335,7 +334,7 @@ export function node() {
   const { data, error } = read(`catalog/node/${encodeURIComponent(name)}`);
   const n = data?.Node;
   if (!n) {
-    const none = data === null && html`<p class="lead">No node is called so. <a href=${to(['nodes'])}>All nodes</a></p>`;
+    const none = data === null && html`<p class="lead">Node not found. <a href=${to(['nodes'])}>All nodes</a></p>`;
     return html`<div class="head"><h1>${name}</h1>${none}</div>${trouble(error)}`;
   }
   const all = instancesOf('node', name, '');
@@ -343,7 +342,7 @@ export function node() {
   const on = asked('i') || (first && all.key(first)) || '';
   const cut = on.indexOf('/');
   const meta = n.Meta || {};
-  const more = [meta.zone && `zone ${meta.zone}`, meta.kind && `size ${meta.kind}`].filter(Boolean).join(', ');
+  const more = [meta.zone && `zone ${meta.zone}`, meta.kind && `kind ${meta.kind}`].filter(Boolean).join(', ');
   return html`<div class="head"><h1>${name}</h1><p class="lead">${copy(n.Address)}${more && `, ${more}`}</p></div>
     <div class="split ${asked('i') ? 'open' : ''}">
       <div>${table({ ...all, chosen: on })}</div>

@@ -12,11 +12,11 @@ import { draw, html, own, svg } from './view.js';
 export const STATES = ['passing', 'warning', 'critical', 'maintenance', 'away'];
 /** @type {Record<string, string>} */
 export const WORDS = {
-  passing: 'healthy',
+  passing: 'passing',
   warning: 'warning',
-  critical: 'failing',
+  critical: 'critical',
   maintenance: 'maintenance',
-  away: 'restarting',
+  away: 'node unreachable',
 };
 
 /** @param {string} state @param {boolean} [silent] beside a word that says the same */
@@ -88,7 +88,7 @@ export function crowd(rows, total, open) {
   const shown = rows.slice(0, perRow * lines);
   const at = Math.min(me.at, shown.length - 1);
   /** @param {number} i */
-  const says = (i) => `${shown[i][0]}: ${shown[i][2]} of ${shown[i][3]} healthy`;
+  const says = (i) => `${shown[i][0]}: ${shown[i][2]} of ${count(shown[i][3], 'instance')} healthy`;
   /** @param {Event} e @param {number} i */
   const point = (e, i) => {
     if (i === me.at) return false;
@@ -127,7 +127,7 @@ export function crowd(rows, total, open) {
   };
   const rest = total - shown.length;
   return html`<div class="crowd shows-tip" tabindex="0" role="application" use=${measure}
-      aria-label="All services, worst first. Arrow keys walk, Enter opens."
+      aria-label="All services by severity. Use the arrow keys to select a service and Enter to open it."
       @pointermove=${(/** @type {PointerEvent} */ e) => point(e, under(e))}
       @pointerleave=${(/** @type {Event} */ e) => point(e, -1)}
       @blur=${(/** @type {Event} */ e) => point(e, -1)}
@@ -145,7 +145,7 @@ export function crowd(rows, total, open) {
       </svg>
       <span class="unseen" aria-live="polite">${at >= 0 && says(at)}</span>
     </div>
-    ${rest > 0 && html`<p class="hint">and ${amount(rest)} more${shown[shown.length - 1]?.[1] === 0 && ', all healthy'}</p>`}`;
+    ${rest > 0 && html`<p class="hint">and ${count(rest, 'more service')}${shown[shown.length - 1]?.[1] === 0 && ', all healthy'}</p>`}`;
 }
 
 // ---- lanes: the past of one thing ----
@@ -177,7 +177,7 @@ function entryAt(h, t, near) {
 /** @param {Past} h @param {number} t @param {number} near */
 function tells(h, t, near) {
   const k = entryAt(h, t, near);
-  if (k < 0) return `${clock(t)}  not known`;
+  if (k < 0) return `${clock(t)}  no history`;
   const [time, state, why, by] = h[k];
   const word = WORDS[STATES[state]];
   const said = [why, by && `(${by})`].filter(Boolean).join(' ');
@@ -247,7 +247,7 @@ export const axis = () => html`<svg class="axis" width="100%" height="20" aria-h
     ${marks(span(), innerWidth < 1400 ? 4 : 7)
       .filter((m) => m.x > 0.05 && m.x < 0.95)
       .map((m) => svg`<text x="${m.x * 100}%" y="14">${minute(m.t)}</text>`)}
-  </svg><span class="unseen">Health over time</span>`;
+  </svg><span class="unseen">Health history</span>`;
 
 // ---- the tape: one clock for the whole page. It shows when something was wrong, and takes every screen there ----
 
@@ -282,8 +282,8 @@ function says(data, t) {
   const i = p ? Math.min(p.failing.length - 1, Math.floor(((t - p.from) / (p.to - p.from)) * p.failing.length)) : 0;
   const failing = p?.failing[i] || 0;
   const warning = p?.warning[i] || 0;
-  const both = [failing && `${count(failing, 'instance')} failing`, warning && `${count(warning, 'one')} with a warning`];
-  return both.filter(Boolean).join(', ') || (p ? 'all healthy' : 'not remembered');
+  const both = [failing && `${count(failing, 'instance')} failing`, warning && `${count(warning, 'instance')} with a warning`];
+  return both.filter(Boolean).join(', ') || (p ? 'all healthy' : 'no history');
 }
 
 let timer = 0;
@@ -331,11 +331,11 @@ export function tape() {
   /** @param {string} name */
   const choice = (name) => html`<button type="button" aria-pressed=${s.name === name}
     @click=${() => set({ span: name === '24h' ? '' : name })}>${name.replace('h', ' h')}</button>`;
-  const zoomed = html`<button type="button" aria-pressed="true" data-tip="Back to 24 hours"
+  const zoomed = html`<button type="button" aria-pressed="true" data-tip="Reset to 24 hours"
     @click=${() => set({ span: '' })}>${duration(s.to - s.from)} ×</button>`;
   const value = String(at ? Math.round(s.x(at) * 1000) : 1000);
   return html`<div class="tape">
-    <div class="spans" role="group" aria-label="Time shown">${['1h', '6h', '24h'].map(choice)}${!s.name && zoomed}</div>
+    <div class="spans" role="group" aria-label="Time range">${['1h', '6h', '24h'].map(choice)}${!s.name && zoomed}</div>
     <button type="button" class="plain step" aria-label="Previous change" data-tip="Previous change  [" @click=${() => jump(-1)}>‹</button>
     <div class="reel shows-tip" @pointermove=${point} @pointerleave=${leave}>
       <svg width="100%" height="36" aria-hidden="true">
@@ -348,7 +348,7 @@ export function tape() {
         ${marks(s, 13).map((m, i) => svg`<text class=${i % 2 ? 'odd' : ''} x="${m.x * 100}%" y="34">${minute(m.t)}</text>`)}
         ${at >= s.from && svg`<line class="needle" x1="${s.x(at) * 100}%" x2="${s.x(at) * 100}%" y1="0" y2="25"></line>`}
       </svg>
-      <input type="range" min="0" max="1000" value=${value} aria-label="Moment shown" aria-valuetext=${at ? full(at) : 'now'}
+      <input type="range" min="0" max="1000" value=${value} aria-label="Point in time" aria-valuetext=${at ? full(at) : 'now'}
         @keydown=${key} @input=${(/** @type {any} */ e) => move(s.t(e.target.value / 1000))}>
     </div>
     <button type="button" class="plain step" aria-label="Next change" data-tip="Next change  ]" disabled=${!at} @click=${() => jump(1)}>›</button>

@@ -125,8 +125,8 @@ export function table(t) {
   if (first.error && !first.data) return html`<div class="list">${tools(t, total)}${trouble(first.error)}</div>`;
   if (total === 0) {
     const none = text
-      ? html`Nothing fits “${text}”. <button type="button" class="plain" @click=${() => set({ [`${id}q`]: '' })}>Show all</button>`
-      : t.empty || 'Nothing here.';
+      ? html`No results for “${text}”. <button type="button" class="plain" @click=${() => set({ [`${id}q`]: '' })}>Clear filter</button>`
+      : t.empty || 'No entries.';
     return html`<div class="list">${tools(t, total)}<div class="none">${none}</div>${first.error && trouble(first.error)}</div>`;
   }
   const n = total || 0;

@@ -74,11 +74,11 @@ export const confirmByName = ({ title, text, name, verb, act }) =>
       html`<form @submit=${submit(done)}>
         <p>${text}</p>
         <label class="field">
-          <span>Type <b>${name}</b> to go on</span>
+          <span>Type <b>${name}</b> to confirm</span>
           <input autofocus spellcheck="false" autocomplete="off" value=${me.typed} @input=${typed((v) => (me.typed = v))}>
         </label>
         <footer>
-          <button type="button" @click=${closeDialog}>Cancel</button>
+          ${cancel()}
           <button class="main risky" disabled=${me.typed !== name}>${verb}</button>
         </footer>
       </form>`,
@@ -118,14 +118,14 @@ export const messages = () => html`<div class="notes" role="status">
 export function told(a, text, undo) {
   const good = a.status >= 200 && a.status < 300;
   if (good) say(text, undo);
-  else say(a.error?.Needs ? `${a.error.Message} It needs: ${a.error.Needs}` : a.error?.Message || 'That did not work.');
+  else say(a.error?.Needs ? `${a.error.Message} Required rule: ${a.error.Needs}` : a.error?.Message || 'The request failed.');
   return good;
 }
 
 // ---- refusals ----
 
 /** A field for a token, wherever one is missing. */
-export function tokenForm(label = 'Secret of a token') {
+export function tokenForm(label = 'Token secret ID') {
   const me = own(`token ${label}`, () => ({ secret: '', says: '' }));
   const send = async () => {
     const e = await useToken(me.secret.trim());
@@ -138,9 +138,9 @@ export function tokenForm(label = 'Secret of a token') {
     <label><span>${label}</span>
       <input type="password" name="password" autocomplete="current-password" required value=${me.secret}
         @input=${typed((v) => (me.secret = v))}></label>
-    <button class="main">Use it</button>
+    <button class="main">Log in</button>
     ${me.says && html`<p class="bad" role="alert">${me.says}</p>`}
-    <p class="dim">It stays in the memory of this page. A reload forgets it.</p>
+    <p class="dim">The token is kept in memory only. Reloading the page logs you out.</p>
   </form>`;
 }
 /** Why something is not shown, and what would help. @param {import('./server.js').Trouble | undefined} e */
@@ -149,15 +149,23 @@ export function trouble(e) {
   return html`<div class="trouble" role="status">
     ${sign('warning', true)}
     <div>
-      <p>${e.Message || 'That did not work.'}</p>
-      ${e.Needs && html`<p class="dim">This rule would allow it. Who manages access can add it to a policy of yours:</p><pre>${e.Needs}</pre>`}
-      ${e.Status === 403 && tokenForm(hasToken() ? 'Or use another token' : 'Log in with a token')}
-      ${e.Status === 0 && html`<p class="dim">This page asks again every 2 seconds.</p>`}
+      <p>${e.Message || 'The request failed.'}</p>
+      ${e.Needs && html`<p class="dim">To allow this request, add this rule to a policy of your token:</p><pre>${e.Needs}</pre>`}
+      ${e.Status === 403 && tokenForm(hasToken() ? 'Secret ID of another token' : undefined)}
+      ${e.Status === 0 && html`<p class="dim">The console retries every 2 seconds.</p>`}
     </div>
   </div>`;
 }
 
 // ---- small things ----
+
+/**
+ * Returns a button. It is disabled if @blocked is truthy; a string is also shown as the tooltip.
+ * @param {unknown} label @param {() => unknown} click @param {unknown} [blocked] @param {string} [kind]
+ */
+export const button = (label, click, blocked, kind) => html`<button type="button" class=${kind} disabled=${!!blocked}
+  data-tip=${typeof blocked === 'string' ? blocked : null} @click=${click}>${label}</button>`;
+export const cancel = () => button('Cancel', closeDialog);
 
 /** Text that a click copies. @param {string} text @param {unknown} [shown] */
 export function copy(text, shown = text) {

@@ -107,5 +107,7 @@ export function names(names, all = names.length) {
   if (all > names.length) return `${names.join(', ')} and ${amount(all - names.length)} more`;
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names[names.length - 1]}`;
 }
+/** Removes the zero units from a Go duration: "1m0s" becomes "1m". @param {string} s */
+export const shortDuration = (s) => s.replace(/(?<=[hm])0[ms]/g, '');
 /** @param {string} s */
 export const sentence = (s) => (s ? s[0].toUpperCase() + s.slice(1) : '');

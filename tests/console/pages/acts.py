@@ -7,6 +7,7 @@ import tempfile
 from typing import Any
 from urllib.parse import quote
 
+from cluster import World, form, who_leads
 from stand import ODD, Stand, Test
 
 TESTS: list[Test] = []
@@ -42,7 +43,7 @@ def the_keyboard_does(s: Stand) -> None:
     s.browser.key('Enter')
     s.browser.wait(f'{where} === "#/service/web"')
     s.browser.key('?')
-    s.sees('What the signs mean', 'dialog')
+    s.sees('Status icons', 'dialog')
     s.browser.key('Escape')
     s.browser.wait('!document.querySelector("dialog")')
     unseen = s.browser.run('''(() => {
@@ -67,7 +68,7 @@ def maintenance(s: Stand) -> None:
     assert s.browser.run('document.querySelector("dialog .main").disabled'), 'it leaves nobody to answer'
     s.fill('dialog .preview + .field input', 'db')
     s.press('Start maintenance', 'dialog')
-    s.sees('all of db is in maintenance', '.notes')
+    s.sees('Maintenance started for all instances of db', '.notes')
     assert held() == 3
     s.sees('new disks')
     s.press('Undo', '.notes')
@@ -86,7 +87,7 @@ def deregistration(s: Stand) -> None:
     s.opens('Deregister', '.detail')
     s.sees('3 → 2', 'dialog')
     s.press('Deregister', 'dialog footer')
-    s.sees('db-2 is no longer registered', '.notes')
+    s.sees('Deregistered db-2.', '.notes')
     assert len(those()) == 2
     s.press('Undo', '.notes')
     s.browser.until(lambda: those() == before, 'it is back')
@@ -108,19 +109,20 @@ def keys_are_written(s: Stand) -> None:
     entry = s.call('GET', 'kv/app/web.json')[0]
     assert (base64.b64decode(entry['Value']), entry['Flags']) == (b'{"workers": 4}\r\n', 7), entry
     s.press('Undo', '.notes')
-    s.sees('The former value is back.', '.notes')
+    s.sees('Reverted to the previous value.', '.notes')
     assert base64.b64decode(s.call('GET', 'kv/app/web.json')[0]['Value']) == b'{"workers": 3}\r\n'
 
-    s.go('#/keys/app/new', 'does not exist yet')
+    s.go('#/keys/app/new', 'This key does not exist.')
     s.fill('textarea', 'x')
-    s.press('Compare')
+    s.press('Review and save')
     s.press('Save')
     s.sees('Saved.', '.notes')
     assert s.value('app/new') == b'x'
+    s.sees('History')  # this column moves the buttons when it appears
     s.press('Delete')
     s.fill('dialog input', 'app/new')
     s.press('Delete', 'dialog footer')
-    s.sees('app/new is deleted.', '.notes')
+    s.sees('Deleted app/new.', '.notes')
     assert s.call('GET', 'kv/app/?keys') == ['app/binary', 'app/web.json']
     s.quiet()
 
@@ -133,9 +135,9 @@ def two_write_one_key(s: Stand) -> None:
     s.call('PUT', 'kv/app/web.json', b'theirs')
     s.browser.key('s', ctrl=True)
     s.browser.key('Enter', ctrl=True)
-    s.sees('while you were writing')
+    s.sees('while you were editing')
     assert s.value('app/web.json') == b'theirs'
-    s.press('Compare mine')
+    s.press('Compare with my draft')
     s.sees('theirs')
     s.press('Save')
     s.sees('Saved.', '.notes')
@@ -153,10 +155,10 @@ def a_folder_comes_back(s: Stand) -> None:
     s.call('PUT', 'kv/young/b', b'new')
     s.fresh('#/keys/young/')
     s.fill('.pane div.inline input', then)
-    s.opens('Bring back', '.pane')
+    s.opens('Revert', '.pane')
     s.sees('young/b', 'dialog')
-    s.press('Bring back', 'dialog')
-    s.sees('2 keys are as before.', '.notes')
+    s.press('Revert', 'dialog')
+    s.sees('Reverted 2 keys.', '.notes')
     assert s.value('young/a') == b'old' and s.call('GET', 'kv/young/?keys') == ['young/a']
     s.call('DELETE', 'kv/young/a')
     s.quiet()
@@ -175,14 +177,14 @@ def odd_keys(s: Stand) -> None:
         else:
             s.browser.wait('document.querySelector("textarea")?.value === "one"')
             s.fill('textarea', 'two')
-            s.press('Compare')
+            s.press('Review and save')
             s.press('Save')
             s.sees('Saved.', '.notes')
             assert s.value(name) == b'two', name
         s.quiet()
         s.call('DELETE', path)
     s.fresh('#/keys/app/binary')
-    s.sees('Its value is no text: 256 bytes.')
+    s.sees('Binary value: 256 bytes.')
 
 
 @test
@@ -192,7 +194,7 @@ def snapshots(s: Stand) -> None:
     try:
         s.browser.send('Browser.setDownloadBehavior', behavior='allow', downloadPath=folder)
         s.fresh('#/servers')
-        s.press('Save one')
+        s.press('Save snapshot')
         s.browser.until(lambda: [f for f in os.listdir(folder) if f.endswith('.tgz')], 'the snapshot is there')
         path = os.path.join(folder, os.listdir(folder)[0])
         s.call('PUT', 'kv/later', b'x')
@@ -202,11 +204,30 @@ def snapshots(s: Stand) -> None:
         s.browser.send('DOM.setFileInputFiles', files=[path], nodeId=field)
         s.fill('dialog input', 'restore')
         s.press('Restore', 'dialog footer')
-        s.sees('The state is that of the snapshot.', '.notes')
+        s.sees('Snapshot restored.', '.notes')
         assert 'later' not in s.call('GET', 'kv/?keys')
         s.quiet()
     finally:
         shutil.rmtree(folder, ignore_errors=True)
+
+
+@test
+def leadership_transfer(s: Stand) -> None:
+    """the Servers screen transfers leadership to a follower"""
+    world = World(s.server.binary)
+    try:
+        agents = form(world, ['a', 'b'], '-ui')
+        leader = who_leads(agents)
+        follower = next(a for a in agents if a is not leader)
+        s.browser.open(f'http://{leader.ip}:8500/ui/#/servers')
+        s.opens('Make leader')
+        s.fill('dialog input', follower.name)
+        s.press('Transfer leadership', 'dialog footer')
+        s.sees(f'Transferred leadership to {follower.name}.', '.notes')
+        s.browser.until(lambda: leader.leader() == follower.ip, 'the follower is the leader')
+    finally:
+        s.browser.open('about:blank')
+        world.close()
 
 
 @test
@@ -220,12 +241,12 @@ def one_name_on_two_nodes(s: Stand) -> None:
     s.sees('2 → 1', 'dialog')
     s.browser.type('new disk')
     s.press('Start maintenance', 'dialog')
-    s.sees('in maintenance', '.notes')
+    s.sees('Maintenance started for twin', '.notes')
     held = [x['Node']['Node'] for x in s.call('GET', 'health/service/twin') if any(c['Status'] != 'passing' for c in x['Checks'])]
     assert held == ['host-2'], held
     s.opens('Deregister', '.detail')
     s.press('Deregister', 'dialog footer')
-    s.sees('no longer registered', '.notes')
+    s.sees('Deregistered twin.', '.notes')
     assert [x['Node'] for x in s.call('GET', 'catalog/service/twin')] == ['host-1']
     s.call('PUT', 'catalog/deregister', {'Node': 'host-1', 'ServiceID': 'twin'})
     s.quiet()
@@ -237,10 +258,10 @@ def the_server_is_silent(s: Stand) -> None:
     s.fresh('#/keys/app/web.json')
     s.browser.wait('document.querySelector("textarea")')
     s.server.kill()
-    s.sees('The server does not answer.', 'body')
+    s.sees('The server is not responding.', 'body')
     assert s.browser.run('document.querySelector("textarea").value').startswith('{"workers"')
     s.server.start()
-    s.browser.wait('!document.body.innerText.includes("does not answer")')
+    s.browser.wait('!document.body.innerText.includes("is not responding")')
     s.call('PUT', 'kv/app/web.json', b'{"workers": 9}\r\n')
     s.browser.wait('document.querySelector("textarea").value.includes("9")')
     s.call('PUT', 'kv/app/web.json', b'{"workers": 3}\r\n')

@@ -17,9 +17,9 @@ def test(f: Test) -> Test:
     return f
 
 
-def log_in(s: Stand) -> None:
+def log_in(s: Stand, secret: str = ROOT_TOKEN) -> None:
     s.fresh('#/login')
-    s.fill('input[type=password]', ROOT_TOKEN)
+    s.fill('input[type=password]', secret)
     s.browser.key('Enter')
     s.sees('You are logged in as')
 
@@ -34,7 +34,7 @@ def logging_in(s: Stand) -> None:
     s.sees('ACL not found')
     s.fill('.login input[type=password]', ROOT_TOKEN)
     s.browser.key('Enter')
-    s.sees('There is no key yet.')
+    s.sees('No keys.')
     kept = s.browser.run('''[location.href, document.cookie, JSON.stringify(localStorage), JSON.stringify(sessionStorage),
                              document.documentElement.outerHTML].join()''')
     assert ROOT_TOKEN not in kept
@@ -65,26 +65,66 @@ def hidden_instances(s: Stand) -> None:
 
 
 @test
+def read_only_token(s: Stand) -> None:
+    """a button is disabled, and names the missing permission, when the token cannot perform its action"""
+    def button_is(label: str, state: str) -> None:
+        s.browser.wait(f'''(() => {{
+            const b = [...document.querySelectorAll('main button')].find((e) => e.innerText.startsWith({json.dumps(label)}));
+            return b && (b.disabled ? b.dataset.tip : 'enabled') === {json.dumps(state)};
+        }})()''')
+
+    rules = ' '.join(f'{kind}_prefix "" {{ policy = "read" }}' for kind in ('key', 'service', 'node', 'session', 'agent'))
+    rules += ' acl = "read" operator = "read" key_prefix "own/" { policy = "write" } key "own/fixed" { policy = "read" }'
+    policy = s.call('PUT', 'acl/policy', {'Name': 'viewer', 'Rules': rules})
+    token = s.call('PUT', 'acl/token', {'Policies': [{'Name': 'viewer'}]})
+    session = s.call('PUT', 'session/create', {'NodeChecks': []})['ID']
+    s.call('PUT', 'kv/own/a', b'1')
+    s.call('PUT', f'kv/other/a?acquire={session}', b'1')
+    buttons = (('#/keys/other/a', 'Delete', 'key'), ('#/keys/other/new', 'Review and save', 'key'), ('#/keys/other/', 'Revert', 'key'),
+               ('#/keys/own/', 'Delete all', 'key'), ('#/keys', 'Invalidate', 'session'), ('#/service/consul', 'Maintenance', 'service'),
+               ('#/service/consul', 'Deregister', 'service'), ('#/access', 'Create token', 'acl'), ('#/access', 'Edit', 'acl'),
+               ('#/access?policy=viewer', 'Delete', 'acl'), ('#/servers', 'Save snapshot', 'acl'), ('#/servers', 'Join', 'agent'))
+    try:
+        log_in(s, token['SecretID'])
+        for screen, label, resource in buttons:
+            s.go(screen)
+            button_is(label, f'Requires {resource}:write permission')
+        for key, writable in (('other/a', False), ('own/a', True)):
+            s.go(f'#/keys/{key}')
+            s.browser.wait(f'document.querySelector("textarea")?.readOnly === {json.dumps(not writable)}')
+        button_is('Delete', 'enabled')
+        log_in(s)
+        for screen, label, _ in buttons:
+            s.go(screen)
+            button_is(label, 'enabled')
+        s.quiet()
+    finally:
+        for path in (f'acl/token/{token["AccessorID"]}', f'acl/policy/{policy["ID"]}', 'kv/own/a', 'kv/other/a'):
+            s.call('DELETE', path)
+        s.call('PUT', f'session/destroy/{session}')
+
+
+@test
 def policies(s: Stand) -> None:
     """a policy is written with suggestions, compared, saved and taken back"""
     log_in(s)
-    s.go('#/access?make=1', 'A new policy')
+    s.go('#/access?make=1', 'New policy')
     s.fill('.detail input', 'team')
     s.browser.click('.code textarea')
     s.browser.type('key_p')
-    s.sees('keys that begin with', '.hints')
+    s.sees('keys by prefix', '.hints')
     s.browser.key('Enter')
     s.browser.type('app/')
     assert s.browser.run('document.querySelector(".code textarea").value') == 'key_prefix "app/" { policy = "read" }'
     s.sees('keys app/…', '.may')
-    s.press('Make it')
-    s.sees('team is made.', '.notes')
+    s.press('Create', '.detail')
+    s.sees('Created policy team.', '.notes')
     assert s.call('GET', 'acl/policy/name/team')['Rules'] == 'key_prefix "app/" { policy = "read" }'
     s.fill('.code textarea', 'key_prefix "app/" { policy = "write" }')
-    s.press('Compare')
+    s.press('Review and save')
     s.sees('policy = "read"', 'dialog')
     s.press('Save', 'dialog footer')
-    s.sees('team is saved.', '.notes')
+    s.sees('Saved policy team.', '.notes')
     assert 'write' in s.call('GET', 'acl/policy/name/team')['Rules']
     s.press('Undo', '.notes')
     s.browser.until(lambda: 'read' in s.call('GET', 'acl/policy/name/team')['Rules'], 'the former rules are back')
@@ -96,23 +136,25 @@ def tokens(s: Stand) -> None:
     """tokens and roles are made, changed and deleted; a secret is shown once; a question is answered"""
     s.call('PUT', 'acl/policy', {'Name': 'readers', 'Rules': 'key_prefix "" { policy = "read" }'})
     log_in(s)
-    s.go('#/access', 'Make a token')
-    s.opens('Make a token')
-    s.sees('Make a token', 'dialog')
+    s.go('#/access', 'Create token')
+    s.sees('Policies and roles')
+    s.opens('Create token')
+    for label in ('Create token', 'Description', 'Service identities', 'Expiration TTL'):
+        s.sees(label, 'dialog')
     s.browser.type('deploy pipeline')
     s.fill('#in-all-Policies', 'readers')
     s.browser.key('Enter')
     s.sees('readers', 'dialog .chips')
-    s.press('Make it', 'dialog')
-    s.sees('It is not shown here again', 'dialog')
+    s.press('Create', 'dialog')
+    s.sees('The console does not show it again', 'dialog')
     secret = s.browser.text('dialog pre').strip()
     made = next(t for t in s.call('GET', 'acl/tokens') if t['Description'] == 'deploy pipeline')
     assert [p['Name'] for p in made['Policies']] == ['readers']
     assert s.call('GET', f'acl/token/{made["AccessorID"]}')['SecretID'] == secret
-    s.press('I have it', 'dialog')
-    s.go(f'#/access/{made["AccessorID"]}?res=key&may=write&name=app/a', 'No')
+    s.press('Done', 'dialog')
+    s.go(f'#/access/{made["AccessorID"]}?res=key&may=write&name=app/a', 'Denied')
     s.sees('key "app/a" { policy = "write" }')
-    s.opens('Change', '.detail')
+    s.opens('Edit', '.detail')
     s.fill('dialog input', 'new name')
     s.press('Save', 'dialog')
     s.sees('new name', '.detail')
@@ -120,16 +162,16 @@ def tokens(s: Stand) -> None:
     s.press('Delete', '.detail')
     s.fill('dialog input', 'new name')
     s.press('Delete', 'dialog footer')
-    s.sees('new name is deleted.', '.notes')
+    s.sees('Deleted token new name.', '.notes')
 
-    s.go('#/access?role=%20', 'Make a role')
-    s.press('Make a role')
-    s.sees('Make a role', 'dialog')
+    s.go('#/access?role=%20', 'Create role')
+    s.press('Create role')
+    s.sees('Create role', 'dialog')
     s.browser.type('ops')
     s.fill('#in-all-Policies', 'readers')
     s.browser.key('Enter')
-    s.press('Make it', 'dialog')
-    s.sees('Made: ops.', '.notes')
+    s.press('Create', 'dialog')
+    s.sees('Created role ops.', '.notes')
     assert s.call('GET', 'acl/role/name/ops')['Policies'][0]['Name'] == 'readers'
     s.quiet()
 

@@ -24,7 +24,7 @@ def screens_in_all_sizes(s: Stand) -> None:
             s.go(screen)
             wide = s.browser.run('document.documentElement.scrollWidth')
             assert wide <= width, f'{screen} is {wide} px wide on a screen of {width}'
-            assert 'could not be drawn' not in s.browser.text('main'), screen
+            assert 'could not be displayed' not in s.browser.text('main'), screen
             s.quiet()
 
 
@@ -67,11 +67,11 @@ def numbers(s: Stand) -> None:
         good = [x for x in all_ if all(c['Status'] != 'critical' for c in x['Checks'])]
         assert seen[name] == f'{len(good)} of {len(all_)}', (name, seen[name], len(good), len(all_))
     needs = s.call('GET', 'x/overview')['NeedsTotal']
-    s.go('#/', f'{needs} service{" needs" if needs == 1 else "s need"} you')
-    s.sees(f'All {len(names)} services')
-    s.go('#/service/web', '2 of 3 healthy')
-    s.go('#/explain/web', 'gets 2 of 3 instances')
-    s.go('#/routes?url=GET%20/web/7', '2 of 3 instances can take it')
+    s.go('#/', f'{needs} unhealthy service{"" if needs == 1 else "s"}')
+    s.sees(f'{len(names)} services by severity')
+    s.go('#/service/web', '2 of 3 instances healthy')
+    s.go('#/explain/web', 'returns 2 of 3 instances')
+    s.go('#/routes?url=GET%20/web/7', '2 of 3 instances healthy')
     s.quiet()
 
 
@@ -93,7 +93,7 @@ def text_stays_text(s: Stand) -> None:
             s.go(screen)
             assert s.browser.run('document.querySelectorAll("main img, main script").length') == 0, screen
             assert s.browser.run('document.title') != 'hurt', screen
-            assert 'could not be drawn' not in s.browser.text('main'), screen
+            assert 'could not be displayed' not in s.browser.text('main'), screen
             wide = s.browser.run('document.documentElement.scrollWidth')
             assert wide <= 1440, f'{screen} is {wide} px wide'
         s.go('#/service/odd', '<img src=x')
