@@ -1,5 +1,5 @@
 /* For api/console/ only: the kinds of lists. To add one, add it here and to the table in
- * listings.c; to docs/openapi.json (the kinds of x/list) and docs/guides/console.md. */
+ * listings.c; to docs/openapi.json (the kinds of x/list). */
 #ifndef API_CONSOLE_LISTINGS_H_
 #define API_CONSOLE_LISTINGS_H_
 

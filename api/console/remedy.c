@@ -137,6 +137,15 @@ static void remedy_put(struct api_req *r,
 
 /* ---- what each kind of check needs ---- */
 
+/* Removes trailing zero units from the duration that ends @text: "1h0m0s" becomes "1h". */
+static void remedy_trim_duration(struct buf *text)
+{
+    while (buf_ok(text) && text->len > 3 && text->p[text->len - 2] == '0' &&
+           (text->p[text->len - 3] == 'h' || text->p[text->len - 3] == 'm')) {
+        text->len -= 2;
+    }
+}
+
 static void remedy_when_passes(const struct reg_check *c, struct buf *text)
 {
     buf_add_str(text, "The instance is healthy again when check \"");
@@ -148,9 +157,11 @@ static void remedy_when_passes(const struct reg_check *c, struct buf *text)
     if (c->probe.kind == REG_PROBE_TTL) {
         buf_add_str(text, "; the application must update the check at least every ");
         duration_format(text, c->probe.ttl_ns);
+        remedy_trim_duration(text);
     } else if (c->interval.len > 0 && !slice_is(c->interval, "0s")) {
         buf_add_str(text, "; the check runs every ");
         buf_add_slice(text, c->interval);
+        remedy_trim_duration(text);
     }
     buf_add_str(text, ".");
 }

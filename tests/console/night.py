@@ -55,12 +55,12 @@ def typed_times(binary: str) -> None:
         tokyo = (then + datetime.timedelta(hours=9)).strftime('%H:%M:%S.%f')[:-3]
         assert on_terminal(p, 'kv', 'get', f'-at={tokyo}', 'app/limit', zone='JST-9') == '100\n'
         assert 'a time such as 14:03' in p.rollcall('kv', 'get', '-at=soon', 'app/limit', status=1)
-        assert 'still to come' in p.rollcall('history', '-from=2199-01-01', status=1)
-        assert 'history begins' in p.rollcall('kv', 'get', '-at=-2d', 'app/limit', status=1)
-        assert 'no change 99999' in p.rollcall('kv', 'get', '-at=99999', 'app/limit', status=1)
-        assert 'Brought back: 1' in p.rollcall('kv', 'undo', f'-to={clock}', '-note=a wrong script', 'app/limit')
+        assert 'is in the future' in p.rollcall('history', '-from=2199-01-01', status=1)
+        assert 'History is not retained for that time: it starts at' in p.rollcall('kv', 'get', '-at=-2d', 'app/limit', status=1)
+        assert 'Index 99999 does not exist yet' in p.rollcall('kv', 'get', '-at=99999', 'app/limit', status=1)
+        assert 'Reverted 1 key' in p.rollcall('kv', 'undo', f'-to={clock}', '-note=a wrong script', 'app/limit')
         assert p.rollcall('kv', 'get', 'app/limit') == '100\n' and 'wrong script' in p.rollcall('history')
-        assert 'as it was already' in p.rollcall('kv', 'undo', f'-to={clock}', 'app/limit')
+        assert 'No keys need to be reverted' in p.rollcall('kv', 'undo', f'-to={clock}', 'app/limit')
 
 
 def registered(p: Place, port: int = 80, **more: Any) -> None:
@@ -80,7 +80,7 @@ def failures(binary: str) -> None:
         registered(p, Meta={'version': '1'})
         for status in ('pass', 'fail', 'pass', 'fail'):
             p.put(f'/v1/agent/check/{status}/beat?note=no%20disk')
-        assert told(p) == ['web (web-1) runs 1 127.0.0.1 at node1', 'web (web-1) is passing 127.0.0.1 at node1',
+        assert told(p) == ['web (web-1) registered with version 1 127.0.0.1 at node1', 'web (web-1) is passing 127.0.0.1 at node1',
                            'web (web-1) failed for 0s no disk 127.0.0.1 at node1',
                            'web (web-1) passing -> critical no disk 127.0.0.1 at node1'], told(p)
         registered(p, Meta={'version': '2'})
@@ -88,9 +88,13 @@ def failures(binary: str) -> None:
         registered(p, Meta={'version': '3'}, port=81)
         registered(p, Meta={'version': '3'}, port=81, Tags=['new'])
         registered(p, Meta={'version': '3', 'zone': 'a'}, port=81, Tags=['new'])
+        registered(p, Meta={'version': '3'}, port=81, Tags=['new'])
+        registered(p, Meta={'version': '3', 'canary': ''}, port=81, Tags=['new'])
+        registered(p, Meta={'version': '3', 'canary': ''}, port=81, Tags=['new'], Weights={'Passing': 1, 'Warning': 4})
         assert [line.removeprefix('web (web-1) ').removesuffix(' 127.0.0.1 at node1') for line in told(p)[4:]] == [
-            'runs 2 instead of 1', 'runs 3 instead of 2', 'has port 81 instead of 80', 'has the tags new',
-            'has zone a'], told(p)
+            'version changed from 1 to 2', 'version changed from 2 to 3', 'port changed from 80 to 81',
+            'tags changed from (none) to new', 'metadata zone changed from (none) to a',
+            'metadata zone changed from a to (none)', 'metadata canary added', 'warning weight changed from 1 to 4'], told(p)
 
 
 def causes(binary: str) -> None:
@@ -102,7 +106,7 @@ def causes(binary: str) -> None:
         for i, why in enumerate(('10.0.0.1:80%20refused', '10.0.0.2:80%20refused', 'disk%20full', '10.0.0.4:80%20refused')):
             p.put(f'/v1/agent/check/fail/c{i}?note={why}')
         said = p.rollcall('history', 'web')
-        assert re.search('3 of web passing -> critical .*refused', said), said
+        assert re.search('3 instances of web passing -> critical .*refused', said), said
         assert re.search(r'web \(web-2\) passing -> critical +disk full', said), said
 
 
@@ -111,13 +115,13 @@ def wrong(binary: str) -> None:
     with place(binary, HISTORY) as p:
         registered(p)
         p.put('/v1/agent/check/pass/beat')
-        assert p.rollcall('explain') == 'None of 2 services needs you\n'
+        assert p.rollcall('explain') == 'No service needs attention (2 registered)\n'
         p.instance('db-1', Service='db')
         p.instance('db-2', node='n2', Service='db', status='critical')
-        until(lambda: 'yet. Not all well: db (1 of 2 healthy)' in p.rollcall('explain'))
+        until(lambda: 'registered). Degraded: db (1 of 2 healthy)' in p.rollcall('explain'))
         p.put('/v1/agent/check/fail/beat?note=no%20disk')
         until(lambda: re.search(r'^web +0 of 1 +\S+Z +no disk$', p.rollcall('explain'), re.MULTILINE) is not None)
-        assert 'about one service' in p.rollcall('explain', '-tag=x', status=1)
+        assert 'require a service name' in p.rollcall('explain', '-tag=x', status=1)
 
 
 def terminal(binary: str) -> None:
@@ -146,7 +150,7 @@ def mistyped(binary: str) -> None:
                             (('kv', 'history', 'app/limti'), 'app/limit'), (('history', '-key=app/limti'), 'app/limit')):
             said = p.rollcall(*args)
             assert f'Did you mean "{meant}"?' in said, (args, said)
-        assert 'in that time' in p.rollcall('history', '-from=0s', 'web')
+        assert 'in this time range' in p.rollcall('history', '-from=0s', 'web')
         p.put('/v1/agent/service/register', {'Name': 'Customer-billing', 'Port': 80})
         assert 'Did you mean "Customer-billing"?' in p.rollcall('explain', 'BILL', status=1)
 
@@ -160,15 +164,15 @@ def taken_away(binary: str) -> None:
         before = p.get('/v1/health/service/web')
         p.put('/v1/catalog/deregister', {'Node': 'n2'})
         said = p.rollcall('explain', 'web')
-        assert '1 of 1 ' in said and re.search(r'^web-2 +n2 +\S+Z +it is deregistered +127.0.0.1 at node1$', said, re.MULTILINE), said
+        assert '1 of 1 ' in said and re.search(r'^web-2 +n2 +\S+Z +deregistered +127.0.0.1 at node1$', said, re.MULTILINE), said
         copy(p, said)
         assert without_indexes(p.get('/v1/health/service/web')) == without_indexes(before)
-        assert 'Gone' not in p.rollcall('explain', 'web')
+        assert 'Deregistered' not in p.rollcall('explain', 'web')
         for node in ('n1', 'n2'):
             p.put('/v1/catalog/deregister', {'Node': node})
         said = p.rollcall('explain', 'web', status=1)
         assert 'Its last instance, web-' in said, said
-        copy(p, said.split('To bring it back: ')[1].rstrip(')\n'))
+        copy(p, said.split('To restore the instance: ')[1].rstrip(')\n'))
         assert without_indexes(p.get('/v1/health/service/web')) == without_indexes(before)
 
 
@@ -203,21 +207,21 @@ def rights(binary: str) -> None:
         body = {'AccessorID': robot['AccessorID'], 'Description': 'robot', 'Policies': [{'Name': 'viewer'}]}
         assert p.call('PUT', f'/v1/acl/token/{robot["AccessorID"]}', body, token=bob)[0] == 200
         said = p.rollcall('history', '-by=bob')
-        assert re.search(r'changed the token robot +it lost the policy writer, got the policy viewer +Bob', said), said
+        assert re.search(r'changed token robot +removed policy writer, added policy viewer +Bob', said), said
         assert p.call('DELETE', f'/v1/acl/token/{robot["AccessorID"]}', token=bob)[0] == 200
-        assert re.search(r'deleted the token robot +Bob', p.rollcall('history', '-limit=1'))
-        assert 'made the policy writer' in p.rollcall('history') and 'settings' not in p.rollcall('history')
+        assert re.search(r'deleted token robot +Bob', p.rollcall('history', '-limit=1'))
+        assert 'created policy writer' in p.rollcall('history') and 'settings' not in p.rollcall('history')
         p.instance('web-1')
         p.instance('db-1', Service='db')
         said = p.rollcall('history', token=viewer)
-        assert 'web-1' in said and 'robot' not in said and 'may not read' in said, said
+        assert 'web-1' in said and 'robot' not in said and 'not allowed to read' in said, said
         said = p.rollcall('history', 'db', token=viewer)
-        assert 'may not read' in said and 'Nothing is remembered' not in said, said
+        assert 'not allowed to read' in said and 'No history found' not in said, said
         nobody = p.put('/v1/acl/token', {'Description': 'nobody'})['SecretID']
         said = p.rollcall('history', token=nobody, status=1)
-        assert 'may read no changes: it needs service_prefix' in said, said
+        assert 'not allowed to read any changes: it needs service_prefix' in said, said
         said = p.rollcall('explain', token=nobody, status=1)
-        assert 'may read no services' in said and 'needs you' not in said, said
+        assert 'not allowed to read any services' in said and 'needs attention' not in said, said
 
 
 def restored(binary: str) -> None:
@@ -228,17 +232,17 @@ def restored(binary: str) -> None:
         path = os.path.join(p.server.dir, 'old.snap')
         p.rollcall('snapshot', 'save', path)
         p.call('PUT', '/v1/kv/k', b'two')
-        assert 'History begins' not in p.rollcall('history') + p.rollcall('kv', 'history', 'k')
+        assert 'History starts' not in p.rollcall('history') + p.rollcall('kv', 'history', 'k')
         for i in range(20):  # too much to keep the history across the restore
             p.call('PUT', f'/v1/kv/large/{i}', b'x' * 500_000)
         p.rollcall('snapshot', 'restore', path)
-        assert 'History begins at 2' in p.rollcall('history') and 'History begins at 2' in p.rollcall('history', 'web')
+        assert 'History starts at 2' in p.rollcall('history') and 'History starts at 2' in p.rollcall('history', 'web')
         p.call('PUT', '/v1/kv/k', b'three')
-        assert 'History begins at 2' in p.rollcall('kv', 'history', 'k')
+        assert 'History starts at 2' in p.rollcall('kv', 'history', 'k')
         p.rollcall('kv', 'undo', 'k')
         assert p.rollcall('kv', 'get', 'k') == 'one\n'
         p.call('PUT', '/v1/kv/new', b'1')
-        assert 'History begins' not in p.rollcall('kv', 'history', 'new')
+        assert 'History starts' not in p.rollcall('kv', 'history', 'new')
 
 
 def ask(agents: Iterable[Agent], *args: str) -> list[str]:
@@ -263,11 +267,11 @@ def servers(binary: str) -> None:
             agents[2].call('PUT', '/v1/agent/check/fail/service:batch-1')
         agents[2].proc.kill()
         agents[2].proc.wait()
-        until(lambda: 'instead of c' in agents[0].run('history', 'web'))
+        until(lambda: 'owning server changed from c to' in agents[0].run('history', 'web'))
         for said in ask(agents[:2], 'history', 'web'):
-            assert 'away' not in said, said
-        assert 'Gone' not in agents[0].run('explain', 'web')
-        until(lambda: 'batch (batch-1) critical -> away' in agents[0].run('history', 'batch'))
+            assert 'deregistered' not in said and 'unreachable' not in said, said
+        assert 'Deregistered' not in agents[0].run('explain', 'web')
+        until(lambda: 'batch (batch-1) critical -> unreachable' in agents[0].run('history', 'batch'))
     finally:
         w.close()
 

@@ -66,7 +66,7 @@ def overview(binary: str) -> None:
         register(server, 'web', 2)
         web = get(server, '/v1/x/overview')['Needs'][0]
         assert (web['Service'], web['Flaps'], web['State'], web['Healthy']) == ('web', 6, 'warning', 3), web
-        assert 'comes and goes' in web['Why'], web
+        assert 'flapping: 6 status changes in 10 minutes' in web['Why'], web
 
 
 def causes(binary: str) -> None:
@@ -171,7 +171,7 @@ def search(binary: str) -> None:
         server.call('PUT', '/v1/kv/app/web/colour', b'green')
         server.call('PUT', '/v1/kv/routes/web/home', b'GET /web/home')
         found = get(server, '/v1/x/search?q=web')
-        assert found[0] == {'Kind': 'service', 'Name': 'web', 'Detail': '3 of 3 healthy', 'State': 'passing',
+        assert found[0] == {'Kind': 'service', 'Name': 'web', 'Detail': '3 of 3 instances healthy', 'State': 'passing',
                             'Go': ['service', 'web']}, found[0]
         assert {h['Kind'] for h in found} == {'service', 'instance', 'key', 'route'}, found
         assert get(server, '/v1/x/search?q=10.0.0.2')[0]['Go'] == ['node', 'node-2']

@@ -43,6 +43,8 @@ def undo(binary: str) -> None:
         for value in ('one', 'two', 'three'):
             p.call('PUT', '/v1/kv/a/x', value.encode())
         p.call('PUT', '/v1/kv/a/y', b'stays')
+        assert 'use -recurse and -to' in p.rollcall('kv', 'undo', 'a/', status=1)
+        assert 'recurse' not in p.rollcall('kv', 'undo', 'a/unknown', status=1)
         change = p.get('/v1/x/kv-history/a/x')[1]['Index']
         assert p.call('PUT', f'/v1/x/kv-undo/a/x?index={change}')[0] == 409
         p.rollcall('kv', 'undo', 'a/x')
@@ -60,7 +62,7 @@ def undo(binary: str) -> None:
             ('a/x', 'change'), ('a/y', 'create'), ('a/z', 'delete')], dry
         p.call('PUT', '/v1/kv/a/z', b'newer')
         status, text, _ = p.call('PUT', f'/v1/x/kv-undo/a/?recurse&to={moment}&cas={dry["Index"]}')
-        assert (status, text) == (409, b'Changed meanwhile: a/z'), (status, text)
+        assert (status, text) == (409, b'Key modified after the ?cas index: a/z'), (status, text)
         p.rollcall('kv', 'undo', '-recurse', f'-to={moment}', 'a/')
         shown = [{k: v for k, v in e.items() if not k.endswith('Index')} for e in p.get('/v1/kv/a/?recurse')]
         assert shown == [{k: v for k, v in e.items() if not k.endswith('Index')} for e in then], shown
@@ -104,7 +106,7 @@ def outage(binary: str) -> None:
             p.put(f'/v1/agent/check/fail/c{i}?note=503%20Service%20Unavailable:%20no%20space%20left')
         p.put('/v1/agent/service/maintenance/web-1?enable=true&reason=new%20disk')
         said = p.rollcall('history', 'web')
-        assert '3 of web passing -> critical' in said and 'no space left' in said, said
+        assert '3 instances of web passing -> critical' in said and 'no space left' in said, said
         assert 'critical -> maintenance' in said and 'new disk' in said and '127.0.0.1' in said, said
         assert p.get('/v1/x/events?service=api') == []
         events = p.get('/v1/x/events?service=web&limit=1')
@@ -114,8 +116,8 @@ def outage(binary: str) -> None:
         assert p.call('GET', '/v1/x/events?from=soon')[0] == 400
         before = p.get('/v1/health/service/web')[2]
         p.put('/v1/agent/service/deregister/web-2')
-        assert 'web (web-2) critical -> away' in p.rollcall('history', '-limit=1', 'web')
-        assert p.rollcall('services', 'undo', 'web', 'web-2') == 'Registered again: web-2\n'
+        assert 'web (web-2) critical -> deregistered' in p.rollcall('history', '-limit=1', 'web')
+        assert p.rollcall('services', 'undo', 'web', 'web-2') == 'Restored instance: web-2\n'
         after = p.get('/v1/health/service/web')[2]
         assert [c['CheckID'] for c in after['Checks']] == [c['CheckID'] for c in before['Checks']], after
 

@@ -74,19 +74,19 @@ def row(said: str, id_: str) -> str:
 def wrong_tag(p: Place) -> None:
     p.instance('web-1', Tags=['v1'])
     said = p.rollcall('explain', '-tag=v2', 'web')
-    assert ' no ' in row(said, 'web-1') and 'its tags are v1' in said, said
+    assert ' no ' in row(said, 'web-1') and 'the instance has the tags v1' in said, said
 
 
 def critical_check(p: Place) -> None:
     p.instance('web-1', status='critical')
     said = p.rollcall('explain', 'web')
-    assert 'a check fails: no disk' in row(said, 'web-1'), said
+    assert 'check failing: no disk' in row(said, 'web-1'), said
     assert '/v1/catalog/register' in said, said
 
 
 def warning_check(p: Place) -> None:
     p.instance('web-1', status='warning')
-    assert 'a check fails' in row(p.rollcall('explain', 'web'), 'web-1')
+    assert 'check failing' in row(p.rollcall('explain', 'web'), 'web-1')
     assert ' yes ' in row(p.rollcall('explain', '-as=dns', 'web'), 'web-1')
 
 
@@ -94,7 +94,7 @@ def node_in_maintenance(p: Place) -> None:
     p.put('/v1/agent/service/register', {'Name': 'web', 'ID': 'web-1', 'Port': 80})
     p.put('/v1/agent/maintenance?enable=true&reason=new+disk')
     said = p.rollcall('explain', 'web')
-    assert 'it is in maintenance: new disk' in row(said, 'web-1') and 'of its node' in said, said
+    assert 'in maintenance: new disk' in row(said, 'web-1') and 'maintenance mode for the node' in said, said
     follow(p, said)
     assert ' yes ' in row(p.rollcall('explain', 'web'), 'web-1')
 
@@ -103,7 +103,7 @@ def instance_in_maintenance(p: Place) -> None:
     p.instance('web-1')
     p.put('/v1/x/maintenance', {'Service': 'web', 'IDs': ['web-1'], 'Enable': True, 'Reason': "it's old"})
     said = p.rollcall('explain', 'web')
-    assert "it is in maintenance: it's old (by 127.0.0.1)" in row(said, 'web-1'), said
+    assert "in maintenance: it's old (by 127.0.0.1)" in row(said, 'web-1'), said
     follow(p, said)
     assert ' yes ' in row(p.rollcall('explain', 'web'), 'web-1')
 
@@ -122,7 +122,7 @@ def dead_node(p: Place) -> None:
     p.put('/v1/catalog/register', {'Node': 'n1', 'Address': '10.0.0.1', 'Check': {
         'CheckID': 'serfHealth', 'Name': 'Serf Health Status', 'Status': 'critical', 'Output': 'Agent not live'}})
     said = p.rollcall('explain', 'web')
-    assert 'its machine is silent' in row(said, 'web-1') and 'deregister' in said, said
+    assert 'node unreachable' in row(said, 'web-1') and 'deregister' in said, said
 
 
 def nearly_the_name(p: Place) -> None:
@@ -132,14 +132,14 @@ def nearly_the_name(p: Place) -> None:
 
 def name_of_something_else(p: Place) -> None:
     p.instance('web-1', node='n1')
-    assert 'the name of a node' in p.rollcall('explain', 'n1', status=1)
+    assert 'A node has this name' in p.rollcall('explain', 'n1', status=1)
     assert 'an instance of "web"' in p.rollcall('explain', 'web-1', status=1)
 
 
 def other_datacenter(p: Place) -> None:
     p.instance('web-1')
     said = p.rollcall('explain', 'web.service.dc2.consul', status=1)
-    assert 'the datacenter "dc2", and this is "dc1"' in said and 'the service "web"' in said, said
+    assert 'datacenter "dc2", but this datacenter is "dc1"' in said and 'the service name "web"' in said, said
 
 
 def report(p: Place, name: str = 'edge-7', **more: Any) -> None:
@@ -150,20 +150,20 @@ def refusing_gateway(p: Place) -> None:
     p.instance('web-1', Meta={'route-web': 'GET /web/*'})
     report(p, Refused={'Index': 9, 'Error': 'cannot bind 10.9.0.17:443'})
     said = p.rollcall('explain', '-as=gateway', 'web')
-    assert 'edge-7 keeps its old configuration: cannot bind 10.9.0.17:443' in row(said, 'web-1'), said
+    assert 'edge-7 rejected the new configuration: cannot bind 10.9.0.17:443' in row(said, 'web-1'), said
     report(p, 'edge-8', Refused=None)
     assert ' yes ' in row(p.rollcall('explain', '-as=gateway', '-gateway=edge-8', 'web'), 'web-1')
     assert ' no ' in row(p.rollcall('explain', '-as=gateway', '-gateway=edge-7', 'web'), 'web-1')
-    assert 'none of this name' in p.rollcall('explain', '-as=gateway', '-gateway=edge-9', 'web', status=1)
+    assert 'name of a gateway that has reported' in p.rollcall('explain', '-as=gateway', '-gateway=edge-9', 'web', status=1)
     one = p.get('/v1/x/gateways')[0]
     assert (one['Name'], one['Kind'], one['State']) == ('edge-7', 'haproxy', 'refused'), one
-    assert one['Error'] == 'keeps its old configuration: cannot bind 10.9.0.17:443' and one['Synced'], one
+    assert one['Error'] == 'rejected the new configuration: cannot bind 10.9.0.17:443' and one['Synced'], one
 
 
 def route_with_login(p: Place) -> None:
     p.instance('web-1', Meta={'route-web': 'GET /web/* auth=required'})
     said = p.rollcall('explain', '-as=gateway', '-gateway=haproxy', 'web')
-    assert 'asks for authentication' in row(said, 'web-1'), said
+    assert 'requires authentication' in row(said, 'web-1'), said
     assert ' yes ' in row(p.rollcall('explain', '-as=gateway', '-gateway=haproxy', '-auth-by=x', 'web'), 'web-1')
 
 
@@ -174,7 +174,7 @@ def no_route(p: Place) -> None:
 
 def warming_up(p: Place) -> None:
     p.instance('web-1', Meta={'warmup': '60s'})
-    assert 'it has 1 of 5 parts of its weight' in row(p.rollcall('explain', '-as=dns', 'web'), 'web-1')
+    assert 'the instance has 1/5 of its weight' in row(p.rollcall('explain', '-as=dns', 'web'), 'web-1')
 
 
 def odd_address(p: Place) -> None:
@@ -186,13 +186,13 @@ def odd_address(p: Place) -> None:
 def cut_by_dns(p: Place) -> None:
     for i in range(5):
         p.instance(f'web-{i}')
-    assert 'get 3 of them over UDP' in p.rollcall('explain', '-as=dns', 'web')
+    assert 'receive 3 records over UDP' in p.rollcall('explain', '-as=dns', 'web')
     assert 'over UDP' not in p.rollcall('explain', 'web')
 
 
 def name_that_dns_lacks(p: Place) -> None:
     p.instance('web-1', Service='my.web')
-    assert 'cannot be asked for by DNS' in row(p.rollcall('explain', '-as=dns', 'my.web'), 'web-1')
+    assert 'DNS cannot resolve' in row(p.rollcall('explain', '-as=dns', 'my.web'), 'web-1')
 
 
 def held_by_a_session(p: Place) -> None:
@@ -201,7 +201,7 @@ def held_by_a_session(p: Place) -> None:
         'CheckID': 'held', 'Name': 'Holds the lock', 'Type': 'session', 'Status': 'critical',
         'Definition': {'SessionName': 'main'}}})
     said = p.rollcall('explain', 'web')
-    assert 'a session called "main"' in said, said
+    assert 'a session named "main"' in said, said
     follow(p, said)
     assert ' yes ' in row(p.rollcall('explain', 'web'), 'web-1')
 
@@ -210,9 +210,12 @@ def program_that_reports(p: Place) -> None:
     p.put('/v1/agent/service/register', {'Name': 'web', 'ID': 'web-1', 'Port': 80, 'Check': {'TTL': '90s', 'Status': 'passing'}})
     p.put('/v1/agent/check/fail/service:web-1?note=db+down')
     said = p.rollcall('explain', 'web')
-    assert 'db down' in row(said, 'web-1') and 'its program has to report that at least every 1m30s.' in said, said
+    assert 'db down' in row(said, 'web-1') and 'the application must update the check at least every 1m30s.' in said, said
     follow(p, said)
     assert ' yes ' in row(p.rollcall('explain', 'web'), 'web-1')
+    for duration in ('1h', '10m', '1h10m', '10s'):
+        p.put('/v1/agent/service/register', {'Name': f'ttl-{duration}', 'Check': {'TTL': duration}})
+        assert f'at least every {duration}.' in p.rollcall('explain', f'ttl-{duration}'), duration
 
 
 PLANTED = [wrong_tag, critical_check, warning_check, node_in_maintenance, instance_in_maintenance, dead_node,
@@ -242,10 +245,10 @@ def rights(binary: str) -> None:
         no_service = token('node_prefix "" { policy = "read" }')
         no_node = token('service_prefix "" { policy = "read" }')
         said = p.rollcall('explain', f'-accessor={no_service["AccessorID"]}', 'web')
-        assert 'may not read the service web' in row(said, 'web-1'), said
+        assert 'lacks read permission on service web' in row(said, 'web-1'), said
         assert 'service "web" { policy = "read" }' in said, said
         said = p.rollcall('explain', f'-accessor={no_node["AccessorID"]}', 'web')
-        assert 'may not read the node n1' in row(said, 'web-1') and 'node "n1" { policy' in said, said
+        assert 'lacks read permission on node n1' in row(said, 'web-1') and 'node "n1" { policy' in said, said
         said = p.rollcall('explain', 'web', token=no_service['SecretID'], status=1)
         assert 'service "web" { policy = "read" }' in said, said
         status, _, headers = p.call('GET', '/v1/x/explain?service=web', token=no_service['SecretID'])
@@ -257,7 +260,7 @@ def rights(binary: str) -> None:
                               token=no_service['SecretID'])
         assert status == 403, status
         said = p.rollcall('explain', '-as=dns', 'web')
-        assert 'may not read the service web' in row(said, 'web-1'), said
+        assert 'lacks read permission on service web' in row(said, 'web-1'), said
 
 
 def key_lists(binary: str) -> None:
@@ -446,8 +449,8 @@ def near_routes(binary: str) -> None:
                                   'route-c': 'GET /only host=a.example', 'route-d': '/off enabled=false'})
         found = p.get('/v1/routes/match?path=/web/x')
         assert (found['Route']['ID'], [r['ID'] for r in found['Next']], found['Nearly']) == ('a', ['b'], []), found
-        for query, because in (('path=/web/y&method=POST', 'it takes only GET'), ('path=/off', 'it is switched off'),
-                               ('path=/only&host=b.example', 'it is only for a.example')):
+        for query, because in (('path=/web/y&method=POST', 'the route matches only the methods GET'), ('path=/off', 'the route is disabled'),
+                               ('path=/only&host=b.example', 'the route matches only the hosts a.example')):
             found = p.get('/v1/routes/match?' + query)
             assert found['Route'] is None and found['Nearly'][0]['Because'] == because, (query, found)
 
