@@ -1,4 +1,4 @@
-/* Readers of the feed (docs/guides/console.md): how long after its sending each change is at each of them.
+/* Readers of the feed (docs/reference/feed.md): how long after its sending each change is at each of them.
  *
  * Instances of so many services are registered anew, at a rate, each with the time in its Meta. The
  * readers, one after the other, follow these services. Every time that a reader finds counts once.

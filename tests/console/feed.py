@@ -20,7 +20,7 @@ STATES = ('passing', 'warning', 'critical')
 
 
 class Reader:
-    """What a client of the feed has to do, as docs/guides/console.md tells it."""
+    """What a client of the feed has to do, as docs/reference/feed.md tells it."""
 
     def __init__(self, query: str, token: str = '') -> None:
         self.query, self.token = query, token
@@ -80,7 +80,7 @@ class Reader:
 
 
 def state_of(entry: dict[str, Any]) -> str:
-    """Of one instance in /v1/health/service, as docs/guides/console.md has it."""
+    """Of one instance in /v1/health/service, as docs/reference/feed.md has it."""
     found = {'passing'}
     for check in entry['Checks']:
         status = check['Status']

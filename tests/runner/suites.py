@@ -65,6 +65,7 @@ SUITES = [
     Suite("docs-pages", QUICK, "tests/docs/run {bin}"),
     Suite("docs-keys", QUICK, "python3 tests/docs/check_config.py {bin}"),
     Suite("docs-differences", QUICK, "tests/docs/differences.py {bin}"),
+    Suite("docs-operations", QUICK, "tests/docs/operations.py {bin}"),
     Suite("docs-faults", QUICK, "tests/docs/faults.py {bin}"),
     Suite("dns", QUICK, "tests/dns/run {bin} parsers hostile fresh names"),
     Suite("gateways-table", QUICK, "tests/gateways/run -debian {bin}"),

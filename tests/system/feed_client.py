@@ -1,4 +1,4 @@
-"""A subscriber of the change feed that follows the rules of docs/guides/console.md."""
+"""A subscriber of the change feed that follows the rules of docs/reference/feed.md."""
 
 import base64
 import http.client
