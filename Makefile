@@ -227,7 +227,7 @@ sim: $(B)/sim
 conformance: $(B)/rollcall
 	@python3 tests/conformance/replay.py --bin $(B)/rollcall --threshold 0 $(ARGS)
 
-## make e2e             run the scenarios of tests/e2e at full length; ARGS="orion" selects scenarios
+## make e2e             run the scenarios of tests/e2e at full length; ARGS="http-gateway" selects scenarios
 .PHONY: e2e
 e2e: test-deps
 	@$(MAKE) $(B)/rollcall

@@ -29,7 +29,7 @@ function onBehalfOf(req) {
 async function handle(id, req, res) {
   try {
     if (req.method === 'PUT') {
-      await onBehalfOf(req).kv.set(`orion${req.url}`, id);
+      await onBehalfOf(req).kv.set(`heartbeats-locks${req.url}`, id);
     }
   } catch (e) {
     res.statusCode = 502;

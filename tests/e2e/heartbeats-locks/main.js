@@ -1,6 +1,6 @@
 'use strict';
-// orion: Node services that tell by heartbeats that they live, and a job for one of them, before three
-// servers; see README.md.
+// heartbeats-locks: Node services that tell by heartbeats that they live, and a job for one of them, before three
+// servers; see ../README.md.
 
 const assert = require('node:assert/strict');
 const crypto = require('node:crypto');
@@ -13,8 +13,8 @@ const { Balancer } = require('../lib/balancer');
 const { Worker } = require('../lib/worker');
 const { DIR } = require('../lib/server');
 const { podNetwork, portShift, request } = require('../lib/net');
-const { Gateway } = require('../isa-user/gateway');
-const { Traffic, withoutLoss } = require('../isa-user/traffic');
+const { Gateway } = require('../http-gateway/gateway');
+const { Traffic, withoutLoss } = require('../http-gateway/traffic');
 
 const PODS = scaled(3, 5);
 const TTL = 5; // of a service that says nothing
@@ -23,8 +23,8 @@ const MARGIN = 8; // what a busy machine may add
 const REPLACED = 2 + 5 + MARGIN; // a server is missed after 2 s, its entries are looked at every 5 s
 const TAKEN_OVER = 2 * SESSION_TTL + 1 + MARGIN; // with the lock delay
 
-const scenario = new Scenario('orion');
-const cluster = new Cluster('orion', { log_json: true, session_ttl_min: '1s' });
+const scenario = new Scenario('heartbeats-locks');
+const cluster = new Cluster('heartbeats-locks', { log_json: true, session_ttl_min: '1s' });
 const balancer = new Balancer([]);
 const network = podNetwork();
 const journal = path.join(DIR, 'report'); // who worked on the report, in order
@@ -43,7 +43,7 @@ async function openPod() {
     { CONSUL_HOST: '127.0.0.1', CONSUL_PORT: String(balancer.port) });
   pods.set(name, pod);
   await pod.ask('open', { name, address: `${network}.${opened}`, services, ttl: TTL,
-    report: { key: 'orion/report/lock', ttl: SESSION_TTL, journal } });
+    report: { key: 'heartbeats-locks/report/lock', ttl: SESSION_TTL, journal } });
 }
 
 // The gateway, and every server, have just the living pods.
@@ -144,8 +144,8 @@ scenario.step('what a request changed is one log line with its correlation id an
   const [line, ...more] = found();
   assert.deepEqual(more, []);
   assert.deepEqual([line.method, line.path, line.correlation_id, line.traceparent],
-    ['PUT', '/v1/kv/orion/api/user/7', id, traceparent]);
-  const [entry] = await cluster.servers[0].json('/v1/kv/orion/api/user/7');
+    ['PUT', '/v1/kv/heartbeats-locks/api/user/7', id, traceparent]);
+  const [entry] = await cluster.servers[0].json('/v1/kv/heartbeats-locks/api/user/7');
   assert.equal(line.index, String(entry.ModifyIndex));
 });
 

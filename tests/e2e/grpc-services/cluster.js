@@ -1,5 +1,5 @@
 'use strict';
-// isa-cloud before three servers, one of which is killed now and then; see README.md.
+// grpc-services before three servers, one of which is killed now and then; see ../README.md.
 
 const assert = require('node:assert/strict');
 const path = require('node:path');
@@ -14,8 +14,8 @@ const { whoAmI } = require('./infra');
 const LEAVES = 1 + 1 + 1 + 8; // interval, timeout, 1 s, and what a busy machine may add
 const NAMES = ['redis-grpc', 'postgres-grpc', 'nats-grpc', 'qdrant-grpc'];
 
-const scenario = new Scenario('isa-cloud-cluster');
-const cluster = new Cluster('isa-cloud-cluster');
+const scenario = new Scenario('grpc-services-cluster');
+const cluster = new Cluster('grpc-services-cluster');
 const balancer = new Balancer([]);
 const network = podNetwork();
 let port = 50061; // of all of them: each pod has an address of its own

@@ -1,5 +1,5 @@
 'use strict';
-// isa-user: 31 HTTP services with three replicas each behind a gateway; see README.md.
+// http-gateway: 31 HTTP services with three replicas each behind a gateway; see ../README.md.
 
 const assert = require('node:assert/strict');
 const path = require('node:path');
@@ -21,8 +21,8 @@ const MARGIN = 8;
 const LEAVES_TIER_1 = 1 + 1 + 1 + MARGIN;
 const LEAVES_TIER_2 = 3 + 2 + 1 + MARGIN;
 
-const scenario = new Scenario('isa-user');
-const server = new Server('isa-user');
+const scenario = new Scenario('http-gateway');
+const server = new Server('http-gateway');
 const network = podNetwork();
 const hosts = []; // three, with a replica of every service but auth_service
 const auth = []; // hosts of auth_service alone, since that one is rolled
@@ -151,7 +151,7 @@ scenario.step('routes reach the gateway with their methods and authentication fl
 
 if (hasEnvoy) {
   scenario.step('Envoy sends requests to all 31 services', async () => {
-    envoy = new Envoy('isa-user-envoy');
+    envoy = new Envoy('http-gateway-envoy');
     scenario.atEnd(() => envoy.stop());
     await envoy.start(server, { unprotected: 'serve' }); // the services authenticate by themselves
     const served = async ({ short, name }) => JSON.parse((await request(envoy.port, 'GET',
@@ -205,7 +205,7 @@ scenario.step('the operator resolves A records over UDP and TCP', async () => {
   }
   const seen = await dig(server, 'order_service.service.consul', 'A');
   assert.ok(seen.flags.includes('aa') && !seen.flags.includes('ra'), seen.flags.join());
-  assert.deepEqual(await addresses(server, 'isa-user.node.consul'), ['127.0.0.1']);
+  assert.deepEqual(await addresses(server, 'http-gateway.node.consul'), ['127.0.0.1']);
 });
 
 scenario.step('the operator resolves SRV records with the addresses of their targets', async () => {
@@ -269,15 +269,15 @@ scenario.step('the operator reads the cluster with the command line', async () =
   const members = await server.cli('members');
   assert.equal(members.status, 0, members.err);
   assert.match(members.out, /^Node +Address +Status +Type +Build +Protocol +DC +.*Segment\n/);
-  assert.match(members.out, /\nisa-user +127\.0\.0\.1:\d+ +alive +server +/);
+  assert.match(members.out, /\nhttp-gateway +127\.0\.0\.1:\d+ +alive +server +/);
   assert.equal((await server.cli('members', '-status=failed')).status, 2);
 
   const services = await server.cli('catalog', 'services');
   assert.deepEqual(services.out.trim().split('\n').map((s) => s.trim()).sort(),
     ['consul', ...all.map((s) => s.name)].sort());
   const nodes = await server.cli('catalog', 'nodes');
-  assert.match(nodes.out, /^Node +ID +Address +DC\nisa-user +[0-9a-f]{8} +127\.0\.0\.1 +dc1\n$/);
-  assert.match((await server.cli('catalog', 'nodes', '-service=auth_service')).out, /isa-user/);
+  assert.match(nodes.out, /^Node +ID +Address +DC\nhttp-gateway +[0-9a-f]{8} +127\.0\.0\.1 +dc1\n$/);
+  assert.match((await server.cli('catalog', 'nodes', '-service=auth_service')).out, /http-gateway/);
 
   const info = await server.cli('info');
   assert.equal(info.status, 0, info.err);
@@ -464,8 +464,8 @@ scenario.vital('the server is killed under writes; users notice nothing', async 
   const ledger = new Ledger(server, 'crash');
   const watched = ['/v1/catalog/services', '/v1/catalog/nodes', '/v1/catalog/service/auth_service',
     '/v1/health/service/auth_service?passing', '/v1/health/service/order_service',
-    '/v1/health/state/any', '/v1/health/checks/task_service', '/v1/health/node/isa-user',
-    '/v1/catalog/node/isa-user', '/v1/kv/settled', '/v1/kv/settled?recurse',
+    '/v1/health/state/any', '/v1/health/checks/task_service', '/v1/health/node/http-gateway',
+    '/v1/catalog/node/http-gateway', '/v1/kv/settled', '/v1/kv/settled?recurse',
     '/v1/health/service/no_such_service', '/v1/kv/no/such/key'];
   await client.kv.set('settled', 'before the crash');
   await client.agent.service.register({ id: 'long_lived', name: 'long_lived', port: 7,

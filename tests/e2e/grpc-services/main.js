@@ -1,5 +1,5 @@
 'use strict';
-// isa-cloud: gRPC infrastructure services in pods with addresses of their own; see README.md.
+// grpc-services: gRPC infrastructure services in pods with addresses of their own; see ../README.md.
 
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
@@ -17,8 +17,8 @@ const MARGIN = 8; // what a busy machine may add
 const LEAVES = 1 + 1 + 1 + MARGIN; // interval + timeout + 1 s, and the margin
 const REAPS = 1 + 1 + 1 + MARGIN; // the time after which, and how often it is looked at
 
-const scenario = new Scenario('isa-cloud');
-const server = new Server('isa-cloud', { log_json: true, check_deregister_interval_min: '1s' });
+const scenario = new Scenario('grpc-services');
+const server = new Server('grpc-services', { log_json: true, check_deregister_interval_min: '1s' });
 const network = podNetwork();
 let client;
 let pods; // the node on which most pods run
@@ -243,7 +243,7 @@ scenario.step('a pod registers again at a new address: one instance, nothing sta
 scenario.vital('the server is killed under writes and loses nothing acknowledged', async () => {
   const watched = ['/v1/catalog/services', '/v1/catalog/service/redis-grpc',
     '/v1/health/service/nats-grpc', '/v1/health/state/passing', '/v1/health/state/critical',
-    '/v1/catalog/node/isa-cloud', '/v1/kv/?recurse', '/v1/health/service/never-there'];
+    '/v1/catalog/node/grpc-services', '/v1/kv/?recurse', '/v1/health/service/never-there'];
   for (const round of [1, 2]) {
     const ledger = new Ledger(server, `round${round}`);
     ledger.start();

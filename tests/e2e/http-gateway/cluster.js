@@ -1,5 +1,5 @@
 'use strict';
-// isa-user before three servers, one of which is killed now and then; see README.md.
+// http-gateway before three servers, one of which is killed now and then; see ../README.md.
 
 const assert = require('node:assert/strict');
 const path = require('node:path');
@@ -22,8 +22,8 @@ const MARGIN = 8; // what a busy machine may add
 const CHECKED = 2 + 1 + 1 + MARGIN;
 const REPLACED = 2 + 5 + MARGIN; // a server is missed after 2 s, its entries are looked at every 5 s
 
-const scenario = new Scenario('isa-user-cluster');
-const cluster = new Cluster('isa-user-cluster');
+const scenario = new Scenario('http-gateway-cluster');
+const cluster = new Cluster('http-gateway-cluster');
 const balancer = new Balancer([]);
 const network = podNetwork();
 const all = SERVICES.map((s) => ({ ...s, ...PACE }));

@@ -1,5 +1,5 @@
 'use strict';
-// enterprise: autoscaling behind DNS, canaries and disaster recovery; see README.md.
+// autoscaling-restore: autoscaling behind DNS, canaries and disaster recovery; see ../README.md.
 
 const assert = require('node:assert/strict');
 const crypto = require('node:crypto');
@@ -21,8 +21,8 @@ const SETTLES = 1 + 4; // the same second, and what a busy machine may add
 const SMALL = 3;
 const LARGE = 100;
 
-const scenario = new Scenario('enterprise');
-const cluster = new Cluster('enterprise', { dns_config: { enable_truncate: true } });
+const scenario = new Scenario('autoscaling-restore');
+const cluster = new Cluster('autoscaling-restore', { dns_config: { enable_truncate: true } });
 const balancer = new Balancer([]);
 const archive = path.join(DIR, 'backup.snap');
 const NAME = 'order.service.consul';

@@ -1,6 +1,6 @@
 'use strict';
-// ai-infra: an API in two colours behind nginx, Prometheus, and services without agents, before three
-// servers; see README.md.
+// blue-green-dns: an API in two colours behind nginx, Prometheus, and services without agents, before three
+// servers; see ../README.md.
 
 const assert = require('node:assert/strict');
 const http = require('node:http');
@@ -8,18 +8,18 @@ const net = require('node:net');
 const { Scenario, until, sleep } = require('../lib/scenario');
 const { Cluster } = require('../lib/cluster');
 const { Balancer } = require('../lib/balancer');
-const users = require('../isa-user/traffic');
+const users = require('../http-gateway/traffic');
 const { podNetwork, portShift, request } = require('../lib/net');
 const { addresses } = require('../lib/dig');
 const { Nginx, Prometheus } = require('./gateway');
 const Consul = require('consul');
 
 const CHECKED = 1 + 1 + 1 + 8; // interval, timeout, 1 s, and what a busy machine may add
-const LIVE = 'ai-infra/live'; // the key that says which colour is
+const LIVE = 'blue-green-dns/live'; // the key that says which colour is
 const INFRA = { redis: 6379, postgres: 5432, rabbitmq: 5672, elasticsearch: 9200 };
 
-const scenario = new Scenario('ai-infra');
-const cluster = new Cluster('ai-infra');
+const scenario = new Scenario('blue-green-dns');
+const cluster = new Cluster('blue-green-dns');
 const balancer = new Balancer([]);
 const network = podNetwork();
 const nginx = new Nginx();
