@@ -8,11 +8,11 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "base/metrics.h"
-#include "base/progress.h"
-#include "registry/snapshot.h"
-#include "registry/snapshot_file.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
+#include "base/log/progress.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/snapshot_file.h"
 
 enum { RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
 

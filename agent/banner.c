@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/version.h"
 
 /* The agent runs on without a reader of its banner, so a failure is only told. */

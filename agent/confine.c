@@ -30,7 +30,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 #if defined(__x86_64__)
 #define NATIVE AUDIT_ARCH_X86_64

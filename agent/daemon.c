@@ -14,15 +14,15 @@
 #include "agent/config/config_values.h"
 #include "agent/daemon_options.h"
 #include "agent/gauges.h"
-#include "agent/raft_id.h"
+#include "agent/reconciler/raft_id.h"
+#include "agent/reconciler/stale_entries.h"
 #include "agent/recovery.h"
-#include "agent/stale_entries.h"
 #include "base/clock.h"
 #include "base/files.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/rates.h"
-#include "registry/mapping.h"
-#include "registry/selftest.h"
+#include "registry/storage/mapping.h"
+#include "registry/storage/selftest.h"
 
 /* Time limits of daemon_retire(). */
 enum { HANDOVER_MS = 3000, SPARE_MS = 8000, LEAVE_MS = 5000 };

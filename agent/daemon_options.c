@@ -7,13 +7,13 @@
 #include <unistd.h>
 
 #include "agent/gauges.h"
-#include "agent/raft_id.h"
+#include "agent/reconciler/raft_id.h"
 #include "agent/resolve.h"
 #include "api/endpoint_table.h"
 #include "base/files.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/version.h"
-#include "registry/mapping.h"
+#include "registry/storage/mapping.h"
 
 /* Bodies other than KV values: far above any registration, far below what could hurt. */
 enum { BODY_MAX = 1024 * 1024 };

@@ -8,21 +8,21 @@
 
 #include <stdint.h>
 
-#include "agent/acl_setup.h"
 #include "agent/authority.h"
 #include "agent/backups.h"
 #include "agent/daemon.h"
 #include "agent/identities.h"
-#include "agent/keeper.h"
 #include "agent/machine.h"
 #include "agent/prober_relay.h"
+#include "agent/reconciler/acl_setup.h"
+#include "agent/reconciler/keeper.h"
 #include "agent/serve.h"
 #include "agent/stats.h"
 #include "agent/token_secrets.h"
-#include "agent/watches.h"
-#include "api/console/pictures.h"
-#include "api/http/audit.h"
-#include "api/http/clients.h"
+#include "agent/watches/watches.h"
+#include "api/console/health/pictures.h"
+#include "api/http/audit/audit.h"
+#include "api/http/conn/clients.h"
 #include "api/http/request_limits.h"
 #include "base/owner.h"
 #include "healthcheck/hc.h"
@@ -55,7 +55,7 @@ struct daemon {
     struct server_keys server_keys;
     struct token_secrets *secrets; /* NULL: only hashes are stored */
     struct authority authority;
-    uint64_t map_size; /* of the state file: registry/mapping.h */
+    uint64_t map_size; /* of the state file: registry/storage/mapping.h */
     struct reg *store;
     struct repl *repl;
     struct prober_relay prober;

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 static int datadir_fail(struct errmsg *e, const char *what, const char *path)
 {

@@ -3,7 +3,7 @@
  *     <data>/lock       held (flock) while an agent runs here
  *     <data>/node-id    the node's UUID, one line
  *     <data>/own-name   empty; this server ends when another has its name
- *     <data>/registrations   only after a start: agent/registrations.h
+ *     <data>/registrations   only after a start: agent/reconciler/registrations.h
  *     <data>/raft/      the log
  *     <data>/state/     the store
  *

@@ -12,10 +12,10 @@
 
 #include "api/gateways/gateway_report.h"
 #include "base/clock.h"
-#include "base/metrics.h"
+#include "base/log/metrics.h"
 #include "base/version.h"
-#include "registry/capacity.h"
 #include "registry/query.h"
+#include "registry/storage/capacity.h"
 
 /* name, help, label or NULL. */
 #define GAUGES(X)                                                                                  \

@@ -8,9 +8,9 @@
 
 #include "base/clock.h"
 #include "base/err.h"
-#include "base/log.h"
-#include "base/metrics.h"
-#include "base/tls_expiry.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
+#include "base/tls/tls_expiry.h"
 
 enum {
     DAY_S = 86400,

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "agent/config/config.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 
 struct identities {
     struct tls_identity *https;  /* NULL: the port is off */

@@ -25,8 +25,8 @@
 #include "agent/notify.h"
 #include "agent/reload.h"
 #include "base/clock.h"
-#include "base/log.h"
-#include "base/log_copy.h"
+#include "base/log/log.h"
+#include "base/log/log_copy.h"
 
 enum { STOP_SECONDS = 20, SAME_ORDER_MS = 500, REFRESH_SECONDS = 5 };
 

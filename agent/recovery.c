@@ -10,9 +10,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "agent/raft_id.h"
-#include "base/json_member.h"
-#include "base/log.h"
+#include "agent/reconciler/raft_id.h"
+#include "base/log/log.h"
+#include "base/text/json_member.h"
 #include "raft/log/file.h"
 
 enum { FILE_MAX = 64 * 1024 };

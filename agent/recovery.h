@@ -1,12 +1,12 @@
 /* The ways in which an operator says what the servers of a cluster are from now on: the file
  * peers.json in the raft directory, and the flag -servers of `operator recover`. What happens then
- * is in raft/recover.h. */
+ * is in raft/membership/recover.h. */
 #ifndef AGENT_RECOVERY_H_
 #define AGENT_RECOVERY_H_
 
 #include "agent/datadir.h"
 #include "base/err.h"
-#include "raft/recover.h"
+#include "raft/membership/recover.h"
 
 struct recovery_set {
     struct recover_server servers[RECOVER_SERVERS_MAX];

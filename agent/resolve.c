@@ -1,7 +1,7 @@
 #include "agent/resolve.h"
 
 #include "agent/daemon_options.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 #include "dns/once.h"
 
 struct resolving {

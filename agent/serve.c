@@ -19,7 +19,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/owner.h"
 
 /* Replies are bounded by the requests that wait for them, so the queue never refuses one. */

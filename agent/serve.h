@@ -8,7 +8,7 @@
 
 #include "agent/config/address.h"
 #include "api/http/server.h"
-#include "base/unix_socket.h"
+#include "base/net/unix_socket.h"
 #include "dns/dns.h"
 
 struct serve;

@@ -2,7 +2,7 @@
  * seal and sign with.
  *
  * They follow from the join secret; where there is none, from a key that the servers make and share
- * themselves (raft/own_keys.c), which each keeps in serf/own.keyring of its data directory. What an
+ * themselves (raft/membership/own_keys.c), which each keeps in serf/own.keyring of its data directory. What an
  * older key sealed opens as long as that is in one of the two rings. Any thread, but for new and
  * free. */
 #ifndef AGENT_SERVER_KEYS_H_

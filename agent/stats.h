@@ -8,7 +8,7 @@
 #include "agent/config/config.h"
 #include "api/http/endpoint.h"
 #include "raft/repl.h"
-#include "registry/acl_mode.h"
+#include "registry/acl/acl_mode.h"
 #include "registry/cluster.h"
 #include "registry/store.h"
 

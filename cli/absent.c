@@ -8,7 +8,7 @@
 #include <strings.h>
 
 #include "base/escape.h"
-#include "base/suggest.h"
+#include "base/text/suggest.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 

@@ -2,7 +2,7 @@
 #ifndef CLI_ABSENT_H_
 #define CLI_ABSENT_H_
 
-#include "base/http_client.h"
+#include "base/net/http_client.h"
 
 /* Tell on standard error that nothing is remembered of the @kind ("service", "node", "key") called
  * @name, and which one was probably meant. @name: NULL is nothing to tell of. */

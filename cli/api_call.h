@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "base/http_client.h"
+#include "base/net/http_client.h"
 #include "cli/table.h"
 
 /* Append "NAME=VALUE&", escaped, to a path that has a "?" already; nothing if @value is NULL. */

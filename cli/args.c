@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* An address may name a user with a password. */
 static const char *const secret_flags[] = {"encrypt", "hcl",    "http-addr", "install",

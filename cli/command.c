@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/suggest.h"
+#include "base/text/suggest.h"
 #include "cli/complete.h"
 #include "cli/help.h"
 #include "cli/moment.h"

@@ -7,8 +7,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/flags.h"
-#include "base/http_client.h"
+#include "base/net/http_client.h"
+#include "base/text/flags.h"
 
 struct cli_call;
 

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/console/remedy.h"
+#include "api/explain/remedy.h"
 #include "base/durable.h"
 #include "cli/command.h"
 #include "cli/input.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/http_client.h"
+#include "base/net/http_client.h"
 
 static int input_stream(FILE *f, struct buf *out, struct errmsg *e)
 {

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/duration.h"
-#include "base/moment.h"
+#include "base/text/moment.h"
 #include "cli/command.h"
 #include "cli/terminal.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "base/progress.h"
+#include "base/log/progress.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 

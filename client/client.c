@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 #include "client/exit.h"
 #include "client/fail.h"
 #include "client/options.h"

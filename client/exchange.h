@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/tls.h"
+#include "base/tls/tls.h"
 #include "client/answer.h"
 #include "client/servers.h"
 

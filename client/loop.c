@@ -17,7 +17,7 @@
 
 #include "base/clock.h"
 #include "base/clock_boot.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 #include "client/exit.h"
 #include "client/fail.h"
 #include "client/thread.h"

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/keepalive.h"
+#include "base/net/keepalive.h"
 #include "dns/recursors.h"
 
 enum {

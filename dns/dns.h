@@ -14,8 +14,8 @@
 #include <uv.h>
 
 #include "base/err.h"
-#include "base/tls_identity.h"
-#include "registry/acl_config.h"
+#include "base/tls/tls_identity.h"
+#include "registry/acl/acl_config.h"
 #include "registry/query.h"
 
 struct dns;

@@ -5,8 +5,8 @@
  * most CHASED_MAX records in a plan, so that a web of aliases cannot blow an answer up. */
 #include "dns/instances.h"
 
-#include "registry/ports.h"
-#include "registry/warmup.h"
+#include "registry/catalog/ports.h"
+#include "registry/catalog/warmup.h"
 
 enum { CHASED_MAX = 256 }; /* records that aliases lead to, in one plan */
 

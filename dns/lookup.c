@@ -9,11 +9,11 @@
 #include "base/duration.h"
 #include "base/rand.h"
 #include "dns/instances.h"
-#include "registry/acl_grant.h"
-#include "registry/acl_mode.h"
-#include "registry/demand.h"
-#include "registry/prepared_token.h"
-#include "registry/visibility.h"
+#include "registry/acl/acl_grant.h"
+#include "registry/acl/acl_mode.h"
+#include "registry/acl/visibility.h"
+#include "registry/lookups/demand.h"
+#include "registry/prepared/prepared_token.h"
 
 enum {
     ALIASES_MAX = 16,   /* instances with a host name: the answer has one of so many, at random */
@@ -182,7 +182,7 @@ static bool address_units(struct lookup *lookup, const struct instance *in, unsi
     return room;
 }
 
-/* Who asks for a service is counted (registry/demand.h), also while none of its instances is well.
+/* Who asks for a service is counted (registry/lookups/demand.h), also while none of its instances is well.
  */
 static void lookup_note_demand(struct lookup *lookup, struct slice name)
 {

@@ -7,8 +7,8 @@
 
 #include "dns/lookup.h"
 #include "dns/place.h"
-#include "registry/coord.h"
-#include "registry/prepared_run.h"
+#include "registry/catalog/coord.h"
+#include "registry/prepared/prepared_run.h"
 
 struct lookup {
     const struct dns_zone *zone;

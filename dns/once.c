@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "dns/respond.h"
 #include "dns/text.h"
-#include "registry/history.h"
+#include "registry/history/history.h"
 
 enum { QUERY_MAX = DNS_HEADER_SIZE + DNS_NAME_MAX + 4, DATA_TEXT = 4 * DNS_MESSAGE_MAX };
 

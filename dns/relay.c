@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/text.h"
 
 enum { CHAINS = 256, ID_SIZE = 2 };

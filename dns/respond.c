@@ -12,11 +12,11 @@
 #include <limits.h>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "base/metrics.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "dns/recursors.h"
 #include "dns/text.h"
-#include "registry/demand.h"
+#include "registry/lookups/demand.h"
 #include "registry/port.h"
 
 static unsigned respond_metric(enum metric_kind kind,

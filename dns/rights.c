@@ -3,7 +3,7 @@
 #include "dns/rights.h"
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 bool dns_rights_init(struct dns_rights *rights, struct reg_reader *rd, struct acl_config *config)
 {

@@ -5,7 +5,7 @@
 #ifndef DNS_RIGHTS_H_
 #define DNS_RIGHTS_H_
 
-#include "registry/acl_book.h"
+#include "registry/acl/acl_book.h"
 
 struct dns_rights {
     const struct acl *as; /* for reg_read_as(); NULL: everything */

@@ -22,7 +22,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 enum {
     FRAME_HEADER = 2,

@@ -13,8 +13,8 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "base/labels.h"
 #include "base/slice.h"
+#include "base/text/labels.h"
 
 enum {
     DNS_HEADER_SIZE = 12,

@@ -9,8 +9,8 @@
  * The checks and services of the node that has it are watched; while no node has it, all services.
  * All aliases are looked at together, see hc_follow(). */
 #include "healthcheck/core.h"
-#include "healthcheck/result.h"
-#include "registry/owned.h"
+#include "healthcheck/probes/result.h"
+#include "registry/catalog/owned.h"
 
 #include <assert.h>
 

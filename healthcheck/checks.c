@@ -2,7 +2,7 @@
  * is kept encoded, in about 200 bytes, and decoded for each run. Equal definitions have equal
  * bytes. */
 #include "base/hash.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "healthcheck/core.h"
 
 #include <assert.h>

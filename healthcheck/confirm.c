@@ -11,10 +11,10 @@
 
 #include <stdlib.h>
 
-#include "base/log.h"
-#include "base/metrics.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "healthcheck/round.h"
-#include "registry/move.h"
+#include "registry/catalog/move.h"
 
 #define MS ((uint64_t)1000000)
 /* How long the last server may take, beyond the expected time, when the others have failed. */

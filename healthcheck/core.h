@@ -26,8 +26,8 @@
 #include "healthcheck/confirm.h"
 #include "healthcheck/hc.h"
 #include "healthcheck/lease.h"
-#include "healthcheck/loop_uv.h"
-#include "healthcheck/probe.h"
+#include "healthcheck/probes/loop_uv.h"
+#include "healthcheck/probes/probe.h"
 #include "healthcheck/threshold.h"
 #include "healthcheck/ttl.h"
 #include "registry/query.h"
@@ -144,7 +144,7 @@ struct hc_proposal {
     unsigned metric; /* a counter of applied commands; 0: none */
 };
 
-/* Series, by base/metrics.h. */
+/* Series, by base/log/metrics.h. */
 struct hc_metrics {
     unsigned probe, late, changes, running;
 };

@@ -17,8 +17,8 @@
 
 #include <stdlib.h>
 
-#include "base/log.h"
-#include "registry/owned.h"
+#include "base/log/log.h"
+#include "registry/catalog/owned.h"
 
 /* A node whose checks are watched. */
 struct hc_external_node {

@@ -3,7 +3,7 @@
  * the kept one, byte by byte: only a changed definition starts the check anew. */
 #include "healthcheck/core.h"
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 static bool check_is_probed(const struct reg_check *rec)
 {

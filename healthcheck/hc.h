@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 #include "registry/port.h"
 #include "registry/store.h"
 

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "base/slice.h"
-#include "healthcheck/schedule.h"
+#include "healthcheck/probes/schedule.h"
 
 struct hc_lease;
 

@@ -19,8 +19,8 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "base/log.h"
-#include "base/metrics.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
 
 /* Beyond options.outputs_max each further output is cut to so many bytes. */
 enum { CUT_TO = 256 };

@@ -2,10 +2,10 @@
  *
  * The timer of a check runs on the monotonic clock, and excludes the stalls of this server. A check
  * that was already critical when this server started or took it over has an inherited timer as
- * well: the uptime of the cluster since the last status change (registry/uptime.h). */
-#include "base/log.h"
+ * well: the uptime of the cluster since the last status change (registry/catalog/uptime.h). */
+#include "base/log/log.h"
 #include "healthcheck/core.h"
-#include "registry/uptime.h"
+#include "registry/catalog/uptime.h"
 
 #define NS_PER_MS ((uint64_t)1000000)
 /* The uptime is recorded ten times during the shortest running timer, within these limits. */

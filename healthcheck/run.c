@@ -14,9 +14,9 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "base/log.h"
-#include "base/metrics.h"
-#include "healthcheck/result.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
+#include "healthcheck/probes/result.h"
 
 /* The run is over: its probe may serve the next check. */
 static void run_return(struct hc_run *run)

@@ -6,7 +6,7 @@
  * saw themselves would end sessions that are alive. */
 #include "healthcheck/core.h"
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 static void on_expired(struct hc_leases *set, struct slice id)
 {

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "base/metrics.h"
+#include "base/log/metrics.h"
 #include "base/rand.h"
 #include "healthcheck/remote.h"
 

@@ -2,7 +2,7 @@
 #include "healthcheck/ttl.h"
 
 #include "base/err.h"
-#include "healthcheck/schedule.h"
+#include "healthcheck/probes/schedule.h"
 
 enum { MS_NS = 1000000, DELIVERY_NS = 1000 * MS_NS };
 

@@ -4,8 +4,8 @@
  * restarts could not connect to the affected server, or to any if it is affected itself. */
 #include <stdio.h>
 
-#include "base/tls_expiry.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls_expiry.h"
+#include "base/tls/tls_identity.h"
 #include "raft/core.h"
 
 enum { CERTIFICATES_CHECK_MS = 5000 };

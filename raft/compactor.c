@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* After a failure it waits longer each time, up to RETRY_MAX_S. But a full disk needs soon what can
  * be had without a new file. */

@@ -33,10 +33,10 @@
 #include "base/owner.h"
 #include "base/rand.h"
 #include "raft/contact.h"
-#include "raft/forming.h"
-#include "raft/guard.h"
+#include "raft/guard/guard.h"
 #include "raft/log/io_uv.h"
 #include "raft/machine.h"
+#include "raft/membership/forming.h"
 #include "raft/net/peers_uv.h"
 #include "raft/net/state_stream.h"
 #include "raft/passing.h"
@@ -83,7 +83,7 @@ struct flight {
     uint64_t began_ns;
 };
 
-/* Series, by base/metrics.h. */
+/* Series, by base/log/metrics.h. */
 struct repl_metrics {
     unsigned apply, commands, commit_time, leader, follower, forwarded, turn;
 };

@@ -7,9 +7,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/core.h"
-#include "registry/capacity.h"
+#include "registry/storage/capacity.h"
 
 enum {
     DISK_CHECK_MS = 1000,

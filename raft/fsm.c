@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "base/err.h"
-#include "base/log.h"
-#include "base/metrics.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
 
 /* What restores have left goes by the way: so little at once that no write waits long for it. */
 enum { TIDY_NS = 2000000, TIDY_EACH_NS = 5000000 };

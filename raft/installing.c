@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/log/logstore.h"
 
 static const char NOTE_NAME[] = "installing";

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "registry/store.h"
 
 enum { THRESHOLD_NEVER = 1u << 30 /* entries: our own thresholds come first */ };

@@ -11,7 +11,7 @@
 
 #include "base/list.h"
 #include "raft/fsm.h"
-#include "raft/guard.h"
+#include "raft/guard/guard.h"
 #include "raft/log/compat.h"
 #include "raft/log/io_uv.h"
 

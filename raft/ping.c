@@ -5,7 +5,7 @@
  * answer this request. The leader is confirmed by its own read lease. */
 #include <stdlib.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/core.h"
 
 enum { PING_MS = 250 };

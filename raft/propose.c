@@ -17,12 +17,12 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "base/metrics.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "raft/core.h"
-#include "registry/history.h"
-#include "registry/upgrade.h"
-#include "registry/warmup.h"
+#include "registry/catalog/warmup.h"
+#include "registry/history/history.h"
+#include "registry/storage/upgrade.h"
 
 static_assert(PROPOSER_PERISHABLE_MAX_MS + REG_STALL_MS < CORE_CALL_MS,
               "the leader drops a forwarded command before its sender gives up");

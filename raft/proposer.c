@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "registry/author.h"
+#include "registry/history/author.h"
 
 void proposer_init(struct proposer *proposer)
 {

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/core.h"
 
 /* The lease ends 0.8 election timeouts after a majority was heard, which is before another server

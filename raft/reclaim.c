@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "base/err.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* Sleep until there is something to do; false: it is over. */
 static bool reclaim_wait(struct reclaim *r, bool *overdue)

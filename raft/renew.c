@@ -2,7 +2,7 @@
  *
  *     RENEW  session leases live in the memory of the leader's probe thread
  *     TTL    that of a check lives in the memory of its host's, and the report may come elsewhere,
- *            if the instance is the cluster's (registry/owned.h). It is a CALL_REPORT; servers of
+ *            if the instance is the cluster's (registry/catalog/owned.h). It is a CALL_REPORT; servers of
  *            older versions take a CALL_TTL, which does not tell who reports
  *
  * Either may be done twice: so it is sent again until it is answered or its time is over. A host

@@ -17,10 +17,10 @@
 
 #include "base/clock.h"
 #include "base/durable.h"
-#include "base/log.h"
-#include "base/metrics.h"
-#include "raft/identity.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "raft/installing.h"
+#include "raft/membership/identity.h"
 
 enum {
     ELECTION_MS = 500,

@@ -6,7 +6,7 @@
  * the leader has looked at their commands, and a follower that lacks one could not go on. */
 #include <stdio.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/core.h"
 
 enum { LOG_MS = 1000 }; /* whoever sends such things may send a lot of them */

@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/core.h"
-#include "raft/identity.h"
+#include "raft/membership/identity.h"
+#include "raft/membership/ready.h"
+#include "raft/membership/waiting.h"
 #include "raft/net/shared.h"
-#include "raft/ready.h"
-#include "raft/waiting.h"
 
 enum { WAITING_MS = 10000 }; /* between two log lines about having no leader */
 

@@ -61,7 +61,7 @@ struct reg_cluster_view {
     uint64_t term;
     unsigned n;
     struct reg_server servers[REG_SERVERS_MAX]; /* sorted by name; ourselves among them */
-    /* May clients be sent to this server? May another one be stopped now? raft/ready.h has the
+    /* May clients be sent to this server? May another one be stopped now? raft/membership/ready.h has the
      * rules. Without a `not_...` text it is so. */
     char not_ready[REG_WHY];
     char not_settled[REG_WHY];

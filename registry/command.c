@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "registry/acl_object.h"
-#include "registry/author.h"
-#include "registry/prepared.h"
+#include "registry/acl/acl_object.h"
+#include "registry/history/author.h"
+#include "registry/prepared/prepared.h"
 
 enum { BATCH_VERSION = 1, BATCH_COUNT_AT = 4 };
 

@@ -26,18 +26,18 @@
  * announce their number in raft/net/wire_hello.c.
  * 1: txn_goes_on(), REG_REG_FREE_IDS, 16 checks for each session's name.
  * 2: reg_txn_op.free_ids; REG_REG_OWN_IDS; what an entry's owner keeps when others write
- * (registry/owner.h); lock delays and tombstones end by `passed`, before by wall_ns
+ * (registry/catalog/owner.h); lock delays and tombstones end by `passed`, before by wall_ns
  * (registry/passing.c).
- * 3: what concerns many rows is left for later entries (registry/sweep.h); a service that loses a
+ * 3: what concerns many rows is left for later entries (registry/gc/sweep.h); a service that loses a
  * check because its instance has another name now is told; records of services with named ports,
  * which older servers cannot read (REG_RULES_PORTS); a restore builds the new state beside the old
- * one (registry/restore.h).
+ * one (registry/snapshot/restore.h).
  * 4: more of what concerns many rows is left for later entries (RULES_SWEEP_MORE); options
  * of routes that older servers do not know (REG_RULES_ROUTES).
- * 5: commands may say who sent them (registry/author.h), and history tells it.
+ * 5: commands may say who sent them (registry/history/author.h), and history tells it.
  * 6: an instance that comes back with another port is the same; what is written of one finds it
- * where it has moved (registry/apply_owned.c).
- * 7: the record of deregistered IDs is part of the state (registry/departed.h).
+ * where it has moved (registry/catalog/apply_owned.c).
+ * 7: the record of deregistered IDs is part of the state (registry/catalog/departed.h).
  * 8: handling of partly working servers: confirmed probe failures, cluster-owned sessions, restores
  * that keep live registrations, removal of superseded instances. */
 enum {
@@ -72,17 +72,17 @@ enum reg_command_type {
     REG_CMD_KV,
     REG_CMD_SESSION,            /* a session begins or ends */
     REG_CMD_EVENT,              /* a user event: registry/event.h */
-    REG_CMD_COORD,              /* a node's coordinate: registry/coord.h */
+    REG_CMD_COORD,              /* a node's coordinate: registry/catalog/coord.h */
     REG_CMD_TXN,                /* several operations: all or none */
-    REG_CMD_PREPARED,           /* a prepared query: registry/prepared.h */
-    REG_CMD_REHOME = 24,        /* the instances of a dead server move: registry/owned.h */
-    REG_CMD_MOVE = 25,          /* one instance moves to another server: registry/move.h */
-    REG_CMD_UPTIME = 26,        /* advances the deregistration timers: registry/uptime.h */
-    REG_CMD_SUPERSEDE = 28,     /* remove a stale entry of an ID: registry/superseded.h */
+    REG_CMD_PREPARED,           /* a prepared query: registry/prepared/prepared.h */
+    REG_CMD_REHOME = 24,        /* the instances of a dead server move: registry/catalog/owned.h */
+    REG_CMD_MOVE = 25,          /* one instance moves to another server: registry/catalog/move.h */
+    REG_CMD_UPTIME = 26,        /* advances the deregistration timers: registry/catalog/uptime.h */
+    REG_CMD_SUPERSEDE = 28,     /* remove a stale entry of an ID: registry/catalog/superseded.h */
     REG_CMD_AUTOPILOT = 32,     /* registry/autopilot.h */
     REG_CMD_STATE_HASH,         /* what the leader's state is: registry/statehash.h */
-    REG_CMD_ACL,                /* tokens, policies and the like: registry/acl_object.h */
-    REG_CMD_HISTORY,            /* forget some of the past: registry/history.h */
+    REG_CMD_ACL,                /* tokens, policies and the like: registry/acl/acl_object.h */
+    REG_CMD_HISTORY,            /* forget some of the past: registry/history/history.h */
     REG_CMD_RESTORE_BEGIN = 48, /* a restore: what is to come ... */
     REG_CMD_RESTORE_ROWS,       /* ... some rows ... */
     REG_CMD_RESTORE_END         /* ... that was all: put them in the place of all there is */
@@ -185,7 +185,7 @@ void reg_command_end(struct buf *b, size_t at);
 struct reg_restore {
     uint64_t id;        /* tells restores apart */
     uint64_t count;     /* BEGIN, END: rows in all; ROWS: the number of the piece, from 0 */
-    struct slice bytes; /* BEGIN: a header, ROWS: rows, as in registry/statefile.h */
+    struct slice bytes; /* BEGIN: a header, ROWS: rows, as in registry/snapshot/statefile.h */
 };
 
 void reg_command_restore(struct buf *b, enum reg_command_type type, const struct reg_restore *c);
@@ -256,7 +256,7 @@ struct reg_batch {
     uint32_t count;
     int64_t wall_ns;
     struct rd rest;
-    struct slice by; /* who sent the command that was read last: registry/author.h */
+    struct slice by; /* who sent the command that was read last: registry/history/author.h */
 };
 /* Returns 0 or E_CORRUPT. */
 int reg_batch_open(struct slice entry, struct reg_batch *batch);

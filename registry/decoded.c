@@ -8,8 +8,8 @@
 
 #include "base/err.h"
 #include "base/rand.h"
-#include "registry/author.h"
-#include "registry/uptime.h"
+#include "registry/catalog/uptime.h"
+#include "registry/history/author.h"
 
 #define SESSION_TTL_MAX_NS ((int64_t)24 * 3600 * 1000000000)
 

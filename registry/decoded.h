@@ -7,16 +7,16 @@
 #ifndef REGISTRY_DECODED_H_
 #define REGISTRY_DECODED_H_
 
-#include "registry/acl_object.h"
+#include "registry/acl/acl_object.h"
 #include "registry/autopilot.h"
-#include "registry/coord.h"
+#include "registry/catalog/coord.h"
+#include "registry/catalog/move.h"
+#include "registry/catalog/owned.h"
+#include "registry/catalog/superseded.h"
 #include "registry/event.h"
-#include "registry/history.h"
-#include "registry/move.h"
-#include "registry/owned.h"
-#include "registry/prepared.h"
+#include "registry/history/history.h"
+#include "registry/prepared/prepared.h"
 #include "registry/statehash.h"
-#include "registry/superseded.h"
 
 struct reg_decoded {
     uint8_t type; /* enum reg_command_type: it tells which of these is meant */

@@ -3,7 +3,7 @@
 #include "registry/event.h"
 
 #include "registry/reader.h"
-#include "registry/scan.h"
+#include "registry/storage/scan.h"
 
 static const struct slice none = {NULL, 0};
 

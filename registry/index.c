@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "registry/live.h"
-#include "registry/news.h"
+#include "registry/gc/live.h"
+#include "registry/gc/news.h"
 
 enum { KEYS_MAX = 1024 * 1024, HASHES_MAX = 65536 };
 

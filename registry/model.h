@@ -66,7 +66,7 @@ enum reg_origin {
     REG_ORIGIN_AGENT,   /* through /v1/agent/...: the node that hosts it runs its checks */
     REG_ORIGIN_SYSTEM,  /* made by the server itself: service "consul", check serfHealth */
     REG_ORIGIN_FILE,    /* as AGENT, from configuration files; goes when it vanishes from them */
-    REG_ORIGIN_CLUSTER  /* services only: as AGENT, but it outlives its host (registry/owned.h) */
+    REG_ORIGIN_CLUSTER  /* services only: as AGENT, but it outlives its host (registry/catalog/owned.h) */
 };
 
 /* True for what the node that hosts it keeps alive, whether by API or by file. */
@@ -97,8 +97,8 @@ struct reg_service {
     uint8_t origin;        /* enum reg_origin */
     uint64_t create_index;
     uint64_t modify_index;
-    struct slice routes; /* JSON text, or empty: registry/route_publish.h */
-    struct slice ports;  /* several by name, of which `port` is the default one; registry/ports.h */
+    struct slice routes; /* JSON text, or empty: registry/routes/route_publish.h */
+    struct slice ports;  /* several by name, of which `port` is the default one; registry/catalog/ports.h */
 };
 
 enum reg_status { REG_PASSING, REG_WARNING, REG_CRITICAL, REG_STATUS_OTHER };

@@ -1,5 +1,5 @@
 /* Every range is a prefix of a composite key; ranges over index tables fetch the record behind each
- * row. Long KV keys (registry/keys.h) sit in buckets that LMDB orders by hash: a bucket is gathered
+ * row. Long KV keys (registry/storage/keys.h) sit in buckets that LMDB orders by hash: a bucket is gathered
  * and sorted by the full keys before it is handed out. */
 #include "registry/query.h"
 
@@ -7,14 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
-#include "registry/addresses.h"
-#include "registry/cluster_session.h"
-#include "registry/ended.h"
-#include "registry/live.h"
-#include "registry/past.h"
+#include "base/log/log.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/addresses.h"
+#include "registry/gc/ended.h"
+#include "registry/gc/live.h"
+#include "registry/history/past.h"
+#include "registry/kv/cluster_session.h"
 #include "registry/reader.h"
-#include "registry/visibility.h"
 
 static_assert((int)REG_KEY_MAX >= (int)KEY_SIZE, "a prefix fits");
 

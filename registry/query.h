@@ -87,7 +87,7 @@ void reg_instance_checks(struct reg_reader *rd,
                          struct slice node,
                          struct slice service_id);
 /* The checks of the node itself that count for @s, an instance on it. What the cluster owns is at
- * another address than its host (registry/owned.h): of that only whether it lives (serfHealth)
+ * another address than its host (registry/catalog/owned.h): of that only whether it lives (serfHealth)
  * counts, no maintenance and no full disk. */
 void reg_host_checks(struct reg_reader *rd, struct reg_iter *it, const struct reg_service *s);
 /* Checks bound to a service name; checks in one status; all checks. */

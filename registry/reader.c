@@ -6,9 +6,9 @@
 #include <sched.h>
 #include <stdlib.h>
 
-#include "base/log.h"
-#include "registry/history.h"
-#include "registry/demand_parts.h"
+#include "base/log/log.h"
+#include "registry/history/history.h"
+#include "registry/lookups/demand_parts.h"
 
 enum { INBOX_MAX = 512 };
 

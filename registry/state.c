@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* 3 is as 2, with checks that know since when (reg_check.since), which older versions cannot read:
  * they say so instead of finding it out. */

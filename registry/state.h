@@ -7,14 +7,14 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/turn.h"
+#include "registry/catalog/departed.h"
 #include "registry/decoded.h"
-#include "registry/departed.h"
-#include "registry/keys.h"
-#include "registry/shown.h"
+#include "registry/storage/keys.h"
+#include "registry/storage/shown.h"
+#include "registry/storage/tables.h"
+#include "registry/storage/undo.h"
 #include "registry/store.h"
-#include "registry/tables.h"
-#include "registry/turn.h"
-#include "registry/undo.h"
 
 enum {
     WATCH_KINDS = REG_W_ACL_BINDINGS + 1,

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "registry/state.h"
 
 static uint64_t mix(uint64_t h, uint64_t v)

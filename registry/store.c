@@ -12,19 +12,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
-#include "registry/addresses.h"
-#include "registry/checkpoint.h"
-#include "registry/demand_parts.h"
-#include "registry/history_keep.h"
-#include "registry/mapping.h"
+#include "base/log/log.h"
+#include "registry/catalog/addresses.h"
+#include "registry/catalog/rows.h"
+#include "registry/catalog/uptime.h"
+#include "registry/catalog/warmup.h"
+#include "registry/gc/sweep.h"
+#include "registry/history/history_keep.h"
+#include "registry/lookups/demand_parts.h"
 #include "registry/reader.h"
-#include "registry/restore.h"
-#include "registry/routes.h"
-#include "registry/rows.h"
-#include "registry/sweep.h"
-#include "registry/uptime.h"
-#include "registry/warmup.h"
+#include "registry/routes/routes.h"
+#include "registry/snapshot/restore.h"
+#include "registry/storage/checkpoint.h"
+#include "registry/storage/mapping.h"
 
 enum { READERS_DEFAULT = 126 };
 

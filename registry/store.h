@@ -17,7 +17,7 @@
 #define REGISTRY_STORE_H_
 
 #include "base/err.h"
-#include "registry/acl.h"
+#include "registry/acl/acl.h"
 #include "registry/command.h"
 #include "registry/model.h"
 #include "registry/watch.h"

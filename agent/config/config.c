@@ -18,7 +18,7 @@
 #include "agent/config/config_recursors.h"
 #include "agent/config/config_tls.h"
 #include "agent/config/http_access.h"
-#include "base/log_copy.h"
+#include "base/log/log_copy.h"
 #include "base/rand.h"
 #include "base/version.h"
 #include "dns/dns.h"

@@ -19,10 +19,10 @@
 #include "api/http/access.h"
 #include "api/http/request_limits.h"
 #include "base/err.h"
-#include "base/log.h"
+#include "base/log/log.h"
+#include "base/net/unix_socket.h"
 #include "base/slice.h"
-#include "base/tls_identity.h"
-#include "base/unix_socket.h"
+#include "base/tls/tls_identity.h"
 
 struct config_pair {
     const char *key;
@@ -137,7 +137,7 @@ struct config {
     const char *log_level;
     bool log_json;
     const char *log_file;
-    int64_t log_rotate_bytes, log_rotate_ns, log_rotate_files; /* base/log_copy.h */
+    int64_t log_rotate_bytes, log_rotate_ns, log_rotate_files; /* base/log/log_copy.h */
     bool syslog;
     const char *syslog_facility;
     bool auto_encrypt_allow, auto_encrypt_ask; /* certificates for clients: give them, get one */
@@ -203,7 +203,7 @@ struct config {
     int64_t dns_recursor_timeout_ns;
     const char *dns_recursor_strategy; /* "sequential", "random", NULL or "" */
 
-    enum config_switch acl_enabled; /* CONFIG_UNSET: as the cluster has it (registry/acl_mode.h) */
+    enum config_switch acl_enabled; /* CONFIG_UNSET: as the cluster has it (registry/acl/acl_mode.h) */
     bool audit;
     const char *audit_path;                                               /* NULL or "": the log */
     const char *audit_mode, *audit_type, *audit_format, *audit_guarantee; /* as Consul's */

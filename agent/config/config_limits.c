@@ -6,7 +6,7 @@
 
 #include "agent/config/config_load.h"
 #include "registry/command.h"
-#include "registry/snapshot_file.h"
+#include "registry/snapshot/snapshot_file.h"
 
 #define SECOND INT64_C(1000000000)
 

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/flags.h"
-#include "base/hcl.h"
-#include "base/suggest.h"
+#include "base/text/flags.h"
+#include "base/text/hcl.h"
+#include "base/text/suggest.h"
 
 enum { PATH_MAX_LEN = 192, DEPTH_MAX = 16 };
 

@@ -10,7 +10,7 @@
 #include "agent/config/address.h"
 #include "agent/config/config_load.h"
 #include "base/duration.h"
-#include "base/hcl.h"
+#include "base/text/hcl.h"
 
 const char *config_type_name(const json_t *v)
 {

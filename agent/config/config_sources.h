@@ -7,7 +7,7 @@
 #define AGENT_CONFIG_CONFIG_SOURCES_H_
 
 #include "agent/config/config.h"
-#include "base/flags.h"
+#include "base/text/flags.h"
 
 struct config_sources {
     bool dev;               /* the defaults of -dev */

@@ -11,7 +11,7 @@
 #include "agent/config/mesh_keys.h"
 #include "api/json/registration.h"
 #include "base/duration.h"
-#include "base/suggest.h"
+#include "base/text/suggest.h"
 
 enum { NAME_MAX_LEN = 64 };
 

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/regex.h"
+#include "base/text/regex.h"
 
 /* ---- numbers ---- */
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "base/suggest.h"
+#include "base/text/suggest.h"
 
 /* May the key that @s is for stand in the object that is called @parent? Where not, @s has heard of
  * all that may. Free forms, and objects that nobody looks into, take any. */

@@ -1,5 +1,5 @@
 /* A watch is checked key by key, then turned into the request that it stands for
- * (api/watch/funcs.go in Consul), so that agent/watches.c needs to know nothing of types. */
+ * (api/watch/funcs.go in Consul), so that agent/watches/watches.c needs to know nothing of types. */
 #include "agent/config/watch_config.h"
 
 #include <string.h>
@@ -7,7 +7,7 @@
 
 #include "agent/config/config_load.h"
 #include "base/duration.h"
-#include "base/http_client.h"
+#include "base/net/http_client.h"
 
 enum { PATH_LEN = 160 };
 #define SECOND_NS ((int64_t)1000000000)

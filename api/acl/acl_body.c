@@ -2,7 +2,7 @@
  * not count is skipped. */
 #include "api/acl/acl_body.h"
 
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 
 #define COUNT(a) (sizeof(a) / sizeof((a)[0]))
 

@@ -4,7 +4,7 @@
 #define API_ACL_ACL_BODY_H_
 
 #include "api/endpoints/common.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 /* A link to a policy or a role, an identity, a template with a name: what a body gives. */
 struct acl_link {

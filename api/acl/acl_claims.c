@@ -1,4 +1,4 @@
-/* Selectors are parsed against a type (api/json/filter.h) whose fields are made up here from the
+/* Selectors are parsed against a type (api/json/filter/filter.h) whose fields are made up here from the
  * names in the method's mappings. */
 #include "api/acl/acl_claims.h"
 

@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "api/json/filter.h"
-#include "registry/acl_object.h"
+#include "api/json/filter/filter.h"
+#include "registry/acl/acl_object.h"
 
 enum { CLAIM_LISTS_MAX = 32 };
 

@@ -12,7 +12,7 @@
 #include "api/acl/jwt.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
 enum {

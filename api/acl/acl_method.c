@@ -10,7 +10,7 @@
 
 #include "api/acl/acl_claims.h"
 #include "api/acl/jwks.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
 enum { KEY_FILE_MAX = 256 * 1024 };

@@ -8,7 +8,7 @@
 
 #include "api/acl/jwt.h"
 #include "api/endpoints/common.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 /* Can this auth method, this binding rule, work? 0, or E_INVAL with @e. The second looks its method
  * up in the store. */

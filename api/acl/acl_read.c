@@ -5,7 +5,7 @@
 #include "api/endpoints/acl_secret.h"
 #include "base/clock.h"
 #include "base/rand.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 
 static const struct slice none = {NULL, 0};
 

@@ -4,7 +4,7 @@
 
 #include "api/acl/acl_method.h"
 #include "base/date.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 
 static void render_links(struct json *j,
                          struct reg_reader *rd,

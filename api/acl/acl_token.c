@@ -1,5 +1,5 @@
 /* Tokens (docs/internals/consul.md 9.1). Their secrets are shown when they are made, to who has them, and to
- * who may write ACLs, if this server can open the seals that are stored (registry/acl_config.h). */
+ * who may write ACLs, if this server can open the seals that are stored (registry/acl/acl_config.h). */
 #include "api/acl/acl_write.h"
 #include "api/acl/handlers.h"
 #include "api/endpoints/acl_secret.h"
@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/duration.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
 #define TTL_MIN_NS (60 * SECOND_NS)

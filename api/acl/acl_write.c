@@ -6,8 +6,8 @@
 #include "api/acl/acl_spelling.h"
 #include "api/acl/handlers.h"
 #include "base/rand.h"
-#include "registry/acl_builtin.h"
-#include "registry/acl_rules.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_rules.h"
 
 struct slice acl_new_id(struct api_req *r)
 {

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/http_client.h"
-#include "base/log.h"
-#include "base/url.h"
+#include "base/log/log.h"
+#include "base/net/http_client.h"
+#include "base/net/url.h"
 
 enum {
     SET_MAX = 256 * 1024, /* bytes */

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "api/console/readers.h"
-#include "api/json/json.h"
 #include "base/date.h"
-#include "registry/route.h"
-#include "registry/visibility.h"
+#include "base/text/json.h"
+#include "registry/acl/visibility.h"
+#include "registry/routes/route.h"
 
 static const struct decode_field act_fields[] = {
     DECODE_FIELD("Service", STR, struct act_in, service),

@@ -2,13 +2,13 @@
  *
  * An act is a list of operations on the catalog. They go through the log in transactions of up to
  * REG_TXN_OPS_MAX, one after the other; what an agent looks after is deleted by a command for each
- * (registry/owner.h). So a bound on one command is none for them, and an act that fails midway says
+ * (registry/catalog/owner.h). So a bound on one command is none for them, and an act that fails midway says
  * how far it came. */
 #ifndef API_CONSOLE_ACT_H_
 #define API_CONSOLE_ACT_H_
 
 #include "api/endpoints/common.h"
-#include "registry/condition.h"
+#include "registry/catalog/condition.h"
 
 enum { ACT_MAX = 10000 }; /* instances */
 

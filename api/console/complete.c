@@ -1,8 +1,8 @@
 /* GET /v1/x/complete: names that begin with what was typed, for who writes rules and questions. */
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
-#include "api/json/json.h"
-#include "registry/visibility.h"
+#include "base/text/json.h"
+#include "registry/acl/visibility.h"
 
 enum { NAMES = 8, NAMES_MAX = 100 };
 

@@ -1,9 +1,9 @@
 /* PUT /v1/x/deregister, and taking it back. */
-#include "api/console/gone.h"
 #include "api/console/handlers.h"
 #include "api/console/lost.h"
-#include "api/json/json.h"
-#include "registry/visibility.h"
+#include "api/explain/gone.h"
+#include "base/text/json.h"
+#include "registry/acl/visibility.h"
 
 /* ---- away ---- */
 

@@ -6,7 +6,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 #include "base/clock.h"
-#include "registry/history.h"
+#include "registry/history/history.h"
 
 void gateways_find(struct api_req *r, struct api_resource *res)
 {

@@ -1,12 +1,12 @@
 /* x/list/instances: of a service, of a node, or all. */
-#include "api/console/asked.h"
-#include "api/console/lane.h"
+#include "api/console/health/asked.h"
+#include "api/console/health/lane.h"
+#include "api/console/health/view.h"
 #include "api/console/listings.h"
 #include "api/console/place.h"
-#include "api/console/view.h"
 #include "api/endpoints/common.h"
 #include "api/json/render.h"
-#include "base/moment.h"
+#include "base/text/moment.h"
 
 struct instance_row {
     struct slice node, id;

@@ -2,7 +2,7 @@
  * It reads all keys on a thread, up to a bound; an answer that is not all there is says so. */
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 enum {
     FOUND = 60,

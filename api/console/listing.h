@@ -7,7 +7,7 @@
 #define API_CONSOLE_LISTING_H_
 
 #include "api/http/endpoint.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 enum { LISTING_CELLS = 16, LISTING_LIMIT = 100, LISTING_LIMIT_MAX = 1000 };
 

@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 
-#include "api/console/gone.h"
+#include "api/explain/gone.h"
 #include "base/hash.h"
-#include "registry/story.h"
-#include "registry/visibility.h"
+#include "registry/acl/visibility.h"
+#include "registry/history/story.h"
 
 enum {
     CHANGES_MAX = 5000000, /* that are looked at: some seconds */

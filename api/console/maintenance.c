@@ -1,12 +1,12 @@
 /* PUT /v1/x/maintenance: a check for each instance, as /v1/agent/service/maintenance makes it, also
  * for instances that no agent has. So either endpoint, and `rollcall maint`, can end it. */
-#include "registry/maintenance.h"
+#include "registry/catalog/maintenance.h"
 
 #include "api/console/act.h"
 #include "api/console/handlers.h"
 #include "base/clock.h"
-#include "registry/story.h"
-#include "registry/visibility.h"
+#include "registry/acl/visibility.h"
+#include "registry/history/story.h"
 
 static const char by_default[] =
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default "

@@ -1,12 +1,12 @@
 /* x/list/nodes: the nodes of the store, each with the sum of its instances in the picture. */
 #include <stdlib.h>
 
-#include "api/console/asked.h"
+#include "api/console/health/asked.h"
+#include "api/console/health/view.h"
 #include "api/console/listings.h"
 #include "api/console/place.h"
-#include "api/console/view.h"
 #include "api/endpoints/common.h"
-#include "registry/history.h"
+#include "registry/history/history.h"
 
 enum { NODE_MARKS = 120 };
 

@@ -5,14 +5,14 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "api/console/asked.h"
 #include "api/console/handlers.h"
-#include "api/console/needs.h"
-#include "api/console/service_row.h"
+#include "api/console/health/asked.h"
+#include "api/console/health/needs.h"
+#include "api/console/health/service_row.h"
 #include "api/console/tidy.h"
 #include "base/clock.h"
-#include "base/metrics.h"
-#include "registry/history.h"
+#include "base/log/metrics.h"
+#include "registry/history/history.h"
 
 enum { ROLL_MAX = 1200 };
 

@@ -1,6 +1,6 @@
 #include "api/console/place.h"
 
-#include "registry/route_json.h"
+#include "registry/routes/route_json.h"
 
 /* A Locality is {"Region", "Zone"}. */
 static struct slice zone_of(struct slice locality, struct reg_list meta)

@@ -1,8 +1,8 @@
-/* What was counted (registry/demand.h), as the caller may see it. */
+/* What was counted (registry/lookups/demand.h), as the caller may see it. */
 #include "api/console/readers.h"
 
-#include "registry/history.h"
-#include "registry/route.h"
+#include "registry/history/history.h"
+#include "registry/routes/route.h"
 
 /* Is this name of a client for the caller? Else its address is. */
 static bool readers_tells_name(const struct api_req *r, const struct demand_row *row)

@@ -1,8 +1,8 @@
 /* x/list/readers, of a service or of a key; x/list/reads: what a service reads. */
-#include "api/console/asked.h"
+#include "api/console/health/asked.h"
+#include "api/console/health/view.h"
 #include "api/console/listings.h"
 #include "api/console/readers.h"
-#include "api/console/view.h"
 
 struct reader_cells {
     struct reader_row row;

@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "api/console/asked.h"
 #include "api/console/handlers.h"
+#include "api/console/health/asked.h"
+#include "api/console/health/view.h"
 #include "api/console/listing.h"
 #include "api/console/place.h"
-#include "api/console/view.h"
 #include "api/console/words.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"

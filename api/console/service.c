@@ -1,11 +1,11 @@
 /* x/service/NAME, and the list of services. */
 #include <stdlib.h>
 
-#include "api/console/asked.h"
 #include "api/console/handlers.h"
+#include "api/console/health/asked.h"
+#include "api/console/health/service_row.h"
 #include "api/console/listings.h"
 #include "api/console/readers.h"
-#include "api/console/service_row.h"
 #include "api/console/tidy.h"
 
 /* ---- one ---- */

@@ -4,7 +4,7 @@
 #include "api/console/listings.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/key_listing.h"
-#include "registry/held.h"
+#include "registry/kv/held.h"
 
 struct session_row {
     struct slice key;

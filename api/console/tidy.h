@@ -2,9 +2,9 @@
 #ifndef API_CONSOLE_TIDY_H_
 #define API_CONSOLE_TIDY_H_
 
-#include "api/console/view.h"
+#include "api/console/health/view.h"
 #include "api/http/endpoint.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 /* Elements {"Text", "Go", "Query"} for the open array: a sentence, and where the console shows what
  * it speaks of. @all: what the caller sees. */

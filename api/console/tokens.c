@@ -2,9 +2,9 @@
 #include "api/console/listings.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
-#include "registry/acl_builtin.h"
-#include "registry/acl_mode.h"
-#include "registry/history.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_mode.h"
+#include "registry/history/history.h"
 
 static const struct slice none = {NULL, 0};
 

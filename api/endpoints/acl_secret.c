@@ -2,9 +2,9 @@
  * put it where the secret belongs. */
 #include "api/endpoints/acl_secret.h"
 
-#include "registry/acl.h"
-#include "registry/acl_config.h"
-#include "registry/history.h"
+#include "registry/acl/acl.h"
+#include "registry/acl/acl_config.h"
+#include "registry/history/history.h"
 
 static const struct slice none = {NULL, 0};
 

@@ -4,7 +4,7 @@
 #define API_ENDPOINTS_ACL_SECRET_H_
 
 #include "api/http/endpoint.h"
-#include "registry/acl_object.h"
+#include "registry/acl/acl_object.h"
 
 /* What who may only read ACLs gets for a secret, as in Consul; sent back it means "as it is". */
 #define ACL_HIDDEN SLICE_LIT("<hidden>")

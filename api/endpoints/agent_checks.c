@@ -5,9 +5,9 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/filter_types.h"
+#include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
-#include "registry/visibility.h"
+#include "registry/acl/visibility.h"
 
 /* ---- reading ---- */
 

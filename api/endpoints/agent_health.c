@@ -6,8 +6,8 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/json/render.h"
-#include "registry/maintenance.h"
-#include "registry/visibility.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/maintenance.h"
 
 /* From best to worst. */
 enum verdict { PASSING, WARNING, CRITICAL, MAINTENANCE };

@@ -4,8 +4,8 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
 #include "base/clock.h"
+#include "base/text/json.h"
 
 static void u64(struct json *j, const char *key, uint64_t v)
 {

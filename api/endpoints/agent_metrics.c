@@ -7,9 +7,9 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
 #include "base/clock.h"
-#include "base/metrics.h"
+#include "base/log/metrics.h"
+#include "base/text/json.h"
 
 static const char *const kind_text[] = {"counter", "gauge", "summary"};
 

@@ -10,7 +10,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/err.h"
-#include "base/log_watch.h"
+#include "base/log/log_watch.h"
 
 struct monitor {
     struct api_req *r;

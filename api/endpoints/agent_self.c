@@ -4,9 +4,9 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
 #include "api/json/render.h"
-#include "registry/acl_config.h"
+#include "base/text/json.h"
+#include "registry/acl/acl_config.h"
 
 static void str(struct json *j, const char *key, const char *value)
 {

@@ -7,7 +7,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/identity.h"
 #include "api/json/content_hash.h"
-#include "api/json/filter_types.h"
+#include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 
 /* ---- reading ---- */

@@ -2,8 +2,8 @@
  * the node may take away what is on it. */
 #include "api/endpoints/authorize_catalog.h"
 
-#include "registry/owned.h"
-#include "registry/visibility.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/owned.h"
 
 static const struct slice none = {NULL, 0};
 

@@ -2,7 +2,7 @@
  * after. The body decides which node; nothing here is bound to this server. */
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 #define ARGS(s) (int)(s).len, (s).len == 0 ? "" : (s).p
 

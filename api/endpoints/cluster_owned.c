@@ -1,4 +1,4 @@
-/* Finding what the cluster owns by its id, whichever server is asked (registry/owned.h).
+/* Finding what the cluster owns by its id, whichever server is asked (registry/catalog/owned.h).
  *
  * This server's own node comes first, since that is all there is in Consul. What is not found there
  * is looked for on the other servers' nodes, and, since it may have been registered through another
@@ -17,8 +17,8 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/identity.h"
-#include "base/url.h"
-#include "registry/owned.h"
+#include "base/net/url.h"
+#include "registry/catalog/owned.h"
 
 enum {
     LOOKS_MAX = 8,  /* in one request; each further one means that it moved again */

@@ -4,10 +4,10 @@
 #include <stdio.h>
 
 #include "api/endpoints/key_listing.h"
-#include "api/json/json.h"
-#include "registry/route_import.h"
-#include "registry/route_message.h"
-#include "registry/visibility.h"
+#include "base/text/json.h"
+#include "registry/acl/visibility.h"
+#include "registry/routes/route_import.h"
+#include "registry/routes/route_message.h"
 
 static void *alloc_from_request(void *arg, size_t n)
 {

@@ -5,9 +5,9 @@
 #include "api/http/endpoint.h"
 #include "api/json/advice.h"
 #include "api/json/decode.h"
-#include "api/json/filter.h"
+#include "api/json/filter/filter.h"
 #include "api/json/registration.h"
-#include "registry/route_publish.h"
+#include "registry/routes/route_publish.h"
 
 /* The request's arena as the decoders want it. */
 struct decode_memory handler_memory(struct api_req *r);
@@ -61,7 +61,7 @@ void handler_deregister(struct api_req *r,
 
 void handler_watch(struct api_resource *res, enum reg_watch_kind kind, struct slice name);
 /* A change of (@kind, @name) does not change the answer, but clients that wait want to be woken for
- * it; under load that may be late (api/http/blocking.h). After all that the answer depends on. */
+ * it; under load that may be late (api/http/read/blocking.h). After all that the answer depends on. */
 void handler_signal(struct api_req *r,
                     struct api_resource *res,
                     enum reg_watch_kind kind,
@@ -143,7 +143,7 @@ bool owned_is(const struct api_req *r, struct slice address);
 /* Does the instance live on the caller's host, and belong to the cluster? */
 bool owned_is_of_client(struct api_req *r, const struct reg_service *s);
 /* The agent's service, or check, that the caller means by this id, which may have another one
- * (registry/owned.h): that of the caller's host; else that on this server's node, or, if it is the
+ * (registry/catalog/owned.h): that of the caller's host; else that on this server's node, or, if it is the
  * cluster's, on whichever hosts it. Between reg_read_begin() and reg_read_end(). */
 bool owned_service(struct api_req *r, struct slice id, struct reg_service *s);
 bool owned_check(struct api_req *r, struct slice id, struct reg_check *c);

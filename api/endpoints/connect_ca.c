@@ -3,7 +3,7 @@
  * for another one is answered when his time is over. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 void connect_roots_find(struct api_req *r, struct api_resource *res)
 {

@@ -2,8 +2,8 @@
  * whoever does, through coordinate/update. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
-#include "registry/coord.h"
+#include "base/text/json.h"
+#include "registry/catalog/coord.h"
 
 /* ---- reading ---- */
 

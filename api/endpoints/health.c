@@ -4,7 +4,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/near.h"
-#include "api/json/filter_types.h"
+#include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 
 /* ---- lists of checks ---- */

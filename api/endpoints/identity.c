@@ -5,9 +5,9 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/json/registration.h"
 #include "base/clock.h"
-#include "base/log.h"
-#include "registry/owned.h"
-#include "registry/superseded.h"
+#include "base/log/log.h"
+#include "registry/catalog/owned.h"
+#include "registry/catalog/superseded.h"
 
 enum {
     ENDPOINT_ROWS_MAX = 256, /* instances and checks that one registration is compared with */

@@ -3,7 +3,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/filter_types.h"
+#include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 
 static void add_tag(struct reg_list_builder *lb, const char *key, const char *value)

@@ -7,7 +7,7 @@
 #define API_ENDPOINTS_NEAR_H_
 
 #include "api/http/endpoint.h"
-#include "registry/coord.h"
+#include "registry/catalog/coord.h"
 
 struct near {
     struct reg_reader *rd;

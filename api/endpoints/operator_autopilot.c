@@ -4,8 +4,8 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
 #include "api/json/render.h"
+#include "base/text/json.h"
 #include "registry/autopilot.h"
 
 /* ---- autopilot: the configuration ---- */

@@ -1,7 +1,7 @@
 /* operator/keyring: the join secrets of all servers, which Consul uses for its gossip. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 struct keyring_body {
     struct slice key;

@@ -3,7 +3,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 static void render_server(struct json *j, const struct reg_server *s)
 {

@@ -4,8 +4,8 @@
  * changed and counts as before. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
-#include "registry/visibility.h"
+#include "base/text/json.h"
+#include "registry/acl/visibility.h"
 
 /* Kinds of instances of a mesh, in Consul's order; natives are no kind of their own. */
 static const char *const kinds[] = {"api-gateway",     "connect-native", "connect-proxy",

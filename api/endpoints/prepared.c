@@ -11,10 +11,10 @@
 #include "api/json/render.h"
 #include "base/clock.h"
 #include "base/rand.h"
-#include "registry/acl_grant.h"
-#include "registry/coord.h"
-#include "registry/prepared_run.h"
-#include "registry/prepared_token.h"
+#include "registry/acl/acl_grant.h"
+#include "registry/catalog/coord.h"
+#include "registry/prepared/prepared_run.h"
+#include "registry/prepared/prepared_token.h"
 
 /* ---- which of the three ---- */
 

@@ -2,7 +2,7 @@
  * off. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 void status_leader(struct api_req *r)
 {

@@ -7,8 +7,8 @@
 #ifndef API_ENDPOINTS_TXN_CATALOG_H_
 #define API_ENDPOINTS_TXN_CATALOG_H_
 
-#include "api/json/json.h"
 #include "api/json/registration.h"
+#include "base/text/json.h"
 #include "registry/command.h"
 
 struct txn_node_op {

@@ -5,8 +5,8 @@
 #define API_GATEWAYS_GATEWAY_RECORD_H_
 
 #include "api/gateways/gateway_report.h"
-#include "api/json/json.h"
-#include "registry/route_json.h"
+#include "base/text/json.h"
+#include "registry/routes/route_json.h"
 
 #define GATEWAY_PREFIX "rollcall/gateways/"
 

@@ -6,7 +6,7 @@
 #include "api/gateways/handlers.h"
 #include "base/clock.h"
 #include "base/date.h"
-#include "registry/route_check.h"
+#include "registry/routes/route_check.h"
 
 /* ---- what is written ---- */
 

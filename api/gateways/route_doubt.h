@@ -7,7 +7,7 @@
 #ifndef API_GATEWAYS_ROUTE_DOUBT_H_
 #define API_GATEWAYS_ROUTE_DOUBT_H_
 
-#include "registry/route.h"
+#include "registry/routes/route.h"
 
 enum { ROUTE_DOUBT_MAX = 4 }; /* repeats that may share a run: some ms for a path of 70 bytes */
 

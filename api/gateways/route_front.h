@@ -7,7 +7,7 @@
 #ifndef API_GATEWAYS_ROUTE_FRONT_H_
 #define API_GATEWAYS_ROUTE_FRONT_H_
 
-#include "registry/route.h"
+#include "registry/routes/route.h"
 
 /* Of a route whose whole path is looked up. */
 #define ROUTE_FRONT_WHOLE ((size_t)ROUTE_PATH_MAX + 1)

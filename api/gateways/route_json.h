@@ -2,9 +2,9 @@
 #ifndef API_GATEWAYS_ROUTE_JSON_H_
 #define API_GATEWAYS_ROUTE_JSON_H_
 
-#include "api/json/filter.h"
-#include "api/json/json.h"
-#include "registry/route.h"
+#include "api/json/filter/filter.h"
+#include "base/text/json.h"
+#include "registry/routes/route.h"
 
 /* One route, as /v1/routes shows it and PUT takes it back; the same without its braces; its methods,
  * [] for any. */

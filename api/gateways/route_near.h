@@ -3,7 +3,7 @@
 #define API_GATEWAYS_ROUTE_NEAR_H_
 
 #include "api/gateways/route_query.h"
-#include "api/json/json.h"
+#include "base/text/json.h"
 
 /* The members Next, routes that would serve if it were not for @route, and, without @route, Nearly:
  * those that take the path, and what keeps them from the request. A few of each, of the first

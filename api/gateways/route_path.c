@@ -5,8 +5,8 @@
 #include <ctype.h>
 
 #include "api/gateways/route_render.h"
-#include "base/http_address.h"
-#include "base/http_client.h"
+#include "base/net/http_address.h"
+#include "base/net/http_client.h"
 
 static struct slice without_query(struct slice target)
 {

@@ -9,7 +9,7 @@
 #define API_GATEWAYS_ROUTE_PATH_H_
 
 #include "base/buf.h"
-#include "registry/route.h"
+#include "registry/routes/route.h"
 
 /* Append the path of @target, which may have a query, in that form. Nothing: it leads above "/". */
 void route_path_normal(struct buf *b, struct slice target);

@@ -3,7 +3,7 @@
 #define API_GATEWAYS_ROUTE_QUERY_H_
 
 #include "api/gateways/route_table.h"
-#include "api/json/filter.h"
+#include "api/json/filter/filter.h"
 
 /* Parameters; what is empty does not matter. */
 struct route_query {
@@ -26,7 +26,7 @@ bool route_query_parse(struct api_req *r, struct api_resource *res, struct route
 void route_query_get(struct api_req *r, struct route_query *q);
 bool route_query_takes(struct api_req *r, struct route_query *q, const struct reg_route *route);
 /* True when the steps did not suffice: what was found is worth nothing. On the loop the read is
- * then begun anew on a thread (api/http/long_read.h), with many more. */
+ * then begun anew on a thread (api/http/read/long_read.h), with many more. */
 bool route_query_is_spent(const struct route_query *q);
 
 /* The resource is what gateways must know of all routes; with @health also which instances of their

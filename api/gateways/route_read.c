@@ -9,10 +9,10 @@
 #include "api/gateways/route_path.h"
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
-#include "registry/route_import.h"
-#include "registry/route_message.h"
-#include "registry/service_names.h"
-#include "registry/visibility.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/service_names.h"
+#include "registry/routes/route_import.h"
+#include "registry/routes/route_message.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -271,7 +271,7 @@ void routes_errors_find(struct api_req *r, struct api_resource *res)
 }
 
 /* Return true if @e may be about an instance that the caller cannot see. The stored error names
- * the instance only by its ID, in the form that registry/route_merge.c writes. */
+ * the instance only by its ID, in the form that registry/routes/route_merge.c writes. */
 static bool error_is_hidden(struct api_req *r, const struct reg_route_error *e)
 {
     struct reg_iter it;

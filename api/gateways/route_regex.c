@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "registry/route.h"
+#include "registry/routes/route.h"
 
 enum { WORD = 64, WORDS = ROUTE_PATH_MAX / WORD + 1 };
 

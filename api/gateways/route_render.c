@@ -11,7 +11,7 @@
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_tls.h"
 #include "base/hash.h"
-#include "registry/route_check.h"
+#include "registry/routes/route_check.h"
 
 static const struct route_format formats[] = {
     {"apisix-json", NULL, false, NULL, route_to_apisix, GUARD_NAMED, route_doubt_refuses},

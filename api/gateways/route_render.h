@@ -4,7 +4,7 @@
  * match, and the upstreams that they lead to. Equal states give equal bytes.
  *
  * What comes from a registration is of three kinds. Texts of routes were checked when they were
- * merged (registry/route_check.h). Names of services and instances may hold anything: they go out
+ * merged (registry/routes/route_check.h). Names of services and instances may hold anything: they go out
  * by route_name(), or through the JSON writer. Addresses are looked at here: instances at odd ones
  * are left out. */
 #ifndef API_GATEWAYS_ROUTE_RENDER_H_
@@ -12,8 +12,8 @@
 
 #include "api/gateways/route_backend.h"
 #include "api/gateways/route_query.h"
-#include "api/json/json.h"
-#include "registry/route_json.h"
+#include "base/text/json.h"
+#include "registry/routes/route_json.h"
 
 /* Where requests go: instances of a service, with a tag if the routes want one, spoken to in one
  * way. */

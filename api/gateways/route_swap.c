@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
-#include "registry/route_json.h"
-#include "registry/route_message.h"
-#include "registry/route_text.h"
+#include "registry/routes/route_json.h"
+#include "registry/routes/route_message.h"
+#include "registry/routes/route_text.h"
 
 struct swap_in {
     struct slice service;

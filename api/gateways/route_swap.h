@@ -8,7 +8,7 @@
 #define API_GATEWAYS_ROUTE_SWAP_H_
 
 #include "api/http/endpoint.h"
-#include "registry/route.h"
+#include "registry/routes/route.h"
 
 struct route_swap_service {
     struct slice name;    /* lower case */

@@ -11,7 +11,7 @@
 #include "api/gateways/route_regex.h"
 #include "api/http/endpoint.h"
 #include "base/hash.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 enum { EXACT = 0xff }; /* a byte that no path holds, behind the whole path */
 

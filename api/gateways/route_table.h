@@ -7,7 +7,7 @@
 #define API_GATEWAYS_ROUTE_TABLE_H_
 
 #include "api/gateways/route_swap.h"
-#include "registry/route.h"
+#include "registry/routes/route.h"
 
 /* Of more a whole list, at some 100 bytes each, is more than a loop renders (ANSWER_LOOP_MAX). */
 enum { ROUTES_LONG = 8192 };

@@ -6,8 +6,8 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h" /* a route is stored as a key */
 #include "api/gateways/handlers.h"
-#include "registry/route_check.h"
-#include "registry/route_publish.h"
+#include "registry/routes/route_check.h"
+#include "registry/routes/route_publish.h"
 
 /* ---- PUT, DELETE ---- */
 

@@ -10,7 +10,7 @@
 
 enum {
     ANSWER_GZIP_MIN = 1400, /* shorter bodies go plain, as Consul does */
-    /* Longer ones are rendered and packed on a thread (api/http/long_read.h). */
+    /* Longer ones are rendered and packed on a thread (api/http/read/long_read.h). */
     ANSWER_LOOP_MAX = 1024 * 1024
 };
 
@@ -29,7 +29,7 @@ struct answer {
     uint64_t own;       /* index of the last change that was no mere signal (struct api_resource) */
     uint64_t etag;      /* 0: none */
     unsigned metric;    /* a kept answer: the series that requests for it count in */
-    uint64_t subject;   /* likewise: what it is about (registry/demand.h); 0: it is not counted */
+    uint64_t subject;   /* likewise: what it is about (registry/lookups/demand.h); 0: it is not counted */
     bool is_of_gateway; /* ... and gateways ask for it */
     struct buf head;
     struct buf body;

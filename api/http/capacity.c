@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "api/http/request.h"
-#include "registry/capacity.h"
 #include "registry/cluster.h"
+#include "registry/storage/capacity.h"
 
 enum {
     RESERVE_MIN = 1024 * 1024,

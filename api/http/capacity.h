@@ -1,7 +1,7 @@
 /* For api/ only: admission of writes when the state is at a limit.
  *
  * The state is *full* when it exceeds limits.state_max_size, or when the quorum depends on a server
- * whose disk is nearly full. A full state rejects writes with net growth (registry/growth.h).
+ * whose disk is nearly full. A full state rejects writes with net growth (registry/storage/growth.h).
  * Sessions and locks may still add to it, up to a reserve.
  *
  * Each serving loop measures the state once a second, so the state can overshoot its limit. The
@@ -10,7 +10,7 @@
 #define API_HTTP_CAPACITY_H_
 
 #include "base/slice.h"
-#include "registry/growth.h"
+#include "registry/storage/growth.h"
 
 struct api_loop;
 

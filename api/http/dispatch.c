@@ -6,13 +6,13 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "api/http/audit.h"
+#include "api/http/audit/audit.h"
 #include "api/http/authorize.h"
-#include "api/http/etag.h"
-#include "api/http/exchange.h"
+#include "api/http/conn/exchange.h"
 #include "api/http/front.h"
 #include "api/http/heartbeat.h"
-#include "api/http/read.h"
+#include "api/http/read/etag.h"
+#include "api/http/read/read.h"
 #include "api/http/request.h"
 #include "api/http/request_limits.h"
 #include "api/http/router.h"

@@ -19,9 +19,9 @@
 
 #include "api/http/access.h"
 #include "base/buf.h"
-#include "registry/acl_book.h"
+#include "registry/acl/acl_book.h"
 #include "registry/cluster.h"
-#include "registry/demand.h"
+#include "registry/lookups/demand.h"
 #include "registry/port.h"
 #include "registry/query.h"
 
@@ -108,7 +108,7 @@ struct api_server {
     bool scripts_local, scripts_remote;
     int64_t reap_min_ns;             /* floor of DeregisterCriticalServiceAfter; 0: a minute */
     bool route_imports;              /* routes of tags for Fabio and Traefik count */
-    bool cluster_owned;              /* registration_scope is not "node": registry/owned.h */
+    bool cluster_owned;              /* registration_scope is not "node": registry/catalog/owned.h */
     bool lists_by_host;              /* it is "host": own_lists.c */
     bool unique_service_ids;         /* a registration replaces its ID at other addresses */
     uint64_t kv_value_max;           /* 524288 */
@@ -131,7 +131,7 @@ struct api_server {
     bool dns_only_passing;     /* dns_config.only_passing: what DNS leaves out */
     unsigned dns_udp_answers;  /* dns_config.udp_answer_limit; 0: as many as fit */
     unsigned dns_addresses;    /* dns_config.a_record_limit; 0: none */
-    struct pictures *pictures; /* api/console/pictures.h. NULL in tests: none is kept */
+    struct pictures *pictures; /* api/console/health/pictures.h. NULL in tests: none is kept */
     struct reg *store;
     struct reg_proposer *proposer;
     struct reg_prober *prober; /* may be NULL in tests */
@@ -210,7 +210,7 @@ void api_at_end(struct api_req *r, void (*end)(void *arg), void *arg);
 /* First value of a parameter; false when absent. A bare flag has the empty value. */
 bool api_param(const struct api_req *r, const char *name, struct slice *value);
 bool api_flag(const struct api_req *r, const char *name); /* by presence */
-/* Unix ms of a moment as people write it (base/moment.h; without a zone it is UTC), or of the
+/* Unix ms of a moment as people write it (base/text/moment.h; without a zone it is UTC), or of the
  * change with that index. In the reader's bracket. False: it is neither, or is not remembered. */
 bool api_moment(const struct api_req *r, struct slice s, int64_t *ms);
 /* For a read that tells of the past: say by X-Rollcall-Since when that begins, if it does not go
@@ -323,7 +323,7 @@ struct api_resource {
         bool signal;        /* no change of this answer, but clients take its waking for the news of
                                another */
     } watch[API_WATCH_MAX]; /* any of these touched: look again */
-    bool is_long; /* the body will be: it is rendered on a thread at once (api/http/long_read.h) */
+    bool is_long; /* the body will be: it is rendered on a thread at once (api/http/read/long_read.h) */
     bool bare;    /* what is not 200 goes without index headers */
     bool failed;  /* ... or with those of a read that has seen no state */
     bool at_once; /* ?index= does not block */
@@ -495,7 +495,7 @@ void api_follow(struct api_req *r,
 void api_channels_each(struct api_channels *all, void (*each)(void *own, void *arg), void *arg);
 /* What its clients may see; NULL: everything. */
 const struct acl *api_channel_acl(const struct api_channel *c);
-/* Who follows @c reads @name, which lives as long as the source's memory (registry/demand.h). */
+/* Who follows @c reads @name, which lives as long as the source's memory (registry/lookups/demand.h). */
 void api_channel_reads(struct api_channel *c, enum demand_kind kind, struct slice name);
 /* Who knows all up to @index needs only what is behind the first @end bytes. */
 void api_start_mark(struct api_start *s, uint64_t index, size_t end);

@@ -1,6 +1,6 @@
 #include "api/http/heartbeat.h"
 
-#include "api/http/read_barrier.h"
+#include "api/http/read/read_barrier.h"
 #include "api/http/request.h"
 #include "base/err.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "api/http/router.h"
-#include "base/metrics.h"
+#include "base/log/metrics.h"
 
 enum { METHODS = 4, COMMAND_HEAD = 5, COMMAND_TYPES = REG_CMD_KV + 1 };
 

@@ -9,13 +9,13 @@
 #include <uv.h>
 
 #include "api/http/answer.h"
-#include "api/http/blocking.h"
-#include "api/http/cache.h"
 #include "api/http/capacity.h"
-#include "api/http/client_memory.h"
-#include "api/http/http1.h"
+#include "api/http/conn/client_memory.h"
+#include "api/http/conn/http1.h"
 #include "api/http/http_metrics.h"
-#include "api/http/read_barrier.h"
+#include "api/http/read/blocking.h"
+#include "api/http/read/cache.h"
+#include "api/http/read/read_barrier.h"
 #include "api/http/router.h"
 #include "api/http/server.h"
 #include "base/owner.h"
@@ -88,7 +88,7 @@ struct api_loop {
     struct client_memory client_memory;
     struct capacity capacity;
     struct list requests;     /* alive: being answered, or waiting for a reply */
-    struct list long_reads;   /* reads that wait for the thread, by round: api/http/long_read.h */
+    struct list long_reads;   /* reads that wait for the thread, by round: api/http/read/long_read.h */
     uint64_t long_read_round; /* of the last that it had */
     unsigned n_long_reads;
     bool long_read_at_work;

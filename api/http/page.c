@@ -5,7 +5,7 @@
 
 #include <zlib.h>
 
-#include "api/http/etag.h"
+#include "api/http/read/etag.h"
 
 /* Only the page's own files may run and be shown, it asks only its own server, no other page may
  * hold it in a frame, and no text becomes markup but by its own templates. */

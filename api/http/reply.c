@@ -8,16 +8,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "api/http/audit.h"
+#include "api/http/audit/audit.h"
 #include "api/http/authorize.h"
-#include "api/http/exchange.h"
-#include "api/http/overdue.h"
+#include "api/http/conn/exchange.h"
+#include "api/http/conn/overdue.h"
 #include "api/http/request.h"
-#include "api/json/json.h"
 #include "base/clock.h"
 #include "base/err.h"
-#include "base/metrics.h"
-#include "registry/author.h"
+#include "base/log/metrics.h"
+#include "base/text/json.h"
+#include "registry/history/author.h"
 
 void request_add_json(const struct request *r, struct answer *a, struct slice json)
 {

@@ -11,14 +11,14 @@
 #include <unistd.h>
 
 #include "api/http/authorize.h"
-#include "api/http/exchange.h"
+#include "api/http/conn/exchange.h"
 #include "api/http/heartbeat.h"
-#include "api/http/long_read.h"
+#include "api/http/read/long_read.h"
 #include "api/http/target.h"
-#include "api/json/filter.h"
+#include "api/json/filter/filter.h"
 #include "base/err.h"
-#include "base/log.h"
-#include "registry/snapshot.h"
+#include "base/log/log.h"
+#include "registry/snapshot/snapshot.h"
 
 /* An arena block beyond the first. */
 struct block {

@@ -6,10 +6,10 @@
 #ifndef API_HTTP_REQUEST_H_
 #define API_HTTP_REQUEST_H_
 
-#include "api/http/audit_change.h"
-#include "api/http/change_log.h"
+#include "api/http/audit/audit_change.h"
+#include "api/http/audit/change_log.h"
 #include "api/http/loop.h"
-#include "api/http/read_options.h"
+#include "api/http/read/read_options.h"
 #include "api/http/work.h"
 
 struct long_read;

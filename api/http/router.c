@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "base/suggest.h"
+#include "base/text/suggest.h"
 
 enum { SLASHES_MAX = 16 }; /* no pattern has more; later slashes belong to the tail */
 

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "api/http/authorize.h"
-#include "api/http/long_read.h"
+#include "api/http/read/long_read.h"
 #include "api/http/request.h"
-#include "api/json/filter.h"
+#include "api/json/filter/filter.h"
 
 struct rng *api_rng(struct api_req *pub)
 {

@@ -10,8 +10,8 @@
 #include "api/json/decode.h"
 #include "api/json/registration.h"
 #include "base/duration.h"
-#include "base/url.h"
-#include "registry/warmup.h"
+#include "base/net/url.h"
+#include "registry/catalog/warmup.h"
 
 enum { LABEL_MAX = 63, HOST_MAX = 253, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
 

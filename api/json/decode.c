@@ -21,7 +21,7 @@
 #include "api/json/json_syntax.h"
 #include "api/json/utf8.h"
 #include "base/duration.h"
-#include "base/suggest.h"
+#include "base/text/suggest.h"
 #include "registry/command.h"
 
 /* Where in the body we are, for error texts; a chain on the stack. */

@@ -5,7 +5,7 @@
 #include "api/json/registration_parts.h"
 #include "api/json/render.h"
 #include "base/duration.h"
-#include "registry/prepared_run.h"
+#include "registry/prepared/prepared_run.h"
 
 struct template_part {
     struct slice type;

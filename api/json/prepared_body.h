@@ -3,8 +3,8 @@
 #define API_JSON_PREPARED_BODY_H_
 
 #include "api/json/decode.h"
-#include "api/json/json.h"
-#include "registry/prepared.h"
+#include "base/text/json.h"
+#include "registry/prepared/prepared.h"
 
 extern const struct decode_object prepared_body;
 

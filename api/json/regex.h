@@ -1,9 +1,9 @@
-/* For api/ only: regular expressions (base/regex.h) in a decoder's memory. */
+/* For api/ only: regular expressions (base/text/regex.h) in a decoder's memory. */
 #ifndef API_JSON_REGEX_H_
 #define API_JSON_REGEX_H_
 
 #include "api/json/decode.h"
-#include "base/regex.h"
+#include "base/text/regex.h"
 
 /* Compile @pattern into the memory of @m. NULL: @e says why. */
 static inline struct regex *regex_compile(const struct decode_memory *m,

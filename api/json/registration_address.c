@@ -1,7 +1,7 @@
 /* Addresses that cannot be meant. One that is no name would go into the catalog all the same, and
  * DNS would answer with it as the target of a CNAME, which nobody can reach. */
 #include "api/json/registration_parts.h"
-#include "base/url.h"
+#include "base/net/url.h"
 
 /* What stands in @s behind "http://" or another scheme, without a slash at its end. */
 static struct slice without_scheme(struct slice s)

@@ -3,8 +3,8 @@
  * servers probe if it stands on an external node (healthcheck/external.c). */
 #include <stdio.h>
 
-#include "api/json/json.h"
 #include "api/json/registration_parts.h"
+#include "base/text/json.h"
 
 int define_peer_check(struct slice peer, const char *verb, struct define_error *e)
 {
@@ -271,7 +271,7 @@ int define_catalog_check(const struct decode_memory *m,
         c->definition = probe_text(m, d->definition);
         c->probe = probe_of(d->definition);
         if (c->probe.kind == REG_PROBE_NONE) {
-            c->probe.target = d->definition->session_name; /* registry/session_check.c */
+            c->probe.target = d->definition->session_name; /* registry/kv/session_check.c */
         }
         if (c->type.len == 0) {
             c->type = slice_str(probe_type(d->definition));

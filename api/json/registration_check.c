@@ -1,7 +1,7 @@
 /* Checks of agents: a definition may name several ways of checking; exactly one is chosen, by
  * Consul's priority (docs/internals/consul.md 3.1). Bounds such as the least interval are the prober's. */
-#include "api/json/json.h"
 #include "api/json/registration_parts.h"
+#include "base/text/json.h"
 
 static struct slice duration_text(const struct decode_memory *m, int64_t ns)
 {

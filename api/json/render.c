@@ -3,8 +3,8 @@
 #include "api/json/render.h"
 
 #include "api/json/decode.h"
-#include "registry/cluster_session.h"
-#include "registry/ports.h"
+#include "registry/catalog/ports.h"
+#include "registry/kv/cluster_session.h"
 
 static void str(struct json *j, const char *key, struct slice s)
 {
@@ -347,7 +347,7 @@ static void render_service_checks(struct json *j, struct reg_list l)
     struct rd it = reg_list_iter(l);
     struct slice id;
     struct slice ns;
-    if (reg_list_absent(l) || reg_list_count(l) == 1) { /* 1: see registry/cluster_session.h */
+    if (reg_list_absent(l) || reg_list_count(l) == 1) { /* 1: see registry/kv/cluster_session.h */
         json_nil(j);
         return;
     }

@@ -3,7 +3,7 @@
 #ifndef API_JSON_RENDER_H_
 #define API_JSON_RENDER_H_
 
-#include "api/json/json.h"
+#include "base/text/json.h"
 #include "registry/model.h"
 
 /* Lists: [] and {} also when absent; a map of addresses as {name: {Address, Port}}. */

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* Build what the library wants from what the log store has. NULL without memory. */
 struct raft_snapshot *io_snapshot_build(const struct snapshot_meta *meta)

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* Nearly all calls of the library come through here. */
 static struct io *io_of(struct raft_io *raft)

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/rand.h"
 #include "raft/log/names.h"
 #include "raft/log/spares.h"

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/log/image.h"
 
 enum { ZEROS = 64 * 1024, PAGE = 4096, FINISH_PARTS = 64 };

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 enum { SLOTS = 2, SLOT_STEP = 4096 };
 

@@ -16,8 +16,8 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "base/seal.h"
-#include "base/tls.h"
+#include "base/tls/seal.h"
+#include "base/tls/tls.h"
 #include "registry/cluster.h"
 
 enum {
@@ -50,7 +50,7 @@ int keyring_change(struct keyring *k, enum reg_keyring_op op, struct slice key, 
 /* The keys, the primary first. Returns how many. */
 unsigned keyring_list(struct keyring *k, char texts[KEYRING_MAX][KEYRING_TEXT]);
 
-/* ---- a ring that servers fill themselves (raft/own_keys.c); changed by one thread ---- */
+/* ---- a ring that servers fill themselves (raft/membership/own_keys.c); changed by one thread ---- */
 
 /* Give an empty ring a random key. 0, also when it has one; what writing the file failed of. */
 int keyring_begin(struct keyring *k, struct errmsg *e);

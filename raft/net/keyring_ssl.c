@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/rand.h"
-#include "base/seal.h"
+#include "base/tls/seal.h"
 #include "raft/net/frame.h"
 #include "raft/net/keyring_file.h"
 

@@ -27,7 +27,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/slice.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 #include "raft/net/frame.h"
 
 struct link;

@@ -21,7 +21,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/net/peers_parts.h"
 
 static void wait_again(struct peers *p, struct row *r, uint64_t now_ms)

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/net/peers_parts.h"
 
 struct row *row_find(const struct peers *p, uint64_t raft_id)

@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/net/peers_parts.h"
 
 enum { STATUS_MS = 250, FAIL_MS = 2000, STALL_MS = 5000, ACCEPTS_MAX = 64 };

@@ -24,8 +24,8 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/log.h"
-#include "base/progress.h"
+#include "base/log/log.h"
+#include "base/log/progress.h"
 #include "raft/net/stream_io_posix.h"
 
 enum { RETURN_MS = 200 }; /* before it is dialled again */

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "base/tls_pipe.h"
+#include "base/tls/tls_pipe.h"
 
 struct stream_io {
     int fd; /* blocking or not */

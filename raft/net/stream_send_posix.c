@@ -18,11 +18,11 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/log.h"
-#include "base/progress.h"
+#include "base/log/log.h"
+#include "base/log/progress.h"
 #include "base/rand.h"
 #include "raft/net/stream_io_posix.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 enum { CUT_EACH = 8 * 1024 * 1024, LOOK_MS = 100 };
 #define SECOND_NS UINT64_C(1000000000)

@@ -2,7 +2,7 @@
 #ifndef RAFT_NET_TRUST_H_
 #define RAFT_NET_TRUST_H_
 
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 #include "raft/net/keyring.h"
 
 struct trust {

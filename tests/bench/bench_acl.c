@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "registry/acl.h"
+#include "base/log/log.h"
+#include "registry/acl/acl.h"
 
 enum { NAMES = 4096, CHECKS = 20000000 };
 

@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "api/console/pictures.h"
-#include "base/log.h"
+#include "api/console/health/pictures.h"
+#include "base/log/log.h"
 #include "base/rand.h"
-#include "registry/history.h"
-#include "registry/service_names.h"
+#include "registry/catalog/service_names.h"
+#include "registry/history/history.h"
 #include "tests/bench/hold.h"
 
 enum {

@@ -13,10 +13,10 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/rand.h"
-#include "registry/author.h"
-#include "registry/history.h"
+#include "registry/history/author.h"
+#include "registry/history/history.h"
 #include "registry/query.h"
 #include "tests/bench/hold.h"
 

@@ -9,9 +9,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/log.h"
-#include "registry/acl_object.h"
-#include "registry/owned.h"
+#include "base/log/log.h"
+#include "registry/acl/acl_object.h"
+#include "registry/catalog/owned.h"
 #include "tests/bench/hold.h"
 
 enum { AFTER = 2000 /* small writes */ };

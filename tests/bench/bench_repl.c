@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/repl.h"
 #include "registry/store.h"
 

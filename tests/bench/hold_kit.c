@@ -7,8 +7,8 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "registry/acl_object.h"
+#include "base/log/log.h"
+#include "registry/acl/acl_object.h"
 
 struct reg *hold_store;
 static uint64_t hold_raft_index;

@@ -1,8 +1,8 @@
 /* An archive of the store that is there, restored into it: all but the command that ends it. */
 #include <string.h>
 
-#include "base/log.h"
-#include "registry/snapshot.h"
+#include "base/log/log.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/bench/hold.h"
 
 enum { PIECE = 192 * 1024 };

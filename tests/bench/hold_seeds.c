@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "registry/acl_object.h"
-#include "registry/prepared.h"
+#include "registry/acl/acl_object.h"
+#include "registry/prepared/prepared.h"
 #include "tests/bench/hold.h"
 
 void seed_keys(void)

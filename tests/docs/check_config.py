@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """docs/reference/configuration.md names every configuration key and flag, and no other.  check_config.py [BIN]
 
-Compares the page with the tables in agent/config/config_keys.c (key, effect, type) and cli/cmd_agent.c (flag, key).
+Compares the page with the tables in agent/config/config_keys.c (key, effect, type) and cli/commands/cmd_agent.c (flag, key).
 With BIN, a rollcall program, deploy/examples are also put through `validate`. On the page a block begins
 with `<!-- keys: EFFECT -->` or `<!-- flags -->` and ends with `<!-- end -->`; its keys are what stands in
 backticks, in tables only in the first cell. A setting that the text of a page mentions must exist, too."""
@@ -38,7 +38,7 @@ def code_keys():
 
 def code_flags():
     """{flag: key} of the agent's flags that stand for keys."""
-    return dict(re.findall(r'X\("([^"]+)", "([^"]+)",', read('cli', 'cmd_agent.c')))
+    return dict(re.findall(r'X\("([^"]+)", "([^"]+)",', read('cli', 'commands', 'cmd_agent.c')))
 
 
 def block(page, name):

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "registry/acl_rules.h"
+#include "registry/acl/acl_rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -12,10 +12,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "api/http/conn_uv.h"
+#include "api/http/conn/conn_uv.h"
 #include "api/json/json_syntax.h"
-#include "registry/acl_book.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_book.h"
+#include "registry/acl/acl_builtin.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/api.h"
 

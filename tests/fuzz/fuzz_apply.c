@@ -41,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     test_store_open(&s);
     s.old_rules = batch.rules == 0;
-    if (batch.rules >= 3) { /* what is left for later (registry/sweep.h) is all that can be */
+    if (batch.rules >= 3) { /* what is left for later (registry/gc/sweep.h) is all that can be */
         s.reg->at_once_max_us = s.reg->few = 0;
         s.reg->sweep_us = 1;
     }

@@ -8,13 +8,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "registry/acl_object.h"
-#include "registry/coord.h"
+#include "registry/acl/acl_object.h"
+#include "registry/catalog/coord.h"
 #include "registry/event.h"
-#include "registry/prepared.h"
-#include "registry/route.h"
-#include "registry/snapshot.h"
-#include "registry/story.h"
+#include "registry/history/story.h"
+#include "registry/prepared/prepared.h"
+#include "registry/routes/route.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "api/json/filter_types.h"
+#include "api/json/filter/filter_types.h"
 #include "api/json/registration.h"
 #include "registry/command.h"
 #include "tests/unit/api_memory.h"

@@ -11,7 +11,7 @@
 #include "client/route.h"
 #include "client/values.h"
 #include "registry/command.h"
-#include "registry/route_text.h"
+#include "registry/routes/route_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "registry/catalog/move.h"
+#include "registry/catalog/owned.h"
 #include "registry/command.h"
-#include "registry/move.h"
-#include "registry/owned.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

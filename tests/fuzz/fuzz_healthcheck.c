@@ -4,9 +4,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/url.h"
-#include "healthcheck/grpc.h"
-#include "healthcheck/result.h"
+#include "base/net/url.h"
+#include "healthcheck/probes/grpc.h"
+#include "healthcheck/probes/result.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

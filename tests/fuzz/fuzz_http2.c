@@ -9,7 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "api/http/conn_h2.h"
+#include "api/http/conn/conn_h2.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/api.h"
 

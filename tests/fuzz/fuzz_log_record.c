@@ -8,10 +8,10 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "base/log.h"
-#include "raft/identity.h"
+#include "base/log/log.h"
 #include "raft/log/segment.h"
 #include "raft/log/votefile.h"
+#include "raft/membership/identity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

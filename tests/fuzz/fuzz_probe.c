@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "base/list.h"
-#include "healthcheck/http_request.h"
-#include "healthcheck/probe.h"
+#include "healthcheck/probes/http_request.h"
+#include "healthcheck/probes/probe.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

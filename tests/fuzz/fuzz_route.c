@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "api/gateways/route_regex.h"
-#include "base/regex.h"
+#include "base/text/regex.h"
 #include "registry/command.h"
-#include "registry/route_import.h"
-#include "registry/route_publish.h"
+#include "registry/routes/route_import.h"
+#include "registry/routes/route_publish.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 static void on_error_line(enum log_level level, const char *area, struct slice text)
 {

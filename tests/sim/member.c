@@ -1,5 +1,5 @@
 /* The members as each server sees them, by statuses that travel now and then, and what the leader
- * does about them: raft/forming.c decides, one change at a time. */
+ * does about them: raft/membership/forming.c decides, one change at a time. */
 #include <stdlib.h>
 #include <string.h>
 

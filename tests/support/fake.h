@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/tls_pipe.h"
+#include "base/tls/tls_pipe.h"
 
 enum { FAKE_HEAD_MAX = 8192, FAKE_BODY_MAX = 1024 * 1024 };
 

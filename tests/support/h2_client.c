@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "api/http/conn_uv.h"
+#include "api/http/conn/conn_uv.h"
 
 /* A request's body on its way. */
 struct sending {

@@ -51,7 +51,7 @@ def with_crc32c(data):
 
 
 class Archive:
-    """The rows of a snapshot archive, as (table, key, value). See registry/statefile.h."""
+    """The rows of a snapshot archive, as (table, key, value). See registry/snapshot/statefile.h."""
 
     def __init__(self, data):
         with tarfile.open(fileobj=io.BytesIO(data)) as tar:

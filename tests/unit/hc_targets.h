@@ -22,7 +22,7 @@
 #include <openssl/x509v3.h>
 
 #include "base/list.h"
-#include "healthcheck/probe.h"
+#include "healthcheck/probes/probe.h"
 
 #define SHORT_NS ((int64_t)150000000)
 

@@ -1,4 +1,4 @@
-/* agent/registrations.h: a server registers its entries again after its node was removed. */
+/* agent/reconciler/registrations.h: a server registers its entries again after its node was removed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "agent/registrations.h"
+#include "agent/reconciler/registrations.h"
 #include "tests/support/store.h"
 
 #define NODE_ID "9f6c4ad2-7c3e-4f08-9d8a-6e1f5b3c2a10"

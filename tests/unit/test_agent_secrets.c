@@ -112,7 +112,7 @@ static void an_old_seal_opens_until_its_key_is_removed(void **state)
     end(&s);
 }
 
-/* As raft/own_keys.c lets them. */
+/* As raft/membership/own_keys.c lets them. */
 static void servers_without_a_join_secret_share_keys_of_their_own(void **state)
 {
     (void)state;

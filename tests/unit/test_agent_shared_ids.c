@@ -1,4 +1,4 @@
-/* agent/shared_ids.h, and the removal command of registry/superseded.h. */
+/* agent/reconciler/shared_ids.h, and the removal command of registry/catalog/superseded.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "agent/shared_ids.h"
-#include "registry/superseded.h"
+#include "agent/reconciler/shared_ids.h"
+#include "registry/catalog/superseded.h"
 #include "tests/support/store.h"
 
 static struct test_store store;

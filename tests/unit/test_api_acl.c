@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 
 #include "api/endpoint_table.h"
-#include "registry/acl_builtin.h"
+#include "registry/acl/acl_builtin.h"
 #include "tests/support/api.h"
 
 #define READER "11111111-1111-4111-8111-111111111111"

@@ -1,4 +1,4 @@
-/* api/http/audit.c and audit_file_posix.c: what the trail says, and that it goes on whatever
+/* api/http/audit/audit.c and audit_file_posix.c: what the trail says, and that it goes on whatever
  * happens to its file. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,8 +19,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/http/audit.h"
-#include "base/log.h"
+#include "api/http/audit/audit.h"
+#include "base/log/log.h"
 #include "tests/support/api.h"
 
 /* ---- the file ---- */

@@ -1,4 +1,4 @@
-/* api/http/audit_change.c: each command by the names of what it sets or deletes. */
+/* api/http/audit/audit_change.c: each command by the names of what it sets or deletes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "api/http/audit_change.h"
+#include "api/http/audit/audit_change.h"
 #include "registry/command.h"
-#include "registry/prepared.h"
+#include "registry/prepared/prepared.h"
 
 #define S(text) SLICE_LIT(text)
 

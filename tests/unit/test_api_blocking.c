@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "api/http/blocking.h"
-#include "api/http/cache.h"
+#include "api/http/read/blocking.h"
+#include "api/http/read/cache.h"
 #include "base/rand.h"
 
 static void put_u32(char *p, uint32_t v)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "api/http/cache.h"
+#include "api/http/read/cache.h"
 #include "base/rand.h"
 
 enum { CACHE_BYTES = 1024 * 1024, BODY_BYTES = 32 * 1024, ENTRIES = 30 };

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "api/http/channel.h"
+#include "api/http/read/channel.h"
 
 enum { PART = 5000 /* bytes that get a part of the log of their own */ };
 

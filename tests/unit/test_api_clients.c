@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "api/http/clients.h"
+#include "api/http/conn/clients.h"
 #include "tests/support/api.h"
 
 /* The @n-th address of IPv4. */

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "api/console/pictures.h"
-#include "registry/service_names.h"
+#include "api/console/health/pictures.h"
+#include "registry/catalog/service_names.h"
 #include "tests/support/api.h"
 
 static struct test_api t;

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "api/json/filter_types.h"
+#include "api/json/filter/filter_types.h"
 #include "api/json/regex.h"
 #include "tests/unit/api_memory.h"
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "api/http/http1.h"
+#include "api/http/conn/http1.h"
 #include "base/err.h"
 
 enum { HEAD_MAX = 4096, BODY_MAX = 300 };

@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "api/json/json.h"
 #include "base/rand.h"
+#include "base/text/json.h"
 
 /* SLICE_LIT() as a constant initialiser. */
 #define LIT(s)              \

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 #include <sys/socket.h>
 
-#include "api/http/conn_uv.h"
+#include "api/http/conn/conn_uv.h"
 #include "api/http/request_limits.h"
 #include "tests/support/api.h"
 

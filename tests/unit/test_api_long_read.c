@@ -12,7 +12,7 @@
 #include <arpa/inet.h>
 #include <sys/socket.h>
 
-#include "api/http/long_read.h"
+#include "api/http/read/long_read.h"
 #include "api/http/request.h"
 #include "tests/support/api.h"
 

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "registry/coord.h"
-#include "registry/prepared.h"
+#include "registry/catalog/coord.h"
+#include "registry/prepared/prepared.h"
 #include "tests/support/api.h"
 
 #define QUERY "11111111-1111-4111-8111-111111111111"

@@ -13,8 +13,8 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/log.h"
-#include "registry/owned.h"
+#include "base/log/log.h"
+#include "registry/catalog/owned.h"
 #include "tests/support/api.h"
 
 static struct world {

@@ -12,7 +12,7 @@
 #include "api/gateways/route_table.h"
 #include "base/buf.h"
 #include "registry/command.h"
-#include "registry/route_text.h"
+#include "registry/routes/route_text.h"
 
 enum { ROUTES_MAX = 64, ROUNDS = 300, REQUESTS = 200 };
 

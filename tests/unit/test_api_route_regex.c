@@ -10,7 +10,7 @@
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_regex.h"
 #include "api/json/regex.h"
-#include "registry/route_check.h"
+#include "registry/routes/route_check.h"
 #include "tests/unit/api_memory.h"
 
 static bool passes(struct slice re)

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "registry/route.h"
+#include "registry/routes/route.h"
 #include "tests/support/api.h"
 
 static struct test_api T;

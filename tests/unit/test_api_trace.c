@@ -1,4 +1,4 @@
-/* api/http/change_log.c: what the log says of changes that requests caused. */
+/* api/http/audit/change_log.c: what the log says of changes that requests caused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "tests/support/api.h"
 
 static struct world {

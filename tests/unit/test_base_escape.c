@@ -9,7 +9,7 @@
 #include <jansson.h>
 
 #include "base/escape.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 /* U+202E and U+2066, as bytes: compilers reject these characters in string literals. */
 static const char override[] = {'\xe2', '\x80', '\xae', '\0'};

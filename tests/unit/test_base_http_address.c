@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "base/http_address.h"
+#include "base/net/http_address.h"
 
 static void addresses_are_read_as_by_consuls_client(void **state)
 {

@@ -1,4 +1,4 @@
-/* base/log.c: a reader that has stopped, or is slow, holds nobody up. */
+/* base/log/log.c: a reader that has stopped, or is slow, holds nobody up. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 enum { LINES = 1000, LINE = 1000 /* bytes: more than a pipe takes in all */ };
 

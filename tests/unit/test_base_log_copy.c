@@ -1,4 +1,4 @@
-/* base/log_copy_posix.c: a file and syslog get what the output gets. */
+/* base/log/log_copy_posix.c: a file and syslog get what the output gets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,8 +12,8 @@
 
 #include <cmocka.h>
 
-#include "base/log.h"
-#include "base/log_copy.h"
+#include "base/log/log.h"
+#include "base/log/log_copy.h"
 
 static char dir[] = "/tmp/test-log-copy-XXXXXX";
 

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "base/log_watch.h"
+#include "base/log/log_watch.h"
 
 static void count_wake(void *arg)
 {

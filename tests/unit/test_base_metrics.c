@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/metrics.h"
+#include "base/log/metrics.h"
 
 static uint64_t now_ms = 1000000;
 

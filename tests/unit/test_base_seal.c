@@ -1,4 +1,4 @@
-/* base/seal.h: keys by RFC 5869, and seals that open with the right key about the right thing. */
+/* base/tls/seal.h: keys by RFC 5869, and seals that open with the right key about the right thing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "base/seal.h"
+#include "base/tls/seal.h"
 
 static const struct slice nothing = {NULL, 0};
 

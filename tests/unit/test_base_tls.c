@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "base/tls.h"
-#include "base/tls_identity.h"
+#include "base/tls/tls.h"
+#include "base/tls/tls_identity.h"
 #include "tests/support/pki.h"
 
 enum { PATH_SIZE = 128, PLAIN_MAX = 256 * 1024 };

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "agent/confine.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 enum { FINE = 40, UNSUPPORTED = 41 };
 

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "agent/config/config.h"
-#include "agent/definitions_sync.h"
+#include "agent/reconciler/definitions_sync.h"
 #include "tests/support/store.h"
 
 /* A finished configuration with the HCL text @text. */

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "base/flags.h"
-#include "base/suggest.h"
+#include "base/text/flags.h"
+#include "base/text/suggest.h"
 
 struct values {
     bool cas;

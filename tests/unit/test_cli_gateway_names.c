@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "cli/gateway_names.h"
+#include "cli/gateway/gateway_names.h"
 
 static unsigned asked;
 

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "base/hcl.h"
+#include "base/text/hcl.h"
 
 static void each_form_becomes_the_json_that_users_mean(void **state)
 {

@@ -12,12 +12,12 @@
 #include <pthread.h>
 #include <time.h>
 
-#include "agent/keeper.h"
-#include "agent/own_entries.h"
-#include "agent/raft_id.h"
-#include "agent/reconcile.h"
-#include "base/log.h"
-#include "registry/acl_mode.h"
+#include "agent/reconciler/keeper.h"
+#include "agent/reconciler/own_entries.h"
+#include "agent/reconciler/raft_id.h"
+#include "agent/reconciler/reconcile.h"
+#include "base/log/log.h"
+#include "registry/acl/acl_mode.h"
 #include "registry/autopilot.h"
 #include "tests/support/store.h"
 

@@ -12,9 +12,9 @@
 #include <glob.h>
 #include <unistd.h>
 
-#include "agent/raft_id.h"
+#include "agent/reconciler/raft_id.h"
 #include "agent/recovery.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "tests/support/raftlog.h"
 
 /* The node ids that the Raft ids of the log stand for. */

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "cli/route_loss.h"
+#include "cli/gateway/route_loss.h"
 
 /* Routes as GET /v1/routes shows them, as far as it matters, in the order in which they match. */
 #define ROUTE(service, id, path, match)                                                            \

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "agent/config/config.h"
-#include "agent/watch_handler_posix.h"
+#include "agent/watches/watch_handler_posix.h"
 
 /* ---- files ---- */
 

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "base/tls_identity.h"
+#include "base/tls/tls_identity.h"
 #include "client/rollcall.h"
 #include "tests/support/fake.h"
 #include "tests/support/pki.h"

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/respond.h"
 #include "registry/port.h"
 #include "tests/support/dnsmsg.h"

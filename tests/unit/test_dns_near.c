@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "dns/respond.h"
-#include "registry/coord.h"
-#include "registry/prepared.h"
+#include "registry/catalog/coord.h"
+#include "registry/prepared/prepared.h"
 #include "tests/support/dnsmsg.h"
 #include "tests/support/store.h"
 

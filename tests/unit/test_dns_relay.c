@@ -11,7 +11,7 @@
 
 #include <arpa/inet.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/bind_uv.h"
 #include "dns/hosts.h"
 #include "dns/relay.h"

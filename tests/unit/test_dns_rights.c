@@ -10,8 +10,8 @@
 
 #include "dns/respond.h"
 #include "dns/rights.h"
-#include "registry/acl_builtin.h"
-#include "registry/prepared_token.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/prepared/prepared_token.h"
 #include "tests/support/dnsmsg.h"
 #include "tests/support/store.h"
 

@@ -16,9 +16,9 @@
 #include <unistd.h>
 
 #include "base/list.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "healthcheck/hc.h"
-#include "registry/owned.h"
+#include "registry/catalog/owned.h"
 #include "registry/query.h"
 
 #define NODE SLICE_LIT("node1")

@@ -12,10 +12,10 @@
 
 #include "base/list.h"
 #include "base/rand.h"
-#include "healthcheck/grpc.h"
-#include "healthcheck/http_request.h"
-#include "healthcheck/result.h"
-#include "healthcheck/schedule.h"
+#include "healthcheck/probes/grpc.h"
+#include "healthcheck/probes/http_request.h"
+#include "healthcheck/probes/result.h"
+#include "healthcheck/probes/schedule.h"
 #include "healthcheck/threshold.h"
 #include "healthcheck/ttl.h"
 

@@ -1,4 +1,4 @@
-/* healthcheck/probe_script_posix.c: scripts that end, talk, hang and multiply. Only those that are
+/* healthcheck/probes/probe_script_posix.c: scripts that end, talk, hang and multiply. Only those that are
  * to time out get a short time-out. */
 #include <setjmp.h>
 #include <signal.h>
@@ -13,7 +13,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "healthcheck/probe.h"
+#include "healthcheck/probes/probe.h"
 
 #define SHORT_NS ((int64_t)100000000)
 enum { OUTPUT_MAX = 64 };

@@ -1,6 +1,6 @@
 /* healthcheck/: three servers, their checks and who reports to them, simulated. The clock, the
  * network, the log and the targets are the test's; checks, thresholds, TTLs, the schedule, the
- * store and the leader's decisions (agent/reconcile.h) are the real ones. What goes wrong, and
+ * store and the leader's decisions (agent/reconciler/reconcile.h) are the real ones. What goes wrong, and
  * when, follows from a seed:
  *
  *     test_healthcheck_sim [SEED [COUNT]]      prints each seed that fails; SIM_TRACE=1 tells more
@@ -17,8 +17,8 @@
 
 #include <cmocka.h>
 
-#include "agent/raft_id.h"
-#include "agent/reconcile.h"
+#include "agent/reconciler/raft_id.h"
+#include "agent/reconciler/reconcile.h"
 #include "healthcheck/core.h"
 #include "tests/support/store.h"
 

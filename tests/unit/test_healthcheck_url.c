@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "base/url.h"
-#include "base/proxy.h"
+#include "base/net/proxy.h"
+#include "base/net/url.h"
 
 static void urls_are_taken_apart(void **state)
 {

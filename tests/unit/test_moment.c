@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/date.h"
-#include "base/moment.h"
+#include "base/text/moment.h"
 
 /* Now is 2026-12-24T13:30:00Z. */
 #define NOW INT64_C(1798119000000000000)

@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "raft/followers.h"
-#include "raft/guard.h"
-#include "raft/guard_conf.h"
-#include "raft/guard_messages.h"
+#include "raft/guard/followers.h"
+#include "raft/guard/guard.h"
+#include "raft/guard/guard_conf.h"
+#include "raft/guard/guard_messages.h"
 
 enum { TERM = 5, LEADER = 1, NOW_MS = 1000 };
 

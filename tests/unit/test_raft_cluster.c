@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/repl.h"
 #include "registry/query.h"
 #include "registry/store.h"

@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "raft/forming.h"
-#include "raft/waiting.h"
+#include "raft/membership/forming.h"
+#include "raft/membership/waiting.h"
 
 /* ---- a world of servers that tell each other what they propose ---- */
 

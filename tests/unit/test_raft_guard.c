@@ -14,7 +14,7 @@
 
 #include "base/list.h"
 #include "base/rand.h"
-#include "raft/guard.h"
+#include "raft/guard/guard.h"
 
 enum { SELF = 1, SENDS_MAX = 64, APPENDS_MAX = 16, ELECTION = 1000 };
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "raft/guard.h"
+#include "raft/guard/guard.h"
 
 enum { SELF = 1, ELECTION = 1000, SENDS_MAX = 32 };
 

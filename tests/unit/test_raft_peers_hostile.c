@@ -1,6 +1,6 @@
 /* raft/: what a server does with connections that do not keep to the protocol: it ends them, holds
  * little memory for them, and goes on serving the others. */
-#include "base/log_watch.h"
+#include "base/log/log_watch.h"
 #include "tests/unit/raft_peers.h"
 
 static void expect_eof(const char *what)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "raft/ready.h"
+#include "raft/membership/ready.h"
 
 /* Three servers that are well, the first is ourselves; 2 leads. */
 static struct reg_cluster_view well(void)

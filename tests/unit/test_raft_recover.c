@@ -13,10 +13,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/log/compat.h"
 #include "raft/log/logstore.h"
-#include "raft/recover.h"
+#include "raft/membership/recover.h"
 #include "raft/repl.h"
 #include "registry/query.h"
 #include "registry/store.h"

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/log/segment.h"
 #include "raft/repl.h"
 #include "registry/query.h"

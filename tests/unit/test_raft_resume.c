@@ -4,7 +4,7 @@
  * waiting. The core is server 1. Server 2 is a real peer connection. */
 #include "tests/unit/raft_peers.h"
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "raft/core.h"
 
 /* The election timeout is so long that no lease expires during a test. */

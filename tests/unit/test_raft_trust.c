@@ -4,7 +4,7 @@
 
 #include <sys/stat.h>
 
-#include "cli/certificate.h"
+#include "cli/commands/certificate.h"
 
 #define KEY_A "YWFhYWFhYWFhYWFhYWFhYQ==" /* 16 bytes */
 #define KEY_B "YmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmI="

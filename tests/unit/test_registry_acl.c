@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/acl_builtin.h"
-#include "registry/acl_rules.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_rules.h"
 
 static struct acl *compile(const char *const *policies, bool allow)
 {

@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "registry/acl_book.h"
-#include "registry/acl_builtin.h"
-#include "registry/acl_grant.h"
+#include "registry/acl/acl_book.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_grant.h"
 #include "tests/support/store.h"
 
 #define TOKEN "11111111-1111-4111-8111-111111111111"

@@ -11,11 +11,11 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "registry/acl_object.h"
+#include "registry/acl/acl_object.h"
 #include "registry/event.h"
-#include "registry/route.h"
-#include "registry/snapshot.h"
-#include "registry/tar.h"
+#include "registry/routes/route.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/tar.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

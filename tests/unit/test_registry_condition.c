@@ -1,4 +1,4 @@
-/* registry/condition.h: how an instance is, and which of its checks says so. */
+/* registry/catalog/condition.h: how an instance is, and which of its checks says so. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "registry/condition.h"
+#include "registry/catalog/condition.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

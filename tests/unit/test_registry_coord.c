@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "registry/coord.h"
+#include "registry/catalog/coord.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "base/hash.h"
-#include "registry/checkpoint.h"
+#include "registry/storage/checkpoint.h"
 #include "tests/support/store.h"
 #include "tests/unit/cut_disk.h"
 

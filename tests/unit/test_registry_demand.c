@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "registry/demand.h"
+#include "registry/lookups/demand.h"
 #include "tests/support/store.h"
 
 static struct test_store s;

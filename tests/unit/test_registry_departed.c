@@ -1,4 +1,4 @@
-/* registry/departed.h: the record of deregistered IDs is replicated, durable and limited. */
+/* registry/catalog/departed.h: the record of deregistered IDs is replicated, durable and limited. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "registry/owned.h"
+#include "registry/catalog/owned.h"
+#include "registry/gc/sweep.h"
 #include "registry/state.h"
-#include "registry/sweep.h"
 #include "tests/support/store.h"
 
 #define HOST "10.0.0.7"

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "registry/checkpoint.h"
+#include "registry/storage/checkpoint.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 200, MOVES = 5 };

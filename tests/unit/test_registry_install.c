@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 
 static struct test_store S;    /* takes over */
@@ -213,7 +213,7 @@ static void restore(struct test_store *s, enum reg_command_type type, struct sli
     buf_fini(&cmd);
 }
 
-/* So that whoever waits for an index of before it is answered (api/http/read.c). */
+/* So that whoever waits for an index of before it is answered (api/http/read/read.c). */
 static void a_restore_that_was_not_seen_is_known_afterwards(void **state)
 {
     (void)state;

@@ -1,4 +1,4 @@
-/* registry/owned.h: instances that change hosts, by registration and because a host is gone. */
+/* registry/catalog/owned.h: instances that change hosts, by registration and because a host is gone. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "registry/owned.h"
+#include "registry/catalog/owned.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

@@ -1,4 +1,4 @@
-/* registry/owner.h: what is left of a write by somebody who does not look after the entry. */
+/* registry/catalog/owner.h: what is left of a write by somebody who does not look after the entry. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "registry/owned.h"
+#include "registry/catalog/owned.h"
 #include "registry/query.h"
 #include "tests/support/store.h"
 

@@ -10,8 +10,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "registry/pages.h"
 #include "registry/state.h"
+#include "registry/storage/pages.h"
 #include "tests/support/store.h"
 
 enum { VALUE_SIZE = 64 * 1024 };

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/past_diff.h"
+#include "registry/history/past_diff.h"
 
 enum { ROUNDS = 20000 };
 

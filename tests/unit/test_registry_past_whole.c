@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/past_whole.h"
+#include "registry/history/past_whole.h"
 
 enum { EVERY = 10 };
 

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "registry/prepared_run.h"
+#include "registry/prepared/prepared_run.h"
 #include "tests/support/store.h"
 
 #define ID1 "11111111-1111-4111-8111-111111111111"

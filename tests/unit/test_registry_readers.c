@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "registry/route.h"
+#include "registry/routes/route.h"
 #include "registry/state.h"
 #include "tests/support/store.h"
 

@@ -11,13 +11,13 @@
 
 #include "base/err.h"
 #include "base/rand.h"
-#include "registry/condition.h"
-#include "registry/history.h"
-#include "registry/restore_options.h"
-#include "registry/route.h"
-#include "registry/snapshot.h"
+#include "registry/catalog/condition.h"
+#include "registry/history/history.h"
+#include "registry/routes/route.h"
+#include "registry/snapshot/restore_options.h"
+#include "registry/snapshot/snapshot.h"
 #include "registry/state.h"
-#include "registry/sums.h"
+#include "registry/storage/sums.h"
 #include "tests/support/store.h"
 
 enum { ROWS_EACH = 7, MINUTE = 60 };

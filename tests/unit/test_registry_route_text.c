@@ -8,9 +8,9 @@
 #include <stdlib.h>
 
 #include "registry/command.h"
-#include "registry/route_check.h"
-#include "registry/route_import.h"
-#include "registry/route_publish.h"
+#include "registry/routes/route_check.h"
+#include "registry/routes/route_import.h"
+#include "registry/routes/route_publish.h"
 
 /* ---- what came out, as text ---- */
 

@@ -1,4 +1,4 @@
-/* registry/selftest.h: the installed LMDB passes, and a library that behaves differently fails. */
+/* registry/storage/selftest.h: the installed LMDB passes, and a library that behaves differently fails. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,8 +15,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "registry/checkpoint.h"
-#include "registry/selftest.h"
+#include "registry/storage/checkpoint.h"
+#include "registry/storage/selftest.h"
 #include "tests/support/store.h"
 
 static char Dir[64];

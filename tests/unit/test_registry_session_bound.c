@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "registry/prepared.h"
-#include "registry/tables.h"
+#include "registry/prepared/prepared.h"
+#include "registry/storage/tables.h"
 #include "tests/support/store.h"
 
 #define ID_A "0a1b2c3d-0000-4000-8000-00000000000a"

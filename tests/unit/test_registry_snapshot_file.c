@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
-#include "registry/snapshot.h"
-#include "registry/snapshot_file.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/snapshot_file.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

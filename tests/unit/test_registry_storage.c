@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/rand.h"
-#include "registry/checkpoint.h"
+#include "registry/storage/checkpoint.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 60, VALUE_SIZE = 600, LARGE_SIZE = 300000 };

@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/history.h"
-#include "registry/story.h"
+#include "registry/history/history.h"
+#include "registry/history/story.h"
 #include "tests/support/store.h"
 
 enum { CHANGES = 600, KEYS = 7 };

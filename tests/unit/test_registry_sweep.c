@@ -16,16 +16,16 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/acl_object.h"
-#include "registry/checkpoint.h"
-#include "registry/grave.h"
-#include "registry/history.h"
-#include "registry/prepared.h"
+#include "registry/acl/acl_object.h"
+#include "registry/gc/grave.h"
+#include "registry/history/history.h"
+#include "registry/history/story.h"
+#include "registry/prepared/prepared.h"
 #include "registry/reader.h"
-#include "registry/route.h"
-#include "registry/snapshot.h"
+#include "registry/routes/route.h"
+#include "registry/snapshot/snapshot.h"
 #include "registry/state.h"
-#include "registry/story.h"
+#include "registry/storage/checkpoint.h"
 #include "tests/support/store.h"
 
 enum {

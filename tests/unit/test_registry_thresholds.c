@@ -11,11 +11,11 @@
 
 #include <cmocka.h>
 
-#include "registry/acl_book.h"
-#include "registry/checkpoint.h"
-#include "registry/route.h"
-#include "registry/sweep.h"
-#include "registry/tables_lmdb.h"
+#include "registry/acl/acl_book.h"
+#include "registry/gc/sweep.h"
+#include "registry/routes/route.h"
+#include "registry/storage/checkpoint.h"
+#include "registry/storage/tables_lmdb.h"
 #include "tests/support/store.h"
 
 /* The values of the private constants with the same names. */

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/txn_read.h"
+#include "registry/kv/txn_read.h"
 #include "tests/support/store.h"
 
 enum { OPS_MAX = 6 };

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "registry/upgrade.h"
+#include "registry/storage/upgrade.h"
 #include "tests/support/store.h"
 
 static void one_entry_raises_the_feature_version(void **state)

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "registry/uptime.h"
+#include "registry/catalog/uptime.h"
 #include "tests/support/store.h"
 
 #define SECOND_NS ((int64_t)1000000000)

@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
+#include "registry/catalog/superseded.h"
 #include "registry/decoded.h"
-#include "registry/superseded.h"
 #include "tests/support/store.h"
 
 #define UUID "11111111-2222-3333-4444-555555555555"

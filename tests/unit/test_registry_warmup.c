@@ -1,4 +1,4 @@
-/* registry/warmup.h: a new instance has a part of its weight first, and each entry may be the one
+/* registry/catalog/warmup.h: a new instance has a part of its weight first, and each entry may be the one
  * that makes a step. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
+#include "registry/catalog/owned.h"
+#include "registry/catalog/warmup.h"
 #include "registry/command.h"
-#include "registry/owned.h"
-#include "registry/warmup.h"
 #include "tests/support/store.h"
 
 #define SECOND ((int64_t)1000000000)

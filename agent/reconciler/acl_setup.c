@@ -1,0 +1,336 @@
+/* The file is written anew beside the old one and renamed, readable by nobody else. */
+#include "agent/reconciler/acl_setup.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/reconciler/propose.h"
+#include "base/clock.h"
+#include "base/durable.h"
+#include "base/log/log.h"
+#include "base/rand.h"
+#include "registry/acl/acl_book.h"
+#include "registry/acl/acl_builtin.h"
+
+/* Names in the file, as in Consul's. */
+static const char *const names[ACL_OWN_TOKENS] = {
+    [ACL_OWN_DEFAULT] = "default",
+    [ACL_OWN_AGENT] = "agent",
+    [ACL_OWN_RECOVERY] = "agent_recovery",
+    [ACL_OWN_REPLICATION] = "replication",
+    [ACL_OWN_REGISTRATION] = "config_file_service_registration",
+    [ACL_OWN_DNS] = "dns",
+};
+
+/* ---- the file ---- */
+
+/* acl_config.keep */
+static int acl_setup_keep_tokens(void *arg, const struct acl_config *c, struct errmsg *e)
+{
+    const struct acl_setup *s = arg;
+    json_t *root = json_object();
+    for (int i = 0; i < ACL_OWN_TOKENS; i++) {
+        if (c->given[i]) { /* what the configuration says may change there */
+            (void)json_object_set_new(root, names[i], json_string(c->tokens[i])); /* see below */
+        }
+    }
+    char *text = json_dumps(root, JSON_INDENT(2));
+    json_decref(root);
+    struct durable_file file = {.path = s->tokens};
+    int rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
+                          : durable_replace(&file, slice_str(text), e);
+    if (text != NULL) {
+        explicit_bzero(text, strlen(text));
+    }
+    free(text);
+    return rc;
+}
+
+static int acl_setup_load_tokens(struct acl_setup *s, struct errmsg *e)
+{
+    json_error_t fault;
+    json_t *root = json_load_file(s->tokens, 0, &fault);
+    if (root == NULL && access(s->tokens, F_OK) != 0 && errno == ENOENT) {
+        return 0;
+    }
+    int rc = json_is_object(root) ? 0
+                                  : err_set(e, E_INVAL, "cannot read the tokens in \"%s\": %s",
+                                            s->tokens, fault.text);
+    for (int i = 0; rc == 0 && i < ACL_OWN_TOKENS; i++) {
+        const char *token = json_string_value(json_object_get(root, names[i]));
+        if (token != NULL) {
+            rc = acl_own_set(&s->config, (enum acl_own_token)i, slice_str(token), e);
+        }
+    }
+    json_decref(root);
+    return rc;
+}
+
+/* acl_config.reset: the number in the file. */
+static uint64_t acl_setup_reset(void *arg, bool used)
+{
+    const struct acl_setup *s = arg;
+    unsigned long long index = 0;
+    if (used) {
+        (void)unlink(s->reset); /* it may be gone: then it is as it should be */
+        return 0;
+    }
+    FILE *f = fopen(s->reset, "re");
+    if (f == NULL) {
+        return 0;
+    }
+    if (fscanf(f, "%llu", &index) != 1) {
+        log_warn("acl", "The ACL bootstrap reset file does not contain an index: path=%s",
+                 s->reset);
+    }
+    (void)fclose(f); /* nothing was written */
+    return index;
+}
+
+int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)
+{
+    const char *const tokens[ACL_OWN_TOKENS] = {
+        [ACL_OWN_DEFAULT] = c->acl_token_default,
+        [ACL_OWN_AGENT] = c->acl_token_agent,
+        [ACL_OWN_RECOVERY] = c->acl_token_recovery,
+        [ACL_OWN_REPLICATION] = c->acl_token_replication,
+        [ACL_OWN_REGISTRATION] = c->acl_token_registration,
+        [ACL_OWN_DNS] = c->acl_token_dns,
+    };
+    int rc = 0;
+    for (int i = 0; rc == 0 && i < ACL_OWN_TOKENS; i++) {
+        rc = acl_own_configure(&s->config, (enum acl_own_token)i, slice_str(tokens[i]), e);
+    }
+    return rc;
+}
+
+int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir, struct errmsg *e)
+{
+    const char *policy = c->acl_default_policy;
+    *s = (struct acl_setup){
+        .config = {.default_allow = policy == NULL || strcmp(policy, "allow") == 0,
+                   .cluster_policy = policy == NULL,
+                   .cluster_enables = c->acl_enabled == CONFIG_UNSET,
+                   .key_list = c->acl_key_list,
+                   .datacenter = c->datacenter,
+                   .node = c->node_name}};
+    acl_config_init(&s->config);
+    s->config.arg = s;
+    if (dir != NULL) {
+        (void)snprintf(s->reset, sizeof s->reset, "%.*s/acl-bootstrap-reset", PATH_MAX - 64, dir);
+        s->config.reset = acl_setup_reset;
+    }
+    int rc = 0;
+    if (dir != NULL && c->acl_keep_tokens) {
+        (void)snprintf(s->tokens, sizeof s->tokens, "%.*s/acl-tokens.json", PATH_MAX - 64, dir);
+        rc = acl_setup_load_tokens(s, e);
+        s->config.keep = acl_setup_keep_tokens;
+    }
+    return rc != 0 ? rc : acl_setup_tokens(s, c, e);
+}
+
+void acl_setup_fini(struct acl_setup *s)
+{
+    acl_config_fini(&s->config);
+}
+
+/* ---- the cluster's part ---- */
+
+struct acl_agreed acl_setup_agreed(const struct reg_cluster_view *v)
+{
+    struct acl_agreed a = {.all = true, .allow = true};
+    for (unsigned i = 0; i < v->n; i++) {
+        const struct reg_server *s = &v->servers[i];
+        a.told = a.told || (s->configured && s->has_acls);
+        a.all = a.all && (!s->configured || s->has_acls);
+        a.allow = a.allow && !(s->configured && s->denies);
+    }
+    a.all = a.all && a.told; /* nobody is not all */
+    return a;
+}
+
+void acl_setup_tell(const struct config *c, const struct acl_agreed *now, bool others)
+{
+    if (c->acl_enabled == CONFIG_ON || !(now->on || others)) {
+        return;
+    }
+    if (!now->on && c->acl_enabled == CONFIG_UNSET) {
+        log_warn("acl",
+                 "ACLs are enabled on other servers but not on this one. Any client of this server "
+                 "has full access until all servers enable ACLs or the cluster is bootstrapped. "
+                 "Copy the acl settings from the other servers");
+        return;
+    }
+    if (c->acl_enabled == CONFIG_OFF) {
+        log_warn("acl",
+                 "ACLs are enabled in the cluster but disabled on this server, so any client of "
+                 "this server has full access. Remove acl.enabled = false from its configuration "
+                 "and restart it");
+        return;
+    }
+    const bool denies = c->acl_default_policy != NULL && strcmp(c->acl_default_policy, "deny") == 0;
+    log_warn("acl",
+             "acl.enabled is not set, so this server follows the cluster, which has ACLs enabled. "
+             "Copy the acl settings from the other servers: default_policy=%s",
+             now->told && now->allow && !denies ? "allow" : "deny");
+}
+
+static int acl_setup_propose(struct reg_proposer *proposer,
+                             const struct reg_acl_op *op,
+                             struct errmsg *e)
+{
+    struct buf cmd = BUF_INIT;
+    reg_command_acl(&cmd, op);
+    int rc = propose_and_wait(proposer, &cmd, NULL, e);
+    buf_fini(&cmd);
+    return rc;
+}
+
+/* The default policy for servers whose configuration sets none. A leader that has none of its own
+ * stores the one that was agreed on before, or that the others have. */
+static int acl_setup_write_agreed(const struct config *c,
+                                  const struct acl_agreed *known,
+                                  struct reg_reader *rd,
+                                  struct reg_proposer *proposer,
+                                  struct errmsg *e)
+{
+    struct acl_agreed now;
+    reg_read_begin(rd);
+    acl_agreed(rd, &now);
+    reg_read_end(rd);
+    const bool decides = c->acl_enabled == CONFIG_ON && c->acl_default_policy != NULL;
+    const bool allow = decides    ? strcmp(c->acl_default_policy, "allow") == 0
+                       : now.told ? now.allow
+                                  : !known->told || known->allow;
+    const struct acl_agreed next = {.all = known->all || now.all, .allow = allow};
+    const bool same = now.told && now.allow == next.allow && now.all == next.all;
+    if (same || (c->acl_enabled != CONFIG_ON && !known->told)) {
+        return 0;
+    }
+    log_debug("acl", "Storing the cluster-wide ACL settings: default_policy=%s all=%d",
+              allow ? "allow" : "deny", next.all);
+    struct buf cmd = BUF_INIT;
+    acl_agree(&cmd, &now, &next);
+    int rc = propose_and_wait(proposer, &cmd, NULL, e);
+    buf_fini(&cmd);
+    return rc;
+}
+
+/* The salt, made if there is none. */
+static int acl_setup_salt(struct reg_reader *rd,
+                          struct reg_proposer *proposer,
+                          char salt[REG_ACL_SALT],
+                          struct errmsg *e)
+{
+    struct reg_acl system;
+    for (int i = 0; i < 2; i++) {
+        reg_read_begin(rd);
+        bool found = reg_acl_find(rd, REG_ACL_SYSTEM, SLICE_LIT("system"), &system);
+        if (found) {
+            memcpy(salt, system.secret.p, REG_ACL_SALT);
+        }
+        reg_read_end(rd);
+        if (found) {
+            return 0;
+        }
+        rand_bytes(salt, REG_ACL_SALT);
+        log_debug("acl", "Storing the token salt: reason=missing");
+        const struct reg_acl_op op = {.verb = REG_ACL_INIT,
+                                      .object = {.kind = REG_ACL_SYSTEM,
+                                                 .id = SLICE_LIT("system"),
+                                                 .secret = slice_of(salt, REG_ACL_SALT)}};
+        int rc = acl_setup_propose(proposer, &op, e);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return err_set(e, E_UNKNOWN, "the token salt was not stored");
+}
+
+/* A token with this secret, unless there is one. @verb: how it is made. */
+static int acl_setup_ensure_token(struct reg_reader *rd,
+                                  struct reg_proposer *proposer,
+                                  enum reg_acl_verb verb,
+                                  const char salt[REG_ACL_SALT],
+                                  const char *secret,
+                                  struct reg_acl *a,
+                                  struct errmsg *e)
+{
+    unsigned char hash[REG_ACL_HASH];
+    struct reg_acl other;
+    acl_secret_hash(slice_of(salt, REG_ACL_SALT), slice_str(secret), hash);
+    reg_read_begin(rd);
+    bool found = reg_acl_find_secret(rd, hash, &other);
+    reg_read_end(rd);
+    if (found) {
+        return 0;
+    }
+    a->kind = REG_ACL_TOKEN;
+    a->secret = slice_of((const char *)hash, sizeof hash);
+    a->created_ns = clock_wall_ns();
+    struct reg_acl_op op = {.verb = (uint8_t)verb, .object = *a};
+    int rc = acl_setup_propose(proposer, &op, e);
+    if (rc == E_DENIED) { /* the cluster was bootstrapped before */
+        log_warn("acl",
+                 "Recreating the configured management token, which is missing. If it was deleted "
+                 "on purpose, remove acl.tokens.initial_management");
+        op.verb = REG_ACL_CREATE;
+        rc = acl_setup_propose(proposer, &op, e);
+    }
+    if (rc == 0) {
+        log_info("acl", "Created ACL token: accessor=%.*s", (int)a->id.len, a->id.p);
+    }
+    return rc;
+}
+
+int acl_setup_cluster(const struct config *c,
+                      const struct acl_sealer *sealer,
+                      const struct acl_agreed *known,
+                      bool management,
+                      struct reg_reader *rd,
+                      struct reg_proposer *proposer,
+                      struct errmsg *e)
+{
+    char salt[REG_ACL_SALT];
+    char id[UUID_LEN + 1];
+    struct reg_acl anonymous = {.id = SLICE_LIT(ACL_ANONYMOUS_ID),
+                                .description = SLICE_LIT("Anonymous Token")};
+    /* The policy comes first: a server that sees that the cluster has ACLs must know it. */
+    int rc = acl_setup_write_agreed(c, known, rd, proposer, e);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = acl_setup_salt(rd, proposer, salt, e);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = acl_setup_ensure_token(rd, proposer, REG_ACL_CREATE, salt, "anonymous", &anonymous, e);
+    bool old = c->acl_master != NULL && c->acl_master[0] != '\0';
+    const char *secret = old ? c->acl_master : c->acl_management;
+    if (rc != 0 || !management || c->acl_enabled != CONFIG_ON || secret == NULL ||
+        secret[0] == '\0') {
+        return rc;
+    }
+    struct buf b = BUF_INIT;
+    struct buf sealed = BUF_INIT;
+    struct reg_list_builder lb;
+    uuid_make(id);
+    reg_list_begin(&lb, &b);
+    reg_list_add(&lb, SLICE_LIT(ACL_MANAGEMENT_ID));
+    struct reg_acl first = {.id = slice_str(id),
+                            .description = SLICE_LIT("Initial Management Token"),
+                            .policies = reg_list_end(&lb)};
+    if (sealer->arg != NULL && sealer->seal(sealer->arg, first.id, slice_str(secret), &sealed) &&
+        buf_ok(&sealed)) {
+        first.config = buf_slice(&sealed);
+    }
+    /* With it the cluster has its first token: nobody else may make one without any. */
+    rc = acl_setup_ensure_token(rd, proposer, REG_ACL_BOOTSTRAP, salt, secret, &first, e);
+    buf_fini(&b);
+    buf_fini(&sealed);
+    return rc;
+}

@@ -1,0 +1,140 @@
+#include "agent/watches/watch_view.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+
+/* The index that stands for an event: the two halves of its id, as Consul folds them. */
+static uint64_t event_index(const char *id)
+{
+    uint64_t half[2] = {0, 0};
+    unsigned digits = 0;
+    for (; id != NULL && *id != '\0' && digits < 32; id++) {
+        const char *hex = "0123456789abcdef";
+        const char *at = strchr(hex, slice_lower(*id));
+        if (*id != '-' && at != NULL) {
+            half[digits / 16] = half[digits / 16] << 4 | (uint64_t)(at - hex);
+            digits++;
+        }
+    }
+    return half[0] ^ half[1];
+}
+
+/* Take away the events up to the last one that was seen. */
+static void keep_new_events(json_t *all, uint64_t seen)
+{
+    size_t from = 0;
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const char *id = json_string_value(json_object_get(json_array_get(all, i), "ID"));
+        from = event_index(id) == seen ? i + 1 : from;
+    }
+    for (size_t i = 0; i < from; i++) {
+        (void)json_array_remove(all, 0); /* it is there */
+    }
+}
+
+/* An entry with the members that Consul's handlers get, in their order. */
+static json_t *shape_entry(const json_t *entry)
+{
+    static const char *const names[] = {"Key",   "CreateIndex", "ModifyIndex", "LockIndex",
+                                        "Flags", "Value",       "Session"};
+    json_t *out = json_object();
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        json_t *v = json_object_get(entry, names[i]);
+        (void)json_object_set_new(out, names[i], v == NULL ? json_string("") : json_incref(v));
+    }
+    return out; /* without memory it lacks something, as every answer might */
+}
+
+/* "[{...}]" without its brackets. */
+static void entry_of_list(struct buf *b)
+{
+    const char *from = b->len == 0 ? NULL : memchr(b->p, '{', b->len);
+    while (from != NULL && b->len > 0 && b->p[b->len - 1] != '}') {
+        b->len--;
+    }
+    if (from != NULL) {
+        b->len -= (size_t)(from - b->p);
+        memmove(b->p, from, b->len);
+    }
+}
+
+/* What Consul gives a handler: a key's entry itself, null for what is not there, one line of text.
+ * An answer with flags above 2^63, which jansson does not read, keeps its text. */
+static void watch_view_shape(const struct watch_view *v, const char *type, struct http_answer *a)
+{
+    bool keys = strncmp(type, "key", 3) == 0;
+    json_t *root = a->status == 404 || a->body.len == 0
+                       ? json_null()
+                       : json_loadb(a->body.p, a->body.len, JSON_ALLOW_NUL, NULL);
+    for (size_t i = 0; keys && i < json_array_size(root); i++) {
+        (void)json_array_set_new(root, i, shape_entry(json_array_get(root, i))); /* it is there */
+    }
+    if (strcmp(type, "event") == 0 && v->any) {
+        keep_new_events(root, v->index);
+    }
+    json_t *shown =
+        strcmp(type, "key") == 0 && json_is_array(root) ? json_array_get(root, 0) : root;
+    char *text = json_dumps(shown, JSON_COMPACT | JSON_ENCODE_ANY);
+    if (text != NULL) {
+        buf_reset(&a->body);
+        buf_add_str(&a->body, text);
+    } else if (strcmp(type, "key") == 0) {
+        entry_of_list(&a->body);
+    }
+    free(text);
+    json_decref(root);
+    buf_add_char(&a->body, '\n');
+}
+
+int watch_view_ask(const struct watch_view *v,
+                   const struct http_client *c,
+                   const char *path,
+                   int wait_s,
+                   struct http_answer *a,
+                   struct errmsg *e)
+{
+    struct buf b = BUF_INIT;
+    buf_add_str(&b, path);
+    const char sep = strchr(path, '?') == NULL ? '?' : '&';
+    if (v->hash[0] != '\0') {
+        buf_printf(&b, "%chash=%s&wait=%ds", sep, v->hash, wait_s);
+    } else if (v->index > 0) {
+        buf_printf(&b, "%cindex=%llu&wait=%ds", sep, (unsigned long long)v->index, wait_s);
+    }
+    buf_add_char(&b, '\0');
+    int rc = buf_ok(&b) ? http_call(c, "GET", b.p, slice_of(NULL, 0), a, e)
+                        : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    buf_fini(&b);
+    /* What is not there can be waited for only by an index. */
+    bool missing = rc == 0 && a->status == 404 && a->index > 0;
+    if (rc == 0 && a->status != 200 && !missing) {
+        rc = err_set(e, a->status >= 500 ? E_BUSY : E_INVAL, "Unexpected response code: %d (%.*s)",
+                     a->status, a->body.len < 300 ? (int)a->body.len : 300,
+                     a->body.len == 0 ? "" : a->body.p);
+        buf_fini(&a->body);
+    }
+    if (rc == 0 && a->rights.missing[0] != '\0') { /* the handler would believe that all is gone */
+        rc = err_set(e, E_DENIED, "the token cannot read any of the watched data; it needs %s",
+                     a->rights.missing);
+        buf_fini(&a->body);
+    }
+    return rc;
+}
+
+bool watch_view_take(struct watch_view *v, const char *type, struct http_answer *a)
+{
+    uint64_t hash = hash64(HASH64_INIT + (uint64_t)a->status, buf_slice(&a->body));
+    bool changed = a->index != v->index || strcmp(a->hash, v->hash) != 0;
+    bool another = !v->any || (changed && hash != v->seen);
+    if (another) {
+        watch_view_shape(v, type, a);
+    }
+    /* An index that went back, after a restore, is taken as it is: it is no reason to begin anew.
+     */
+    *v = (struct watch_view){.index = a->index, .seen = hash, .any = true};
+    memcpy(v->hash, a->hash, sizeof v->hash);
+    return another;
+}

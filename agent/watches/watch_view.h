@@ -1,0 +1,29 @@
+/* What a watch has seen, and what its handler is given next: for the agent's own watches and the
+ * command `watch`. Owns nothing. */
+#ifndef AGENT_WATCH_VIEW_H_
+#define AGENT_WATCH_VIEW_H_
+
+#include "base/net/http_client.h"
+
+struct watch_view { /* all zero: nothing yet */
+    uint64_t index;
+    char hash[HTTP_HASH_SIZE]; /* in place of the index, where answers have one */
+    uint64_t seen;             /* hash of the last result */
+    bool any;                  /* there was one */
+};
+
+/* Ask for @path, and wait up to @wait_s for a change of what was seen. E_DENIED when the token may
+ * read none of it, E_BUSY for what may pass, and errors as http_call_ok(). A 404 with an index is
+ * an answer. */
+int watch_view_ask(const struct watch_view *v,
+                   const struct http_client *c,
+                   const char *path,
+                   int wait_s,
+                   struct http_answer *a,
+                   struct errmsg *e);
+
+/* Look at an answer to a watch of @type. True: it is another result; the body is then what Consul
+ * gives a handler, with a line end behind it. */
+bool watch_view_take(struct watch_view *v, const char *type, struct http_answer *a);
+
+#endif

@@ -1,0 +1,293 @@
+/* APISIX: the objects of its Admin API, as apisix.json or apisix.yaml hold them in standalone mode.
+ *
+ * Its router takes whole paths first, then the longest front, and only then priorities: so
+ * route_front.h says under which front each route stands, and what is left of its path becomes a
+ * condition. That works with each of its routers, as far as no route names hosts.
+ *
+ * It leaves out a route that it cannot take, as when a plugin is not switched on. So behind a
+ * protected route comes one like it that leads nowhere, else an open one might take its requests.
+ * YAML says the same as JSON (route_yaml.h). */
+#include "api/gateways/formats/route_apisix.h"
+#include "api/gateways/formats/route_yaml.h"
+#include "api/gateways/route_address.h"
+#include "api/gateways/route_front.h"
+#include "api/gateways/route_json.h"
+#include "api/gateways/route_render.h"
+#include "api/json/render.h"
+
+enum { NAME_MAX = 256 }; /* of a service */
+
+static void apisix_put(struct json *j, const char *key, struct slice s)
+{
+    json_key(j, key);
+    json_str(j, s);
+}
+
+static void apisix_put_rewrite(struct api_req *r, struct json *j, const struct reg_route *route)
+{
+    struct buf *from = api_buf(r);
+    struct buf *to = api_buf(r);
+    route_regex(from, route, "");
+    route_add_target(to, route);
+    buf_add_str(to, route_moves_to_one(route) ? "" : "$1");
+    json_key(j, "proxy-rewrite");
+    json_obj(j);
+    json_key(j, "regex_uri");
+    json_arr(j);
+    json_str(j, buf_slice(from));
+    json_str(j, buf_slice(to));
+    json_arr_end(j);
+    json_obj_end(j);
+    j->b->failed = j->b->failed || !buf_ok(from) || !buf_ok(to);
+}
+
+/* Is @name among the plugins @own of an operator? */
+static bool apisix_has_plugin(const struct rj_value *own, struct slice name)
+{
+    struct rj_iter it = rj_iter(own);
+    struct rj_value config;
+    struct slice key;
+    while (rj_next(&it, &key, &config)) {
+        if (slice_eq(key, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What an operator wrote goes before what follows from the route. */
+static void apisix_put_plugins(struct rendering *g, struct json *j, const struct reg_route *route)
+{
+    struct rj_value own;
+    struct rj_value config;
+    struct slice key;
+    const bool any = route_plugins(route, "apisix", &own) && own.type == RJ_OBJECT;
+    if (route_moves(route) && !(any && apisix_has_plugin(&own, SLICE_LIT("proxy-rewrite")))) {
+        apisix_put_rewrite(g->r, j, route);
+    }
+    if (route->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0) {
+        if (!any || !apisix_has_plugin(&own, g->auth)) {
+            json_key_slice(j, g->auth);
+            json_obj(j);
+            json_obj_end(j);
+        }
+    } else if (route->auth != ROUTE_AUTH_NONE) {
+        route_lossy(g, "auth");
+    }
+    if (any) {
+        struct rj_iter it = rj_iter(&own);
+        while (rj_next(&it, &key, &config)) {
+            json_key_slice(j, key);
+            json_raw(j, config.raw);
+        }
+    }
+}
+
+static void apisix_put_denial(struct rendering *g, struct json *j)
+{
+    route_lossy(g, "auth");
+    json_key(j, "fault-injection");
+    json_obj(j);
+    json_key(j, "abort");
+    json_obj(j);
+    json_put_u64(j, "http_status", 403);
+    json_obj_end(j);
+    json_obj_end(j);
+}
+
+/* Can its client of the registry find the instances? It asks by the name as it stands, but for
+ * "consul", takes all instances, and looks up no host names or addresses of nodes. In the file,
+ * "${{" in a name would be a variable of its environment. */
+static bool apisix_is_discovered(const struct rendering *g, const struct route_upstream *u)
+{
+    bool named = !slice_is(u->service, "consul") && u->service.len <= NAME_MAX;
+    for (size_t i = 0; named && i < u->service.len; i++) {
+        const char c = slice_lower(u->service.p[i]);
+        named =
+            (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
+    }
+    bool all = u->subset.len == 0 && u->port.len == 0;
+    for (unsigned i = 0; all && i < u->n_backends; i++) {
+        all = !u->backends[i].at_node && route_address_is_ip(u->backends[i].address);
+    }
+    return named && !g->instances && (all || !g->listed);
+}
+
+/* What is the same for all routes to an upstream: the members of the open object. */
+static void apisix_put_target(struct rendering *g, struct json *j, const struct route_upstream *u)
+{
+    static const char *const schemes[] = {"http", "https", "grpc"};
+    json_put_cstr(j, "type", "roundrobin");
+    json_put_cstr(j, "scheme", schemes[u->scheme]);
+    if (u->scheme == ROUTE_HTTPS && !u->verify_none) {
+        route_lossy(g, "verify");
+    }
+    if (apisix_is_discovered(g, u)) {
+        json_put_cstr(j, "discovery_type", "consul");
+        apisix_put(j, "service_name", u->service);
+        if (u->subset.len > 0) {
+            route_lossy(g, "subset");
+        }
+        if (u->port.len > 0) {
+            route_lossy(g, "port");
+        }
+        for (unsigned k = 1; k < u->n_backends; k++) {
+            if (u->backends[k].weight != u->backends[0].weight) {
+                route_lossy(g, "weight");
+            }
+        }
+        return;
+    }
+    json_key(j, "nodes");
+    json_arr(j);
+    for (unsigned k = 0; k < u->n_backends; k++) {
+        json_obj(j);
+        apisix_put(j, "host", u->backends[k].address);
+        json_put_i64(j, "port", u->backends[k].port);
+        json_put_i64(j, "weight", u->backends[k].weight);
+        json_obj_end(j);
+    }
+    json_arr_end(j);
+}
+
+static void apisix_put_upstream(struct rendering *g, struct json *j, unsigned i)
+{
+    struct route_upstream *u = g->to[i];
+    const struct reg_route *route = g->routes[i];
+    if (u->text.len == 0) {
+        struct buf *b = api_buf(g->r);
+        struct json once = json_to(b);
+        apisix_put_target(g, &once, u);
+        u->text = buf_slice(b);
+        j->b->failed = j->b->failed || !buf_ok(b);
+    }
+    json_key(j, "upstream");
+    json_obj(j);
+    json_raw(j, u->text); /* members instead of one value: the commas are the same */
+    if (route->timeout_ms != 0) {
+        const uint64_t seconds = ((uint64_t)route->timeout_ms + 999) / 1000;
+        json_key(j, "timeout");
+        json_obj(j);
+        json_put_u64(j, "connect", 6);
+        json_put_u64(j, "send", seconds);
+        json_put_u64(j, "read", seconds);
+        json_obj_end(j);
+    }
+    json_obj_end(j);
+}
+
+/* It takes 16 labels of 64 bytes; one is ours. */
+static void apisix_put_labels(struct rendering *g, struct json *j, const struct reg_route *route)
+{
+    unsigned n = 1;
+    struct rd it = reg_list_iter(route->labels);
+    struct slice k;
+    struct slice v;
+    json_key(j, "labels");
+    json_obj(j);
+    json_put_cstr(j, "rollcall_auth", route_auth_names[route->auth]);
+    while (reg_list_next(&it, &k) && reg_list_next(&it, &v)) {
+        if (v.len > 64 || n == 16 || slice_is(k, "rollcall_auth")) {
+            route_lossy(g, "labels");
+            continue;
+        }
+        json_key_slice(j, k);
+        json_str(j, v);
+        n++;
+    }
+    json_obj_end(j);
+}
+
+static void apisix_put_route(struct rendering *g, struct json *j, unsigned i, size_t front)
+{
+    const struct reg_route *route = g->routes[i];
+    json_obj(j);
+    apisix_put_match(g, j, i, front, false);
+    if (route->websocket) {
+        json_put_bool(j, "enable_websocket", true);
+    }
+    apisix_put_labels(g, j, route);
+    json_key(j, "plugins");
+    json_obj(j);
+    if (g->denied[i]) {
+        apisix_put_denial(g, j);
+    } else {
+        apisix_put_plugins(g, j, route);
+    }
+    json_obj_end(j);
+    apisix_put_upstream(g, j, i);
+    json_obj_end(j);
+}
+
+/* The end of the way for what a protected route should have taken: 503. */
+static void apisix_put_end(struct rendering *g, struct json *j, unsigned i, size_t front)
+{
+    json_obj(j);
+    apisix_put_match(g, j, i, front, true);
+    json_key(j, "upstream");
+    json_obj(j);
+    json_put_cstr(j, "type", "roundrobin");
+    json_key(j, "nodes");
+    json_arr(j);
+    json_arr_end(j);
+    json_obj_end(j);
+    json_obj_end(j);
+}
+
+/* Each route, and the end behind a protected one, to @put. */
+static void each_route(struct rendering *g,
+                       struct buf *out,
+                       void (*put_one)(struct buf *out, struct slice json))
+{
+    size_t *fronts = api_alloc(g->r, (g->n + 1) * sizeof *fronts);
+    struct buf *text = api_buf(g->r);
+    const bool ok = route_fronts(g->routes, g->n, fronts);
+    for (unsigned i = 0; ok && i < g->n; i++) {
+        const bool guarded =
+            g->denied[i] || (g->routes[i]->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0);
+        struct json j = json_to(text);
+        text->len = 0;
+        apisix_put_route(g, &j, i, fronts[i]);
+        put_one(out, buf_slice(text));
+        if (guarded) {
+            j = json_to(text);
+            text->len = 0;
+            apisix_put_end(g, &j, i, fronts[i]);
+            put_one(out, buf_slice(text));
+        }
+    }
+    out->failed = out->failed || !ok || !buf_ok(text);
+}
+
+static void put_json(struct buf *out, struct slice json)
+{
+    buf_add_str(out, buf_ok(out) && out->p[out->len - 1] == '[' ? "" : ",");
+    buf_add_slice(out, json);
+}
+
+void route_to_apisix(struct rendering *g, struct buf *out)
+{
+    buf_add_str(out, "{\"routes\":[");
+    each_route(g, out, put_json);
+    buf_add_str(out, "]}");
+}
+
+static void put_yaml(struct buf *out, struct slice json)
+{
+    struct rj_value v;
+    buf_add_str(out, "  ");
+    if (rj_parse(json, &v)) {
+        route_yaml_item(out, &v, 4);
+    } else { /* plugins of an operator that nest too deep */
+        buf_add_str(out, "- ");
+        buf_add_slice(out, json);
+    }
+    buf_add_char(out, '\n');
+}
+
+void route_to_apisix_yaml(struct rendering *g, struct buf *out)
+{
+    buf_add_str(out, g->n > 0 ? "routes:\n" : "routes: []\n");
+    each_route(g, out, put_yaml);
+    buf_add_str(out, "#END\n"); /* without it APISIX reads the file again later */
+}

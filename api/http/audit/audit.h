@@ -1,0 +1,27 @@
+/* The audit trail: one line of JSON for each request that changes or reveals something, with who
+ * asked and how it ended (docs/guides/access-control.md tells the members).
+ *
+ * Never makes a request wait for the disk: lines go to a buffer of bounded size, which a thread of
+ * its own writes. What finds no room is lost, and the gap in the numbers tells how much. Values,
+ * query strings and secrets are never in it. */
+#ifndef API_HTTP_AUDIT_H_
+#define API_HTTP_AUDIT_H_
+
+#include "api/http/audit/audit_file.h"
+#include "api/http/endpoint.h"
+
+struct audit;
+
+/* @o's strings are borrowed until audit_close(); without a path lines go to the log. @o NULL: no
+ * trail is kept, *@out is NULL. E_IO and others: the file cannot be written, @e says why; E_NOMEM.
+ */
+int audit_open(struct audit **out, const struct audit_options *o, struct errmsg *e);
+/* Write what waits, once, and end the thread. NULL is fine. */
+void audit_close(struct audit *a);
+
+/* @command of @r changed something, or may have. On its loop, as the next; @a NULL: no trail. */
+void audit_change(struct audit *a, struct api_req *r, struct slice command);
+/* The request was answered with @status, or waits (0). @text: of the answer, if it is a refusal. */
+void audit_request(struct audit *a, const struct api_req *r, int status, struct slice text);
+
+#endif

@@ -1,0 +1,458 @@
+/* A request's head is gathered in the session's buffer, field by field: heads of two streams never
+ * mix. The body of an answer is handed to frames from where it was rendered. */
+#include "api/http/conn/stream_h2.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/http/conn/clients.h"
+#include "api/http/conn/head_h2.h"
+#include "api/http/read/channel.h"
+#include "api/http/request.h"
+#include "base/err.h"
+
+enum {
+    FIELD_COST = 32,  /* RFC 9113, 6.5.2 */
+    LONG = 16 * 1024, /* a longer body takes turns with others */
+    LINGER_S = 5
+};
+
+static struct h2_stream *stream_of(const struct exchange *x)
+{
+    return container_of((struct exchange *)(uintptr_t)x, struct h2_stream, x);
+}
+
+static uint64_t stream_now_s(const struct h2_stream *s)
+{
+    return s->x.loop->tick_s;
+}
+
+/* Its client has to do something within @after_s. */
+static void stream_wait(struct h2_stream *s, uint64_t after_s)
+{
+    s->deadline_s = stream_now_s(s) + after_s;
+    list_remove(&s->turn);
+    list_push(&s->h2->owing, &s->turn);
+}
+
+static void stream_hold(struct h2_stream *s, size_t bytes, bool owes)
+{
+    client_memory_hold(&s->x.loop->client_memory, &s->x.client_held, bytes, owes);
+}
+
+/* Nothing of the answer is to be sent any more. */
+static void stream_drop(struct h2_stream *s)
+{
+    if (s->answer != NULL) {
+        answer_release(s->answer, &s->x.loop->client_memory.bytes);
+        s->answer = NULL;
+    }
+    buf_fini(&s->piece);
+    s->rest = slice_of(NULL, 0);
+    stream_hold(s, 0, false);
+    list_remove(&s->turn);
+    list_remove(&s->fed);
+}
+
+static void stream_reset(struct h2_stream *s, uint32_t why)
+{
+    (void)nghttp2_submit_rst_stream(s->h2->session, NGHTTP2_FLAG_NONE, s->id,
+                                    why); /* without memory the session fails at its next step */
+    h2_touch(s->h2);
+}
+
+/* ---- what an exchange asks of its stream ---- */
+
+/* nghttp2 asks how much of the body may go into the next frame. */
+static ssize_t stream_read(nghttp2_session *session,
+                           int32_t id,
+                           uint8_t *to,
+                           size_t max,
+                           uint32_t *flags,
+                           nghttp2_data_source *from,
+                           void *arg)
+{
+    const struct h2_stream *s = from->ptr;
+    const size_t n = s->rest.len < max ? s->rest.len : max;
+    const bool last = n == s->rest.len && !s->streaming;
+    (void)session, (void)id, (void)to, (void)arg;
+    if (s->lost || (n == 0 && !last)) {
+        return NGHTTP2_ERR_DEFERRED;
+    }
+    *flags = NGHTTP2_DATA_FLAG_NO_COPY | (last ? NGHTTP2_DATA_FLAG_EOF : 0u);
+    return (ssize_t)n;
+}
+
+/* Announce the answer whose head, as of HTTP/1, is in the loop's buffer. @body: one follows. */
+static void stream_submit(struct h2_stream *s, bool body)
+{
+    struct api_loop *a = s->x.loop;
+    const nghttp2_data_provider from = {.source.ptr = s, .read_callback = stream_read};
+    if (head_h2_submit(s->h2->session, s->id, &a->lines, &a->fields, body ? &from : NULL) != 0) {
+        stream_drop(s);
+        stream_reset(s, NGHTTP2_INTERNAL_ERROR);
+    }
+    h2_touch(s->h2);
+}
+
+/* Others of the same connection get their turn while its body leaves. */
+static void stream_share(struct h2_stream *s)
+{
+    nghttp2_extpri p = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
+    (void)nghttp2_session_change_extpri_stream_priority(s->h2->session, s->id, &p,
+                                                        1); /* else it is merely first */
+}
+
+static void stream_waits(struct exchange *x, bool waits)
+{
+    struct h2_stream *s = stream_of(x);
+    if (s->parked != waits) {
+        s->parked = waits;
+        h2_count(s->h2, 0, waits ? 1 : -1);
+    }
+}
+
+static void stream_answer(struct exchange *x, struct answer *answer, bool linger)
+{
+    struct h2_stream *s = stream_of(x);
+    struct buf *text = &x->loop->lines;
+    bool packed;
+    (void)linger; /* who still sends is told to stop when the answer has left: conn_h2.c */
+    stream_waits(x, false);
+    stream_drop(s);
+    s->coming = false;
+    struct slice body = exchange_body(x, answer, &packed);
+    buf_reset(text);
+    exchange_add_head(x->loop, text, answer);
+    buf_add_str(text, packed ? "Content-Encoding: gzip\r\nContent-Length: " : "Content-Length: ");
+    buf_add_u64(text, body.len);
+    buf_add_str(text, "\r\n");
+    answer->sent = true;
+    if (x->no_body || body.len == 0) {
+        stream_submit(s, false);
+        return;
+    }
+    s->answer = answer_hold(answer, &x->loop->client_memory.bytes);
+    s->rest = body;
+    list_push(&s->h2->fresh, &s->turn);
+    if (body.len > LONG) {
+        stream_share(s);
+    }
+    stream_submit(s, true);
+}
+
+static void stream_stream(struct exchange *x, struct slice head, bool ends)
+{
+    struct h2_stream *s = stream_of(x);
+    struct buf *text = &x->loop->lines;
+    const struct loop_moment *now = loop_moment(x->loop);
+    s->streaming = true;
+    s->ends = ends;
+    buf_reset(text);
+    buf_add_slice(text, head);
+    buf_add(text, now->date, now->date_len);
+    stream_share(s);
+    stream_submit(s, true);
+}
+
+static bool stream_ready(const struct exchange *x)
+{
+    const struct h2_stream *s = stream_of(x);
+    return s->rest.len == 0;
+}
+
+static void stream_go_on(struct h2_stream *s)
+{
+    (void)nghttp2_session_resume_data(s->h2->session, s->id); /* fails when it need not */
+    h2_touch(s->h2);
+}
+
+static void stream_send(struct exchange *x, struct slice bytes)
+{
+    struct h2_stream *s = stream_of(x);
+    assert(s->streaming && s->rest.len == 0);
+    buf_reset(&s->piece);
+    buf_add_slice(&s->piece, bytes);
+    if (!buf_ok(&s->piece)) {
+        exchange_abort(x);
+        return;
+    }
+    s->rest = buf_slice(&s->piece);
+    stream_hold(s, s->piece.cap, false);
+    list_remove(&s->fed);
+    list_remove(&s->turn);
+    list_push(&s->h2->fresh, &s->turn);
+    stream_go_on(s);
+}
+
+static void stream_share_part(struct exchange *x, struct answer *answer, struct slice part)
+{
+    struct h2_stream *s = stream_of(x);
+    assert(s->streaming && s->rest.len == 0);
+    s->answer = answer_hold(answer, &x->loop->client_memory.bytes);
+    s->rest = part;
+    list_remove(&s->fed);
+    list_remove(&s->turn);
+    list_push(&s->h2->fresh, &s->turn);
+    stream_go_on(s);
+}
+
+static void stream_end(struct exchange *x)
+{
+    struct h2_stream *s = stream_of(x);
+    s->streaming = false;
+    list_remove(&s->fed);
+    stream_go_on(s);
+}
+
+/* Give it up, for the reason @why. */
+static void stream_give_up(struct h2_stream *s, uint32_t why)
+{
+    struct request *r = s->x.request;
+    s->x.request = NULL;
+    s->streaming = s->coming = false;
+    s->lost = true;
+    waiter_unpark(&s->x.waiter);
+    follower_leave(&s->x);
+    stream_waits(&s->x, false);
+    stream_drop(s);
+    stream_reset(s, why);
+    if (r != NULL) {
+        request_detach(r);
+    }
+}
+
+static void stream_abort(struct exchange *x)
+{
+    stream_give_up(stream_of(x), NGHTTP2_INTERNAL_ERROR);
+}
+
+static void stream_expire(struct exchange *x)
+{
+    struct h2_stream *s = stream_of(x);
+    if (s->coming) {
+        request_abort(x->request, 408, "Request Timeout");
+    } else {
+        stream_give_up(s, NGHTTP2_ENHANCE_YOUR_CALM);
+    }
+}
+
+static const uv_tcp_t *stream_socket(const struct exchange *x)
+{
+    return &stream_of(x)->h2->conn->tcp;
+}
+
+static const struct exchange_ways http2 = {.answer = stream_answer,
+                                           .waits = stream_waits,
+                                           .stream = stream_stream,
+                                           .stream_send = stream_send,
+                                           .stream_share = stream_share_part,
+                                           .stream_end = stream_end,
+                                           .stream_ready = stream_ready,
+                                           .abort = stream_abort,
+                                           .expire = stream_expire,
+                                           .socket = stream_socket};
+
+/* ---- from its head to its end ---- */
+
+struct h2_stream *h2_stream_new(struct h2 *h, int32_t id)
+{
+    struct conn *c = h->conn;
+    struct api_loop *a = c->loop;
+    if (a->n_streams >= a->opts.connections_max ||
+        (c->counted != NULL && !client_stream_begins(a->server->clients, c->counted))) {
+        return NULL;
+    }
+    struct h2_stream *s = calloc(1, sizeof *s);
+    if (s == NULL) {
+        if (c->counted != NULL) {
+            client_stream_ends(c->counted);
+        }
+        return NULL;
+    }
+    exchange_init(&s->x, &http2, a, c->x.client);
+    s->h2 = h;
+    s->id = id;
+    list_init(&s->turn);
+    list_init(&s->fed);
+    list_push(&h->streams, &s->link);
+    a->n_streams++;
+    h2_count(h, 1, 0);
+    return s;
+}
+
+void h2_stream_free(struct h2_stream *s)
+{
+    struct conn *c = s->h2->conn;
+    struct request *r = s->x.request;
+    waiter_unpark(&s->x.waiter);
+    follower_leave(&s->x);
+    stream_waits(&s->x, false);
+    stream_drop(s);
+    list_remove(&s->link);
+    s->x.loop->n_streams--;
+    h2_count(s->h2, -1, 0);
+    if (c->counted != NULL) {
+        client_stream_ends(c->counted);
+    }
+    if (r != NULL) {
+        request_detach(r);
+    }
+    free(s);
+}
+
+void h2_stream_field(struct h2 *h, struct slice name, struct slice value)
+{
+    h->head_len += name.len + value.len + FIELD_COST;
+    if (h->head_len > h->conn->loop->opts.header_max) {
+        buf_fini(&h->head); /* refused when all of it was there */
+        return;
+    }
+    head_h2_add(&h->head, name, value);
+}
+
+static void stream_refuse(struct h2_stream *s, int status, const char *text)
+{
+    struct answer *a = answer_plain(status, text);
+    exchange_answer(&s->x, a, true);
+    answer_unref(a);
+}
+
+void h2_stream_begin(struct h2_stream *s, bool whole)
+{
+    struct api_loop *a = s->x.loop;
+    struct http_head *head = &a->head;
+    const char *text;
+    const bool fits = buf_ok(&s->h2->head) && s->h2->head_len <= a->opts.header_max;
+    int status = head_h2_read(buf_slice(&s->h2->head), whole, head, &text);
+    if (!fits) {
+        status = 431;
+        text = "431 Request Header Fields Too Large";
+    }
+    int rc = 0;
+    if (status == 0) {
+        /* One read can hold thousands of requests, and no stream is closed until it is done. */
+        const bool floods = client_memory_overrun(&a->client_memory) && !list_empty(&s->h2->fresh);
+        rc = !floods && request_is_admitted(a, head) ? exchange_open(&s->x, head) : E_NOMEM;
+        status = rc == 0 ? 0 : rc == E_NOMEM ? 503 : 400;
+        text = rc == E_NOMEM ? "503 Service Unavailable" : "400 Bad Request";
+    } else {
+        s->x.no_body = slice_is(head->method, "HEAD");
+    }
+    buf_fini(&s->h2->head); /* what is needed of it was copied */
+    if (status != 0) {
+        stream_refuse(s, status, text);
+        return;
+    }
+    if (s->x.request == NULL) {
+        return; /* answered */
+    }
+    if (whole) {
+        exchange_run(&s->x);
+        return;
+    }
+    s->coming = true;
+    stream_hold(s, 0, request_is_large(s->x.request));
+    stream_wait(s, exchange_patience_s(&s->x));
+    if (!request_too_long(s->x.request, head->length) && head->expect_continue) {
+        static const char name[] = ":status", value[] = "100";
+        const nghttp2_nv nv = {(uint8_t *)(uintptr_t)name, (uint8_t *)(uintptr_t)value,
+                               sizeof name - 1, sizeof value - 1, NGHTTP2_NV_FLAG_NONE};
+        (void)nghttp2_submit_headers(s->h2->session, NGHTTP2_FLAG_NONE, s->id, NULL, &nv, 1,
+                                     NULL); /* without it the client sends a little later */
+    }
+}
+
+void h2_stream_body(struct h2_stream *s, struct slice bytes)
+{
+    struct request *r = s->x.request;
+    if (!s->coming) {
+        return;
+    }
+    buf_add_slice(&r->body, bytes);
+    if (!buf_ok(&r->body)) {
+        (void)request_too_long(r, r->body_max + 1);
+    } else if (!request_spools(r) || request_spool(r)) {
+        stream_hold(s, r->body.cap, request_is_large(r));
+        s->deadline_s = stream_now_s(s) + exchange_patience_s(&s->x);
+    }
+}
+
+void h2_stream_whole(struct h2_stream *s)
+{
+    if (s->coming) {
+        s->coming = false;
+        list_remove(&s->turn);
+        stream_hold(s, s->x.request->body.cap, false);
+        exchange_run(&s->x);
+    }
+}
+
+/* ---- the answer's body ---- */
+
+bool h2_stream_take(struct h2_stream *s, size_t n, struct buf *out)
+{
+    if (n > s->rest.len) {
+        return false;
+    }
+    buf_add(out, s->rest.p, n);
+    s->rest = slice_of(s->rest.p + n, s->rest.len - n);
+    s->deadline_s = stream_now_s(s) + loop_seconds(s->x.loop->opts.send_ms);
+    if (s->rest.len == 0) {
+        stream_drop(s);
+        if (s->streaming) {
+            list_push(&s->h2->fed, &s->fed);
+        }
+    }
+    return true;
+}
+
+/* Told to stop at once (RFC 9113, 8.1) some clients, such as curl 7.88, forget the answer. */
+void h2_stream_linger(struct h2_stream *s)
+{
+    s->lingers = true;
+    stream_wait(s, LINGER_S);
+}
+
+void h2_stream_owe(struct h2_stream *s)
+{
+    stream_wait(s, loop_seconds(s->x.loop->opts.send_ms));
+    stream_hold(s, s->piece.cap, true);
+}
+
+/* Is it the window that keeps it, or do others of the connection go first? */
+static bool may_send(const struct h2_stream *s)
+{
+    return nghttp2_session_get_stream_remote_window_size(s->h2->session, s->id) > 0 &&
+           nghttp2_session_get_remote_window_size(s->h2->session) > 0;
+}
+
+void h2_stream_stop(struct h2_stream *s)
+{
+    struct request *r = s->x.request;
+    if (s->streaming && s->ends) {
+        exchange_abort(&s->x);
+    } else if (s->streaming) {
+        follower_leave(&s->x);
+        exchange_stream_end(&s->x);
+        if (r != NULL) {
+            request_detach(r);
+        }
+    }
+}
+
+void h2_stream_tick(struct h2_stream *s, uint64_t now_s)
+{
+    if (s->deadline_s > now_s) {
+        return;
+    }
+    if (s->lingers) {
+        list_remove(&s->turn);
+        stream_reset(s, NGHTTP2_NO_ERROR);
+    } else if (now_s != UINT64_MAX && !s->coming && may_send(s)) {
+        stream_wait(s, loop_seconds(s->x.loop->opts.send_ms));
+    } else {
+        stream_expire(&s->x);
+    }
+}

@@ -1,0 +1,347 @@
+/* How: equal reads share a name: their target without index and wait. A read asks, in this order:
+ *
+ *   1. the read barrier (api/http/read/read_barrier.h), unless it takes a stale answer;
+ *   2. the cache: is there an answer under this name that the client does not know?
+ *   3. the parked reads of this name: are they up to date? Then it parks without touching the
+ * store;
+ *   4. the store (api/http/read/read_evaluate.h). Without news the connection is parked.
+ *
+ * No wake-up is lost: a group subscribes after its evaluation, then the loop takes in once more
+ * what has changed. A commit between the two marks the group, and it is evaluated again. */
+#include "api/http/read/read.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+#include "api/http/audit/audit.h"
+#include "api/http/authorize.h"
+#include "api/http/conn/exchange.h"
+#include "api/http/read/long_read.h"
+#include "api/http/read/read_demand.h"
+#include "api/http/target.h"
+#include "base/err.h"
+#include "base/log/log.h"
+
+enum {
+    WAIT_JITTER = 16,
+    FOREIGN_WAIT_MS = 5000 /* limits the rate of a client that keeps its index of another cluster */
+};
+
+/* ---- answers that are kept ---- */
+
+/* Is @index news for a client that knows @above? */
+static bool read_has_news(const struct request *r, uint64_t index, uint64_t above)
+{
+    return read_is_unordered(r) ? index != above : index > above;
+}
+
+bool read_is_too_stale(struct api_loop *a, int64_t max_stale_ns)
+{
+    return !read_barrier_filled(a) ||
+           (max_stale_ns > 0 && loop_moment(a)->last_contact_ms > (uint64_t)max_stale_ns / 1000000);
+}
+
+/* May @answer go out to who knows @above? Mere signals need room (api/http/read/blocking.h), and take
+ * it.
+ */
+static bool read_may_tell(struct request *r, const struct answer *answer, uint64_t above)
+{
+    struct api_loop *a = r->loop;
+    if (above == 0 || answer->own == 0 || answer->own > above || read_is_unordered(r)) {
+        return true;
+    }
+    if (!blocking_has_room(a->blocking, uv_now(a->uv))) {
+        return false;
+    }
+    blocking_take_room(a->blocking, uv_now(a->uv), 1);
+    return true;
+}
+
+/* May @kept go out without a question to the leader? */
+static bool read_kept_may_go(struct api_loop *a, const struct answer *kept)
+{
+    if (!kept->meta) {
+        return true; /* this server's own matter */
+    }
+    return kept->stale ? !read_is_too_stale(a, kept->max_stale_ns)
+                       : read_barrier_open(a, kept->consistent);
+}
+
+/* The answer that is kept under @head's target for clients with the sender's rights; whose token
+ * that is goes to @accessor. Unusual requests take the long way. */
+static struct answer *read_find_for_sender(struct api_loop *a,
+                                           const struct http_head *head,
+                                           char accessor[UUID_LEN + 1])
+{
+    char name[AUTHORIZE_VIEW + 1024];
+    struct acl_who *who;
+    struct slice target = head->target;
+    if (target.len > sizeof name - AUTHORIZE_VIEW ||
+        memmem(target.p, target.len, "token", 5) != NULL ||
+        acl_book_find(a->book, authorize_token(head->fields, head->n_fields), authorize_now_ns(a),
+                      &who) != 0) {
+        return NULL;
+    }
+    authorize_view(who, name);
+    memcpy(accessor, who->anonymous ? "" : who->accessor, who->anonymous ? 1 : UUID_LEN + 1);
+    acl_who_unref(who);
+    memcpy(name + AUTHORIZE_VIEW, target.p, target.len);
+    return cache_find(a->cache, slice_of(name, AUTHORIZE_VIEW + target.len));
+}
+
+struct answer *read_cached(struct api_loop *a,
+                           const struct http_head *head,
+                           const unsigned char *client)
+{
+    char accessor[UUID_LEN + 1] = "";
+    loop_sync(a);
+    struct answer *answer = loop_has_acls(a) ? read_find_for_sender(a, head, accessor)
+                                             : cache_find(a->cache, head->target);
+    if (answer == NULL || !read_kept_may_go(a, answer)) {
+        return NULL;
+    }
+    /* An open read barrier speaks of the store as it is now: what came since the look must be seen
+     * too. */
+    if (reg_reader_seen(a->reader) != reg_published_index(a->server->store)) {
+        return NULL;
+    }
+    read_count_kept(a, answer, client, accessor);
+    return answer;
+}
+
+/* The answer that is kept under @key, if it is as fresh or as stale as @o asks for. */
+static struct answer *read_find_kept(struct api_loop *a,
+                                     struct slice key,
+                                     const struct read_options *o)
+{
+    struct answer *kept = cache_find(a->cache, key);
+    /* With max_stale one target may have answers of two levels. */
+    return kept != NULL && kept->meta && kept->stale != o->stale ? NULL : kept;
+}
+
+void read_settle_level(struct api_loop *a, struct read_options *o)
+{
+    o->stale = o->stale && !read_is_too_stale(a, o->max_stale_ns);
+}
+
+static bool read_has(const struct request *r, unsigned flag)
+{
+    const unsigned flags = r->pub.endpoint->flags;
+    return (flags & flag) != 0 || ((flags & API_BY_HOST) != 0 && r->loop->server->lists_by_host);
+}
+
+static struct slice read_shared_name(struct request *r)
+{
+    struct buf *key = api_buf(&r->pub);
+    if (r->pub.who != NULL) {
+        char view[AUTHORIZE_VIEW];
+        authorize_view(r->pub.who, view);
+        buf_add(key, view, sizeof view);
+    }
+    if (read_has(r, API_BY_CLIENT)) {
+        buf_add_slice(key, api_client(&r->pub));
+    }
+    buf_add_slice(key, r->raw_path);
+    target_shared_query(r->raw_query, r->pub.who != NULL, key);
+    return buf_slice(key);
+}
+
+/* ---- parking ---- */
+
+static uint64_t read_wait_deadline(struct api_loop *a, int64_t wait_ns, const struct acl_who *who)
+{
+    const struct api_server *s = a->server;
+    int64_t ns = wait_ns <= 0 ? s->wait_default_ns : wait_ns;
+    ns = ns > s->wait_max_ns ? s->wait_max_ns : ns;
+    ns += (int64_t)rng_below(&a->rng, (uint64_t)ns / WAIT_JITTER + 1);
+    if (who != NULL && who->expires_ns != 0 && who->expires_ns - authorize_now_ns(a) < ns) {
+        ns = who->expires_ns - authorize_now_ns(a); /* then it may see nothing any more */
+    }
+    return uv_now(a->uv) + (uint64_t)ns / 1000000;
+}
+
+enum read_index_origin read_index_origin(struct request *r, uint64_t index)
+{
+    struct api_loop *a = r->loop;
+    if (read_is_unordered(r) || index <= reg_published_index(a->server->store)) {
+        return READ_INDEX_KNOWN;
+    }
+    const bool current = !r->read.stale || r->read.caught_up || read_barrier_open(a, false);
+    return current ? READ_INDEX_FOREIGN : READ_INDEX_AHEAD;
+}
+
+/* Park @r's connection in @g and free @r; without memory answer 503 instead. */
+static void read_park(struct request *r, struct group *g, const struct read_options *o)
+{
+    struct exchange *x = r->exchange;
+    assert(x != NULL);
+    const enum read_index_origin origin =
+        o->index <= group_index(g) ? READ_INDEX_KNOWN : read_index_origin(r, o->index);
+    uint64_t index = o->index;
+    uint64_t deadline_ms = read_wait_deadline(r->loop, o->wait_ns, r->pub.who);
+    if (origin == READ_INDEX_FOREIGN) {
+        /* The next change wakes it. It may have missed a change already, so the wait is short. */
+        const uint64_t soon_ms = uv_now(r->loop->uv) + FOREIGN_WAIT_MS;
+        deadline_ms = soon_ms < deadline_ms ? soon_ms : deadline_ms;
+        index = group_index(g);
+    }
+    if (exchange_park(x, g, index, deadline_ms) != 0) {
+        request_finish(r, request_answer_text(503, "Too many blocking queries"), false);
+        return;
+    }
+    log_debug("agent.http", "Blocking query started waiting: index=%llu",
+              (unsigned long long)o->index);
+    audit_request(r->loop->server->audit, &r->pub, 0, SLICE_LIT(""));
+    x->waiter.who = r->pub.who;
+    x->waiter.open = r->pub.acl == NULL;
+    x->waiter.ahead = origin == READ_INDEX_AHEAD ? READ_AHEAD_CHECKS : 0;
+    r->loop->has_waiters_ahead = r->loop->has_waiters_ahead || origin == READ_INDEX_AHEAD;
+    r->pub.who = NULL;
+    r->exchange = NULL;
+    request_free(r);
+}
+
+/* The store has no news: park in @g, which is pinned. @touched: by now there may be some. */
+static void read_park_after_evaluation(struct request *r,
+                                       struct group *g,
+                                       const struct api_resource *res,
+                                       bool touched)
+{
+    struct api_loop *a = r->loop;
+    struct read_options o = r->read;
+    uint32_t touches = group_touches(g);
+    if (group_index(g) == 0) {
+        group_subscribe(g, res);
+        group_set(g, res->index, NULL, false);
+        group_set_missing(g, res->missing);
+    }
+    bool owed = !read_is_unordered(r) && res->own > 0 && res->index > o.index;
+    read_park(r, g, &o);
+    if (touched || group_touches(g) != touches) {
+        group_mark(g);
+    } else if (owed) {
+        group_owe(g);
+    }
+    loop_sync(a);
+}
+
+static void on_long_read(struct request *r,
+                         struct group *g,
+                         struct answer *answer,
+                         const struct api_resource *res,
+                         bool touched)
+{
+    if (answer != NULL) {
+        request_finish(r, answer_ref(answer), false);
+    } else if (r->exchange == NULL) {
+        request_free(r);
+    } else {
+        read_park_after_evaluation(r, g, res, touched);
+    }
+}
+
+void read_answer_or_park(struct request *r)
+{
+    struct api_loop *a = r->loop;
+    struct read_options *o = &r->read;
+    struct slice key = read_shared_name(r);
+    if (a->stopping) {
+        o->index = 0; /* it passed the read barrier after read_wake_all(): nothing would wake it */
+    }
+    loop_sync(a);
+    struct answer *kept = read_find_kept(a, key, o);
+    if (kept != NULL && (o->index == 0 || read_has_news(r, kept->index, o->index)) &&
+        read_may_tell(r, kept, o->index)) {
+        request_finish(r, answer_ref(kept), false);
+        return;
+    }
+    struct group *g = o->index > 0 ? group_find(a->blocking, key) : NULL;
+    if (g != NULL && !group_dirty(g) && group_index(g) == o->index) {
+        read_park(r, g, o);
+        loop_schedule(a);
+        return;
+    }
+    struct read_aim aim = {.above = o->index,
+                           .moved = read_is_unordered(r),
+                           .quiet = !blocking_has_room(a->blocking, uv_now(a->uv))};
+    if (long_read_join(r, key, &aim, on_long_read)) {
+        return;
+    }
+    struct api_resource res;
+    bool cut;
+    struct answer *answer = read_evaluate_on_loop(r, key, &aim, &res, &cut);
+    if (answer != NULL) {
+        (void)read_may_tell(r, answer, o->index); /* there was room */
+        request_finish(r, answer, false);
+        return;
+    }
+    g = group_get(a->blocking, key);
+    if (g == NULL) {
+        request_finish(r, request_answer_text(503, "Too many blocking queries"), false);
+        return;
+    }
+    group_set_who(g, r->pub.who);
+    if (cut) {
+        if (group_index(g) == 0) {
+            group_subscribe(g, &res);
+        }
+        long_read_begin(r, res.private_body ? slice_of(NULL, 0) : key, g, &aim, on_long_read);
+    } else {
+        read_park_after_evaluation(r, g, &res, false);
+    }
+    group_unpin(g);
+    loop_schedule(a);
+}
+
+static void on_read_barrier(struct request *r, int status)
+{
+    if (status != 0) {
+        read_barrier_refuse(r, status);
+    } else if (authorize_again(r)) {
+        read_answer_or_park(r);
+    }
+}
+
+static void on_read_barrier_tried(struct request *r, int status)
+{
+    r->read.caught_up = status == 0; /* otherwise the store is as fresh as it can be */
+    if (authorize_again(r)) {
+        read_answer_or_park(r);
+    }
+}
+
+/* A read that needs no leader: true, it waits for one who is there. */
+static bool read_tries_barrier(struct request *r)
+{
+    struct api_loop *a = r->loop;
+    const bool owned = read_has(r, API_CLUSTER_OWNED) && a->server->cluster_owned;
+    /* The leader settles whether an index above the store's is from this cluster. */
+    const bool ahead = r->read.index != 0 && loop_moment(a)->last_contact_ms < REG_STALL_MS &&
+                       read_index_origin(r, r->read.index) == READ_INDEX_AHEAD;
+    return (owned || ahead) && loop_moment(a)->known_leader && !read_barrier_open(a, false) &&
+           read_barrier_wait(r, false, on_read_barrier_tried) == 0;
+}
+
+void read_run(struct request *r)
+{
+    struct read_options *o = &r->read;
+    const char *error = read_options_parse(r, o);
+    if (error != NULL) {
+        request_finish(r, request_answer_text(400, error), false);
+        return;
+    }
+    read_settle_level(r->loop, o);
+    read_count(r);
+    if (read_tries_barrier(r)) {
+        return;
+    }
+    if ((r->pub.endpoint->flags & API_META) == 0 || o->stale ||
+        read_barrier_open(r->loop, o->consistent)) {
+        read_answer_or_park(r);
+        return;
+    }
+    int rv = read_barrier_wait(r, o->consistent, on_read_barrier);
+    if (rv != 0) {
+        read_barrier_refuse(r, rv);
+    }
+}

@@ -1,0 +1,119 @@
+/* An index that is not remembered any more is gone: 410, as for a page that was there. */
+#include "api/http/read/read_past.h"
+
+#include "base/clock.h"
+#include "base/date.h"
+#include "base/text/moment.h"
+#include "registry/catalog/service_names.h"
+#include "registry/history/history.h"
+
+bool read_past_asked(const struct request *r)
+{
+    struct slice at;
+    return (r->pub.endpoint->flags & API_META) != 0 && api_param(&r->pub, "at", &at);
+}
+
+static bool parse_number(struct slice s, uint64_t *out)
+{
+    uint64_t v = 0;
+    for (size_t i = 0; i < s.len; i++) {
+        if (s.p[i] < '0' || s.p[i] > '9' || v > (UINT64_MAX - 9) / 10) {
+            return false;
+        }
+        v = v * 10 + (uint64_t)(s.p[i] - '0');
+    }
+    *out = v;
+    return s.len > 0;
+}
+
+/* The index that ?at= means; false: it is none of what it may be. 0: that is not remembered. */
+static bool parse_at(struct reg_reader *rd, struct slice s, uint64_t *index)
+{
+    int64_t ns;
+    if (parse_number(s, index)) {
+        return true;
+    }
+    if (!moment_parse(s, clock_wall_ns(), MOMENT_UTC, &ns)) {
+        return false;
+    }
+    *index = reg_index_at(rd, ns / 1000000);
+    return true;
+}
+
+bool api_moment(const struct api_req *r, struct slice s, int64_t *ms)
+{
+    uint64_t index;
+    int64_t ns;
+    if (parse_number(s, &index)) {
+        const int64_t then = reg_time_of(r->reader, index);
+        *ms = then != 0 ? then : *ms;
+        return then != 0;
+    }
+    if (!moment_parse(s, clock_wall_ns(), MOMENT_UTC, &ns)) {
+        return false;
+    }
+    *ms = ns / 1000000;
+    return true;
+}
+
+void api_tell_since(struct api_req *r)
+{
+    struct reg_history h;
+    struct buf *text = api_buf(r);
+    reg_history(r->reader, &h);
+    if (h.from_index > 1) {
+        date_format(text, h.from_ms * 1000000);
+        api_set_header(r, "X-Rollcall-Since", buf_slice(text));
+    }
+}
+
+const char *api_forgotten(struct api_req *r, uint64_t index)
+{
+    struct reg_history h;
+    struct buf *text = api_buf(r);
+    const uint64_t last = reg_read_index(r->reader);
+    reg_history(r->reader, &h);
+    if (h.from_index == 0) {
+        return "This server keeps no history: see the setting history.max_size";
+    }
+    if (index > last) {
+        buf_printf(text, "Index %llu does not exist yet: the latest index is %llu",
+                   (unsigned long long)index, (unsigned long long)last);
+    } else {
+        buf_printf(text, "History is not retained for that time: it starts at index %llu, at ",
+                   (unsigned long long)h.from_index);
+        date_format(text, h.from_ms * 1000000);
+    }
+    buf_add_char(text, '\0');
+    return buf_ok(text) ? text->p : "History is not retained for that time";
+}
+
+bool read_past_go(struct request *r, struct api_resource *res)
+{
+    struct slice at;
+    uint64_t index;
+    if (!read_past_asked(r)) {
+        return true;
+    }
+    if ((r->pub.endpoint->flags & API_PRESENT) != 0) {
+        res->status = 400;
+        res->error = "?at is not supported: this endpoint has no history";
+        return false;
+    }
+    (void)api_param(&r->pub, "at", &at); /* it is there */
+    if (!parse_at(r->pub.reader, at, &index)) {
+        res->status = 400;
+        res->error = "Invalid value for ?at: must be " MOMENT_FORMS ", or an index";
+        return false;
+    }
+    const int64_t ms = reg_time_of(r->pub.reader, index);
+    if (reg_read_at(r->pub.reader, index) != 0) {
+        res->status = 410;
+        res->error = api_forgotten(&r->pub, index);
+        return false;
+    }
+    buf_printf(&r->extra, "X-Rollcall-At: %llu\r\nX-Rollcall-At-Time: ", (unsigned long long)index);
+    date_format(&r->extra, ms * 1000000);
+    buf_add_str(&r->extra, "\r\n");
+    return true;
+}

@@ -1,0 +1,128 @@
+/* Tokens are matched by accessor ID. */
+#include "api/snapshot/snapshot_report.h"
+
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "registry/acl/acl_object.h"
+#include "registry/catalog/owned.h"
+
+int report_begin(struct restore_report *report, struct reg *store)
+{
+    return reg_reader_open(store, NULL, NULL, &report->reader);
+}
+
+static void add_token(struct report_tokens *tokens, const struct reg_acl *token)
+{
+    const struct slice text = token->description;
+    if (tokens->count++ < REPORT_TOKENS_MAX) {
+        buf_put_bytes(&tokens->listed, token->id);
+        buf_put_bytes(&tokens->listed,
+                      slice_of(text.p, text.len < REPORT_DESCRIPTION_MAX ? text.len
+                                                                         : REPORT_DESCRIPTION_MAX));
+    }
+}
+
+void report_add_acl(struct restore_report *report, struct slice row)
+{
+    struct reg_acl saved;
+    struct reg_acl current;
+    if (reg_acl_decode(row, &saved) != 0 || saved.kind != REG_ACL_TOKEN) {
+        return;
+    }
+    reg_read_begin(report->reader);
+    if (reg_acl_find(report->reader, REG_ACL_TOKEN, saved.id, &current)) {
+        const uint64_t hash = hash64(HASH64_INIT, current.id);
+        buf_add(&report->kept, &hash, sizeof hash);
+    } else {
+        add_token(&report->restored, &saved);
+    }
+    reg_read_end(report->reader);
+}
+
+bool report_is_deregistered(struct restore_report *report, struct slice row)
+{
+    struct reg_service saved;
+    struct reg_service current;
+    if (reg_service_decode(row, &saved) != 0 || saved.origin != REG_ORIGIN_CLUSTER) {
+        return false;
+    }
+    const struct slice id = reg_owned_said(saved.id, saved.address);
+    reg_read_begin(report->reader);
+    const bool deregistered = reg_owned_departed(report->reader, saved.address, id) &&
+                              !reg_owned_find_of(report->reader, saved.address, id, NULL, &current);
+    reg_read_end(report->reader);
+    report->deregistered += deregistered;
+    return deregistered;
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a;
+    const uint64_t y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static void list_removed(struct restore_report *report)
+{
+    struct reg_iter it;
+    struct reg_acl token;
+    const size_t kept = report->kept.len / sizeof(uint64_t);
+    if (kept > 0) {
+        qsort(report->kept.p, kept, sizeof(uint64_t), compare_hashes);
+    }
+    reg_read_begin(report->reader);
+    reg_acls(report->reader, &it, REG_ACL_TOKEN);
+    while (reg_acls_next(&it, &token)) {
+        const uint64_t hash = hash64(HASH64_INIT, token.id);
+        if (kept == 0 ||
+            bsearch(&hash, report->kept.p, kept, sizeof hash, compare_hashes) == NULL) {
+            add_token(&report->removed, &token);
+        }
+    }
+    reg_iter_end(&it);
+    reg_read_end(report->reader);
+}
+
+int report_end(struct restore_report *report, bool find_removed)
+{
+    if (find_removed && buf_ok(&report->kept)) {
+        list_removed(report);
+    }
+    reg_reader_close(report->reader);
+    report->reader = NULL;
+    const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
+                          buf_ok(&report->removed.listed);
+    return complete ? 0 : E_NOMEM;
+}
+
+static void render_tokens(struct json *j, const char *key, const struct report_tokens *tokens)
+{
+    json_key(j, key);
+    json_obj(j);
+    json_put_u64(j, "Count", tokens->count);
+    json_key(j, "Tokens");
+    json_arr(j);
+    for (struct rd it = rd_of(buf_slice(&tokens->listed)); rd_left(&it) > 0;) {
+        json_obj(j);
+        json_put_str(j, "AccessorID", rd_bytes(&it));
+        json_put_str(j, "Description", rd_bytes(&it));
+        json_obj_end(j);
+    }
+    json_arr_end(j);
+    json_obj_end(j);
+}
+
+void report_render(const struct restore_report *report, struct json *j)
+{
+    render_tokens(j, "TokensRestored", &report->restored);
+    render_tokens(j, "TokensRemoved", &report->removed);
+    json_put_u64(j, "InstancesLeftDeregistered", report->deregistered);
+}
+
+void report_fini(struct restore_report *report)
+{
+    buf_fini(&report->kept);
+    buf_fini(&report->restored.listed);
+    buf_fini(&report->removed.listed);
+}

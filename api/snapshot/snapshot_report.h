@@ -1,0 +1,45 @@
+/* The comparison of an archive with the current state, before it is restored: which tokens the
+ * restore adds and removes, and which instances it adds or leaves out.
+ *
+ * It runs on the restore's thread and reads the store in short transactions. It never contains a
+ * token's secret. */
+#ifndef API_ENDPOINTS_SNAPSHOT_REPORT_H_
+#define API_ENDPOINTS_SNAPSHOT_REPORT_H_
+
+#include "base/text/json.h"
+#include "registry/store.h"
+
+enum {
+    REPORT_TOKENS_MAX = 1000,    /* listed in each direction; the counts are complete */
+    REPORT_DESCRIPTION_MAX = 256 /* bytes */
+};
+
+struct report_tokens {
+    uint64_t count;
+    struct buf listed; /* accessor ID and description of each, as buf_put_bytes() writes them */
+};
+
+/* Zeroed at first. */
+struct restore_report {
+    struct reg_reader *reader;
+    struct buf kept; /* u64 hash of the accessor ID of each token that both states have */
+    struct report_tokens restored;
+    struct report_tokens removed;
+    uint64_t deregistered; /* instances that stay deregistered */
+};
+
+/* Starts the comparison. Returns 0, E_FULL or E_NOMEM. */
+int report_begin(struct restore_report *report, struct reg *store);
+/* Compares one valid row of the archive's table "acl". */
+void report_add_acl(struct restore_report *report, struct slice row);
+/* Returns true, and counts the instance, if this cluster has recorded the deregistration of the
+ * instance in @row, a valid row of the archive's table "services". */
+bool report_is_deregistered(struct restore_report *report, struct slice row);
+/* Ends the comparison on the same thread. If @find_removed, it first lists the tokens that the
+ * archive lacks. Returns 0 or E_NOMEM. */
+int report_end(struct restore_report *report, bool find_removed);
+/* Appends the members of the report to an open JSON object. */
+void report_render(const struct restore_report *report, struct json *j);
+void report_fini(struct restore_report *report);
+
+#endif

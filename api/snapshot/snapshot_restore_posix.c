@@ -1,0 +1,599 @@
+/* PUT snapshot: an archive takes the place of the state (docs/internals/consul.md 1.4, 4.5).
+ *
+ * The body is in a file by now. A thread reads it to its end, and only when all of it is good reads
+ * it again and proposes it, piece by piece, each after the one before is committed. Other commands
+ * go between. The new state grows beside the old one (registry/snapshot/restore.h), so whatever ends this
+ * early has changed nothing.
+ *
+ * A piece may be sent again, so a leader that changes only costs time. While servers are older that
+ * ends the restore.
+ *
+ * The server saves an undo copy (snapshot_undo.h) before it proposes the first piece. If other
+ * commands were applied between that and the end, it replaces the copy with the state immediately
+ * before the end, so that an undo loses no acknowledged write. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "api/endpoints/common.h"
+#include "api/endpoints/handlers.h"
+#include "api/snapshot/snapshot_report.h"
+#include "api/snapshot/snapshot_undo.h"
+#include "base/clock.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
+#include "base/log/progress.h"
+#include "base/rand.h"
+#include "registry/snapshot/restore_options.h"
+#include "registry/snapshot/snapshot.h"
+
+enum {
+    READ_SIZE = 64 * 1024,
+    PIECE_SIZE = 192 * 1024, /* of rows in one command, unless one row alone is longer */
+    CUT_EACH = 16 * 1024 * 1024,
+    BACKLOG_MAX = 256 * 1024 * 1024, /* bytes of log, in memory, unless the server has less room */
+    DISK_MIN = 16 * 1024 * 1024,     /* beside what is left for the log */
+    PAUSE_MS = 20,
+    FULL_MS = 10 * 1000,        /* to wait for a place in the queue */
+    LEADER_MS = 60 * 1000,      /* ... for a leader, after the last command that it took */
+    BACKLOG_MS = 15 * 60 * 1000 /* ... for a checkpoint */
+};
+
+/* How much of the work reading it for the first time is: a fifth. */
+static const double CHECKING = 0.2;
+
+struct restoring {
+    const struct api_server *server;
+    uint8_t options; /* REG_RESTORE_* */
+    bool skip_save;
+    int64_t undoes; /* the number of the undo copy to restore; 0: the request's body */
+    struct undo_copy copy;
+    uint64_t copy_index; /* the registry index at which the copy was saved */
+    bool copy_is_exact;  /* it has every write up to the end of the restore */
+    struct restore_report report;
+    struct buf omitted; /* u64 position of each deregistered instance among the archive's rows */
+    struct rd next_omitted;
+    uint64_t position; /* of the current row in the archive, from 1 */
+    int fd;            /* borrowed, except that of an undo copy; -1: an empty body */
+    uint64_t bytes; /* of rows */
+    uint64_t past;  /* ... of the past, which is in the tables from this one on; 0: there is none */
+    unsigned past_from;
+    struct state_header header;
+    struct buf header_body;
+    /* While proposing: */
+    bool proposing;
+    bool end_was_sent;
+    bool logged_wait; /* the wait for a checkpoint is logged once */
+    uint64_t id;
+    uint64_t rows; /* that are proposed */
+    uint64_t pieces;
+    struct buf piece;
+    struct progress progress;
+    unsigned gauge;
+    int status;
+    struct errmsg e;
+};
+
+static void on_committed(struct reg_reply *reply)
+{
+    (void)reply; /* it is looked at by whoever waited */
+}
+
+static void pause_ms(long ms)
+{
+    const struct timespec t = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+    (void)nanosleep(&t, NULL); /* waking early only tries earlier */
+}
+
+/* Hand over @p, waiting while the queue is full. */
+static int restoring_hand_over(struct reg_proposer *proposer, struct reg_proposal *p)
+{
+    int rc = proposer->propose(proposer, p);
+    for (int i = 0; rc == E_FULL && i < FULL_MS / PAUSE_MS; i++) {
+        pause_ms(PAUSE_MS);
+        rc = proposer->propose(proposer, p);
+    }
+    return rc;
+}
+
+/* Propose the command in @cmd and wait until it is applied. */
+static int propose_once(struct restoring *w, const struct buf *cmd, struct reg_result *result)
+{
+    struct queue replies;
+    struct reg_proposal p = {.reply = {.to = &replies, .done = on_committed}, .cmd = *cmd};
+    struct list answered;
+    queue_init(&replies, 1, NULL, NULL);
+    list_init(&answered);
+    list_init(&p.reply.link);
+    int rc = restoring_hand_over(w->server->proposer, &p);
+    if (rc == 0) {
+        (void)queue_wait(&replies, &answered); /* one reply for one proposal */
+        while (list_pop(&answered) != NULL) {
+        }
+        rc = p.status;
+        *result = p.result;
+    }
+    queue_fini(&replies);
+    return rc;
+}
+
+/* May the leader have changed, or be missing? Then it can be sent again, if all servers know what
+ * came twice. */
+static bool may_repeat(const struct restoring *w, int rc)
+{
+    bool leader = rc == E_UNKNOWN || rc == E_NOTLEADER || rc == E_TIMEOUT;
+    return leader && reg_rules(w->server->store) >= 3;
+}
+
+static int restoring_propose(struct restoring *w,
+                             enum reg_command_type type,
+                             const struct reg_restore *c)
+{
+    struct buf cmd = BUF_INIT;
+    struct reg_result result = {.status = 0};
+    uint64_t until_ms = clock_mono_ms() + LEADER_MS;
+    reg_command_restore(&cmd, type, c);
+    int rc = buf_ok(&cmd) ? propose_once(w, &cmd, &result) : E_NOMEM;
+    while (may_repeat(w, rc) && clock_mono_ms() < until_ms) {
+        log_warn("agent", "Resending a snapshot chunk: chunk=%llu error=%s",
+                 (unsigned long long)w->pieces, err_text(rc));
+        pause_ms(PAUSE_MS * 10);
+        rc = propose_once(w, &cmd, &result);
+    }
+    while (rc == 0 && result.status == E_BUSY && clock_mono_ms() < until_ms) {
+        pause_ms(PAUSE_MS * 10); /* REG_RESTORE_KV_ONLY */
+        rc = propose_once(w, &cmd, &result);
+    }
+    buf_fini(&cmd);
+    if (rc == E_UNKNOWN && type == REG_CMD_RESTORE_END) {
+        return err_set(&w->e, rc,
+                       "failed to restore the snapshot: %s. The whole snapshot was received, so "
+                       "the restore may still take effect: check the data, or restore it again",
+                       err_text(rc));
+    }
+    if (rc != 0 || result.status != 0) {
+        return err_set(&w->e, rc != 0 ? rc : result.status,
+                       "failed to restore the snapshot: %s; nothing was changed",
+                       rc == 0 ? result.text : err_text(rc));
+    }
+    return 0;
+}
+
+/* The log since the last checkpoint is on the disk and in memory. It must not grow with the
+ * snapshot. */
+static int await_checkpoint(struct restoring *w)
+{
+    struct reg_proposer *p = w->server->proposer;
+    const uint64_t max = w->server->backlog_max > 0 ? w->server->backlog_max : BACKLOG_MAX;
+    uint64_t until_ms = clock_mono_ms() + BACKLOG_MS;
+    while (p->backlog != NULL && p->backlog(p) > max) {
+        if (!w->logged_wait) {
+            w->logged_wait = true;
+            log_info("agent", "The restore is waiting for a checkpoint: log_mb=%llu",
+                     (unsigned long long)(p->backlog(p) >> 20));
+        }
+        if (clock_mono_ms() >= until_ms) {
+            return err_set(&w->e, E_FULL,
+                           "failed to restore the snapshot: the Raft log has grown to %llu MB and "
+                           "no checkpoint has completed; nothing was changed",
+                           (unsigned long long)(p->backlog(p) >> 20));
+        }
+        pause_ms(PAUSE_MS);
+    }
+    return 0;
+}
+
+/* Somebody else may have filled the disk meanwhile. */
+static int check_disk(struct restoring *w)
+{
+    return reg_spool_room(w->fd) > DISK_MIN
+               ? 0
+               : err_set(&w->e, E_NOSPACE,
+                         "failed to restore the snapshot: the disk of the data directory is full; "
+                         "nothing was changed");
+}
+
+static int propose_piece(struct restoring *w)
+{
+    if (w->piece.len == 0) {
+        return 0;
+    }
+    int rc = check_disk(w);
+    rc = rc == 0 ? await_checkpoint(w) : rc;
+    rc = rc != 0 ? rc
+                 : restoring_propose(w, REG_CMD_RESTORE_ROWS,
+                                     &(struct reg_restore){w->id, w->pieces, buf_slice(&w->piece)});
+    w->pieces++;
+    buf_reset(&w->piece);
+    return rc;
+}
+
+static int on_header(void *arg, const struct state_header *h, struct slice body)
+{
+    struct restoring *w = arg;
+    w->header = *h;
+    w->past_from = reg_snapshot_past(h);
+    buf_reset(&w->header_body);
+    buf_add_slice(&w->header_body, body);
+    if (w->options != 0) {
+        buf_put_u8(&w->header_body, w->options);
+    }
+    return !buf_ok(&w->header_body) ? E_NOMEM : reg_snapshot_check_header(h, NULL);
+}
+
+static bool is_kv_only(const struct restoring *w)
+{
+    return (w->options & REG_RESTORE_KV_ONLY) != 0;
+}
+
+/* The records of deregistered IDs can differ between servers, so the proposer applies them and not
+ * the state machine. An archive with history keeps all instances, as its history refers to them. */
+static bool omits_deregistered(const struct restoring *w)
+{
+    return w->options == 0 && w->past_from == 0 &&
+           reg_rules(w->server->store) >= REG_RULES_DEGRADED;
+}
+
+/* The first reading: validates a row, and decides whether it is proposed. */
+static int examine_row(struct restoring *w, unsigned table, struct slice key, struct slice value)
+{
+    const char *name = w->header.tables[table - 1];
+    const int rc = reg_snapshot_check_row(name, key, value);
+    if (rc != 0 || (is_kv_only(w) && !reg_restore_is_kv_table(name))) {
+        return rc;
+    }
+    if (strcmp(name, "acl") == 0) {
+        report_add_acl(&w->report, value);
+    } else if (strcmp(name, "services") == 0 && omits_deregistered(w) &&
+               report_is_deregistered(&w->report, value)) {
+        buf_put_u64(&w->omitted, w->position);
+        return buf_ok(&w->omitted) ? 0 : E_NOMEM;
+    }
+    w->rows++;
+    w->bytes += key.len + value.len;
+    w->past += w->past_from != 0 && table >= w->past_from ? key.len + value.len : 0;
+    return 0;
+}
+
+/* The second reading: returns true if examine_row() left the current row out. */
+static bool is_omitted(struct restoring *w, unsigned table)
+{
+    struct rd next = w->next_omitted;
+    if (rd_left(&next) > 0 && rd_u64(&next) == w->position) {
+        w->next_omitted = next;
+        return true;
+    }
+    return is_kv_only(w) && !reg_restore_is_kv_table(w->header.tables[table - 1]);
+}
+
+static int on_row(void *arg, unsigned table, struct slice key, struct slice value)
+{
+    struct restoring *w = arg;
+    w->position++;
+    if (!w->proposing) {
+        return examine_row(w, table, key, value);
+    }
+    if (is_omitted(w, table)) {
+        return 0;
+    }
+    if (w->piece.len > 0 && w->piece.len + key.len + value.len > PIECE_SIZE) {
+        int rc = propose_piece(w);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    state_row_encode(&w->piece, table, key, value);
+    return buf_ok(&w->piece) ? 0 : E_NOMEM;
+}
+
+/* For clients, by the metrics, and for the log. */
+static void tell_progress(struct restoring *w, const struct archive_reader *r)
+{
+    uint64_t done;
+    uint64_t size;
+    archive_reader_progress(r, &done, &size);
+    double share = size == 0 ? 0 : (double)done / (double)size;
+    metrics_gauge_set(w->gauge,
+                      w->proposing ? CHECKING + (1 - CHECKING) * share : CHECKING * share);
+    progress_log(&w->progress, "agent",
+                 w->proposing ? "Restoring a snapshot" : "Verifying a snapshot before the restore",
+                 done, size);
+}
+
+/* What was proposed is not needed again. Where holes are not supported it stays. */
+static void cut_read(const struct restoring *w, off_t at, off_t *cut)
+{
+    if (w->proposing && w->undoes == 0 && at - *cut >= CUT_EACH) {
+        (void)fallocate(w->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, *cut, at - *cut);
+        *cut = at;
+    }
+}
+
+/* Read the whole archive; its rows go to on_row(). */
+static int read_archive(struct restoring *w, struct errmsg *e)
+{
+    const struct state_visitor visitor = {on_header, on_row, w};
+    struct archive_reader *r =
+        archive_reader_new(&visitor, reg_restore_max_past(w->server->store, w->server->state_max));
+    struct archive_meta meta;
+    char bytes[READ_SIZE];
+    uint64_t rows;
+    off_t at = 0;
+    off_t cut = 0;
+    int rc = r == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
+    ssize_t n = w->fd < 0 ? 0 : 1;
+    while (rc == 0 && n > 0) {
+        n = pread(w->fd, bytes, sizeof bytes, at);
+        at += n;
+        rc = n < 0   ? err_set(e, err_from_errno(errno), "cannot read: %s", strerror(errno))
+             : n > 0 ? archive_reader_feed(r, slice_of(bytes, (size_t)n), e)
+                     : 0;
+        if (rc == 0) {
+            tell_progress(w, r);
+            cut_read(w, at, &cut);
+        }
+    }
+    if (rc == 0) {
+        rc = archive_reader_end(r, &meta, &rows, e);
+    }
+    archive_reader_free(r);
+    return rc;
+}
+
+/* All of the archive is good. Can it be restored here? */
+static int check_fits(struct restoring *w)
+{
+    if (w->past_from != 0 && reg_rules(w->server->store) < REG_RULES_STORY) {
+        return err_set(&w->e, E_UNSUPPORTED,
+                       "the snapshot contains history, which some servers do not support: upgrade "
+                       "all servers first, or restore a snapshot that was saved without -history");
+    }
+    if (w->bytes - w->past > reg_restore_max(w->server->state_max)) {
+        return err_set(&w->e, E_TOOBIG,
+                       "the state in the snapshot exceeds limits.state_max_size: raise the limit "
+                       "on each server");
+    }
+    return reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
+}
+
+static int examine_archive(struct restoring *w)
+{
+    int rc = report_begin(&w->report, w->server->store);
+    if (rc != 0) {
+        return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
+    }
+    rc = read_archive(w, &w->e);
+    if (report_end(&w->report, rc == 0 && !is_kv_only(w)) != 0 && rc == 0) {
+        rc = err_set(&w->e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    return rc;
+}
+
+/* ---- the undo copy ---- */
+
+static int save_current_state(struct restoring *w)
+{
+    struct reg_snapshot *snapshot = NULL;
+    struct errmsg cause;
+    int rc = reg_snapshot_open(w->server->store, &snapshot, &cause);
+    if (rc == 0) {
+        w->copy_index = reg_snapshot_index(snapshot);
+        rc = undo_copy_save(&w->copy, w->server, snapshot, &cause);
+    }
+    reg_snapshot_close(snapshot);
+    if (rc != 0) {
+        return err_set(&w->e, rc == E_NOSPACE ? rc : E_IO,
+                       "cannot save the current state, so nothing was restored. Fix the cause, or "
+                       "restore without undo: -skip-save (HTTP: ?skip-save). Cause: %s",
+                       cause.text);
+    }
+    return reg_restore_room(w->server->store, w->fd, w->bytes, &w->e);
+}
+
+/* Replaces the copy with @previous, the state before the end, if that has more commands than those
+ * of the restore itself. */
+static void update_copy(struct restoring *w, struct reg_snapshot *previous)
+{
+    struct errmsg e = {"this server did not capture the state"};
+    w->copy_is_exact =
+        previous != NULL && (reg_snapshot_index(previous) == w->copy_index + 1 + w->pieces ||
+                             undo_copy_save(&w->copy, w->server, previous, &e) == 0);
+    if (!w->copy_is_exact) {
+        log_warn("agent", "The undo copy lacks the writes during the restore: error=\"%s\"",
+                 e.text);
+    }
+}
+
+static int propose_end(struct restoring *w)
+{
+    const struct reg_restore end = {w->id, w->rows, slice_of(NULL, 0)};
+    if (w->copy.number == 0) {
+        return restoring_propose(w, REG_CMD_RESTORE_END, &end);
+    }
+    reg_restore_capture(w->server->store, w->id);
+    const int rc = restoring_propose(w, REG_CMD_RESTORE_END, &end);
+    struct reg_snapshot *previous = reg_restore_capture_take(w->server->store, w->id);
+    if (rc == 0) {
+        update_copy(w, previous);
+    }
+    reg_snapshot_close(previous);
+    return rc;
+}
+
+/* Keeps the copy unless the restore has certainly failed. */
+static void settle_copy(struct restoring *w)
+{
+    if (!w->end_was_sent) {
+        undo_copy_remove(&w->copy);
+    }
+    if (w->copy.number != 0) {
+        log_info("agent", "Saved the state before the restore: undo=%" PRId64 "@%s path=%s",
+                 w->copy.number, w->server->node, w->copy.path);
+        undo_copies_prune(w->server);
+    }
+}
+
+/* ---- the restore ---- */
+
+static int propose_all(struct restoring *w)
+{
+    struct errmsg
+        ignored; /* the second reading fails with what restoring_propose() said, or not at all */
+    rand_bytes(&w->id, sizeof w->id);
+    int rc = restoring_propose(w, REG_CMD_RESTORE_BEGIN,
+                               &(struct reg_restore){w->id, w->rows, buf_slice(&w->header_body)});
+    if (rc == 0) {
+        w->proposing = true;
+        w->position = 0;
+        w->next_omitted = rd_of(buf_slice(&w->omitted));
+        rc = read_archive(w, &ignored);
+    }
+    if (rc == 0) {
+        rc = propose_piece(w);
+    }
+    if (rc == 0) {
+        w->end_was_sent = true;
+        rc = propose_end(w);
+    }
+    return rc;
+}
+
+static void restore(void *arg)
+{
+    struct restoring *w = arg;
+    w->gauge = metrics_declare(&(struct metric_spec){
+        .kind = METRIC_GAUGE,
+        .name = "rollcall.snapshot.restored_share",
+        .help = "Progress of the last snapshot restore sent to this server, from 0 to 1."});
+    int rc = w->undoes == 0 ? 0 : undo_copy_open(w->server, w->undoes, &w->fd, &w->e);
+    if (rc == 0) {
+        rc = examine_archive(w);
+    }
+    if (rc == 0) {
+        rc = check_fits(w);
+    }
+    if (rc == 0 && !w->skip_save) {
+        rc = save_current_state(w);
+    }
+    if (rc == 0) {
+        rc = propose_all(w);
+    }
+    settle_copy(w);
+    if (rc == 0) {
+        metrics_gauge_set(w->gauge, 1);
+    } else {
+        log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
+    }
+    if (w->fd >= 0 && w->undoes != 0) {
+        (void)close(w->fd); /* only read */
+    } else if (w->fd >= 0) {
+        (void)!ftruncate(w->fd, 0); /* here, as a long file takes a while to go */
+    }
+    w->status = rc;
+    buf_fini(&w->omitted);
+    buf_fini(&w->piece);
+    buf_fini(&w->header_body);
+}
+
+static void reply_report(struct api_req *r, const struct restoring *w, struct slice undo_id)
+{
+    struct buf *body = api_buf(r);
+    struct json j = json_to(body);
+    json_obj(&j);
+    json_key(&j, "Undo");
+    if (w->copy.number == 0) {
+        json_nil(&j);
+    } else {
+        json_obj(&j);
+        json_put_str(&j, "ID", undo_id);
+        json_put_cstr(&j, "Node", r->server->node);
+        json_put_cstr(&j, "Address", r->server->address);
+        json_put_cstr(&j, "Path", w->copy.path);
+        json_put_bool(&j, "Complete", w->copy_is_exact);
+        json_obj_end(&j);
+    }
+    report_render(&w->report, &j);
+    json_obj_end(&j);
+    api_reply(r, 200, "application/json", buf_slice(body));
+}
+
+static void on_restored(struct api_req *r, void *arg)
+{
+    struct restoring *w = arg;
+    struct restore_report report = w->report; /* @w ends with the response */
+    struct buf *undo_id = api_buf(r);
+    if (w->copy.number != 0) {
+        buf_printf(undo_id, "%" PRId64 "@%s", w->copy.number, r->server->node);
+        api_set_header(r, "X-Rollcall-Undo", buf_slice(undo_id));
+    }
+    if (w->status != 0) {
+        const bool no_copy = w->status == E_NOTFOUND && w->undoes != 0;
+        const int status = w->status == E_NOSPACE ? 507 : no_copy ? 404 : 500;
+        api_reply_error(r, status, "%s", w->e.text[0] != '\0' ? w->e.text : err_text(w->status));
+    } else if (api_flag(r, "report")) {
+        api_log_change(r);
+        reply_report(r, w, buf_slice(undo_id));
+    } else {
+        api_log_change(r);
+        api_reply_empty(r);
+    }
+    report_fini(&report);
+}
+
+/* Reads ?undo. Returns false if it has answered the request with an error. */
+static bool read_undo(struct api_req *r, struct restoring *w)
+{
+    struct slice id;
+    struct slice node;
+    if (!api_param(r, "undo", &id)) {
+        return true;
+    }
+    if (!undo_id_parse(id, &w->undoes, &node) || r->body_len > 0) {
+        api_reply_error(r, 400,
+                        "?undo needs the ID that the restore returned, NUMBER@NODE, and an empty "
+                        "request body");
+        return false;
+    }
+    if (!slice_ieq(node, slice_str(r->server->node))) {
+        api_reply_error(r, 421,
+                        "the undo copy is on server %.*s, but this is %s; send the request to that "
+                        "server",
+                        (int)node.len, node.p, r->server->node);
+        return false;
+    }
+    w->fd = -1;
+    return true;
+}
+
+static void start_restore(struct api_req *r, uint8_t options)
+{
+    struct restoring *w = api_alloc(r, sizeof *w);
+    w->server = r->server;
+    w->fd = r->body_fd;
+    w->skip_save = api_flag(r, "skip-save");
+    w->options = options;
+    if (options != 0 && reg_rules(r->server->store) < REG_RULES_DEGRADED) {
+        api_reply_error(r, 400,
+                        "a restore of only the KV store, or with ?trust-health, needs this version "
+                        "on all servers; finish the upgrade first");
+    } else if (read_undo(r, w)) {
+        api_work(r, restore, w, on_restored);
+    }
+}
+
+void snapshot_put(struct api_req *r)
+{
+    start_restore(r, api_flag(r, "trust-health") ? REG_RESTORE_TRUST_HEALTH : 0);
+}
+
+/* This is a route and not a parameter, because an older server would ignore a parameter and restore
+ * everything. */
+void snapshot_put_kv(struct api_req *r)
+{
+    start_restore(r, REG_RESTORE_KV_ONLY);
+}

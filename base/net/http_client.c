@@ -1,0 +1,720 @@
+/* libhttp_parser reads the answer as it comes. The request
+ * asks for "Connection: close", so the end of the stream also ends an answer without length. */
+#include "base/net/http_client.h"
+
+#include <errno.h>
+#include <http_parser.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/escape.h"
+#include "base/net/http_socket.h"
+
+enum { PROGRESS_S = 120, TOKEN_MAX = 4096, PIECE_SIZE = 256 * 1024 };
+
+const struct flag http_client_flags[] = {
+    {"http-addr", FLAG_STRING, offsetof(struct http_flag_values, address), "address",
+     "Address of the agent's HTTP API: host:port, http://host:port, https://host:port, "
+     "unix:///path, or http://user:password@host/path for a gateway. With a comma-separated list, "
+     "the first address that responds is used. Can also be set with ROLLCALL_HTTP_ADDR or "
+     "CONSUL_HTTP_ADDR; ROLLCALL_HTTP_SSL=true or CONSUL_HTTP_SSL=true selects HTTPS. The default "
+     "is http://localhost:8500."},
+    {"ca-file", FLAG_STRING, offsetof(struct http_flag_values, ca_file), "path",
+     "File with the CA certificates to trust for HTTPS. Can also be set with CONSUL_CACERT."},
+    {"ca-path", FLAG_STRING, offsetof(struct http_flag_values, ca_path), "path",
+     "Directory of CA certificates to trust for HTTPS. Can also be set with CONSUL_CAPATH."},
+    {"client-cert", FLAG_STRING, offsetof(struct http_flag_values, client_cert), "path",
+     "Client certificate to present to the agent (mTLS). Can also be set with CONSUL_CLIENT_CERT."},
+    {"client-key", FLAG_STRING, offsetof(struct http_flag_values, client_key), "path",
+     "Private key of the client certificate. Can also be set with CONSUL_CLIENT_KEY."},
+    {"tls-server-name", FLAG_STRING, offsetof(struct http_flag_values, tls_server_name), "name",
+     "Name to expect in the agent's certificate, if it differs from the host in the address. Can "
+     "also be set with CONSUL_TLS_SERVER_NAME."},
+    {"token", FLAG_STRING, offsetof(struct http_flag_values, token), "value",
+     "ACL token for the request. Can also be set with ROLLCALL_HTTP_TOKEN or CONSUL_HTTP_TOKEN."},
+    {"token-file", FLAG_STRING, offsetof(struct http_flag_values, token_file), "path",
+     "File that contains the ACL token. Can also be set with ROLLCALL_HTTP_TOKEN_FILE or "
+     "CONSUL_HTTP_TOKEN_FILE."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+const struct flag http_query_flags[] = {
+    {"datacenter", FLAG_STRING, offsetof(struct http_flag_values, datacenter), "name",
+     "Datacenter to query. The default is the agent's datacenter."},
+    {"stale", FLAG_BOOL, offsetof(struct http_flag_values, stale), NULL,
+     "Allow any server to respond without contacting the leader. The result may be stale."},
+    {"at", FLAG_STRING, offsetof(struct http_flag_values, at), "time",
+     "Show the state at an earlier point: a time such as 14:03 or 2026-01-31T14:03:00Z, an age "
+     "such as -10m, or an index. Requires history on the servers (history.max_size)."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+/* ROLLCALL_<name>, else CONSUL_<name>, else NULL; empty counts as unset. */
+static const char *environment(const char *name)
+{
+    static const char *const prefixes[] = {"ROLLCALL_", "CONSUL_"};
+    for (size_t i = 0; i < 2; i++) {
+        char key[64];
+        (void)snprintf(key, sizeof key, "%s%s", prefixes[i], name); /* names are short literals */
+        const char *v = getenv(key);
+        if (v != NULL && v[0] != '\0') {
+            return v;
+        }
+    }
+    return NULL;
+}
+
+/* One or more of them, with commas between. @https: also those that do not say so. */
+static int split_addresses(struct http_client *c, const char *list, bool https, struct errmsg *e)
+{
+    struct http_addresses *to = calloc(1, sizeof *to);
+    char *copy = strdup(list);
+    char *rest = copy;
+    int rc = to != NULL && copy != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    c->to = to;
+    for (char *one; rc == 0 && (one = strsep(&rest, ",")) != NULL;) {
+        one += strspn(one, " ");
+        one[strcspn(one, " ")] = '\0';
+        if (to->n == HTTP_ADDRESSES_MAX) {
+            rc = err_set(e, E_TOOBIG, "more than %d addresses", (int)HTTP_ADDRESSES_MAX);
+        } else if (one[0] != '\0') {
+            rc = http_address_parse(&to->items[to->n++], slice_str(one), https, e);
+        }
+    }
+    if (rc == 0 && to->n == 0) {
+        rc = err_set(e, E_INVAL, "address %s: expected host:port", list);
+    }
+    free(copy);
+    return rc;
+}
+
+/* For those that name no user themselves. */
+static int take_user(struct http_client *c, const char *user, struct errmsg *e)
+{
+    for (unsigned i = 0; user != NULL && i < c->to->n; i++) {
+        struct http_address *a = &c->to->items[i];
+        if (strlen(user) >= sizeof a->user) {
+            return err_set(e, E_TOOBIG, "CONSUL_HTTP_AUTH is too long");
+        }
+        if (a->user[0] == '\0') {
+            memcpy(a->user, user, strlen(user) + 1);
+        }
+    }
+    return 0;
+}
+
+static bool is_any_https(const struct http_client *c)
+{
+    bool any = false;
+    for (unsigned i = 0; i < c->to->n; i++) {
+        any = any || c->to->items[i].https;
+    }
+    return any;
+}
+
+static int read_token(struct http_client *c, const char *path, struct errmsg *e)
+{
+    char text[TOKEN_MAX];
+    FILE *f = fopen(path, "re");
+    if (f == NULL) {
+        return err_set(e, err_from_errno(errno), "Error loading token file '%s': %s", path,
+                       strerror(errno));
+    }
+    size_t n = fread(text, 1, sizeof text - 1, f);
+    (void)fclose(f); /* only read from */
+    text[n] = '\0';
+    const char *start = text + strspn(text, " \t\r\n");
+    n = strcspn(start, " \t\r\n");
+    c->token = n == 0 ? NULL : strndup(start, n);
+    return n > 0 && c->token == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
+}
+
+/* A flag, else the variable. */
+static const char *chosen(const char *flag, const char *variable)
+{
+    return flag != NULL ? flag : environment(variable);
+}
+
+/* Is a variable set to @wanted, in one of Go's spellings? */
+static bool variable_is(const char *name, bool wanted)
+{
+    bool value;
+    const char *text = environment(name);
+    return text != NULL && flags_parse_bool(text, &value) == 0 && value == wanted;
+}
+
+static int read_certificates(struct http_client *c,
+                             const struct http_flag_values *v,
+                             struct errmsg *e)
+{
+    const struct tls_settings s = {
+        .ca_file = chosen(v->ca_file, "CACERT"),
+        .ca_path = chosen(v->ca_path, "CAPATH"),
+        .cert_file = chosen(v->client_cert, "CLIENT_CERT"),
+        .key_file = chosen(v->client_key, "CLIENT_KEY"),
+        .verify_outgoing = !variable_is("HTTP_SSL_VERIFY", false),
+        .unverified = variable_is("HTTP_SSL_VERIFY", false),
+    };
+    c->tls_name = chosen(v->tls_server_name, "TLS_SERVER_NAME");
+    if ((s.cert_file == NULL) != (s.key_file == NULL)) {
+        return err_set(e, E_INVAL,
+                       "a client certificate and its private key must be given together "
+                       "(-client-cert and -client-key)");
+    }
+    return tls_identity_new(&c->tls, &s, e);
+}
+
+int http_client_init(struct http_client *c, const struct http_flag_values *v, struct errmsg *e)
+{
+    *c = (struct http_client){.datacenter = v->datacenter, .stale = v->stale, .at = v->at};
+    const char *address = chosen(v->address, "HTTP_ADDR");
+    int rc = split_addresses(c, address != NULL ? address : "localhost:8500",
+                             !v->plain && variable_is("HTTP_SSL", true), e);
+    if (rc == 0 && !v->plain) {
+        rc = take_user(c, environment("HTTP_AUTH"), e);
+        rc = rc != 0 ? rc
+             : proxies_from_environment(&c->to->proxies) == 0
+                 ? 0
+                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    if (rc != 0) {
+        http_client_fini(c);
+        return rc;
+    }
+    const bool https = is_any_https(c);
+    const char *token = v->token;
+    const char *file = v->token_file;
+    if (token == NULL && file == NULL) {
+        token = environment("HTTP_TOKEN");
+        file = token == NULL ? environment("HTTP_TOKEN_FILE") : NULL;
+    }
+    if (token != NULL) {
+        c->token = strdup(token);
+        rc = c->token == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
+    } else if (file != NULL) {
+        rc = read_token(c, file, e);
+    }
+    c->tls = https ? v->tls : NULL;
+    c->tls_lent = c->tls != NULL;
+    rc = rc == 0 && https && !c->tls_lent ? read_certificates(c, v, e) : rc;
+    if (rc == 0 && c->token != NULL && strpbrk(c->token, "\r\n") != NULL) {
+        rc = err_set(e, E_INVAL, "the token contains a line break");
+    }
+    if (rc != 0) {
+        http_client_fini(c);
+    }
+    return rc;
+}
+
+void http_client_url(const struct http_client *c, struct buf *out)
+{
+    const struct http_address *a = &c->to->items[c->to->at];
+    if (a->host[0] != '/') {
+        buf_printf(out, strchr(a->host, ':') != NULL ? "%s://[%s]:%s%s" : "%s://%s:%s%s",
+                   a->https ? "https" : "http", a->host, a->port, a->path);
+    }
+}
+
+void http_client_fini(struct http_client *c)
+{
+    free(c->token);
+    c->token = NULL;
+    if (c->to != NULL) {
+        proxies_fini(&c->to->proxies);
+    }
+    free(c->to);
+    c->to = NULL;
+    tls_identity_free(c->tls_lent ? NULL : c->tls);
+    c->tls = NULL;
+}
+
+static void add_escape(struct buf *b, char c)
+{
+    static const char hex[] = "0123456789ABCDEF";
+    buf_add_char(b, '%');
+    buf_add_char(b, hex[(unsigned char)c >> 4]);
+    buf_add_char(b, hex[(unsigned char)c & 15]);
+}
+
+static void escape(struct buf *b, struct slice s, const char *also)
+{
+    for (size_t i = 0; i < s.len; i++) {
+        char c = s.p[i];
+        bool plain = (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
+                     (c != 0 && strchr("-_.~", c) != NULL) || (c != 0 && strchr(also, c) != NULL);
+        if (plain) {
+            buf_add_char(b, c);
+        } else {
+            add_escape(b, c);
+        }
+    }
+}
+
+/* What stands between slashes. An empty part would be cleaned away with one of its slashes, "." and
+ * ".." with what is before them: so these are hidden. */
+void http_escape_path(struct buf *b, struct slice s)
+{
+    for (size_t from = 0; from <= s.len;) {
+        const char *slash = from < s.len ? memchr(s.p + from, '/', s.len - from) : NULL;
+        size_t to = slash == NULL ? s.len : (size_t)(slash - s.p);
+        struct slice part = slice_of(s.p + from, to - from);
+        bool dots = slice_is(part, ".") || slice_is(part, "..");
+        for (size_t i = 0; dots && i < part.len; i++) {
+            add_escape(b, '.');
+        }
+        escape(b, dots ? slice_of(NULL, 0) : part, ":@$&+,=");
+        if (slash != NULL) {
+            bool alone = part.len > 0 && (to + 1 == s.len || s.p[to + 1] != '/');
+            buf_add_str(b, alone ? "/" : "%2F");
+        }
+        from = to + 1;
+    }
+}
+
+void http_escape_query(struct buf *b, struct slice s)
+{
+    escape(b, s, "");
+}
+
+static int on_field(http_parser *p, const char *at, size_t n)
+{
+    struct http_answer *a = p->data;
+    a->field_len = a->in_value ? 0 : a->field_len; /* names come in pieces, too */
+    a->in_value = false;
+    for (size_t i = 0; i < n; i++, a->field_len++) {
+        if (a->field_len < sizeof a->field) {
+            a->field[a->field_len] = at[i];
+        }
+    }
+    return 0;
+}
+
+static bool is_field(const struct http_answer *a, const char *name)
+{
+    return a->field_len == strlen(name) && strncasecmp(a->field, name, a->field_len) == 0;
+}
+
+/* Append a piece of a value to @to, as far as it fits; a field that comes again is one list. */
+static void keep(const struct http_answer *a, char *to, size_t size, const char *at, size_t n)
+{
+    size_t len = strlen(to);
+    (void)snprintf(to + len, size - len, "%s%.*s", !a->in_value && len > 0 ? " and " : "", (int)n,
+                   at);
+}
+
+static int on_value(http_parser *p, const char *at, size_t n)
+{
+    struct http_answer *a = p->data;
+    if (is_field(a, "X-Consul-Index")) {
+        for (size_t i = 0; i < n && at[i] >= '0' && at[i] <= '9'; i++) {
+            a->index = a->index * 10 + (uint64_t)(at[i] - '0');
+        }
+    } else if (is_field(a, "X-Consul-Contenthash")) {
+        keep(a, a->hash, sizeof a->hash, at, n);
+    } else if (is_field(a, "X-Acl-Missing-Rule")) {
+        keep(a, a->rights.missing, sizeof a->rights.missing, at, n);
+    } else if (is_field(a, "X-Consul-Results-Filtered-By-ACLs")) {
+        keep(a, a->rights.filtered, sizeof a->rights.filtered, at, n);
+    } else if (is_field(a, "X-Rollcall-Since")) {
+        keep(a, a->rights.since, sizeof a->rights.since, at, n);
+    } else if (is_field(a, "X-Rollcall-Cut")) {
+        keep(a, a->rights.cut, sizeof a->rights.cut, at, n);
+    } else if (is_field(a, "X-Definition-Warnings")) {
+        keep(a, a->warnings, sizeof a->warnings, at, n);
+    }
+    a->in_value = true;
+    return 0;
+}
+
+static int on_body(http_parser *p, const char *at, size_t n)
+{
+    struct http_answer *a = p->data;
+    if (a->transfer != NULL && a->transfer->take != NULL && p->status_code == 200) {
+        a->refused = a->transfer->take(a->transfer->arg, slice_of(at, n));
+        return a->refused != 0;
+    }
+    buf_add(&a->body, at, n);
+    return buf_ok(&a->body) ? 0 : 1;
+}
+
+static int on_complete(http_parser *p)
+{
+    struct http_answer *a = p->data;
+    if (p->status_code < 200 && p->status_code != 101) {
+        return 0; /* the answer follows: RFC 9110 15.2 */
+    }
+    a->complete = true;
+    a->status = (int)p->status_code;
+    return 0;
+}
+
+static int receive(struct http_socket *from, struct http_answer *a, struct errmsg *e)
+{
+    http_parser parser;
+    http_parser_settings settings;
+    http_parser_init(&parser, HTTP_RESPONSE);
+    http_parser_settings_init(&settings);
+    settings.on_header_field = on_field;
+    settings.on_header_value = on_value;
+    settings.on_body = on_body;
+    settings.on_message_complete = on_complete;
+    parser.data = a;
+    while (!a->complete) {
+        char chunk[65536];
+        int n = tls_pipe_receive(&from->pipe, chunk, sizeof chunk, e);
+        if (n < 0) {
+            return n;
+        }
+        size_t used = http_parser_execute(&parser, &settings, chunk, (size_t)n);
+        if (a->refused != 0) {
+            return err_set(e, a->refused, "%s", err_text(a->refused));
+        }
+        if (n > 0 && used != (size_t)n && !a->complete) {
+            return buf_ok(&a->body) ? err_set(e, E_PROTO, "malformed HTTP response: %s",
+                                              http_errno_description(HTTP_PARSER_ERRNO(&parser)))
+                                    : err_set(e, E_TOOBIG, "the response is larger than %d bytes",
+                                              (int)HTTP_ANSWER_MAX);
+        }
+        if (n == 0 && !a->complete) {
+            return err_set(e, E_EOF, "EOF");
+        }
+    }
+    return 0;
+}
+
+static struct http_target target_of(const struct http_client *c,
+                                    const struct http_address *at,
+                                    const struct proxy *proxy,
+                                    int progress_s)
+{
+    return (struct http_target){.proxy = proxy != NULL ? &proxy->url : NULL,
+                                .host = at->host,
+                                .port = at->port,
+                                .tls = at->https ? c->tls : NULL,
+                                .tls_name = c->tls_name,
+                                .progress_s = progress_s};
+}
+
+static void add_host(struct buf *b, const struct http_address *at)
+{
+    if (at->host[0] == '/') { /* a unix socket has no name that a server would know */
+        buf_add_str(b, "localhost");
+        return;
+    }
+    bool v6 = strchr(at->host, ':') != NULL;
+    buf_printf(b, "%s%s%s:%s", v6 ? "[" : "", at->host, v6 ? "]" : "", at->port);
+}
+
+static void add_url(struct buf *b, const struct http_address *at)
+{
+    buf_add_str(b, at->https ? "https://" : "http://");
+    add_host(b, at);
+}
+
+/* The path behind that of @at, with the parameters that the flags add. */
+static void add_target(struct buf *b,
+                       const struct http_client *c,
+                       const struct http_address *at,
+                       const char *path)
+{
+    buf_add_str(b, at->path);
+    buf_add_str(b, path);
+    char sep = strchr(path, '?') == NULL ? '?' : '&';
+    if (c->datacenter != NULL && c->datacenter[0] != '\0') {
+        buf_add_char(b, sep);
+        buf_add_str(b, "dc=");
+        http_escape_query(b, slice_str(c->datacenter));
+        sep = '&';
+    }
+    if (c->stale) {
+        buf_add_char(b, sep);
+        buf_add_str(b, "stale=");
+        sep = '&';
+    }
+    if (c->at != NULL) {
+        buf_add_char(b, sep);
+        buf_add_str(b, "at=");
+        http_escape_query(b, slice_str(c->at));
+    }
+}
+
+static void add_request(struct buf *b,
+                        const struct http_client *c,
+                        const struct http_address *to,
+                        const struct proxy *proxy,
+                        const char *method,
+                        const char *path,
+                        struct slice body,
+                        uint64_t body_size)
+{
+    buf_printf(b, "%s ", method);
+    if (proxy != NULL && !to->https) {
+        add_url(b, to); /* the proxy does not look at Host */
+    }
+    add_target(b, c, to, path);
+    buf_add_str(b, " HTTP/1.1\r\nHost: ");
+    add_host(b, to);
+    buf_add_str(b, "\r\nUser-Agent: rollcall\r\nConnection: close\r\n");
+    if (to->user[0] != '\0') {
+        http_add_basic(b, "Authorization", slice_str(to->user));
+    }
+    if (proxy != NULL && !to->https) {
+        http_add_proxy_user(b, &proxy->url);
+    }
+    if (c->token != NULL) {
+        buf_printf(b, "X-Consul-Token: %s\r\n", c->token);
+    }
+    if (c->headers != NULL) {
+        buf_add_str(b, c->headers);
+    }
+    if (body_size > 0 || strcmp(method, "PUT") == 0) {
+        buf_printf(b, "Content-Length: %" PRIu64 "\r\n", body_size);
+    }
+    buf_add_str(b, "\r\n");
+    buf_add_slice(b, body);
+}
+
+static void prefix_with_target(const struct http_client *c,
+                               const struct http_address *to,
+                               const char *method,
+                               const char *path,
+                               struct errmsg *e)
+{
+    struct buf b = BUF_INIT;
+    add_url(&b, to);
+    add_target(&b, c, to, path);
+    char verb[16] = ""; /* "Get", as Go writes it */
+    for (size_t i = 0; method[i] != '\0' && i < sizeof verb - 1; i++) {
+        verb[i] = i == 0 ? method[0] : slice_lower(method[i]);
+    }
+    err_prefix(e, "%s \"%.*s\"", verb, (int)b.len, b.len == 0 ? "" : b.p);
+    buf_fini(&b);
+}
+
+/* What the request to @at goes through; NULL: nothing. */
+static const struct proxy *proxy_for(const struct http_client *c, const struct http_address *at)
+{
+    if (at->host[0] == '/') {
+        return NULL;
+    }
+    const struct url url = {.host = slice_str(at->host),
+                            .port = (uint16_t)strtoul(at->port, NULL, 10),
+                            .tls = at->https};
+    return proxy_of(&c->to->proxies, &url);
+}
+
+/* Send the body of @t. */
+static int send_pieces(struct http_socket *to, const struct http_transfer *t, struct errmsg *e)
+{
+    char *piece = malloc(PIECE_SIZE);
+    int rc = piece == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
+    for (uint64_t left = t->size; rc == 0 && left > 0;) {
+        int n = t->next(t->arg, piece, left < PIECE_SIZE ? (size_t)left : PIECE_SIZE);
+        left -= n > 0 ? (uint64_t)n : 0;
+        rc = n > 0 ? tls_pipe_send(&to->pipe, slice_of(piece, (size_t)n), e)
+                   : err_set(e, n, "%s", err_text(n));
+    }
+    free(piece);
+    return rc;
+}
+
+/* For how long nothing may come; 0: for ever. */
+static int patience_s(const struct http_client *c, const struct http_transfer *t)
+{
+    return t != NULL && t->idle != NULL ? 0 : c->progress_s > 0 ? c->progress_s : PROGRESS_S;
+}
+
+/* Ask one address. *@sent: what was asked may have reached it. */
+static int ask(const struct http_client *c,
+               const struct http_address *at,
+               const char *method,
+               const char *path,
+               struct slice body,
+               struct http_answer *a,
+               bool *sent,
+               struct errmsg *e)
+{
+    struct buf request = BUF_INIT;
+    struct http_socket to;
+    const struct http_transfer *t = a->transfer;
+    const struct proxy *proxy = proxy_for(c, at);
+    const struct http_target where = target_of(c, at, proxy, patience_s(c, t));
+    add_request(&request, c, at, proxy, method, path, body, t != NULL ? t->size : body.len);
+    int rc = !buf_ok(&request) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
+             : proxy != NULL && proxy->error.text[0] != '\0'
+                 ? err_set(e, E_INVAL, "%s", proxy->error.text)
+                 : http_socket_open(&to, &where, e);
+    *sent = rc == 0;
+    if (rc == 0) {
+        /* A server may answer and close before it has read everything (413); then the answer
+         * counts, not the broken pipe. */
+        struct errmsg sending = {""};
+        int failed = tls_pipe_send(&to.pipe, buf_slice(&request), &sending);
+        if (failed == 0 && t != NULL && t->next != NULL) {
+            failed = send_pieces(&to, t, &sending);
+        }
+        to.idle = t != NULL ? t->idle : NULL;
+        to.idle_arg = t != NULL ? t->arg : NULL;
+        /* Whose own next() fails need not wait for an answer. */
+        rc = failed != 0 && failed != E_CONN ? failed : receive(&to, a, e);
+        if (rc != 0 && failed != 0) {
+            rc = err_set(e, failed, "%s", sending.text);
+        }
+        http_socket_close(&to);
+    }
+    buf_fini(&request);
+    return rc;
+}
+
+/* Appends a remedy to the error @rc in @e, if @c is a command line client and one is known. */
+static void append_hint(const struct http_client *c, int rc, struct errmsg *e)
+{
+    if (c->hint == NULL) {
+        return;
+    }
+    const char *hint = rc == E_CONN ? c->hint : "";
+    if (strstr(e->text, "certificate signed by unknown authority") != NULL) {
+        hint = "; set CONSUL_CACERT or -ca-file to the CA that signed the agent's certificate";
+    } else if (strstr(e->text, "alert certificate required") != NULL) {
+        hint = "; the agent requires a client certificate: set CONSUL_CLIENT_CERT and "
+               "CONSUL_CLIENT_KEY";
+    }
+    const size_t len = strlen(e->text); /* a very long target truncates the hint */
+    (void)snprintf(e->text + len, sizeof e->text - len, "%s", hint);
+}
+
+/* Ask one address after the other, until one answers. @a is as it was given but for the answer. */
+static int ask_all(const struct http_client *c,
+                   const char *method,
+                   const char *path,
+                   struct slice body,
+                   struct http_answer *a,
+                   struct errmsg *e)
+{
+    const struct http_answer empty = *a;
+    if (c->at != NULL && strcmp(method, "GET") != 0) {
+        return err_set(e, E_INVAL, "-at cannot be used with a write: history is read-only");
+    }
+    for (unsigned tried = 1;; tried++) {
+        const struct http_address *at = &c->to->items[c->to->at];
+        bool sent;
+        int rc = ask(c, at, method, path, body, a, &sent, e);
+        if (rc == 0) {
+            return 0;
+        }
+        bool harmless = !sent || (a->transfer == NULL && strcmp(method, "GET") == 0);
+        prefix_with_target(c, at, method, path, e);
+        buf_fini(&a->body);
+        *a = empty;
+        if ((rc != E_CONN && rc != E_EOF) || !harmless || tried == c->to->n) {
+            if (tried > 1) {
+                err_prefix(e, "tried %u addresses; last error", tried);
+            }
+            append_hint(c, rc, e);
+            return rc;
+        }
+        c->to->at = (c->to->at + 1) % c->to->n;
+    }
+}
+
+int http_call(const struct http_client *c,
+              const char *method,
+              const char *path,
+              struct slice body,
+              struct http_answer *a,
+              struct errmsg *e)
+{
+    *a = (struct http_answer){.body = BUF_INIT};
+    a->body.max = HTTP_ANSWER_MAX;
+    return ask_all(c, method, path, body, a, e);
+}
+
+/* The texts are Consul's, and clients compare some of them: so the cure is told here. */
+const char *http_cure(struct http_answer *a)
+{
+    static const struct {
+        int status;
+        const char *text; /* how it begins */
+        const char *cure;
+    } rows[] = {
+        {401, "ACL support disabled",
+         ": to enable ACLs, set acl { enabled = true } in the configuration of each server"},
+        {403, "ACL not found",
+         ": the token does not exist or has expired; check CONSUL_HTTP_TOKEN and -token"},
+        {500, "No cluster leader",
+         ": a quorum of the servers must be running and able to reach each other; list them with "
+         "rollcall members, or use -stale to read this server's local state"},
+        {500, "No path to datacenter",
+         ": Rollcall supports only the servers' own datacenter; omit -datacenter"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (a->status == rows[i].status &&
+            slice_starts(buf_slice(&a->body), slice_str(rows[i].text))) {
+            return rows[i].cure;
+        }
+    }
+    if (a->status != 403 || a->rights.missing[0] == '\0') {
+        return "";
+    }
+    (void)snprintf(a->cure, sizeof a->cure, ": the token needs this rule: %s", a->rights.missing);
+    return a->cure;
+}
+
+/* Returns true for Consul's list of errors, "2 errors occurred:", which has a line for each. In any
+ * other error body a line feed is part of a quoted name. */
+static bool is_error_list(struct slice body)
+{
+    size_t digits = 0;
+    while (digits < body.len && body.p[digits] >= '0' && body.p[digits] <= '9') {
+        digits++;
+    }
+    return digits > 0 && slice_starts(slice_from(body, digits), SLICE_LIT(" error"));
+}
+
+/* 0 for 200; else the error that says what came instead, and the body is gone. */
+static int must_be_ok(struct http_answer *a, struct errmsg *e)
+{
+    if (a->status == 200) {
+        return 0;
+    }
+    while (a->body.len > 0 && strchr(" \r\n", a->body.p[a->body.len - 1]) != NULL) {
+        a->body.len--;
+    }
+    const struct slice body =
+        slice_of(a->body.p, a->body.len < ERRMSG_SIZE ? a->body.len : ERRMSG_SIZE);
+    struct buf reason = BUF_INIT;
+    escape_add(&reason, body, is_error_list(body) ? ESCAPE_LINES : ESCAPE_FIELD);
+    buf_add_char(&reason, '\0');
+    int rc = err_set(e, E_INVAL, "Unexpected response code: %d (%s)%s", a->status,
+                     buf_ok(&reason) ? reason.p : "", http_cure(a));
+    buf_fini(&reason);
+    buf_fini(&a->body);
+    return rc;
+}
+
+int http_call_ok(const struct http_client *c,
+                 const char *method,
+                 const char *path,
+                 struct slice body,
+                 struct http_answer *a,
+                 struct errmsg *e)
+{
+    int rc = http_call(c, method, path, body, a, e);
+    return rc == 0 ? must_be_ok(a, e) : rc;
+}
+
+int http_transfer(const struct http_client *c,
+                  const char *method,
+                  const char *path,
+                  const struct http_transfer *t,
+                  struct http_answer *a,
+                  struct errmsg *e)
+{
+    *a = (struct http_answer){.body = BUF_INIT, .transfer = t};
+    a->body.max = HTTP_ANSWER_MAX;
+    int rc = ask_all(c, method, path, slice_of(NULL, 0), a, e);
+    return rc == 0 ? must_be_ok(a, e) : rc;
+}

@@ -1,0 +1,499 @@
+/* Recursive descent over the bytes, one function for each rule; depth and number of values are
+ * bounded, so that no text can exhaust stack or memory beyond a multiple of its size.
+ *
+ *     members  ::= { keys ( "=" value | object ) [ "," ] }
+ *     keys     ::= ( identifier | string ) { string | identifier }
+ *     value    ::= string | heredoc | number | bool | object | list
+ *
+ * The parser remembers where in the tree it stands as a dotted path. hcl_line_of() is the same walk
+ * with a path to look for; for it ":" counts as "=", since JSON is written so. */
+#include "base/text/hcl_parse.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/buf.h"
+
+enum { NUMBER_MAX = 64, KEYS_MAX = 8 };
+
+static void skip_line(struct hcl *h)
+{
+    while (h->p < h->end && *h->p != '\n') {
+        h->p++;
+    }
+}
+
+/* White space and comments. */
+static int hcl_skip(struct hcl *h)
+{
+    while (h->p < h->end) {
+        if (isspace((unsigned char)*h->p)) {
+            h->line += *h->p == '\n';
+            h->p++;
+        } else if (*h->p == '#' || hcl_at_text(h, "//")) {
+            skip_line(h);
+        } else if (hcl_at_text(h, "/*")) {
+            unsigned began = h->line;
+            h->p += 2;
+            while (h->p < h->end && !hcl_at_text(h, "*/")) {
+                h->line += *h->p == '\n';
+                h->p++;
+            }
+            if (h->p == h->end) {
+                h->line = began;
+                return hcl_bad(h, "unterminated comment: expected */");
+            }
+            h->p += 2;
+        } else {
+            break;
+        }
+    }
+    return 0;
+}
+
+/* ---- values ---- */
+
+static int take_value(struct hcl *h, json_t **out);
+static int take_members(struct hcl *h, json_t *object);
+static void hcl_leave(struct hcl *h, size_t before);
+
+static json_t *text_value(struct buf *b)
+{
+    return buf_ok(b) ? json_stringn(b->len == 0 ? "" : b->p, b->len) : NULL;
+}
+
+/* jansson refuses text that is not UTF-8; so a NULL without the want of memory is that. */
+static int made(struct hcl *h, json_t **out, json_t *v)
+{
+    *out = v;
+    return v != NULL ? 0 : hcl_bad(h, "string is not valid UTF-8");
+}
+
+static int take_number(struct hcl *h, json_t **out)
+{
+    char text[NUMBER_MAX];
+    size_t n = 0;
+    while (h->p + n < h->end && n + 1 < sizeof text &&
+           (isalnum((unsigned char)h->p[n]) || strchr("+-.", h->p[n]) != NULL) && h->p[n] != '\0') {
+        text[n] = h->p[n];
+        n++;
+    }
+    text[n] = '\0';
+    char *end;
+    errno = 0;
+    long long whole = strtoll(text, &end, 0);
+    if (*end == '\0' && errno == 0) {
+        h->p += n;
+        return made(h, out, json_integer(whole));
+    }
+    errno = 0;
+    double real = strtod(text, &end);
+    bool plain = strspn(text, "0123456789+-.eE") == n; /* no "inf", no "0x1p3" */
+    if (*end != '\0' || errno != 0 || !plain || strpbrk(text, ".eE") == NULL) {
+        return err_set(h->e, E_INVAL, "%s: line %u: invalid number %s", h->origin, h->line, text);
+    }
+    h->p += n;
+    return made(h, out, json_real(real));
+}
+
+static bool word_char(char c)
+{
+    return isalnum((unsigned char)c) || c == '_' || c == '-' || c == '.';
+}
+
+/* Is it what other languages take for a truth value? */
+static bool is_truth(struct slice word)
+{
+    static const char *const names[] = {"true", "false", "yes", "no", "on", "off"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (word.len == strlen(names[i]) && strncasecmp(word.p, names[i], word.len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int hcl_take_word(struct hcl *h, json_t **out)
+{
+    size_t n = 0;
+    while (h->p + n < h->end && word_char(h->p[n])) {
+        n++;
+    }
+    struct slice word = slice_of(h->p, n);
+    json_t *v = slice_is(word, "true")              ? json_true()
+                : slice_is(word, "false")           ? json_false()
+                : slice_is(word, "null") && h->json ? json_null()
+                                                    : NULL;
+    if (v == NULL) {
+        return err_set(
+            h->e, E_INVAL, "%s: line %u: expected a value, got %.*s (%s)", h->origin, h->line,
+            (int)(n > 64 ? 64 : n), word.p,
+            is_truth(word) ? "booleans are written true or false" : "strings must be \"quoted\"");
+    }
+    h->p += n;
+    *out = v;
+    return 0;
+}
+
+static int hcl_take_text(struct hcl *h, json_t **out)
+{
+    struct buf b = BUF_INIT;
+    int rc = *h->p == '"' ? hcl_take_string(h, &b) : hcl_take_heredoc(h, &b);
+    rc = rc == 0 ? made(h, out, text_value(&b)) : rc;
+    if (b.p != NULL) {
+        explicit_bzero(b.p, b.len); /* it may be a key or token */
+    }
+    buf_fini(&b);
+    return rc;
+}
+
+static int hcl_take_list(struct hcl *h, json_t *list)
+{
+    h->p++;
+    for (;;) {
+        json_t *v = NULL;
+        int rc = hcl_skip(h);
+        if (rc != 0) {
+            return rc;
+        }
+        if (hcl_at(h, ']')) {
+            h->p++;
+            return 0;
+        }
+        rc = take_value(h, &v);
+        if (rc == 0 && json_array_append_new(list, v) != 0) {
+            rc = E_NOMEM;
+        }
+        rc = rc == 0 ? hcl_skip(h) : rc;
+        if (rc != 0) {
+            return rc;
+        }
+        if (!hcl_at(h, ',') && !hcl_at(h, ']')) {
+            return hcl_unexpected(h, "',' or ']' in a list");
+        }
+        h->p += hcl_at(h, ',');
+    }
+}
+
+/* While looking for a path: "services" becomes "services[1]" within the second object there.
+ * Returns the length to go back to. */
+static size_t hcl_enter_object(struct hcl *h)
+{
+    size_t before = h->path.len;
+    if (h->objects == NULL || before == 0 || !buf_ok(&h->path)) {
+        return before;
+    }
+    json_t *count = json_object_getn(h->objects, h->path.p, before);
+    json_int_t n = count == NULL ? 0 : json_integer_value(count);
+    /* Without memory, or for a key that is no UTF-8, the number stays: the line is a little off. */
+    (void)json_object_setn_new(h->objects, h->path.p, before, json_integer(n + 1));
+    buf_printf(&h->path, "[%lld]", (long long)n);
+    return before;
+}
+
+static int take_object(struct hcl *h, json_t *object)
+{
+    h->p++;
+    size_t before = hcl_enter_object(h);
+    int rc = take_members(h, object);
+    hcl_leave(h, before);
+    if (rc == 0 && !hcl_at(h, '}')) {
+        return hcl_unexpected(h, "a key or '}'");
+    }
+    h->p += rc == 0;
+    return rc;
+}
+
+/* Objects and lists. On an error *@out is NULL. */
+static int take_nested(struct hcl *h, json_t **out)
+{
+    bool object = hcl_at(h, '{');
+    if (h->depth >= HCL_DEPTH_MAX) {
+        return hcl_bad(h, "nested too deeply");
+    }
+    json_t *v = object ? json_object() : json_array();
+    h->depth++;
+    int rc = v == NULL ? E_NOMEM : object ? take_object(h, v) : hcl_take_list(h, v);
+    h->depth--;
+    if (rc != 0) {
+        json_decref(v);
+        v = NULL;
+    }
+    *out = v;
+    return rc;
+}
+
+static int take_value(struct hcl *h, json_t **out)
+{
+    if (++h->values > HCL_VALUES_MAX) {
+        return hcl_bad(h, "too many values in one file");
+    }
+    if (h->p == h->end) {
+        return hcl_unexpected(h, "a value");
+    }
+    unsigned char c = (unsigned char)*h->p;
+    if (c == '{' || c == '[') {
+        return take_nested(h, out);
+    }
+    if (c == '"' || hcl_at_text(h, "<<")) {
+        return hcl_take_text(h, out);
+    }
+    if (isdigit(c) || c == '-' || c == '+' || c == '.') {
+        return take_number(h, out);
+    }
+    if (c == '\'' || hcl_at_text(h, "\xe2\x80\x9c") || hcl_at_text(h, "\xe2\x80\x9d")) {
+        return hcl_bad(h, "strings must be in straight \"double quotes\"");
+    }
+    return isalpha(c) || c == '_' ? hcl_take_word(h, out) : hcl_unexpected(h, "a value");
+}
+
+/* ---- members ---- */
+
+static int take_key(struct hcl *h, struct buf *out)
+{
+    int rc = 0;
+    if (hcl_at(h, '"')) {
+        rc = hcl_take_string(h, out);
+    } else {
+        while (h->p < h->end && word_char(*h->p)) {
+            buf_add_char(out, *h->p++);
+        }
+    }
+    buf_add_char(out, '\0');
+    return rc != 0 ? rc : buf_ok(out) ? 0 : E_NOMEM;
+}
+
+static bool at_key(const struct hcl *h)
+{
+    return h->p < h->end && (*h->p == '"' || isalpha((unsigned char)*h->p) || *h->p == '_');
+}
+
+/* Put @v, which is taken over, under @key: blocks of one name become a list. */
+static int put_member(struct hcl *h, json_t *object, const char *key, json_t *v)
+{
+    json_t *old = json_object_get(object, key);
+    if (json_is_object(v) && json_is_array(old) && json_array_size(old) > 0 &&
+        json_is_object(json_array_get(old, 0))) {
+        return json_array_append_new(old, v) == 0 ? 0 : E_NOMEM;
+    }
+    if (!json_is_object(v) || !json_is_object(old)) {
+        return json_object_set_new(object, key, v) == 0 ? 0 : hcl_bad(h, "key is not valid UTF-8");
+    }
+    json_t *both = json_array();
+    bool ok = both != NULL && json_array_append(both, old) == 0;
+    ok = json_array_append_new(both, v) == 0 && ok;
+    return json_object_set_new(object, key, both) == 0 && ok ? 0 : E_NOMEM;
+}
+
+/* Is this the path? Where that one names no index, any will do. */
+static bool hcl_is_wanted(const struct hcl *h)
+{
+    const char *p = h->path.p;
+    const char *end = p + h->path.len;
+    const char *w = h->wanted.p;
+    const char *w_end = w + h->wanted.len;
+    while (p < end) {
+        if (*p == '[' && (w == w_end || *w != '[')) {
+            while (p < end && *p++ != ']') {
+            }
+        } else if (w == w_end || slice_lower(*p++) != slice_lower(*w++)) {
+            return false;
+        }
+    }
+    return w == w_end;
+}
+
+/* Go down to @key; returns the length of the path to go back to. */
+static size_t hcl_enter(struct hcl *h, const char *key)
+{
+    size_t before = h->path.len;
+    if (h->wanted.len > 0) {
+        buf_printf(&h->path, "%s%s", before == 0 ? "" : ".", key);
+        if (h->found == 0 && buf_ok(&h->path) && hcl_is_wanted(h)) {
+            h->found = h->line;
+        }
+    }
+    return before;
+}
+
+static void hcl_leave(struct hcl *h, size_t before)
+{
+    if (buf_ok(&h->path)) {
+        h->path.len = before;
+    }
+}
+
+/* Behind the first key: labels, then "=" and a value, or a block. */
+static int take_member_value(struct hcl *h, unsigned labels, json_t **out)
+{
+    struct buf label = BUF_INIT;
+    int rc = hcl_skip(h);
+    bool assigned = hcl_at(h, '=') || (h->json && hcl_at(h, ':'));
+    if (rc == 0 && assigned && labels == 0) {
+        h->p++;
+        rc = hcl_skip(h);
+        rc = rc == 0 ? take_value(h, out) : rc;
+        h->assigned = true;
+    } else if (rc == 0 && hcl_at(h, '{')) {
+        rc = take_value(h, out);
+        h->assigned = false;
+    } else if (rc == 0 && at_key(h) && labels < KEYS_MAX) {
+        rc = take_key(h, &label);
+        size_t before = rc == 0 ? hcl_enter(h, label.p) : h->path.len;
+        json_t *inner = NULL;
+        rc = rc == 0 ? take_member_value(h, labels + 1, &inner) : rc;
+        hcl_leave(h, before);
+        if (rc == 0) {
+            *out = json_object();
+            rc = put_member(h, *out, label.p, inner);
+        } else {
+            json_decref(inner);
+        }
+    } else if (rc == 0) {
+        rc = hcl_unexpected(h, labels == 0 ? "'=' or '{' after a key" : "'{' after a label");
+    }
+    buf_fini(&label);
+    return rc;
+}
+
+/* Note in @seen, which is NULL when it is all the same, that a value was given to the @key that
+ * stands at @line and @from. */
+static int see_once(struct hcl *h, json_t *seen, const char *key, unsigned line, const char *from)
+{
+    unsigned column = 1;
+    if (seen == NULL || !h->assigned) {
+        return 0;
+    }
+    if (json_object_get(seen, key) == NULL) {
+        return json_object_set_new(seen, key, json_true()) == 0 ? 0 : E_NOMEM;
+    }
+    for (; from > h->begin && from[-1] != '\n'; from--) {
+        column += ((unsigned char)from[-1] & 0xc0) != 0x80; /* characters, not bytes */
+    }
+    return err_set(h->e, E_INVAL,
+                   "The argument \"%.64s\" at %u:%u was already set. Each argument can only be "
+                   "defined once",
+                   key, line, column);
+}
+
+static int take_member(struct hcl *h, json_t *object, json_t *seen)
+{
+    struct buf key = BUF_INIT;
+    json_t *v = NULL;
+    const char *from = h->p;
+    unsigned line = h->line;
+    int rc = take_key(h, &key);
+    if (rc == 0) {
+        size_t before = hcl_enter(h, key.p);
+        rc = take_member_value(h, 0, &v);
+        hcl_leave(h, before);
+    }
+    rc = rc == 0 ? see_once(h, seen, key.p, line, from) : rc;
+    if (rc == 0) {
+        rc = put_member(h, object, key.p, v);
+    } else {
+        json_decref(v);
+    }
+    buf_fini(&key);
+    return rc;
+}
+
+/* Up to what is no key: a brace, the end, or a mistake, which is the caller's. */
+static int take_members(struct hcl *h, json_t *object)
+{
+    json_t *seen = h->strict ? json_object() : NULL;
+    int rc = h->strict && seen == NULL ? E_NOMEM : hcl_skip(h);
+    while (rc == 0 && at_key(h)) {
+        rc = take_member(h, object, seen);
+        rc = rc == 0 ? hcl_skip(h) : rc;
+        if (rc == 0 && hcl_at(h, ',')) {
+            h->p++;
+            rc = hcl_skip(h);
+        }
+    }
+    json_decref(seen);
+    return rc;
+}
+
+static int take_all(struct hcl *h, json_t *root)
+{
+    if (hcl_at_text(h, "\xef\xbb\xbf")) {
+        h->p += 3;
+    }
+    int rc = hcl_skip(h);
+    if (rc == 0 && h->json && hcl_at(h, '{')) {
+        return take_object(h, root);
+    }
+    rc = rc == 0 ? take_members(h, root) : rc;
+    if (rc == 0 && h->p != h->end) {
+        rc = hcl_unexpected(h, "a key");
+    }
+    return rc;
+}
+
+static const char *hcl_end_of(struct slice text)
+{
+    return text.len == 0 ? text.p : text.p + text.len; /* of none, that may be NULL */
+}
+
+static int parse(struct slice text,
+                 const char *origin,
+                 bool strict,
+                 json_t **root,
+                 struct errmsg *e)
+{
+    struct hcl h = {.begin = text.p,
+                    .p = text.p,
+                    .end = hcl_end_of(text),
+                    .line = 1,
+                    .origin = origin,
+                    .strict = strict,
+                    .e = e};
+    *root = json_object();
+    int rc = *root == NULL ? E_NOMEM : 0;
+    if (rc == 0 && text.len > 0 && memchr(text.p, '\0', text.len) != NULL) {
+        rc = err_set(e, E_INVAL, "%s: not a text file: it contains a NUL byte", origin);
+    }
+    rc = rc == 0 ? take_all(&h, *root) : rc;
+    if (rc != 0) {
+        if (rc == E_NOMEM) {
+            err_set(e, rc, "%s: %s", origin, err_text(rc));
+        }
+        json_decref(*root);
+        *root = NULL;
+    }
+    return rc;
+}
+
+int hcl_parse(struct slice text, const char *origin, json_t **root, struct errmsg *e)
+{
+    return parse(text, origin, false, root, e);
+}
+
+int hcl_parse_strict(struct slice text, const char *origin, json_t **root, struct errmsg *e)
+{
+    return parse(text, origin, true, root, e);
+}
+
+unsigned hcl_line_of(struct slice text, const char *path)
+{
+    struct hcl h = {.p = text.p,
+                    .end = hcl_end_of(text),
+                    .line = 1,
+                    .origin = "",
+                    .json = true,
+                    .path = BUF_INIT,
+                    .wanted = slice_str(path),
+                    .objects = json_object()}; /* NULL: any object will do */
+    json_t *root = json_object();
+    if (root != NULL) {
+        (void)take_all(&h, root); /* what it cannot read behind @path is of no interest */
+    }
+    json_decref(root);
+    json_decref(h.objects);
+    buf_fini(&h.path);
+    return h.found;
+}

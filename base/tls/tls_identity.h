@@ -1,0 +1,64 @@
+/* What TLS sessions are made with: certificate, key, authorities, rules.
+ *
+ * Owns them as they count now. They are replaced as a whole, by new settings or because a file has
+ * changed, and a session keeps those that it began with: nobody loses a connection by it. A
+ * replacement that fails changes nothing. Any thread may begin sessions; one thread replaces. */
+#ifndef BASE_TLS_IDENTITY_H_
+#define BASE_TLS_IDENTITY_H_
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/tls/tls.h"
+
+/* Files are PEM. Texts may be NULL or "": none. Those of authorities may hold lists of revoked
+ * certificates (CRLs), too: what an authority's newest list names is refused, also when the list is
+ * past its date; an authority without one has revoked nothing. */
+struct tls_settings {
+    const char *ca_file;
+    const char *ca_path; /* a directory of such files */
+    const char *cert_file;
+    const char *key_file;
+    const char *ciphers; /* of TLS 1.2, by the names of their RFCs, with commas; none: good ones */
+    const char *curves;  /* for the exchange of keys, "X25519,P-256"; none: OpenSSL's choice */
+    const char *peer_name; /* the other side must have a server's certificate for this name */
+    /* What is spoken inside, for clients that ask: a literal, the best first ("h2,http/1.1"). */
+    const char *alpn;
+    bool tls13;           /* nothing below TLS 1.3; else TLS 1.2 */
+    bool verify_incoming; /* whoever calls must show a certificate of the authorities */
+    bool verify_outgoing; /* ... and whoever is called; without any authority the system's count */
+    bool any_cipher; /* with `ciphers` empty: all that OpenSSL takes for good, for old servers */
+    bool unverified; /* encrypt also without any of that: whoever answers is believed */
+    bool alike; /* the other side has the same settings, so it must take our certificate, too */
+};
+
+struct ssl_st;
+
+/* Errors name the file: E_NOTFOUND, E_DENIED, E_INVAL (also a key that is not the certificate's),
+ * E_NOMEM. @s is copied. */
+int tls_identity_new(struct tls_identity **out, const struct tls_settings *s, struct errmsg *e);
+void tls_identity_free(struct tls_identity *i); /* NULL is fine; sessions live on */
+int tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e);
+/* Read the files again if they are not what they were at the last try. *@changed: they were read.
+ * Errors as above, once for each change; E_DENIED also when `alike` servers would not take the new
+ * certificate and took the old one. */
+int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e);
+
+/* By what rules do connections begin? */
+struct tls_rules {
+    bool accepts; /* there is a certificate to show to who calls */
+    bool demands; /* who calls must have one, too: verify_incoming */
+    bool dials;   /* connections that we begin are encrypted: verify_outgoing */
+};
+struct tls_rules tls_identity_rules(struct tls_identity *i);
+
+/* Seconds until our certificate ends, by the clock of the machine; below 0: it has. INT64_MAX:
+ * there is none. */
+int64_t tls_identity_ends_s(struct tls_identity *i);
+
+/* For base/tls/tls_ssl.c: a session of OpenSSL's, the caller's; NULL without memory, or where the
+ * settings have neither certificate nor authorities. */
+struct ssl_st *tls_identity_begin(struct tls_identity *i, enum tls_side side);
+
+#endif

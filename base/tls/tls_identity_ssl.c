@@ -1,0 +1,500 @@
+/* One SSL_CTX serves both directions; sessions hold a reference to theirs. A change of the files is
+ * seen by what stat() says of them, not by their names: links that are turned over, as Kubernetes
+ * does it with secrets, count too. */
+#include "base/tls/tls_identity.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/hash.h"
+
+enum { CA_FILES_MAX = 1024, CIPHERS_SIZE = 2048 };
+
+struct tls_identity {
+    pthread_mutex_t lock;  /* of ctx and settings, which one thread replaces and others look at */
+    SSL_CTX *ctx;          /* NULL: there is nothing to encrypt with, or for */
+    struct tls_settings s; /* its texts are ours, but for alpn */
+    uint64_t seen;         /* the files at the last try to read them */
+};
+
+static bool given(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+/* ---- settings ---- */
+
+/* The texts that are copied. */
+static const size_t texts[] = {
+    offsetof(struct tls_settings, ca_file),   offsetof(struct tls_settings, ca_path),
+    offsetof(struct tls_settings, cert_file), offsetof(struct tls_settings, key_file),
+    offsetof(struct tls_settings, ciphers),   offsetof(struct tls_settings, peer_name),
+    offsetof(struct tls_settings, curves),
+};
+enum { TEXTS = sizeof texts / sizeof texts[0] };
+
+static char **text_at(struct tls_settings *s, size_t i)
+{
+    return (char **)(void *)((char *)s + texts[i]);
+}
+
+static void settings_free(struct tls_settings *s)
+{
+    for (size_t i = 0; i < TEXTS; i++) {
+        free(*text_at(s, i));
+    }
+}
+
+static int settings_copy(struct tls_settings *to, const struct tls_settings *from)
+{
+    bool ok = true;
+    *to = *from;
+    for (size_t i = 0; i < TEXTS; i++) {
+        char **text = text_at(to, i);
+        *text = strdup(*text == NULL ? "" : *text);
+        ok = ok && *text != NULL;
+    }
+    if (!ok) {
+        settings_free(to);
+    }
+    return ok ? 0 : E_NOMEM;
+}
+
+/* What the files look like now, in one number. */
+static uint64_t look(const struct tls_settings *s)
+{
+    const char *const paths[] = {s->ca_file, s->ca_path, s->cert_file, s->key_file};
+    uint64_t seen = HASH64_INIT;
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        struct stat st;
+        if (!given(paths[i]) || stat(paths[i], &st) != 0) {
+            seen = hash64(seen, SLICE_LIT("-"));
+            continue;
+        }
+        const int64_t facts[] = {(int64_t)st.st_dev, (int64_t)st.st_ino, st.st_size,
+                                 st.st_mtim.tv_sec, st.st_mtim.tv_nsec};
+        seen = hash64(seen, slice_of((const char *)facts, sizeof facts));
+    }
+    return seen;
+}
+
+/* ---- contexts ---- */
+
+/* Why OpenSSL could not read @path. */
+static int file_error(struct errmsg *e, const char *path)
+{
+    unsigned long code = ERR_peek_error();
+    if (ERR_SYSTEM_ERROR(code)) {
+        int sys = ERR_GET_REASON(code);
+        return err_set(e, err_from_errno(sys), "%s: %s", path, strerror(sys));
+    }
+    const char *why = ERR_reason_error_string(code);
+    return err_set(e, E_INVAL, "%s: %s", path, why != NULL ? why : "not a PEM file");
+}
+
+static int add_authorities(SSL_CTX *ctx, const char *path, struct errmsg *e)
+{
+    STACK_OF(X509_NAME) *names = SSL_CTX_get_client_CA_list(ctx);
+    ERR_clear_error();
+    if (SSL_CTX_load_verify_file(ctx, path) != 1) {
+        return file_error(e, path);
+    }
+    /* Whom a client may name when it is asked for a certificate. */
+    if (names == NULL) {
+        names = sk_X509_NAME_new_null();
+        SSL_CTX_set_client_CA_list(ctx, names);
+    }
+    if (names == NULL || SSL_add_file_cert_subjects_to_stack(names, path) != 1) {
+        return file_error(e, path);
+    }
+    return 0;
+}
+
+static int add_directory(SSL_CTX *ctx, const char *path, struct errmsg *e)
+{
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
+        return err_set(e, err_from_errno(errno), "%s: %s", path, strerror(errno));
+    }
+    int rc = 0;
+    int n = 0;
+    const struct dirent *entry;
+    while (rc == 0 && (entry = readdir(dir)) != NULL) {
+        char file[4096];
+        struct stat st;
+        int len = snprintf(file, sizeof file, "%s/%s", path, entry->d_name);
+        if (entry->d_name[0] == '.' || len < 0 || (size_t)len >= sizeof file ||
+            stat(file, &st) != 0 || !S_ISREG(st.st_mode)) {
+            continue;
+        }
+        rc = ++n > CA_FILES_MAX ? err_set(e, E_TOOBIG, "%s: more than %d files", path, CA_FILES_MAX)
+                                : add_authorities(ctx, file, e);
+    }
+    (void)closedir(dir); /* only read from */
+    return rc == 0 && n == 0 ? err_set(e, E_NOTFOUND, "%s: no certificates found", path) : rc;
+}
+
+/* OpenSSL would ask whoever sits at the terminal, and wait for him. */
+static int refuse_password(char *to, int size, int writing, void *arg)
+{
+    (void)to;
+    (void)size;
+    (void)writing;
+    (void)arg;
+    return -1;
+}
+
+/* Why the key cannot be used. */
+static int key_error(struct errmsg *e, const struct tls_settings *s)
+{
+    switch (ERR_GET_REASON(ERR_peek_error())) {
+        case X509_R_KEY_VALUES_MISMATCH:
+            return err_set(e, E_INVAL, "the private key in %s does not match the certificate in %s",
+                           s->key_file, s->cert_file);
+        case ERR_R_INTERRUPTED_OR_CANCELLED:
+            return err_set(e, E_INVAL, "%s: password-protected keys are not supported",
+                           s->key_file);
+        default:
+            return file_error(e, s->key_file);
+    }
+}
+
+static int load_own(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
+{
+    SSL_CTX_set_default_passwd_cb(ctx, refuse_password);
+    ERR_clear_error();
+    if (SSL_CTX_use_certificate_chain_file(ctx, s->cert_file) != 1) {
+        return file_error(e, s->cert_file);
+    }
+    ERR_clear_error();
+    return SSL_CTX_use_PrivateKey_file(ctx, s->key_file, SSL_FILETYPE_PEM) == 1 ? 0
+                                                                                : key_error(e, s);
+}
+
+/* "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,..." by OpenSSL's own names. */
+static int set_ciphers(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
+{
+    const char *names = s->ciphers;
+    if (!given(names) && s->any_cipher) {
+        return 0;
+    }
+    if (!given(names)) {
+        return SSL_CTX_set_cipher_list(ctx, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1 ? 0 : E_INVAL;
+    }
+    char list[CIPHERS_SIZE] = "";
+    size_t at = 0;
+    while (names[0] != '\0') {
+        char name[128];
+        size_t n = strcspn(names, ", ");
+        int len = snprintf(name, sizeof name, "%.*s", (int)(n < 200 ? n : 200), names);
+        const char *own = n == 0 ? "" : OPENSSL_cipher_name(name);
+        if (len < 0 || (size_t)len >= sizeof name || strcmp(own, "(NONE)") == 0 ||
+            at + strlen(own) + 2 > sizeof list) {
+            return err_set(e, E_INVAL, "tls_cipher_suites: %.100s is not available", name);
+        }
+        at += (size_t)sprintf(list + at, "%s%s", at > 0 && n > 0 ? ":" : "", own);
+        names += n + (names[n] != '\0' ? 1 : 0);
+    }
+    return SSL_CTX_set_cipher_list(ctx, list) == 1
+               ? 0
+               : err_set(e, E_INVAL,
+                         "tls_cipher_suites: none of the listed cipher suites can be used");
+}
+
+/* "X25519MLKEM768,P-256", of which older OpenSSLs lack the first: the others count then. */
+static int set_curves(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
+{
+    char known[][16] = {"X25519MLKEM768", "X25519", "P-256", "P-384", "P-521"};
+    bool seen[5] = {false};
+    char list[64] = ""; /* has room for each once */
+    const char *names = given(s->curves) ? s->curves : "";
+    for (names += strspn(names, ", "); names[0] != '\0'; names += strspn(names, ", ")) {
+        size_t n = strcspn(names, ", ");
+        size_t i = 0;
+        while (i < 5 && !slice_is(slice_of(names, n), known[i])) {
+            i++;
+        }
+        if (i == 5) {
+            return err_set(e, E_INVAL,
+                           "tls_ecdh_curves: unknown curve %.*s; use X25519MLKEM768, X25519, "
+                           "P-256, P-384 or P-521",
+                           n > 64 ? 64 : (int)n, names);
+        }
+        if (!seen[i] && SSL_CTX_set1_groups_list(ctx, known[i]) == 1) {
+            strcat(strcat(list, list[0] == '\0' ? "" : ":"), known[i]);
+        }
+        seen[i] = true;
+        names += n;
+    }
+    ERR_clear_error();
+    return !given(s->curves) || (list[0] != '\0' && SSL_CTX_set1_groups_list(ctx, list) == 1)
+               ? 0
+               : err_set(
+                     e, E_INVAL,
+                     "tls_ecdh_curves: the installed OpenSSL supports none of the listed curves");
+}
+
+/* The client's list of what it speaks: pairs of length and name. Whoever names none of ours is
+ * served all the same. */
+static int choose_alpn(SSL *ssl,
+                       const unsigned char **out,
+                       unsigned char *out_len,
+                       const unsigned char *in,
+                       unsigned in_len,
+                       void *arg)
+{
+    (void)ssl;
+    for (const char *ours = arg; *ours != '\0';) {
+        const size_t n = strcspn(ours, ",");
+        for (unsigned at = 0; at < in_len;
+             at += 1u + in[at]) { /* OpenSSL has checked the lengths */
+            if (slice_eq(slice_of((const char *)in + at + 1, in[at]), slice_of(ours, n))) {
+                *out = in + at + 1;
+                *out_len = in[at];
+                return SSL_TLSEXT_ERR_OK;
+            }
+        }
+        ours += n + (ours[n] == ',' ? 1 : 0);
+    }
+    return SSL_TLSEXT_ERR_NOACK;
+}
+
+static void set_rules(SSL_CTX *ctx, const struct tls_settings *s)
+{
+    static const unsigned char id[] = "rollcall";
+    /* Constants that OpenSSL knows: none of these can fail. */
+    (void)SSL_CTX_set_min_proto_version(ctx, s->tls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_CIPHER_SERVER_PREFERENCE);
+    SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
+    /* Clients take their session up again by a ticket; nothing is kept here. Where they must show a
+     * certificate they show it each time: a ticket could outlive it. */
+    SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    (void)SSL_CTX_set_num_tickets(ctx, s->verify_incoming ? 0 : 1);
+    SSL_CTX_set_options(ctx, s->verify_incoming ? SSL_OP_NO_TICKET : 0);
+    (void)SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1);
+    if (given(s->alpn)) {
+        SSL_CTX_set_alpn_select_cb(ctx, choose_alpn, (void *)(uintptr_t)s->alpn);
+    }
+    X509_VERIFY_PARAM *param = SSL_CTX_get0_param(ctx);
+    X509_VERIFY_PARAM_set_hostflags(
+        param, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+    /* Whatever stands in ca_file is believed, also an authority below another, as in Go. */
+    (void)X509_VERIFY_PARAM_set_flags(param, X509_V_FLAG_PARTIAL_CHAIN);
+}
+
+/* Lists come from the operator's own files, so an old one, or none, is no sign of an attack. */
+static int allow_without_list(int ok, X509_STORE_CTX *x)
+{
+    int why = X509_STORE_CTX_get_error(x);
+    bool good = ok == 1 || why == X509_V_ERR_UNABLE_TO_GET_CRL ||
+                why == X509_V_ERR_CRL_HAS_EXPIRED || why == X509_V_ERR_CRL_NOT_YET_VALID;
+    if (good && ok != 1) {
+        X509_STORE_CTX_set_error(x, X509_V_OK);
+    }
+    return good;
+}
+
+static void heed_lists(SSL_CTX *ctx)
+{
+    X509_STORE *store = SSL_CTX_get_cert_store(ctx);
+    STACK_OF(X509_OBJECT) *all = X509_STORE_get0_objects(store);
+    for (int i = 0; i < sk_X509_OBJECT_num(all); i++) {
+        if (X509_OBJECT_get_type(sk_X509_OBJECT_value(all, i)) == X509_LU_CRL) {
+            (void)X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+            X509_STORE_set_verify_cb(store, allow_without_list);
+            return;
+        }
+    }
+}
+
+static int fill(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
+{
+    set_rules(ctx, s);
+    int rc = set_ciphers(ctx, s, e);
+    rc = rc == 0 ? set_curves(ctx, s, e) : rc;
+    if (rc == 0 && given(s->cert_file)) {
+        rc = load_own(ctx, s, e);
+    }
+    if (rc == 0 && given(s->ca_file)) {
+        rc = add_authorities(ctx, s->ca_file, e);
+    }
+    if (rc == 0 && given(s->ca_path)) {
+        rc = add_directory(ctx, s->ca_path, e);
+    }
+    if (!given(s->ca_file) && !given(s->ca_path) && s->verify_outgoing) {
+        (void)SSL_CTX_set_default_verify_paths(ctx); /* without them nobody is believed */
+    }
+    if (rc == 0 && given(s->peer_name) &&
+        (X509_VERIFY_PARAM_set1_host(SSL_CTX_get0_param(ctx), s->peer_name, 0) != 1 ||
+         SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER) != 1)) { /* also of one that calls */
+        rc = err_set(e, E_INVAL, "%s is not a valid certificate name", s->peer_name);
+    }
+    heed_lists(ctx);
+    return rc;
+}
+
+/* *@out is NULL where the settings ask for nothing: OpenSSL then costs nothing either. */
+static int context_new(SSL_CTX **out, const struct tls_settings *s, struct errmsg *e)
+{
+    *out = NULL;
+    if (!given(s->cert_file) && !given(s->ca_file) && !given(s->ca_path) && !s->verify_outgoing &&
+        !s->unverified) {
+        return 0;
+    }
+    ERR_clear_error();
+    SSL_CTX *ctx = SSL_CTX_new(TLS_method());
+    if (ctx == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    int rc = fill(ctx, s, e);
+    if (rc != 0) {
+        SSL_CTX_free(ctx);
+        return rc;
+    }
+    *out = ctx;
+    return 0;
+}
+
+/* ---- the identity ---- */
+
+int tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
+{
+    SSL_CTX *ctx;
+    struct tls_settings copy;
+    uint64_t seen = look(s); /* before they are read: a change meanwhile is found later */
+    int rc = context_new(&ctx, s, e);
+    if (rc == 0 && settings_copy(&copy, s) != 0) {
+        SSL_CTX_free(ctx);
+        rc = err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    pthread_mutex_lock(&i->lock);
+    SSL_CTX *was = i->ctx;
+    struct tls_settings old = i->s;
+    i->ctx = ctx;
+    i->s = copy;
+    i->seen = seen;
+    pthread_mutex_unlock(&i->lock);
+    SSL_CTX_free(was); /* when its last session has ended */
+    settings_free(&old);
+    return 0;
+}
+
+int tls_identity_new(struct tls_identity **out, const struct tls_settings *s, struct errmsg *e)
+{
+    struct tls_identity *i = calloc(1, sizeof *i);
+    if (i == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    (void)pthread_mutex_init(&i->lock, NULL); /* fails only for attributes */
+    int rc = tls_identity_set(i, s, e);
+    if (rc != 0) {
+        tls_identity_free(i);
+        return rc;
+    }
+    *out = i;
+    return 0;
+}
+
+void tls_identity_free(struct tls_identity *i)
+{
+    if (i == NULL) {
+        return;
+    }
+    SSL_CTX_free(i->ctx);
+    settings_free(&i->s);
+    (void)pthread_mutex_destroy(&i->lock); /* nobody holds it */
+    free(i);
+}
+
+/* Is the certificate of @ctx one that @ctx would take from others? */
+static bool takes_itself(SSL_CTX *ctx, struct errmsg *e)
+{
+    X509 *own = ctx == NULL ? NULL : SSL_CTX_get0_certificate(ctx);
+    X509_STORE_CTX *v = own == NULL ? NULL : X509_STORE_CTX_new();
+    STACK_OF(X509) *chain = NULL;
+    if (v == NULL) {
+        return own == NULL;
+    }
+    (void)SSL_CTX_get0_chain_certs(ctx, &chain); /* always succeeds */
+    bool good =
+        X509_STORE_CTX_init(v, SSL_CTX_get_cert_store(ctx), own, chain) == 1 &&
+        X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(v), SSL_CTX_get0_param(ctx)) == 1 &&
+        X509_verify_cert(v) == 1;
+    if (!good) {
+        (void)err_set(e, E_DENIED, "other servers would reject the new certificate: %s",
+                      X509_verify_cert_error_string(X509_STORE_CTX_get_error(v)));
+    }
+    X509_STORE_CTX_free(v);
+    return good;
+}
+
+int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e)
+{
+    uint64_t seen = look(&i->s); /* only this thread replaces them */
+    *changed = seen != i->seen;
+    if (!*changed) {
+        return 0;
+    }
+    i->seen = seen;
+    SSL_CTX *ctx;
+    int rc = context_new(&ctx, &i->s, e);
+    if (rc != 0) {
+        return rc;
+    }
+    struct errmsg before;
+    if (i->s.alike && !takes_itself(ctx, e) && takes_itself(i->ctx, &before)) {
+        SSL_CTX_free(ctx);
+        return E_DENIED;
+    }
+    pthread_mutex_lock(&i->lock);
+    SSL_CTX *was = i->ctx;
+    i->ctx = ctx;
+    pthread_mutex_unlock(&i->lock);
+    SSL_CTX_free(was);
+    return 0;
+}
+
+int64_t tls_identity_ends_s(struct tls_identity *i)
+{
+    int days = 0;
+    int seconds = 0;
+    pthread_mutex_lock(&i->lock);
+    const X509 *own = i->ctx == NULL ? NULL : SSL_CTX_get0_certificate(i->ctx);
+    bool known = own != NULL && ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(own)) == 1;
+    pthread_mutex_unlock(&i->lock);
+    return known ? (int64_t)days * 86400 + seconds : INT64_MAX;
+}
+
+struct tls_rules tls_identity_rules(struct tls_identity *i)
+{
+    pthread_mutex_lock(&i->lock);
+    const struct tls_rules r = {.accepts = given(i->s.cert_file),
+                                .demands = i->s.verify_incoming,
+                                .dials = i->s.verify_outgoing};
+    pthread_mutex_unlock(&i->lock);
+    return r;
+}
+
+SSL *tls_identity_begin(struct tls_identity *i, enum tls_side side)
+{
+    pthread_mutex_lock(&i->lock);
+    SSL *ssl = i->ctx == NULL ? NULL : SSL_new(i->ctx);
+    bool verify = side == TLS_SERVER ? i->s.verify_incoming : i->s.verify_outgoing;
+    pthread_mutex_unlock(&i->lock);
+    if (ssl != NULL) {
+        SSL_set_verify(ssl,
+                       verify ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
+                       NULL);
+    }
+    return ssl;
+}

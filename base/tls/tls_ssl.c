@@ -1,0 +1,379 @@
+/* OpenSSL reads and writes through a BIO of ours that knows the caller's buffers during a call.
+ * Compared with its memory BIOs that saves a copy each way and the memory that they keep; compared
+ * with OpenSSL on the socket itself, two system calls for each record.
+ *
+ * The error queue belongs to the thread: it is cleared before each call and read right behind. */
+#include "base/tls/tls.h"
+
+#include <arpa/inet.h>
+#include <assert.h>
+#include <limits.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/tls/tls_identity.h"
+
+struct tls {
+    SSL *ssl;
+    struct slice in; /* both only during a call */
+    struct buf *out;
+    uint8_t secret[TLS_SECRET]; /* of tls_new_shared() */
+};
+
+/* ---- the BIO ---- */
+
+static int bio_read(BIO *bio, char *to, int size)
+{
+    struct tls *t = BIO_get_data(bio);
+    BIO_clear_retry_flags(bio);
+    if (t->in.len == 0) {
+        BIO_set_retry_read(bio);
+        return -1;
+    }
+    size_t n = t->in.len < (size_t)size ? t->in.len : (size_t)size;
+    memcpy(to, t->in.p, n);
+    t->in = slice_of(t->in.p + n, t->in.len - n);
+    return (int)n;
+}
+
+/* A buffer that fails is noticed by whoever sends it. */
+static int bio_write(BIO *bio, const char *p, int n)
+{
+    struct tls *t = BIO_get_data(bio);
+    BIO_clear_retry_flags(bio);
+    buf_add(t->out, p, (size_t)n);
+    return n;
+}
+
+static long bio_ctrl(BIO *bio, int cmd, long n, void *p)
+{
+    (void)bio;
+    (void)n;
+    (void)p;
+    return cmd == BIO_CTRL_FLUSH; /* nothing else is ever needed of it */
+}
+
+static BIO_METHOD *bio_method;
+
+static void make_bio_method(void)
+{
+    bio_method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "caller's buffers");
+    if (bio_method != NULL) {
+        (void)BIO_meth_set_read(bio_method, bio_read); /* these only fill it in */
+        (void)BIO_meth_set_write(bio_method, bio_write);
+        (void)BIO_meth_set_ctrl(bio_method, bio_ctrl);
+    }
+}
+
+static BIO *bio_new(struct tls *t)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, make_bio_method); /* fails only for a bad argument */
+    BIO *bio = bio_method == NULL ? NULL : BIO_new(bio_method);
+    if (bio != NULL) {
+        BIO_set_init(bio, 1);
+        BIO_set_data(bio, t);
+    }
+    return bio;
+}
+
+/* ---- a session ---- */
+
+/* Whose certificate it must be, and SNI, which RFC 6066 forbids for addresses, and wants without a
+ * dot at the end. */
+static int set_name(SSL *ssl, const char *given)
+{
+    char name[256];
+    size_t n = strlen(given);
+    n -= n > 1 && given[n - 1] == '.' ? 1 : 0;
+    if (n >= sizeof name) {
+        return E_INVAL;
+    }
+    memcpy(name, given, n);
+    name[n] = '\0';
+    unsigned char a[sizeof(struct in6_addr)];
+    X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
+    bool ok;
+    if (inet_pton(AF_INET, name, a) == 1 || inet_pton(AF_INET6, name, a) == 1) {
+        ok = X509_VERIFY_PARAM_set1_ip_asc(param, name) == 1;
+    } else {
+        ok = X509_VERIFY_PARAM_set1_host(param, name, 0) == 1 &&
+             SSL_set_tlsext_host_name(ssl, name) == 1;
+    }
+    return ok ? 0 : E_INVAL;
+}
+
+/* @ssl, which it takes over, may be NULL: there was no memory for it. */
+static struct tls *session_new(SSL *ssl, enum tls_side side)
+{
+    struct tls *t = ssl == NULL ? NULL : calloc(1, sizeof *t);
+    BIO *bio = t == NULL ? NULL : bio_new(t);
+    if (bio == NULL) {
+        SSL_free(ssl);
+        free(t);
+        return NULL;
+    }
+    t->ssl = ssl;
+    SSL_set_bio(ssl, bio, bio); /* takes it over */
+    if (side == TLS_SERVER) {
+        SSL_set_accept_state(ssl);
+    } else {
+        SSL_set_connect_state(ssl);
+    }
+    return t;
+}
+
+int tls_new(struct tls **out, struct tls_identity *i, enum tls_side side, const char *name)
+{
+    ERR_clear_error();
+    struct tls *t = session_new(tls_identity_begin(i, side), side);
+    if (t == NULL) {
+        return E_NOMEM;
+    }
+    int rc = name == NULL || name[0] == '\0' ? 0 : set_name(t->ssl, name);
+    if (rc != 0) {
+        tls_free(t);
+        return rc;
+    }
+    *out = t;
+    return 0;
+}
+
+/* ---- by a shared secret ---- */
+
+static unsigned take_secret(SSL *ssl, unsigned char *to, unsigned size)
+{
+    const struct tls *t = SSL_get_app_data(ssl);
+    assert(size >= TLS_SECRET);
+    memcpy(to, t->secret, TLS_SECRET);
+    return TLS_SECRET;
+}
+
+static unsigned offer_secret(SSL *ssl,
+                             const char *hint,
+                             char *name,
+                             unsigned name_size,
+                             unsigned char *to,
+                             unsigned size)
+{
+    (void)hint;
+    (void)snprintf(name, name_size, "rollcall"); /* there is one secret: its name says nothing */
+    return take_secret(ssl, to, size);
+}
+
+static unsigned know_secret(SSL *ssl, const char *name, unsigned char *to, unsigned size)
+{
+    (void)name;
+    return take_secret(ssl, to, size);
+}
+
+static SSL_CTX *shared;
+
+/* Without certificate and authorities: whoever does not know the secret fails on either side. */
+static void make_shared(void)
+{
+    SSL_CTX *ctx = SSL_CTX_new(TLS_method());
+    if (ctx == NULL || SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_ciphersuites(ctx, "TLS_AES_128_GCM_SHA256") != 1 ||
+        SSL_CTX_set_num_tickets(ctx, 0) != 1) {
+        SSL_CTX_free(ctx);
+        return;
+    }
+    SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
+    SSL_CTX_set_psk_client_callback(ctx, offer_secret);
+    SSL_CTX_set_psk_server_callback(ctx, know_secret);
+    shared = ctx;
+}
+
+int tls_new_shared(struct tls **out, enum tls_side side, const uint8_t secret[TLS_SECRET])
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    ERR_clear_error();
+    (void)pthread_once(&once, make_shared); /* as above */
+    struct tls *t = session_new(shared == NULL ? NULL : SSL_new(shared), side);
+    if (t == NULL) {
+        return E_NOMEM;
+    }
+    memcpy(t->secret, secret, TLS_SECRET);
+    if (side == TLS_CLIENT) { /* a server that shows a certificate instead is not believed */
+        SSL_set_verify(t->ssl, SSL_VERIFY_PEER, NULL);
+    }
+    if (SSL_set_app_data(t->ssl, t) != 1) {
+        tls_free(t);
+        return E_NOMEM;
+    }
+    *out = t;
+    return 0;
+}
+
+void tls_free(struct tls *t)
+{
+    if (t != NULL) {
+        SSL_free(t->ssl);
+        OPENSSL_cleanse(t->secret, sizeof t->secret);
+        free(t);
+    }
+}
+
+void tls_believe(struct tls *t)
+{
+    SSL_set_verify(t->ssl, SSL_VERIFY_NONE, NULL);
+}
+
+int tls_offer(struct tls *t, const char *protocols)
+{
+    unsigned char list[256]; /* each name behind its length, which takes the comma's place */
+    const size_t size = strlen(protocols) + 1;
+    assert(size > 1 && size <= sizeof list);
+    for (size_t at = 0; at < size;) {
+        const size_t n = strcspn(protocols + at, ",");
+        assert(n > 0);
+        list[at] = (unsigned char)n;
+        memcpy(list + at + 1, protocols + at, n);
+        at += n + 1;
+    }
+    return SSL_set_alpn_protos(t->ssl, list, (unsigned)size) == 0 ? 0 : E_NOMEM; /* 0 is success */
+}
+
+bool tls_speaks(const struct tls *t, const char *protocol)
+{
+    const unsigned char *p = NULL;
+    unsigned n = 0;
+    SSL_get0_alpn_selected(t->ssl, &p, &n);
+    return slice_is(slice_of((const char *)p, n), protocol);
+}
+
+bool tls_is_idle(const struct tls *t)
+{
+    return SSL_has_pending(t->ssl) == 0;
+}
+
+/* ---- what went wrong, in Go's words ---- */
+
+static int name_error(SSL *ssl, const char *intro, struct errmsg *e)
+{
+    X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
+    const char *name = X509_VERIFY_PARAM_get0_host(param, 0);
+    char *address = name == NULL ? X509_VERIFY_PARAM_get1_ip_asc(param) : NULL;
+    name = address != NULL ? address : name;
+    int rc = err_set(e, E_DENIED, "%s certificate is not valid for %s", intro,
+                     name != NULL ? name : "this server");
+    OPENSSL_free(address);
+    return rc;
+}
+
+static int certificate_error(SSL *ssl, long why, struct errmsg *e)
+{
+    const char *intro = "tls: failed to verify certificate: x509:";
+    switch (why) {
+        case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+        case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+        case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+        case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+        case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+            return err_set(e, E_DENIED, "%s certificate signed by unknown authority", intro);
+        case X509_V_ERR_CERT_HAS_EXPIRED:
+        case X509_V_ERR_CERT_NOT_YET_VALID:
+            return err_set(e, E_DENIED, "%s certificate has expired or is not yet valid", intro);
+        case X509_V_ERR_HOSTNAME_MISMATCH:
+        case X509_V_ERR_IP_ADDRESS_MISMATCH:
+            return name_error(ssl, intro, e);
+        default:
+            return err_set(e, E_DENIED, "%s %s", intro, X509_verify_cert_error_string(why));
+    }
+}
+
+static int session_error(SSL *ssl, struct errmsg *e)
+{
+    unsigned long code = ERR_peek_error();
+    int reason = ERR_GET_REASON(code);
+    long why = SSL_get_verify_result(ssl);
+    if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED && why != X509_V_OK) {
+        return certificate_error(ssl, why, e);
+    }
+    if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) {
+        return err_set(e, E_DENIED, "tls: client didn't provide a certificate");
+    }
+    if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST) {
+        return err_set(e, reason == SSL_R_HTTP_REQUEST ? E_UNSUPPORTED : E_PROTO,
+                       "tls: first record does not look like a TLS handshake");
+    }
+    const char *text = ERR_reason_error_string(code);
+    /* Above this is what the other side says: "tlsv1 alert unknown ca". */
+    return err_set(e, E_PROTO, "%s: %s",
+                   reason > SSL_AD_REASON_OFFSET ? "remote error: tls" : "tls",
+                   text != NULL ? text : "protocol error");
+}
+
+/* ---- bytes ---- */
+
+int tls_read(struct tls *t,
+             struct slice *in,
+             char *to,
+             size_t size,
+             struct buf *out,
+             struct errmsg *e)
+{
+    t->in = *in;
+    t->out = out;
+    ERR_clear_error();
+    int n = size == 0 ? SSL_do_handshake(t->ssl)
+                      : SSL_read(t->ssl, to, size < INT_MAX ? (int)size : INT_MAX);
+    *in = t->in;
+    if (n > 0) {
+        return n;
+    }
+    switch (SSL_get_error(t->ssl, n)) {
+        case SSL_ERROR_WANT_READ:
+            assert(in->len == 0);
+            return E_AGAIN;
+        case SSL_ERROR_ZERO_RETURN:
+            return E_EOF;
+        default:
+            return session_error(t->ssl, e);
+    }
+}
+
+bool tls_ready(const struct tls *t)
+{
+    return SSL_is_init_finished(t->ssl) == 1;
+}
+
+void tls_binding(const struct tls *t, uint8_t out[TLS_BINDING])
+{
+    static const char label[] = "EXPORTER-rollcall-join";
+    int ok =
+        SSL_export_keying_material(t->ssl, out, TLS_BINDING, label, sizeof label - 1, NULL, 0, 0);
+    assert(ok == 1); /* it fails before hands are shaken only */
+    (void)ok;
+}
+
+int tls_write(struct tls *t, struct slice plain, struct buf *out)
+{
+    t->in = slice_of(NULL, 0);
+    t->out = out;
+    while (plain.len > 0) { /* each turn takes bytes off */
+        ERR_clear_error();
+        int n = SSL_write(t->ssl, plain.p, plain.len < INT_MAX ? (int)plain.len : INT_MAX);
+        if (n <= 0) {
+            return E_PROTO; /* @out has no end, so this is no "try again" */
+        }
+        plain = slice_of(plain.p + n, plain.len - (size_t)n);
+    }
+    return buf_ok(out) ? 0 : E_NOMEM;
+}
+
+void tls_end(struct tls *t, struct buf *out)
+{
+    t->in = slice_of(NULL, 0);
+    t->out = out;
+    ERR_clear_error();
+    if (tls_ready(t)) {
+        (void)SSL_shutdown(t->ssl); /* a session that is broken has nothing to say */
+    }
+}

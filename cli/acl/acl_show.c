@@ -1,0 +1,270 @@
+/* Objects as Consul's commands print them: a table for each kind says which members stand there, in
+ * which order. Lists of most kinds have a heading for each object, and the rest indented. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/escape.h"
+#include "cli/acl/acl.h"
+#include "cli/api_call.h"
+#include "cli/input.h"
+
+enum shown {
+    ALWAYS,
+    FILLED, /* where it is not empty */
+    META,   /* with -meta */
+    DATE,
+    HASH,  /* with -meta, in hexadecimal */
+    ITEMS, /* links and identities, a line each */
+    BLOCK  /* text of several lines; in single objects only */
+};
+
+struct line {
+    const char *key, *label;
+    enum shown shown;
+};
+
+static const struct layout {
+    const char *kind;
+    const char *heading; /* the member that stands above an object of a list; NULL: none does */
+    int width;           /* of label, colon and blanks */
+    struct line lines[16];
+} layouts[] = {
+    {"token",
+     NULL,
+     18,
+     {{"AccessorID", "AccessorID", ALWAYS},
+      {"SecretID", "SecretID", ALWAYS},
+      {"Name", "Name", FILLED},
+      {"Description", "Description", ALWAYS},
+      {"Local", "Local", ALWAYS},
+      {"AuthMethod", "Auth Method", FILLED},
+      {"CreateTime", "Create Time", DATE},
+      {"ExpirationTime", "Expiration Time", DATE},
+      {"Hash", "Hash", HASH},
+      {"CreateIndex", "Create Index", META},
+      {"ModifyIndex", "Modify Index", META},
+      {"Policies", "Policies", ITEMS},
+      {"Roles", "Roles", ITEMS},
+      {"ServiceIdentities", "Service Identities", ITEMS},
+      {"NodeIdentities", "Node Identities", ITEMS},
+      {"TemplatedPolicies", "Templated Policies", ITEMS}}},
+    {"policy",
+     "Name",
+     14,
+     {{"ID", "ID", ALWAYS},
+      {"Name", "Name", ALWAYS},
+      {"Description", "Description", ALWAYS},
+      {"Datacenters", "Datacenters", ALWAYS},
+      {"Hash", "Hash", HASH},
+      {"CreateIndex", "Create Index", META},
+      {"ModifyIndex", "Modify Index", META},
+      {"Rules", "Rules", BLOCK}}},
+    {"role",
+     "Name",
+     14,
+     {{"ID", "ID", ALWAYS},
+      {"Name", "Name", ALWAYS},
+      {"Description", "Description", ALWAYS},
+      {"Hash", "Hash", HASH},
+      {"CreateIndex", "Create Index", META},
+      {"ModifyIndex", "Modify Index", META},
+      {"Policies", "Policies", ITEMS},
+      {"ServiceIdentities", "Service Identities", ITEMS},
+      {"NodeIdentities", "Node Identities", ITEMS},
+      {"TemplatedPolicies", "Templated Policies", ITEMS}}},
+    {"binding-rule",
+     "ID",
+     14,
+     {{"ID", "ID", ALWAYS},
+      {"AuthMethod", "AuthMethod", ALWAYS},
+      {"Description", "Description", ALWAYS},
+      {"BindType", "BindType", ALWAYS},
+      {"BindName", "BindName", ALWAYS},
+      {"BindVars", "BindVars", FILLED},
+      {"Selector", "Selector", ALWAYS},
+      {"CreateIndex", "Create Index", META},
+      {"ModifyIndex", "Modify Index", META}}},
+    {"auth-method",
+     "Name",
+     15,
+     {{"Name", "Name", ALWAYS},
+      {"Type", "Type", ALWAYS},
+      {"DisplayName", "DisplayName", FILLED},
+      {"Description", "Description", ALWAYS},
+      {"MaxTokenTTL", "MaxTokenTTL", FILLED},
+      {"TokenLocality", "TokenLocality", FILLED},
+      {"TokenNameFormat", "TokenNameFormat", FILLED},
+      {"CreateIndex", "Create Index", META},
+      {"ModifyIndex", "Modify Index", META},
+      {"Config", "Config", BLOCK}}},
+    {"templated-policy",
+     "TemplateName",
+     17,
+     {{"TemplateName", "Name", ALWAYS},
+      {"Description", "Description", ALWAYS},
+      {"Template", "Rules", BLOCK}}},
+};
+enum { LAYOUTS = sizeof layouts / sizeof layouts[0] };
+
+/* ---- values ---- */
+
+/* Links as "id - name", identities by their name and datacenters. */
+static void show_item(struct buf *out, const json_t *item)
+{
+    static const char *const names[] = {"ServiceName", "NodeName", "TemplateName"};
+    for (size_t i = 0; i < 3; i++) {
+        const char *name = answer_str(item, names[i]);
+        const json_t *dcs = json_object_get(item, "Datacenters");
+        const char *dc = answer_str(item, "Datacenter");
+        const char *variable = answer_str(json_object_get(item, "TemplateVariables"), "Name");
+        if (name[0] == '\0') {
+            continue;
+        }
+        struct buf line = BUF_INIT;
+        buf_printf(&line, "%s%s%s (%s: ", name, variable[0] != '\0' ? " " : "", variable,
+                   i == 1 ? "Datacenter" : "Datacenters");
+        for (size_t k = 0; k < json_array_size(dcs); k++) {
+            buf_printf(&line, "%s%s", k > 0 ? ", " : "", json_string_value(json_array_get(dcs, k)));
+        }
+        buf_printf(&line, "%s)", json_array_size(dcs) > 0 ? "" : dc[0] != '\0' ? dc : "all");
+        escape_line(out, "%.*s", (int)line.len, line.p);
+        buf_fini(&line);
+        return;
+    }
+    escape_line(out, "%s - %s", answer_str(item, "ID"), answer_str(item, "Name"));
+}
+
+/* "2026-12-23T22:38:05.5Z" as Go prints a time. */
+static void show_date(struct buf *out, const char *text)
+{
+    for (; *text != '\0'; text++) {
+        buf_add_str(out, *text == 'T' ? " " : *text == 'Z' ? " +0000 UTC" : "");
+        if (*text != 'T' && *text != 'Z') {
+            buf_add_char(out, *text);
+        }
+    }
+}
+
+static void show_hash(struct buf *out, const char *text)
+{
+    struct buf hash = BUF_INIT;
+    buf_add_str(&hash, text);
+    (void)input_base64(&hash); /* else it stays as it is */
+    for (size_t i = 0; i < hash.len; i++) {
+        buf_printf(out, "%02x", (unsigned char)hash.p[i]);
+    }
+    buf_fini(&hash);
+}
+
+static void show_value(struct buf *out, const struct line *l, const json_t *v)
+{
+    if (l->shown == DATE) {
+        show_date(out, json_string_value(v));
+    } else if (l->shown == HASH) {
+        show_hash(out, json_string_value(v));
+    } else if (json_is_string(v)) {
+        buf_add_str(out, json_string_value(v));
+        buf_add_str(
+            out, strcmp(l->key, "AuthMethod") == 0 && l->shown == FILLED ? " (Namespace: )" : "");
+    } else if (json_is_array(v)) {
+        for (size_t i = 0; i < json_array_size(v); i++) {
+            buf_printf(out, "%s%s", i > 0 ? ", " : "", json_string_value(json_array_get(v, i)));
+        }
+    } else if (v != NULL && !json_is_null(v)) {
+        char *text = json_dumps(v, JSON_ENCODE_ANY);
+        buf_add_str(out, text == NULL ? "" : text);
+        free(text);
+    }
+}
+
+/* ---- objects ---- */
+
+static void show_block(struct buf *out, const struct line *l, const json_t *v)
+{
+    char *text = json_is_string(v) ? NULL : json_dumps(v, JSON_INDENT(2) | JSON_ENCODE_ANY);
+    const char *shown = json_is_string(v) ? json_string_value(v) : text;
+    buf_printf(out, "%s:\n%s", l->label, shown == NULL ? "" : shown);
+    free(text);
+}
+
+static void show_object(struct buf *out,
+                        const struct layout *a,
+                        const json_t *o,
+                        bool listed,
+                        bool meta)
+{
+    const char *indent = listed && a->heading != NULL ? "   " : "";
+    int width = listed && a->width == 15 ? 14 : a->width; /* as Consul has lists of methods */
+    if (indent[0] != '\0') {
+        escape_line(out, "%s:", answer_str(o, a->heading));
+    }
+    for (const struct line *l = a->lines; l < a->lines + 16 && l->key != NULL; l++) {
+        const json_t *v = json_object_get(o, l->key);
+        bool heading = indent[0] != '\0' && strcmp(l->key, a->heading) == 0;
+        bool empty = v == NULL || json_is_null(v) || (json_is_string(v) && !*json_string_value(v));
+        if (heading || (empty && l->shown != ALWAYS) || (listed && l->shown == BLOCK) ||
+            (!meta && (l->shown == META || l->shown == HASH))) {
+            continue;
+        }
+        if (l->shown == BLOCK) {
+            show_block(out, l, v);
+        } else if (l->shown == ITEMS) {
+            buf_printf(out, "%s%s:\n", indent, l->label);
+            for (size_t i = 0; i < json_array_size(v); i++) {
+                buf_printf(out, "%s   ", indent);
+                show_item(out, json_array_get(v, i));
+            }
+        } else {
+            buf_printf(out, "%s%s:%*s", indent, l->label, width - 1 - (int)strlen(l->label), "");
+            struct buf value = BUF_INIT;
+            show_value(&value, l, v);
+            escape_add(out, buf_slice(&value), ESCAPE_FIELD);
+            buf_add_char(out, '\n');
+            buf_fini(&value);
+        }
+    }
+}
+
+static void show_all(struct buf *out, const struct layout *a, const json_t *root, bool meta)
+{
+    const char *name;
+    json_t *one;
+    if (json_is_object(root) && json_object_get(root, "builtin/service") != NULL) {
+        json_object_foreach((json_t *)(uintptr_t)root, name, one)
+        {
+            buf_printf(out, "%s\n", name); /* the templated policies */
+        }
+    } else if (json_is_object(root)) {
+        show_object(out, a, root, false, meta);
+    }
+    for (size_t i = 0; i < json_array_size(root); i++) {
+        buf_add_str(out, i > 0 && a->heading == NULL ? "\n" : "");
+        show_object(out, a, json_array_get(root, i), true, meta);
+    }
+    buf_add_str(out, out->len > 0 ? "\n" : ""); /* as Consul ends what it prints */
+}
+
+int acl_print(const struct cli_call *call, const json_t *root)
+{
+    const struct acl_values *v = call->values;
+    struct buf out = BUF_INIT;
+    const struct layout *a = &layouts[0]; /* also for bootstrap */
+    char kind[32];
+    acl_kind(call, kind);
+    for (size_t i = 0; i < LAYOUTS; i++) {
+        a = strcmp(layouts[i].kind, kind) == 0 ? &layouts[i] : a;
+    }
+    if (json_object_get(root, "Rules") != NULL) {
+        a = &layouts[1]; /* what a templated policy makes is a policy */
+    }
+    if (v->format != NULL && strcmp(v->format, "json") == 0) {
+        char *text = json_dumps(root, JSON_INDENT(4));
+        buf_printf(&out, "%s\n", text == NULL ? "" : text);
+        free(text);
+    } else {
+        show_all(&out, a, root, v->meta);
+    }
+    int status = cli_print(&out);
+    buf_fini(&out);
+    return status;
+}

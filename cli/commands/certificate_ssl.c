@@ -1,0 +1,156 @@
+/* Each step of OpenSSL's returns NULL or 0 on failure and takes NULL badly, so they stand in a
+ * chain that ends at the first one that fails. */
+#include "cli/commands/certificate.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/rand.h"
+
+enum { SERIAL_BYTES = 16, CLOCKS_DIFFER_S = 60 };
+
+struct signer {
+    X509 *cert; /* NULL: the certificate signs itself */
+    EVP_PKEY *key;
+};
+
+static int ssl_error(struct errmsg *e, const char *doing)
+{
+    const char *why = ERR_reason_error_string(ERR_peek_error());
+    return err_set(e, E_INVAL, "%s: %s", doing, why != NULL ? why : "refused");
+}
+
+static FILE *open_pem(const char *path, struct errmsg *e)
+{
+    FILE *f = fopen(path, "re");
+    if (f == NULL) {
+        (void)err_set(e, E_NOTFOUND, "Error reading %s: %s", path, strerror(errno));
+    }
+    return f;
+}
+
+static int signer_load(struct signer *s, const struct certificate_spec *spec, struct errmsg *e)
+{
+    FILE *f = open_pem(spec->signer_cert, e);
+    if (f == NULL) {
+        return E_NOTFOUND;
+    }
+    s->cert = PEM_read_X509(f, NULL, NULL, NULL);
+    (void)fclose(f); /* only read from */
+    if (s->cert == NULL) {
+        return ssl_error(e, spec->signer_cert);
+    }
+    f = open_pem(spec->signer_key, e);
+    if (f == NULL) {
+        return E_NOTFOUND;
+    }
+    s->key = PEM_read_PrivateKey(f, NULL, NULL, NULL);
+    (void)fclose(f); /* only read from */
+    if (s->key == NULL) {
+        return ssl_error(e, spec->signer_key);
+    }
+    return X509_check_private_key(s->cert, s->key) == 1
+               ? 0
+               : err_set(e, E_INVAL, "%s is not the private key of %s", spec->signer_key,
+                         spec->signer_cert);
+}
+
+static bool add(X509 *x, X509V3_CTX *ctx, int nid, const char *value)
+{
+    X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, ctx, nid, value);
+    bool ok = ext != NULL && X509_add_ext(x, ext, -1) == 1; /* copies it */
+    X509_EXTENSION_free(ext);
+    return ok;
+}
+
+static bool add_extensions(X509 *x, const struct certificate_spec *s, X509 *issuer)
+{
+    X509V3_CTX ctx;
+    X509V3_set_ctx_nodb(&ctx);
+    X509V3_set_ctx(&ctx, issuer, x, NULL, NULL, 0);
+    bool ok = add(x, &ctx, NID_subject_key_identifier, "hash") &&
+              add(x, &ctx, NID_authority_key_identifier, "keyid:always");
+    if (s->use == CERTIFICATE_AUTHORITY) {
+        return ok && add(x, &ctx, NID_basic_constraints, "critical,CA:TRUE") &&
+               add(x, &ctx, NID_key_usage, "critical,digitalSignature,keyCertSign,cRLSign") &&
+               (s->names == NULL || add(x, &ctx, NID_name_constraints, s->names));
+    }
+    return ok && add(x, &ctx, NID_basic_constraints, "critical,CA:FALSE") &&
+           add(x, &ctx, NID_key_usage, "critical,digitalSignature,keyEncipherment") &&
+           (s->use != CERTIFICATE_PEER ||
+            add(x, &ctx, NID_ext_key_usage, "serverAuth,clientAuth")) &&
+           add(x, &ctx, NID_subject_alt_name, s->names);
+}
+
+static bool add_serial(X509 *x)
+{
+    unsigned char bytes[SERIAL_BYTES];
+    rand_bytes(bytes, sizeof bytes);
+    bytes[0] = (bytes[0] & 0x7f) | 0x40; /* positive, and of full length */
+    BIGNUM *n = BN_bin2bn(bytes, sizeof bytes, NULL);
+    bool ok = n != NULL && BN_to_ASN1_INTEGER(n, X509_get_serialNumber(x)) != NULL;
+    BN_free(n);
+    return ok;
+}
+
+static bool fill(X509 *x, const struct certificate_spec *s, const struct signer *by, EVP_PKEY *key)
+{
+    X509_NAME *name = X509_get_subject_name(x);
+    X509 *issuer = by->cert == NULL ? x : by->cert;
+    return X509_set_version(x, X509_VERSION_3) == 1 && add_serial(x) &&
+           X509_gmtime_adj(X509_getm_notBefore(x), -CLOCKS_DIFFER_S) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(x), (int)s->days, 0, NULL) != NULL &&
+           X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8, (const unsigned char *)s->name, -1,
+                                      -1, 0) == 1 &&
+           X509_set_issuer_name(x, X509_get_subject_name(issuer)) == 1 &&
+           X509_set_pubkey(x, key) == 1 && add_extensions(x, s, issuer) &&
+           X509_sign(x, by->cert == NULL ? key : by->key, EVP_sha256()) > 0;
+}
+
+static void take_text(BIO *from, struct buf *to)
+{
+    char *p;
+    long n = BIO_get_mem_data(from, &p);
+    buf_add(to, p, n > 0 ? (size_t)n : 0);
+}
+
+static bool write_pem(X509 *x, EVP_PKEY *key, struct buf *cert_out, struct buf *key_out)
+{
+    BIO *a = BIO_new(BIO_s_mem());
+    BIO *b = BIO_new(BIO_s_secmem());
+    bool ok = a != NULL && b != NULL && PEM_write_bio_X509(a, x) == 1 &&
+              PEM_write_bio_PrivateKey_traditional(b, key, NULL, NULL, 0, NULL, NULL) == 1;
+    if (ok) {
+        take_text(a, cert_out);
+        take_text(b, key_out);
+    }
+    BIO_free(a);
+    BIO_free(b);
+    return ok && buf_ok(cert_out) && buf_ok(key_out);
+}
+
+int certificate_make(const struct certificate_spec *s,
+                     struct buf *cert,
+                     struct buf *key,
+                     struct errmsg *e)
+{
+    struct signer by = {NULL, NULL};
+    int rc = s->signer_cert == NULL ? 0 : signer_load(&by, s, e);
+    if (rc == 0) {
+        ERR_clear_error();
+        EVP_PKEY *own = EVP_EC_gen("P-256");
+        X509 *x = own == NULL ? NULL : X509_new();
+        bool ok = x != NULL && fill(x, s, &by, own) && write_pem(x, own, cert, key);
+        rc = ok ? 0 : ssl_error(e, "cannot create the certificate");
+        X509_free(x);
+        EVP_PKEY_free(own);
+    }
+    X509_free(by.cert);
+    EVP_PKEY_free(by.key);
+    return rc;
+}

@@ -1,0 +1,304 @@
+/* tls ca create, tls cert create: flags, file names and words are Consul's. */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/durable.h"
+#include "base/rand.h"
+#include "cli/command.h"
+#include "cli/commands/certificate.h"
+
+enum { DAYS_MAX = 36500, FILES_MAX = 10000, PATH_SIZE = 512 };
+
+/* Letters, digits and what host names may have besides: nothing that has a meaning to OpenSSL. */
+static bool is_name(const char *s)
+{
+    size_t n = strlen(s);
+    return n > 0 && n < 254 &&
+           strspn(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.*") == n;
+}
+
+static int check_common(const char *domain, uint64_t days)
+{
+    if (!is_name(domain)) {
+        return cli_error("-domain: \"%s\" is not a valid domain", domain);
+    }
+    return days >= 1 && days <= DAYS_MAX ? 0
+                                         : cli_error("-days: must be between 1 and %d", DAYS_MAX);
+}
+
+/* A new file; one that exists is never touched. */
+static int save(const char *path, struct buf *text, mode_t mode)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    if (fd < 0) {
+        return cli_error(errno == EEXIST ? "%s already exists." : "cannot write %s", path);
+    }
+    bool ok =
+        write(fd, text->p, text->len) == (ssize_t)text->len && durable_sync_file(fd, path) == 0;
+    ok = close(fd) == 0 && ok;
+    return ok ? 0 : cli_error("cannot write %s", path);
+}
+
+static int make(const struct certificate_spec *s, const char *cert_path, const char *key_path)
+{
+    struct buf cert = BUF_INIT;
+    struct buf key = BUF_INIT;
+    struct buf out = BUF_INIT;
+    struct errmsg e;
+    int status = certificate_make(s, &cert, &key, &e) == 0 ? 0 : cli_error("%s", e.text);
+    status = status == 0 ? save(cert_path, &cert, 0644) : status;
+    status = status == 0 ? save(key_path, &key, 0600) : status;
+    buf_printf(&out, "==> Saved %s\n==> Saved %s\n", cert_path, key_path);
+    status = status == 0 ? cli_print(&out) : status;
+    if (key.p != NULL) {
+        explicit_bzero(key.p, key.cap);
+    }
+    buf_fini(&cert);
+    buf_fini(&key);
+    buf_fini(&out);
+    return status;
+}
+
+/* ---- the authority ---- */
+
+struct ca_values {
+    const char *domain;
+    const char *common_name;
+    uint64_t days;
+    bool constrain;
+    struct flag_list more;
+};
+
+static const struct flag ca_flags[] = {
+    {"domain", FLAG_STRING, offsetof(struct ca_values, domain), "name",
+     "DNS domain of the cluster. The default is `consul`."},
+    {"days", FLAG_U64, offsetof(struct ca_values, days), "number",
+     "Validity period in days. The default is 1825."},
+    {"common-name", FLAG_STRING, offsetof(struct ca_values, common_name), "name",
+     "Common name of the CA."},
+    {"name-constraint", FLAG_BOOL, offsetof(struct ca_values, constrain), NULL,
+     "Add a name constraint, so that the CA can sign only for the domain and localhost."},
+    {"additional-name-constraint", FLAG_LIST, offsetof(struct ca_values, more), "name",
+     "With -name-constraint: another name for which the CA can sign; may be repeated."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static int ca_run(struct cli_call *call)
+{
+    const struct ca_values *v = call->values;
+    const char *domain = v->domain == NULL ? "consul" : v->domain;
+    uint64_t days = v->days == 0 ? 1825 : v->days;
+    char name[128];
+    char id[UUID_LEN + 1];
+    char cert[PATH_SIZE];
+    char key[PATH_SIZE];
+    if (call->n_args > 0) {
+        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+    }
+    if (check_common(domain, days) != 0) {
+        return 1;
+    }
+    uuid_make(id);
+    (void)snprintf(name, sizeof name, "Rollcall Agent CA %s", id); /* all of these fit */
+    (void)snprintf(cert, sizeof cert, "%s-agent-ca.pem", domain);
+    (void)snprintf(key, sizeof key, "%s-agent-ca-key.pem", domain);
+    if (access(cert, F_OK) == 0 || access(key, F_OK) == 0) {
+        return cli_error("%s already exists.", access(cert, F_OK) == 0 ? cert : key);
+    }
+    struct buf allowed = BUF_INIT;
+    buf_printf(&allowed, "critical,permitted;DNS:%s,permitted;DNS:localhost", domain);
+    int status = 0;
+    for (size_t i = 0; status == 0 && i < v->more.n; i++) {
+        buf_printf(&allowed, ",permitted;DNS:%s", v->more.items[i]);
+        status = is_name(v->more.items[i])
+                     ? 0
+                     : cli_error("\"%s\" is not a valid DNS name", v->more.items[i]);
+    }
+    buf_add_char(&allowed, '\0');
+    const struct certificate_spec s = {.use = CERTIFICATE_AUTHORITY,
+                                       .name = v->common_name == NULL ? name : v->common_name,
+                                       .names = v->constrain ? allowed.p : NULL,
+                                       .days = days};
+    status = status == 0 ? make(&s, cert, key) : status;
+    buf_fini(&allowed);
+    return status;
+}
+
+const struct cli_command cli_tls_ca_create = {
+    .name = "tls ca create",
+    .args = "[options]",
+    .synopsis = "Create a certificate authority (CA)",
+    .help =
+        "Creates a CA for a cluster in the current directory. Distribute the certificate, "
+        "`<domain>-agent-ca.pem`, to all servers and clients. Keep the private key, "
+        "`<domain>-agent-ca-key.pem`, secret: it is needed only to sign certificates.",
+    .example = "rollcall tls ca create",
+    .flags = ca_flags,
+    .values_size = sizeof(struct ca_values),
+    .run = ca_run,
+};
+
+/* ---- what it signs ---- */
+
+struct cert_values {
+    const char *ca;
+    const char *key;
+    const char *dc;
+    const char *domain;
+    const char *node;
+    uint64_t days;
+    bool server;
+    bool client;
+    bool cli;
+    struct flag_list names;
+    struct flag_list addresses;
+};
+
+static const struct flag cert_flags[] = {
+    {"server", FLAG_BOOL, offsetof(struct cert_values, server), NULL,
+     "Create a server certificate."},
+    {"client", FLAG_BOOL, offsetof(struct cert_values, client), NULL,
+     "Create a client certificate for an application."},
+    {"cli", FLAG_BOOL, offsetof(struct cert_values, cli), NULL,
+     "Create a client certificate for the command line."},
+    {"ca", FLAG_STRING, offsetof(struct cert_values, ca), "path",
+     "CA certificate. The default is `<domain>-agent-ca.pem`."},
+    {"key", FLAG_STRING, offsetof(struct cert_values, key), "path",
+     "Private key of the CA. The default is `<domain>-agent-ca-key.pem`."},
+    {"dc", FLAG_STRING, offsetof(struct cert_values, dc), "name",
+     "Name of the datacenter. The default is dc1."},
+    {"domain", FLAG_STRING, offsetof(struct cert_values, domain), "name",
+     "DNS domain of the cluster. The default is `consul`."},
+    {"node", FLAG_STRING, offsetof(struct cert_values, node), "name",
+     "With -server: node name, which adds `<node>.server.<dc>.<domain>` to the certificate."},
+    {"days", FLAG_U64, offsetof(struct cert_values, days), "number",
+     "Validity period in days. The default is 365."},
+    {"additional-dnsname", FLAG_LIST, offsetof(struct cert_values, names), "name",
+     "Additional DNS name (SAN); may be repeated."},
+    {"additional-ipaddress", FLAG_LIST, offsetof(struct cert_values, addresses), "address",
+     "Additional IP address (SAN); may be repeated."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static int check_cert(const struct cert_values *v,
+                      const char *dc,
+                      const char *domain,
+                      uint64_t days)
+{
+    if (v->server + v->client + v->cli != 1) {
+        return cli_error("Please provide either -server, -client, or -cli");
+    }
+    if (v->node != NULL && !v->server) {
+        return cli_error("-node requires -server");
+    }
+    if (!is_name(dc) || (v->node != NULL && !is_name(v->node))) {
+        return cli_error("-dc and -node must be valid DNS names");
+    }
+    return check_common(domain, days);
+}
+
+static int add_names(struct buf *b, const struct cert_values *v)
+{
+    for (size_t i = 0; i < v->names.n; i++) {
+        if (!is_name(v->names.items[i])) {
+            return cli_error("-additional-dnsname: \"%s\" is not a valid DNS name",
+                             v->names.items[i]);
+        }
+        buf_printf(b, ",DNS:%s", v->names.items[i]);
+    }
+    for (size_t i = 0; i < v->addresses.n; i++) {
+        unsigned char a[sizeof(struct in6_addr)];
+        const char *text = v->addresses.items[i];
+        if (inet_pton(AF_INET, text, a) != 1 && inet_pton(AF_INET6, text, a) != 1) {
+            return cli_error("-additional-ipaddress: \"%s\" is not a valid IP address", text);
+        }
+        buf_printf(b, ",IP:%s", text);
+    }
+    return 0;
+}
+
+/* "dc1-server-consul-0.pem" and its key: the first number that is free. */
+static int free_paths(const char *prefix, char cert[PATH_SIZE], char key[PATH_SIZE])
+{
+    for (int i = 0; i < FILES_MAX; i++) {
+        int n = snprintf(cert, PATH_SIZE, "%s-%d.pem", prefix, i);
+        int m = snprintf(key, PATH_SIZE, "%s-%d-key.pem", prefix, i);
+        if (n < 0 || m < 0 || m >= PATH_SIZE) {
+            return cli_error("the names are too long");
+        }
+        if (access(cert, F_OK) != 0 && access(key, F_OK) != 0) {
+            return 0;
+        }
+    }
+    return cli_error("%s already exists.", cert);
+}
+
+static int cert_run(struct cli_call *call)
+{
+    static const char warning[] =
+        "==> WARNING: A server certificate and its key allow a host to join the\n"
+        "    cluster as a server and read all data, including ACL tokens. Copy\n"
+        "    them only to servers, and protect the key like the key of the CA.\n";
+    const struct cert_values *v = call->values;
+    const char *domain = v->domain == NULL ? "consul" : v->domain;
+    const char *dc = v->dc == NULL ? "dc1" : v->dc;
+    uint64_t days = v->days == 0 ? 365 : v->days;
+    const char *role = v->server ? "server" : v->client ? "client" : "cli";
+    char name[768];
+    char prefix[PATH_SIZE];
+    char ca[PATH_SIZE];
+    char ca_key[PATH_SIZE];
+    char cert[PATH_SIZE];
+    char key[PATH_SIZE];
+    if (call->n_args > 0) {
+        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+    }
+    if (check_cert(v, dc, domain, days) != 0) {
+        return 1;
+    }
+    (void)snprintf(name, sizeof name, "%s.%s.%s", role, dc, domain); /* is_name() bounds them all */
+    (void)snprintf(prefix, sizeof prefix, "%s-%s-%s", dc, role, domain);
+    (void)snprintf(ca, sizeof ca, "%s-agent-ca.pem", domain);
+    (void)snprintf(ca_key, sizeof ca_key, "%s-agent-ca-key.pem", domain);
+    struct buf names = BUF_INIT;
+    if (v->node != NULL) {
+        buf_printf(&names, "DNS:%s.%s,", v->node, name);
+    }
+    buf_printf(&names, "DNS:%s,DNS:localhost,IP:127.0.0.1", name);
+    int status = add_names(&names, v);
+    buf_add_char(&names, '\0');
+    status = status == 0 ? free_paths(prefix, cert, key) : status;
+    const struct certificate_spec s = {.use = v->cli ? CERTIFICATE_PERSON : CERTIFICATE_PEER,
+                                       .name = strlen(name) <= 64 ? name : role, /* RFC 5280 A.1 */
+                                       .names = names.p,
+                                       .days = days,
+                                       .signer_cert = v->ca == NULL ? ca : v->ca,
+                                       .signer_key = v->key == NULL ? ca_key : v->key};
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "%s==> Using %s and %s\n", v->server ? warning : "", s.signer_cert,
+               s.signer_key);
+    status = status == 0 ? cli_print(&out) : status;
+    status = status == 0 ? make(&s, cert, key) : status;
+    buf_fini(&names);
+    buf_fini(&out);
+    return status;
+}
+
+const struct cli_command cli_tls_cert_create = {
+    .name = "tls cert create",
+    .args = "[options]",
+    .synopsis = "Create a certificate signed by the CA",
+    .help =
+        "Creates a certificate and its private key in the current directory, with names such as "
+        "`<dc>-server-<domain>-0.pem`. The CA from `tls ca create` signs the certificate. Server "
+        "certificates are issued for `server.<dc>.<domain>`, the name that "
+        "`verify_server_hostname` requires.",
+    .example = "rollcall tls cert create -server -additional-ipaddress=10.0.0.1",
+    .flags = cert_flags,
+    .values_size = sizeof(struct cert_values),
+    .run = cert_run,
+};

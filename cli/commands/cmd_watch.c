@@ -1,0 +1,240 @@
+/* watch: print what is there, or run a program at each change.
+ *
+ * What to ask, and what the program is given, is as for watches of configuration files. */
+#include <errno.h>
+#include <jansson.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "agent/config/config.h"
+#include "agent/watches/watch_view.h"
+#include "base/text/json.h"
+#include "cli/child_posix.h"
+#include "cli/command.h"
+
+enum { ASK_WAIT_S = 60, RETRY_FIRST_S = 5, RETRY_MAX_S = 180 };
+
+struct watch_values {
+    const char *type, *key, *prefix, *service, *state, *name, *filter, *passing;
+    struct flag_list tag;
+    struct flag_notes shell;
+};
+
+static const struct flag watch_flags[] = {
+    {"type", FLAG_STRING, offsetof(struct watch_values, type), "type",
+     "Type of watch: key, keyprefix, services, nodes, service, checks or event. Required."},
+    {"key", FLAG_STRING, offsetof(struct watch_values, key), "key",
+     "For type key: the key to watch."},
+    {"prefix", FLAG_STRING, offsetof(struct watch_values, prefix), "text",
+     "For type keyprefix: the prefix to watch."},
+    {"service", FLAG_STRING, offsetof(struct watch_values, service), "name",
+     "For types service and checks: the service to watch."},
+    {"tag", FLAG_LIST, offsetof(struct watch_values, tag), "tag",
+     "For type service: include only instances with this tag; may be repeated."},
+    {"passingonly", FLAG_STRING, offsetof(struct watch_values, passing), "{true|false}",
+     "For type service: include only instances whose checks are passing."},
+    {"state", FLAG_STRING, offsetof(struct watch_values, state), "status",
+     "For type checks: the status to watch (any, passing, warning or critical)."},
+    {"name", FLAG_STRING, offsetof(struct watch_values, name), "name",
+     "For type event: include only events with this name."},
+    {"filter", FLAG_STRING, offsetof(struct watch_values, filter), "expression",
+     "Include only results that match this filter expression."},
+    {"shell", FLAG_NOTE_BOOL, offsetof(struct watch_values, shell), NULL, CHILD_SHELL_HELP},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+/* ---- what to ask ---- */
+
+static void put_filled(json_t *o, const char *key, const char *value)
+{
+    if (value != NULL && value[0] != '\0') {
+        (void)json_object_set_new(o, key, json_string(value)); /* the reader tells what lacks */
+    }
+}
+
+/* The path of the request for @v, by the rules of configuration files; to be freed. */
+static char *watch_path(const struct watch_values *v, bool passing, struct errmsg *e)
+{
+    static const char place[] = ": watches: ";
+    static struct config c; /* large; what it holds is freed below */
+    json_t *o = json_pack("{s:[s]}", "args", "true");
+    put_filled(o, "type", v->type);
+    put_filled(o, "key", v->key);
+    put_filled(o, "prefix", v->prefix);
+    put_filled(o, "service", v->service);
+    put_filled(o, "state", v->state);
+    put_filled(o, "name", v->name);
+    put_filled(o, "filter", v->filter);
+    json_t *tags = json_array();
+    for (size_t i = 0; i < v->tag.n; i++) {
+        (void)json_array_append_new(tags, json_string(v->tag.items[i])); /* the same */
+    }
+    (void)json_object_set_new(o, "tag", tags); /* the same */
+    (void)json_object_set_new(o, "passingonly", json_boolean(passing));
+    json_t *root = json_pack("{s:[o]}", "watches", o);
+    char *text = json_dumps(root, JSON_COMPACT);
+    json_decref(root);
+    config_init(&c, true);
+    int rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
+                          : config_load_text(&c, text, strlen(text), "", e);
+    char *path = rc == 0 && c.watches.n == 1 ? strdup(c.watches.items[0].path) : NULL;
+    if (rc != 0 && strncmp(e->text, place, sizeof place - 1) == 0) {
+        memmove(e->text, e->text + sizeof place - 1, strlen(e->text) - sizeof place + 2);
+    }
+    config_fini(&c);
+    free(text);
+    return path;
+}
+
+/* ---- what to do with it ---- */
+
+static int print_result(struct slice body)
+{
+    struct buf out = BUF_INIT;
+    json_pretty(&out, slice_of(body.p, body.len - 1)); /* without its line end */
+    buf_add_char(&out, '\n');
+    int status = cli_print(&out);
+    buf_fini(&out);
+    return status;
+}
+
+static volatile sig_atomic_t handler_pid; /* 0: none runs */
+
+/* As Consul: the handler is told, and this is no failure. */
+static void on_end(int sig)
+{
+    if (handler_pid > 0) {
+        (void)kill(handler_pid, sig); /* it may have ended by itself */
+    }
+    _exit(0);
+}
+
+/* Through a file in memory: a program that does not read its input cannot block us. */
+static int open_input(struct slice body)
+{
+    int fd = memfd_create("watch", MFD_CLOEXEC);
+    while (fd >= 0 && body.len > 0) {
+        ssize_t n = write(fd, body.p, body.len);
+        if (n < 0 && errno != EINTR) {
+            (void)close(fd); /* memory: nothing to lose */
+            return -1;
+        }
+        body.p += n > 0 ? n : 0;
+        body.len -= n > 0 ? (size_t)n : 0;
+    }
+    return fd >= 0 && lseek(fd, 0, SEEK_SET) == 0 ? fd : -1;
+}
+
+/* 0 when the program ended well. */
+static int handle_result(const struct cli_call *call, bool shell, uint64_t index, struct slice body)
+{
+    char variable[48];
+    char why[64];
+    struct errmsg e;
+    pid_t pid;
+    int status = 0;
+    int input = open_input(body);
+    if (input < 0) {
+        return cli_error("Error encoding output: %s", strerror(errno));
+    }
+    (void)snprintf(variable, sizeof variable, "CONSUL_INDEX=%llu", (unsigned long long)index);
+    const struct child c = {.args = call->args,
+                            .n_args = call->n_args,
+                            .shell = shell,
+                            .variable = variable,
+                            .input = input};
+    int rc = child_start(&c, &pid, &e);
+    (void)close(input); /* the child has its own */
+    if (rc != 0) {
+        return cli_error("Error starting handler: %s", e.text);
+    }
+    handler_pid = pid;
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    handler_pid = 0;
+    child_result(status, why);
+    return why[0] == '\0' ? 0 : cli_error("Error executing handler: %s", why);
+}
+
+/* ---- the loop ---- */
+
+static int watch_loop(const struct cli_call *call, const char *path, bool shell)
+{
+    const struct watch_values *v = call->values;
+    struct watch_view view = {.any = false};
+    unsigned rest_s = RETRY_FIRST_S;
+    for (;;) {
+        struct http_answer a;
+        struct errmsg e;
+        int rc = watch_view_ask(&view, &call->client, path, ASK_WAIT_S, &a, &e);
+        if (rc != 0 && !view.any && rc != E_BUSY) {
+            return cli_error("Error querying agent: %s", e.text);
+        }
+        if (rc != 0) {
+            (void)cli_error("Watch errored: type=%s error=\"%s\" retry=%us", v->type, e.text,
+                            rest_s);
+            (void)sleep(rest_s); /* a shorter one does no harm */
+            rest_s = 2 * rest_s < RETRY_MAX_S ? 2 * rest_s : RETRY_MAX_S;
+            continue;
+        }
+        rest_s = RETRY_FIRST_S;
+        uint64_t index = a.index;
+        int status = 0;
+        if (watch_view_take(&view, v->type, &a)) {
+            status = !buf_ok(&a.body)   ? cli_error("Error encoding output: %s", err_text(E_NOMEM))
+                     : call->n_args > 0 ? handle_result(call, shell, index, buf_slice(&a.body))
+                                        : print_result(buf_slice(&a.body));
+        }
+        buf_fini(&a.body);
+        if (status != 0 || call->n_args == 0) {
+            return status;
+        }
+    }
+}
+
+static int watch_run(struct cli_call *call)
+{
+    const struct watch_values *v = call->values;
+    const struct sigaction end = {.sa_handler = on_end};
+    struct errmsg e = {""};
+    bool passing = false;
+    if (v->type == NULL || v->type[0] == '\0') {
+        return cli_misuse(call, "Watch type must be specified");
+    }
+    if (v->passing != NULL && flags_parse_bool(v->passing, &passing) != 0) {
+        return cli_error("Failed to parse passingonly flag: \"%s\" is not true or false",
+                         v->passing);
+    }
+    char *path = watch_path(v, passing, &e);
+    if (path == NULL) {
+        return cli_error("%s", e.text[0] == '\0' ? err_text(E_NOMEM) : e.text);
+    }
+    (void)sigaction(SIGINT, &end, NULL); /* these can be caught */
+    (void)sigaction(SIGTERM, &end, NULL);
+    int status = watch_loop(call, path, cli_unless_no(&v->shell));
+    free(path);
+    return status;
+}
+
+const struct cli_command cli_watch = {
+    .name = "watch",
+    .args = "[options] [PROGRAM...]",
+    .synopsis = "Run a program when keys, services, nodes or checks change",
+    .help =
+        "Without PROGRAM, prints the current result as JSON and exits. With PROGRAM, runs it with "
+        "the result on standard input, and runs it again whenever the result changes. The "
+        "environment variable CONSUL_INDEX contains the index of the result. The command exits if "
+        "the program fails.",
+    .example = "rollcall watch -type=service -service=web -passingonly=true",
+    .flags = watch_flags,
+    .values_size = sizeof(struct watch_values),
+    .http = true,
+    .query = true,
+    .run = watch_run,
+};

@@ -1,0 +1,253 @@
+/* routes render: once, or as long as the gateway lives (gateway_watch.h). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/duration.h"
+#include "cli/api_call.h"
+#include "cli/command.h"
+#include "cli/gateway/gateway_watch.h"
+#include "cli/terminal.h"
+
+struct render_values {
+    const char *service, *gateway, *endpoints, *listen, *auth_by, *unprotected,
+        *ca_file; /* parameters */
+    const char *out, *check, *timeout, *share, *after;
+    bool watch;
+};
+
+#define ROW(flag, kind, member, value, help)                                   \
+    {                                                                          \
+        flag, FLAG_##kind, offsetof(struct render_values, member), value, help \
+    }
+
+static const struct flag render_flags[] = {
+    ROW("service", STRING, service, "name", "Render only the routes of this service."),
+    ROW("gateway",
+        STRING,
+        gateway,
+        "name",
+        "Omit routes whose \"gateway\" label names another gateway. With -watch, this is also the "
+        "name in status reports, where the default is the host name."),
+    ROW("endpoints",
+        STRING,
+        endpoints,
+        "{discovery|inline}",
+        "With discovery, the gateway looks up instances itself. With inline, the configuration "
+        "lists the healthy instances."),
+    ROW("listen",
+        STRING,
+        listen,
+        "address",
+        "Listen address of the gateway, for formats that contain one."),
+    ROW("auth-by",
+        STRING,
+        auth_by,
+        "name",
+        "Name of the authentication mechanism in the gateway's configuration."),
+    ROW("unprotected",
+        STRING,
+        unprotected,
+        "{deny|serve}",
+        "Handling of routes with auth=required that the gateway cannot authenticate. deny "
+        "(default) returns 403. Use serve if a proxy in front of the gateway authenticates "
+        "requests."),
+    ROW("ca-file",
+        STRING,
+        ca_file,
+        "file",
+        "CA file with which the gateway verifies HTTPS upstreams. The default is the gateway's "
+        "system CAs."),
+    ROW("out", STRING, out, "file", "File to replace atomically. The default is standard output."),
+    ROW("check",
+        STRING,
+        check,
+        "{auto|command}",
+        "Shell command that validates the new file. If it fails, the previous file is kept. {} "
+        "expands to the path of the new file; without {}, the new file is put in place before the "
+        "command runs. auto selects a built-in check for envoy, haproxy, kong or nginx."),
+    ROW("timeout",
+        STRING,
+        timeout,
+        "duration",
+        "Timeout for the check and for COMMAND. The default is 2m."),
+    ROW("watch",
+        BOOL,
+        watch,
+        NULL,
+        "Keep running. When the configuration changes, rewrite the file and run COMMAND, at most "
+        "once per second."),
+    ROW("share",
+        STRING,
+        share,
+        "percent",
+        "With -watch: delay a change that removes more than this share of a service's routes until "
+        "another gateway has run it. Gateways without this flag apply changes first."),
+    ROW("after",
+        STRING,
+        after,
+        "duration",
+        "With -share: how long another gateway must have run the change. The default is 5m."),
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+/* ---- questions ---- */
+
+/* The one for the rendering, without index and wait. */
+static void add_question(struct buf *path, const struct cli_call *call)
+{
+    const struct render_values *v = call->values;
+    buf_add_str(path, "/v1/routes/render/");
+    http_escape_path(path, slice_str(call->args[0]));
+    buf_add_char(path, '?');
+    query_add(path, "service", v->service);
+    query_add(path, "gateway", v->gateway);
+    query_add(path, "endpoints", v->endpoints);
+    query_add(path, "listen", v->listen);
+    query_add(path, "auth_by", v->auth_by);
+    query_add(path, "unprotected", v->unprotected);
+    query_add(path, "ca_file", v->ca_file);
+    buf_add_char(path, '\0');
+}
+
+/* The one for the list of the same routes, without the index at its end. */
+static void add_list_question(struct buf *path, const struct render_values *v)
+{
+    buf_add_str(path, "/v1/routes?");
+    query_add(path, "service", v->service);
+    query_add(path, "gateway", v->gateway);
+    buf_add_str(path, "since=");
+    buf_add_char(path, '\0');
+}
+
+/* ---- flags: false, or 0, when it was complained about ---- */
+
+/* In seconds. */
+static unsigned take_duration(const char *name, const char *text, unsigned otherwise_s)
+{
+    const int64_t s_ns = 1000000000;
+    int64_t ns = otherwise_s * s_ns;
+    if (text != NULL &&
+        (duration_parse(slice_str(text), &ns) != 0 || ns < s_ns || ns > 86400 * s_ns)) {
+        (void)cli_error("-%s must be a duration from 1s to 24h, not \"%s\"", name, text);
+        return 0;
+    }
+    return (unsigned)(ns / s_ns);
+}
+
+static bool take_share(const struct render_values *v, struct gateway_routes *r)
+{
+    char *end = NULL;
+    const unsigned long percent = v->share == NULL ? 0 : strtoul(v->share, &end, 10);
+    const bool good = v->share == NULL || (end != v->share && percent >= 1 && percent <= 99 &&
+                                           (*end == '\0' || strcmp(end, "%") == 0));
+    if (!good) {
+        (void)cli_error("-share must be from 1%% to 99%%, not \"%s\"", v->share);
+        return false;
+    }
+    r->percent = (unsigned)percent;
+    r->for_s = take_duration("after", v->after, 300);
+    return r->for_s > 0;
+}
+
+static bool take_check(const struct cli_call *call, struct gateway_file *f)
+{
+    const struct render_values *v = call->values;
+    const char *check = v->check;
+    if (check != NULL && strcmp(check, "auto") == 0) {
+        check = gateway_check_of(call->args[0]);
+        if (check == NULL) {
+            (void)cli_error("-check=auto supports envoy, haproxy, kong and nginx, but not %s",
+                            call->args[0]);
+            return false;
+        }
+    }
+    f->path = v->out;
+    f->check = check != NULL && *check != '\0' ? check : NULL;
+    f->limit_s = take_duration("timeout", v->timeout, 120);
+    return f->limit_s > 0;
+}
+
+/* ---- running ---- */
+
+static int print_once(const struct cli_call *call, const char *path)
+{
+    struct http_answer a;
+    struct errmsg e;
+    if (gateway_rendering(&call->client, "GET", path, slice_str(""), NULL, &a, &e) != 0) {
+        return cli_error("Error rendering routes: %s", e.text);
+    }
+    /* A gateway needs the exact bytes. */
+    const int status = terminal_width() > 0 ? cli_print(&a.body) : cli_print_raw(&a.body);
+    buf_fini(&a.body);
+    return status;
+}
+
+/* Does not return but for an error. */
+static int render_watch(const struct cli_call *call, struct gateway_watch *w)
+{
+    const struct render_values *v = call->values;
+    struct buf list = BUF_INIT;
+    struct errmsg e;
+    add_list_question(&list, v);
+    gateway_report_init(&w->report, &call->client, call->args[0], v->gateway);
+    w->routes.client = &call->client;
+    w->routes.question = w->question;
+    w->routes.list = list.p;
+    w->routes.name = w->report.name;
+    if (buf_ok(&list) && gateway_routes_open(&w->routes, v->out, &e) == 0) {
+        gateway_watch_forever(w);
+    }
+    return cli_error("Error reading the gateway's current routes: %s",
+                     buf_ok(&list) ? e.text : err_text(E_NOMEM));
+}
+
+static int render_run(struct cli_call *call)
+{
+    const struct render_values *v = call->values;
+    struct gateway_watch w = {.client = &call->client};
+    struct buf question = BUF_INIT;
+    struct errmsg e;
+    int status;
+    if (call->n_args == 0) {
+        return cli_misuse(call, "Expected a format, such as nginx or traefik");
+    }
+    if (v->out == NULL && (v->watch || v->check != NULL || call->n_args > 1)) {
+        return cli_misuse(call, "-watch, -check and COMMAND require -out");
+    }
+    if (!take_check(call, &w.file) || !take_share(v, &w.routes)) {
+        return 1;
+    }
+    w.command = call->args + 1;
+    w.n_command = call->n_args - 1;
+    add_question(&question, call);
+    w.question = question.p;
+    if (!buf_ok(&question)) {
+        status = cli_error("%s", err_text(E_NOMEM));
+    } else if (v->out == NULL) {
+        status = print_once(call, question.p);
+    } else if (gateway_file_open(&w.file, &e) != 0) {
+        status = cli_error("Error writing routes: %s", e.text);
+    } else {
+        status = v->watch ? render_watch(call, &w) : gateway_watch_once(&w);
+    }
+    gateway_file_close(&w.file);
+    buf_fini(&question);
+    return status;
+}
+
+const struct cli_command cli_routes_render = {
+    .name = "routes render",
+    .args = "[options] FORMAT [COMMAND...]",
+    .synopsis = "Generate a gateway configuration from the routes",
+    .help =
+        "Generates the configuration for a gateway. FORMAT is apisix-json, apisix-yaml, caddy, "
+        "envoy, haproxy, kong, kong-expressions, nginx, openapi, prometheus-sd or traefik. With "
+        "-out, COMMAND runs after the file is written, typically to reload the gateway. With "
+        "-watch, the command also reports the gateway's status, which `routes gateways` shows.",
+    .example = "rollcall routes render -out=routes.conf nginx",
+    .flags = render_flags,
+    .values_size = sizeof(struct render_values),
+    .http = true,
+    .query = true,
+    .run = render_run,
+};

@@ -1,0 +1,218 @@
+/* A check that names the new file ("{}") gets it beside the old one, as NAME.new. One that does
+ * not, such as "nginx -t", looks at the gateway's whole configuration, to which the file belongs by
+ * its name. For that it takes its place first; the one before waits as NAME.last-good, and comes
+ * back unless the check is passed:
+ *
+ *     NAME ─► NAME.last-good       ┌► passed:  NAME.last-good goes
+ *     NAME.new ─► NAME ─► check ───┴► refused: NAME.last-good ─► NAME
+ *
+ * Signals that end us wait meanwhile. If we are killed all the same, the next start finds
+ * NAME.last-good and puts it back. */
+#include "cli/gateway/gateway_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/durable.h"
+#include "cli/child_posix.h"
+
+const char *gateway_check_of(const char *format)
+{
+    static const char *const checks[][2] = {
+        {"envoy", "envoy --mode validate -l error -c {}"},
+        {"haproxy", "haproxy -c -f /etc/haproxy/haproxy.cfg -f {}"},
+        {"kong", "kong config parse {}"},
+        {"kong-expressions", "kong config parse {}"},
+        {"nginx", "nginx -t"},
+    };
+    for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
+        if (strcmp(format, checks[i][0]) == 0) {
+            return checks[i][1];
+        }
+    }
+    return NULL;
+}
+
+/* ---- names ---- */
+
+static int file_fault(const char *path, struct errmsg *e)
+{
+    const int sys = errno;
+    return err_set(e, err_from_errno(sys), "\"%s\": %s", path, strerror(sys));
+}
+
+static void file_add_name(struct buf *b, const char *path, const char *end)
+{
+    buf_add_str(b, path);
+    buf_add(b, end, strlen(end) + 1);
+}
+
+int gateway_file_open(struct gateway_file *f, struct errmsg *e)
+{
+    char *real = realpath(f->path, NULL); /* NULL: there is none yet */
+    const char *path = real != NULL ? real : f->path;
+    file_add_name(&f->target, path, "");
+    file_add_name(&f->fresh, path, ".new");
+    file_add_name(&f->before, path, ".last-good");
+    free(real);
+    if (!buf_ok(&f->target) || !buf_ok(&f->fresh) || !buf_ok(&f->before)) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    if (rename(f->before.p, f->target.p) != 0 && errno != ENOENT) {
+        return file_fault(f->before.p, e);
+    }
+    return 0;
+}
+
+void gateway_file_close(struct gateway_file *f)
+{
+    buf_fini(&f->said);
+    buf_fini(&f->target);
+    buf_fini(&f->fresh);
+    buf_fini(&f->before);
+}
+
+/* ---- writing ---- */
+
+/* What may read the file @was may read @fd. An owner that only root can give matters unless
+ * everybody may read it. */
+static int keep_access(int fd, const struct stat *was)
+{
+    struct stat now;
+    if (fstat(fd, &now) != 0) {
+        return -1;
+    }
+    const bool same = now.st_uid == was->st_uid && now.st_gid == was->st_gid;
+    if (!same && fchown(fd, was->st_uid, was->st_gid) != 0 &&
+        fchown(fd, (uid_t)-1, was->st_gid) != 0 && (was->st_mode & S_IROTH) == 0) {
+        return -1;
+    }
+    return fchmod(fd, was->st_mode & 07777);
+}
+
+static bool file_write_all(int fd, struct slice text)
+{
+    while (text.len > 0) {
+        const ssize_t n = write(fd, text.p, text.len);
+        if (n < 0 && errno != EINTR) {
+            return false;
+        }
+        text.p += n > 0 ? n : 0;
+        text.len -= n > 0 ? (size_t)n : 0;
+    }
+    return true;
+}
+
+/* @text as a whole, synced file beside the one that it is to replace. */
+static int file_write_fresh(const struct gateway_file *f, struct slice text, struct errmsg *e)
+{
+    struct stat was;
+    const bool had = stat(f->target.p, &was) == 0;
+    (void)unlink(f->fresh.p); /* as a rule there is none */
+    const int fd = open(f->fresh.p, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    if (fd < 0) {
+        return file_fault(f->fresh.p, e);
+    }
+    bool good = (!had || keep_access(fd, &was) == 0) && file_write_all(fd, text) && fsync(fd) == 0;
+    int rc = good ? 0 : file_fault(f->fresh.p, e);
+    if (close(fd) != 0 && rc == 0) {
+        rc = file_fault(f->fresh.p, e);
+    }
+    if (rc != 0) {
+        (void)unlink(f->fresh.p); /* it is worth nothing */
+    }
+    return rc;
+}
+
+/* ---- checking ---- */
+
+/* @f->check with the new file's name, quoted if it needs that. */
+static void add_check(struct buf *line, const struct gateway_file *f)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%,:=";
+    const bool bare = strspn(f->fresh.p, plain) == strlen(f->fresh.p);
+    const char *at = f->check;
+    for (const char *place; (place = strstr(at, "{}")) != NULL; at = place + 2) {
+        buf_add(line, at, (size_t)(place - at));
+        buf_add_str(line, bare ? "" : "'");
+        for (const char *p = f->fresh.p; *p != '\0'; p++) {
+            buf_add_str(line, *p == '\'' ? "'\\'" : ""); /* ends the quote, and begins one anew */
+            buf_add_char(line, *p);
+        }
+        buf_add_str(line, bare ? "" : "'");
+    }
+    file_add_name(line, at, "");
+}
+
+static int check_run(struct gateway_file *f, struct errmsg *e)
+{
+    char shell[] = "/bin/sh";
+    char option[] = "-c";
+    struct buf line = BUF_INIT;
+    add_check(&line, f);
+    char *const args[] = {shell, option, line.p};
+    const struct child c = {.args = args, .n_args = 3, .input = -1};
+    int rc = buf_ok(&line) ? child_run(&c, f->limit_s, &f->said, e)
+                           : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    buf_fini(&line);
+    f->refused = rc == E_INVAL || rc == E_TIMEOUT;
+    return rc;
+}
+
+/* Let the file of now be under its other name, too. Who does not own it may have no right to that,
+ * but to rename it: then there is none for a moment. False: there was none, or errno says why. */
+static bool keep_before(const struct gateway_file *f)
+{
+    return link(f->target.p, f->before.p) == 0 ||
+           (errno == EPERM && rename(f->target.p, f->before.p) == 0);
+}
+
+/* The check looks at the file in its place. */
+static int check_in_place(struct gateway_file *f, struct errmsg *e)
+{
+    sigset_t signals;
+    child_signals_hold(&signals);
+    const bool had = keep_before(f);
+    int rc = !had && errno != ENOENT ? file_fault(f->before.p, e) : 0;
+    if (rc == 0 && rename(f->fresh.p, f->target.p) != 0) {
+        rc = file_fault(f->target.p, e);
+    } else if (rc == 0 && (rc = check_run(f, e)) != 0 && !had) {
+        (void)unlink(f->target.p); /* as before */
+    }
+    if (had && (rc == 0 ? unlink(f->before.p) : rename(f->before.p, f->target.p)) != 0) {
+        rc = file_fault(f->before.p, e);
+    }
+    child_signals_let(&signals);
+    return rc;
+}
+
+int gateway_file_put(struct gateway_file *f, struct slice text, struct errmsg *e)
+{
+    f->refused = false;
+    int rc = file_write_fresh(f, text, e);
+    if (rc != 0) {
+        return rc;
+    }
+    if (f->check != NULL && strstr(f->check, "{}") == NULL) {
+        rc = check_in_place(f, e);
+    } else {
+        rc = f->check != NULL ? check_run(f, e) : 0;
+        if (rc == 0 && rename(f->fresh.p, f->target.p) != 0) {
+            rc = file_fault(f->target.p, e);
+        }
+    }
+    if (rc != 0) {
+        (void)unlink(f->fresh.p); /* it may have gone already */
+    }
+    /* Also after a failed check, which has put the previous file back. */
+    if (durable_sync_parent(f->target.p) != 0 && rc == 0) {
+        rc = file_fault(f->target.p, e);
+    }
+    return rc;
+}

@@ -1,0 +1,186 @@
+/* Lines that are done end in "; # NAME", so the text of last time is the memory of what names were
+ * found to be. */
+#include "cli/gateway/gateway_names.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const struct slice head = {"    server ", 11};
+static const struct slice mark = {"; # name", 8}; /* at the end of a line */
+
+/* Cut the next line from *@rest, without its end. */
+static bool next_line(struct slice *rest, struct slice *line)
+{
+    if (rest->len == 0) {
+        return false;
+    }
+    const char *end = memchr(rest->p, '\n', rest->len);
+    *line = slice_of(rest->p, end == NULL ? rest->len : (size_t)(end - rest->p));
+    const size_t used = line->len + (end == NULL ? 0 : 1);
+    *rest = slice_of(rest->p + used, rest->len - used);
+    return true;
+}
+
+static bool ends_with(struct slice s, struct slice end)
+{
+    return s.len >= end.len && memcmp(s.p + s.len - end.len, end.p, end.len) == 0;
+}
+
+/* Of "    server NAME:PORT MORE; # name" the name, and ":PORT MORE". */
+static bool split_line(struct slice line, struct slice *name, struct slice *more)
+{
+    if (!slice_starts(line, head) || !ends_with(line, mark)) {
+        return false;
+    }
+    const char *from = line.p + head.len;
+    const char *end = line.p + line.len - mark.len;
+    const char *colon = memchr(from, ':', (size_t)(end - from));
+    if (colon == NULL) {
+        return false;
+    }
+    *name = slice_of(from, (size_t)(colon - from));
+    *more = slice_of(colon, (size_t)(end - colon));
+    return true;
+}
+
+static struct gateway_name *find_name(struct gateway_name *names, size_t n, struct slice name)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (slice_is(name, names[i].name)) {
+            return &names[i];
+        }
+    }
+    return NULL;
+}
+
+/* Each name of @text once. NULL without memory. */
+static struct gateway_name *collect_names(struct slice text, size_t *n)
+{
+    struct buf all = BUF_INIT;
+    struct slice line;
+    struct slice name;
+    struct slice more;
+    *n = 0;
+    while (next_line(&text, &line) && *n < GATEWAY_NAMES_MAX && buf_ok(&all)) {
+        if (split_line(line, &name, &more) && name.len < GATEWAY_NAME_SIZE &&
+            find_name((struct gateway_name *)(void *)all.p, *n, name) == NULL) {
+            struct gateway_name one = {.known = false};
+            memcpy(one.name, name.p, name.len);
+            buf_add(&all, &one, sizeof one);
+            *n += 1;
+        }
+    }
+    (void)buf_reserve(&all, 1); /* so that none is not NULL */
+    if (!buf_ok(&all)) {
+        buf_fini(&all);
+    }
+    return (struct gateway_name *)(void *)all.p;
+}
+
+static bool has_address(const struct gateway_name *name, struct slice address)
+{
+    for (unsigned i = 0; i < name->n; i++) {
+        if (slice_is(address, name->addresses[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Take the address of a line that was made here for one of the names that nobody answers for. */
+static void recall_line(struct gateway_name *names, size_t n, struct slice line)
+{
+    const char *behind = line.len == 0 ? NULL : memrchr(line.p, '#', line.len);
+    if (behind == NULL || !slice_starts(line, head) || behind + 2 > line.p + line.len) {
+        return;
+    }
+    const struct slice name = slice_of(behind + 2, (size_t)(line.p + line.len - behind - 2));
+    struct gateway_name *found = find_name(names, n, name);
+    const char *from = line.p + head.len;
+    const bool ipv6 = *from == '[';
+    from += ipv6 ? 1 : 0;
+    const char *end = memchr(from, ipv6 ? ']' : ':', (size_t)(behind - from));
+    if (found == NULL || found->known || end == NULL || end - from >= GATEWAY_ADDRESS_SIZE ||
+        memmem(end, (size_t)(behind - end), " down;", 6) != NULL) {
+        return;
+    }
+    const struct slice address = slice_of(from, (size_t)(end - from));
+    if (found->n < GATEWAY_ADDRESSES_MAX && !has_address(found, address)) {
+        memcpy(found->addresses[found->n], address.p, address.len);
+        found->addresses[found->n++][address.len] = '\0';
+    }
+}
+
+static void add_lines(struct buf *out,
+                      const struct gateway_name *found,
+                      struct slice name,
+                      struct slice more)
+{
+    for (unsigned i = 0; found != NULL && i < found->n; i++) {
+        const char *address = found->addresses[i];
+        const bool ipv6 = strchr(address, ':') != NULL;
+        buf_add_slice(out, head);
+        buf_printf(out, ipv6 ? "[%s]" : "%s", address);
+        buf_add_slice(out, more);
+        buf_printf(out, "; # %s\n", found->name);
+    }
+    if (found == NULL || found->n == 0) {
+        buf_add_slice(out, head);
+        buf_add_str(out, "127.0.0.1:1 down; # ");
+        buf_add_slice(out, name);
+        buf_add_str(out, " is not found\n");
+    }
+}
+
+void gateway_names_resolve(struct buf *text, struct slice before, gateway_look_up *look_up)
+{
+    struct buf out = BUF_INIT;
+    struct slice rest = buf_slice(text);
+    struct slice line;
+    struct slice name;
+    struct slice more;
+    size_t n;
+    if (rest.len == 0 || memmem(rest.p, rest.len, mark.p, mark.len) == NULL) {
+        return;
+    }
+    struct gateway_name *names = collect_names(rest, &n);
+    if (names == NULL) {
+        text->failed = true;
+        return;
+    }
+    if (n > 0) {
+        look_up(names, n);
+    }
+    while (next_line(&before, &line)) {
+        recall_line(names, n, line);
+    }
+    while (next_line(&rest, &line)) {
+        if (split_line(line, &name, &more)) {
+            add_lines(&out, find_name(names, n, name), name, more);
+        } else {
+            buf_add_slice(&out, line);
+            buf_add_char(&out, '\n');
+        }
+    }
+    out.failed = out.failed || text->failed;
+    free(names);
+    buf_fini(text);
+    *text = out;
+}
+
+void gateway_names_settle(struct buf *text, const char *file)
+{
+    struct buf before = BUF_INIT;
+    FILE *f = file == NULL ? NULL : fopen(file, "re");
+    size_t n = 1;
+    while (f != NULL && n > 0 && buf_reserve(&before, 65536) != NULL) {
+        n = fread(before.p + before.len, 1, 65536, f); /* an error is as its end: no memory */
+        before.len += n;
+    }
+    if (f != NULL) {
+        (void)fclose(f); /* was only read */
+    }
+    gateway_names_resolve(text, buf_slice(&before), gateway_look_up_names);
+    buf_fini(&before);
+}

@@ -1,0 +1,135 @@
+/* PUT /v1/routes/gateways/NAME. A registry that takes no reports, as it is older or the token may
+ * not, is asked again every hour. */
+#include "cli/gateway/gateway_report.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/date.h"
+#include "base/text/json.h"
+#include "cli/command.h"
+
+void gateway_report_init(struct gateway_report *r,
+                         const struct http_client *client,
+                         const char *format,
+                         const char *name)
+{
+    *r = (struct gateway_report){.client = client, .format = format};
+    if (name != NULL) {
+        (void)strncpy(r->name, name, sizeof r->name - 1); /* a longer one is refused anyway */
+    } else if (gethostname(r->name, sizeof r->name - 1) != 0) {
+        (void)strcpy(r->name, "localhost"); /* there is none */
+    }
+}
+
+void gateway_report_fini(struct gateway_report *r)
+{
+    buf_fini(&r->why);
+}
+
+void gateway_report_runs(struct gateway_report *r, uint64_t index, bool changed)
+{
+    const bool turned = r->newer != NEWER_NONE || r->index == 0;
+    r->need = turned                               ? REPORT_TURNED
+              : changed && r->need == REPORT_ALIVE ? REPORT_CHANGED
+                                                   : r->need;
+    r->since_ns = changed || r->index == 0 ? clock_wall_ns() : r->since_ns;
+    r->index = index;
+    r->newer = NEWER_NONE;
+}
+
+void gateway_report_keeps(struct gateway_report *r,
+                          enum report_newer newer,
+                          uint64_t index,
+                          const char *why,
+                          struct slice more)
+{
+    struct buf text = BUF_INIT;
+    buf_add_str(&text, why);
+    buf_add_str(&text, more.len > 0 ? "\n" : "");
+    buf_add_slice(&text, more);
+    if (r->newer != newer || !slice_eq(buf_slice(&text), buf_slice(&r->why))) {
+        r->need = REPORT_TURNED;
+    }
+    r->newer_ns = r->newer != newer ? clock_wall_ns() : r->newer_ns;
+    r->newer = newer;
+    r->newer_index = index;
+    buf_fini(&r->why);
+    r->why = text;
+}
+
+/* ---- sending ---- */
+
+static void report_put_date(struct json *j, int64_t ns)
+{
+    struct buf text = BUF_INIT;
+    date_format(&text, ns);
+    json_key(j, "Since");
+    json_str(j, buf_slice(&text));
+    buf_fini(&text);
+}
+
+static void report_encode(const struct gateway_report *r, struct buf *out)
+{
+    struct json j = json_to(out);
+    json_obj(&j);
+    json_put_cstr(&j, "Format", r->format);
+    json_put_u64(&j, "Index", r->index);
+    if (r->index != 0) {
+        report_put_date(&j, r->since_ns);
+    }
+    if (r->newer != NEWER_NONE) {
+        json_key(&j, r->newer == NEWER_REFUSED ? "Refused" : "Waiting");
+        json_obj(&j);
+        json_put_u64(&j, "Index", r->newer_index);
+        report_put_date(&j, r->newer_ns);
+        json_key(&j, "Error");
+        json_str(&j, buf_slice(&r->why));
+        json_obj_end(&j);
+    }
+    json_obj_end(&j);
+}
+
+/* 0 when it was taken; else after how many seconds to try again. */
+static unsigned report_send(const struct gateway_report *r, struct slice body)
+{
+    enum { AGAIN_S = 30, REFUSED_S = 3600 };
+    struct buf path = BUF_INIT;
+    struct http_answer a;
+    struct errmsg e;
+    buf_add_str(&path, "/v1/routes/gateways/");
+    http_escape_path(&path, slice_str(r->name));
+    buf_add_char(&path, '\0');
+    const int rc = http_call(r->client, "PUT", buf_ok(&path) ? path.p : "/", body, &a, &e);
+    buf_fini(&path);
+    if (rc != 0) {
+        return AGAIN_S; /* the next question for routes says why */
+    }
+    if (a.status != 200 && a.status != 404 && a.status != 409 && a.status < 500) {
+        (void)cli_error("The server rejected the status report of gateway %s: %.*s", r->name,
+                        (int)a.body.len, a.body.len == 0 ? "" : a.body.p);
+    }
+    buf_fini(&a.body);
+    return a.status == 200 ? 0 : a.status >= 500 || a.status == 409 ? AGAIN_S : REFUSED_S;
+}
+
+unsigned gateway_report_send(struct gateway_report *r)
+{
+    uint64_t now_ms = clock_mono_ms();
+    if (r->index == 0 && r->newer == NEWER_NONE) {
+        return REPORT_EACH_S; /* there is nothing to tell */
+    }
+    if (now_ms >= r->at_ms[r->need]) {
+        struct buf body = BUF_INIT;
+        report_encode(r, &body);
+        const unsigned rest_s = buf_ok(&body) ? report_send(r, buf_slice(&body)) : REPORT_EACH_S;
+        buf_fini(&body);
+        now_ms = clock_mono_ms();
+        r->need = rest_s == 0 ? REPORT_ALIVE : r->need;
+        r->at_ms[REPORT_TURNED] = now_ms + rest_s * 1000ull;
+        r->at_ms[REPORT_CHANGED] = now_ms + (rest_s == 0 ? REPORT_GAP_S : rest_s) * 1000ull;
+        r->at_ms[REPORT_ALIVE] = now_ms + (rest_s == 0 ? REPORT_EACH_S : rest_s) * 1000ull;
+    }
+    return (unsigned)((r->at_ms[r->need] - now_ms) / 1000) + 1;
+}

@@ -1,0 +1,202 @@
+/* What the registry answers is compared as a whole: its index may move without any change for this
+ * gateway. */
+#include "cli/gateway/gateway_watch.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "cli/child_posix.h"
+#include "cli/command.h"
+
+enum {
+    GATHER_S = 1, /* changes gather meanwhile; a gateway that reloads is not told again */
+    WAIT_S = 60,  /* for news; also what is refused is tried again after that time */
+    LOOK_S = 5,   /* ... whether what waits may go */
+    SAY_EACH = 60 /* of the same complaint: once in so many times */
+};
+
+static const struct slice none = {NULL, 0};
+
+/* ---- saying what is wrong ---- */
+
+/* The reason @e, behind what does not work; @more is what a program said of it. Returns 1. */
+static int watch_complain(struct gateway_watch *w,
+                          const char *what,
+                          const struct errmsg *e,
+                          struct slice more)
+{
+    w->times = strcmp(w->said.text, e->text) == 0 ? w->times + 1 : 0;
+    w->said = *e;
+    if (w->times % SAY_EACH == 0) {
+        (void)cli_error("%s: %s%s%.*s", what, e->text, more.len > 0 ? "\n" : "", (int)more.len,
+                        more.len > 0 ? more.p : "");
+    }
+    return 1;
+}
+
+static int watch_complain_kept(struct gateway_watch *w, const char *what, const struct errmsg *e)
+{
+    char text[300];
+    (void)snprintf(text, sizeof text, "%s (%s is unchanged)", what, w->file.path); /* cut to fit */
+    return watch_complain(w, text, e, none);
+}
+
+/* ---- one answer ---- */
+
+static int run_command(struct gateway_watch *w)
+{
+    const struct child c = {.args = w->command, .n_args = w->n_command, .input = -1};
+    struct errmsg e;
+    if (w->n_command == 0 || child_run(&c, w->file.limit_s, NULL, &e) == 0) {
+        w->told = true;
+        return 0;
+    }
+    err_prefix(&e, "\"%s\" failed", w->command[0]);
+    return watch_complain(w, "Error reloading the gateway", &e, none);
+}
+
+/* Take the body of @a. */
+static void move_body(struct buf *to, struct http_answer *a)
+{
+    buf_fini(to);
+    *to = a->body;
+    a->body = (struct buf)BUF_INIT;
+}
+
+enum placed { PLACED, PLACE_REFUSED, PLACE_FAILED };
+
+/* Let the file have the body of @a, unless it does already. */
+static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
+{
+    const struct slice text = buf_slice(&a->body);
+    const bool known = w->refused.len > 0 && slice_eq(text, buf_slice(&w->refused));
+    struct errmsg e;
+    if (w->any && slice_eq(text, buf_slice(&w->written))) {
+        return PLACED;
+    }
+    if (known && clock_mono_ms() < w->again_ms) {
+        return PLACE_REFUSED;
+    }
+    if (gateway_file_put(&w->file, text, &e) == 0) {
+        move_body(&w->written, a);
+        w->any = true;
+        w->told = false;
+        return PLACED;
+    }
+    if (!w->file.refused) {
+        (void)watch_complain_kept(w, "Error writing routes", &e);
+        return PLACE_FAILED;
+    }
+    if (!known) {
+        w->times = 0;
+        w->said.text[0] = '\0'; /* what is wrong with this one was not said yet */
+    }
+    move_body(&w->refused, a);
+    w->again_ms = clock_mono_ms() + WAIT_S * 1000;
+    gateway_report_keeps(&w->report, NEWER_REFUSED, a->index, e.text, buf_slice(&w->file.said));
+    (void)watch_complain(w, "The new routes failed the check, so the previous routes stay active",
+                         &e, buf_slice(&w->file.said));
+    return PLACE_REFUSED;
+}
+
+static int watch_ask(const struct gateway_watch *w,
+                     uint64_t index,
+                     unsigned wait_s,
+                     struct http_answer *a,
+                     struct errmsg *e)
+{
+    struct buf path = BUF_INIT;
+    buf_add_str(&path, w->question);
+    if (index > 0) {
+        buf_printf(&path, "index=%llu&wait=%us", (unsigned long long)index, wait_s);
+    }
+    buf_add_char(&path, '\0');
+    const int rc = gateway_rendering(w->client, "GET", buf_ok(&path) ? path.p : "/", slice_str(""),
+                                     w->file.path, a, e);
+    buf_fini(&path);
+    return rc;
+}
+
+int gateway_watch_once(struct gateway_watch *w)
+{
+    struct http_answer a;
+    struct errmsg e;
+    if (watch_ask(w, 0, 0, &a, &e) != 0) {
+        return cli_error("Error rendering routes: %s", e.text);
+    }
+    const enum placed placed = watch_place(w, &a);
+    buf_fini(&a.body);
+    return placed == PLACED ? run_command(w) : 1;
+}
+
+/* ---- on and on ---- */
+
+/* The gateway has what was chosen for it: tell it, and the registry. */
+static int watch_settle(struct gateway_watch *w, uint64_t index)
+{
+    const struct gateway_routes *r = &w->routes;
+    const bool news = !w->told;
+    struct errmsg e;
+    if (gateway_routes_keep(&w->routes, &e) != 0) {
+        (void)watch_complain(w, "Error saving the list of routes", &e,
+                             none); /* the next start misses it */
+    }
+    if (news && run_command(w) != 0) {
+        gateway_report_keeps(&w->report, NEWER_REFUSED, index, w->said.text, none);
+        return 1;
+    }
+    if (r->newer == NEWER_WAITING) {
+        gateway_report_keeps(&w->report, NEWER_WAITING, r->newer_index, r->loss.text, none);
+    } else if (r->newer == NEWER_NONE) {
+        gateway_report_runs(&w->report, index, news);
+        buf_fini(&w->refused);
+        w->times = 0;
+        w->said.text[0] = '\0';
+    }
+    return 0;
+}
+
+/* Returns 0, or 1 when something is to be tried again soon. The body of @a goes. */
+static int watch_follow(struct gateway_watch *w, struct http_answer *a)
+{
+    struct errmsg e;
+    enum placed placed = PLACE_FAILED;
+    int rc = gateway_routes_choose(&w->routes, a, &e);
+    if (rc == 0 || (w->routes.percent == 0 && w->routes.newer == NEWER_NONE)) {
+        placed = watch_place(w, a); /* where nothing waits the newest will do */
+    }
+    if (placed == PLACE_REFUSED && (rc = gateway_routes_refuse(&w->routes, a, &e)) != E_NOTFOUND) {
+        placed = rc == 0 ? watch_place(w, a) : PLACE_FAILED;
+    }
+    if (placed == PLACE_FAILED && rc != 0) {
+        (void)watch_complain_kept(w, "Error selecting routes", &e);
+    }
+    buf_fini(&a->body);
+    return placed == PLACED ? watch_settle(w, a->index) : placed == PLACE_FAILED;
+}
+
+void gateway_watch_forever(struct gateway_watch *w)
+{
+    uint64_t index = 0;
+    for (;;) {
+        struct http_answer a;
+        struct errmsg e;
+        const unsigned report_s = gateway_report_send(&w->report);
+        unsigned wait_s = w->pause_s > 0                     ? w->pause_s
+                          : w->routes.newer == NEWER_WAITING ? LOOK_S
+                                                             : WAIT_S;
+        wait_s = report_s < wait_s ? report_s : wait_s;
+        if (watch_ask(w, index, wait_s, &a, &e) != 0) {
+            (void)watch_complain_kept(w, "Error rendering routes", &e);
+            index = 0;
+        } else {
+            index = a.index;
+            const bool good = watch_follow(w, &a) == 0;
+            w->pause_s = good ? 0 : w->pause_s == 0 ? 1 : w->pause_s * 2;
+            w->pause_s = w->pause_s < WAIT_S ? w->pause_s : WAIT_S;
+        }
+        (void)sleep(GATHER_S); /* a signal that does not end us may shorten it */
+    }
+}

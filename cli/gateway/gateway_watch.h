@@ -1,0 +1,37 @@
+/* Keeps the configuration of one gateway up to date: asks the registry, has the answer checked,
+ * puts it in place, tells the gateway, and reports what came of it.
+ *
+ * A registry that does not answer, or answers what the gateway refuses, changes nothing: the
+ * gateway goes on with what it has. What failed is tried again, after a second at first, later
+ * after up to a minute, and at once when the routes change. */
+#ifndef CLI_GATEWAY_WATCH_H_
+#define CLI_GATEWAY_WATCH_H_
+
+#include "cli/gateway/gateway_file.h"
+#include "cli/gateway/gateway_routes.h"
+
+struct gateway_watch {
+    const struct http_client *client; /* borrowed, as the next two */
+    const char *question;             /* path and parameters, which end in "?" or "&" */
+    char *const *command;             /* run when the file has changed; @n_command 0: none */
+    int n_command;
+    struct gateway_file file; /* open, as the next two, but for gateway_watch_once() */
+    struct gateway_routes routes;
+    struct gateway_report report;
+    /* Private. */
+    struct buf written; /* what the file has */
+    bool any;           /* ... unless that is not known */
+    bool told;          /* the gateway: the command ended well */
+    struct buf refused;
+    uint64_t again_ms; /* when what was refused is tried again */
+    unsigned pause_s;  /* until the next try of what failed; 0: nothing did */
+    struct errmsg said;
+    unsigned times; /* that it would have been said */
+};
+
+/* Write the file now. Returns the exit status. */
+int gateway_watch_once(struct gateway_watch *w);
+/* Until the process is ended. */
+void gateway_watch_forever(struct gateway_watch *w) __attribute__((noreturn));
+
+#endif

@@ -1,0 +1,430 @@
+/* lock: run a program while a lock is held.
+ *
+ *     this process ──► helper: takes the lock, says so, watches it; its end is the lock's end
+ *                  └─► the program, once the lock is ours
+ *
+ * This process makes no request while the program runs. It reads the time of the last renewal from
+ * shared memory and enforces the lease (kv_lock.h), so a request that hangs cannot delay it. If
+ * this process is killed, the helper kills the program. */
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock_boot.h"
+#include "base/duration.h"
+#include "cli/child_posix.h"
+#include "cli/command.h"
+#include "cli/kv/kv_lock.h"
+#include "cli/kv/process_tree.h"
+
+enum { GRACE_MS = 5000, TICK_MS = 100, STATUS_CHILD = 2 };
+
+struct lock_values {
+    const char *n, *monitor_retry, *name, *timeout, *try;
+    bool pass_stdin, child_exit_code, verbose;
+    struct flag_notes shell;
+};
+
+static const struct flag lock_flags_table[] = {
+    {"n", FLAG_STRING, offsetof(struct lock_values, n), "number",
+     "Maximum number of concurrent holders. The default is 1; a higher number creates a "
+     "semaphore."},
+    {"name", FLAG_STRING, offsetof(struct lock_values, name), "text",
+     "Name of the session. The default is derived from the program."},
+    {"timeout", FLAG_STRING, offsetof(struct lock_values, timeout), "duration",
+     "Maximum time to wait for the lock, such as 10s. By default, wait indefinitely."},
+    {"try", FLAG_STRING, offsetof(struct lock_values, try), "duration", "Alias of -timeout."},
+    {"monitor-retry", FLAG_STRING, offsetof(struct lock_values, monitor_retry), "number",
+     "Give up the lock after this many consecutive retries, one second apart, in which every "
+     "address fails. By default, retry until the lease expires."},
+    {"pass-stdin", FLAG_BOOL, offsetof(struct lock_values, pass_stdin), NULL,
+     "Connect standard input to the program."},
+    {"child-exit-code", FLAG_BOOL, offsetof(struct lock_values, child_exit_code), NULL,
+     "Exit with 2 if the program fails. By default, the program's exit status is ignored."},
+    {"shell", FLAG_NOTE_BOOL, offsetof(struct lock_values, shell), NULL, CHILD_SHELL_HELP},
+    {"verbose", FLAG_BOOL, offsetof(struct lock_values, verbose), NULL, "Print each step."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+/* The memory that this process shares with the helper. */
+struct lock_shared {
+    struct kv_lock_lease lease;
+    _Atomic pid_t program; /* 0: not running */
+};
+
+/* One run. A pid of 0: it does not run. */
+struct lock_run {
+    const struct cli_call *call;
+    struct kv_lock lock;
+    int64_t timeout_ms;
+    pid_t helper;
+    pid_t parent; /* of the helper */
+    struct lock_shared *shared;
+    struct process_tree tree;
+    int child_status;
+    bool ended; /* somebody wants an end */
+};
+
+/* What the helper says when it has tried; written at once, as it is short. */
+struct lock_report {
+    int rc;
+    struct errmsg why;
+};
+
+static void lock_tell(const struct lock_run *r, const char *text)
+{
+    if (((const struct lock_values *)r->call->values)->verbose) {
+        (void)cli_print_text(text); /* it is no failure if nobody reads it */
+    }
+}
+
+/* ---- the helper ---- */
+
+/* Waits until the parent has died, then kills the program and exits, so that the session expires
+ * and the program does not outlive it. */
+static void *guard_program(void *arg)
+{
+    const struct lock_run *r = arg;
+    sigset_t death;
+    (void)sigemptyset(&death); /* these cannot fail */
+    (void)sigaddset(&death, SIGHUP);
+    while (getppid() == r->parent) {
+        (void)sigwaitinfo(&death, NULL); /* the condition is tested again */
+    }
+    struct process_tree tree = {.program = atomic_load(&r->shared->program)};
+    (void)process_tree_signal(&tree, SIGSTOP); /* so that no process forks during the next pass */
+    (void)process_tree_signal(&tree, SIGKILL);
+    _exit(0);
+}
+
+static void help_forever(struct lock_run *r, int out)
+{
+    struct lock_report report = {.rc = 0};
+    pthread_t guard;
+    sigset_t blocked;
+    /* Signals for the whole process group must not stop renewals while the program exits. */
+    (void)sigemptyset(&blocked); /* these cannot fail */
+    (void)sigaddset(&blocked, SIGHUP);
+    (void)sigaddset(&blocked, SIGQUIT);
+    (void)sigaddset(&blocked, SIGPIPE);
+    (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
+    (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
+    if (pthread_create(&guard, NULL, guard_program, r) == 0) {
+        report.rc = kv_lock_take(&r->lock, r->timeout_ms, &report.why);
+        ssize_t n = write(out, &report, sizeof report);
+        if (n == (ssize_t)sizeof report && report.rc == 0) {
+            kv_lock_watch(&r->lock);
+        }
+    }
+    _exit(0);
+}
+
+/* Start it; @in is where its report comes. */
+static int start_helper(struct lock_run *r, int *in)
+{
+    int ends[2];
+    r->parent = getpid();
+    if (pipe(ends) != 0) {
+        return cli_error("Lock setup failed: %s", strerror(errno));
+    }
+    r->helper = fork();
+    if (r->helper == 0) {
+        (void)close(ends[0]); /* the other's */
+        help_forever(r, ends[1]);
+    }
+    (void)close(ends[1]); /* the helper's */
+    *in = ends[0];
+    if (r->helper < 0) {
+        (void)close(ends[0]); /* never used */
+        r->helper = 0;
+        return cli_error("Lock setup failed: %s", strerror(errno));
+    }
+    return 0;
+}
+
+static void stop_helper(struct lock_run *r)
+{
+    if (r->helper > 0) {
+        (void)kill(r->helper, SIGKILL); /* it may have ended by itself */
+        while (waitpid(r->helper, NULL, 0) < 0 && errno == EINTR) {
+        }
+        r->helper = 0;
+    }
+}
+
+/* ---- what happens ---- */
+
+/* Note who has ended. False: nobody. */
+static bool lock_reap(struct lock_run *r)
+{
+    int status = 0;
+    pid_t pid;
+    bool any = false;
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        any = true;
+        if (pid == r->helper) {
+            r->helper = 0;
+        } else if (pid == r->tree.program) {
+            r->tree.program = 0;
+            atomic_store(&r->shared->program, 0);
+            r->child_status = status;
+        }
+    }
+    return any;
+}
+
+/* Waits up to TICK_MS for a process to exit or for a signal. Returns SIGINT or SIGTERM if one was
+ * received, otherwise 0. SIGCHLD may have been consumed earlier, so it reaps before it waits. */
+static int lock_event(struct lock_run *r, const sigset_t *set)
+{
+    const struct timespec tick = {.tv_nsec = TICK_MS * 1000000L};
+    if (lock_reap(r)) {
+        return 0;
+    }
+    int sig = sigtimedwait(set, NULL, &tick);
+    sig = sig == SIGINT || sig == SIGTERM ? sig : 0;
+    r->ended = r->ended || sig != 0;
+    if (sig == SIGINT && r->tree.program > 0) {
+        (void)kill(r->tree.program, sig); /* it may have ended by itself */
+    }
+    (void)lock_reap(r); /* the caller looks at @r */
+    return sig;
+}
+
+static bool lease_is_older(const struct lock_run *r, uint64_t age_ms)
+{
+    return atomic_load(&r->shared->lease.renewed_ms) + age_ms <= clock_boot_ms();
+}
+
+/* Until the helper has said how it went. Returns 0 when the lock is ours. */
+static int await_lock(struct lock_run *r, const sigset_t *set)
+{
+    struct lock_report report = {.rc = E_UNKNOWN};
+    int in = -1;
+    if (start_helper(r, &in) != 0) {
+        return 1;
+    }
+    /* Its end, or its report, which we read when the pipe has it: so look at both. */
+    const struct timespec slice = {.tv_nsec = 20 * 1000000};
+    struct pollfd p = {.fd = in, .events = POLLIN};
+    while (!r->ended && poll(&p, 1, 0) == 0) {
+        int sig = sigtimedwait(set, NULL, &slice);
+        r->ended = sig == SIGINT || sig == SIGTERM;
+    }
+    ssize_t n = r->ended ? 0 : read(in, &report, sizeof report);
+    (void)close(in); /* only read from */
+    if (n == (ssize_t)sizeof report && report.rc == 0) {
+        return 0;
+    }
+    return r->ended || report.rc == E_TIMEOUT
+               ? cli_error("Shutdown triggered or timeout during lock acquisition")
+               : cli_error("Lock acquisition failed: %s",
+                           n == (ssize_t)sizeof report ? report.why.text : err_text(E_UNKNOWN));
+}
+
+/* Stops the program and its descendants. SIGKILL follows SIGTERM after the grace period, or earlier
+ * if another holder could start before then. */
+static void end_child(struct lock_run *r, const sigset_t *set)
+{
+    const uint64_t kill_ms = clock_boot_ms() + GRACE_MS;
+    int sig = SIGTERM;
+    while (process_tree_signal(&r->tree, sig) > 0 || r->tree.program > 0) {
+        if (sig != SIGKILL &&
+            (clock_boot_ms() >= kill_ms || lease_is_older(r, KV_LOCK_STOPPED_MS))) {
+            sig = SIGKILL;
+            continue;
+        }
+        const int received = lock_event(r, set);
+        sig = sig == SIGKILL ? SIGKILL : received == SIGTERM ? SIGTERM : 0;
+    }
+}
+
+/* Run the program while the lock is ours. Returns the status that stands for its end. */
+static int run_child(struct lock_run *r, const sigset_t *set)
+{
+    const struct lock_values *v = r->call->values;
+    const struct child c = {.args = r->call->args + 1,
+                            .n_args = r->call->n_args - 1,
+                            .shell = cli_unless_no(&v->shell),
+                            .variable = "CONSUL_LOCK_HELD=true",
+                            .input = v->pass_stdin ? STDIN_FILENO : -1};
+    struct errmsg e;
+    char why[64];
+    lock_tell(r, "Starting handler\n");
+    process_tree_init(&r->tree);
+    int rc = lease_is_older(r, KV_LOCK_LEASE_MS)
+                 ? err_set(&e, E_TIMEOUT, "the lease expired before the program could start")
+                 : child_start(&c, &r->tree.program, &e);
+    if (rc != 0) {
+        (void)cli_error("Error starting handler: %s", e.text);
+        return STATUS_CHILD;
+    }
+    atomic_store(&r->shared->program, r->tree.program);
+    bool expired = false;
+    while (r->tree.program > 0 && r->helper > 0 && !r->ended && !expired) {
+        (void)lock_event(r, set); /* it sets r->ended */
+        expired = lease_is_older(r, KV_LOCK_LEASE_MS);
+    }
+    const bool killed = r->tree.program > 0;
+    if (killed || r->ended) {
+        /* Print afterwards: a full pipe on standard output must not delay the signals. */
+        end_child(r, set);
+        lock_tell(r,
+                  r->ended ? "Shutdown triggered, killing child\n" : "Lock lost, killing child\n");
+        if (expired) {
+            (void)cli_error("Lock lost: no server renewed the session for %d s",
+                            KV_LOCK_LEASE_MS / 1000);
+        }
+    } else {
+        lock_tell(r, "Child terminated, releasing lock\n");
+    }
+    child_result(r->child_status, why);
+    if (why[0] != '\0') {
+        (void)cli_error("Error running handler: %s", why);
+    }
+    return why[0] != '\0' && !killed ? STATUS_CHILD : 0;
+}
+
+static int lock_give_back(struct lock_run *r)
+{
+    struct errmsg e = {""};
+    if (kv_lock_release(&r->lock, &e) != 0) {
+        return cli_error("Lock release failed: %s", e.text);
+    }
+    int rc = kv_lock_clean(&r->lock, &e);
+    if (rc != 0 && rc != E_BUSY) {
+        return cli_error("Lock cleanup failed: %s", e.text);
+    }
+    lock_tell(r, rc == 0 ? "Cleanup succeeded\n" : "Cleanup aborted, lock in use\n");
+    return 0;
+}
+
+/* ---- the command ---- */
+
+static bool lock_number(const char *text, uint64_t *out)
+{
+    char *end;
+    if (text == NULL) {
+        return true;
+    }
+    errno = 0;
+    *out = strtoull(text, &end, 10);
+    return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
+}
+
+/* Flags and arguments into @r. 0, or 1 after a complaint. */
+static int lock_setup(struct lock_run *r)
+{
+    const struct lock_values *v = r->call->values;
+    const char *timeout = v->timeout != NULL ? v->timeout : v->try;
+    int64_t ns = 0;
+    r->lock = (struct kv_lock){.client = r->call->client, .n = 1, .retries = UINT64_MAX};
+    if (!lock_number(v->n, &r->lock.n) || r->lock.n == 0 || r->lock.n > INT32_MAX) {
+        return cli_error("Lock holder limit must be positive");
+    }
+    if (!lock_number(v->monitor_retry, &r->lock.retries)) {
+        return cli_error("Number for 'monitor-retry' must be >= 0");
+    }
+    if (timeout != NULL && (duration_parse(slice_str(timeout), &ns) != 0 || ns < 0)) {
+        return cli_error("Timeout must be positive, such as 10s");
+    }
+    r->timeout_ms = ns > 0 && ns < 1000000 ? 1 : ns / 1000000;
+    char *prefix = r->call->n_args < 2 ? NULL : r->call->args[0];
+    while (prefix != NULL && prefix[0] == '/') {
+        prefix++;
+    }
+    for (size_t n = prefix == NULL ? 0 : strlen(prefix); n > 0 && prefix[n - 1] == '/'; n--) {
+        prefix[n - 1] = '\0';
+    }
+    r->lock.prefix = prefix;
+    return prefix == NULL || prefix[0] == '\0'
+               ? cli_misuse(r->call, "Key prefix and child command must be specified")
+               : 0;
+}
+
+/* Make the session, called after the program unless it has a name. */
+static int open_lock(struct lock_run *r)
+{
+    const struct lock_values *v = r->call->values;
+    struct errmsg e = {""};
+    struct buf name = BUF_INIT;
+    if (v->name != NULL && v->name[0] != '\0') {
+        buf_add_str(&name, v->name);
+    } else {
+        buf_add_str(&name, "Consul lock for '");
+        for (int i = 1; i < r->call->n_args; i++) {
+            buf_printf(&name, "%s%s", i > 1 ? " " : "", r->call->args[i]);
+        }
+        buf_printf(&name, "' at '%s'", r->lock.prefix);
+    }
+    buf_add_char(&name, '\0');
+    int rc = buf_ok(&name) ? kv_lock_open(&r->lock, name.p, &e)
+                           : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
+    buf_fini(&name);
+    return rc == 0 ? 0 : cli_error("Lock acquisition failed: %s", e.text);
+}
+
+static int lock_run(struct cli_call *call)
+{
+    struct lock_run r = {.call = call};
+    sigset_t set;
+    (void)sigemptyset(&set); /* these cannot fail for such signals */
+    (void)sigaddset(&set, SIGCHLD);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGTERM);
+    if (lock_setup(&r) != 0) {
+        return 1;
+    }
+    r.shared =
+        mmap(NULL, sizeof *r.shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (r.shared == MAP_FAILED) {
+        return cli_error("Lock setup failed: %s", strerror(errno));
+    }
+    r.lock.lease = &r.shared->lease; /* mapped until the process exits */
+    if (open_lock(&r) != 0) {
+        return 1;
+    }
+    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, waitpid() reports no exit */
+    (void)sigprocmask(SIG_BLOCK, &set, NULL);
+    lock_tell(&r, "Attempting lock acquisition\n");
+    int status = await_lock(&r, &set);
+    if (status == 0) {
+        int child = run_child(&r, &set);
+        stop_helper(&r);
+        status = lock_give_back(&r);
+        status = status == 0 && ((const struct lock_values *)call->values)->child_exit_code
+                     ? child
+                     : status;
+    }
+    stop_helper(&r);
+    kv_lock_close(&r.lock);
+    return status;
+}
+
+const struct cli_command cli_lock = {
+    .name = "lock",
+    .args = "[options] PREFIX PROGRAM...",
+    .synopsis = "Run a program while holding a lock",
+    .help =
+        "Acquires the lock at the key PREFIX/.lock, runs the program, and releases the lock. The "
+        "program's environment contains CONSUL_LOCK_HELD=true. The lock is compatible with "
+        "Consul's lock command, so both can wait for the same key.\n\n"
+        "If the lock is lost, or no server has renewed the session for 14 seconds, the program and "
+        "its descendants receive SIGTERM, and SIGKILL at most 5 seconds later. The lock delay of "
+        "20 seconds keeps other holders out until then. With several addresses in -http-addr, the "
+        "lock survives the failure of a server.",
+    .example = "rollcall lock -timeout=10s locks/migrate ./migrate.sh",
+    .flags = lock_flags_table,
+    .values_size = sizeof(struct lock_values),
+    .http = true,
+    .run = lock_run,
+};

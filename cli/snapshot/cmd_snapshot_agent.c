@@ -1,0 +1,124 @@
+/* snapshot agent: saves a snapshot now and then, as Consul Enterprise's command of that name, on
+ * whichever machine it runs. Servers have a schedule of their own (agent/backups.h). */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/log/log.h"
+#include "cli/snapshot/snapshot.h"
+#include "registry/snapshot/snapshot_file.h"
+
+enum { RETAIN = 30, RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
+
+struct agent_values {
+    const char *interval;
+    const char *retain;
+    const char *path;
+    bool history;
+};
+
+static const struct flag agent_flags[] = {
+    {"interval", FLAG_STRING, offsetof(struct agent_values, interval), "duration",
+     "Time between snapshots. The default is 1h; 0 saves one snapshot and exits."},
+    {"retain", FLAG_STRING, offsetof(struct agent_values, retain), "number",
+     "Number of snapshots to keep; older ones are deleted. The default is 30; 0 keeps all."},
+    {"local-path", FLAG_STRING, offsetof(struct agent_values, path), "path",
+     "Directory for the snapshots. The default is the current directory."},
+    {"history", FLAG_BOOL, offsetof(struct agent_values, history), NULL, CLI_HISTORY_HELP},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+struct schedule {
+    const struct http_client *client;
+    const char *dir;
+    uint64_t interval_ms;
+    unsigned retain;
+    struct snapshot_wish wish;
+};
+
+/* False: it was complained about. */
+static bool schedule_parse(struct schedule *s, const struct agent_values *v)
+{
+    int64_t ns = (int64_t)3600 * 1000 * MS_NS;
+    char *end = NULL;
+    unsigned long retain = v->retain == NULL ? RETAIN : strtoul(v->retain, &end, 10);
+    if (v->interval != NULL && (duration_parse(slice_str(v->interval), &ns) != 0 || ns < 0)) {
+        (void)cli_error("-interval must be a duration such as 30m, not \"%s\"", v->interval);
+        return false;
+    }
+    if (retain > SNAPSHOT_RETAIN_MAX || (end != NULL && (*end != '\0' || end == v->retain))) {
+        (void)cli_error("-retain must be a number from 0 to %d, not \"%s\"",
+                        (int)SNAPSHOT_RETAIN_MAX, v->retain);
+        return false;
+    }
+    s->dir = v->path == NULL || v->path[0] == '\0' ? "." : v->path;
+    s->interval_ms = (uint64_t)(ns / MS_NS);
+    s->retain = (unsigned)retain;
+    s->wish = (struct snapshot_wish){.history = v->history, .quiet = true};
+    return true;
+}
+
+static int schedule_save(const struct schedule *s, struct errmsg *e)
+{
+    struct buf path = BUF_INIT;
+    struct archive_meta meta;
+    unsigned removed;
+    int rc = snapshot_folder_make(s->dir, e);
+    const int64_t date_ns = clock_wall_ns();
+    snapshot_folder_name(&path, s->dir, date_ns);
+    if (rc == 0) {
+        rc = buf_ok(&path) ? cli_snapshot_fetch(s->client, path.p, &s->wish, &meta, e)
+                           : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    if (rc == 0) {
+        log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, path.p,
+                 meta.index, meta.size >> 20);
+        rc = snapshot_folder_tidy(s->dir, date_ns, s->retain, &removed, e);
+    }
+    buf_fini(&path);
+    return rc;
+}
+
+static int agent_run(struct cli_call *call)
+{
+    struct schedule s = {.client = &call->client};
+    if (cli_no_arguments(call) != 0 || !schedule_parse(&s, call->values)) {
+        return 1;
+    }
+    for (;;) {
+        struct errmsg e = {""};
+        uint64_t began_ms = clock_mono_ms();
+        int rc = schedule_save(&s, &e);
+        if (s.interval_ms == 0) {
+            return rc == 0 ? 0 : cli_error("%s", e.text);
+        }
+        uint64_t wait_ms = s.interval_ms;
+        if (rc != 0) {
+            log_error("snapshot", "Failed to save a snapshot: error=\"%s\"", e.text);
+            wait_ms = wait_ms < RETRY_MAX_MS ? wait_ms : RETRY_MAX_MS;
+        }
+        uint64_t took_ms = clock_mono_ms() - began_ms;
+        wait_ms = took_ms < wait_ms ? wait_ms - took_ms : 0;
+        const struct timespec rest = {.tv_sec = (time_t)(wait_ms / 1000),
+                                      .tv_nsec = (long)(wait_ms % 1000) * MS_NS};
+        (void)nanosleep(&rest, NULL); /* signals that do not end it are not expected */
+    }
+}
+
+const struct cli_command cli_snapshot_agent = {
+    .name = "snapshot agent",
+    .args = "[options]",
+    .synopsis = "Save snapshots at regular intervals",
+    .help =
+        "Saves a snapshot named `consul-<time>.snap` at each interval until it is interrupted. Run "
+        "it on any machine that can reach the HTTP API to keep backups away from the servers. "
+        "Servers can also save snapshots themselves; see the setting `snapshot_agent`.",
+    .example = "rollcall snapshot agent -interval=1h -retain=24 -local-path=backups",
+    .flags = agent_flags,
+    .values_size = sizeof(struct agent_values),
+    .http = true,
+    .query = true,
+    .run = agent_run,
+};

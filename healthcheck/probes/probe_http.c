@@ -1,0 +1,410 @@
+/* HTTP checks: send one request, follow redirects, keep the tail of the body. After Consul's
+ * CheckHTTP over Go's net/http, whose error texts appear in the output of checks.
+ *
+ *     http_start ─► http_send_request ─► on_open ─► on_data ... ─► http_decide ─► http_finish
+ *                          ▲                                            │
+ *                          └─ on_conn_closed ◄─ http_follow_redirect ◄──┘
+ *
+ * Unlike in Consul, a connection that the target leaves open serves the next run, too, but none
+ * after that: only a new one shows that the target still accepts connections, that its name leads
+ * to it, and that its certificate holds. So the truth is told two intervals later at most. The
+ * target may close it at the very moment when we write; then the request is sent once more on a new
+ * connection. So only requests that may be repeated go out on a used one: GET and HEAD without a
+ * body.
+ *
+ * The parser's callbacks only note what they see. Connections are closed and opened after
+ * http_parser_execute() has returned, never inside it. Once the headers are complete, the status
+ * code decides, however the body ends. Before that, every end of the connection is an error.
+ *
+ * Behind TLS the target chooses the protocol; http2.c speaks the other one. */
+#include "base/list.h"
+#include "healthcheck/probes/h2_session.h"
+#include "healthcheck/probes/http2.h"
+#include "healthcheck/probes/http_request.h"
+#include "healthcheck/probes/probe.h"
+
+static void http_send_request(struct hc_probe *probe);
+
+/* `Get "url": cause` as the output, critical. */
+static void http_fail(struct hc_probe *probe, const char *cause)
+{
+    hc_probe_note(probe, "%s", cause);
+    buf_reset(&probe->output);
+    hc_http_error(&probe->output, probe->http.method, buf_slice(&probe->text_url), cause);
+    hc_probe_finish(probe, REG_CRITICAL);
+}
+
+/* The response is complete: its status code is the result. */
+static void http_finish(struct hc_probe *probe)
+{
+    const struct hc_http *http = &probe->http;
+    const unsigned code = http->status;
+    hc_probe_note(probe, "HTTP status %u", code);
+    buf_add_str(&probe->output, "HTTP ");
+    buf_add_slice(&probe->output,
+                  probe->def->method.len > 0 ? probe->def->method : SLICE_LIT("GET"));
+    buf_add_char(&probe->output, ' ');
+    buf_add_slice(&probe->output, probe->def->target);
+    buf_printf(&probe->output, ": %u ", code);
+    buf_add_slice(&probe->output, buf_slice(&probe->reason));
+    buf_add_str(&probe->output, " Output: ");
+    hc_tail_write(&probe->tail, &probe->output);
+    if (http->kept && http->redirects == 0 && !probe->conn.resumed &&
+        probe->again_ns < probe->conn.socket->opened_ns + HC_CONN_AGE_NS) {
+        probe->resting = hc_conn_rest(&probe->conn);
+    }
+    hc_probe_finish(probe, code >= 200 && code <= 299 ? REG_PASSING
+                           : code == 429              ? REG_WARNING
+                                                      : REG_CRITICAL);
+}
+
+/* ---- what the parser sees ---- */
+
+static struct hc_probe *http_probe_of(http_parser *parser)
+{
+    return container_of(parser, struct hc_probe, http.parser);
+}
+
+static int on_message_begin(http_parser *parser)
+{
+    struct hc_probe *probe = http_probe_of(parser);
+    buf_reset(&probe->reason);
+    buf_reset(&probe->text);
+    probe->http.has_location = false;
+    return 0;
+}
+
+static int on_reason(http_parser *parser, const char *at, size_t n)
+{
+    struct buf *b = &http_probe_of(parser)->reason;
+    size_t room = b->len < HC_HTTP_REASON_MAX ? HC_HTTP_REASON_MAX - b->len : 0;
+    buf_add(b, at, n < room ? n : room);
+    return 0;
+}
+
+/* A header's name may come in pieces, which `scratch` collects: it is free once the request is
+ * sent. */
+static int on_name(http_parser *parser, const char *at, size_t n)
+{
+    struct hc_probe *probe = http_probe_of(parser);
+    if (probe->http.name_is_location) { /* the next header begins: Location is complete */
+        probe->http.name_is_location = false;
+        buf_reset(&probe->scratch);
+    }
+    buf_add(&probe->scratch, at, n < URL_MAX ? n : URL_MAX);
+    return 0;
+}
+
+static int on_value(http_parser *parser, const char *at, size_t n)
+{
+    struct hc_probe *probe = http_probe_of(parser);
+    struct hc_http *http = &probe->http;
+    if (!http->name_is_location) {
+        bool location = slice_ieq(buf_slice(&probe->scratch), SLICE_LIT("location"));
+        buf_reset(&probe->scratch);
+        if (!location || http->has_location) {
+            return 0;
+        }
+        http->name_is_location = true;
+        http->has_location = true;
+    }
+    buf_add(&probe->text, at, n); /* bounded by HC_HTTP_HEAD_MAX */
+    return 0;
+}
+
+static bool http_is_informational(const http_parser *parser)
+{
+    return parser->status_code < 200 && parser->status_code != 101;
+}
+
+/* 1 tells the parser that no body follows. */
+static int on_headers_complete(http_parser *parser)
+{
+    struct hc_http *http = &http_probe_of(parser)->http;
+    http->status = parser->status_code;
+    http->name_is_location = false;
+    http->headers_done = !http_is_informational(parser);
+    bool empty = parser->status_code == 204 || parser->status_code == 304; /* RFC 9110 6.4.1 */
+    return empty || slice_is(http->method, "HEAD") ? 1 : 0;
+}
+
+static int on_body(http_parser *parser, const char *at, size_t n)
+{
+    struct hc_probe *probe = http_probe_of(parser);
+    hc_tail_add(&probe->tail, slice_of(at, n));
+    probe->http.body_bytes += n;
+    if (probe->http.body_bytes > HC_HTTP_BODY_MAX) {
+        probe->http.complete = true;
+        http_parser_pause(parser, 1);
+    }
+    return 0;
+}
+
+static int on_message_complete(http_parser *parser)
+{
+    if (!http_is_informational(parser)) {
+        struct hc_http *http = &http_probe_of(parser)->http;
+        http->complete = true;
+        http->kept = http->keep && http_should_keep_alive(parser);
+        http_parser_pause(parser, 1);
+    }
+    return 0;
+}
+
+static const http_parser_settings settings = {
+    .on_message_begin = on_message_begin,
+    .on_status = on_reason,
+    .on_header_field = on_name,
+    .on_header_value = on_value,
+    .on_headers_complete = on_headers_complete,
+    .on_body = on_body,
+    .on_message_complete = on_message_complete,
+};
+
+/* ---- redirects ---- */
+
+static bool http_wants_redirect(const struct hc_probe *probe)
+{
+    const struct hc_http *http = &probe->http;
+    return http->headers_done && !probe->def->disable_redirects && probe->text.len > 0 &&
+           hc_http_is_redirect(http->status);
+}
+
+static void on_conn_closed(struct hc_conn *c)
+{
+    http_send_request(container_of(c, struct hc_probe, conn));
+}
+
+/* Close the connection, then send the next request to where Location points. */
+static void http_follow_redirect(struct hc_probe *probe)
+{
+    struct hc_http *http = &probe->http;
+    struct slice location = buf_slice(&probe->text);
+    bool elsewhere = url_has_host(location);
+    buf_reset(&probe->scratch);
+    url_resolve(&probe->scratch, &http->url, location);
+    struct url to;
+    struct errmsg e;
+    if (!buf_ok(&probe->scratch)) {
+        http_fail(probe, err_text(E_NOMEM));
+        return;
+    }
+    int rc = url_parse(buf_slice(&probe->scratch), &to, &e);
+    if (rc == 0) {
+        http->same_site = http->same_site && hc_http_same_site(http->url.host, to.host);
+    }
+    http->own_host = http->own_host && !elsewhere;
+    http->method = hc_http_redirect((int)http->status, http->method, &http->with_body);
+    struct buf t = probe->text_url;
+    probe->text_url = probe->scratch;
+    probe->scratch = t;
+    if (rc != 0) {
+        hc_probe_note(probe, "redirected to an invalid URL");
+        http_fail(probe, e.text);
+    } else if (http->redirects == HC_HTTP_REDIRECTS_MAX) {
+        http_fail(probe, "stopped after 10 redirects");
+    } else {
+        http->redirects++;
+        hc_conn_close(&probe->conn, on_conn_closed);
+    }
+}
+
+/* ---- the connection ---- */
+
+static void on_open(struct hc_conn *c)
+{
+    struct hc_probe *probe = container_of(c, struct hc_probe, conn);
+    probe->http.at_proxy = false;
+    if (!hc_conn_is_h2(c)) {
+        hc_conn_write(c, buf_slice(&probe->scratch));
+        buf_reset(&probe->scratch);
+    } else if (hc_http2_ask(probe) != 0) {
+        http_fail(probe, err_text(E_NOMEM));
+    }
+}
+
+/* The headers, or all of the response, have come: follow a redirect, report, or wait for more. */
+static void http_decide(struct hc_probe *probe)
+{
+    if (http_wants_redirect(probe)) {
+        http_follow_redirect(probe);
+    } else if (probe->http.complete) {
+        http_finish(probe);
+    }
+}
+
+/* Why what has come of the response is not good. */
+static const char *http_fault(const struct hc_http *http, struct slice data)
+{
+    if (!http->url.tls && data.len > 2 && data.p[0] == 0x15 && data.p[1] == 3) {
+        return "net/http: HTTP/1.x transport connection broken: malformed HTTP response: "
+               "the server speaks TLS";
+    }
+    return "net/http: HTTP/1.x transport connection broken: malformed HTTP response";
+}
+
+static void on_data_h2(struct hc_probe *probe, struct slice data)
+{
+    struct errmsg e;
+    if (hc_http2_take(probe, data, &e) == 0) {
+        http_decide(probe);
+    } else if (probe->http.headers_done) { /* the body is as long as it got */
+        probe->http.complete = true;
+        http_decide(probe);
+    } else {
+        http_fail(probe, e.text);
+    }
+}
+
+static void on_data(struct hc_conn *c, struct slice data)
+{
+    struct hc_probe *probe = container_of(c, struct hc_probe, conn);
+    struct hc_http *http = &probe->http;
+    http->heard = true;
+    if (probe->h2.session != NULL) {
+        on_data_h2(probe, data);
+        return;
+    }
+    http->head_bytes += http->headers_done ? 0 : data.len;
+    size_t n = http_parser_execute(&http->parser, &settings, data.p, data.len);
+    /* Bytes behind the response would pass for the next one. */
+    http->kept = http->kept && n == data.len;
+    enum http_errno error = HTTP_PARSER_ERRNO(&http->parser);
+    if (!http->headers_done && http->head_bytes > HC_HTTP_HEAD_MAX) {
+        http_fail(probe, "net/http: server response headers exceeded 262144 bytes; aborted");
+    } else if (error == HPE_OK || http->complete) {
+        http_decide(probe);
+    } else if (http->headers_done) { /* a malformed body: the output is what came of it */
+        http->complete = true;
+        http_decide(probe);
+    } else {
+        http_fail(probe, http_fault(http, data));
+    }
+}
+
+static void on_end(struct hc_conn *c, int status)
+{
+    struct hc_probe *probe = container_of(c, struct hc_probe, conn);
+    struct hc_http *http = &probe->http;
+    if (c->resumed && !http->heard && status != E_TIMEOUT) {
+        hc_conn_close(c, on_conn_closed); /* it was closing when we wrote */
+    } else if (http->headers_done) {      /* the body is as long as it got */
+        http->complete = true;
+        http_decide(probe);
+    } else if (status == E_TIMEOUT) {
+        probe->cause = HC_CAUSE_UNREACHED;
+        http_fail(probe,
+                  "context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
+    } else {
+        probe->cause = http->at_proxy && status == E_CONN ? HC_CAUSE_UNREACHED : c->cause;
+        if (http->at_proxy && status == E_CONN) {
+            err_prefix(&c->error, "proxyconnect tcp");
+        }
+        http_fail(probe, c->error.text);
+    }
+}
+
+/* Everything that belongs to one response, for the next. */
+static void http_reset_response(struct hc_probe *probe)
+{
+    struct hc_http *http = &probe->http;
+    http_parser_init(&http->parser, HTTP_RESPONSE);
+    http->parser.allow_chunked_length = 1; /* the length does not count then: RFC 9112 6.3 */
+    hc_h2_end(probe);
+    http->status = 0;
+    http->headers_done = false;
+    http->complete = false;
+    http->name_is_location = false;
+    http->has_location = false;
+    http->head_bytes = 0;
+    http->body_bytes = 0;
+    http->kept = false;
+    http->heard = false;
+    buf_reset(&probe->reason);
+    buf_reset(&probe->text);
+    hc_tail_reset(&probe->tail, probe->output_max);
+}
+
+/* Connect to where probe->text_url says, or to the proxy for it, and send the request. */
+static void http_send_request(struct hc_probe *probe)
+{
+    struct hc_http *http = &probe->http;
+    struct errmsg e;
+    int rc = url_parse(buf_slice(&probe->text_url), &http->url, &e);
+    if (rc != 0) {
+        hc_probe_note(probe, "not a valid URL");
+        http_fail(probe, e.text);
+        return;
+    }
+    const struct proxy *proxy = proxy_of(&probe->loop->proxies, &http->url);
+    if (proxy != NULL && proxy->error.text[0] != '\0') {
+        probe->cause = HC_CAUSE_UNREACHED;
+        hc_probe_note(probe, "invalid proxy address");
+        http_fail(probe, proxy->error.text);
+        return;
+    }
+    const struct url *via = proxy == NULL ? &http->url : &proxy->url;
+    const struct hc_http_request request = {
+        .method = http->method,
+        .url = &http->url,
+        .def = probe->def,
+        .with_body = http->with_body,
+        .own_host = http->own_host,
+        .same_site = http->same_site,
+        .keep = http->keep,
+        .proxy = proxy == NULL || http->url.tls ? NULL : via,
+    };
+    buf_reset(&probe->scratch);
+    rc = hc_http_request(&probe->scratch, &request, &e);
+    if (rc != 0) {
+        hc_probe_note(probe, "the check definition does not produce a valid request");
+        http_fail(probe, e.text);
+        return;
+    }
+    http_reset_response(probe);
+    http->at_proxy = proxy != NULL;
+    struct buf tunnel = BUF_INIT;
+    if (proxy != NULL && http->url.tls) {
+        hc_http_connect(&tunnel, &http->url, via);
+    }
+    if (!buf_ok(&tunnel)) {
+        buf_fini(&tunnel);
+        http_fail(probe, err_text(E_NOMEM));
+        return;
+    }
+    const struct hc_conn_options options = {
+        .host = via->host,
+        .port = via->port,
+        .use_tls = http->url.tls,
+        .tls = {.name = probe->def->tls_server_name.len > 0 ? probe->def->tls_server_name
+                                                            : http->url.host,
+                .skip_verify = probe->def->tls_skip_verify,
+                .alpn = "http/1.1,h2"},
+        .deadline_ns = probe->deadline_ns,
+        .tunnel = buf_slice(&tunnel),
+        .resting = probe->resting,
+    };
+    probe->resting = NULL;
+    hc_conn_start(&probe->conn, &options);
+    buf_fini(&tunnel);
+}
+
+static void http_start(struct hc_probe *probe)
+{
+    probe->http = (struct hc_http){
+        .method = probe->def->method.len > 0 ? probe->def->method : SLICE_LIT("GET"),
+        .with_body = true,
+        .own_host = true,
+        .same_site = true,
+    };
+    probe->http.keep =
+        probe->again_ns != 0 && probe->def->body.len == 0 && !hc_http_wants_close(probe->def) &&
+        (slice_is(probe->http.method, "GET") || slice_is(probe->http.method, "HEAD"));
+    probe->conn.on_open = on_open;
+    probe->conn.on_data = on_data;
+    probe->conn.on_end = on_end;
+    buf_add_slice(&probe->text_url, probe->def->target);
+    http_send_request(probe);
+}
+
+const struct hc_probe_kind hc_probe_http = {.start = http_start, .release = hc_h2_end};

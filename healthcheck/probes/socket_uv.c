@@ -1,0 +1,123 @@
+/* Our own descriptor, watched by a uv_poll. A TCP handle of libuv would do the same, but cannot go
+ * from one owner to another, and its owner would have to wait a turn of the loop until it is
+ * closed. */
+#include "healthcheck/probes/socket_uv.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/list.h"
+
+static void on_poll(uv_poll_t *handle, int status, int events)
+{
+    struct hc_socket *sock = container_of(handle, struct hc_socket, poll);
+    if (sock->rests) {                   /* the peer closed it, or sent what nobody asked for */
+        (void)uv_poll_stop(&sock->poll); /* always succeeds */
+        sock->dead = true;
+        return;
+    }
+    if (status < 0) { /* an error waits in the socket: the user meets it there */
+        events = sock->events;
+        sock->events = 0; /* libuv has stopped watching */
+    }
+    if (sock->connected == EINPROGRESS) {
+        socklen_t n = sizeof sock->connected;
+        if (getsockopt(sock->fd, SOL_SOCKET, SO_ERROR, &sock->connected, &n) != 0) {
+            sock->connected = errno;
+        }
+    }
+    sock->ready(sock->user, events);
+}
+
+int hc_socket_open(struct hc_socket **out, struct hc_loop *loop, const union hc_addr *to)
+{
+    assert(owner_is_here(&loop->owner));
+    struct hc_socket *sock = calloc(1, sizeof *sock);
+    if (sock == NULL) {
+        return -ENOMEM;
+    }
+    int rc;
+    int one = 1;
+    socklen_t n = to->any.sa_family == AF_INET6 ? sizeof to->v6 : sizeof to->v4;
+    sock->loop = loop;
+    sock->to = *to;
+    sock->connected = EINPROGRESS;
+    sock->opened_ns = hc_loop_now();
+    sock->fd = socket(to->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (sock->fd < 0) {
+        rc = -errno;
+        goto err_after_alloc;
+    }
+    (void)setsockopt(sock->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one); /* only speed */
+    if (connect(sock->fd, &to->any, n) != 0 && errno != EINPROGRESS) {
+        rc = -errno;
+        goto err_after_socket;
+    }
+    rc = uv_poll_init(&loop->uv, &sock->poll, sock->fd);
+    if (rc != 0) {
+        goto err_after_socket;
+    }
+    *out = sock;
+    return 0;
+
+err_after_socket:
+    (void)close(sock->fd);
+err_after_alloc:
+    free(sock);
+    return rc;
+}
+
+void hc_socket_watch(struct hc_socket *sock, int events)
+{
+    assert(!sock->dead);
+    if (sock->events != events) {
+        (void)uv_poll_start(&sock->poll, events, on_poll); /* fails only for a closing handle */
+        sock->events = events;
+    }
+}
+
+bool hc_socket_rest(struct hc_socket *sock)
+{
+    assert(!sock->rests);
+    if (sock->loop->n_resting >= sock->loop->resting_max ||
+        (unsigned)sock->fd >= sock->loop->files_max) {
+        return false;
+    }
+    hc_socket_watch(sock, UV_READABLE);
+    sock->rests = true;
+    sock->loop->n_resting++;
+    return true;
+}
+
+bool hc_socket_wake(struct hc_socket *sock)
+{
+    assert(sock->rests);
+    sock->rests = false;
+    sock->loop->n_resting--;
+    return !sock->dead;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    free(container_of(handle, struct hc_socket, poll));
+}
+
+void hc_socket_close(struct hc_socket *sock)
+{
+    if (sock == NULL) {
+        return;
+    }
+    if (sock->rests) {
+        (void)hc_socket_wake(sock); /* it goes in either case */
+    }
+    tls_free(sock->tls);
+    /* Stop the poll handle first, then close: libuv then takes the descriptor's number out of
+     * epoll, and after close() that number may already be another socket's. */
+    uv_close((uv_handle_t *)&sock->poll, on_closed);
+    (void)close(sock->fd); /* nothing is lost with it */
+}

@@ -1,0 +1,140 @@
+#include "raft/membership/ready.h"
+
+#include <stdio.h>
+#include <strings.h>
+
+static const struct reg_server *ready_self(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        if (view->servers[i].self) {
+            return &view->servers[i];
+        }
+    }
+    return NULL;
+}
+
+static void ready_say(char out[REG_WHY], const char *why)
+{
+    (void)snprintf(out, REG_WHY, "%s", why);
+}
+
+/* Does @self take part? Else @why says what is missing. */
+static bool ready_takes_part(const struct reg_cluster_view *view,
+                             const struct ready_state *state,
+                             const struct reg_server *self,
+                             char why[REG_WHY])
+{
+    if (view->leader_id == 0) {
+        ready_say(why, "No cluster leader");
+    } else if (!state->filled) {
+        ready_say(why, "This server has not caught up with the leader yet");
+    } else if (self == NULL || (!self->voter && !(state->non_voter && self->configured))) {
+        ready_say(why, "This server is not a voter yet");
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* The catalog has one node of each name, so the second server of a name soon ends. */
+static bool ready_is_twin(const struct reg_cluster_view *view,
+                          const struct reg_server *self,
+                          char why[REG_WHY])
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (!s->self && s->status == REG_SERVER_ALIVE && strcasecmp(s->name, self->name) == 0) {
+            (void)snprintf(why, REG_WHY, "Another server has the same node name: %s (%s)", s->name,
+                           s->address);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Are all voters well? */
+static bool ready_all_well(const struct reg_cluster_view *view, char why[REG_WHY])
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (s->self && s->unavailable) {
+            ready_say(why, "This server cannot keep up with the leader");
+            return false;
+        }
+        if (s->voter && !s->self && (s->stopping || !s->healthy || s->unavailable || s->indirect)) {
+            (void)snprintf(why, REG_WHY, "Another server %s: %s (%s)",
+                           s->status != REG_SERVER_ALIVE ? "is unreachable"
+                           : s->stopping                 ? "is shutting down"
+                           : s->indirect                 ? "is reachable only through the leader"
+                                                         : "is lagging behind the leader",
+                           s->name[0] == '\0' ? "unknown" : s->name, s->address);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Are clients sent to another server? */
+static bool ready_others_serve(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (!s->self && s->configured && s->status == REG_SERVER_ALIVE && !s->idle &&
+            !s->stopping) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if a reachable server is ready and has a leader. */
+static bool ready_leader_is_elsewhere(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (!s->self && s->status == REG_SERVER_ALIVE && s->has_leader && !s->unavailable &&
+            !s->idle && !s->stopping) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if enough voters for a quorum are silent, and not known to be down. */
+static bool ready_quorum_may_be_elsewhere(const struct reg_cluster_view *view)
+{
+    unsigned voters = 0;
+    unsigned candidates = 0;
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        const bool down = s->refuses || s->stopping || s->status == REG_SERVER_LEFT;
+        voters += s->voter;
+        candidates +=
+            s->voter && !s->self && (s->status == REG_SERVER_ALIVE ? s->has_leader : !down);
+    }
+    return candidates > voters / 2;
+}
+
+bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
+{
+    const struct reg_server *self = ready_self(view);
+    const bool stopping = self != NULL && self->stopping;
+    view->not_ready[0] = '\0';
+    view->not_settled[0] = '\0';
+    const bool part = ready_takes_part(view, state, self, view->not_settled);
+    const bool fits = part && !ready_is_twin(view, self, view->not_settled);
+    const bool settled = fits && ready_all_well(view, view->not_settled);
+    const bool others = ready_others_serve(view);
+    const bool outside = view->leader_id != 0 && !part && others;
+    const bool serves = settled || (fits && !others) || (state->serves && !outside);
+    view->leader_elsewhere = ready_leader_is_elsewhere(view);
+    view->quorum_elsewhere = view->leader_elsewhere || ready_quorum_may_be_elsewhere(view);
+    if (!serves) {
+        ready_say(view->not_ready, view->not_settled);
+    }
+    if (stopping) {
+        ready_say(view->not_ready, "This server is shutting down");
+        ready_say(view->not_settled, "This server is shutting down");
+    }
+    return serves;
+}

@@ -1,0 +1,184 @@
+/* What is missing follows from how this server began: with a log it needs a majority of the voters;
+ * without one it needs those that begin with it, or a cluster that takes it in. */
+#include "raft/membership/waiting.h"
+
+#include <strings.h>
+
+enum { NAMED_MAX = 8 }; /* servers in one list */
+
+typedef bool (*waiting_fn)(const struct waiting *w, const struct waiting_server *s);
+
+static bool is_any(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    (void)s;
+    return true;
+}
+
+static bool is_lost_voter(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->voter && !s->alive;
+}
+
+static bool is_member(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->member;
+}
+
+static bool expects_another(const struct waiting *w, const struct waiting_server *s)
+{
+    return s->alive && s->expect != w->expect;
+}
+
+static bool is_empty(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->empty && !s->voter;
+}
+
+/* Returns whether @s is alive, and this server or another live one has its node name. */
+static bool shares_name(const struct waiting *w, const struct waiting_server *s)
+{
+    bool shared = w->name != NULL && strcasecmp(w->name, s->name) == 0;
+    for (unsigned i = 0; !shared && i < w->n; i++) {
+        const struct waiting_server *other = &w->servers[i];
+        shared = other != s && other->alive && strcasecmp(other->name, s->name) == 0;
+    }
+    return s->alive && shared;
+}
+
+static unsigned count(const struct waiting *w, waiting_fn which)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < w->n; i++) {
+        n += which(w, &w->servers[i]) ? 1 : 0;
+    }
+    return n;
+}
+
+static void put_name(struct buf *out, const struct waiting_server *s)
+{
+    buf_printf(out, s->name[0] == '\0' ? "%s%s" : "%s (%s)", s->name, s->address);
+}
+
+/* @how: also whether they are there. */
+static void put_servers(struct buf *out, const struct waiting *w, waiting_fn which, bool how)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < w->n; i++) {
+        const struct waiting_server *s = &w->servers[i];
+        if (!which(w, s) || n++ >= NAMED_MAX) {
+            continue;
+        }
+        buf_add_str(out, n == 1 ? "" : how ? "; " : ", ");
+        put_name(out, s);
+        if (how && w->has_log && is_empty(w, s)) {
+            buf_add_str(out, " is running without data");
+        } else if (how && s->alive) {
+            buf_add_str(out, " is reachable");
+        } else if (how) {
+            buf_printf(out, " is unreachable: %s", s->why[0] == '\0' ? "no response" : s->why);
+        }
+    }
+    if (n > NAMED_MAX) {
+        buf_printf(out, " and %u more", n - NAMED_MAX);
+    }
+}
+
+/* It has a log: a leader needs the votes of a majority. */
+static void tell_votes(struct buf *out, const struct waiting *w)
+{
+    unsigned voters = w->voter ? 1 : 0;
+    unsigned alive = voters;
+    for (unsigned i = 0; i < w->n; i++) {
+        voters += w->servers[i].voter ? 1 : 0;
+        alive += w->servers[i].voter && w->servers[i].alive ? 1 : 0;
+    }
+    voters = w->n_voters > voters ? w->n_voters : voters;
+    const unsigned needed = voters / 2 + 1;
+    if (alive < needed && count(w, is_empty) > 0) {
+        buf_printf(out, " waiting_for=\"a quorum: %u of %u voters have their data, %u are needed; ",
+                   alive, voters, needed);
+        put_servers(out, w, is_empty, false);
+        buf_add_str(out,
+                    " returned without data\" hint=\"restore their data directories; if the data "
+                    "is lost, stop this server and run: rollcall operator recover\"");
+        return;
+    }
+    if (alive >= needed) {
+        buf_printf(out,
+                   " waiting_for=\"an election: %u of %u voters are reachable\" hint=\"check that "
+                   "all servers can reach each other on ports.server, and read their logs\"",
+                   alive, voters);
+        return;
+    }
+    buf_printf(out, " waiting_for=\"%u more of %u voters, for a quorum of %u; unreachable: ",
+               needed - alive, voters, needed);
+    put_servers(out, w, is_lost_voter, false);
+    buf_add_str(out,
+                "\" hint=\"start the unreachable servers; if they are permanently lost, stop this "
+                "server and run: rollcall operator recover\"");
+}
+
+/* It expects others to begin with. */
+static void tell_forming(struct buf *out, const struct waiting *w)
+{
+    unsigned here = 1;
+    for (unsigned i = 0; i < w->n; i++) {
+        here += w->servers[i].alive && w->servers[i].expect == w->expect ? 1 : 0;
+    }
+    if (here >= w->expect) {
+        buf_printf(out,
+                   " waiting_for=\"%u servers to agree on the initial members\" hint=\"check that "
+                   "all servers can reach each other on ports.server\"",
+                   here);
+        return;
+    }
+    buf_printf(out, " waiting_for=\"%u more server(s) with bootstrap_expect = %u\" hint=\"",
+               w->expect - here, w->expect);
+    if (count(w, expects_another) > 0) {
+        buf_add_str(out, "set the same bootstrap_expect on all servers; it differs on ");
+        put_servers(out, w, expects_another, false);
+    } else {
+        buf_add_str(out,
+                    "start the missing servers, and check that retry_join lists their addresses");
+    }
+    buf_add_char(out, '"');
+}
+
+void waiting_tell(struct buf *out, const struct waiting *w)
+{
+    buf_add_str(out, "peers=\"");
+    put_servers(out, w, is_any, true);
+    buf_add_str(out, w->n == 0 ? "none\"" : "\"");
+    if (w->has_log) {
+        tell_votes(out, w);
+    } else if (count(w, is_member) > 0) {
+        buf_add_str(out, " waiting_for=\"the leader of the cluster of ");
+        put_servers(out, w, is_member, false);
+        buf_add_str(out,
+                    " to add this server\" hint=\"check that the cluster has a leader (rollcall "
+                    "operator raft list-peers); to bootstrap a new cluster instead, stop its "
+                    "servers and restart this server\"");
+    } else if (w->expect > 1 && count(w, shares_name) > 0) {
+        buf_add_str(out, " waiting_for=\"unique node names; another server has the same name as ");
+        put_servers(out, w, shares_name, false);
+        buf_add_str(out,
+                    "\" hint=\"give each server its own node_name or -node=NAME, and restart it\"");
+    } else if (w->expect == 1) {
+        buf_add_str(out,
+                    " waiting_for=\"a response from every retry_join address, because one of them "
+                    "may belong to an existing cluster\" hint=\"check that each name resolves and "
+                    "that a server is running at each address; to bootstrap a new cluster without "
+                    "this check, restart this server with -bootstrap\"");
+    } else if (w->expect > 1) {
+        tell_forming(out, w);
+    } else {
+        buf_add_str(out,
+                    " waiting_for=\"a cluster to join\" hint=\"set retry_join to the addresses of "
+                    "its servers, or run: rollcall join ADDRESS. To bootstrap a new cluster, set "
+                    "bootstrap_expect\"");
+    }
+}

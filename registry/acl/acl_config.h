@@ -1,0 +1,81 @@
+/* How ACLs are set on this server, and the tokens that it uses itself.
+ *
+ * The settings are immutable; the tokens change by PUT agent/token/ and reloading. Any thread. A
+ * token is a secret: it is in memory only, unless the owner keeps it in a file of its own. */
+#ifndef REGISTRY_ACL_CONFIG_H_
+#define REGISTRY_ACL_CONFIG_H_
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "base/err.h"
+#include "base/slice.h"
+#include "registry/acl/acl_used.h"
+
+enum acl_own_token {
+    ACL_OWN_DEFAULT,      /* of requests that bring none */
+    ACL_OWN_AGENT,        /* Consul's own writes; not needed here */
+    ACL_OWN_RECOVERY,     /* opens the agent's routes even when no other token can be looked up */
+    ACL_OWN_REPLICATION,  /* of other datacenters; kept, not used */
+    ACL_OWN_REGISTRATION, /* of services in files; kept, not used */
+    ACL_OWN_DNS,          /* of DNS; empty: the default one */
+    ACL_OWN_TOKENS
+};
+enum { ACL_SECRET_MAX = 255 };
+
+/* Who keeps secrets of tokens so that they can be read again: sealed for their accessor, with a key
+ * that is not in the state. Any thread. */
+struct acl_sealer {
+    void *arg; /* NULL: nobody; then only hashes are stored */
+    /* Append the seal. False: there is no key; nothing is appended. */
+    bool (*seal)(void *arg, struct slice accessor, struct slice secret, struct buf *out);
+    /* Append the secret. False: it was sealed with another key, or for another token. */
+    bool (*open)(void *arg, struct slice accessor, struct slice sealed, struct buf *out);
+};
+
+struct acl_config {
+    bool default_allow;     /* acl.default_policy */
+    bool cluster_policy;    /* it is not configured: registry/acl/acl_mode.h */
+    bool cluster_enables;   /* nor is acl.enabled */
+    bool key_list;          /* acl.enable_key_list_policy: listing keys needs "list" */
+    const char *datacenter; /* policies may be for some only */
+    const char *node;       /* what the recovery token is for */
+    /* Where the tokens are kept when they change; NULL: nowhere. Called with the lock held. */
+    int (*keep)(void *arg, const struct acl_config *c, struct errmsg *e);
+    /* The bootstrap that the operator gives up by a file (Consul's acl-bootstrap-reset), 0 without
+     * one; @used: remove it. NULL: there is no such file. */
+    uint64_t (*reset)(void *arg, bool used);
+    void *arg;
+    struct acl_sealer sealer;
+    struct acl_used *used; /* acl_used.h: when tokens were; may be NULL */
+    /* Private: acl_own_*(). */
+    pthread_mutex_t lock;
+    atomic_uint version;    /* of the tokens; from 1 */
+    atomic_uint dns_missed; /* dns/rights.c: the version for which it was said that DNS has none */
+    bool given[ACL_OWN_TOKENS]; /* by acl_own_set() */
+    char tokens[ACL_OWN_TOKENS][ACL_SECRET_MAX + 1];
+};
+
+/* @c is zeroed but for the settings. */
+void acl_config_init(struct acl_config *c);
+void acl_config_fini(struct acl_config *c);
+/* Copy the token to @room; returns it there. */
+struct slice acl_own_get(struct acl_config *c,
+                         enum acl_own_token which,
+                         char room[ACL_SECRET_MAX + 1]);
+/* Set it to what the configuration says, unless acl_own_set() did. E_TOOBIG. */
+int acl_own_configure(struct acl_config *c,
+                      enum acl_own_token which,
+                      struct slice token,
+                      struct errmsg *e);
+/* Set it, and have it kept. E_TOOBIG: it is longer than ACL_SECRET_MAX; or what keep() says: it
+ * counts until the end of the process all the same. */
+int acl_own_set(struct acl_config *c,
+                enum acl_own_token which,
+                struct slice token,
+                struct errmsg *e);
+
+#endif

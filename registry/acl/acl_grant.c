@@ -1,0 +1,212 @@
+/* Identities are templates with a name filled in, so everything ends as text of rules. */
+#include "registry/acl/acl_grant.h"
+
+#include <stdlib.h>
+
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_rules.h"
+#include "registry/reader.h"
+#include "registry/snapshot/snapshot.h"
+
+struct grant {
+    struct reg_reader *rd;
+    struct slice datacenter;
+    struct acl_rules *rules;
+    struct buf *sources; /* may be NULL */
+    struct errmsg *e;
+    int rc;
+};
+
+bool acl_is_for(struct slice datacenters, struct slice datacenter)
+{
+    while (datacenters.len > 0) {
+        const char *comma = memchr(datacenters.p, ',', datacenters.len);
+        size_t n = comma == NULL ? datacenters.len : (size_t)(comma - datacenters.p);
+        if (slice_ieq(slice_of(datacenters.p, n), datacenter)) {
+            return true;
+        }
+        if (comma == NULL) {
+            return false;
+        }
+        datacenters = slice_of(comma + 1, datacenters.len - n - 1);
+    }
+    return true;
+}
+
+static void add_text(struct grant *g, struct slice text, struct slice name)
+{
+    struct errmsg why;
+    int rc = g->rc == 0 ? acl_rules_parse(text, g->rules, &why) : 0;
+    if (rc != 0) {
+        g->rc = err_set(g->e, rc == E_NOMEM ? rc : E_CORRUPT, "policy \"%.*s\": %.300s",
+                        name.len > 128 ? 128 : (int)name.len, name.p, why.text);
+    }
+    if (g->sources != NULL) {
+        const struct acl_source source = {name, g->rules->n};
+        buf_add(g->sources, &source, sizeof source);
+    }
+}
+
+static bool list_has(struct reg_list l, struct slice datacenter)
+{
+    struct rd it = reg_list_iter(l);
+    struct slice dc;
+    bool any = false;
+    while (reg_list_next(&it, &dc)) {
+        if (slice_ieq(dc, datacenter)) {
+            return true;
+        }
+        any = true;
+    }
+    return !any;
+}
+
+static void add_policies(struct grant *g, struct reg_list ids)
+{
+    struct rd it = reg_list_iter(ids);
+    struct slice id;
+    while (reg_list_next(&it, &id)) {
+        struct reg_acl p;
+        const struct acl_builtin_policy *builtin = acl_builtin_policy(id);
+        if (builtin != NULL) {
+            add_text(g, slice_str(builtin->rules), slice_str(builtin->name));
+        } else if (reg_acl_find(g->rd, REG_ACL_POLICY, id, &p) &&
+                   list_has(p.datacenters, g->datacenter)) {
+            add_text(g, p.rules, p.name);
+        }
+    }
+}
+
+static void add_template(struct grant *g, struct slice template, struct slice name)
+{
+    const struct acl_template *t = acl_template(template);
+    if (t == NULL || !acl_template_takes(t, name)) {
+        return; /* of another version */
+    }
+    struct buf text = BUF_INIT;
+    acl_template_render(t, name, &text);
+    if (buf_ok(&text)) {
+        add_text(g, buf_slice(&text), template);
+    } else {
+        g->rc = err_set(g->e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    buf_fini(&text);
+}
+
+/* What tokens and roles have in common. */
+static void add_links(struct grant *g, const struct reg_acl *a)
+{
+    struct slice name;
+    struct slice datacenters;
+    struct slice template;
+    add_policies(g, a->policies);
+    struct rd it = reg_list_iter(a->services);
+    while (reg_list_next(&it, &name) && reg_list_next(&it, &datacenters)) {
+        if (acl_is_for(datacenters, g->datacenter)) {
+            add_template(g, SLICE_LIT("builtin/service"), name);
+        }
+    }
+    it = reg_list_iter(a->nodes);
+    while (reg_list_next(&it, &name) && reg_list_next(&it, &datacenters)) {
+        if (acl_is_for(datacenters, g->datacenter)) {
+            add_template(g, SLICE_LIT("builtin/node"), name);
+        }
+    }
+    it = reg_list_iter(a->templates);
+    while (reg_list_next(&it, &template) && reg_list_next(&it, &name) &&
+           reg_list_next(&it, &datacenters)) {
+        if (acl_is_for(datacenters, g->datacenter)) {
+            add_template(g, template, name);
+        }
+    }
+}
+
+int acl_grant(struct reg_reader *rd,
+              const struct reg_acl *token,
+              struct slice datacenter,
+              struct acl_rules *rules,
+              struct errmsg *e)
+{
+    return acl_grant_sources(rd, token, datacenter, rules, NULL, e);
+}
+
+int acl_grant_sources(struct reg_reader *rd,
+                      const struct reg_acl *token,
+                      struct slice datacenter,
+                      struct acl_rules *rules,
+                      struct buf *sources,
+                      struct errmsg *e)
+{
+    struct grant g = {
+        .rd = rd, .datacenter = datacenter, .rules = rules, .sources = sources, .e = e};
+    struct rd it = reg_list_iter(token->roles);
+    struct slice id;
+    struct reg_acl role;
+    add_links(&g, token);
+    while (reg_list_next(&it, &id)) {
+        if (reg_acl_find(rd, REG_ACL_ROLE, id, &role)) {
+            add_links(&g, &role);
+        }
+    }
+    return g.rc;
+}
+
+/* Any change of what a token may do moves this. */
+static uint64_t index_of_all(struct reg_reader *rd)
+{
+    static const enum reg_watch_kind kinds[] = {REG_W_ACL_TOKENS, REG_W_ACL_POLICIES,
+                                                REG_W_ACL_ROLES};
+    uint64_t max = 0;
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        uint64_t index = reg_index(rd, kinds[i], slice_of(NULL, 0));
+        max = index > max ? index : max;
+    }
+    return max;
+}
+
+/* NULL without memory. */
+static struct acl *compile(struct reg_reader *rd,
+                           const struct reg_acl *token,
+                           struct slice datacenter,
+                           bool allow)
+{
+    struct acl_rules rules = ACL_RULES_INIT;
+    struct errmsg e;
+    bool good = token != NULL && acl_grant(rd, token, datacenter, &rules, &e) == 0;
+    if (!good) {
+        acl_rules_fini(&rules);
+        rules = (struct acl_rules)ACL_RULES_INIT;
+    }
+    struct acl *a = acl_new(&rules, allow && good);
+    acl_rules_fini(&rules);
+    return a;
+}
+
+const struct acl *acl_of_accessor(struct reg_reader *rd,
+                                  struct slice accessor,
+                                  struct slice datacenter,
+                                  bool allow,
+                                  int64_t now_ns)
+{
+    struct reg_acl token;
+    struct reader_rights now = {.index = index_of_all(rd), .restored = reg_restored_index(rd)};
+    bool counts = accessor.len <= UUID_LEN && reg_acl_find(rd, REG_ACL_TOKEN, accessor, &token) &&
+                  (token.expires_ns == 0 || token.expires_ns > now_ns);
+    if (counts) {
+        memcpy(now.accessor, accessor.p, accessor.len);
+    }
+    for (unsigned i = 0; i < READER_RIGHTS; i++) {
+        const struct reader_rights *r = &rd->rights[i];
+        if (r->acl != NULL && r->index == now.index && r->restored == now.restored &&
+            strcmp(r->accessor, now.accessor) == 0) {
+            return r->acl;
+        }
+    }
+    now.acl = compile(rd, counts ? &token : NULL, datacenter, allow);
+    if (now.acl != NULL) {
+        struct reader_rights *to = &rd->rights[rd->next_rights++ % READER_RIGHTS];
+        acl_free(to->acl);
+        *to = now;
+    }
+    return now.acl;
+}

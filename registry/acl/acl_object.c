@@ -1,0 +1,228 @@
+/* Rows: T_ACL has the record by kind and id. T_ACL_KEYS leads to ids:
+ *
+ *     kind 0x00 name          policies and roles
+ *     's', 32 bytes           a token by the hash of its secret
+ *     'x', BE u64 ns, id      tokens in the order in which they expire */
+#include "registry/acl/acl_object.h"
+
+#include <stddef.h>
+
+#include "registry/acl/acl_rows.h"
+#include "registry/gc/acl_orphans.h"
+#include "registry/reader.h"
+#include "registry/storage/scan.h"
+
+/* In the order in which they are stored: new ones go to the end of a new version. */
+static const size_t texts[] = {
+    offsetof(struct reg_acl, id),          offsetof(struct reg_acl, name),
+    offsetof(struct reg_acl, description), offsetof(struct reg_acl, secret),
+    offsetof(struct reg_acl, rules),       offsetof(struct reg_acl, method),
+    offsetof(struct reg_acl, type),        offsetof(struct reg_acl, selector),
+    offsetof(struct reg_acl, bind_name),   offsetof(struct reg_acl, config),
+    offsetof(struct reg_acl, locality),
+};
+static const size_t lists[] = {
+    offsetof(struct reg_acl, datacenters), offsetof(struct reg_acl, policies),
+    offsetof(struct reg_acl, roles),       offsetof(struct reg_acl, services),
+    offsetof(struct reg_acl, nodes),       offsetof(struct reg_acl, templates),
+};
+enum { TEXTS = sizeof texts / sizeof texts[0], LISTS = sizeof lists / sizeof lists[0] };
+
+void reg_acl_encode(struct buf *b, const struct reg_acl *a)
+{
+    const char *base = (const char *)a;
+    buf_put_u8(b, 1);
+    buf_put_u8(b, a->kind);
+    buf_put_u8(b, a->local);
+    for (size_t i = 0; i < TEXTS; i++) {
+        buf_put_bytes(b, *(const struct slice *)(const void *)(base + texts[i]));
+    }
+    for (size_t i = 0; i < LISTS; i++) {
+        buf_put_bytes(b, ((const struct reg_list *)(const void *)(base + lists[i]))->raw);
+    }
+    buf_put_u64(b, (uint64_t)a->created_ns);
+    buf_put_u64(b, (uint64_t)a->expires_ns);
+    buf_put_u64(b, (uint64_t)a->ttl_ns);
+    buf_put_u64(b, a->create_index);
+    buf_put_u64(b, a->modify_index);
+}
+
+int reg_acl_decode(struct slice s, struct reg_acl *a)
+{
+    struct rd r = rd_of(s);
+    char *base = (char *)a;
+    bool good = rd_u8(&r) == 1;
+    a->kind = rd_u8(&r);
+    a->local = rd_u8(&r) != 0;
+    for (size_t i = 0; i < TEXTS; i++) {
+        *(struct slice *)(void *)(base + texts[i]) = rd_bytes(&r);
+    }
+    for (size_t i = 0; i < LISTS; i++) {
+        struct reg_list l = {rd_bytes(&r)};
+        *(struct reg_list *)(void *)(base + lists[i]) = l;
+        good = good && reg_list_valid(l);
+    }
+    a->created_ns = (int64_t)rd_u64(&r);
+    a->expires_ns = (int64_t)rd_u64(&r);
+    a->ttl_ns = (int64_t)rd_u64(&r);
+    a->create_index = rd_u64(&r);
+    a->modify_index = rd_u64(&r);
+    good = good && a->kind >= REG_ACL_TOKEN && a->kind < REG_ACL_KINDS && a->id.len > 0;
+    return good && rd_done(&r) ? 0 : E_CORRUPT;
+}
+
+void reg_command_acl(struct buf *b, const struct reg_acl_op *c)
+{
+    struct buf body = BUF_INIT;
+    buf_put_u8(&body, c->verb);
+    buf_put_u64(&body, c->reset);
+    reg_acl_encode(&body, &c->object);
+    reg_command_body(b, REG_CMD_ACL, &body);
+    buf_fini(&body);
+}
+
+int reg_acl_op_decode(struct slice body, struct reg_acl_op *c)
+{
+    struct rd r = rd_of(body);
+    c->verb = rd_u8(&r);
+    c->reset = rd_u64(&r);
+    bool good = rd_ok(&r) && c->verb >= REG_ACL_CREATE && c->verb <= REG_ACL_INIT;
+    return good ? reg_acl_decode(rd_raw(&r, rd_left(&r)), &c->object) : E_CORRUPT;
+}
+
+/* ---- keys ---- */
+
+static char letter(enum reg_acl_kind kind)
+{
+    return (char)('a' + (int)kind);
+}
+
+static enum reg_acl_kind kind_of(char letter)
+{
+    return (enum reg_acl_kind)(letter - 'a');
+}
+
+void acl_kind_key(struct key *k, enum reg_acl_kind kind)
+{
+    char c = letter(kind);
+    key_reset(k);
+    key_id(k, slice_of(&c, 1));
+}
+
+void acl_id_key(struct key *k, enum reg_acl_kind kind, struct slice id)
+{
+    acl_kind_key(k, kind);
+    key_name(k, id);
+}
+
+struct slice acl_secret_key(char room[1 + REG_ACL_HASH], const void *hash)
+{
+    room[0] = 's';
+    memcpy(room + 1, hash, REG_ACL_HASH);
+    return slice_of(room, 1 + REG_ACL_HASH);
+}
+
+void acl_expiry_key(struct key *k, int64_t expires_ns, struct slice id)
+{
+    k->len = 0;
+    k->p[k->len++] = 'x';
+    for (int shift = 56; shift >= 0; shift -= 8) {
+        k->p[k->len++] = (char)((uint64_t)expires_ns >> shift);
+    }
+    size_t n = id.len < 64 ? id.len : 64; /* accessors have 36 */
+    memcpy(k->p + k->len, id.p, n);
+    k->len += n;
+}
+
+/* ---- look-ups ---- */
+
+bool acl_get(struct tx *tx, enum reg_acl_kind kind, struct slice id, struct reg_acl *out)
+{
+    struct key k;
+    struct slice v;
+    acl_id_key(&k, kind, id);
+    if (id.len == 0 || !tx_get(tx, T_ACL, key_slice(&k), &v)) {
+        return false;
+    }
+    stored_must(reg_acl_decode(v, out), "ACL object");
+    return !acl_is_orphan(tx, out);
+}
+
+bool acl_get_name(struct tx *tx, enum reg_acl_kind kind, struct slice name, struct reg_acl *out)
+{
+    struct key k;
+    struct slice id;
+    acl_id_key(&k, kind, name);
+    return name.len > 0 && tx_get(tx, T_ACL_KEYS, key_slice(&k), &id) && acl_get(tx, kind, id, out);
+}
+
+bool reg_acl_find(struct reg_reader *rd,
+                  enum reg_acl_kind kind,
+                  struct slice id,
+                  struct reg_acl *out)
+{
+    return acl_get(rd->tx, kind, id, out);
+}
+
+bool reg_acl_find_name(struct reg_reader *rd,
+                       enum reg_acl_kind kind,
+                       struct slice name,
+                       struct reg_acl *out)
+{
+    return acl_get_name(rd->tx, kind, name, out);
+}
+
+bool reg_acl_find_secret(struct reg_reader *rd,
+                         const unsigned char hash[REG_ACL_HASH],
+                         struct reg_acl *out)
+{
+    char room[1 + REG_ACL_HASH];
+    struct slice id;
+    return tx_get(rd->tx, T_ACL_KEYS, acl_secret_key(room, hash), &id) &&
+           acl_get(rd->tx, REG_ACL_TOKEN, id, out);
+}
+
+void reg_acls(struct reg_reader *rd, struct reg_iter *it, enum reg_acl_kind kind)
+{
+    const char prefix[2] = {letter(kind), '\0'};
+    bool by_name = kind == REG_ACL_POLICY || kind == REG_ACL_ROLE;
+    scan_begin(rd, it, by_name ? T_ACL_KEYS : T_ACL, prefix, sizeof prefix);
+}
+
+bool reg_acls_next(struct reg_iter *it, struct reg_acl *out)
+{
+    struct slice v;
+    while (scan_next(it, &v)) {
+        if (it->table == T_ACL_KEYS) {
+            bool found = acl_get(it->rd->tx, kind_of(it->prefix[0]), v, out);
+            if (!found && reg_reads_past(it->rd)) {
+                continue; /* an archive that somebody made may have brought such a name */
+            }
+            stored_must(found ? 0 : E_NOTFOUND, "ACL name");
+        } else {
+            stored_must(reg_acl_decode(v, out), "ACL object");
+        }
+        if (!acl_is_orphan(it->rd->tx, out)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum reg_watch_kind reg_acl_watch(enum reg_acl_kind kind)
+{
+    switch (kind) {
+        case REG_ACL_TOKEN:
+            return REG_W_ACL_TOKENS;
+        case REG_ACL_METHOD:
+            return REG_W_ACL_METHODS;
+        case REG_ACL_BINDING:
+            return REG_W_ACL_BINDINGS;
+        case REG_ACL_POLICY:
+        case REG_ACL_ROLE:
+        case REG_ACL_SYSTEM:
+        case REG_ACL_KINDS:
+            break;
+    }
+    return kind == REG_ACL_ROLE ? REG_W_ACL_ROLES : REG_W_ACL_POLICIES;
+}

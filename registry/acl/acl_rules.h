@@ -1,0 +1,25 @@
+/* The language of policies: HCL, or the same as JSON, into rules (docs/internals/consul.md 9.2).
+ *
+ *     operator = "read"
+ *     key "app/version"   { policy = "write" }
+ *     service_prefix ""   { policy = "read"   intentions = "read" }
+ *
+ * What is not known is passed over, as in Consul: policies may hold rules for later versions. Pure.
+ */
+#ifndef REGISTRY_ACL_RULES_H_
+#define REGISTRY_ACL_RULES_H_
+
+#include "base/err.h"
+#include "registry/acl/acl.h"
+
+enum { ACL_TEXT_MAX = 512 * 1024 }; /* bytes of one policy */
+
+/* Add the rules of @text. E_INVAL, E_TOOBIG: it is no policy, @e says what is wrong; E_NOMEM. What
+ * was added before the fault stays. */
+int acl_rules_parse(struct slice text, struct acl_rules *rules, struct errmsg *e);
+
+/* May @text be written as a policy? Errors as above. E_INVAL also when an attribute is set twice:
+ * policies of older versions may hold that, and the last one counts. */
+int acl_rules_check(struct slice text, struct errmsg *e);
+
+#endif

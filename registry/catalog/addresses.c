@@ -1,0 +1,174 @@
+/* Keys: 'n' or 's' with the address in hexadecimal, then node (and service id). */
+#include "registry/catalog/addresses.h"
+
+#include <arpa/inet.h>
+#include <string.h>
+
+#include "registry/state.h"
+
+size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
+{
+    static const uint8_t mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
+    char literal[INET6_ADDRSTRLEN];
+    if (text.len == 0 || text.len >= sizeof literal || memchr(text.p, '\0', text.len) != NULL) {
+        return 0;
+    }
+    memcpy(literal, text.p, text.len);
+    literal[text.len] = '\0';
+    if (inet_pton(AF_INET, literal, ip) == 1) {
+        return 4;
+    }
+    if (inet_pton(AF_INET6, literal, ip) != 1) {
+        return 0;
+    }
+    if (memcmp(ip, mapped, sizeof mapped) != 0) {
+        return 16;
+    }
+    memmove(ip, ip + sizeof mapped, 4);
+    return 4;
+}
+
+void addresses_prefix(struct key *k, bool services, const uint8_t *ip, size_t n)
+{
+    static const char digits[] = "0123456789abcdef";
+    char text[1 + 2 * IP_MAX] = {services ? 's' : 'n'};
+    for (size_t i = 0; i < n; i++) {
+        text[1 + 2 * i] = digits[ip[i] >> 4];
+        text[2 + 2 * i] = digits[ip[i] & 15];
+    }
+    key_reset(k);
+    key_id(k, slice_of(text, 1 + 2 * n));
+}
+
+/* The key for a node, or with @id for a service. False: @address is no IP address. */
+static bool row_key(struct key *k, struct slice address, struct slice node, const struct slice *id)
+{
+    uint8_t ip[IP_MAX];
+    size_t n = ip_parse(address, ip);
+    if (n == 0) {
+        return false;
+    }
+    addresses_prefix(k, id != NULL, ip, n);
+    key_name(k, node);
+    if (id != NULL) {
+        key_id(k, *id);
+    }
+    return true;
+}
+
+static void drop(struct tx *tx, struct slice address, struct slice node, const struct slice *id)
+{
+    struct key k;
+    if (row_key(&k, address, node, id)) {
+        (void)tx_del(tx, T_ADDRESSES, key_slice(&k)); /* it may be gone with an older version */
+    }
+}
+
+static void put(struct tx *tx,
+                struct slice address,
+                struct slice node,
+                const struct slice *id,
+                struct slice at)
+{
+    struct key k;
+    if (row_key(&k, address, node, id)) {
+        tx_put(tx, T_ADDRESSES, key_slice(&k), at);
+    }
+}
+
+void addresses_put_node(struct tx *tx,
+                        const struct reg_node *was,
+                        const struct reg_node *n,
+                        struct slice at)
+{
+    if (was != NULL && slice_eq(was->address, n->address)) {
+        return;
+    }
+    if (was != NULL) {
+        drop(tx, was->address, n->name, NULL);
+    }
+    put(tx, n->address, n->name, NULL, at);
+}
+
+void addresses_put_service(struct tx *tx,
+                           const struct reg_service *was,
+                           const struct reg_service *s,
+                           struct slice at)
+{
+    if (was != NULL && slice_eq(was->address, s->address)) {
+        return;
+    }
+    if (was != NULL) {
+        drop(tx, was->address, s->node, &s->id);
+    }
+    put(tx, s->address, s->node, &s->id, at);
+}
+
+void addresses_drop_node(struct tx *tx, const struct reg_node *n)
+{
+    drop(tx, n->address, n->name, NULL);
+}
+
+void addresses_drop_service(struct tx *tx, const struct reg_service *s)
+{
+    drop(tx, s->address, s->node, &s->id);
+}
+
+/* ---- anew ---- */
+
+static void each_record(struct tx *tx,
+                        enum table t,
+                        void (*each)(struct tx *, struct slice key, struct slice value))
+{
+    struct slice key;
+    struct slice value;
+    void *c = tx_cursor(tx, t);
+    for (bool more = tx_seek(c, slice_of(NULL, 0), &key, &value); more;
+         more = tx_next(c, &key, &value)) {
+        each(tx, key, value);
+    }
+    tx_cursor_free(c);
+}
+
+/* Views of the map die at a write: the key is written as the value, so it is copied first. */
+static void add_node(struct tx *tx, struct slice key, struct slice value)
+{
+    struct reg_node n;
+    struct key at;
+    struct key k;
+    stored_must(reg_node_decode(value, &n), "node");
+    at.len = key.len;
+    memcpy(at.p, key.p, key.len);
+    if (row_key(&k, n.address, n.name, NULL)) {
+        tx_put(tx, T_ADDRESSES, key_slice(&k), key_slice(&at));
+    }
+}
+
+static void add_service(struct tx *tx, struct slice key, struct slice value)
+{
+    struct reg_service s;
+    struct key at;
+    struct key k;
+    stored_must(reg_service_decode(value, &s), "service");
+    at.len = key.len;
+    memcpy(at.p, key.p, key.len);
+    if (row_key(&k, s.address, s.node, &s.id)) {
+        tx_put(tx, T_ADDRESSES, key_slice(&k), key_slice(&at));
+    }
+}
+
+void addresses_rebuild(struct tx *tx)
+{
+    tx_clear(tx, T_ADDRESSES);
+    each_record(tx, T_NODES, add_node);
+    each_record(tx, T_SERVICES, add_service);
+}
+
+void addresses_ensure(struct tables *t)
+{
+    struct tx *tx = tx_write_begin(t);
+    if (tx_count(tx, T_ADDRESSES) == 0 && tx_count(tx, T_NODES) != 0) {
+        addresses_rebuild(tx);
+    }
+    tx_write_commit(tx);
+}

@@ -1,0 +1,259 @@
+/* In T_META, for each instance that has not all of its weight yet:
+ *
+ *     "warming", node, id                        -> i64 begin, i64 time for each step, u8 step
+ *     "warming-next", BE i64 due, BE u64 index, BE u32 -> node, id
+ *
+ * Rows of the second kind are looked at when they are due. What they say may be over by then: they
+ * count only if the first kind says the same. */
+#include "registry/catalog/warmup.h"
+
+#include <string.h>
+
+#include "base/duration.h"
+#include "registry/catalog/rows.h"
+#include "registry/gc/sweep.h"
+#include "registry/reader.h"
+
+enum { STEPS_AT_ONCE = 128 /* of an entry; the next ones make the others */ };
+#define LEAST_NS ((int64_t)1000000000)
+#define PREFIX "warming"
+#define NEXT "warming-next\0"
+
+struct warming {
+    int64_t begin_ns; /* by the clock of the log */
+    int64_t step_ns;
+    uint8_t step;
+};
+
+int64_t reg_warmup_ns(const struct reg_service *s)
+{
+    struct slice text;
+    int64_t ns;
+    return reg_map_get(s->meta, "warmup", &text) && duration_parse(text, &ns) == 0 &&
+                   ns >= LEAST_NS && ns <= WARMUP_MAX_NS
+               ? ns
+               : 0;
+}
+
+/* ---- rows ---- */
+
+static struct slice warming_key(struct key *k, struct slice node, struct slice id)
+{
+    key_reset(k);
+    key_id(k, SLICE_LIT(PREFIX));
+    key_name(k, node);
+    key_id(k, id);
+    return key_slice(k);
+}
+
+static bool warming_find(struct tx *tx, struct slice node, struct slice id, struct warming *out)
+{
+    struct key k;
+    struct slice v;
+    if (!tx_get(tx, T_META, warming_key(&k, node, id), &v)) {
+        return false;
+    }
+    struct rd in = rd_of(v);
+    out->begin_ns = (int64_t)rd_u64(&in);
+    out->step_ns = (int64_t)rd_u64(&in);
+    out->step = rd_u8(&in);
+    stored_must(rd_done(&in) ? 0 : E_CORRUPT, "warm-up");
+    return true;
+}
+
+static int64_t warming_due(const struct warming *w)
+{
+    return w->begin_ns + w->step * w->step_ns;
+}
+
+static void add_be(struct buf *b, uint64_t v, unsigned n)
+{
+    while (n-- > 0) {
+        buf_add_char(b, (char)(v >> (8 * n)));
+    }
+}
+
+static void warming_put(struct reg *r, struct slice node, struct slice id, const struct warming *w)
+{
+    struct key k;
+    struct buf row = BUF_INIT;
+    struct buf next = BUF_INIT;
+    struct buf names = BUF_INIT;
+    buf_put_u64(&row, (uint64_t)w->begin_ns);
+    buf_put_u64(&row, (uint64_t)w->step_ns);
+    buf_put_u8(&row, w->step);
+    buf_add(&next, NEXT, sizeof NEXT - 1);
+    add_be(&next, (uint64_t)warming_due(w), 8);
+    add_be(&next, r->state.index, 8);
+    add_be(&next, r->tomb_seq++, 4);
+    buf_put_bytes(&names, node);
+    buf_put_bytes(&names, id);
+    stored_must(buf_ok(&row) && buf_ok(&next) && buf_ok(&names) ? 0 : E_NOMEM, "warm-up");
+    tx_put(r->tx, T_META, warming_key(&k, node, id), buf_slice(&row));
+    tx_put(r->tx, T_META, buf_slice(&next), buf_slice(&names));
+    atomic_store(&r->warms, true);
+    buf_fini(&row);
+    buf_fini(&next);
+    buf_fini(&names);
+}
+
+static void warming_drop(struct reg *r, struct slice node, struct slice id)
+{
+    struct key k;
+    (void)tx_del(r->tx, T_META, warming_key(&k, node, id)); /* as a rule there is none */
+}
+
+/* ---- begin and end ---- */
+
+void warmup_note(struct reg *r, struct slice node, struct slice id)
+{
+    struct reg_service s;
+    struct warming w;
+    if (r->rules >= REG_RULES_ROUTES && id.len > 0 &&
+        ((rows_find_service(r, node, id, &s) && reg_warmup_ns(&s) > 0) ||
+         (atomic_load(&r->warms) && warming_find(r->tx, node, id, &w)))) {
+        buf_put_bytes(&r->warming, node);
+        buf_put_bytes(&r->warming, id);
+        stored_must(buf_ok(&r->warming) ? 0 : E_NOMEM, "list of instances");
+    }
+}
+
+static bool warmup_all_pass(struct reg *r, struct slice node, struct slice id)
+{
+    struct buf ids = BUF_INIT;
+    struct reg_check c;
+    bool pass = true;
+    rows_instance_check_ids(r, node, id, &ids);
+    for (struct rd it = rd_of(buf_slice(&ids)); pass && rd_left(&it) > 0;) {
+        pass =
+            rows_find_check(r, node, rd_bytes(&it), &c) && reg_status_of(c.status) == REG_PASSING;
+    }
+    buf_fini(&ids);
+    return pass;
+}
+
+static void warmup_judge(struct reg *r, struct slice node, struct slice id)
+{
+    struct reg_service s;
+    struct warming w;
+    const int64_t lasts_ns = rows_find_service(r, node, id, &s) ? reg_warmup_ns(&s) : 0;
+    if (lasts_ns == 0 || !warmup_all_pass(r, node, id)) {
+        warming_drop(r, node, id);
+    } else if (!warming_find(r->tx, node, id, &w)) {
+        w = (struct warming){r->clock_ns, lasts_ns / WARMUP_STEPS, 1};
+        warming_put(r, node, id, &w);
+    }
+}
+
+void warmup_follow(struct reg *r, struct slice from, struct slice to, struct slice id)
+{
+    struct warming w;
+    if (r->rules >= REG_RULES_ROUTES && warming_find(r->tx, from, id, &w)) {
+        warming_drop(r, from, id);
+        warming_put(r, to, id, &w);
+    }
+}
+
+/* ---- steps ---- */
+
+/* The first step to be made, if it is due: its row goes. */
+static bool take_due(struct reg *r, int64_t *due_ns, struct buf *names)
+{
+    struct slice k;
+    struct slice v;
+    struct buf key = BUF_INIT;
+    const struct slice prefix = SLICE_LIT(NEXT);
+    void *c = tx_cursor(r->tx, T_META);
+    const bool any = tx_seek(c, prefix, &k, &v) && slice_starts(k, prefix);
+    if (any) {
+        buf_add_slice(&key, k);
+        buf_add_slice(names, v);
+    }
+    tx_cursor_free(c);
+    stored_must(buf_ok(&key) && buf_ok(names) ? 0 : E_NOMEM, "warm-up");
+    stored_must(!any || key.len == sizeof NEXT - 1 + 20 ? 0 : E_CORRUPT, "warm-up");
+    uint64_t due = 0;
+    for (size_t i = 0; any && i < 8; i++) {
+        due = due << 8 | (unsigned char)key.p[sizeof NEXT - 1 + i];
+    }
+    *due_ns = (int64_t)due;
+    const bool is_due =
+        any && !clock_is_before(r, *due_ns, WARMUP_MAX_NS / WARMUP_STEPS + REG_STEP_NS);
+    if (is_due) {
+        (void)tx_del(r->tx, T_META, buf_slice(&key)); /* it was found */
+    } else if (!any) {
+        atomic_store(&r->warms, false);
+    }
+    buf_fini(&key);
+    return is_due;
+}
+
+static void warmup_step(struct reg *r, int64_t due_ns, struct slice node, struct slice id)
+{
+    struct warming w;
+    struct reg_service s;
+    struct buf keep = BUF_INIT;
+    if (!warming_find(r->tx, node, id, &w) || warming_due(&w) != due_ns) {
+        return; /* it has ended, or begun anew */
+    }
+    if (!rows_keep_service(r, node, id, &keep, &s)) {
+        warming_drop(r, node, id);
+    } else {
+        w.step++;
+        if (w.step < WARMUP_STEPS) {
+            warming_put(r, node, id, &w);
+        } else {
+            warming_drop(r, node, id);
+        }
+        index_bump(r, REG_W_SERVICE, s.name);
+        index_touch(r, REG_W_INSTANCES, slice_of(NULL, 0)); /* what all gateways wait for */
+    }
+    buf_fini(&keep);
+}
+
+void warmup_settle(struct reg *r)
+{
+    struct buf names = BUF_INIT;
+    int64_t due_ns;
+    for (struct rd it = rd_of(buf_slice(&r->warming)); rd_left(&it) > 0;) {
+        const struct slice node = rd_bytes(&it);
+        warmup_judge(r, node, rd_bytes(&it));
+    }
+    buf_reset(&r->warming);
+    for (unsigned i = 0; i < STEPS_AT_ONCE && r->rules >= REG_RULES_ROUTES &&
+                         atomic_load(&r->warms) && take_due(r, &due_ns, &names);
+         i++) {
+        struct rd in = rd_of(buf_slice(&names));
+        const struct slice node = rd_bytes(&in);
+        warmup_step(r, due_ns, node, rd_bytes(&in));
+        buf_reset(&names);
+    }
+    buf_fini(&names);
+}
+
+/* ---- reading ---- */
+
+void warmup_load(struct reg *r, struct tx *tx)
+{
+    atomic_store(&r->warms, tx_any(tx, T_META, SLICE_LIT(NEXT)));
+}
+
+unsigned reg_warmup_step(struct reg_reader *rd, const struct reg_service *s)
+{
+    struct warming w;
+    return reg_warmup_ns(s) > 0 && warming_find(rd->tx, s->node, s->id, &w) ? w.step : WARMUP_STEPS;
+}
+
+bool reg_warmup_any(struct reg_reader *rd)
+{
+    return tx_any(rd->tx, T_META, SLICE_LIT(PREFIX "\0"));
+}
+
+bool reg_warmup_due(struct reg *r, uint64_t idle_ns, struct buf *cmd)
+{
+    const bool due = atomic_load(&r->warms) && idle_ns >= (uint64_t)LEAST_NS;
+    if (due) {
+        sweep_command_idle(cmd);
+    }
+    return due;
+}

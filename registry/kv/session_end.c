@@ -1,0 +1,245 @@
+/* A session ends in the command that ends it or its reason to live: in the same transaction its
+ * rows go, and the keys that it holds are released or deleted, each with a lock delay. Where that
+ * is too much for one log entry it is left for later ones (ended.h). */
+#include "registry/gc/live.h"
+#include "registry/gc/sweep.h"
+#include "registry/kv/session_parts.h"
+#include "registry/routes/routes.h"
+
+enum { HELD_AT_ONCE = 1000, LOOKED_AT = 500 };
+
+static const struct slice none = {NULL, 0};
+
+/* Up to HELD_AT_ONCE keys that the session holds and that begin with @below, copied. */
+static void collect_held(struct reg *r, struct slice id, struct slice below, struct buf *keys)
+{
+    struct key from;
+    struct slice k;
+    struct slice v;
+    session_held_key(&from, id, below);
+    void *c = tx_cursor(r->tx, T_HELD);
+    bool more = tx_seek(c, key_slice(&from), &k, &v);
+    for (int n = 0; more && n < HELD_AT_ONCE && slice_starts(k, key_slice(&from)); n++) {
+        buf_put_bytes(keys, v);
+        more = tx_next(c, &k, &v);
+    }
+    tx_cursor_free(c);
+    stored_must(buf_ok(keys) ? 0 : E_NOMEM, "list of keys");
+}
+
+/* A key that lies in a grave has left its row in T_HELD. */
+static bool still_holds(struct reg *r, struct slice id, struct slice key)
+{
+    struct reg_kv e;
+    return !tx_lags(r->tx) || (kv_find_entry(r, key, &e) && slice_ieq(e.session, id));
+}
+
+/* Does it hold a key? Of more than LOOKED_AT rows the answer is yes in any case: clients that wait
+ * for keys have a needless look then. */
+static bool holds_any(struct reg *r, struct slice id)
+{
+    struct key from;
+    struct slice k;
+    struct slice v;
+    unsigned n = 0;
+    bool any = false;
+    session_held_key(&from, id, none);
+    void *c = tx_cursor(r->tx, T_HELD);
+    for (bool more = tx_seek(c, key_slice(&from), &k, &v);
+         more && !any && slice_starts(k, key_slice(&from)); more = tx_next(c, &k, &v)) {
+        any = ++n > LOOKED_AT || still_holds(r, id, v);
+    }
+    tx_cursor_free(c);
+    return any;
+}
+
+/* Each turn takes at least one row out of T_HELD. */
+static void let_go(struct reg *r, const struct reg_session *s, struct slice below)
+{
+    struct buf keys = BUF_INIT;
+    do {
+        buf_reset(&keys);
+        collect_held(r, s->id, below, &keys);
+        struct rd it = rd_of(buf_slice(&keys));
+        while (rd_left(&it) > 0 && txn_goes_on(r, STEPS_DELETE)) {
+            struct slice key = rd_bytes(&it);
+            const bool holds = still_holds(r, s->id, key);
+            session_unhold(r, s->id, key);
+            if (holds) {
+                kv_invalidate(r, key, s->id, s->behavior == REG_SESSION_DELETE);
+                lock_delay_put(r, key, r->clock_ns, s->lock_delay_ns);
+            }
+        }
+    } while (keys.len > 0 && txn_goes_on(r, 0));
+    buf_fini(&keys);
+}
+
+/* Does the session hold so many keys that they are left for later? Before RULES_SWEEP_MORE those
+ * that have a say in routes are not. */
+static bool bury_session(struct reg *r, const struct reg_session *s)
+{
+    struct key k;
+    session_held_key(&k, s->id, none);
+    const unsigned max = sweep_count_max(r, COST_KEY_US);
+    if (max == UINT32_MAX ||
+        sweep_allows(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
+        return false;
+    }
+    if (r->rules >= RULES_SWEEP_MORE) {
+        routes_note_grave(r);
+    } else {
+        let_go(r, s, SLICE_LIT("routes/"));
+    }
+    if (holds_any(r, s->id)) {
+        index_bump(r, REG_W_KVS, none);
+    }
+    session_node_key(&k, s->node, s->id);
+    (void)grave_dig(r, T_SESSION_BY_NODE, key_slice(&k)); /* it is there */
+    r->all = true;
+    return true;
+}
+
+void session_end(struct reg *r, struct slice id)
+{
+    struct buf keep = BUF_INIT;
+    struct reg_session s;
+    if (session_keep(r, id, &keep, &s)) {
+        if (!bury_session(r, &s)) {
+            session_drop(r, &s);
+            let_go(r, &s, none);
+        }
+        index_bump(r, REG_W_SESSIONS, none);
+        session_ended(r, &s);
+    }
+    buf_fini(&keep);
+}
+
+/* May it take long to find one that lives, as very many there are dead already? */
+static bool is_crowded(struct reg *r, enum table t, const struct key *prefix)
+{
+    struct slice k;
+    struct slice v;
+    unsigned n = 0;
+    if (!tx_lags(r->tx)) {
+        return false;
+    }
+    void *c = tx_cursor(r->tx, t);
+    for (bool more = tx_seek(c, key_slice(prefix), &k, &v);
+         more && n <= LOOKED_AT && slice_starts(k, key_slice(prefix)); more = tx_next(c, &k, &v)) {
+        n++;
+    }
+    tx_cursor_free(c);
+    return n > LOOKED_AT;
+}
+
+/* Those of the sessions below @prefix end now that hold a key which has a say in routes. */
+static void end_route_holders(struct reg *r, enum table t, const struct key *prefix)
+{
+    const struct slice routes = SLICE_LIT("routes/");
+    struct buf ids = BUF_INIT;
+    struct slice k;
+    struct slice v;
+    struct live l = live_begin(r->tx, T_KV, routes);
+    for (bool more = live_seek(&l, routes, &k, &v); more; more = live_next(&l, &k, &v)) {
+        struct reg_kv e;
+        struct key row = *prefix;
+        stored_must(reg_kv_decode(v, &e), "key");
+        for (size_t i = 0; i < e.session.len && row.len < sizeof row.p; i++) {
+            row.p[row.len++] = slice_lower(e.session.p[i]);
+        }
+        if (e.session.len > 0 && live_get(r->tx, t, key_slice(&row), &v)) {
+            buf_put_bytes(&ids, e.session);
+        }
+    }
+    live_end(&l);
+    stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "list of sessions");
+    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+        session_end(r, rd_bytes(&it));
+    }
+    buf_fini(&ids);
+}
+
+/* Does one of the sessions below @prefix hold a key? As holds_any(). */
+static bool may_hold_keys(struct reg *r, enum table t, const struct key *prefix)
+{
+    struct slice k;
+    struct slice v;
+    struct live l = live_begin(r->tx, t, key_slice(prefix));
+    bool hold = false;
+    unsigned n = 0;
+    for (bool more = live_seek(&l, l.within, &k, &v); more && !hold; more = live_next(&l, &k, &v)) {
+        hold = ++n > LOOKED_AT || holds_any(r, v);
+    }
+    live_end(&l);
+    return hold;
+}
+
+/* So many sessions end that the rest is left for later. Before RULES_SWEEP_MORE not where checks
+ * follow sessions. @crowded: there are very many dead ones among them. */
+static bool bury_rest(struct reg *r,
+                      enum table t,
+                      const struct key *prefix,
+                      struct slice node,
+                      bool crowded)
+{
+    struct key k;
+    session_node_key(&k, node, none);
+    if (r->rules < RULES_SWEEP ||
+        (r->rules < RULES_SWEEP_MORE && live_any(r->tx, T_MIRRORS, key_slice(&k)))) {
+        return false;
+    }
+    if (r->rules >= RULES_SWEEP_MORE) {
+        routes_note_grave(r);
+    } else {
+        end_route_holders(r, t, prefix);
+    }
+    const bool hold = crowded || may_hold_keys(r, t, prefix);
+    if (grave_dig(r, t, key_slice(prefix))) {
+        if (hold) {
+            index_bump(r, REG_W_KVS, none);
+        }
+        index_bump(r, REG_W_SESSIONS, none);
+        r->sessions_ended = true;
+        r->all = true;
+    }
+    if (t == T_SESSION_BY_NODE) { /* so that its checks find them dead at once */
+        (void)grave_dig(r, T_SESSION_BY_CHECK, key_slice(prefix));
+    }
+    if (r->rules >= RULES_SWEEP_MORE) {
+        sessions_buried(r, node);
+    }
+    return true;
+}
+
+/* End each session whose key @t lists under @prefix, a complete component. Each turn takes a row
+ * out of @t. */
+static void end_under(struct reg *r, enum table t, struct key *prefix, struct slice node)
+{
+    char id[SESSION_ID_SIZE];
+    key_separator(prefix);
+    bool done = is_crowded(r, t, prefix) && bury_rest(r, t, prefix, node, true);
+    while (!done && txn_goes_on(r, STEPS_DELETE) && session_first_under(r, t, prefix, id)) {
+        done = sweep_is_full(r) && bury_rest(r, t, prefix, node, false);
+        if (!done) {
+            (void)sweep_allows(r, 1, COST_SESSION_US); /* it counts */
+            session_end(r, slice_of(id, sizeof id));
+        }
+    }
+}
+
+void sessions_end_of_check(struct reg *r, struct slice node, struct slice check_id)
+{
+    struct key k;
+    key_reset(&k);
+    key_name(&k, node);
+    key_id(&k, check_id);
+    end_under(r, T_SESSION_BY_CHECK, &k, node);
+}
+
+void sessions_end_of_node(struct reg *r, struct slice node)
+{
+    struct key k;
+    key_reset(&k);
+    key_name(&k, node);
+    end_under(r, T_SESSION_BY_NODE, &k, node);
+}

@@ -1,0 +1,405 @@
+/* A read costs a look at one set of four pairs. Only a client that is new to its subject, or comes
+ * back after a window, costs more: then its name is looked up. */
+#include "registry/lookups/demand.h"
+
+#include <arpa/inet.h>
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "registry/acl/acl_object.h"
+#include "registry/lookups/demand_parts.h"
+#include "registry/reader.h"
+
+enum {
+    SETS_LEAST = 16,
+    BUSY_S = 60, /* who has read since then keeps its place: taking turns there would cost much */
+    INDEX_LEAST = 64,
+    NEIGHBOURS_MAX = 64 /* instances at one address that are looked at for its name */
+};
+
+static_assert(sizeof(struct demand_pair) == 64, "what a pair costs");
+
+const char *const demand_way_names[DEMAND_WAYS] = {"http", "dns", "gateway"};
+
+uint64_t demand_subject(enum demand_kind kind, struct slice name)
+{
+    uint64_t h = hash64_step(HASH64_INIT, (unsigned char)kind);
+    if (kind == DEMAND_NOTHING) {
+        return 0;
+    }
+    while (kind == DEMAND_KEYS && name.len > 0 && name.p[name.len - 1] != '/') {
+        name.len--;
+    }
+    for (size_t i = 0; kind != DEMAND_ROUTES && i < name.len; i++) {
+        const char c = kind == DEMAND_SERVICE ? slice_lower(name.p[i]) : name.p[i];
+        h = hash64_step(h, (unsigned char)c);
+    }
+    return hash64_mix(h) | 1;
+}
+
+/* ---- names: under the lock of @d ---- */
+
+struct demand *demand_new(void)
+{
+    struct demand *d = calloc(1, sizeof *d);
+    if (d != NULL) {
+        pthread_mutex_init(&d->lock, NULL);
+        pthread_mutex_init(&d->view_lock, NULL);
+        list_init(&d->tables);
+    }
+    return d;
+}
+
+void demand_free(struct demand *d)
+{
+    if (d == NULL) {
+        return;
+    }
+    assert(list_empty(&d->tables));
+    demand_view_unref(d->view);
+    for (unsigned i = 1; i <= d->n_names; i++) {
+        free(d->names[i].text);
+    }
+    free(d->names);
+    free(d->index);
+    pthread_mutex_destroy(&d->lock);
+    pthread_mutex_destroy(&d->view_lock);
+    free(d);
+}
+
+/* Where the name with @id is in the index, or would be. */
+static uint32_t *demand_place(const struct demand *d, uint64_t id)
+{
+    size_t at = id & (d->n_index - 1);
+    while (d->index[at] != 0 && d->names[d->index[at]].id != id) {
+        at = (at + 1) & (d->n_index - 1);
+    }
+    return &d->index[at];
+}
+
+/* Let there be room for one name more. False without memory, or when there are enough. */
+static bool demand_make_room(struct demand *d)
+{
+    if (d->names == NULL) { /* what nobody writes to takes no memory */
+        d->names = calloc(DEMAND_NAMES_MAX + 1, sizeof *d->names);
+    }
+    if (d->names == NULL || d->n_names == DEMAND_NAMES_MAX) {
+        return false;
+    }
+    if (2 * ((size_t)d->n_names + 1) <= d->n_index) {
+        return true;
+    }
+    const size_t n = d->n_index == 0 ? INDEX_LEAST : 2 * d->n_index;
+    uint32_t *index = calloc(n, sizeof *index);
+    if (index == NULL) {
+        return false;
+    }
+    free(d->index);
+    d->index = index;
+    d->n_index = n;
+    for (uint32_t i = 1; i <= d->n_names; i++) {
+        *demand_place(d, d->names[i].id) = i;
+    }
+    return true;
+}
+
+/* The number of the name with @id; an empty @name adds none. 0: it has none. */
+static uint16_t demand_name_of(struct demand *d, uint64_t id, struct slice name)
+{
+    uint16_t n = 0;
+    pthread_mutex_lock(&d->lock);
+    if (d->n_index > 0) {
+        n = (uint16_t)*demand_place(d, id);
+    }
+    if (n == 0 && name.len > 0 && demand_make_room(d)) {
+        char *text = strndup(name.p, name.len);
+        if (text != NULL) {
+            n = ++d->n_names;
+            d->names[n] = (struct demand_name){id, text};
+            *demand_place(d, id) = n;
+        }
+    }
+    pthread_mutex_unlock(&d->lock);
+    return n;
+}
+
+uint64_t demand_learn(struct reg_reader *rd, struct slice name)
+{
+    const uint64_t id = demand_subject(DEMAND_SERVICE, name);
+    (void)demand_name_of(rd->reg->demand, id, name); /* else it is not counted */
+    return id;
+}
+
+/* ---- what a client is called ---- */
+
+/* The service that is alone at an address, as far as was seen. */
+struct demand_alone {
+    struct slice name;
+    bool several;
+    unsigned left; /* instances that may still be looked at */
+};
+
+static void demand_meet(struct demand_alone *a, struct reg_iter *it, bool of_node)
+{
+    struct reg_service s;
+    while (!a->several && a->left > 0 && reg_instances_next(it, &s)) {
+        a->left--;
+        if (s.origin == REG_ORIGIN_SYSTEM || (of_node && s.address.len > 0)) {
+            continue;
+        }
+        a->several = (a->name.len > 0 && !slice_ieq(a->name, s.name)) || a->left == 0;
+        a->name = s.name;
+    }
+    reg_iter_end(it);
+}
+
+/* An address of the store at @address; its length. */
+static size_t demand_ip(const unsigned char address[DEMAND_ADDRESS], const uint8_t **ip)
+{
+    static const unsigned char mapped[12] = {[10] = 0xff, [11] = 0xff};
+    const bool v4 = memcmp(address, mapped, sizeof mapped) == 0;
+    *ip = address + (v4 ? sizeof mapped : 0);
+    return v4 ? 4 : DEMAND_ADDRESS;
+}
+
+void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRESS])
+{
+    char text[INET6_ADDRSTRLEN];
+    const uint8_t *ip;
+    const size_t n = demand_ip(address, &ip);
+    const char *p = inet_ntop(n == 4 ? AF_INET : AF_INET6, ip, text, sizeof text);
+    buf_add_str(b, p == NULL ? "" : p);
+}
+
+/* Give @p the name of its client. */
+static void demand_christen(struct reg_reader *rd, struct demand_pair *p, const char *accessor)
+{
+    const uint8_t *ip;
+    const size_t n = demand_ip(p->address, &ip);
+    struct demand_alone alone = {.left = NEIGHBOURS_MAX};
+    struct reg_iter it;
+    struct reg_node node;
+    struct reg_acl token;
+    struct buf text = BUF_INIT;
+    struct slice name = {NULL, 0};
+    reg_read_begin(rd);
+    reg_instances_at(rd, &it, ip, n);
+    demand_meet(&alone, &it, false);
+    reg_nodes_at(rd, &it, ip, n);
+    const bool has_node = reg_nodes_next(&it, &node);
+    reg_iter_end(&it);
+    if (has_node) {
+        reg_node_services(rd, &it, node.name);
+        demand_meet(&alone, &it, true);
+    }
+    if (alone.name.len > 0 && !alone.several) {
+        p->by = DEMAND_BY_SERVICE;
+        name = alone.name;
+    } else if (accessor != NULL && *accessor != '\0' &&
+               reg_acl_find(rd, REG_ACL_TOKEN, slice_str(accessor), &token)) {
+        p->by = DEMAND_BY_TOKEN;
+        name = token.description.len > 0 ? token.description : token.id;
+    } else if (has_node) {
+        p->by = DEMAND_BY_NODE;
+        name = node.name;
+    } else {
+        p->by = DEMAND_BY_ADDRESS;
+        demand_add_address(&text, p->address);
+        name = buf_slice(&text);
+    }
+    p->name = demand_name_of(rd->reg->demand, demand_subject(DEMAND_SERVICE, name), name);
+    reg_read_end(rd);
+    buf_fini(&text);
+}
+
+/* ---- counting ---- */
+
+static size_t demand_set_of(const struct demand_table *t, const struct demand_pair *p)
+{
+    uint64_t a;
+    uint64_t b;
+    memcpy(&a, p->address + 8, sizeof a);
+    memcpy(&b, p->address, sizeof b);
+    const uint64_t h = hash64_mix(p->subject ^ hash64_mix(a + p->way) ^ hash64_mix(b ^ p->token));
+    return (size_t)(h & (t->n_sets - 1)) * DEMAND_SET;
+}
+
+static bool demand_is_pair(const struct demand_pair *a, const struct demand_pair *b)
+{
+    return a->subject == b->subject && a->way == b->way && a->token == b->token &&
+           memcmp(a->address, b->address, sizeof a->address) == 0;
+}
+
+/* The place for @p: its own, else a free one, else that which was read the longest time ago. */
+static struct demand_pair *demand_seat(const struct demand_table *t, const struct demand_pair *p)
+{
+    struct demand_pair *set = &t->pairs[demand_set_of(t, p)];
+    struct demand_pair *oldest = set;
+    for (unsigned i = 0; i < DEMAND_SET; i++) {
+        if (demand_is_pair(&set[i], p)) {
+            return &set[i];
+        }
+        oldest = set[i].last_s < oldest->last_s ? &set[i] : oldest;
+    }
+    return oldest;
+}
+
+/* Twice as many places, unless there are enough. Without memory it stays as it is. */
+static void demand_grow(struct demand_table *t)
+{
+    struct demand_table more = {.n_sets = 2 * t->n_sets};
+    if (more.n_sets * DEMAND_SET <= DEMAND_PAIRS_MAX) {
+        more.pairs = calloc(more.n_sets * DEMAND_SET, sizeof *more.pairs);
+    }
+    if (more.pairs == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < t->n_sets * DEMAND_SET; i++) {
+        if (t->pairs[i].subject != 0) {
+            *demand_seat(&more, &t->pairs[i]) = t->pairs[i]; /* half as many share each set */
+        }
+    }
+    free(t->pairs);
+    t->pairs = more.pairs;
+    t->n_sets = more.n_sets;
+}
+
+static struct demand_table *demand_table_of(struct reg_reader *rd)
+{
+    struct demand *d = rd->reg->demand;
+    if (rd->demand != NULL) {
+        return rd->demand;
+    }
+    struct demand_table *t = calloc(1, sizeof *t);
+    struct demand_pair *pairs = calloc(SETS_LEAST * DEMAND_SET, sizeof *pairs);
+    if (t == NULL || pairs == NULL) {
+        free(t);
+        free(pairs);
+        return NULL;
+    }
+    t->pairs = pairs;
+    t->n_sets = SETS_LEAST;
+    pthread_mutex_init(&t->lock, NULL);
+    pthread_mutex_lock(&d->lock);
+    list_push(&d->tables, &t->link);
+    pthread_mutex_unlock(&d->lock);
+    rd->demand = t;
+    return t;
+}
+
+void demand_leave(struct reg_reader *rd)
+{
+    struct demand_table *t = rd->demand;
+    if (t == NULL) {
+        return;
+    }
+    pthread_mutex_lock(&rd->reg->demand->lock);
+    list_remove(&t->link);
+    pthread_mutex_unlock(&rd->reg->demand->lock);
+    pthread_mutex_destroy(&t->lock);
+    free(t->pairs);
+    free(t);
+}
+
+static uint64_t demand_token(const char *accessor)
+{
+    uint64_t h = 0;
+    uint64_t part;
+    const size_t n = accessor == NULL ? 0 : strlen(accessor);
+    for (size_t i = 0; i + sizeof part <= n; i += sizeof part) {
+        memcpy(&part, accessor + i, sizeof part);
+        h = hash64_mix(h ^ part);
+    }
+    return h;
+}
+
+/* One more read of @p at @now_s. */
+static void demand_add(struct demand_pair *p, uint32_t now_s)
+{
+    const uint32_t windows = now_s / DEMAND_WINDOW_S - p->last_s / DEMAND_WINDOW_S;
+    if (windows > 0) {
+        p->before = windows == 1 ? p->now : 0;
+        p->now = 0;
+    }
+    p->now += p->now < UINT32_MAX;
+    p->last_s = now_s;
+}
+
+/* The subject of @new is read by somebody new. False: it is nothing that is counted, such as names
+ * that nobody has: they would take the places of others. */
+static bool demand_begin(struct reg_reader *rd,
+                         struct demand_pair *new,
+                         const struct demand_read *r)
+{
+    struct demand *d = rd->reg->demand;
+    struct reg_iter it;
+    struct reg_service s;
+    bool exists = true;
+    new->since_s = (uint32_t)r->now_s;
+    if (r->service.len == 0) {
+        new->service = demand_name_of(d, r->subject, r->service);
+    } else {
+        reg_read_begin(rd);
+        reg_instances(rd, &it, r->service);
+        exists = reg_instances_next(&it, &s);
+        new->service = exists ? demand_name_of(d, r->subject, s.name) : 0;
+        reg_iter_end(&it);
+        reg_read_end(rd);
+    }
+    if (exists) {
+        demand_christen(rd, new, r->accessor);
+    }
+    return new->name != 0;
+}
+
+/* Count @p if that needs no look at the store. False: it does. */
+static bool demand_count_known(struct demand_table *t,
+                               const struct demand_pair *p,
+                               uint32_t now_s,
+                               struct demand_pair **seat)
+{
+    *seat = demand_seat(t, p);
+    if (!demand_is_pair(*seat, p)) {
+        return (*seat)->subject != 0 && t->n_sets * DEMAND_SET == DEMAND_PAIRS_MAX &&
+               now_s < (*seat)->last_s + BUSY_S;
+    }
+    if ((*seat)->last_s / DEMAND_WINDOW_S != now_s / DEMAND_WINDOW_S) {
+        return false; /* another service may be at that address now */
+    }
+    demand_add(*seat, now_s);
+    return true;
+}
+
+void demand_count(struct reg_reader *rd, const struct demand_read *r)
+{
+    struct demand_pair p = {
+        .subject = r->subject, .way = r->way, .token = demand_token(r->accessor)};
+    const uint32_t now_s = (uint32_t)r->now_s;
+    struct demand_pair *seat;
+    struct demand_table *t = r->subject == 0 ? NULL : demand_table_of(rd);
+    if (t == NULL || pthread_mutex_trylock(&t->lock) != 0) {
+        return;
+    }
+    memcpy(p.address, r->address, sizeof p.address);
+    const bool done = demand_count_known(t, &p, now_s, &seat);
+    pthread_mutex_unlock(&t->lock); /* names are looked for without it; only this thread writes */
+    if (done) {
+        return;
+    }
+    if (demand_is_pair(seat, &p)) {
+        p = *seat;
+        demand_christen(rd, &p, r->accessor);
+    } else if (!demand_begin(rd, &p, r)) {
+        return;
+    }
+    pthread_mutex_lock(&t->lock);
+    if (seat->subject != 0 && !demand_is_pair(seat, &p)) {
+        demand_grow(t);
+        seat = demand_seat(t, &p);
+    }
+    *seat = p;
+    demand_add(seat, now_s);
+    pthread_mutex_unlock(&t->lock);
+}

@@ -1,0 +1,59 @@
+/* A seal begins with a word that no accessor begins with. */
+#include "registry/prepared/prepared_token.h"
+
+#include <openssl/crypto.h>
+
+#include "registry/acl/acl_book.h"
+#include "registry/acl/acl_object.h"
+
+static const struct slice mark = {"sealed:", 7};
+
+bool prepared_token_seal(const struct acl_config *c,
+                         struct slice id,
+                         struct slice secret,
+                         struct buf *out)
+{
+    const size_t before = out->len;
+    if (c == NULL || c->sealer.arg == NULL || secret.len > ACL_SECRET_MAX) {
+        return false;
+    }
+    buf_add_slice(out, mark);
+    if (!c->sealer.seal(c->sealer.arg, id, secret, out)) {
+        out->len = before;
+        return false;
+    }
+    return buf_ok(out);
+}
+
+bool prepared_token_open(const struct acl_config *c, const struct reg_prepared *q, struct buf *out)
+{
+    if (c == NULL || c->sealer.arg == NULL || !slice_starts(q->token, mark)) {
+        return false;
+    }
+    const struct slice seal = slice_of(q->token.p + mark.len, q->token.len - mark.len);
+    return c->sealer.open(c->sealer.arg, q->id, seal, out) && buf_ok(out);
+}
+
+struct slice prepared_token_accessor(struct reg_reader *rd,
+                                     const struct acl_config *c,
+                                     const struct reg_prepared *q)
+{
+    struct slice accessor = slice_of(NULL, 0);
+    struct buf secret = BUF_INIT;
+    struct reg_acl system;
+    struct reg_acl token;
+    unsigned char hash[REG_ACL_HASH];
+    if (!slice_starts(q->token, mark)) {
+        return q->token;
+    }
+    if (prepared_token_open(c, q, &secret) &&
+        reg_acl_find(rd, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
+        acl_secret_hash(system.secret, buf_slice(&secret), hash);
+        accessor = reg_acl_find_secret(rd, hash, &token) ? token.id : accessor;
+    }
+    if (secret.len > 0) {
+        OPENSSL_cleanse(secret.p, secret.len);
+    }
+    buf_fini(&secret);
+    return accessor;
+}

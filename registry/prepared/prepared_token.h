@@ -1,0 +1,28 @@
+/* Whose rights a prepared query runs with.
+ *
+ * Stored is the accessor of its token. As in Consul the token may be made later, or never: the
+ * secret of one that nobody has is stored sealed (struct acl_sealer), and looked for whenever the
+ * query runs. For servers that do not know such a seal it is the accessor of nobody. */
+#ifndef REGISTRY_PREPARED_TOKEN_H_
+#define REGISTRY_PREPARED_TOKEN_H_
+
+#include "registry/acl/acl_config.h"
+#include "registry/prepared/prepared.h"
+
+/* Append what is stored of @secret for the query @id. False: there is no key, or it is too long for
+ * a secret; nothing is appended. @c may be NULL: there is no key. */
+bool prepared_token_seal(const struct acl_config *c,
+                         struct slice id,
+                         struct slice secret,
+                         struct buf *out);
+
+/* Append the secret that is sealed in @q. False: there is none, or it cannot be told. */
+bool prepared_token_open(const struct acl_config *c, const struct reg_prepared *q, struct buf *out);
+
+/* The accessor of the token that @q runs with, which may be gone; nothing: nobody has it yet.
+ * Within the reader's bracket. */
+struct slice prepared_token_accessor(struct reg_reader *rd,
+                                     const struct acl_config *c,
+                                     const struct reg_prepared *q);
+
+#endif

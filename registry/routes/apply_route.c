@@ -1,0 +1,104 @@
+/* Which services are merged, and when: at the end of the entry that changed what is published for
+ * them. route_merge.c does it. */
+#include "registry/routes/routes.h"
+
+#include "registry/gc/live.h"
+#include "registry/gc/sweep.h"
+#include "registry/routes/route_merge.h"
+#include "registry/routes/route_publish.h"
+
+static const struct slice none = {NULL, 0};
+
+static void merge_service(void *arg, struct slice name)
+{
+    route_merge(arg, name);
+}
+
+/* ---- what is to be merged ---- */
+
+void routes_note_service(struct reg *r,
+                         const struct reg_service *was,
+                         const struct reg_service *now)
+{
+    uint64_t before = was != NULL ? route_published(was, r->rules) : 0;
+    uint64_t after = now != NULL ? route_published(now, r->rules) : 0;
+    bool renamed = was != NULL && now != NULL && !slice_ieq(was->name, now->name);
+    if (now != NULL && r->rules >= RULES_SWEEP_MORE && r->lagged) {
+        names_note(&r->routes, now->name); /* it may have had routes of which nothing was left */
+    }
+    if (before == after && !renamed) {
+        return;
+    }
+    if (before != 0) {
+        names_note(&r->routes, was->name);
+    }
+    if (after != 0 && (before == 0 || renamed)) {
+        names_note(&r->routes, now->name);
+    }
+}
+
+void route_judge_key(struct tx *tx, struct slice key)
+{
+    struct key k;
+    struct key kv;
+    struct slice v;
+    key_kv(&kv, key);
+    key_reset(&k);
+    key_name(&k, none);
+    key_id(&k, key);
+    if (!live_get(tx, T_KV, key_slice(&kv), &v)) {
+        (void)tx_del(tx, T_ROUTE_ERRORS, key_slice(&k)); /* there may have been none */
+        return;
+    }
+    struct buf row = BUF_INIT;
+    buf_put_bytes(&row, none);
+    buf_put_bytes(&row, key);
+    buf_put_bytes(&row, SLICE_LIT("a key must be routes/<service in lower case>/<id>"));
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "routes");
+    tx_put(tx, T_ROUTE_ERRORS, key_slice(&k), buf_slice(&row));
+    buf_fini(&row);
+}
+
+void routes_note_key(struct reg *r, struct slice key)
+{
+    struct slice service;
+    struct slice id;
+    if (!route_key_split(key, &service, &id) || key.p[key.len - 1] == '/') {
+        return;
+    }
+    if (id.len > 0) {
+        names_note(&r->routes, service);
+    } else {
+        route_judge_key(r->tx, key);
+        index_bump(r, REG_W_ROUTE_USE, none);
+    }
+}
+
+static unsigned settle(struct reg *r)
+{
+    struct route_target to = {
+        .tx = r->tx, .r = r, .rules = r->rules, .index = r->state.index, .seq = r->route_seq};
+    names_each(&r->routes, merge_service, &to);
+    r->route_seq = to.seq;
+    return to.cost_us;
+}
+
+void routes_settle(struct reg *r)
+{
+    (void)settle(r); /* whatever it took */
+    if (r->routes_buried && tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS) > 0) {
+        index_bump(r, REG_W_ROUTES, none);
+        index_bump(r, REG_W_ROUTE_USE, none);
+    }
+    r->routes_buried = false;
+}
+
+unsigned routes_settle_some(struct reg *r)
+{
+    return r->routes.last > 0 ? settle(r) : 0;
+}
+
+void routes_note_grave(struct reg *r)
+{
+    r->routes_buried = r->rules >= RULES_SWEEP_MORE; /* before, they were merged already */
+}

@@ -1,0 +1,311 @@
+/* Rows: T_ROUTES has the record under (service, id). The record ends with what is not content, in a
+ * fixed number of bytes, so that two contents are compared as bytes. */
+#include "registry/routes/route.h"
+
+#include "registry/gc/live.h"
+#include "registry/history/past.h"
+#include "registry/reader.h"
+#include "registry/routes/route_check.h"
+#include "registry/routes/route_json.h"
+#include "registry/storage/scan.h"
+
+enum { VERSION = 1, TAIL = 1 + 8 + 4 + 8 + 8 };
+
+const char *const route_verbs[ROUTE_VERBS] = {"GET",   "HEAD",    "POST",    "PUT",   "DELETE",
+                                              "PATCH", "OPTIONS", "CONNECT", "TRACE", "PURGE"};
+const char *const route_match_names[4] = {"exact", "template", "prefix", "regex"};
+const char *const route_auth_names[3] = {"none", "optional", "required"};
+const char *const route_scheme_names[3] = {"http", "https", "grpc"};
+const char *const route_source_names[6] = {"fabio", "traefik", "tag", "meta", "body", "kv"};
+
+/* ---- records ---- */
+
+/* TAG, TAG NUL PORT, or TAG NUL PORT NUL TLS_NAME: what older servers do not know they take for a
+ * part of a tag, or of a port's name, that nobody has. */
+static void put_subset(struct buf *b, const struct reg_route *r)
+{
+    const size_t tls = r->tls_name.len > 0 ? 1 + r->tls_name.len : 0;
+    const size_t port = r->port.len > 0 || tls > 0 ? 1 + r->port.len : 0;
+    buf_put_u32(b, (uint32_t)(r->subset.len + port + tls));
+    buf_add_slice(b, r->subset);
+    if (port > 0) {
+        buf_add_char(b, '\0');
+        buf_add_slice(b, r->port);
+    }
+    if (tls > 0) {
+        buf_add_char(b, '\0');
+        buf_add_slice(b, r->tls_name);
+    }
+}
+
+/* Cut from *@rest what stands before the next NUL, or all of it. */
+static struct slice take_part(struct slice *rest)
+{
+    const char *nul = rest->len == 0 ? NULL : memchr(rest->p, '\0', rest->len);
+    const size_t n = nul == NULL ? rest->len : (size_t)(nul - rest->p);
+    const struct slice part = slice_of(rest->p, n);
+    *rest = nul == NULL ? slice_of(NULL, 0) : slice_of(nul + 1, rest->len - n - 1);
+    return part;
+}
+
+static void take_subset(struct reg_route *r, struct slice all)
+{
+    r->subset = take_part(&all);
+    r->port = take_part(&all);
+    r->tls_name = all;
+}
+
+void reg_route_encode(struct buf *b, const struct reg_route *r)
+{
+    buf_put_u8(b, VERSION);
+    buf_put_bytes(b, r->service);
+    buf_put_bytes(b, r->id);
+    buf_put_u16(b, r->methods);
+    buf_put_u8(b, r->match);
+    buf_put_u8(b, r->auth);
+    buf_put_u8(b, r->scheme);
+    buf_put_u8(b, (uint8_t)(r->websocket | r->disabled << 1 | r->verify_none << 2));
+    buf_put_u32(b, (uint32_t)r->priority);
+    buf_put_u32(b, r->timeout_ms);
+    buf_put_bytes(b, r->path);
+    buf_put_bytes(b, r->strip);
+    buf_put_bytes(b, r->rewrite);
+    put_subset(b, r);
+    buf_put_bytes(b, r->hosts.raw);
+    buf_put_bytes(b, r->scopes.raw);
+    buf_put_bytes(b, r->labels.raw);
+    buf_put_bytes(b, r->plugins);
+    buf_put_u8(b, r->source);
+    buf_put_u64(b, r->revision);
+    buf_put_u32(b, r->instances);
+    buf_put_u64(b, r->create_index);
+    buf_put_u64(b, r->modify_index);
+}
+
+int reg_route_decode(struct slice s, struct reg_route *r)
+{
+    struct rd rd = rd_of(s);
+    bool known = rd_u8(&rd) == VERSION;
+    r->service = rd_bytes(&rd);
+    r->id = rd_bytes(&rd);
+    r->methods = rd_u16(&rd);
+    r->match = rd_u8(&rd);
+    r->auth = rd_u8(&rd);
+    r->scheme = rd_u8(&rd);
+    uint8_t flags = rd_u8(&rd);
+    r->websocket = (flags & 1) != 0;
+    r->disabled = (flags & 2) != 0;
+    r->verify_none = (flags & 4) != 0;
+    r->priority = (int32_t)rd_u32(&rd);
+    r->timeout_ms = rd_u32(&rd);
+    r->path = rd_bytes(&rd);
+    r->strip = rd_bytes(&rd);
+    r->rewrite = rd_bytes(&rd);
+    take_subset(r, rd_bytes(&rd));
+    r->hosts.raw = rd_bytes(&rd);
+    r->scopes.raw = rd_bytes(&rd);
+    r->labels.raw = rd_bytes(&rd);
+    r->plugins = rd_bytes(&rd);
+    r->source = rd_u8(&rd);
+    r->revision = rd_u64(&rd);
+    r->instances = rd_u32(&rd);
+    r->create_index = rd_u64(&rd);
+    r->modify_index = rd_u64(&rd);
+    bool good = r->match <= ROUTE_REGEX && r->auth <= ROUTE_AUTH_REQUIRED &&
+                r->scheme <= ROUTE_GRPC && r->source <= ROUTE_KV;
+    return known && good && rd_done(&rd) ? 0 : E_CORRUPT;
+}
+
+bool reg_route_same_content(struct slice a, struct slice b)
+{
+    return a.len >= TAIL && a.len == b.len && memcmp(a.p, b.p, a.len - TAIL) == 0;
+}
+
+/* ---- order ---- */
+
+/* Bytes of the path that a request must have as they are. */
+static uint64_t literal_length(const struct reg_route *r)
+{
+    uint64_t n = 0;
+    bool name = false;
+    for (size_t i = 0; i < r->path.len; i++) {
+        name = name || (r->match == ROUTE_TEMPLATE && r->path.p[i] == '{');
+        n += name ? 0 : 1;
+        name = name && r->path.p[i] != '}';
+    }
+    return n;
+}
+
+uint64_t reg_route_rank(const struct reg_route *r)
+{
+    uint64_t priority = (uint64_t)(ROUTE_PRIORITY_MAX - r->priority);
+    uint64_t length = (uint64_t)ROUTE_PATH_MAX - literal_length(r);
+    uint64_t any_host = reg_list_count(r->hosts) == 0;
+    return priority << 16 | (uint64_t)r->match << 14 | length << 1 | any_host;
+}
+
+uint16_t reg_route_method(struct slice name)
+{
+    for (unsigned i = 0; i < ROUTE_VERBS; i++) {
+        if (slice_is(name, route_verbs[i])) {
+            return (uint16_t)(1U << i);
+        }
+    }
+    return 0;
+}
+
+/* ---- look-ups ---- */
+
+static bool hosts_are_valid(struct reg_list hosts)
+{
+    struct rd it = reg_list_iter(hosts);
+    struct slice host;
+    while (reg_list_next(&it, &host)) {
+        if (route_check_host(host, NULL) != 0) {
+            return false;
+        }
+    }
+    return reg_list_valid(hosts) && reg_list_count(hosts) <= ROUTE_HOSTS_MAX;
+}
+
+/* Checks the properties on which matching and rendering rely for their memory accesses. A past
+ * version needs this, because it may come from a snapshot archive and not from route_merge.c. */
+static bool route_is_well_formed(const struct reg_route *r)
+{
+    struct rj_value plugins;
+    if (r->plugins.len > 0 && (!rj_parse(r->plugins, &plugins) || plugins.type != RJ_OBJECT)) {
+        return false;
+    }
+    return route_check_path(r->path, (enum route_match)r->match, NULL) == 0 &&
+           slice_starts(r->path, r->strip) &&
+           (r->rewrite.len == 0 || route_check_part(r->rewrite, "rewrite", NULL) == 0) &&
+           hosts_are_valid(r->hosts) && reg_list_valid(r->scopes) && reg_list_valid(r->labels);
+}
+
+/* While rows lag there may be routes whose key, or whose last instance, lies in a grave, or went
+ * with a restore. Of the past it is not known whether they did. */
+static bool route_is_left(struct tx *tx, const struct reg_route *r)
+{
+    struct key k;
+    struct reg_kv unused;
+    if (!tx_lags(tx) && tx_went_back(tx) == 0) {
+        return true;
+    }
+    if (tx_went_back(tx) != 0 && !route_is_well_formed(r)) {
+        return false;
+    }
+    if (r->source != ROUTE_KV) {
+        key_reset(&k);
+        key_name(&k, r->service);
+        key_separator(&k);
+        return live_any(tx, T_BY_NAME, key_slice(&k));
+    }
+    struct buf key = BUF_INIT;
+    buf_add_str(&key, "routes/");
+    for (size_t i = 0; i < r->service.len; i++) {
+        buf_add_char(&key, slice_lower(r->service.p[i]));
+    }
+    buf_add_char(&key, '/');
+    buf_add_slice(&key, r->id);
+    const bool left = !buf_ok(&key) || kv_get_entry(tx, buf_slice(&key), &unused);
+    buf_fini(&key);
+    return left;
+}
+
+bool reg_route_find(struct reg_reader *rd,
+                    struct slice service,
+                    struct slice id,
+                    struct reg_route *out)
+{
+    struct key k;
+    struct slice v;
+    key_reset(&k);
+    key_name(&k, service);
+    key_id(&k, id);
+    if (!tx_get(rd->tx, T_ROUTES, key_slice(&k), &v)) {
+        return false;
+    }
+    stored_must(reg_route_decode(v, out), "route");
+    return route_is_left(rd->tx, out);
+}
+
+void reg_routes(struct reg_reader *rd, struct reg_iter *it, struct slice service)
+{
+    struct key k;
+    key_reset(&k);
+    if (service.len > 0) {
+        key_name(&k, service);
+        key_separator(&k);
+    }
+    scan_begin(rd, it, T_ROUTES, k.p, k.len);
+}
+
+bool reg_routes_next(struct reg_iter *it, struct reg_route *out)
+{
+    struct slice v;
+    while (scan_next(it, &v)) {
+        stored_must(reg_route_decode(v, out), "route");
+        if (route_is_left(it->rd->tx, out) && shows(it->rd, ACL_SERVICE, out->service)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void reg_route_errors(struct reg_reader *rd, struct reg_iter *it)
+{
+    scan_begin(rd, it, T_ROUTE_ERRORS, NULL, 0);
+}
+
+int reg_route_error_decode(struct slice s, struct reg_route_error *out)
+{
+    struct rd rd = rd_of(s);
+    out->service = rd_bytes(&rd);
+    out->where = rd_bytes(&rd);
+    out->text = rd_bytes(&rd);
+    return rd_done(&rd) ? 0 : E_CORRUPT;
+}
+
+bool reg_route_errors_next(struct reg_iter *it, struct reg_route_error *out)
+{
+    struct slice v;
+    while (scan_next(it, &v)) {
+        stored_must(reg_route_error_decode(v, out), "error of a route");
+        if (shows(it->rd, ACL_SERVICE, out->service)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void reg_routes_gone(struct reg_reader *rd, struct reg_iter *it)
+{
+    scan_begin(rd, it, T_ROUTE_TOMBS, NULL, 0);
+}
+
+bool reg_routes_gone_next(struct reg_iter *it, struct reg_route_gone *out)
+{
+    struct slice v;
+    while (scan_next(it, &v)) {
+        struct rd rd = rd_of(v);
+        out->index = rd_u64(&rd);
+        out->service = rd_bytes(&rd);
+        out->id = rd_bytes(&rd);
+        stored_must(rd_done(&rd) ? 0 : E_CORRUPT, "tombstone of a route");
+        /* Without a service: it tells what was forgotten. */
+        if (out->service.len == 0 || shows(it->rd, ACL_SERVICE, out->service)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t reg_routes_forgotten(struct reg_reader *rd)
+{
+    struct reg_iter it;
+    struct reg_route_gone first;
+    reg_routes_gone(rd, &it);
+    uint64_t index = reg_routes_gone_next(&it, &first) && first.service.len == 0 ? first.index : 0;
+    reg_iter_end(&it);
+    return index;
+}

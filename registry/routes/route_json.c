@@ -1,0 +1,202 @@
+/* skip() finds the end of a value and refuses what is none; everything else trusts what it passed.
+ * */
+#include "registry/routes/route_json.h"
+
+static const char *skip(const char *p, const char *end, unsigned depth, enum rj_type *type);
+
+static const char *space(const char *p, const char *end)
+{
+    while (p < end && (*p == ' ' || *p == '\t' || *p == '\n' || *p == '\r')) {
+        p++;
+    }
+    return p;
+}
+
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+static int hex(char c)
+{
+    char l = slice_lower(c);
+    return is_digit(c) ? c - '0' : l >= 'a' && l <= 'f' ? l - 'a' + 10 : -1;
+}
+
+/* @p is behind the opening quote. */
+static const char *skip_string(const char *p, const char *end)
+{
+    for (; p < end && *p != '"'; p++) {
+        if ((unsigned char)*p < 0x20) {
+            return NULL;
+        }
+        if (*p != '\\') {
+            continue;
+        }
+        if (++p == end || memchr("\"\\/bfnrtu", *p, 9) == NULL) {
+            return NULL;
+        }
+        if (*p == 'u') {
+            if (end - p < 5 || hex(p[1]) < 0 || hex(p[2]) < 0 || hex(p[3]) < 0 || hex(p[4]) < 0) {
+                return NULL;
+            }
+            p += 4;
+        }
+    }
+    return p < end ? p + 1 : NULL;
+}
+
+static const char *skip_digits(const char *p, const char *end)
+{
+    const char *from = p;
+    while (p < end && is_digit(*p)) {
+        p++;
+    }
+    return p == from ? NULL : p;
+}
+
+static const char *skip_number(const char *p, const char *end)
+{
+    p += *p == '-' ? 1 : 0;
+    bool zero = p < end && *p == '0';
+    p = zero ? p + 1 : skip_digits(p, end);
+    if (p != NULL && p < end && *p == '.') {
+        p = skip_digits(p + 1, end);
+    }
+    if (p != NULL && p < end && (*p == 'e' || *p == 'E')) {
+        p++;
+        p += p < end && (*p == '+' || *p == '-') ? 1 : 0;
+        p = skip_digits(p, end);
+    }
+    return p;
+}
+
+/* @p is behind the opening bracket. */
+static const char *skip_members(const char *p, const char *end, unsigned depth, bool object)
+{
+    char close = object ? '}' : ']';
+    enum rj_type ignored;
+    p = space(p, end);
+    if (p < end && *p == close) {
+        return p + 1;
+    }
+    while (p < end) {
+        if (object) {
+            p = *p == '"' ? skip_string(p + 1, end) : NULL;
+            p = p == NULL ? NULL : space(p, end);
+            if (p == NULL || p == end || *p != ':') {
+                return NULL;
+            }
+            p++;
+        }
+        p = skip(space(p, end), end, depth + 1, &ignored);
+        p = p == NULL ? NULL : space(p, end);
+        if (p == NULL || p == end || (*p != ',' && *p != close)) {
+            return NULL;
+        }
+        if (*p++ == close) {
+            return p;
+        }
+        p = space(p, end);
+    }
+    return NULL;
+}
+
+static const char *skip_word(const char *p, const char *end, const char *word)
+{
+    size_t n = strlen(word);
+    return (size_t)(end - p) >= n && memcmp(p, word, n) == 0 ? p + n : NULL;
+}
+
+/* The end of the value at @p, or NULL. */
+static const char *skip(const char *p, const char *end, unsigned depth, enum rj_type *type)
+{
+    if (p == end || depth > ROUTE_JSON_DEPTH) {
+        return NULL;
+    }
+    switch (*p) {
+        case '"':
+            *type = RJ_STRING;
+            return skip_string(p + 1, end);
+        case '{':
+        case '[':
+            *type = *p == '{' ? RJ_OBJECT : RJ_ARRAY;
+            return skip_members(p + 1, end, depth, *p == '{');
+        case 't':
+            *type = RJ_BOOL;
+            return skip_word(p, end, "true");
+        case 'f':
+            *type = RJ_BOOL;
+            return skip_word(p, end, "false");
+        case 'n':
+            *type = RJ_NULL;
+            return skip_word(p, end, "null");
+        default:
+            *type = RJ_NUMBER;
+            return *p == '-' || is_digit(*p) ? skip_number(p, end) : NULL;
+    }
+}
+
+bool rj_parse(struct slice text, struct rj_value *out)
+{
+    if (text.len == 0) {
+        return false;
+    }
+    const char *end = text.p + text.len;
+    const char *from = space(text.p, end);
+    const char *to = skip(from, end, 0, &out->type);
+    if (to == NULL || space(to, end) != end) {
+        return false;
+    }
+    out->raw = slice_of(from, (size_t)(to - from));
+    return true;
+}
+
+struct rj_iter rj_iter(const struct rj_value *v)
+{
+    return (struct rj_iter){v->raw.p + 1, v->raw.p + v->raw.len, v->type == RJ_OBJECT};
+}
+
+bool rj_next(struct rj_iter *it, struct slice *key, struct rj_value *out)
+{
+    const char *end = it->end; /* not reached: the text is known to be good */
+    const char *p = space(it->p, end);
+    if (*p == ',') {
+        p = space(p + 1, end);
+    }
+    if (*p == '}' || *p == ']') {
+        it->p = p;
+        return false;
+    }
+    if (it->object) {
+        const char *from = p + 1;
+        p = skip_string(from, end);
+        *key = slice_of(from, (size_t)(p - 1 - from));
+        p = space(space(p, end) + 1, end);
+    }
+    it->p = skip(p, end, 0, &out->type);
+    out->raw = slice_of(p, (size_t)(it->p - p));
+    return true;
+}
+
+void rj_text(const struct rj_value *v, struct buf *out)
+{
+    if (v->type != RJ_STRING) {
+        buf_add_slice(out, v->raw);
+        return;
+    }
+    const char *end = v->raw.p + v->raw.len - 1;
+    for (const char *p = v->raw.p + 1; p < end; p++) {
+        static const char from[] = "\"\\/bfnrt";
+        static const char to[] = "\"\\/\b\f\n\r\t";
+        if (*p != '\\') {
+            buf_add_char(out, *p);
+        } else if (*++p != 'u') {
+            buf_add_char(out, to[strchr(from, *p) - from]);
+        } else {
+            int c = hex(p[1]) << 12 | hex(p[2]) << 8 | hex(p[3]) << 4 | hex(p[4]);
+            buf_add_char(out, c < 0x80 ? (char)c : '\x80');
+            p += 4;
+        }
+    }
+}

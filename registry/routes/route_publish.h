@@ -1,0 +1,20 @@
+/* What the record of a service instance publishes: in Meta under "routes" and "route-<id>", in tags
+ * that begin with "route:", in the Routes of its registration, and in tags made for Fabio and
+ * Traefik. Meta "routes-rev" is the revision of all of it.
+ *
+ * A Meta key that is another one with "-2", "-3" and so on behind it continues that one's value. */
+#ifndef REGISTRY_ROUTE_PUBLISH_H_
+#define REGISTRY_ROUTE_PUBLISH_H_
+
+#include "registry/routes/route_text.h"
+
+/* A hash of all that it publishes, as @rules have it; 0: nothing. Cheap where there is nothing. */
+uint64_t route_published(const struct reg_service *s, uint8_t rules);
+/* Hand over its routes and errors, as @rules have it (route_about.rules). */
+void route_publish(const struct reg_service *s, uint8_t rules, const struct route_sink *to);
+
+/* The keys of operators: "routes/<service>/<id>". False: @key is none of them. With a name in
+ * capitals, or without an id, @id is empty. */
+bool route_key_split(struct slice key, struct slice *service, struct slice *id);
+
+#endif

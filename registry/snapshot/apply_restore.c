@@ -1,0 +1,432 @@
+/* Restoring a snapshot: everything there is gives way to the rows of an archive, but for what
+ * somebody looks after (owner.h). Here is what both ways share (restore.h), and the older one:
+ *
+ *     BEGIN ─► the stage is emptied, the header kept ─► ROWS ... ─► END: checked, then swapped in
+ *
+ * The pieces wait in T_STAGE, which no reader looks at: "h" holds the id, the number of rows and
+ * the header, 'r' and a big endian number each piece. END looks at all of them before it changes
+ * anything, so a restore that is refused, or never ends, does nothing but take room until the next
+ * BEGIN. Commands in between are applied as ever, and gone with the rest after END.
+ *
+ * Records keep their indexes; the registry index goes on above both, so that it never names two
+ * different states. In an archive that somebody made, a record may lie under another key than its
+ * own, and index rows may lead to others: each would end the process later, or keep it busy for
+ * ever. So keys and index rows are made anew from the records. */
+#include "base/log/log.h"
+#include "registry/acl/acl_rows.h"
+#include "registry/catalog/addresses.h"
+#include "registry/catalog/owner.h"
+#include "registry/catalog/rows.h"
+#include "registry/gc/acl_orphans.h"
+#include "registry/history/history_keep.h"
+#include "registry/routes/routes.h"
+#include "registry/snapshot/restore.h"
+#include "registry/snapshot/restore_merge.h"
+#include "registry/snapshot/restore_options.h"
+#include "registry/snapshot/snapshot_past.h"
+
+static const struct slice head_key = {"h", 1};
+
+static struct slice piece_key(char p[9], uint64_t n)
+{
+    p[0] = 'r';
+    for (int i = 0; i < 8; i++) {
+        p[1 + i] = (char)(n >> (56 - 8 * i));
+    }
+    return slice_of(p, 9);
+}
+
+/* Removes the byte with the options from the header in @c, and returns it; 0 if there is none. */
+static uint8_t take_options(const struct reg *r, struct reg_restore *c)
+{
+    struct state_header h;
+    if (r->rules < REG_RULES_DEGRADED || c->bytes.len == 0 ||
+        state_header_decode(c->bytes, &h) == 0) {
+        return 0;
+    }
+    c->bytes.len--;
+    return (uint8_t)c->bytes.p[c->bytes.len];
+}
+
+static void begin(struct reg *r, const struct reg_restore *command, struct reg_result *out)
+{
+    struct state_header h;
+    struct reg_restore plain = *command;
+    const struct reg_restore *c = &plain;
+    const uint8_t options = take_options(r, &plain);
+    if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
+        (options & ~REG_RESTORE_OPTIONS) != 0 ||
+        (r->rules < REG_RULES_STORY && reg_snapshot_past(&h) != 0)) {
+        result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
+        return;
+    }
+    if (r->rules >= RULES_ASIDE) {
+        aside_begin(r, c, options, out);
+        return;
+    }
+    tx_clear(r->tx, T_STAGE);
+    buf_reset(&r->scratch);
+    buf_put_u64(&r->scratch, c->id);
+    buf_put_u64(&r->scratch, c->count);
+    buf_put_bytes(&r->scratch, c->bytes);
+    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "header of a restore");
+    tx_put(r->tx, T_STAGE, head_key, buf_slice(&r->scratch));
+}
+
+/* The restore that is under way, if it is @id. */
+static bool under_way(struct reg *r, uint64_t id, uint64_t *rows, struct state_header *h)
+{
+    struct slice v;
+    if (!tx_get(r->tx, T_STAGE, head_key, &v)) {
+        return false;
+    }
+    struct rd rd = rd_of(v);
+    uint64_t staged = rd_u64(&rd);
+    *rows = rd_u64(&rd);
+    stored_must(state_header_decode(rd_bytes(&rd), h), "header of a restore");
+    return staged == id;
+}
+
+static void add(struct reg *r, const struct reg_restore *c, struct reg_result *out)
+{
+    struct state_header h;
+    uint64_t rows;
+    char p[9];
+    if (aside_add(r, c)) {
+        return;
+    }
+    if (!under_way(r, c->id, &rows, &h) || c->count + 1 != tx_count(r->tx, T_STAGE)) {
+        result_fail(out, E_CANCELED, "another restore has started");
+        return;
+    }
+    tx_put(r->tx, T_STAGE, piece_key(p, c->count), c->bytes);
+}
+
+/* Call @each for every staged row. Returns 0 or E_CORRUPT, or what @each returned. */
+static int each_staged(struct reg *r,
+                       const struct state_header *h,
+                       int (*each)(struct reg *r, enum table t, struct slice k, struct slice v),
+                       uint64_t *rows)
+{
+    char p[9];
+    struct slice key;
+    struct slice piece;
+    struct buf copy = BUF_INIT; /* what @each writes may move the piece */
+    int rc = 0;
+    *rows = 0;
+    void *c = tx_cursor(r->tx, T_STAGE);
+    for (bool more = tx_seek(c, piece_key(p, 0), &key, &piece); rc == 0 && more;
+         more = tx_next(c, &key, &piece)) {
+        buf_reset(&copy);
+        buf_add_slice(&copy, piece);
+        stored_must(buf_ok(&copy) ? 0 : E_NOMEM, "restore chunk");
+        struct rd rd = rd_of(buf_slice(&copy));
+        unsigned pos;
+        struct slice k;
+        struct slice v;
+        while (rc == 0 && (rc = state_row_next(&rd, &pos, &k, &v)) == 0) {
+            enum table t;
+            bool good = pos <= h->n_tables && table_of_name(h->tables[pos - 1], &t);
+            rc = good ? each(r, t, k, v) : E_CORRUPT;
+            ++*rows;
+        }
+        rc = rc == E_EOF ? 0 : rc;
+    }
+    tx_cursor_free(c);
+    buf_fini(&copy);
+    return rc;
+}
+
+static int check_row(struct reg *r, enum table t, struct slice k, struct slice v)
+{
+    (void)r;
+    return reg_snapshot_check_row(table_name(t), k, v);
+}
+
+union record {
+    struct reg_node node;
+    struct reg_service service;
+    struct reg_check check;
+    struct reg_kv kv;
+    struct reg_session session;
+    struct reg_acl acl;
+};
+
+/* Put back the record @v of @t, with the rows that lead to it. Of two that would lie in one place
+ * the first counts. What is on a node that is not there is left out: nodes come first. */
+static void put_record(struct reg *r, enum table t, struct slice v)
+{
+    union record x;
+    union record other;
+    struct key k;
+    if (t == T_NODES && reg_node_decode(v, &x.node) == 0 &&
+        !rows_find_node(r, x.node.name, &other.node)) {
+        rows_put_node(r, &x.node);
+    } else if (t == T_SERVICES && reg_service_decode(v, &x.service) == 0 &&
+               rows_find_node(r, x.service.node, &other.node) &&
+               !rows_find_service(r, x.service.node, x.service.id, &other.service)) {
+        rows_put_service(r, &x.service);
+    } else if (t == T_CHECKS && reg_check_decode(v, &x.check) == 0 &&
+               rows_find_node(r, x.check.node, &other.node) &&
+               !rows_find_check(r, x.check.node, x.check.check_id, &other.check)) {
+        rows_put_check(r, &x.check);
+    } else if (t == T_SESSIONS && reg_session_decode(v, &x.session) == 0 &&
+               !session_exists(r, x.session.id)) {
+        session_put(r, &x.session);
+    } else if (t == T_ACL && reg_acl_decode(v, &x.acl) == 0 &&
+               !acl_get(r->tx, (enum reg_acl_kind)x.acl.kind, x.acl.id, &other.acl)) {
+        acl_put(r, &x.acl);
+    } else if (t == T_KV && reg_kv_decode(v, &x.kv) == 0 &&
+               !kv_find_entry(r, x.kv.key, &other.kv)) {
+        key_kv(&k, x.kv.key);
+        tx_put(r->tx, T_KV, key_slice(&k), v);
+        if (x.kv.session.len > 0) {
+            session_hold(r, x.kv.session, x.kv.key);
+        }
+    }
+}
+
+void restore_put_row(struct reg *r, enum table t, struct slice k, struct slice v)
+{
+    switch (t) {
+        case T_NODES:
+        case T_SERVICES:
+        case T_CHECKS:
+        case T_KV:
+        case T_SESSIONS:
+        case T_ACL:
+            put_record(r, t, v);
+            break;
+        case T_NODE_IDS:
+        case T_BY_NAME:
+        case T_BY_INSTANCE:
+        case T_BY_SERVICE:
+        case T_BY_STATE:
+        case T_SESSION_BY_NODE:
+        case T_SESSION_BY_CHECK:
+        case T_HELD:
+        case T_ACL_KEYS:
+            break; /* made by the records */
+        case T_INDEX:
+        case T_SERVICE_INDEX:
+        case T_TOMBS:
+        case T_TOMB_ORDER:
+        case T_DELAYS:
+        case T_DELAY_ORDER:
+        case T_EVENTS:
+        case T_COORDS:
+        case T_QUERIES:
+        case T_QUERY_NAMES:
+            tx_put(r->tx, t, k, v);
+            break;
+        case T_META:
+        case T_STAGE:
+        case T_ADDRESSES:
+        case T_MIRRORS:
+        case T_ROUTES:
+        case T_ROUTE_ERRORS:
+        case T_ROUTE_TOMBS:
+        case T_GRAVES:
+        case T_NEWS:
+        case T_PAST:
+        case T_JOURNAL:
+        case TABLE_COUNT:
+            break; /* in no archive; the past: restore_put_past() */
+    }
+}
+
+static int put_row(struct reg *r, enum table t, struct slice k, struct slice v)
+{
+    restore_put_row(r, t, k, v);
+    return 0;
+}
+
+/* ---- the swap ---- */
+
+static void raise_index(struct reg *r, const struct state_header *h)
+{
+    r->state.index = r->state.index > h->index ? r->state.index : h->index + 1;
+}
+
+static void take_wide_indexes(struct reg *r, const struct state_header *h)
+{
+    struct state *s = &r->state;
+    for (unsigned i = 0; i < WATCH_KINDS; i++) {
+        s->wide[i] = i < h->n_kinds ? h->wide[i] : 0;
+        s->gone[i] = i < h->n_kinds ? h->gone[i] : 0;
+    }
+    state_set_lag(r, false);
+}
+
+/* reg_restored_index(), and which restore it was; older versions wrote only the first. */
+static void store_restored_index(struct reg *r, uint64_t id)
+{
+    buf_reset(&r->scratch);
+    buf_put_u64(&r->scratch, r->state.index);
+    buf_put_u64(&r->scratch, id);
+    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "index of a restore");
+    tx_put(r->tx, T_META, restored_key, buf_slice(&r->scratch));
+}
+
+/* History continues from that of the archive if @past, and otherwise starts now. */
+static void restart_history(struct reg *r, const struct state_header *h, bool past)
+{
+    if (past) {
+        restore_go_on(r, h);
+    } else {
+        history_cut(r);
+    }
+}
+
+void restore_drop_lag(struct reg *r)
+{
+    tx_clear(r->tx, T_GRAVES);
+    tx_clear(r->tx, T_NEWS);
+    acl_orphans_forget(r);
+    prepareds_forget(r);
+    routes_forget_place(r);
+    state_set_lag(r, false);
+}
+
+static void publish_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out)
+{
+    routes_rebuild(r);
+    names_cut(&r->routes, 0); /* what was noted meanwhile is among them */
+    r->all = true;
+    r->touches++;
+    out->index = r->state.index;
+    log_info("registry", "Restored a snapshot: rows=%llu index=%llu", (unsigned long long)c->count,
+             (unsigned long long)r->state.index);
+}
+
+void restore_finish(struct reg *r,
+                    const struct reg_restore *c,
+                    const struct state_header *h,
+                    struct slice gathered,
+                    struct reg_result *out)
+{
+    raise_index(r, h);
+    take_wide_indexes(r, h);
+    store_restored_index(r, c->id);
+    restart_history(r, h, r->history_bytes != 0 && reg_snapshot_past(h) != 0);
+    owner_put_back(r, gathered);
+    publish_restore(r, c, out);
+}
+
+bool restore_replaces(enum table t, uint8_t options, bool past)
+{
+    if ((options & REG_RESTORE_KV_ONLY) != 0) {
+        return t == T_KV || t == T_TOMBS || t == T_TOMB_ORDER || t == T_HELD;
+    }
+    return table_is_data(t) || t == T_ADDRESSES || t == T_MIRRORS || (past && table_is_past(t));
+}
+
+bool reg_restore_is_kv_table(const char *table)
+{
+    enum table t;
+    return table_of_name(table, &t) && restore_replaces(t, REG_RESTORE_KV_ONLY, false);
+}
+
+/* Moves the archive into the tables, and the previous state into the shadow tables. */
+static void replace_tables(struct reg *r, const struct state_header *h, uint8_t options)
+{
+    const uint64_t command_index = r->state.index;
+    raise_index(r, h);
+    if (r->registered.len > 0) {
+        if (r->state.index != command_index) {
+            history_command(r, slice_of(NULL, 0));
+        }
+        restore_exchange(r, buf_slice(&r->registered));
+        restore_record_table(r, T_GRAVES);
+        restore_record_table(r, T_ROUTES);
+        restore_record_table(r, T_ROUTE_ERRORS);
+        return;
+    }
+    const bool past = r->history_bytes != 0 && reg_snapshot_past(h) != 0 &&
+                      restore_replaces(T_PAST, options, true);
+    for (int t = 0; t < TABLE_COUNT; t++) {
+        if (restore_replaces((enum table)t, options, past)) {
+            tx_aside_swap(r->tx, (enum table)t);
+        }
+    }
+    restart_history(r, h, past);
+}
+
+void restore_switch(struct reg *r,
+                    const struct reg_restore *c,
+                    const struct state_header *h,
+                    uint8_t options,
+                    struct reg_result *out)
+{
+    struct merge m = {
+        .r = r, .options = options, .previous_lags = tx_lags(r->tx), .servers = BUF_INIT};
+    replace_tables(r, h, options);
+    store_restored_index(r, c->id);
+    r->all = true;
+    if ((options & REG_RESTORE_KV_ONLY) != 0) {
+        index_bump(r, REG_W_KVS, slice_of(NULL, 0));
+        merge_locks(&m);
+    } else {
+        take_wide_indexes(r, h);
+        merge_catalog(&m);
+        merge_locks(&m);
+        restore_drop_lag(r);
+        merge_rehome(&m);
+    }
+    buf_fini(&m.servers);
+    publish_restore(r, c, out);
+}
+
+static void end(struct reg *r, const struct reg_restore *c, struct reg_result *out)
+{
+    struct state_header h;
+    uint64_t expected;
+    uint64_t rows;
+    if (aside_end(r, c, out)) {
+        return;
+    }
+    if (!under_way(r, c->id, &expected, &h)) {
+        result_fail(out, E_CANCELED, "another restore has started");
+        return;
+    }
+    if (each_staged(r, &h, check_row, &rows) != 0 || rows != expected || rows != c->count ||
+        h.index > INT64_MAX) {
+        tx_clear(r->tx, T_STAGE);
+        result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
+        return;
+    }
+    struct buf registered = BUF_INIT;
+    owner_gather(r, false, &registered);
+    for (int t = 0; t < TABLE_COUNT; t++) {
+        if (table_is_data((enum table)t)) {
+            tx_clear(r->tx, (enum table)t);
+        }
+    }
+    tx_clear(r->tx, T_MIRRORS);
+    restore_drop_lag(r);
+    (void)each_staged(r, &h, put_row, &rows); /* every row was looked at above */
+    tx_clear(r->tx, T_STAGE);
+    addresses_rebuild(r->tx);
+    restore_finish(r, c, &h, buf_slice(&registered), out);
+    buf_fini(&registered);
+}
+
+void apply_restore(struct reg *r,
+                   enum reg_command_type type,
+                   const struct reg_restore *c,
+                   struct reg_result *out)
+{
+    switch (type) {
+        case REG_CMD_RESTORE_BEGIN:
+            begin(r, c, out);
+            return;
+        case REG_CMD_RESTORE_ROWS:
+            add(r, c, out);
+            return;
+        case REG_CMD_RESTORE_END:
+            end(r, c, out);
+            return;
+        default:
+            result_fail(out, E_PROTO, "unknown restore command");
+    }
+}

@@ -1,0 +1,41 @@
+/* The writer thread hands a snapshot to the thread that proposed a restore. The snapshot is local
+ * to this server and does not affect the replicated state. */
+#include "registry/snapshot/restore.h"
+#include "registry/snapshot/restore_options.h"
+
+static void replace_captured(struct reg *r, struct reg_snapshot *snapshot)
+{
+    reg_snapshot_close(atomic_exchange(&r->captured, snapshot));
+}
+
+void reg_restore_capture(struct reg *r, uint64_t id)
+{
+    atomic_store(&r->capture_id, id);
+    replace_captured(r, NULL);
+}
+
+struct reg_snapshot *reg_restore_capture_take(struct reg *r, uint64_t id)
+{
+    uint_fast64_t expected = id;
+    return atomic_compare_exchange_strong(&r->capture_id, &expected, 0)
+               ? atomic_exchange(&r->captured, NULL)
+               : NULL;
+}
+
+void restore_capture(struct reg *r, uint64_t id)
+{
+    struct reg_snapshot *snapshot;
+    if (id == 0 || atomic_load(&r->capture_id) != id ||
+        reg_snapshot_open(r, &snapshot, NULL) != 0) {
+        return;
+    }
+    replace_captured(r, snapshot);
+    if (atomic_load(&r->capture_id) != id) { /* the request has ended in the meantime */
+        replace_captured(r, NULL);
+    }
+}
+
+const char *reg_restore_store_dir(const struct reg *r)
+{
+    return r->dir;
+}

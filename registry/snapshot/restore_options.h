@@ -1,0 +1,32 @@
+/* What the proposer of a restore can request: options, and a view of the state that it replaces.
+ *
+ * Options are one byte after the header in REG_CMD_RESTORE_BEGIN. The byte is omitted if it is 0.
+ * Below REG_RULES_DEGRADED every server refuses a restore that has it. */
+#ifndef REGISTRY_RESTORE_OPTIONS_H_
+#define REGISTRY_RESTORE_OPTIONS_H_
+
+#include "registry/snapshot/snapshot.h"
+
+enum {
+    /* Replace only the KV store. REG_CMD_RESTORE_END fails with E_BUSY, and can be repeated, while
+     * a large deletion is still being swept. */
+    REG_RESTORE_KV_ONLY = 1,
+    /* Instances that only the archive has keep their saved health. */
+    REG_RESTORE_TRUST_HEALTH = 2,
+    REG_RESTORE_OPTIONS = 3 /* all known options */
+};
+
+/* Returns true if a restore with REG_RESTORE_KV_ONLY uses the archive's table named @table. */
+bool reg_restore_is_kv_table(const char *table);
+
+/* Asks this server to open a snapshot immediately before it applies the end of the restore @id.
+ * It cancels an earlier request. reg_restore_capture_take() must follow. Any thread. */
+void reg_restore_capture(struct reg *r, uint64_t id);
+/* Ends the request and returns the snapshot, which the caller closes. Returns NULL if this server
+ * did not apply the end, or had no free reader slot. Any thread. */
+struct reg_snapshot *reg_restore_capture_take(struct reg *r, uint64_t id);
+
+/* Returns the directory that contains the store's files. It lives as long as @r. */
+const char *reg_restore_store_dir(const struct reg *r);
+
+#endif
