@@ -45,7 +45,7 @@ FAST_LINK   := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads
 
 SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c'))
 MAIN    := cli/main.c
-TESTS   := $(sort $(wildcard tests/unit/test_*.c))
+TESTS   := $(sort $(shell find tests/unit -name 'test_*.c'))
 SUPPORT := $(sort $(wildcard tests/support/*.c))
 FUZZ    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 
@@ -101,13 +101,13 @@ $(B)/$(1)/librollcall.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(filter client/%,$$(CLI
 	$$(Q)rm -f $$@ && ar rcs $$@ $$^
 $(B)/$(1)/libsupport.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(SUPPORT))
 	$$(Q)rm -f $$@ && ar rcs $$@ $$^
-$(B)/$(1)/tests/unit/test_%: $(B)/$(1)/tests/unit/test_%.o \
+$(patsubst %.c,$(B)/$(1)/%,$(TESTS)): %: %.o \
 		$(B)/$(1)/libsupport.a $(B)/$(1)/librollcall.a $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) $$(FAST_LINK) $$(WRAP) -o $$@ $$^ $$(LIBS) -lcmocka -Wl,--as-needed -lsystemd
 $(B)/$(1)/rollcall: $(B)/$(1)/cli/main.o $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) -Wl,-z,relro,-z,now -o $$@ $$^ $$(LIBS)
 endef
-%/tests/unit/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
+%/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
 $(eval $(call variant,obj,$(CC),-O2 -D_FORTIFY_SOURCE=2))
 # -g1: lines for reports, and a fifth less to compile.
 $(eval $(call variant,asan,$(CC),-O1 -g1 -fsanitize=address$(comma)undefined -fno-sanitize-recover=all))
@@ -199,10 +199,10 @@ FUZZ_BINS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/tests/fuzz/%,$(FUZZ))
 .PHONY: unit-bins fuzz-bins tsan-bins
 unit-bins: $(UNIT_BINS)
 fuzz-bins: $(FUZZ_BINS) $(B)/fuzz/cli/main.o
-tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/test_raft_cluster \
-		$(B)/tsan/tests/unit/test_registry_give_back $(B)/tsan/tests/unit/test_registry_readers \
-		$(B)/tsan/tests/unit/test_registry_demand \
-		$(patsubst %,$(B)/tsan/tests/unit/test_client_%,calls tasks tls)
+tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
+		$(B)/tsan/tests/unit/registry/storage/test_registry_give_back $(B)/tsan/tests/unit/registry/test_registry_readers \
+		$(B)/tsan/tests/unit/registry/lookups/test_registry_demand \
+		$(patsubst %,$(B)/tsan/tests/unit/client/test_client_%,calls tasks tls)
 
 # Everything that `make test` runs.
 .PHONY: test-bins

@@ -1,6 +1,6 @@
 """Requests that a proxy and this server might cut at different places, and paths that lead out.
 
-What the parser says to each byte is tested in tests/unit/test_api_http.c. Here it is about what follows: the
+What the parser says to each byte is tested in tests/unit/api/http/conn/test_api_http.c. Here it is about what follows: the
 second request, which a proxy in front never saw, must not be carried out."""
 import os
 import re

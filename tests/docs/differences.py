@@ -746,21 +746,21 @@ ELSEWHERE: dict[str, tuple[str, str]] = {
     'TTL session from another machine, without node checks':
         ('tests/system/test_cluster_sessions.py', 'test_leader_failure_invalidates_only_sessions_that_depend_on_the_node'),
     'Unknown fields in a request body':
-        ('tests/unit/test_api_decode.c', 'an_unknown_field_without_a_value_is_no_fault'),
+        ('tests/unit/api/json/test_api_decode.c', 'an_unknown_field_without_a_value_is_no_fault'),
     'Empty values in a request body':
-        ('tests/unit/test_api_define.c', 'zero_means_the_default'),
+        ('tests/unit/api/json/test_api_define.c', 'zero_means_the_default'),
     'Unpaired surrogate (`\\ud83d`) in a request body':
-        ('tests/unit/test_api_decode.c', 'a_remark_that_was_cut_inside_an_emoji_is_mended'),
+        ('tests/unit/api/json/test_api_decode.c', 'a_remark_that_was_cut_inside_an_emoji_is_mended'),
     'Unescaped `%` or `;` in `?note=` and `?reason=`':
-        ('tests/unit/test_api_router.c', 'a_remark_is_taken_however_it_was_cut'),
+        ('tests/unit/api/http/test_api_router.c', 'a_remark_is_taken_however_it_was_cut'),
     '`Address` that is a URL or has a port':
-        ('tests/unit/test_api_define.c', 'an_address_that_cannot_be_meant_is_mended_or_refused'),
+        ('tests/unit/api/json/test_api_define.c', 'an_address_that_cannot_be_meant_is_mended_or_refused'),
     'Recursor name that does not resolve at startup':
-        ('tests/unit/test_cli_config.c', 'recursors_may_be_names'),
+        ('tests/unit/agent/config/test_agent_config.c', 'recursors_may_be_names'),
     '`Policy = "READ"` in rules':
-        ('tests/unit/test_api_acl_method.c', 'rules_are_stored_in_lower_case'),
+        ('tests/unit/api/acl/test_api_acl_method.c', 'rules_are_stored_in_lower_case'),
     '`CONSUL_HTTP_ADDR` without a port':
-        ('tests/unit/test_base_http_address.c', 'addresses_are_read_as_by_consuls_client'),
+        ('tests/unit/base/net/test_base_http_address.c', 'addresses_are_read_as_by_consuls_client'),
     'Unusual keys':
         ('tests/rules/surface.py', 'def rule_36_keys_stay_as_they_are_written('),
     '`ServicePorts` of a service without named ports':
@@ -773,44 +773,44 @@ ELSEWHERE: dict[str, tuple[str, str]] = {
     'Same service ID on several hosts': ('tests/health/owners', 'def test_hosts_that_share_an_id_have_an_instance_each('),
     'Node maintenance and node checks': ('tests/health/owners', 'takes out no stranger'),
     '`bootstrap_expect` 1 with join addresses':
-        ('tests/unit/test_raft_cluster.c', 'one_that_could_begin_alone_joins_the_cluster_that_it_finds'),
+        ('tests/unit/raft/test_raft_cluster.c', 'one_that_could_begin_alone_joins_the_cluster_that_it_finds'),
     'DNS over TLS': ('tests/tls/https.py', 'def dns('),
     '`encrypt`': ('tests/tls/run', 'def part_secret('),
-    'Overload': ('tests/unit/test_api_read_barrier.c', 'Retry-After'),
-    '`limits.http_max_conns_per_client`': ('tests/unit/test_api_clients.c', 'one_connection_too_many_is_told_so_and_closed'),
+    'Overload': ('tests/unit/api/http/read/test_api_read_barrier.c', 'Retry-After'),
+    '`limits.http_max_conns_per_client`': ('tests/unit/api/http/conn/test_api_clients.c', 'one_connection_too_many_is_told_so_and_closed'),
     '`limits.request_limits`': ('tests/attacks/greedy.py', 'request_limits'),
     'Expensive filters': ('tests/attacks/costly.py', 'def attack('),
     'Timeouts for slow clients': ('tests/attacks/crowds.py', 'def slow('),
-    'Blocking queries and a restore': ('tests/unit/test_api_blocking.c', 'a_restore_wakes_all'),
-    'Script checks': ('tests/unit/test_api_define.c', 'script_checks_are_taken_where_scripts_are_enabled'),
+    'Blocking queries and a restore': ('tests/unit/api/http/read/test_api_blocking.c', 'a_restore_wakes_all'),
+    'Script checks': ('tests/unit/api/json/test_api_define.c', 'script_checks_are_taken_where_scripts_are_enabled'),
     'Script that leaves a background process':
-        ('tests/unit/test_healthcheck_script.c', 'what_stays_in_the_background_is_not_waited_for'),
-    'OS service checks': ('tests/unit/test_healthcheck_systemd.c', 'a_unit_passes_while_it_is_active'),
-    'Proxies for HTTP checks': ('tests/unit/test_healthcheck_http.c', 'a_proxy_that_refuses_or_is_gone_says_so'),
+        ('tests/unit/healthcheck/probes/test_healthcheck_script.c', 'what_stays_in_the_background_is_not_waited_for'),
+    'OS service checks': ('tests/unit/healthcheck/probes/test_healthcheck_systemd.c', 'a_unit_passes_while_it_is_active'),
+    'Proxies for HTTP checks': ('tests/unit/healthcheck/probes/test_healthcheck_http.c', 'a_proxy_that_refuses_or_is_gone_says_so'),
     'Checks of external nodes': ('tests/health/run', 'external-probe'),
     'Thresholds when probing starts':
-        ('tests/unit/test_healthcheck_agent.c', 'a_status_from_before_a_restart_is_held_by_its_threshold'),
-    'Connections of HTTP checks': ('tests/unit/test_healthcheck_http.c', 'a_connection_serves_the_next_run_and_no_more'),
+        ('tests/unit/healthcheck/test_healthcheck_agent.c', 'a_status_from_before_a_restart_is_held_by_its_threshold'),
+    'Connections of HTTP checks': ('tests/unit/healthcheck/probes/test_healthcheck_http.c', 'a_connection_serves_the_next_run_and_no_more'),
     'Targets of SRV records': ('tests/support/dnsmsg.c', 'compressed target'),
-    'Check `Timeout` above 30 s': ('tests/unit/test_healthcheck_sim.c', 'targets_that_hang_together_are_all_noticed'),
-    'Check from a file after a restart': ('tests/unit/test_cli_definitions.c', 'a_check_that_exists_keeps_its_status'),
-    'Rows that a writing `txn` reads or deletes': ('tests/unit/test_registry_txn.c', 'its_work_is_bounded'),
+    'Check `Timeout` above 30 s': ('tests/unit/healthcheck/test_healthcheck_sim.c', 'targets_that_hang_together_are_all_noticed'),
+    'Check from a file after a restart': ('tests/unit/agent/config/test_agent_definitions.c', 'a_check_that_exists_keeps_its_status'),
+    'Rows that a writing `txn` reads or deletes': ('tests/unit/registry/kv/test_registry_txn.c', 'its_work_is_bounded'),
     'Entries that a registration replaces':
         ('tests/acl/bypass.py', 'def a_node_is_not_renamed_away_by_its_id('),
     'Token change during `agent/monitor` or `agent/metrics/stream`': ('tests/acl/bypass.py', 'def a_stream_ends_with_its_token('),
     'Auth method `kubernetes`': ('tests/acl/story.py', 'kubernetes.default.svc'),
-    '`raft_prevote_disabled`': ('tests/unit/test_raft_guard.c', 'NO_PRE_VOTE'),
+    '`raft_prevote_disabled`': ('tests/unit/raft/guard/test_raft_guard.c', 'NO_PRE_VOTE'),
     '`server_rejoin_age_max`': ('tests/acl/story.py', 'def a_server_that_was_away_lets_no_deleted_token_change_anything('),
     'Token of a registration': ('tests/acl/story.py', 'no secret is to be found on any disk'),
     '`Min`, `Max`, `Stddev` and quantiles of metrics':
-        ('tests/unit/test_base_metrics.c', 'a_summary_knows_the_quantiles_of_its_last_interval'),
+        ('tests/unit/base/log/test_base_metrics.c', 'a_summary_knows_the_quantiles_of_its_last_interval'),
     'Slow reader of `agent/monitor`':
-        ('tests/unit/test_base_log.c', 'a_slow_reader_is_not_waited_for_all_the_time'),
-    'Identical concurrent recursive queries': ('tests/unit/test_dns_relay.c', 'equal_questions_are_asked_once'),
-    'Target of a CNAME to another domain': ('tests/unit/test_dns_answers.c', 'what_an_alias_leads_to_goes_beside_it'),
-    'UDP overload': ('tests/unit/test_dns_shed.c', 'a_backlog_that_lasts_is_shed_by_age'),
-    'Too many records for the message': ('tests/unit/test_dns_sizes.c', 'an_answer_is_filled_before_anything_beside_it'),
-    'Malformed queries': ('tests/unit/test_dns_answers.c', 'NOTIMP'),
+        ('tests/unit/base/log/test_base_log.c', 'a_slow_reader_is_not_waited_for_all_the_time'),
+    'Identical concurrent recursive queries': ('tests/unit/dns/test_dns_relay.c', 'equal_questions_are_asked_once'),
+    'Target of a CNAME to another domain': ('tests/unit/dns/test_dns_answers.c', 'what_an_alias_leads_to_goes_beside_it'),
+    'UDP overload': ('tests/unit/dns/test_dns_shed.c', 'a_backlog_that_lasts_is_shed_by_age'),
+    'Too many records for the message': ('tests/unit/dns/test_dns_sizes.c', 'an_answer_is_filled_before_anything_beside_it'),
+    'Malformed queries': ('tests/unit/dns/test_dns_answers.c', 'NOTIMP'),
 }
 
 

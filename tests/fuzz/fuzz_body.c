@@ -6,7 +6,7 @@
 #include "api/json/filter/filter_types.h"
 #include "api/json/registration.h"
 #include "registry/command.h"
-#include "tests/unit/api_memory.h"
+#include "tests/unit/api/api_memory.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -44,13 +44,13 @@ class Suite:
 PYTEST = "/usr/bin/python3 -m pytest -q --rollcall={tree}/rollcall --release={bin}"
 TSAN = "env 'TSAN_OPTIONS=suppressions=tests/tsan/suppressions.txt exitcode=66'"
 TSAN_UNIT_TESTS = [
-    "test_raft_cluster",
-    "test_registry_give_back",
-    "test_registry_readers",
-    "test_registry_demand",
-    "test_client_calls",
-    "test_client_tasks",
-    "test_client_tls",
+    "raft/test_raft_cluster",
+    "registry/storage/test_registry_give_back",
+    "registry/test_registry_readers",
+    "registry/lookups/test_registry_demand",
+    "client/test_client_calls",
+    "client/test_client_tasks",
+    "client/test_client_tls",
 ]
 BENCH = "tests/bench/run {bin} --quick"
 BENCH_CASES = "start kv-* health-* dns-srv watch-* feed-* held-keys history-* routes-match"
@@ -125,7 +125,7 @@ SUITES = [
     Suite("fuzz", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", "fuzz", pool=COMPUTING),
     Suite("tsan", LONG, "tests/tsan/run build/tsan/rollcall", "tsan"),
     *(
-        Suite(f"tsan-{test}", LONG, f"{TSAN} build/tsan/tests/unit/{test}", "tsan", "cmocka")
+        Suite(f"tsan-{Path(test).name}", LONG, f"{TSAN} build/tsan/tests/unit/{test}", "tsan", "cmocka")
         for test in TSAN_UNIT_TESTS
     ),
     Suite("packages", EXTRA, "sh -c 'make packages && tests/debian/packages'"),
@@ -144,7 +144,7 @@ SUITES = [
     Suite("pods", EXTRA, "tests/deploy/pods {bin} --all"),
     Suite("balancers-haproxy", EXTRA, "tests/health/roaming {bin} haproxy"),
     Suite("balancers-nginx", EXTRA, "tests/health/roaming {bin} nginx"),
-    Suite("seeds", EXTRA, "{tree}/tests/unit/test_registry_sweep 100 40", "unit", "status"),
+    Suite("seeds", EXTRA, "{tree}/tests/unit/registry/gc/test_registry_sweep 100 40", "unit", "status"),
     Suite("image_whole", EXTRA, "tests/deploy/image --whole"),
     Suite("bench_all", EXTRA, f"{BENCH} [!kr]* kv-* routes-*", output="status"),
 ]
@@ -152,8 +152,8 @@ SUITES = [
 
 def unit_suites():
     """Yield a suite for each unit test. The largest, which tend to take longest, come first."""
-    for path in sorted(Path("tests/unit").glob("test_*.c"), key=lambda path: -path.stat().st_size):
-        command = "{tree}/tests/unit/" + path.stem
+    for path in sorted(Path("tests/unit").rglob("test_*.c"), key=lambda path: -path.stat().st_size):
+        command = "{tree}/" + str(path.with_suffix(""))
         yield Suite(path.stem, QUICK, command, "unit", "cmocka", pool=COMPUTING, part="unit")
 
 
