@@ -15,11 +15,12 @@ LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmd
                  libnghttp2-dev libc-ares-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
+                 python3-pytest-xdist python3-dnspython python3-h2 \
                  e2fsprogs xz-utils procps mount jq
 # The test runner starts with these, and installs the other packages while it builds the program.
 RUNNER_PACKAGES := python3-minimal libpython3-stdlib
 # Real clients and gateways. A test that lacks one of them fails, unless tests/expected-skips.txt lists it.
-CLIENT_PACKAGES := victoria-metrics nginx libnginx-mod-http-lua lua-cjson knot-dnsutils ldnsutils python3-dnspython \
+CLIENT_PACKAGES := victoria-metrics nginx libnginx-mod-http-lua lua-cjson knot-dnsutils ldnsutils \
                    haproxy prometheus caddy python3-jsonschema python3-yaml xfsprogs
 # What only the suites outside of `make test` need.
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base knot \
@@ -190,7 +191,7 @@ runner-deps:
 .PHONY: coverage
 coverage: runner-deps
 	@deploy/install-packages $(TEST_PACKAGES) libclang-rt-dev llvm
-	@tests/coverage/run $(ARGS)
+	@tests/support/coverage/run $(ARGS)
 
 # UNIT_TREE=obj: without the sanitizers, which takes a third of the time.
 UNIT_TREE ?= asan
@@ -344,12 +345,12 @@ manifests:
 ## make lint            run the linters and type checkers on the files added after 316b969; FILES="a.c b.py" selects files
 .PHONY: lint
 lint: unit-deps $(B)/gen/revision.h $(B)/gen/openapi.inc $(B)/gen/console.inc
-	@tests/lint/run $(FILES)
+	@tests/support/lint/run $(FILES)
 
 ## make format          run clang-format on the C files added after 316b969, or on FILES
 .PHONY: format
 format:
-	@tests/lint/run --format $(FILES)
+	@tests/support/lint/run --format $(FILES)
 
 ## make clean           remove build/
 .PHONY: clean

@@ -201,7 +201,7 @@ class Cluster:
         with open(self.config, 'w') as f:
             json.dump({'raft_snapshot_threshold': 1000, 'session_ttl_min': '1s',
                        'ports': {'grpc': -1, 'https': -1}, **(config or {})}, f)
-        compile_shim(os.path.join(HERE, 'shim.c'), self.shim)
+        compile_shim(os.path.join(HERE, '..', 'support', 'fault_shim.c'), self.shim)
         compile_shim(os.path.join(HERE, '..', 'crash', 'fault.c'), self.fault_shim)
         self.nodes = [Node(self, i) for i in range(net.n)]
         self.small = None                       # the server whose disk is small

@@ -146,7 +146,7 @@ class Shim(unittest.TestCase):
         self.dir = tempfile.TemporaryDirectory()
         self.addCleanup(self.dir.cleanup)
         self.shim, self.control = (os.path.join(self.dir.name, n) for n in ('shim.so', 'control'))
-        cluster.compile_shim(os.path.join(HERE, 'shim.c'), self.shim)
+        cluster.compile_shim(os.path.join(HERE, '..', 'support', 'fault_shim.c'), self.shim)
         self.steer(0, 0)
 
     def steer(self, offset_s, stall):

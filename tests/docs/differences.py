@@ -744,7 +744,7 @@ def ports_of_a_server(s: Any) -> None:
 # Row: a test's file, and words in it.
 ELSEWHERE: dict[str, tuple[str, str]] = {
     'TTL session from another machine, without node checks':
-        ('tests/system/test_cluster_sessions.py', 'test_leader_failure_invalidates_only_sessions_that_depend_on_the_node'),
+        ('tests/system/cluster/test_cluster_sessions.py', 'test_leader_failure_invalidates_only_sessions_that_depend_on_the_node'),
     'Unknown fields in a request body':
         ('tests/unit/api/json/test_api_decode.c', 'an_unknown_field_without_a_value_is_no_fault'),
     'Empty values in a request body':

@@ -1,0 +1,114 @@
+"""Bootstrapping with join addresses that do not respond, duplicate names and lost data."""
+
+import shutil
+import socket
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.ports import free_ports
+
+WAITING = "No cluster leader, writes are unavailable"  # logged after 10 s without a leader
+
+
+def unused_address():
+    return f"127.0.0.1:{free_ports(1)[0]}"
+
+
+def wait_for_log(server, text):
+    until(f"{text!r} in the log of {server.name}", lambda: text in server.log())
+
+
+def test_first_server_bootstraps_when_join_addresses_refuse_connections(server):
+    first = server(config={"retry_join": [unused_address(), unused_address()]})
+    first.put("/v1/kv/key", "value")
+    assert "refuse connections for 5 s" in first.log()
+
+
+@pytest.mark.long
+def test_first_server_bootstraps_when_join_addresses_are_unreachable(network):
+    silent = network.add_host()
+    first = network.server(start=False, config={"retry_join": [silent, "192.0.2.1"]})
+    network.cut(first, silent)
+    first.start()
+    first.put("/v1/kv/key", "value")
+
+
+@pytest.mark.long
+def test_server_keeps_waiting_when_a_cluster_may_exist(server):
+    later = server(start=False)
+    strict = server(
+        start=False, config={"retry_join": [later.server_address], "bootstrap_strict": True}
+    )
+    other_datacenter = server(config={"datacenter": "other"})
+    rejected = server(start=False, config={"retry_join": [other_datacenter.server_address]})
+    with socket.create_server(("127.0.0.1", 0)) as hanging:
+        address = f"127.0.0.1:{hanging.getsockname()[1]}"
+        ignored = server(start=False, config={"retry_join": [address]})
+        waiting = [strict, rejected, ignored]
+        for each in waiting:
+            each.start(wait=False)
+        for each in waiting:
+            until("30 s without a leader", lambda each=each: each.log().count(WAITING) >= 3, 120)
+            assert each.get("/v1/status/leader") == ""
+    later.start()
+    later.put("/v1/kv/key", "value")
+    until("the data of the cluster", lambda: strict.request("GET", "/v1/kv/key").status == 200)
+
+
+def test_server_joins_the_cluster_at_one_of_its_addresses(server):
+    first = server()
+    first.put("/v1/kv/key", "value")
+    second = server(config={"retry_join": [unused_address(), first.server_address]})
+    assert second.request("GET", "/v1/kv/key?raw").text == "value"
+
+
+@pytest.mark.long
+def test_servers_with_the_same_name_do_not_bootstrap(cluster):
+    servers = cluster(start=False)
+    addresses = [each.server_address for each in servers]
+    for each, name in zip(servers, ["localhost", "LocalHost", "node3"], strict=True):
+        each.config.update(node_name=name, bootstrap_expect=3, retry_join=addresses)
+        each.start(wait=False)
+    for each in servers:
+        wait_for_log(each, "unique node names; another server has the same name as")
+        assert each.get("/v1/status/leader") == ""
+    assert "Two servers have the same name" in servers[0].log()
+
+    servers[1].stop()
+    servers[1].config["node_name"] = "node2"
+    servers[1].start()
+    until("three nodes", lambda: len(servers[1].get("/v1/catalog/nodes")) == 3)
+
+
+def test_joining_server_with_a_used_name_accepts_no_registration(server):
+    first = server()
+    join = {"node_name": first.name, "bootstrap_expect": 0, "retry_join": [first.server_address]}
+    second = server(start=False, config=join)
+    second.start(wait=False)
+    until("a leader", lambda: second.get("/v1/status/leader"))
+    for path, body in [
+        ("service/register", {"Name": "web"}),
+        ("check/register", {"Name": "disk", "TTL": "1m"}),
+        ("maintenance?enable=true", None),
+    ]:
+        response = second.request("PUT", f"/v1/agent/{path}", body)
+        assert response.status == 503 and "same node name" in response.text
+    assert second.wait_exit() == 1
+    assert first.get("/v1/catalog/service/web") == []
+
+
+@pytest.mark.long
+def test_survivor_reports_peers_that_returned_without_data(cluster):
+    servers = cluster()
+    for each in servers:
+        each.kill()
+    for each in servers[1:]:
+        shutil.rmtree(each.data_dir)
+    for each in servers:
+        each.start(wait=False)
+    wait_for_log(servers[0], "returned without data")
+    report = next(line for line in servers[0].log().splitlines() if "returned without" in line)
+    assert "1 of 3 voters have their data" in report and "operator recover" in report
+    assert "is reachable" not in report
+    assert [each.get("/v1/status/leader") for each in servers] == ["", "", ""]

@@ -1,0 +1,111 @@
+"""The documentation and the product's messages use standard terms, and generated pages are current."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[3]
+SOURCE_FOLDERS = "agent api base cli client dns healthcheck raft registry".split()
+
+# Phrases that readers do not understand or cannot search for, and the terms to use instead.
+REPLACEMENTS = {
+    r"needs? (you|somebody)\b": "unhealthy",
+    r"who is hurt": "affected consumers",
+    r"comes and goes": "flapping",
+    r"signs? of life": "heartbeat",
+    r"kept answers?": "cached response",
+    r"(waiting|parked) quer(y|ies)|quer(y|ies) that waits?": "blocking query",
+    r"join secret": "cluster encryption key",
+    r"audit trail": "audit log",
+    r"\bremember(s|ed)\b": "retained",
+    r"\b(bring|brings|brought) back": "restore or revert",
+    r"\bmend(s|ed|ing)?\b": "fix",
+    r"\bcure=": "hint=",
+    r"not to be had": "unavailable",
+    r"\bis no (address|method|text|number|port|duration|name)\b": "is not a valid ...",
+    r"\blooks? after\b": "owns",
+    r"\btid(y|ies) up\b": "reconciles",
+    r"one server after the other": "rolling",
+    r"\b(is|are) answered \d{3}": "returns",
+    r"\btime-outs?\b": "timeout",
+    r"\bbelieves?\b": "trusts",
+    r"\b(somebody|nobody|everybody|anybody|whoever)\b": "the name of the subject",
+}
+
+# The state machine stores these files' errors. registry/routes/route_message.c rewords them for users.
+STORED_TEXT = {"route_message.c", "route_text.c", "route_traefik.c"}
+
+C_TOKEN = re.compile(r"""/\*.*?\*/|'(?:[^'\\]|\\.)+'|((?:"(?:[^"\\\n]|\\.)*"\s*)+)""", re.DOTALL)
+
+
+def markdown_text(source):
+    """Return a page without its code, which may quote names from the source."""
+    return re.sub(r"^```.*?^```|`[^`]*`|^    [^\n]*", "", source, flags=re.DOTALL | re.MULTILINE)
+
+
+def c_text(source):
+    """Return the string literals of a C file, with adjacent literals joined."""
+    return "\n".join(re.sub(r'"\s*"', "", match) for match in C_TOKEN.findall(source))
+
+
+def javascript_text(source):
+    """Return a script without its comments."""
+    return re.sub(r"/\*.*?\*/|(^|\s)// [^\n]*", "", source, flags=re.DOTALL)
+
+
+def findings(text):
+    """Return a description of each non-standard phrase in the text."""
+    text = " ".join(text.split())
+    return [
+        f"{match[0]!r} (write: {replacement})"
+        for pattern, replacement in REPLACEMENTS.items()
+        for match in re.finditer(pattern, text, re.IGNORECASE)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("patterns", "extract"),
+    [
+        (["*.md", "docs/**/*.md", "deploy/**/*.md", "tests/**/README.md"], markdown_text),
+        ([f"{folder}/**/*.md" for folder in SOURCE_FOLDERS], markdown_text),
+        ([f"{folder}/**/*.[ch]" for folder in SOURCE_FOLDERS], c_text),
+        (["console/*.js", "console/*.html"], javascript_text),
+        (["docs/openapi.json", "deploy/man/*.[13]", "deploy/monitoring/*"], str),
+    ],
+    ids=["pages", "readmes", "messages", "console", "other"],
+)
+def test_text_uses_standard_terms(patterns, extract):
+    paths = [path for pattern in patterns for path in sorted(ROOT.glob(pattern))]
+    assert paths
+    found = [
+        f"{path.relative_to(ROOT)}: {finding}"
+        for path in paths
+        if path.name not in STORED_TEXT
+        for finding in findings(extract(path.read_text()))
+    ]
+    assert not found, "\n".join(found)
+
+
+@pytest.mark.parametrize(
+    ("extract", "source", "count"),
+    [
+        (markdown_text, "It sends signs\nof life.", 1),
+        (markdown_text, "The source says `signs of life`.", 0),
+        (c_text, 'log_info("agent", "No signs "\n "of life");', 1),
+        (c_text, '/* "signs of life" */ char quote = \'"\';', 0),
+        (javascript_text, "html`<p>It comes and goes</p>`; // a label", 1),
+        (javascript_text, "const x = 1; // it comes and goes", 0),
+    ],
+)
+def test_the_check_reads_visible_text_only(extract, source, count):
+    assert len(findings(extract(source))) == count
+
+
+@pytest.mark.parametrize("generator", ["api.py", "cli.py"])
+def test_generated_reference_is_current(generator, binary):
+    arguments = [binary] if generator == "cli.py" else []
+    command = [ROOT / "docs/generate" / generator, *arguments, "--check"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr

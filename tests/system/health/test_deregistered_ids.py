@@ -1,0 +1,82 @@
+"""A repeated deregistration never removes the instance of another host that uses the same ID."""
+
+from tests.support.harness import until
+
+FIRST, SECOND = "10.0.0.8", "10.0.0.7"
+
+
+def register(node, host):
+    body = {"Name": "web", "Address": host, "Port": 80}
+    node.put("/v1/agent/service/register", body, headers={"X-Forwarded-For": host})
+
+
+def deregister(node, host):
+    path = "/v1/agent/service/deregister/web"
+    return node.request("PUT", path, headers={"X-Forwarded-For": host}).status
+
+
+def addresses(node):
+    return [entry["ServiceAddress"] for entry in node.get("/v1/catalog/service/web")]
+
+
+def register_both_and_deregister_second(node):
+    register(node, FIRST)
+    register(node, SECOND)
+    assert deregister(node, SECOND) == 200
+
+
+def assert_repetition_is_harmless(node):
+    assert addresses(node) == [FIRST]
+    assert deregister(node, SECOND) == 404
+    assert addresses(node) == [FIRST]
+
+
+def snapshot(node):
+    response = node.request("GET", "/v1/snapshot")
+    assert response.status == 200
+    return response.body
+
+
+def test_after_a_restart_and_a_crash(server):
+    node = server()
+    register_both_and_deregister_second(node)
+    node.restart()
+    assert_repetition_is_harmless(node)
+    register(node, SECOND)
+    assert deregister(node, SECOND) == 200
+    node.kill()
+    node.start()
+    assert_repetition_is_harmless(node)
+
+
+def test_after_the_restore_of_an_older_snapshot(server):
+    node = server()
+    empty = snapshot(node)
+    register_both_and_deregister_second(node)
+    node.put("/v1/snapshot", empty)
+    assert_repetition_is_harmless(node)
+
+
+def test_a_registrar_on_the_same_host_still_works_after_a_restart(server):
+    node = server()
+    register(node, SECOND)
+    assert deregister(node, SECOND) == 200
+    body = {"Name": "web", "Address": FIRST, "Port": 80}
+    node.put("/v1/agent/service/register", body, headers={"X-Forwarded-For": SECOND})
+    node.restart()
+    assert deregister(node, SECOND) == 200
+    assert addresses(node) == []
+
+
+def test_on_every_server_of_a_cluster_after_a_rolling_restart(cluster):
+    nodes = cluster()
+    register_both_and_deregister_second(nodes.leader())
+    for node in nodes:
+        node.restart()
+        until("all servers to be healthy", lambda n=node: all_healthy(n))
+    for node in nodes:
+        assert_repetition_is_harmless(node)
+
+
+def all_healthy(node):
+    return node.request("GET", "/v1/operator/autopilot/health").status == 200

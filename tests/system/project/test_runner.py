@@ -1,0 +1,108 @@
+"""The test runner reports every failure, and retries only tests that are sensitive to timing."""
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+from tests.support.runner import execution, verdict
+from tests.support.runner.main import print_summary
+from tests.support.runner.suites import QUICK, Suite, all_suites
+
+PASS = "echo '1 passed, 0 failed'"
+LATE = "echo 'FAIL election: timed out'"
+ONE_FAILED = "echo '0 passed, 1 failed'; exit 1"
+REPORT = "echo '==1==ERROR: AddressSanitizer: heap-use-after-free'"
+
+
+@pytest.fixture
+def run_twice(tmp_path, monkeypatch, capsys):
+    """A function that runs a suite, given as a shell script for each of its first two runs."""
+    (tmp_path / "timing").write_text("sample | election: timed out | waits for a real election\n")
+    (tmp_path / "skips").write_text("always | sample | envoy: *\nnever | sample | disk: *\n")
+    monkeypatch.setattr(verdict, "TIMING_SENSITIVE", tmp_path / "timing")
+    monkeypatch.setattr(verdict, "EXPECTED_SKIPS", tmp_path / "skips")
+    monkeypatch.setitem(verdict.CONDITIONS, "never", lambda: False)
+    monkeypatch.setattr(execution, "plan", lambda suites: [(s, s.pool, []) for s in suites])
+    monkeypatch.setenv("SEED", "4711")
+    monkeypatch.chdir(tmp_path)
+
+    def run(first, second=PASS, output="counted"):
+        script = f"echo $SEED >>seeds; if [ -e ran ]; then {second}; else touch ran; {first}; fi"
+        runner = execution.Run({}, tmp_path)
+        runner.run([Suite("sample", QUICK, f"sh -c {shlex.quote(script)}", output=output)])
+        failed = print_summary(runner, 4711, 0)
+        return failed, Path("seeds").read_text().split(), capsys.readouterr().out.splitlines()
+
+    return run
+
+
+FAILURES = {
+    "wrong result": f"echo 'FAIL election: two leaders'; {ONE_FAILED}",
+    "wrong result beside a timeout": f"{LATE}; echo 'FAIL lost write'; echo '0 passed, 2 failed'",
+    "unnamed failure beside a timeout": f"{LATE}; echo '0 passed, 2 failed'",
+    "sanitizer report beside a timeout": f"{REPORT}; {LATE}; {ONE_FAILED}",
+    "sanitizer report with status 0": f"{REPORT}; {PASS}",
+    "undefined behaviour": f"echo 'a.c:1:2: runtime error: null pointer'; {PASS}",
+    "signal": f"{LATE}; echo '0 passed, 1 failed'; kill -SEGV $$",
+    "status only": f"{PASS}; exit 3",
+    "no summary": "echo ok",
+    "no test": "echo '0 passed, 0 failed'",
+    "unlisted skip": f"echo 'skip nginx: not installed'; {PASS}",
+    "skip whose condition does not hold": f"echo 'skip disk: needs root'; {PASS}",
+    "unnamed skip": "echo '1 passed, 0 failed, 1 skipped'",
+}
+
+
+@pytest.mark.parametrize("kind", FAILURES)
+def test_failure_is_not_retried(run_twice, kind):
+    failed, seeds, lines = run_twice(FAILURES[kind])
+    assert failed
+    assert seeds == ["4711"]
+    assert not lines[-1].endswith(" 0 failed")
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        f"echo '[       OK ] a'; {REPORT}; exit 1",
+        "echo '[       OK ] a'; echo '[  SKIPPED ] b'",
+        "echo '[  FAILED  ] election: timed out'; echo 'Test failed with exception: SEGV'; exit 1",
+    ],
+    ids=["sanitizer report", "skip", "signal"],
+)
+def test_failed_unit_test_is_not_retried(run_twice, script):
+    failed, seeds, _ = run_twice(script, "echo '[       OK ] a'", output="cmocka")
+    assert failed
+    assert seeds == ["4711"]
+
+
+def test_timing_failure_runs_again_with_the_same_seed(run_twice):
+    failed, seeds, lines = run_twice(f"{LATE}; {ONE_FAILED}")
+    assert not failed
+    assert seeds == ["4711", "4711"]
+    assert "timed out" in Path("sample.log").read_text()
+    assert Path("sample.retry.log").read_text() == "1 passed, 0 failed\n"
+    assert lines[-2].startswith("retried sample") and lines[-2].endswith("election: timed out")
+    assert lines[-1] == "1 passed, 0 failed"
+
+
+def test_timing_failure_runs_again_only_once(run_twice):
+    failed, seeds, _ = run_twice(f"{LATE}; {ONE_FAILED}", f"{LATE}; {ONE_FAILED}")
+    assert failed
+    assert len(seeds) == 2
+
+
+def test_listed_skip_passes(run_twice):
+    failed, _, lines = run_twice("echo 'skip envoy: absent'; echo '1 passed, 0 failed, 1 skipped'")
+    assert not failed
+    assert lines[-1] == "1 passed, 0 failed"
+
+
+def test_lists_name_existing_suites_and_conditions(monkeypatch):
+    monkeypatch.chdir(Path(__file__).resolve().parents[3])
+    names = {suite.name for suite in all_suites()}
+    for condition, name, _ in verdict.rows(verdict.EXPECTED_SKIPS):
+        assert condition in verdict.CONDITIONS
+        assert any(verdict.fnmatchcase(each, name) for each in names), name
+    assert {name for name, _, _ in verdict.rows(verdict.TIMING_SENSITIVE)} <= names
