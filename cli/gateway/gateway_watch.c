@@ -128,6 +128,7 @@ int gateway_watch_once(struct gateway_watch *w)
     }
     const enum placed placed = watch_place(w, &a);
     buf_fini(&a.body);
+    buf_fini(&w->written);
     return placed == PLACED ? run_command(w) : 1;
 }
 
