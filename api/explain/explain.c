@@ -285,7 +285,7 @@ static void explain_put_gone(const struct explain *x, struct json *j)
     struct buf *undo = api_buf(x->r);
     struct gone gone;
     gone_find(x->r, x->service, asked_ms(x->r) - GONE_MS, &gone);
-    if (gone.n > 0) {
+    if (gone.n > 0 && !slice_ieq(x->service, SLICE_LIT("consul"))) { /* the leader manages these */
         gone_undo(&gone, x->service, undo);
     }
     json_key(j, "Gone");

@@ -646,7 +646,7 @@ const char *http_cure(struct http_answer *a)
          ": the token does not exist or has expired; check CONSUL_HTTP_TOKEN and -token"},
         {500, "No cluster leader",
          ": a quorum of the servers must be running and able to reach each other; list them with "
-         "rollcall members, or use -stale to read this server's local state"},
+         "rollcall members. Until then, only reads with -stale work"},
         {500, "No path to datacenter",
          ": Rollcall supports only the servers' own datacenter; omit -datacenter"},
     };

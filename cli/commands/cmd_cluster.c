@@ -55,7 +55,9 @@ const struct cli_command cli_join = {
     .synopsis = "Join a server to a cluster",
     .help =
         "Makes the agent join the servers at the given addresses. An address is \"host\" or "
-        "\"host:port\". Servers that belong to another cluster or datacenter are rejected.",
+        "\"host:port\". Servers that belong to another cluster or datacenter are rejected.\n\n"
+        "With ACLs enabled, a new server cannot verify tokens before it has joined. Run the "
+        "command on an existing member instead, and give the address of the new server.",
     .example = "rollcall join 10.0.0.1 10.0.0.2",
     .flags = join_flags,
     .values_size = sizeof(struct join_values),

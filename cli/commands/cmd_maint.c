@@ -127,7 +127,9 @@ const struct cli_command cli_maint = {
         "Enables or disables maintenance mode for the agent's node or, with -service, for one "
         "service instance. Maintenance mode adds a critical check, so queries for healthy "
         "instances no longer return the affected instances. Without flags, the command lists the "
-        "node and the services that are in maintenance mode.",
+        "node and the services that are in maintenance mode.\n\n"
+        "Node maintenance does not affect instances that have their own address, because the "
+        "cluster owns them. To drain such an instance, use -service.",
     .example =
         "rollcall maint -enable -service=web-1 -reason=\"Kernel upgrade\"\n"
         "rollcall maint -disable -service=web-1",

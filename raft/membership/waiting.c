@@ -178,7 +178,8 @@ void waiting_tell(struct buf *out, const struct waiting *w)
     } else {
         buf_add_str(out,
                     " waiting_for=\"a cluster to join\" hint=\"set retry_join to the addresses of "
-                    "its servers, or run: rollcall join ADDRESS. To bootstrap a new cluster, set "
+                    "its servers, or run on one of them: rollcall join THIS_ADDRESS. To bootstrap "
+                    "a new cluster, set "
                     "bootstrap_expect\"");
     }
 }

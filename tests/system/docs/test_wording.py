@@ -57,11 +57,11 @@ def javascript_text(source):
 
 def findings(text):
     """Return a description of each non-standard phrase in the text."""
-    text = " ".join(text.split())
+    text = " ".join(text.lower().split())
     return [
         f"{match[0]!r} (write: {replacement})"
         for pattern, replacement in REPLACEMENTS.items()
-        for match in re.finditer(pattern, text, re.IGNORECASE)
+        for match in re.finditer(pattern, text)
     ]
 
 
