@@ -47,7 +47,7 @@ FAST_LINK   := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads
 SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c'))
 MAIN    := cli/main.c
 TESTS   := $(sort $(shell find tests/unit -name 'test_*.c'))
-SUPPORT := $(sort $(wildcard tests/support/*.c))
+SUPPORT := $(filter-out %_shim.c,$(sort $(wildcard tests/support/*.c)))
 FUZZ    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 
 ifndef V
