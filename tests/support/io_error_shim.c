@@ -1,8 +1,8 @@
-/* Preloaded into the server: the n-th call of one kind, and every later one, fails.
+/* Preloaded into a server: the n-th call of one function, and every later call, fails.
  *
- *     ROLLCALL_FAULT=pwritev:ENOSPC:200    calls: pwritev fdatasync fallocate fsync
+ *     ROLLCALL_FAULT=pwritev:ENOSPC:200    functions: pwritev fdatasync fallocate fsync
  *
- * Only calls of the log's files matter to the test; others of the same kind count too. */
+ * Calls for all files are counted, not only those for the Raft log. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdatomic.h>
@@ -13,7 +13,7 @@
 
 static atomic_long calls;
 
-/* Is this the turn of @name to fail? Sets errno then. */
+/* Returns whether this call of @name must fail, and sets errno if so. */
 static int fails(const char *name)
 {
     const char *spec = getenv("ROLLCALL_FAULT");
