@@ -24,7 +24,7 @@ TIMEOUT_S = 60
 FAULT_REPORT = re.compile(r"(ERROR|WARNING): \w+Sanitizer|runtime error: |Assertion .* failed")
 
 
-def until(description, condition, timeout_s=TIMEOUT_S):
+def until(description, condition, timeout_s=TIMEOUT_S, interval_s=0.05):
     """Poll condition() until its result is true, and return it. Connection errors are ignored."""
     deadline = time.monotonic() + timeout_s
     while True:
@@ -37,7 +37,7 @@ def until(description, condition, timeout_s=TIMEOUT_S):
         if result:
             return result
         assert time.monotonic() < deadline, f"timed out waiting for {description}: {last}"
-        time.sleep(0.05)
+        time.sleep(interval_s)
 
 
 @dataclass
