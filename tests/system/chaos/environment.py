@@ -1,78 +1,69 @@
-"""The machines around the cluster in the partial-fault suite: services, a resolver and HAProxy.
+"""The machines around the cluster in the partial-fault suite: services and a resolver.
 
-All of them have addresses on the bridge of sandbox.Net, so nothing leaves the sandbox.
+All of them have addresses on the bridge of the test's private network.
 """
 
 import collections
 import contextlib
 import re
 import selectors
-import shutil
 import socket
-import struct
 import subprocess
 import time
-from pathlib import Path
 
-import sandbox
+import dns.message
+import dns.rcode
+import dns.rdatatype
+import dns.rrset
 
-ROOT = Path(__file__).resolve().parents[2]
-BALANCER = sandbox.SUBNET + "10"  # the guide has 10.0.0.10, and servers at 10.0.0.1 to 3
-RESOLVER = sandbox.SUBNET + "53"
-SERVICE_ADDRESSES = [f"{sandbox.SUBNET}{n}" for n in range(100, 132)]
+from tests.support.mounts import mounted
+from tests.support.network import SUBNET, ip
+
+BALANCER, RESOLVER = SUBNET + "10", SUBNET + "53"
+SERVICE_ADDRESSES = [f"{SUBNET}{n}" for n in range(100, 132)]
 SERVICE_PORT, CLOSED_PORT = 8080, 8081
-HOST_NAME = re.compile(rb"\x08host-(\d{3})\x05chaos\x04test\x00", re.IGNORECASE)
-DNS_HEADER_SIZE, TYPE_A, SERVFAIL, NXDOMAIN = 12, b"\0\1", 2, 3
+HOST_NAME = re.compile(r"host-(\d{3})\.chaos\.test\.", re.IGNORECASE)
 PAUSE_S = 1.0  # half of the probe timeout
 
 
 def host_name(address):
-    return f"host-{address.removeprefix(sandbox.SUBNET)}.chaos.test"
+    return f"host-{address.removeprefix(SUBNET)}.chaos.test"
 
 
-class Network(sandbox.Net):
-    """Adds the addresses of this module, and faults between a server and those addresses."""
+def add_addresses():
+    addresses = [BALANCER, RESOLVER, *SERVICE_ADDRESSES]
+    ip(f"address add {address}/32 dev br0" for address in addresses)
 
-    def __init__(self, directory):
-        super().__init__(3)
-        self.undo = []
-        addresses = [BALANCER, RESOLVER, *SERVICE_ADDRESSES]
-        self._batch([], [f"addr add {address}/32 dev {sandbox.BRIDGE}" for address in addresses])
-        # Without a fixed address, a bridge uses the lowest address of its ports.
-        sandbox.sh("ip", "link", "set", sandbox.BRIDGE, "address", "02:52:43:00:00:fe")
-        resolv_conf = Path(directory, "resolv.conf")
-        resolv_conf.write_text(f"nameserver {RESOLVER}\n")
-        sandbox.sh("mount", "--bind", resolv_conf, "/etc/resolv.conf")
 
-    @staticmethod
-    def _batch(options, lines):
-        subprocess.run(["ip", *options, "-batch", "-"], input="\n".join(lines).encode(), check=True)
+def use_resolver(directory):
+    """Return a context manager that replaces /etc/resolv.conf. It needs a mount namespace."""
+    resolv_conf = directory / "resolv.conf"
+    resolv_conf.write_text(f"nameserver {RESOLVER}\n")
+    return mounted(resolv_conf, "/etc/resolv.conf", "--bind")
 
-    def _change(self, server, lines, undo):
-        self._batch(["-n", server.name], lines)
-        self.undo.append((["-n", server.name], undo))
 
-    def drop(self, server, addresses):
-        """Silently drop the packets from a server to the addresses."""
-        wrong = f"lladdr {sandbox.NOBODY} dev eth0 nud permanent"
-        lines = [f"neigh replace {address} {wrong}" for address in addresses]
-        self._change(server, lines, [f"neigh del {address} dev eth0" for address in addresses])
+@contextlib.contextmanager
+def packets_dropped(network, server, addresses):
+    """Silently drop the packets from a server to the addresses."""
+    for address in addresses:
+        network.drop(server, address)
+    yield
+    network.heal()
 
-    def remove_route(self, server, addresses):
-        """Make the addresses fail with EHOSTUNREACH on a server."""
-        lines = [f"route add unreachable {address}" for address in addresses]
-        self._change(server, lines, [line.replace("add", "del") for line in lines])
 
-    def heal(self):
-        super().heal()
-        while self.undo:
-            self._batch(*self.undo.pop())
+@contextlib.contextmanager
+def no_route(network, server, addresses):
+    """Make the addresses fail with EHOSTUNREACH on a server."""
+    ip([f"route add unreachable {address}" for address in addresses], network.inside(server))
+    yield
+    ip([f"route del unreachable {address}" for address in addresses], network.inside(server))
 
-    def connects(self, server, address, port, timeout_s):
-        """Return whether a TCP connection from the namespace of a server succeeds."""
-        script = f"exec 3<>/dev/tcp/{address}/{port}"
-        command = [*self.inside(server.i), "timeout", str(timeout_s), "bash", "-c", script]
-        return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+def connects(network, server, peer, timeout_s):
+    """Return whether a TCP connection from the namespace of a server to a peer succeeds."""
+    script = f"exec 3<>/dev/tcp/{peer.host}/{peer.server_port}"
+    command = [*network.inside(server), "timeout", str(timeout_s), "bash", "-c", script]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
 class Services:
@@ -105,6 +96,16 @@ class Services:
             if now - previous > PAUSE_S:
                 self.pauses.append((previous, now))
             previous = now
+        for key in list(self.selector.get_map().values()):
+            key.fileobj.close()
+        self.selector.close()
+
+    @contextlib.contextmanager
+    def servfail(self, server):
+        """Make the resolver return SERVFAIL to a server."""
+        self.refused_clients.add(server.host)
+        yield
+        self.refused_clients.clear()
 
     def _accept(self, listener):
         connection, (source, _) = listener.accept()
@@ -126,32 +127,17 @@ class Services:
         connection.close()
 
     def _resolve(self, resolver):
-        query, client = resolver.recvfrom(1500)
-        end = query.find(b"\0", DNS_HEADER_SIZE) + 1
-        name = HOST_NAME.fullmatch(query[DNS_HEADER_SIZE:end])
-        code = SERVFAIL if client[0] in self.refused_clients else 0 if name else NXDOMAIN
-        record = b""
-        if code == 0 and query[end : end + 2] == TYPE_A:
-            address = socket.inet_aton(sandbox.SUBNET + name[1].decode())
-            record = struct.pack("!HHHIH", 0xC000 | DNS_HEADER_SIZE, 1, 1, 0, 4) + address
+        packet, client = resolver.recvfrom(1500)
+        query = dns.message.from_wire(packet)
+        response = dns.message.make_response(query, recursion_available=True)
+        [question] = query.question
+        name = HOST_NAME.fullmatch(question.name.to_text())
+        if client[0] in self.refused_clients:
+            response.set_rcode(dns.rcode.SERVFAIL)
+        elif not name:
+            response.set_rcode(dns.rcode.NXDOMAIN)
+        elif question.rdtype == dns.rdatatype.A:
+            address = SUBNET + name[1]
+            response.answer.append(dns.rrset.from_text(question.name, 0, "IN", "A", address))
             self.lookups[client[0]] += 1
-        header = query[:2] + struct.pack("!5H", 0x8180 | code, 1, bool(record), 0, 0)
-        resolver.sendto(header + query[DNS_HEADER_SIZE : end + 4] + record, client)
-
-
-@contextlib.contextmanager
-def haproxy(directory):
-    """Run HAProxy as in docs/guides/load-balancers.md. Only the subnet is replaced."""
-    page = (ROOT / "docs/guides/load-balancers.md").read_text()
-    (text,) = re.findall(r"^```haproxy\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
-    config = Path(directory, "haproxy.cfg")
-    config.write_text(text.replace("10.0.0.", sandbox.SUBNET))
-    program = shutil.which("haproxy") or "/usr/sbin/haproxy"
-    with open(Path(directory, "haproxy.log"), "ab") as log:
-        command = [program, "-db", "-n", "400", "-f", config]
-        process = subprocess.Popen(command, stdout=log, stderr=log)
-    try:
-        yield
-    finally:
-        process.kill()
-        process.wait()
+        resolver.sendto(response.to_wire(), client)

@@ -1,410 +1,357 @@
-"""The faults: each does its harm, lets it last, and mends it. Names, needs and doers are in FAULTS.
+"""The faults of test_random_faults.py.
 
-A doer gets the cluster and the random numbers of the schedule. When it returns, every server runs,
-all links are whole and the clocks are right; whether the cluster works again is judged by others.
-It returns a few words on what it did, for the log."""
+A fault is a function of a Deployment and a random generator. It applies the fault, waits, and
+returns a description. The caller then repairs the deployment and checks that it recovers.
+"""
+
+import contextlib
+import itertools
 import json
 import os
+import random
+import signal
 import struct
+import subprocess
 import time
 
-from cluster import EX_SOFTWARE, TRANSPORT, Broken, is_transient, request
-from workload import HOLDER_TTL_S
+from tests.support.harness import until
+from tests.system.chaos.deployment import (
+    CONNECTION_ERRORS,
+    control_file,
+    expect_exit,
+    find_leader,
+    is_transient,
+    kill,
+    reported_leader,
+    request,
+    set_shim,
+    start,
+    stop,
+    wait_writable,
+)
+from tests.system.chaos.workload import HOLDER_TTL_S
 
-SEGMENT_HEADER = 48
-SECTOR = 512
-STALL_LIMIT_S = 10.0
-BULK_KEYS, BULK_VALUE = 96, 192 * 1024      # 18 MiB: more than a server keeps of its log
-
-
-class Skip(Exception):
-    """This machine lacks a feature that the fault needs. An error from a server is never a skip."""
-
-
-def some(c, rnd, n):
-    return rnd.sample(c.nodes, n)
-
-
-def names(nodes):
-    return '+'.join(n.name for n in nodes)
-
-
-def the_leader(c, rnd):
-    leader = c.leader()
-    if leader is None:
-        raise Broken('no majority names a leader at /v1/status/leader')
-    return leader
+SECTOR_SIZE = 512
+BULK_WRITES, BULK_VALUE_SIZE = 96, 192 * 1024  # 18 MiB, more than a server retains of its log
 
 
-def majority(c):
-    return c.net.n // 2 + 1
+class Unavailable(Exception):
+    """This machine lacks a feature that the fault needs. Never raised for a server's error."""
 
 
-def links(senders, receivers):
-    return {(a.i, b.i) for a in senders for b in receivers if a is not b}
+def names(servers):
+    return "+".join(server.name for server in servers)
 
 
-def apart(left, right):
-    return links(left, right) | links(right, left)
+def quorum(deployment):
+    return len(deployment.servers) // 2 + 1
 
 
-# ---- processes ----
-
-def down_for_a_while(c, rnd, victims, shortest=0.0, longest=3.0):
-    for n in victims:
-        n.kill()
-    time.sleep(rnd.uniform(shortest, longest))
-    rnd.shuffle(victims)
-    for n in victims:
-        n.start()
-        time.sleep(rnd.uniform(0, 0.3))
-    return names(victims)
+# Selectors of the servers that a fault affects
 
 
-def kill_one(c, rnd):
-    return down_for_a_while(c, rnd, some(c, rnd, 1))
+def one(deployment, generator):
+    return generator.sample(deployment.servers, 1)
 
 
-def kill_leader(c, rnd):
-    return down_for_a_while(c, rnd, [the_leader(c, rnd)])
+def two(deployment, generator):
+    return generator.sample(deployment.servers, 2)
 
 
-def kill_majority(c, rnd):
-    return down_for_a_while(c, rnd, some(c, rnd, majority(c)))
+def leader(deployment, _):
+    return [find_leader(deployment.servers)]
 
 
-def kill_all(c, rnd):
-    return down_for_a_while(c, rnd, list(c.nodes), longest=1.0)
+def majority(deployment, generator):
+    return generator.sample(deployment.servers, quorum(deployment))
 
 
-def pause(c, rnd, victims):
-    for n in victims:
-        n.pause()
-    held = rnd.uniform(0.2, 5.0)
-    time.sleep(held)
-    for n in victims:
-        n.resume()
-    return f'{names(victims)} for {held:.1f} s'
+def minority_with_leader(deployment, generator):
+    current = find_leader(deployment.servers)
+    followers = len(deployment.servers) - quorum(deployment) - 1
+    return [current, *generator.sample(deployment.others(current), followers)]
 
 
-def pause_one(c, rnd):
-    return pause(c, rnd, some(c, rnd, 1))
+def some(deployment, generator):
+    return generator.sample(deployment.servers, generator.randint(1, len(deployment.servers)))
 
 
-def pause_leader(c, rnd):
-    return pause(c, rnd, [the_leader(c, rnd)])
+def everyone(deployment, _):
+    return list(deployment.servers)
 
 
-def pause_majority(c, rnd):
-    return pause(c, rnd, some(c, rnd, majority(c)))
+def on(selector, fault, **options):
+    """Return a fault that calls fault(deployment, generator, targets) for the selected servers."""
+
+    def apply(deployment, generator):
+        targets = selector(deployment, generator)
+        details = fault(deployment, generator, targets, **options)
+        return f"{names(targets)} {details}"
+
+    return apply
 
 
-def restart_rolling(c, rnd):
-    for n in some(c, rnd, c.net.n):
-        n.stop()
-        n.start()
-        c.wait_writable(20.0)
-    return 'all'
+def sleep_between(generator, shortest_s, longest_s):
+    seconds = generator.uniform(shortest_s, longest_s)
+    time.sleep(seconds)
+    return f"for {seconds:.1f} s"
 
 
-def transfer(c, rnd):
-    """Hand leadership over, as an operator asks for it; three times."""
-    done = 0
+# Processes
+
+
+def crash(_, generator, targets, longest_s=3.0):
+    for server in targets:
+        kill(server)
+    duration = sleep_between(generator, 0, longest_s)
+    for server in generator.sample(targets, len(targets)):
+        start(server)
+        sleep_between(generator, 0, 0.3)
+    return duration
+
+
+def pause(_, generator, targets):
+    for server in targets:
+        server.signal(signal.SIGSTOP)
+    return sleep_between(generator, 0.2, 5.0)
+
+
+def rolling_restart(deployment, generator):
+    order = generator.sample(deployment.servers, len(deployment.servers))
+    for server in order:
+        stop(server)
+        start(server)
+        wait_writable(deployment.servers, 20)
+    return names(order)
+
+
+def transfer_leadership(deployment, generator):
+    """Request three transfers. At least one must succeed."""
+    transfers = 0
     for _ in range(3):
-        leader = the_leader(c, rnd)
+        host = find_leader(deployment.servers).host
         try:
-            status, body, _ = request(leader.host, 'POST', '/v1/operator/raft/transfer-leader')
-        except TRANSPORT:
+            status, body, _ = request(host, "POST", "/v1/operator/raft/transfer-leader")
+        except CONNECTION_ERRORS:
             continue
-        if status not in (200, 500):            # 500: the transfer timed out, or met an election
-            raise Broken(f'transfer-leader returned {status}: {body[:200]}')
-        done += status == 200 and json.loads(body).get('Success') is True
-        time.sleep(rnd.uniform(0.2, 1.0))
-    if not done:
-        raise Broken('leadership could not be handed over three times')
-    return f'{done} times'
+        # 500 means that the transfer timed out or coincided with an election.
+        assert status in (200, 500), f"transfer-leader returned {status}: {body[:200]}"
+        transfers += status == 200 and json.loads(body).get("Success") is True
+        sleep_between(generator, 0.2, 1.0)
+    assert transfers, "transfer-leader failed three times"
+    return f"{transfers} times"
 
 
-# ---- links ----
-
-def cut(c, rnd, pairs, what, longest=5.0):
-    if not c.net.can_cut:
-        raise Skip('no network namespaces')
-    c.net.cut(pairs)
-    held = rnd.uniform(0.5, longest)
-    time.sleep(held)
-    c.net.heal()
-    return f'{what} for {held:.1f} s'
+# Links
 
 
-def others(c, *but):
-    return [n for n in c.nodes if n not in but]
+def outbound(senders, receivers):
+    return [(a, b) for a, b in itertools.product(senders, receivers) if a is not b]
 
 
-def cut_one(c, rnd):
-    n = rnd.choice(c.nodes)
-    return cut(c, rnd, apart([n], others(c, n)), n.name)
+def inbound(receivers, senders):
+    return outbound(senders, receivers)
 
 
-def cut_leader(c, rnd):
-    n = the_leader(c, rnd)
-    return cut(c, rnd, apart([n], others(c, n)), n.name)
+def both_ways(left, right):
+    return outbound(left, right) + inbound(left, right)
 
 
-def cut_majority(c, rnd):
-    """All from all: nobody has a majority."""
-    return cut(c, rnd, apart(c.nodes, c.nodes), 'all')
+def drop_packets(deployment, links):
+    if not deployment.network:
+        raise Unavailable("cannot create a network namespace")
+    for sender, receiver in links:
+        deployment.network.drop(sender, receiver)
 
 
-def cut_halves(c, rnd):
-    """The leader with a minority on one side."""
-    leader = the_leader(c, rnd)
-    few = [leader] + rnd.sample(others(c, leader), c.net.n - majority(c) - 1)
-    return cut(c, rnd, apart(few, others(c, *few)), f'{names(few)} from the rest')
+def partition(deployment, generator, targets, direction=both_ways):
+    drop_packets(deployment, direction(targets, deployment.others(*targets)))
+    return sleep_between(generator, 0.5, 5.0)
 
 
-def cut_chain(c, rnd):
-    """Two that do not reach each other, although all others reach both."""
-    a, b = rnd.sample(c.nodes, 2)
-    return cut(c, rnd, apart([a], [b]), f'{a.name} from {b.name}')
+def cut_links_among(deployment, generator, targets):
+    """Cut the targets off from each other. All other servers still reach them."""
+    drop_packets(deployment, outbound(targets, targets))
+    return sleep_between(generator, 0.5, 5.0)
 
 
-def mute_one(c, rnd):
-    n = rnd.choice(c.nodes)
-    return cut(c, rnd, links([n], others(c, n)), f'{n.name} is not heard')
+def flapping_links(deployment, generator):
+    """Interrupt links briefly. Lost messages must be sent again, and no connection may hang."""
+    deadline, interruptions = time.monotonic() + generator.uniform(1.0, 4.0), 0
+    while time.monotonic() < deadline:
+        a, b = two(deployment, generator)
+        choices = [both_ways([a], [b]), outbound([a], [b]), outbound([a], deployment.servers)]
+        drop_packets(deployment, generator.choice(choices))
+        sleep_between(generator, 0.02, 0.3)
+        deployment.network.heal()
+        sleep_between(generator, 0.02, 0.3)
+        interruptions += 1
+    return f"{interruptions} interruptions"
 
 
-def mute_leader(c, rnd):
-    n = the_leader(c, rnd)
-    return cut(c, rnd, links([n], others(c, n)), f'{n.name} is not heard')
+# Disks
 
 
-def deaf_leader(c, rnd):
-    n = the_leader(c, rnd)
-    return cut(c, rnd, links(others(c, n), [n]), f'{n.name} hears nothing')
+def io_error(deployment, generator, targets, errno):
+    """Restart a server with a system call that soon fails. The server must exit."""
+    [server] = targets
+    function = generator.choice(["pwritev", "fdatasync"])
+    kill(server)
+    normal_env = server.env
+    server.env = normal_env | {
+        "LD_PRELOAD": f"{normal_env['LD_PRELOAD']} {deployment.shims['io_error_shim']}",
+        "ROLLCALL_FAULT": f"{function}:{errno}:{generator.randrange(40, 200)}",
+    }
+    start(server)
+    server.env = normal_env
+    until(f"{server.name} to exit after {errno} from {function}", lambda: not server.running, 15)
+    expect_exit(server, os.EX_SOFTWARE)
+    return f"in {function}"
 
 
-def flapping(c, rnd):
-    """Links that come and go: what is lost must be sent again, connections must not hang."""
-    if not c.net.can_cut:
-        raise Skip('no network namespaces')
-    end = time.monotonic() + rnd.uniform(1.0, 4.0)
-    while time.monotonic() < end:
-        a, b = rnd.sample(c.nodes, 2)
-        c.net.cut(rnd.choice([apart([a], [b]), links([a], [b]), links([a], others(c, a))]))
-        time.sleep(rnd.uniform(0.02, 0.3))
-        c.net.heal()
-        time.sleep(rnd.uniform(0.02, 0.3))
-    return 'all links'
-
-
-# ---- disks ----
-
-def disk_fails(c, rnd, kind, code):
-    """Calls fail from the n-th on: the server ends with its status for that, and comes back."""
-    n = rnd.choice(c.nodes)
-    n.kill()
-    n.start(fault=f'{kind}:{code}:{rnd.randrange(40, 200)}')
-    if not n.wait_end(15.0, EX_SOFTWARE):
-        n.kill()
-        raise Broken(f'{n.name} went on although {kind} gives {code}')
-    n.start()
-    return f'{n.name}, {kind}'
-
-
-def disk_eio(c, rnd):
-    return disk_fails(c, rnd, rnd.choice(['pwritev', 'fdatasync']), 'EIO')
-
-
-def disk_enospc(c, rnd):
-    return disk_fails(c, rnd, rnd.choice(['pwritev', 'fdatasync']), 'ENOSPC')
-
-
-def fill_up(path):
-    """Take all space that is left; how much that was."""
-    took = 0
-    with open(path, 'wb', buffering=0) as f:
+def fill_disk(path):
+    """Write a file that uses all free space, and return its size."""
+    with path.open("wb", buffering=0) as file:
         for size in (1 << 20, 4096):
-            try:
+            with contextlib.suppress(OSError):
                 while True:
-                    took += f.write(b'\xff' * size)
-            except OSError:
-                continue
-    return took
+                    file.write(b"\xff" * size)
+    return path.stat().st_size
 
 
-def disk_full(c, rnd):
-    """A file system without space. The server may end with its status for that, or cope."""
-    n = c.small
-    if n is None:
-        raise Skip('no mounts')
-    ballast = os.path.join(n.data, 'ballast')
-    took = fill_up(ballast)
-    ended = n.wait_end(rnd.uniform(2.0, 5.0), EX_SOFTWARE)
-    os.unlink(ballast)
-    if ended:
-        n.start()
-    n.may_end = (EX_SOFTWARE,)          # a failed write may still be under way; mend() restarts it
-    return f'{n.name}, {took >> 20} MiB taken, {"ended" if ended else "coped"}'
+def disk_full(deployment, generator):
+    """Fill a server's file system. The server may exit with EX_SOFTWARE, or continue."""
+    server = deployment.small_disk
+    if not server:
+        raise Unavailable("cannot create a mount namespace")
+    deployment.may_exit.add(server)
+    ballast = server.data_dir / "ballast"
+    size = fill_disk(ballast)
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        server.process.wait(generator.uniform(2.0, 5.0))
+    ballast.unlink()
+    return f"{server.name} {'continued' if server.running else 'exited'}, {size >> 20} MiB filled"
 
 
-def damage(path, lo, hi, rnd):
-    """What a power failure can leave of bytes lo..hi of a file that were never synced."""
-    with open(path, 'r+b') as f:
-        f.seek(lo)
-        written = f.read(hi - lo)
-        data = bytearray(written.rstrip(b'\0'))
+def damage(path, low, high, generator):
+    """Corrupt a range of a file as a power failure can before a sync. Return the kind of damage."""
+    with open(path, "r+b") as file:
+        file.seek(low)
+        data = bytearray(file.read(high - low).rstrip(b"\0"))
         if not data:
-            return 'nothing'
-        how = rnd.choice(['end lost', 'sectors lost', 'bits flipped'])
-        if how == 'end lost':
-            at = rnd.randrange(len(data))
-            data[at:] = bytes(len(data) - at)
-        elif how == 'sectors lost':
-            first = SECTOR - lo % SECTOR
-            bounds = [0, *range(first, len(data), SECTOR), len(data)]
-            for a, b in zip(bounds, bounds[1:]):
-                if a < b and rnd.random() < 0.5:
+            return "nothing lost"
+        kind = generator.choice(["end lost", "sectors lost", "bits flipped"])
+        if kind == "end lost":
+            offset = generator.randrange(len(data))
+            data[offset:] = bytes(len(data) - offset)
+        elif kind == "sectors lost":
+            first = SECTOR_SIZE - low % SECTOR_SIZE
+            for a, b in itertools.pairwise([0, *range(first, len(data), SECTOR_SIZE), len(data)]):
+                if a < b and generator.random() < 0.5:
                     data[a:b] = bytes(b - a)
         else:
-            for _ in range(rnd.randrange(1, 9)):
-                data[rnd.randrange(len(data))] ^= 1 << rnd.randrange(8)
-        f.seek(lo)
-        f.write(data)
-    return how
+            for _ in range(generator.randrange(1, 9)):
+                data[generator.randrange(len(data))] ^= 1 << generator.randrange(8)
+        file.seek(low)
+        file.write(data)
+    return kind
 
 
-def torn_tail(c, rnd):
-    """Killed inside a sync, and what was not synced is in pieces (raft/log/segment.h: torn, not damaged)."""
-    n = rnd.choice(c.nodes)
-    if os.path.exists(n.stalled):
-        os.unlink(n.stalled)
-    n.steer(stall=True)
-    end = time.monotonic() + 5.0
-    while not os.path.exists(n.stalled) and time.monotonic() < end:
-        time.sleep(0.01)
-    n.kill()
-    n.steer()
-    if not os.path.exists(n.stalled):
-        n.start()
-        raise Broken(f'{n.name} synced nothing for 5 s')
-    with open(n.stalled) as f:
-        lo, hi, path = f.read().split(maxsplit=2)
-    how = damage(path.strip(), int(lo), int(hi), rnd)
-    n.start()
-    return f'{n.name}, {how} in {lo}..{hi}'
+def torn_write(_, generator, targets):
+    """Kill a server during a sync of its log, and corrupt the bytes that were not synced."""
+    [server] = targets
+    report = control_file(server).with_suffix(".stalled")
+    report.unlink(missing_ok=True)
+    set_shim(server, stall=True)
+    until(f"{server.name} to sync its log", report.exists, 5)
+    kill(server)
+    low, high, path = report.read_text().strip().split(maxsplit=2)
+    return f"with {damage(path, int(low), int(high), generator)} in {low}..{high}"
 
 
-def disk_stalls(c, rnd):
-    """The leader's syncs do not return: it has to give leadership away by itself."""
-    n = the_leader(c, rnd)
-    n.steer(stall=True)
-    end = time.monotonic() + STALL_LIMIT_S
-    while time.monotonic() < end:
-        led = [m.leader() for m in others(c, n)]
-        if all(x not in (None, n.i) for x in led):
-            break
-        time.sleep(0.05)
-    else:
-        n.kill()
-        n.steer()
-        n.start()
-        raise Broken(f'{n.name} leads on although its disk does not move')
-    n.kill()
-    n.steer()
-    n.start()
-    return f'{n.name}'
+def leader_disk_stalls(deployment, _):
+    """Block the leader's syncs permanently. It must step down without help."""
+    stalled = find_leader(deployment.servers)
+    set_shim(stalled, stall=True)
+
+    def replaced():
+        reports = map(reported_leader, deployment.others(stalled))
+        return all(report not in ("", stalled.server_address) for report in reports)
+
+    until(f"another server to replace {stalled.name} as leader", replaced, 10)
+    kill(stalled)
+    return stalled.name
 
 
-def disks_recover(rnd, victims):
-    """Block every sync of the victims for longer than a session's lease (twice its TTL)."""
-    for n in victims:
-        n.steer(hold=True)
-    held = 2 * HOLDER_TTL_S + rnd.uniform(2.0, 5.0)
-    time.sleep(held)
-    for n in victims:
-        n.steer()
-    return f'{names(victims)} for {held:.1f} s'
+def slow_syncs(_, generator, targets):
+    """Block every sync for longer than a session's lease, which is twice its TTL."""
+    for server in targets:
+        set_shim(server, hold=True)
+    return sleep_between(generator, 2 * HOLDER_TTL_S + 2.0, 2 * HOLDER_TTL_S + 5.0)
 
 
-def leader_disk_recovers(c, rnd):
-    return disks_recover(rnd, [the_leader(c, rnd)])
-
-
-def some_disks_recover(c, rnd):
-    return disks_recover(rnd, some(c, rnd, rnd.randrange(1, c.net.n + 1)))
-
-
-def fall_behind(c, rnd):
-    """One is away while the others write more than they keep of the log: it needs the whole state."""
-    n = rnd.choice(c.nodes)
-    n.kill()
-    sent = 0
-    for k in range(BULK_KEYS):
-        host = rnd.choice(others(c, n)).host
+def fall_behind(deployment, generator, targets):
+    """Keep a server down until the others have truncated their logs, so it needs a snapshot."""
+    [server] = targets
+    kill(server)
+    accepted = 0
+    for number in range(BULK_WRITES):
+        host = generator.choice(deployment.others(server)).host
+        value = struct.pack("=I", number) * (BULK_VALUE_SIZE // 4)
         try:
-            value = struct.pack('=I', k) * (BULK_VALUE // 4)
-            status, body, _ = request(host, 'PUT', f'/v1/kv/bulk/{k % 8}', value)
-        except TRANSPORT:
+            status, body, _ = request(host, "PUT", f"/v1/kv/bulk/{number % 8}", value)
+        except CONNECTION_ERRORS:
             continue
-        if status != 200 and not is_transient(status, body):
-            raise Broken(f'a write returned {status}: {body[:200]}')
-        sent += status == 200
-    n.start()
-    if not sent:
-        raise Broken(f'no write was accepted while {n.name} was down')
-    return f'{n.name} missed {sent} values of {BULK_VALUE >> 10} KiB'
+        assert status == 200 or is_transient(status, body), f"PUT returned {status}: {body[:200]}"
+        accepted += status == 200
+    assert accepted, f"no write was accepted while {server.name} was down"
+    return f"missed {accepted} values of {BULK_VALUE_SIZE >> 10} KiB"
 
 
-# ---- clocks ----
+# Clocks
 
-def clock_jump(c, rnd):
-    """Wall clocks of some servers jump by up to an hour, and back."""
-    victims = some(c, rnd, rnd.randrange(1, c.net.n + 1))
-    for n in victims:
-        n.steer(clock_s=rnd.choice([-3600, 3600]))
-        time.sleep(rnd.uniform(0, 0.5))
-    time.sleep(rnd.uniform(1.0, 3.0))
-    for n in victims:
-        n.steer()
-    return names(victims)
+
+def clock_jump(_, generator, targets):
+    for server in targets:
+        set_shim(server, clock_s=generator.choice([-3600, 3600]))
+        sleep_between(generator, 0, 0.5)
+    return sleep_between(generator, 1.0, 3.0)
 
 
 FAULTS = {
-    'kill one': kill_one,
-    'kill leader': kill_leader,
-    'kill majority': kill_majority,
-    'kill all': kill_all,
-    'pause one': pause_one,
-    'pause leader': pause_leader,
-    'pause majority': pause_majority,
-    'rolling restart': restart_rolling,
-    'transfer leader': transfer,
-    'cut one off': cut_one,
-    'cut leader off': cut_leader,
-    'cut all apart': cut_majority,
-    'cut in halves': cut_halves,
-    'cut two apart': cut_chain,
-    'mute one': mute_one,
-    'mute leader': mute_leader,
-    'deaf leader': deaf_leader,
-    'flapping links': flapping,
-    'disk full': disk_full,
-    'disk fails': disk_eio,
-    'disk says full': disk_enospc,
-    'torn tail': torn_tail,
-    'disk stalls': disk_stalls,
-    'leader disk hangs': leader_disk_recovers,
-    'some disks hang': some_disks_recover,
-    'fall behind': fall_behind,
-    'clock jump': clock_jump,
+    "kill-one": on(one, crash),
+    "kill-leader": on(leader, crash),
+    "kill-majority": on(majority, crash),
+    "kill-all": on(everyone, crash, longest_s=1.0),
+    "pause-one": on(one, pause),
+    "pause-leader": on(leader, pause),
+    "pause-majority": on(majority, pause),
+    "rolling-restart": rolling_restart,
+    "transfer-leader": transfer_leadership,
+    "isolate-one": on(one, partition),
+    "isolate-leader": on(leader, partition),
+    "isolate-minority": on(minority_with_leader, partition),
+    "cut-all-links": on(everyone, cut_links_among),
+    "cut-one-link": on(two, cut_links_among),
+    "drop-from-one": on(one, partition, direction=outbound),
+    "drop-from-leader": on(leader, partition, direction=outbound),
+    "drop-to-leader": on(leader, partition, direction=inbound),
+    "flapping-links": flapping_links,
+    "disk-full": disk_full,
+    "disk-eio": on(one, io_error, errno="EIO"),
+    "disk-enospc": on(one, io_error, errno="ENOSPC"),
+    "torn-write": on(one, torn_write),
+    "leader-disk-stalls": leader_disk_stalls,
+    "leader-disk-slow": on(leader, slow_syncs),
+    "some-disks-slow": on(some, slow_syncs),
+    "fall-behind": on(one, fall_behind),
+    "clock-jump": on(some, clock_jump),
 }
 
 
-def schedule(rnd):
-    """Endless (name, doer, random numbers of its own): all faults in a new order, again and again."""
+def schedule(seed, kinds):
+    """Yield (kind, random generator) without end. Each pass has every kind, in a new order."""
+    generator = random.Random(seed)
     while True:
-        order = sorted(FAULTS)
-        rnd.shuffle(order)
-        for name in order:
-            yield name, FAULTS[name], type(rnd)(rnd.randrange(1 << 62))
+        for kind in generator.sample(kinds, len(kinds)):
+            yield kind, random.Random(generator.getrandbits(62))

@@ -1,8 +1,8 @@
-"""What the clients did, as the checker reads it: one Op for each request, times from one monotonic clock.
+"""The operations of the clients: one Op for each request, with times from one monotonic clock.
 
-An operation took effect, if it did, at one moment between `start` and `end`. Its state says what is
-known: OK (it was answered, `result` holds the answer), FAIL (it surely did nothing), UNKNOWN (no
-answer, or one that leaves it open: it may take effect at any later time, so `end` is infinite).
+An operation takes effect, if at all, at one moment between `start` and `end`. Its state is OK
+(`result` has the response), FAIL (it certainly had no effect) or UNKNOWN (it may take effect at
+any later time, so `end` is infinite).
 
     kind      key       arg                   result when OK
     read      register  mode                  (value or None, ModifyIndex)
@@ -17,33 +17,47 @@ answer, or one that leaves it open: it may take effect at any later time, so `en
     renew     session   None                  True; FAIL if it is gone
     destroy   session   None                  True
 
-A session has its TTL in History.ttl; without one it ends by `destroy` only. Values and the names of
-elements are unique in a history: that is what lets the checker tell writes apart."""
+History.ttl has the TTL of a session. A session without a TTL lasts until `destroy`. Values and
+element names are unique in a history, so that the checker can distinguish the writes."""
+
 import math
 import threading
 import time
 
-OK, FAIL, UNKNOWN = 'ok', 'fail', 'unknown'
-STALE, DEFAULT, CONSISTENT = 'stale', 'default', 'consistent'
+OK, FAIL, UNKNOWN = "ok", "fail", "unknown"
+STALE, DEFAULT, CONSISTENT = "stale", "default", "consistent"
 
 
 class Op:
     """One request. `conn` names the connection it went over, `index` is its X-Consul-Index."""
 
-    __slots__ = ('client', 'conn', 'kind', 'key', 'arg', 'result', 'index', 'start', 'end', 'state')
+    __slots__ = ("client", "conn", "kind", "key", "arg", "result", "index", "start", "end", "state")
 
-    def __init__(self, client, kind, key, arg=None, *, result=None, state=OK, start=0.0, end=0.0,
-                 conn=None, index=None):
+    def __init__(
+        self,
+        client,
+        kind,
+        key,
+        arg=None,
+        *,
+        result=None,
+        state=OK,
+        start=0.0,
+        end=0.0,
+        conn=None,
+        index=None,
+    ):
         self.client, self.conn, self.kind, self.key, self.arg = client, conn, kind, key, arg
         self.result, self.state, self.index = result, state, index
         self.start, self.end = start, math.inf if state == UNKNOWN else end
 
     def __repr__(self):
-        end = '...' if self.end == math.inf else f'{self.end:.3f}'
+        end = "..." if self.end == math.inf else f"{self.end:.3f}"
         said = self.state if self.state != OK else self.result
         if isinstance(said, (list, set, frozenset)):
-            said = f'{len(said)} names'
-        return f'[{self.start:.3f} {end}] {self.client}: {self.kind} {self.key} {self.arg} -> {said}'
+            said = f"{len(said)} names"
+        request = f"{self.kind} {self.key} {self.arg}"
+        return f"[{self.start:.3f} {end}] {self.client}: {request} -> {said}"
 
 
 class History:
@@ -51,7 +65,7 @@ class History:
 
     def __init__(self):
         self.ops = []
-        self.ttl = {}                           # session -> seconds, of those that have one
+        self.ttl = {}  # session -> seconds, of those that have one
         self._lock = threading.Lock()
 
     def begin(self, client, kind, key, arg=None, conn=None):

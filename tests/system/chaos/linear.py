@@ -1,14 +1,15 @@
-"""Is a history of one object linearizable? Wing and Gong's search with Lowe's memory of what was seen.
+"""Decides whether the history of one object is linearizable (Wing and Gong, with Lowe's cache).
 
-The search picks, again and again, an operation that may come next (nothing unpicked has returned
-before it was invoked), lets it change the state, and backtracks when it gets stuck. Two paths that
-have picked the same operations and reached the same state have the same future, so each such pair is
-visited once. Two rules keep the search short and lose no answer:
-  - an operation that never changes the state and is allowed now can always come now;
-  - of open operations (no answer, may never happen) that do the same, the one invoked first will do."""
+The search repeatedly picks an operation that may come next (no unpicked operation returned before
+it was invoked), applies it to the state, and backtracks when it is stuck. Two paths with the same
+picked operations and the same state are equivalent, so each such pair is visited once. Two rules
+shorten the search without changing its result:
+  - An operation that never changes the state and is allowed now can always come now.
+  - Among equal open operations (no response, may never happen), only the earliest is tried."""
+
 import math
 
-BUDGET = 400_000          # configurations looked at for one object
+BUDGET = 400_000  # configurations looked at for one object
 
 
 class Undecided(Exception):
@@ -28,7 +29,7 @@ class Call:
     drop   s == a                             None
     end    always                             None if s == a, else s"""
 
-    __slots__ = ('name', 'a', 'b', 'start', 'end', 'open')
+    __slots__ = ("name", "a", "b", "start", "end", "open")
 
     def __init__(self, name, a=None, b=None, start=0.0, end=0.0, may_be_absent=False):
         self.name, self.a, self.b, self.start, self.open = name, a, b, start, may_be_absent
@@ -37,27 +38,27 @@ class Call:
     def step(self, s):
         """(allowed, next state)"""
         name, a = self.name, self.a
-        if name == 'read':
+        if name == "read":
             return s == a, s
-        if name == 'write':
+        if name == "write":
             return True, self.b
-        if name == 'cas':
+        if name == "cas":
             return s == a, self.b
-        if name == 'not':
+        if name == "not":
             return s != a, s
-        if name == 'take':
+        if name == "take":
             return s is None or s == a, a
-        if name == 'held':
+        if name == "held":
             return s is not None and s != a, s
-        if name == 'drop':
+        if name == "drop":
             return s == a, None
-        assert name == 'end', name
+        assert name == "end", name
         return True, None if s == a else s
 
     @property
     def looks(self):
         """It never changes the state."""
-        return self.name in ('read', 'not', 'held')
+        return self.name in ("read", "not", "held")
 
 
 def candidates(calls, picked):

@@ -5,10 +5,10 @@ import subprocess
 import threading
 from pathlib import Path
 
-from environment import BALANCER, ROOT
-from invariants import Hold
-
-from cluster import HTTP
+from tests.support.harness import ROOT
+from tests.system.chaos.deployment import HTTP_PORT
+from tests.system.chaos.environment import BALANCER
+from tests.system.chaos.invariants import Hold
 
 SHORT_HOLD_MS, WHOLE_FAULT_MS = 1500, 600_000
 RESTART_PAUSE_S = 1.0
@@ -31,9 +31,9 @@ class LockContest:
     every few seconds.
     """
 
-    def __init__(self, cluster, program, number):
-        self.cluster, self.program, self.prefix = cluster, program, f"locks/{number}/"
-        self.stop_file = Path(cluster.dir, "stop-holders")
+    def __init__(self, deployment, program, number):
+        self.deployment, self.program, self.prefix = deployment, program, f"locks/{number}/"
+        self.stop_file = Path(deployment.directory, "stop-holders")
         self.stop_file.unlink(missing_ok=True)
         self.stopping, self.mutex = threading.Event(), threading.Lock()
         self.threads, self.processes, self.holds = [], set(), []
@@ -42,7 +42,7 @@ class LockContest:
     def start_first_holders(self, target):
         self._start("command", "command", [target.host], WHOLE_FAULT_MS)
         self._start("library", "library", [target.host], WHOLE_FAULT_MS)
-        self._start("busy", "command", self.cluster.net.hosts, SHORT_HOLD_MS)
+        self._start("busy", "command", self.deployment.hosts, SHORT_HOLD_MS)
 
     def all_acquired(self):
         return len(self.acquired) == 3
@@ -51,7 +51,7 @@ class LockContest:
         self._start("command", "command", [BALANCER], WHOLE_FAULT_MS)
         self._start("library", "library", [BALANCER], WHOLE_FAULT_MS)
         self._start("busy", "command", [BALANCER], SHORT_HOLD_MS)
-        self._start("busy", "library", self.cluster.net.hosts[::-1], SHORT_HOLD_MS)
+        self._start("busy", "library", self.deployment.hosts[::-1], SHORT_HOLD_MS)
 
     def stop(self):
         """Stop all holders and return their holds."""
@@ -70,11 +70,11 @@ class LockContest:
         return self.holds
 
     def _start(self, lock, client, hosts, hold_ms):
-        addresses, key = ",".join(f"{host}:{HTTP}" for host in hosts), self.prefix + lock
+        addresses, key = ",".join(f"{host}:{HTTP_PORT}" for host in hosts), self.prefix + lock
         command = [self.program, str(hold_ms), self.stop_file]
         if client == "command":
             options = ["-shell=false", f"-http-addr={addresses}"]
-            command = [self.cluster.binary, "lock", *options, key, *command]
+            command = [self.deployment.servers[0].binary, "lock", *options, key, *command]
         else:
             command += [addresses, f"{key}/.lock"]
         arguments = (lock, f"the {client} at {addresses}", command)
@@ -83,7 +83,7 @@ class LockContest:
 
     def _compete(self, lock, holder, command):
         while True:
-            with self.mutex, open(Path(self.cluster.dir, "holders.log"), "ab") as log:
+            with self.mutex, open(Path(self.deployment.directory, "holders.log"), "ab") as log:
                 if self.stopping.is_set():
                     return
                 process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log)

@@ -1,10 +1,11 @@
-"""A registry that is right by construction, played in virtual time: histories for the checker's tests.
+"""A correct registry, simulated in virtual time. It generates histories for the checker's tests.
 
-Each request takes effect at one moment between its start and its end, in the order of those moments;
-some answers get lost, and then the request may take effect late or never."""
+Each request takes effect at one moment between its start and its end. Some responses are lost,
+and those requests may take effect late or never."""
+
 import random
 
-from history import CONSISTENT, FAIL, History, OK, Op, UNKNOWN
+from tests.system.chaos.history import CONSISTENT, FAIL, OK, UNKNOWN, History, Op
 
 
 class Registry:
@@ -66,23 +67,28 @@ class Registry:
 
 def choose(rnd, client, n, last_read):
     """The next request of a client: one key lives for some 200 of them."""
-    key = f'r/{n // 1000}/{rnd.randrange(4)}'
+    key = f"r/{n // 1000}/{rnd.randrange(4)}"
     p = rnd.random()
     if p < 0.35:
-        return Op(client, 'read', key, CONSISTENT)
+        return Op(client, "read", key, CONSISTENT)
     if p < 0.55:
-        return Op(client, 'write', key, f'{client}.{n}')
+        return Op(client, "write", key, f"{client}.{n}")
     if p < 0.6:
-        return Op(client, 'delete', key)
+        return Op(client, "delete", key)
     if p < 0.8:
-        return Op(client, 'cas', key, (last_read.get(key, 0), f'{client}.{n}'))
+        return Op(client, "cas", key, (last_read.get(key, 0), f"{client}.{n}"))
     if p < 0.86:
-        return Op(client, 'add', f'{client}.{n}', f's/{n // 1000}')
+        return Op(client, "add", f"{client}.{n}", f"s/{n // 1000}")
     if p < 0.9:
-        return Op(client, 'list', f's/{n // 1000}', CONSISTENT)
-    lock = f'l/{n // 1000}'
-    return rnd.choice([Op(client, 'acquire', lock, client), Op(client, 'release', lock, client),
-                       Op(client, 'holder', lock, CONSISTENT)])
+        return Op(client, "list", f"s/{n // 1000}", CONSISTENT)
+    lock = f"l/{n // 1000}"
+    return rnd.choice(
+        [
+            Op(client, "acquire", lock, client),
+            Op(client, "release", lock, client),
+            Op(client, "holder", lock, CONSISTENT),
+        ]
+    )
 
 
 def play(seed, n_ops, clients=8, lost=0.05):
@@ -96,14 +102,14 @@ def play(seed, n_ops, clients=8, lost=0.05):
         for e in sorted(late, key=lambda e: e[0]):
             queue.remove(e)
             settle(registry, last_read, *e)
-        op = choose(rnd, f'c{c}', n, last_read)
+        op = choose(rnd, f"c{c}", n, last_read)
         op.start = now + rnd.uniform(0.0001, 0.002)
         took = rnd.uniform(0.001, 0.02)
         point, op.end = op.start + took * rnd.random(), op.start + took
         h.ops.append(op)
         fate = rnd.random()
         if fate < lost:
-            op.state, op.end = UNKNOWN, float('inf')
+            op.state, op.end = UNKNOWN, float("inf")
             point = op.start + rnd.expovariate(20) if rnd.random() < 0.5 else None
         elif fate < lost * 1.5:
             op.state, point = FAIL, None
@@ -119,5 +125,5 @@ def settle(registry, last_read, _, op):
     result = registry.apply(op)
     if op.state == OK:
         op.result = result
-        if op.kind == 'read':
+        if op.kind == "read":
             last_read[op.key] = result[1]

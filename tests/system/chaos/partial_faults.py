@@ -7,16 +7,20 @@ effect, and returns a description. The caller repairs the network, the clocks an
 import email.utils
 import os
 import random
+import signal
 import subprocess
 import time
 from dataclasses import dataclass
 
-import sandbox
-from environment import RESOLVER, SERVICE_ADDRESSES
-from faults import apart, others
-from partial_workload import call, call_until_ok, until
-
-from cluster import EX_SOFTWARE, RPC, Broken
+from tests.system.chaos.deployment import accepts_writes, held_syncs, kill, set_shim, start, stop
+from tests.system.chaos.environment import (
+    RESOLVER,
+    SERVICE_ADDRESSES,
+    connects,
+    no_route,
+    packets_dropped,
+)
+from tests.system.chaos.partial_workload import call, call_until_ok, wait_for
 
 LEADER, FOLLOWER = "leader", "follower"
 # The longest partition outlasts the lease (30 s) and the lock delay (15 s) of `rollcall lock`.
@@ -28,7 +32,7 @@ NEARLY_FULL_BYTES = 50 << 20
 
 @dataclass
 class Scene:
-    cluster: object
+    deployment: object
     workload: object
     random: random.Random
     leader: object
@@ -36,72 +40,68 @@ class Scene:
 
 
 def require(condition, description):
-    if not condition:
-        raise Broken(f"the fault had no effect: {description}")
+    assert condition, f"the fault had no effect: {description}"
 
 
-def wait_until_settled(cluster):
+def wait_until_settled(servers):
     """Wait as an operator does before restarting the next server."""
-    for server in cluster.nodes:
+    for server in servers:
         call_until_ok(server.host, "GET", "/v1/status/settled")
 
 
-def interrupt_traffic(scene, counter, name, apply):
-    """Verify that the counter grows for the target before apply(), and does not grow after it."""
+def interrupt_traffic(scene, counter, name, interruption):
+    """Verify that the target's counter grows before a context manager, and not within it."""
     host, duration_s = scene.target.host, scene.random.uniform(9, 13)
     before = counter[host]
-    until(lambda: counter[host] > before, f"{scene.target.name} sends {name}")
-    apply()
-    time.sleep(duration_s / 2)
-    before = counter[host]
-    time.sleep(duration_s / 2)
-    require(counter[host] == before, f"{name} of {scene.target.name} still succeed")
+    wait_for(f"{name} from {scene.target.name}", lambda: counter[host] > before)
+    with interruption:
+        time.sleep(duration_s / 2)
+        before = counter[host]
+        time.sleep(duration_s / 2)
+        require(counter[host] == before, f"{name} of {scene.target.name} still succeed")
 
 
 def services_unreachable(scene):
-    net = scene.cluster.net
-    modes = [("packets dropped", net.drop), ("no route", net.remove_route)]
-    mode, block = scene.random.choice(modes)
-    probes = scene.workload.services.probes
-    interrupt_traffic(scene, probes, "probes", lambda: block(scene.target, SERVICE_ADDRESSES))
+    mode, block = scene.random.choice(
+        [("packets dropped", packets_dropped), ("no route", no_route)]
+    )
+    interruption = block(scene.deployment.network, scene.target, SERVICE_ADDRESSES)
+    interrupt_traffic(scene, scene.workload.services.probes, "probes", interruption)
     return mode
 
 
 def resolver_unreachable(scene):
-    net, services, target = scene.cluster.net, scene.workload.services, scene.target
+    network, services, target = scene.deployment.network, scene.workload.services, scene.target
     modes = {
-        "packets dropped": lambda: net.drop(target, [RESOLVER]),
-        "no route": lambda: net.remove_route(target, [RESOLVER]),
-        "SERVFAIL": lambda: services.refused_clients.add(target.host),
+        "packets dropped": packets_dropped(network, target, [RESOLVER]),
+        "no route": no_route(network, target, [RESOLVER]),
+        "SERVFAIL": services.servfail(target),
     }
     mode = scene.random.choice(list(modes))
-    try:
-        interrupt_traffic(scene, services.lookups, "lookups", modes[mode])
-    finally:
-        services.refused_clients.clear()
+    interrupt_traffic(scene, services.lookups, "lookups", modes[mode])
     return mode
 
 
 def link_cut(scene):
     """Cut the link between the target and a follower. The third server reaches both."""
-    net, target = scene.cluster.net, scene.target
-    peer = scene.random.choice(others(scene.cluster, target, scene.leader))
-    until(lambda: net.connects(target, peer.host, RPC, 5), "the link works before the cut")
+    network, target = scene.deployment.network, scene.target
+    peer = scene.random.choice(scene.deployment.others(target, scene.leader))
+    wait_for("the link to work before the cut", lambda: connects(network, target, peer, 5))
     if target is scene.leader:  # one of the two has no leader afterwards
         scene.workload.impaired.update((target, peer))
-    net.cut(apart([target], [peer]))
+    network.cut(target, peer)
     time.sleep(scene.random.uniform(12, 15))
-    require(not net.connects(target, peer.host, RPC, 1), f"{target.name} reaches {peer.name}")
+    require(not connects(network, target, peer, 1), f"{target.name} reaches {peer.name}")
     return f"from {peer.name}"
 
 
 def partition(scene):
     """Cut the target off from the other servers. Clients and services still reach it."""
-    cluster, target = scene.cluster, scene.target
+    target = scene.target
     scene.workload.impaired.add(target)
-    cluster.net.cut(apart([target], others(cluster, target)))
+    scene.deployment.network.isolate(target)
     time.sleep(scene.random.choice(PARTITION_S))
-    require(not target.accepts(1.0), f"{target.name} accepts writes")
+    require(not accepts_writes(target, 1.0), f"{target.name} accepts writes")
     return "from both other servers"
 
 
@@ -109,30 +109,31 @@ def server_frozen(scene):
     """Stop the target's process. Its kernel still accepts connections."""
     target = scene.target
     scene.workload.impaired.add(target)
-    target.pause()
+    target.signal(signal.SIGSTOP)
     time.sleep(scene.random.choice((5, 12, 24)))
-    require(not target.accepts(1.0), f"{target.name} accepts writes")
+    require(not accepts_writes(target, 1.0), f"{target.name} accepts writes")
     return "SIGSTOP"
 
 
 def disk_stalled(scene):
     target = scene.target
     scene.workload.impaired.add(target)
-    before = target.held_syncs()
-    target.steer(hold=True)
-    until(lambda: target.held_syncs() > before, f"a sync of {target.name} blocks")
+    before = held_syncs(target)
+    set_shim(target, hold=True)
+    wait_for(f"a sync of {target.name} to block", lambda: held_syncs(target) > before)
     time.sleep(scene.random.choice((12, 24)))  # longer than a TTL, or than a session's lease
     return "syncs block"
 
 
 def resize_disk(server, size):
     # In a user namespace, the kernel rejects the uid option that mount would otherwise repeat.
-    sandbox.sh("mount", "--options-mode=ignore", "-o", f"remount,size={size}", server.data)
+    command = ["mount", "--options-mode=ignore", "-o", f"remount,size={size}", server.data_dir]
+    subprocess.run(command, check=True, capture_output=True)
 
 
 def shrink_disk(server, free):
     """Return False if the data grew beyond the new size before the kernel applied it."""
-    disk = os.statvfs(server.data)
+    disk = os.statvfs(server.data_dir)
     try:
         resize_disk(server, (disk.f_blocks - disk.f_bfree) * disk.f_frsize + free)
     except subprocess.CalledProcessError:
@@ -145,10 +146,10 @@ def disk_full(scene):
     target, free = scene.target, scene.random.choice((0, NEARLY_FULL_BYTES))
     scene.workload.impaired.add(target)
     if free == 0:
-        target.may_end = (EX_SOFTWARE,)
+        scene.deployment.may_exit.add(target)
     try:
-        until(lambda: shrink_disk(target, free), f"the disk of {target.name} shrinks")
-        disk = os.statvfs(target.data)
+        wait_for(f"the disk of {target.name} to shrink", lambda: shrink_disk(target, free))
+        disk = os.statvfs(target.data_dir)
         require(disk.f_bavail * disk.f_frsize <= free + (16 << 20), "the disk has free space")
         time.sleep(scene.random.uniform(11, 14))
     finally:
@@ -166,32 +167,32 @@ def clock_jump(scene):
     target = scene.target
     offset_s = scene.random.choice(CLOCK_OFFSETS_S) * scene.random.choice((-1, 1))
     for step_s in (offset_s, -offset_s):
-        target.steer(clock_s=step_s)
+        set_shim(target, clock_s=step_s)
 
         def has_jumped(step_s=step_s):
             seen_s = clock_offset_s(target)
             return seen_s is not None and abs(seen_s - step_s) < 60
 
-        until(has_jumped, f"the Date header of {target.name} is off by {step_s} s")
+        wait_for(f"an offset of {step_s} s in the Date header of {target.name}", has_jumped)
         time.sleep(scene.random.uniform(3, 5))
     return f"{offset_s:+} s, then {-offset_s:+} s"
 
 
 def rolling_restart(scene):
     """Restart every server with several seconds of downtime, the target first."""
-    cluster, kill = scene.cluster, scene.random.random() < 1 / 3
-    for server in (scene.target, *scene.random.sample(others(cluster, scene.target), 2)):
+    deployment, crash = scene.deployment, scene.random.random() < 1 / 3
+    for server in (scene.target, *scene.random.sample(deployment.others(scene.target), 2)):
         scene.workload.impaired.add(server)
-        if kill:
-            server.kill()
+        if crash:
+            kill(server)
         else:
-            server.stop()
+            stop(server)
         require(call(server.host, "GET", "/v1/status/leader")[0] == 0, f"{server.name} responds")
         time.sleep(scene.random.uniform(4, 8))
-        server.start()
-        wait_until_settled(cluster)
+        start(server)
+        wait_until_settled(deployment.servers)
         scene.workload.impaired.discard(server)
-    return "SIGKILL" if kill else "SIGTERM"
+    return "SIGKILL" if crash else "SIGTERM"
 
 
 FAULTS = {

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import functools
 import http.client
 import itertools
 import json
@@ -10,11 +11,17 @@ import time
 import traceback
 from dataclasses import dataclass, field
 
-import invariants
-from environment import BALANCER, CLOSED_PORT, SERVICE_ADDRESSES, SERVICE_PORT, host_name
-from invariants import CRITICAL, HEALTHY_SERVICE, PASSING, REMOVED
-
-from cluster import HTTP, TRANSPORT, Broken, request
+from tests.support.harness import until
+from tests.system.chaos import invariants
+from tests.system.chaos.deployment import CONNECTION_ERRORS, HTTP_PORT, request
+from tests.system.chaos.environment import (
+    BALANCER,
+    CLOSED_PORT,
+    SERVICE_ADDRESSES,
+    SERVICE_PORT,
+    host_name,
+)
+from tests.system.chaos.invariants import CRITICAL, HEALTHY_SERVICE, PASSING, REMOVED
 
 TTL = "10s"
 PROBE = {"Interval": "1s", "Timeout": "2s"}
@@ -26,21 +33,14 @@ CONTROL_PAUSE_S = 10.0
 SESSION_GENERATIONS = 2
 
 
-def until(condition, description, limit_s=WAIT_LIMIT_S):
-    """Return the first true result of condition(). Raise Broken after limit_s."""
-    deadline = time.monotonic() + limit_s
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise Broken(f"waited {limit_s:.0f} s for this condition: {description}")
-        time.sleep(0.1)
-    return result
+wait_for = functools.partial(until, timeout_s=WAIT_LIMIT_S)
 
 
 def call(host, method, path, body=None):
     """Return the status, body and headers of a response. The status is 0 if there is none."""
     try:
         return request(host, method, path, body and json.dumps(body), REQUEST_TIMEOUT_S)
-    except TRANSPORT:
+    except CONNECTION_ERRORS:
         return 0, b"", {}
 
 
@@ -49,7 +49,7 @@ def call_until_ok(host, method, path, body=None):
         response = call(host, method, path, body)
         return response if response[0] == 200 else None
 
-    return until(attempt, f"{method} {path} at {host} returns 200")
+    return wait_for(f"status 200 from {method} {path} at {host}", attempt)
 
 
 def http_check(host, port=SERVICE_PORT):
@@ -84,8 +84,8 @@ class Session:
 
 
 class Workload:
-    def __init__(self, cluster, services):
-        self.cluster, self.services = cluster, services
+    def __init__(self, servers, services):
+        self.servers, self.services = servers, services
         self.catalog, self.catalog_mutex = invariants.Catalog(), threading.Lock()
         self.counts, self.counts_mutex = collections.Counter(), threading.Lock()
         self.violations, self.errors = collections.deque(), collections.deque()
@@ -94,7 +94,7 @@ class Workload:
         self.control_threads, self.control_states = [], {}
         self.permanent_sessions, self.session_generations = [], collections.deque()
         self.addresses = iter(SERVICE_ADDRESSES)
-        self.instances = [i for server in cluster.nodes for i in self._instances_of(server)]
+        self.instances = [i for server in servers for i in self._instances_of(server)]
 
     def _instances_of(self, home):
         for name, check in (("http", http_check), ("tcp", tcp_check)):
@@ -104,7 +104,7 @@ class Workload:
             yield Instance(f"{name}-name-{home.name}", home, address, check(host_name(address)))
         yield Instance(f"ttl-{home.name}", home, next(self.addresses), {"TTL": TTL})
         # The balancer would hide a cut between two followers, because a retry uses another server.
-        for other in self.cluster.nodes:
+        for other in self.servers:
             if other is not home:
                 name = f"ttl-{home.name}-via-{other.name}"
                 yield Instance(name, home, next(self.addresses), {"TTL": TTL}, other)
@@ -117,8 +117,6 @@ class Workload:
         def run():
             try:
                 function(*arguments)
-            except Broken as error:
-                self.errors.append(str(error))
             except Exception:
                 self.errors.append(traceback.format_exc())
 
@@ -130,7 +128,7 @@ class Workload:
         self.spawn(self.services.serve, self.stopping)
         self.spawn(self._follow_feed)
         self.spawn(self._write_keys)
-        until(lambda: self.catalog.index, "the feed sends the initial state")
+        wait_for("the initial state in the feed", lambda: self.catalog.index)
         call_until_ok(BALANCER, "GET", "/v1/status/leader")
         for instance in self.instances:
             if "TTL" in instance.check:
@@ -156,7 +154,7 @@ class Workload:
     def wait_for_feed(self):
         _, _, headers = call_until_ok(BALANCER, "GET", "/v1/health/state/any?consistent")
         index = int(headers["X-Consul-Index"])
-        until(lambda: self.catalog.index >= index, f"the feed reaches index {index}")
+        wait_for(f"index {index} in the feed", lambda: self.catalog.index >= index)
 
     def finish(self):
         """Complete the running controls, and renew every session a last time."""
@@ -177,11 +175,11 @@ class Workload:
     # The feed
 
     def _follow_feed(self):
-        for server in itertools.cycle(self.cluster.nodes):
+        for server in itertools.cycle(self.servers):
             if self.stopping.wait(0.1):
                 return
-            connection = http.client.HTTPConnection(server.host, HTTP, timeout=3.0)
-            with contextlib.closing(connection), contextlib.suppress(*TRANSPORT):
+            connection = http.client.HTTPConnection(server.host, HTTP_PORT, timeout=3.0)
+            with contextlib.closing(connection), contextlib.suppress(*CONNECTION_ERRORS):
                 self._read_feed(server, connection)
             self.catalog.disconnect()
 
@@ -214,7 +212,7 @@ class Workload:
 
     def _create_sessions(self, label):
         sessions = []
-        for server in self.cluster.nodes:
+        for server in self.servers:
             name = f"{label}-at-{server.name}"
             body = {"Name": name, "TTL": TTL}
             _, response, _ = call_until_ok(server.host, "PUT", "/v1/session/create", body)
@@ -245,7 +243,7 @@ class Workload:
     def _retire(sessions):
         for session in sessions:
             session.retired.set()
-        until(lambda: not any(s.thread.is_alive() for s in sessions), "all sessions are renewed")
+        wait_for("the last renewals", lambda: not any(s.thread.is_alive() for s in sessions))
 
     # Controls
 
@@ -262,7 +260,9 @@ class Workload:
             instance_id = f"control-{kind}-{number}"
             states = self.control_states[instance_id] = []
             register(BALANCER, "control", instance_id, address, check)
-            until(lambda s=states: REMOVED in s, f"the failed instance {instance_id} is removed")
+            wait_for(
+                f"the removal of the failed instance {instance_id}", lambda s=states: REMOVED in s
+            )
             del self.control_states[instance_id]
             # During an election, the removal can replace a status that was not committed yet.
             was_critical = CRITICAL in states

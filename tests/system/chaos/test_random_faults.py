@@ -1,0 +1,194 @@
+"""A cluster stays consistent under a random sequence of process, link, disk and clock faults.
+
+Clients record their operations during the faults. After each fault, every server must accept
+writes within 10 s. After each epoch, all servers must have the same keys, and checker.py must
+accept the recorded history. Each epoch has a new cluster, alternately of three and five servers.
+
+SEED determines the faults and their parameters. The timing differs between runs.
+"""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+import random
+import time
+
+import pytest
+
+from tests.support.mounts import enter_mount_namespace, tmpfs
+from tests.support.network import Network, enter_network_namespace
+from tests.system.chaos import checker, faults, settings, workload
+from tests.system.chaos.deployment import (
+    assert_all_running,
+    repair,
+    request,
+    stop,
+    wait_identical,
+    wait_writable,
+)
+from tests.system.chaos.history import OK, History
+
+pytestmark = [pytest.mark.long, pytest.mark.release]
+
+CLIENTS, CLIENT_PAUSE_S = 8, 0.02
+HOLDERS, HOLDER_PAUSE_S = 2, 0.1
+RECOVERY_LIMIT_S = 10
+SMALL_DISK_MIB = 512
+PREFIX = "chaos/"
+WRITES = ("write", "delete", "cas", "add", "acquire", "release")
+EPOCHS = max(1, round(settings.duration_s() / float(os.environ.get("CHAOS_EPOCH_SECONDS") or 150)))
+
+
+@pytest.fixture
+def network(server):
+    """Like the shared fixture, but None without namespaces, because most faults need none."""
+    if not enter_network_namespace():
+        yield None
+        return
+    with contextlib.closing(Network(server)) as created:
+        yield created
+
+
+@pytest.fixture(scope="module")
+def schedule(seed):
+    """The sequence of faults. Each epoch continues where the previous one stopped."""
+    return faults.schedule(seed, settings.selected_faults(faults.FAULTS))
+
+
+@pytest.fixture(scope="module")
+def measurements():
+    """For each kind of fault, a list of (write gap, recovery time). Prints a table at the end."""
+    rows = collections.defaultdict(list)
+    yield rows
+    print(f"\n{'fault':<20}{'count':>6}{'longest write gap':>20}{'longest recovery':>20}")
+    for kind, samples in sorted(rows.items()):
+        gap_s, recovery_s = map(max, zip(*samples, strict=True))
+        print(f"{kind:<20}{len(samples):>6}{gap_s:>18.2f} s{recovery_s:>18.2f} s")
+
+
+@contextlib.contextmanager
+def running_clients(hosts, history, generator):
+    counter = workload.Counter()
+    kinds = [(workload.Client, f"c{n}", CLIENT_PAUSE_S) for n in range(CLIENTS)]
+    kinds += [(workload.Holder, f"h{n}", HOLDER_PAUSE_S) for n in range(HOLDERS)]
+    clients = [
+        kind(name, hosts, history, counter, PREFIX, generator.getrandbits(62), pause_s)
+        for kind, name, pause_s in kinds
+    ]
+    for client in clients:
+        client.start()
+    try:
+        yield clients
+    finally:
+        for client in clients:
+            client.over.set()
+        for client in clients:
+            client.join()
+
+
+def longest_write_gap(history, start, end):
+    """Return the longest interval without an acknowledged write that overlaps start..end."""
+    times = sorted(op.end for op in list(history.ops) if op.state == OK and op.kind in WRITES)
+    before = max((t for t in times if t < start), default=start)
+    after = min((t for t in times if t > end), default=end)
+    points = [before, *(t for t in times if start <= t <= end), after]
+    return max(b - a for a, b in itertools.pairwise(points))
+
+
+def run_fault(deployment, history, kind, generator):
+    """Apply a fault and wait for the recovery. Return the write gap and the recovery time."""
+    print(f"{kind}: ", end="", flush=True)
+    start = time.monotonic()
+    description = faults.FAULTS[kind](deployment, generator)
+    repair(deployment)
+    print(f"{description}; ", end="", flush=True)
+    recovery_s, slowest = wait_writable(deployment.servers, RECOVERY_LIMIT_S)
+    time.sleep(0.3)
+    gap_s = longest_write_gap(history, start, time.monotonic())
+    print(f"writable after {recovery_s:.2f} s (last: {slowest}), write gap {gap_s:.2f} s")
+    repair(deployment)  # a server whose disk was full can exit after the first call
+    assert_all_running(deployment)
+    return gap_s, recovery_s
+
+
+def assert_replicas_agree(servers):
+    # A write in progress can hide a difference from the first comparison.
+    for _ in range(2):
+        wait_identical(servers, "/v1/kv/?recurse&stale", RECOVERY_LIMIT_S)
+
+
+def print_operations(history, clients):
+    states = collections.Counter(op.state for op in history.ops)
+    print("operations: " + ", ".join(f"{count} {state}" for state, count in states.items()))
+    responses = sum((collections.Counter(client.odd) for client in clients), collections.Counter())
+    for response, count in responses.most_common(8):
+        print(f"{count} responses with an unknown outcome: {response}")
+
+
+def verify(deployment, history, clients):
+    repair(deployment)
+    wait_writable(deployment.servers, RECOVERY_LIMIT_S)
+    failed_reads = workload.read_all_keys(clients[0])
+    print_operations(history, clients)
+    start = time.monotonic()
+    problems = {
+        **checker.check(history),
+        "all keys can be read at the end": failed_reads,
+        "no unexpected error responses": [error for client in clients for error in client.errors],
+    }
+    print(f"checked in {time.monotonic() - start:.1f} s")
+    report = [f"{name}: {item}" for name, items in problems.items() for item in items[:5]]
+    assert not report, "\n".join(report)
+    assert_replicas_agree(deployment.servers)
+
+
+def assert_accepted(server, method, path, body=None):
+    status, response, _ = request(server.host, method, path, body, timeout_s=12)
+    assert (status, response.strip()) == (200, b"true"), f"{method} {path}"
+
+
+def delete_sessions_and_keys(server, clients):
+    for session in {s for client in clients for s in (client.session, *client.left) if s}:
+        assert_accepted(server, "PUT", f"/v1/session/destroy/{session}")
+    for prefix in (PREFIX, "bulk/"):
+        assert_accepted(server, "DELETE", f"/v1/kv/{prefix}?recurse")
+
+
+@pytest.mark.parametrize("epoch", range(EPOCHS), ids="epoch-{}".format)
+def test_cluster_stays_consistent_under_faults(deploy, mounts, schedule, measurements, seed, epoch):
+    deadline = time.monotonic() + settings.duration_s() / EPOCHS
+    generator = random.Random(f"{seed}/{epoch}")
+    deployment = deploy(int(os.environ.get("CHAOS_SERVERS") or (5 if epoch % 2 else 3)))
+    servers, history, skipped = deployment.servers, History(), collections.defaultdict(set)
+    print(f"\nseed {seed}, epoch {epoch}: {len(servers)} servers")
+    if enter_mount_namespace():
+        deployment.small_disk = servers[-1]
+        mounts.enter_context(tmpfs(servers[-1].data_dir, SMALL_DISK_MIB))
+    servers.start()
+    wait_writable(servers, 30)
+    node = {"Node": workload.CLIENT_NODE, "Address": "127.0.0.1"}
+    assert_accepted(servers[0], "PUT", "/v1/catalog/register", json.dumps(node))
+
+    with running_clients(deployment.hosts, history, generator) as clients:
+        time.sleep(1.0)
+        while time.monotonic() < deadline:
+            kind, fault_generator = next(schedule)
+            try:
+                measured = run_fault(deployment, history, kind, fault_generator)
+            except faults.Unavailable as reason:
+                print(reason)
+                skipped[str(reason)].add(kind)
+            else:
+                measurements[kind].append(measured)
+            time.sleep(generator.uniform(0.2, 1.0))
+
+    verify(deployment, history, clients)
+    delete_sessions_and_keys(servers[0], clients)
+    assert_replicas_agree(servers)
+    for server in servers:
+        stop(server)
+    if skipped:
+        reasons = [f"{', '.join(sorted(kinds))}: {reason}" for reason, kinds in skipped.items()]
+        pytest.skip(f"passed without {'; '.join(reasons)}")
