@@ -158,16 +158,17 @@ static void on_apply(struct raft_apply *req, int status, void *result)
     assert(list_empty(&flight->batch.proposals));
 }
 
-/* The REG_RULES that all servers know. One that was not heard of since the start knows those that
- * were common before: a server that is down for long must not take them away from the others. */
+/* The feature version that all servers know. One that was not heard of since the start knows those
+ * that were common before: a server that is down for long must not take them away from the others.
+ */
 static uint8_t propose_common_rules(const struct repl *repl)
 {
     const struct raft_configuration *conf = &repl->raft.configuration;
-    uint8_t common = REG_RULES;
+    uint8_t common = FEATURE_VERSION;
     for (unsigned i = 0; i < conf->n; i++) {
         const struct peer *peer =
             repl->peers == NULL ? NULL : peers_find(repl->peers, conf->servers[i].id);
-        uint8_t known = conf->servers[i].id == repl->options.id ? (uint8_t)REG_RULES
+        uint8_t known = conf->servers[i].id == repl->options.id ? (uint8_t)FEATURE_VERSION
                         : peer != NULL && peer->has_hello       ? peer->hello.rules
                                                                 : reg_rules(repl->options.store);
         common = known < common ? known : common;

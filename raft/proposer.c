@@ -90,7 +90,7 @@ struct proposer_piece {
 static struct proposer_piece proposer_piece(const struct buf *cmd, uint8_t rules)
 {
     struct proposer_piece piece;
-    if (rules < REG_RULES_STORY) {
+    if (rules < FEATURE_HISTORY) {
         piece.rest = reg_command_unsigned(buf_slice(cmd), piece.head);
     } else {
         memcpy(piece.head, cmd->p, sizeof piece.head);

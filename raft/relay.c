@@ -5,7 +5,7 @@
  *
  * Servers send their status on every connection four times a second. A connection that has been
  * silent for SILENT_MS is therefore treated as cut, even if it still looks open. Both calls need
- * the cluster feature version REG_RULES_DEGRADED. */
+ * the cluster feature version FEATURE_RELAYED_CALLS. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,7 +27,7 @@ static uint64_t relay_leader(const struct repl *repl, uint64_t id)
 {
     const uint64_t leader = core_leader(repl);
     const bool usable = leader != 0 && leader != id &&
-                        reg_rules(repl->options.store) >= REG_RULES_DEGRADED &&
+                        reg_rules(repl->options.store) >= FEATURE_RELAYED_CALLS &&
                         relay_is_direct(repl, peers_find(repl->peers, leader));
     return usable ? leader : 0;
 }

@@ -240,7 +240,7 @@ static void repl_fill_hello(struct repl *repl)
     hello->http_port = options->http_port;
     hello->expect = options->expect;
     hello->non_voter = options->non_voter;
-    hello->rules = REG_RULES;
+    hello->rules = FEATURE_VERSION;
     hello->sole = options->sole;
     repl_copy_text(hello->node_id, sizeof hello->node_id, options->node_id);
     repl_copy_text(hello->name, sizeof hello->name, options->node_name);

@@ -189,7 +189,7 @@ void reg_batch_begin(struct buf *b, int64_t wall_ns)
 {
     assert(b->len == 0);
     buf_put_u8(b, BATCH_VERSION);
-    buf_put_u8(b, REG_RULES);
+    buf_put_u8(b, FEATURE_VERSION);
     buf_put_u16(b, 0);
     buf_put_u32(b, 0); /* the count, see reg_batch_end() */
     buf_put_u64(b, (uint64_t)wall_ns);

@@ -12,6 +12,7 @@
 #define REGISTRY_COMMAND_H_
 
 #include "base/err.h"
+#include "registry/feature.h"
 #include "registry/model.h"
 
 /* Two clocks are in the log. wall_ns is the leader's time of day, for dates. It may jump, and each
@@ -20,36 +21,6 @@
  * UINT16_MAX of them (17 minutes). A new leader that does not know how long ago the last entry was
  * begins with 0. In both cases a duration can become longer, never shorter. */
 #define REG_STEP_NS ((int64_t)16000000)
-
-/* What commands are refused or cut short for, beyond their own errors. While a cluster is updated
- * the leader writes the lowest number that all its servers know, so that all decide alike. Servers
- * announce their number in raft/net/wire_hello.c.
- * 1: txn_goes_on(), REG_REG_FREE_IDS, 16 checks for each session's name.
- * 2: reg_txn_op.free_ids; REG_REG_OWN_IDS; what an entry's owner keeps when others write
- * (registry/catalog/owner.h); lock delays and tombstones end by `passed`, before by wall_ns
- * (registry/passing.c).
- * 3: what concerns many rows is left for later entries (registry/gc/sweep.h); a service that loses a
- * check because its instance has another name now is told; records of services with named ports,
- * which older servers cannot read (REG_RULES_PORTS); a restore builds the new state beside the old
- * one (registry/snapshot/restore.h).
- * 4: more of what concerns many rows is left for later entries (RULES_SWEEP_MORE); options
- * of routes that older servers do not know (REG_RULES_ROUTES).
- * 5: commands may say who sent them (registry/history/author.h), and history tells it.
- * 6: an instance that comes back with another port is the same; what is written of one finds it
- * where it has moved (registry/catalog/apply_owned.c).
- * 7: the record of deregistered IDs is part of the state (registry/catalog/departed.h).
- * 8: handling of partly working servers: confirmed probe failures, cluster-owned sessions, restores
- * that keep live registrations, removal of superseded instances. */
-enum {
-    REG_RULES = 8,
-    REG_RULES_PORTS = 3,
-    REG_RULES_PARTS = 4,
-    REG_RULES_ROUTES = 4,
-    REG_RULES_STORY = 5,
-    REG_RULES_MOVED = 6,
-    REG_RULES_DEPARTED = 7,
-    REG_RULES_DEGRADED = 8
-};
 
 enum {
     REG_BATCH_HEADER = 16,           /* bytes before the first command */
@@ -100,7 +71,7 @@ enum {
      * whoever may write only this one was vetted when the id was free. */
     REG_REG_FREE_IDS = 512,
     /* With REG_REG_FREE_IDS: the sender may replace services and checks that were created up to
-     * @authorized_index. Servers before REG_RULES_DEGRADED cannot decode such a command. */
+     * @authorized_index. Servers before FEATURE_AUTHORIZED_INDEX cannot decode such a command. */
     REG_REG_REPLACE_AUTHORIZED = 1 << 24,
     /* Refuse (E_BUSY) the id of a cluster-owned instance at another address, and that of a check of
      * one: both are to live, so the sender has to tell them apart (owned.h). */
@@ -189,7 +160,7 @@ struct reg_restore {
 };
 
 void reg_command_restore(struct buf *b, enum reg_command_type type, const struct reg_restore *c);
-/* Operations of a transaction: of a client's; and from REG_RULES_STORY on of one that the server
+/* Operations of a transaction: of a client's; and from FEATURE_HISTORY on of one that the server
  * makes. */
 enum { REG_TXN_OPS_MAX = 128, REG_TXN_OPS_MANY = 1024 };
 
@@ -212,8 +183,8 @@ struct reg_txn_op {
     uint8_t kind; /* enum reg_txn_kind */
     uint8_t verb; /* enum reg_txn_verb; for keys it is in @kv */
     /* SET and CAS of a service or check: as REG_REG_FREE_IDS. Not known to servers of rules below
-     * 2. DELETE of a node, the only operation: from REG_RULES_PARTS on a command deletes a part of
-     * what is on a server's node, and is sent again while it changes something. */
+     * 2. DELETE of a node, the only operation: from FEATURE_PARTIAL_DELETE on a command deletes a
+     * part of what is on a server's node, and is sent again while it changes something. */
     bool free_ids;
     struct slice unknown;
     union {
@@ -244,7 +215,7 @@ void reg_command_body(struct buf *b, enum reg_command_type type, const struct bu
  * count and pads with zeros to a multiple of 8, as the consensus library wants its entries. */
 void reg_batch_begin(struct buf *b, int64_t wall_ns);
 void reg_batch_end(struct buf *b, uint32_t count);
-/* The closed batch is to be applied by these rules instead of REG_RULES. */
+/* The closed batch is to be applied by these rules instead of FEATURE_VERSION. */
 void reg_batch_set_rules(char *batch, uint8_t rules);
 /* So much time has passed since the batch before, in steps of REG_STEP_NS; 0 unless it is set. */
 void reg_batch_set_passed(char *batch, uint16_t passed);

@@ -11,7 +11,7 @@
  * If that is not the entry before this one, an older server has applied some, and the clock begins
  * anew, on all servers at the same entry: an entry's rules are the same for all.
  *
- * From REG_RULES_DEGRADED on, a second row holds the filter that compares the entries' wall time
+ * From FEATURE_CLOCK_FILTER on, a second row holds the filter that compares the entries' wall time
  * with this clock. An outage of the whole cluster looks like a jump, which only delays deletions.
  *
  *     "clock-jump" -> i64 trusted offset, i64 pending offset, i64 pending since */
@@ -41,7 +41,7 @@ static struct jump_filter jump_filter_read(struct reg *r)
 {
     struct jump_filter filter = {.started = false};
     struct slice v;
-    if (r->rules >= REG_RULES_DEGRADED && tx_get(r->tx, T_META, jump_key, &v)) {
+    if (r->rules >= FEATURE_CLOCK_FILTER && tx_get(r->tx, T_META, jump_key, &v)) {
         struct rd it = rd_of(v);
         filter.started = true;
         filter.trusted_offset_ns = (int64_t)rd_u64(&it);
@@ -77,7 +77,7 @@ int64_t clock_confirmed_ns(struct reg *r)
 void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_index)
 {
     r->clock_ns = batch->wall_ns;
-    if (batch->rules < 2) {
+    if (batch->rules < FEATURE_LOG_CLOCK) {
         return;
     }
     int64_t before;
@@ -90,7 +90,7 @@ void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_inde
     buf_put_u64(&r->scratch, (uint64_t)r->clock_ns);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
     tx_put(r->tx, T_META, clock_key, buf_slice(&r->scratch));
-    if (batch->rules >= REG_RULES_DEGRADED) {
+    if (batch->rules >= FEATURE_CLOCK_FILTER) {
         jump_filter_step(r, batch->wall_ns, !continues);
     }
 }
@@ -98,5 +98,6 @@ void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_inde
 bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns)
 {
     /* What is further away was written by another clock: in an archive, or by an older server. */
-    return r->clock_ns < until_ns && (r->rules < 2 || until_ns - r->clock_ns <= lasts_ns);
+    return r->clock_ns < until_ns &&
+           (r->rules < FEATURE_LOG_CLOCK || until_ns - r->clock_ns <= lasts_ns);
 }

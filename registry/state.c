@@ -14,7 +14,7 @@ const struct slice state_key = {"state", 5};
 
 void state_encode(struct buf *b, const struct state *s, uint8_t rules)
 {
-    buf_put_u32(b, rules >= REG_RULES_STORY ? SCHEMA_SINCE : SCHEMA);
+    buf_put_u32(b, rules >= FEATURE_HISTORY ? SCHEMA_SINCE : SCHEMA);
     buf_put_u64(b, s->raft_index);
     buf_put_u64(b, s->raft_term);
     buf_put_u64(b, s->index);

@@ -97,7 +97,7 @@ struct reg {
     bool routes_buried;               /* in this entry; likewise */
     struct buf warming;  /* instances that may begin to warm up, or end that; warmup.h */
     bool lagged;         /* rows did (state_lags()) at some time in this entry */
-    bool sweeps_more;    /* RULES_SWEEP_MORE hold for what is left; sweep.h */
+    bool sweeps_more;    /* FEATURE_LAZY_DERIVED_DATA hold for what is left; sweep.h */
     struct names nodes;  /* whose services are to be announced; apply_catalog.c */
     bool sessions_ended; /* in this entry */
     uint8_t rules;       /* of the entry */

@@ -308,14 +308,14 @@ void store_begin(struct reg *r)
  * check, which others have to hear of in the same entry, as nothing of that is stored. */
 static void settle(struct reg *r)
 {
-    if (r->rules >= RULES_SWEEP_MORE) {
+    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         sweep(r);
         sessions_settle(r);
     }
     prepareds_settle(r);
     catalog_settle(r);
     warmup_settle(r);
-    if (r->rules < RULES_SWEEP_MORE) {
+    if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
         sweep(r);
     }
     routes_settle(r);
@@ -378,7 +378,7 @@ void reg_apply(struct reg *r,
     apply_reap(r);
     acl_reap(r);
     restore_reap(r);
-    if (rules_note(r) < REG_RULES_ROUTES && r->rules >= REG_RULES_ROUTES) {
+    if (rules_note(r) < FEATURE_ROUTE_OPTIONS && r->rules >= FEATURE_ROUTE_OPTIONS) {
         routes_read_again(r);
     }
     history_look(r);

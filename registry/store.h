@@ -124,8 +124,8 @@ int reg_incoming_check(const char *path,
  * left, for @budget_ns and the
  * time of one row. False: nothing is left. */
 bool reg_tidy(struct reg *r, uint64_t budget_ns);
-/* Any thread: the REG_RULES of the newest entry; 0: nothing was applied. All servers of its time
- * knew them, also one that cannot be asked now. */
+/* Any thread: the feature version of the newest entry; 0: nothing was applied. All servers of its
+ * time knew them, also one that cannot be asked now. */
 uint8_t reg_rules(const struct reg *r);
 /* Writer thread, between commits: put the copy @path (in the store's directory; checked and synced)
  * in the place of all there is, durably: it becomes the newest checkpoint and the live file.

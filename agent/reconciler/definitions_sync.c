@@ -230,7 +230,7 @@ int definitions_sync(const struct config *c,
                      .node = slice_str(node),
                      .proposer = proposer,
                      .e = e,
-                     .ports = reg_rules(store) >= REG_RULES_PORTS};
+                     .ports = reg_rules(store) >= FEATURE_NAMED_PORTS};
     int rc = reg_reader_open(store, NULL, NULL, &s.reader);
     if (rc != 0) {
         return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));

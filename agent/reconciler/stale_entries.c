@@ -57,7 +57,7 @@ static bool may_decide(struct stale_entries *s)
         s->table.entries[i].timers.silent_since_ms = 0;
     }
     return continuous && status.leads && !atomic_load(&s->stopping) &&
-           reg_rules(s->options.store) >= REG_RULES_DEGRADED;
+           reg_rules(s->options.store) >= FEATURE_SUPERSEDED_INSTANCES;
 }
 
 static void load_if_changed(struct stale_entries *s)

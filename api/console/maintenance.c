@@ -177,7 +177,7 @@ void maintenance_put(struct api_req *r)
         act_preview(r, maintenance_render);
     } else if (a->in.enable && a->until_ns != 0 && a->until_ns <= clock_wall_ns()) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
-    } else if (a->until_ns != 0 && reg_rules(r->server->store) < REG_RULES_STORY) {
+    } else if (a->until_ns != 0 && reg_rules(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Until is unavailable until all servers are upgraded");
     } else {
         api_await_fresh(r, false, maintenance_run);

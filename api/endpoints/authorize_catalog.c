@@ -130,7 +130,7 @@ const char *authorize_ids(struct api_req *r, struct reg_register *c)
     const char *denial = authorize_replacement(r, c, &replaces);
     if (!replaces) {
         c->flags |= REG_REG_FREE_IDS;
-    } else if (reg_rules(r->server->store) >= REG_RULES_DEGRADED) {
+    } else if (reg_rules(r->server->store) >= FEATURE_AUTHORIZED_INDEX) {
         c->flags |= REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED;
         c->authorized_index = index;
     }

@@ -138,7 +138,7 @@ void handler_on_true(struct api_req *r, int status, const struct reg_result *res
 
 bool handler_ports_known(const struct api_req *r, const struct reg_service *s)
 {
-    return s->ports.len == 0 || reg_rules(r->server->store) >= REG_RULES_PORTS;
+    return s->ports.len == 0 || reg_rules(r->server->store) >= FEATURE_NAMED_PORTS;
 }
 
 void handler_register(struct api_req *r,
@@ -436,7 +436,7 @@ bool handler_uint(struct slice s, uint64_t *out)
 void handler_delete_in_parts(struct api_req *r, struct reg_txn_op *op)
 {
     if (op->kind == REG_TXN_NODE && op->verb == REG_TXN_DELETE) {
-        op->free_ids = reg_rules(r->server->store) >= REG_RULES_PARTS;
+        op->free_ids = reg_rules(r->server->store) >= FEATURE_PARTIAL_DELETE;
     }
 }
 

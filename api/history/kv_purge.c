@@ -73,7 +73,7 @@ static void purge_sent(struct api_req *r, int status, const struct reg_result *r
 /* Servers that know nothing of it may be among the others. */
 static bool purge_begin(struct api_req *r)
 {
-    if (reg_rules(r->server->store) < REG_RULES_STORY) {
+    if (reg_rules(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Purging history is unavailable until all servers are upgraded");
         return false;
     }

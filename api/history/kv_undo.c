@@ -158,7 +158,7 @@ static void undo_compare(struct api_req *r, struct undo *u)
     }
     u->n = left;
     /* Older servers end with a larger transaction. */
-    if (left > (reg_rules(r->server->store) >= REG_RULES_STORY ? KEYS_MAX : REG_TXN_OPS_MAX)) {
+    if (left > (reg_rules(r->server->store) >= FEATURE_HISTORY ? KEYS_MAX : REG_TXN_OPS_MAX)) {
         undo_refuse(u, 400, "Too many keys to revert in one transaction: use a longer prefix");
     }
 }

@@ -170,7 +170,7 @@ static struct reg_author author(const struct request *r, char address[ACCESS_TEX
 static void sign(struct request *r, struct buf *cmd)
 {
     char address[ACCESS_TEXT];
-    if (reg_rules(r->loop->server->store) < REG_RULES_STORY) {
+    if (reg_rules(r->loop->server->store) < FEATURE_HISTORY) {
         return;
     }
     struct reg_author by = author(r, address);

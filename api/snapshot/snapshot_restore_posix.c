@@ -127,7 +127,7 @@ static int propose_once(struct restoring *w, const struct buf *cmd, struct reg_r
 static bool may_repeat(const struct restoring *w, int rc)
 {
     bool leader = rc == E_UNKNOWN || rc == E_NOTLEADER || rc == E_TIMEOUT;
-    return leader && reg_rules(w->server->store) >= 3;
+    return leader && reg_rules(w->server->store) >= FEATURE_SHADOW_RESTORE;
 }
 
 static int restoring_propose(struct restoring *w,
@@ -236,7 +236,7 @@ static bool is_kv_only(const struct restoring *w)
 static bool omits_deregistered(const struct restoring *w)
 {
     return w->options == 0 && w->past_from == 0 &&
-           reg_rules(w->server->store) >= REG_RULES_DEGRADED;
+           reg_rules(w->server->store) >= FEATURE_RESTORE_MERGE;
 }
 
 /* The first reading: validates a row, and decides whether it is proposed. */
@@ -348,7 +348,7 @@ static int read_archive(struct restoring *w, struct errmsg *e)
 /* All of the archive is good. Can it be restored here? */
 static int check_fits(struct restoring *w)
 {
-    if (w->past_from != 0 && reg_rules(w->server->store) < REG_RULES_STORY) {
+    if (w->past_from != 0 && reg_rules(w->server->store) < FEATURE_HISTORY) {
         return err_set(&w->e, E_UNSUPPORTED,
                        "the snapshot contains history, which some servers do not support: upgrade "
                        "all servers first, or restore a snapshot that was saved without -history");
@@ -577,7 +577,7 @@ static void start_restore(struct api_req *r, uint8_t options)
     w->fd = r->body_fd;
     w->skip_save = api_flag(r, "skip-save");
     w->options = options;
-    if (options != 0 && reg_rules(r->server->store) < REG_RULES_DEGRADED) {
+    if (options != 0 && reg_rules(r->server->store) < FEATURE_RESTORE_MERGE) {
         api_reply_error(r, 400,
                         "a restore of only the KV store, or with ?trust-health, needs this version "
                         "on all servers; finish the upgrade first");

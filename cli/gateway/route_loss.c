@@ -101,7 +101,7 @@ static bool loss_list_add(struct loss_list *l, const json_t *route)
     const struct route_about about = {.where = "",
                                       .id = slice_str(answer_str(route, "ID")),
                                       .source = ROUTE_KV,
-                                      .rules = REG_RULES};
+                                      .rules = FEATURE_VERSION};
     const struct route_sink sink = {on_route, on_error, l};
     char *text = json_dumps(route, JSON_COMPACT);
     if (text == NULL) {

@@ -64,7 +64,7 @@ struct wire_hello {
     char version[WIRE_VERSION];   /* the Consul version it speaks for */
     uint32_t expect;              /* bootstrap_expect */
     bool non_voter;               /* wants never to vote */
-    uint8_t rules;                /* the highest REG_RULES that it knows (registry/command.h) */
+    uint8_t rules;                /* its FEATURE_VERSION (registry/feature.h) */
     bool sole;                    /* it takes nobody in, and goes nowhere */
     uint64_t stream_index;        /* WIRE_STREAM: at least up to this Raft index */
     uint8_t nonce[KEYRING_NONCE]; /* HELLO: for the join secret; zeros: it knows none */

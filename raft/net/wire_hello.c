@@ -7,14 +7,7 @@
 
 enum {
     HELLO_NON_VOTER = 1,
-    HELLO_RULES_1 = 2,
     HELLO_SOLE = 4,
-    HELLO_RULES_2 = 8, /* beside the one before; the next, likewise */
-    HELLO_RULES_3 = 16,
-    HELLO_RULES_4 = 32,
-    HELLO_RULES_5 = 64,
-    HELLO_RULES_6 = 128, /* the last bit: a higher number is a byte behind copy_at */
-    HELLO_RULES_IN_FLAGS = 6,
     STATUS_UNAVAILABLE = 32,
     STATUS_PRISTINE = 1,
     STATUS_LEAVING = 2,
@@ -24,6 +17,29 @@ enum {
     STATUS_DISK_LOW = 128,
     STATUS_IDLE = 16
 };
+
+/* The feature version is a number at the end of the message. Releases up to feature version 6 do
+ * not read that number. They read one bit of the flags for each version, so both are sent. */
+static const uint8_t version_bits[] = {2, 8, 16, 32, 64, 128};
+enum { VERSION_IN_FLAGS_MAX = sizeof version_bits };
+
+static uint8_t version_to_flags(uint8_t version)
+{
+    uint8_t flags = 0;
+    for (unsigned i = 0; i < version && i < VERSION_IN_FLAGS_MAX; i++) {
+        flags |= version_bits[i];
+    }
+    return flags;
+}
+
+static uint8_t version_from_flags(uint8_t flags)
+{
+    uint8_t version = 0;
+    while (version < VERSION_IN_FLAGS_MAX && (flags & version_bits[version]) != 0) {
+        version++;
+    }
+    return version;
+}
 
 static void put_text(struct buf *out, const char *text, size_t size)
 {
@@ -61,15 +77,12 @@ void wire_hello_encode(struct buf *out, const struct wire_hello *h)
     buf_put_u16(out, h->http_port);
     put_text(out, h->version, sizeof h->version);
     buf_put_u32(out, h->expect);
-    buf_put_u8(
-        out, (uint8_t)((h->non_voter ? HELLO_NON_VOTER : 0) | (h->rules >= 1 ? HELLO_RULES_1 : 0) |
-                       (h->sole ? HELLO_SOLE : 0) | (h->rules >= 2 ? HELLO_RULES_2 : 0) |
-                       (h->rules >= 3 ? HELLO_RULES_3 : 0) | (h->rules >= 4 ? HELLO_RULES_4 : 0) |
-                       (h->rules >= 5 ? HELLO_RULES_5 : 0) | (h->rules >= 6 ? HELLO_RULES_6 : 0)));
+    buf_put_u8(out, (uint8_t)((h->non_voter ? HELLO_NON_VOTER : 0) | (h->sole ? HELLO_SOLE : 0) |
+                              version_to_flags(h->rules)));
     buf_put_u64(out, h->stream_index);
     bool shares = h->shared[0] != '\0';
     /* An optional field needs all fields before it. Only a stream uses those of the copy. */
-    const bool has_rules = h->rules > HELLO_RULES_IN_FLAGS;
+    const bool has_rules = h->rules > VERSION_IN_FLAGS_MAX;
     const bool has_copy = h->resumes || has_rules;
     if (shares || has_copy || !keyring_nonce_is_none(h->nonce)) {
         buf_add(out, h->nonce, sizeof h->nonce);
@@ -107,13 +120,7 @@ int wire_hello_decode(struct slice in, struct wire_hello *h)
     h->expect = rd_u32(&rd);
     uint8_t flags = rd_u8(&rd);
     h->non_voter = (flags & HELLO_NON_VOTER) != 0;
-    h->rules = (flags & HELLO_RULES_1) == 0   ? 0
-               : (flags & HELLO_RULES_2) == 0 ? 1
-               : (flags & HELLO_RULES_3) == 0 ? 2
-               : (flags & HELLO_RULES_4) == 0 ? 3
-               : (flags & HELLO_RULES_5) == 0 ? 4
-               : (flags & HELLO_RULES_6) == 0 ? 5
-                                              : 6;
+    h->rules = version_from_flags(flags);
     h->sole = (flags & HELLO_SOLE) != 0;
     h->stream_index = rd_u64(&rd);
     if (rd_ok(&rd) && rd_left(&rd) > 0) { /* older versions end before */
@@ -133,7 +140,7 @@ int wire_hello_decode(struct slice in, struct wire_hello *h)
         h->copy_id = rd_u64(&rd);
         h->copy_at = rd_u64(&rd);
     }
-    if (rd_ok(&rd) && rd_left(&rd) > 0 && h->rules == HELLO_RULES_IN_FLAGS) {
+    if (rd_ok(&rd) && rd_left(&rd) > 0 && h->rules == VERSION_IN_FLAGS_MAX) {
         const uint8_t rules = rd_u8(&rd);
         h->rules = rules > h->rules ? rules : h->rules;
     }

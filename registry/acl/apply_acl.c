@@ -269,7 +269,7 @@ static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice me
     struct key k;
     acl_id_key(&k, kind, none);
     const unsigned max = sweep_count_max(r, COST_KEY_US);
-    if (max == UINT32_MAX || (kind != REG_ACL_TOKEN && r->rules < RULES_SWEEP_MORE) ||
+    if (max == UINT32_MAX || (kind != REG_ACL_TOKEN && r->rules < FEATURE_LAZY_DERIVED_DATA) ||
         sweep_allows(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
         drop_of_method(r, kind, method);
         return;

@@ -175,13 +175,13 @@ static void delete_node(struct reg *r, struct slice name)
     struct reg_node n;
     if (rows_keep_node(r, name, &keep, &n)) {
         sessions_evacuate(r, n.name);
-        if (r->rules >= 3) { /* older servers announce in the other order */
+        if (r->rules >= FEATURE_RENAME_NOTICE) { /* older servers announce in the other order */
             sessions_end_of_node(r, n.name);
         }
         if (!bury_node(r, n.name)) {
             delete_entries(r, n.name);
         }
-        if (r->rules < 3) {
+        if (r->rules < FEATURE_RENAME_NOTICE) {
             sessions_end_of_node(r, n.name);
         }
         rows_drop_node(r, &n);
@@ -271,7 +271,7 @@ static bool ids_free(struct reg *r, const struct reg_register *c, struct reg_res
     struct reg_check k;
     bool named = (c->flags & REG_REG_SERVICE) != 0;
     struct slice taken = none;
-    if ((c->flags & REG_REG_FREE_IDS) == 0 || r->rules < 1) {
+    if ((c->flags & REG_REG_FREE_IDS) == 0 || r->rules < FEATURE_FREE_IDS) {
         return true;
     }
     if (named && rows_find_service(r, c->node.name, c->service.id, &s) &&
@@ -394,7 +394,7 @@ static void write_check(struct reg *r, const struct reg_check *stated, const str
     struct reg_check now = *stated;
     const struct reg_check *const c = &now;
     now.since = slice_of(NULL, 0);
-    if (r->rules >= REG_RULES_STORY) {
+    if (r->rules >= FEATURE_HISTORY) {
         const bool stays = was != NULL && slice_eq(was->status, c->status);
         const struct reg_since from =
             stays ? reg_since_of(was) : (struct reg_since){c->modify_index, r->wall_ns / 1000000};
@@ -414,8 +414,9 @@ static void write_check(struct reg *r, const struct reg_check *stated, const str
     if (was != NULL && !slice_eq(was->status, c->status)) {
         catalog_announce_status(r, was->status);
     }
-    if (was != NULL && (!slice_eq(was->service_id, c->service_id) ||
-                        (r->rules >= 3 && !slice_ieq(was->service_name, c->service_name)))) {
+    if (was != NULL &&
+        (!slice_eq(was->service_id, c->service_id) ||
+         (r->rules >= FEATURE_RENAME_NOTICE && !slice_ieq(was->service_name, c->service_name)))) {
         announce_check(r, was);
     }
     if (was == NULL || !definition_same(c, was)) {

@@ -39,7 +39,7 @@ static void move_check(struct reg *r, struct slice from, struct slice to, struct
     if (rows_keep_check(r, from, id, &keep, &c)) {
         const struct reg_since was = reg_since_of(&c);
         rows_drop_check(r, &c);
-        if (r->rules < 2) {
+        if (r->rules < FEATURE_OWNERSHIP) {
             sessions_end_of_check(r, c.node, c.check_id); /* later ones go along */
         }
         if (!rows_find_check(r, to, id, &other)) { /* else that one has the name */
@@ -68,7 +68,7 @@ static void move_instance(struct reg *r, struct slice from, struct slice to, str
             move_check(r, from, to, rd_bytes(&it));
         }
         it = rd_of(buf_slice(&ids));
-        while (r->rules >= 2 && rd_left(&it) > 0) {
+        while (r->rules >= FEATURE_OWNERSHIP && rd_left(&it) > 0) {
             sessions_follow_check(r, from, to, rd_bytes(&it));
         }
         rows_drop_service(r, &s);
@@ -89,8 +89,8 @@ static void move_instance(struct reg *r, struct slice from, struct slice to, str
 /* ---- registered elsewhere ---- */
 
 /* An instance that follows its node gives way only to one that does not: two servers on one address
- * may each have the same service at it, as in Consul. Before REG_RULES_MOVED one with another port
- * was another one. */
+ * may each have the same service at it, as in Consul. Before FEATURE_MOVED_INSTANCES one with
+ * another port was another one. */
 static bool gives_way(const struct reg *r,
                       const struct reg_service *was,
                       const struct reg_service *to)
@@ -98,7 +98,7 @@ static bool gives_way(const struct reg *r,
     bool may = was->origin == REG_ORIGIN_CLUSTER ||
                (was->origin == REG_ORIGIN_AGENT && to->origin == REG_ORIGIN_CLUSTER);
     return may && (reg_service_same_place(was, to) ||
-                   (r->rules >= REG_RULES_MOVED && reg_owned_same(was, to)));
+                   (r->rules >= FEATURE_MOVED_INSTANCES && reg_owned_same(was, to)));
 }
 
 void owned_take(struct reg *r, struct slice node, const struct reg_service *s)
@@ -128,7 +128,7 @@ bool owned_went(struct reg *r, struct slice node, const struct reg_service *s, s
 {
     struct buf hosts = BUF_INIT;
     struct reg_service now;
-    if (r->rules < REG_RULES_MOVED || s->origin != REG_ORIGIN_CATALOG ||
+    if (r->rules < FEATURE_MOVED_INSTANCES || s->origin != REG_ORIGIN_CATALOG ||
         !owner_is_server(r, node) || rows_find_service(r, node, s->id, &now)) {
         return false;
     }
@@ -164,7 +164,7 @@ bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_resu
     struct buf hosts = BUF_INIT;
     struct reg_check k;
     struct slice taken = none;
-    if ((c->flags & REG_REG_OWN_IDS) == 0 || r->rules < 2) {
+    if ((c->flags & REG_REG_OWN_IDS) == 0 || r->rules < FEATURE_OWNERSHIP) {
         return true;
     }
     rows_server_nodes(r, &hosts);
@@ -249,7 +249,7 @@ void owned_rename(struct reg *r, struct slice from, struct slice to)
     struct along along;
     struct buf checks = BUF_INIT;
     struct reg_check c;
-    if (r->rules < 2) {
+    if (r->rules < FEATURE_OWNERSHIP) {
         return;
     }
     along_find(r, from, 0, &along);
@@ -335,7 +335,7 @@ bool owned_rename_some(struct reg *r, const struct reg_node *n)
     struct buf from = BUF_INIT;
     struct buf to = BUF_INIT;
     bool more = false;
-    if (r->rules < RULES_SWEEP_MORE || !rows_find_node_by_id(r, n->id, &was)) {
+    if (r->rules < FEATURE_LAZY_DERIVED_DATA || !rows_find_node_by_id(r, n->id, &was)) {
         return false;
     }
     buf_add_slice(&from, was.name);
@@ -405,7 +405,7 @@ static struct slice choose(const struct plan *p, const struct reg_service *s)
 static bool consider(void *arg, const struct reg_service *s)
 {
     struct plan *p = arg;
-    if (p->looks++ == LOOKS_MAX && p->r->rules >= RULES_SWEEP_MORE) {
+    if (p->looks++ == LOOKS_MAX && p->r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         p->more = true;
         return false;
     }

@@ -58,7 +58,7 @@ bool replace_checks(struct reg *r, const struct reg_register *c)
 {
     struct buf ids = BUF_INIT;
     struct reg_result unused = {.ok = true};
-    const bool parts = r->rules >= RULES_SWEEP_MORE;
+    const bool parts = r->rules >= FEATURE_LAZY_DERIVED_DATA;
     unsigned max = parts ? sweep_count_max(r, COST_CHECK_US) - 1 : UINT32_MAX - 1;
     max = max > 0 ? max : 1;
     const unsigned n = replace_find(r, c, max, &ids);

@@ -220,7 +220,7 @@ static void record_put(struct tx *tx, struct slice key, int64_t expires_ns)
 static void departed_put(struct reg *r, struct slice key)
 {
     const int64_t expires_ns = r->clock_ns + DEPARTED_RETENTION_NS;
-    if (r->rules >= REG_RULES_DEPARTED) {
+    if (r->rules >= FEATURE_DEREGISTERED_IDS) {
         record_put(r->tx, key, expires_ns);
     } else {
         memory_put(&r->departed, key, expires_ns);
@@ -276,7 +276,7 @@ void departed_expire(struct reg *r)
 {
     struct key key;
     struct record oldest;
-    if (r->rules < REG_RULES_DEPARTED) {
+    if (r->rules < FEATURE_DEREGISTERED_IDS) {
         return;
     }
     if (r->departed.used && !clock_is_before(r, r->departed.expires_ns, DEPARTED_RETENTION_NS)) {

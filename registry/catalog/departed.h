@@ -11,7 +11,7 @@
  *   own. It overrides earlier tombstones of that ID, because the registrar's host may have one.
  *   While the mark exists, only the replacement of a unique ID writes a tombstone.
  *
- * From REG_RULES_DEPARTED on, the records are part of the replicated state. A record expires
+ * From FEATURE_DEREGISTERED_IDS on, the records are part of the replicated state. A record expires
  * DEPARTED_RETENTION_NS after it was last written, by the log clock. Beyond DEPARTED_MAX records
  * the oldest is evicted. Snapshots do not contain the records, and a restore leaves them unchanged.
  *

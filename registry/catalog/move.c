@@ -122,7 +122,7 @@ void apply_move(struct reg *r, const struct reg_move *move, struct reg_result *o
     struct buf record = BUF_INIT;
     struct reg_service service;
     const int id_len = (int)move->service_id.len;
-    if (r->rules < REG_RULES_DEGRADED) {
+    if (r->rules < FEATURE_CONFIRMED_FAILURES) {
         result_fail(out, E_UNSUPPORTED, "Cannot move an instance until all servers are upgraded");
     } else if (!rows_keep_service(r, move->from, move->service_id, &record, &service) ||
                service.origin != REG_ORIGIN_CLUSTER) {

@@ -16,7 +16,7 @@ enum { PART_MAX = 128, PART_LOOKS = 4096 };
 /* May whoever writes records of origin @by not change the definition of one of origin @was? */
 static bool is_foreign(const struct reg *r, uint8_t was, uint8_t by)
 {
-    return r->rules >= RULES_OWNER && was != by &&
+    return r->rules >= FEATURE_OWNERSHIP && was != by &&
            (by == REG_ORIGIN_CATALOG || was == REG_ORIGIN_SYSTEM);
 }
 
@@ -28,7 +28,7 @@ bool owner_is_server(struct reg *r, struct slice node)
 
 bool owner_keeps_node(struct reg *r, struct slice node)
 {
-    return r->rules >= RULES_OWNER && owner_is_server(r, node);
+    return r->rules >= FEATURE_OWNERSHIP && owner_is_server(r, node);
 }
 
 /* ---- tags ---- */
@@ -74,7 +74,7 @@ static bool tags_are_noted(struct reg *r, const struct reg_service *was, struct 
 void owner_forget_service(struct reg *r, const struct reg_service *s)
 {
     struct key k;
-    if (r->rules >= RULES_OWNER && s->enable_tag_override) {
+    if (r->rules >= FEATURE_OWNERSHIP && s->enable_tag_override) {
         tags_key(&k, s);
         (void)tx_del(r->tx, T_INDEX, key_slice(&k)); /* as a rule there is none */
     }
@@ -91,7 +91,8 @@ void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg
             tags_note(r, was);
             s->tags = tags;
         }
-    } else if (r->rules >= RULES_OWNER && s->enable_tag_override && tags_are_noted(r, was, tags)) {
+    } else if (r->rules >= FEATURE_OWNERSHIP && s->enable_tag_override &&
+               tags_are_noted(r, was, tags)) {
         s->tags = was->tags;
     } else {
         owner_forget_service(r, was);
@@ -116,7 +117,7 @@ bool owner_keep_check(const struct reg *r, const struct reg_check *was, struct r
 
 bool owner_keeps_replaced(const struct reg *r, const struct reg_check *c)
 {
-    return r->rules >= RULES_OWNER &&
+    return r->rules >= FEATURE_OWNERSHIP &&
            (c->origin != REG_ORIGIN_AGENT || slice_is(c->type, "maintenance"));
 }
 

@@ -6,13 +6,11 @@
  * what the catalog says. The log tells the two apart: what an owner ends is a REG_CMD_DEREGISTER,
  * what the catalog deletes is an operation of a REG_CMD_TXN.
  *
- * All of this counts from REG_RULES 2 on. Before that these functions change nothing. */
+ * All of this counts from feature version 2 on. Before that these functions change nothing. */
 #ifndef REGISTRY_OWNER_H_
 #define REGISTRY_OWNER_H_
 
 #include "registry/state.h"
-
-enum { RULES_OWNER = 2 /* of REG_RULES */ };
 
 /* Did a server register this node for itself? */
 bool owner_is_server(struct reg *r, struct slice node);

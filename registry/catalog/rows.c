@@ -209,7 +209,7 @@ static bool any_under(struct reg *r, enum table t, struct slice name)
     node_key(&k, name);
     key_separator(&k);
     struct live l = live_begin(r->tx, t, key_slice(&k));
-    if (r->rules >= RULES_SWEEP_MORE) {
+    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         l.goes_on = pass_over;
         l.arg = &left;
     }

@@ -142,7 +142,7 @@ void superseded_note_registration(struct reg *r, struct slice node, struct slice
     struct reg_service s;
     struct siblings found;
     struct key k;
-    if (r->rules < REG_RULES_DEGRADED || r->decoded.type != REG_CMD_REGISTER ||
+    if (r->rules < FEATURE_SUPERSEDED_INSTANCES || r->decoded.type != REG_CMD_REGISTER ||
         !rows_find_service(r, node, id, &s) || s.origin != REG_ORIGIN_CLUSTER ||
         s.create_index == r->state.index) {
         return;
@@ -195,7 +195,7 @@ void apply_supersede(struct reg *r, const struct reg_supersede *c, struct reg_re
 
 static bool declares_unique(const struct reg *r, const struct reg_register *c)
 {
-    return r->rules >= REG_RULES_DEGRADED && (c->flags & REG_REG_SERVICE) != 0 &&
+    return r->rules >= FEATURE_SUPERSEDED_INSTANCES && (c->flags & REG_REG_SERVICE) != 0 &&
            (c->flags & REG_REG_UNIQUE_ID) != 0;
 }
 

@@ -2,7 +2,7 @@
  * address.
  *
  * Entries share an ID if they are equal without the address suffix (reg_owned_said()). An older
- * entry is removed in one of two ways, both from REG_RULES_DEGRADED on:
+ * entry is removed in one of two ways, both from FEATURE_SUPERSEDED_INSTANCES on:
  *
  * - REG_CMD_SUPERSEDE removes it after the leader has found that it no longer responds
  *   (agent/reconciler/stale_entries.h).

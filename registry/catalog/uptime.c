@@ -92,7 +92,7 @@ void apply_uptime(struct reg *r, uint32_t step_max_ms)
 {
     struct marks marks;
     uint64_t uptime_ms = 0;
-    if (r->rules < REG_RULES_DEGRADED) {
+    if (r->rules < FEATURE_UPTIME) {
         return;
     }
     marks_load(r->tx, &marks);

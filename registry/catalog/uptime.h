@@ -6,7 +6,7 @@
  * these commands records a mark: its registry index and the uptime by the log clock (passing.c).
  *
  * A measured duration can be shorter than the real one, but never longer. Needs
- * REG_RULES_DEGRADED. */
+ * FEATURE_UPTIME. */
 #ifndef REGISTRY_UPTIME_H_
 #define REGISTRY_UPTIME_H_
 

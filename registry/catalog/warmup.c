@@ -109,7 +109,7 @@ void warmup_note(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service s;
     struct warming w;
-    if (r->rules >= REG_RULES_ROUTES && id.len > 0 &&
+    if (r->rules >= FEATURE_ROUTE_OPTIONS && id.len > 0 &&
         ((rows_find_service(r, node, id, &s) && reg_warmup_ns(&s) > 0) ||
          (atomic_load(&r->warms) && warming_find(r->tx, node, id, &w)))) {
         buf_put_bytes(&r->warming, node);
@@ -148,7 +148,7 @@ static void warmup_judge(struct reg *r, struct slice node, struct slice id)
 void warmup_follow(struct reg *r, struct slice from, struct slice to, struct slice id)
 {
     struct warming w;
-    if (r->rules >= REG_RULES_ROUTES && warming_find(r->tx, from, id, &w)) {
+    if (r->rules >= FEATURE_ROUTE_OPTIONS && warming_find(r->tx, from, id, &w)) {
         warming_drop(r, from, id);
         warming_put(r, to, id, &w);
     }
@@ -220,7 +220,7 @@ void warmup_settle(struct reg *r)
         warmup_judge(r, node, rd_bytes(&it));
     }
     buf_reset(&r->warming);
-    for (unsigned i = 0; i < STEPS_AT_ONCE && r->rules >= REG_RULES_ROUTES &&
+    for (unsigned i = 0; i < STEPS_AT_ONCE && r->rules >= FEATURE_ROUTE_OPTIONS &&
                          atomic_load(&r->warms) && take_due(r, &due_ns, &names);
          i++) {
         struct rd in = rd_of(buf_slice(&names));

@@ -105,7 +105,7 @@ static void bury_routes_in(struct reg *r, enum table t, struct slice node)
     tx_cursor_free(cursor);
 }
 
-/* Before RULES_SWEEP_MORE routes are merged at the end of the entry, without what the node
+/* Before FEATURE_LAZY_DERIVED_DATA routes are merged at the end of the entry, without what the node
  * published. Either all services on it are looked at, or all that have routes: what is less. */
 static void bury_routes(struct reg *r, struct slice node)
 {
@@ -132,7 +132,7 @@ static void bury_routes(struct reg *r, struct slice node)
 static void bury_services(struct reg *r, struct slice node)
 {
     struct key k;
-    if (r->rules < RULES_SWEEP_MORE) {
+    if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
         bury_routes(r, node);
     }
     bury_key(&k, node);
@@ -140,7 +140,7 @@ static void bury_services(struct reg *r, struct slice node)
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
         r->state.gone[REG_W_SERVICE] = r->state.index;
-        if (r->rules >= RULES_SWEEP_MORE) {
+        if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
             routes_note_grave(r);
         }
     }
@@ -226,7 +226,7 @@ bool bury_instance_checks(struct reg *r, const struct reg_service *s)
     key_name(&k, s->node);
     key_id(&k, s->id);
     key_separator(&k);
-    if (r->rules < RULES_SWEEP_MORE ||
+    if (r->rules < FEATURE_LAZY_DERIVED_DATA ||
         sweep_allows(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
         return false;
     }

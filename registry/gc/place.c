@@ -20,7 +20,8 @@ struct slice place_get(struct reg *r, enum place p, struct slice node, struct bu
 {
     struct key k;
     struct slice v;
-    if (r->rules >= RULES_SWEEP_MORE && tx_get(r->tx, T_META, place_key(&k, p, node), &v)) {
+    if (r->rules >= FEATURE_LAZY_DERIVED_DATA &&
+        tx_get(r->tx, T_META, place_key(&k, p, node), &v)) {
         buf_add_slice(id, v);
         stored_must(buf_ok(id) ? 0 : E_NOMEM, "instance cursor");
     }
@@ -30,7 +31,7 @@ struct slice place_get(struct reg *r, enum place p, struct slice node, struct bu
 void place_put(struct reg *r, enum place p, struct slice node, struct slice id)
 {
     struct key k;
-    if (r->rules < RULES_SWEEP_MORE) {
+    if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
         return;
     }
     if (id.len > 0) {

@@ -2,8 +2,8 @@
  * many rows need and cannot be marked (sweep.h) is done by several commands. Header for registry/
  * only.
  *
- * It only saves looks: whoever needs all of them looks again in the end. Before RULES_SWEEP_MORE
- * there is none, and each command does all. */
+ * It only saves looks: whoever needs all of them looks again in the end. Before
+ * FEATURE_LAZY_DERIVED_DATA there is none, and each command does all. */
 #ifndef REGISTRY_PLACE_H_
 #define REGISTRY_PLACE_H_
 

@@ -84,7 +84,7 @@ static bool bound_may_look(struct reg *r)
 {
     const unsigned max = sweep_count_max(r, COST_NAME_US);
     const uint64_t n = tx_count(r->tx, T_QUERIES);
-    return r->rules < RULES_SWEEP_MORE ||
+    return r->rules < FEATURE_LAZY_DERIVED_DATA ||
            sweep_allows(r, n < max ? (unsigned)n : max, COST_NAME_US);
 }
 

@@ -22,17 +22,17 @@ static unsigned sweep_room(const struct reg *r, enum sweep_cost each)
 unsigned sweep_count_max(const struct reg *r, enum sweep_cost each)
 {
     const unsigned room = sweep_room(r, each);
-    return r->rules < RULES_SWEEP ? UINT32_MAX : (room > r->few ? room : r->few) + 1;
+    return r->rules < FEATURE_LAZY_DELETE ? UINT32_MAX : (room > r->few ? room : r->few) + 1;
 }
 
 bool sweep_is_full(const struct reg *r)
 {
-    return r->rules >= RULES_SWEEP && r->at_once_us >= r->at_once_max_us;
+    return r->rules >= FEATURE_LAZY_DELETE && r->at_once_us >= r->at_once_max_us;
 }
 
 bool sweep_allows(struct reg *r, unsigned n, enum sweep_cost each)
 {
-    if (r->rules >= RULES_SWEEP && n > r->few && n > sweep_room(r, each)) {
+    if (r->rules >= FEATURE_LAZY_DELETE && n > r->few && n > sweep_room(r, each)) {
         r->at_once_us += n / LOOKS_A_US; /* they were counted */
         return false;
     }
@@ -318,9 +318,9 @@ void sweep(struct reg *r)
 void sweep_begin(struct reg *r)
 {
     const uint8_t before = tx_lags(r->tx) ? rules_stored(r->tx) : 0;
-    const bool all = r->rules < RULES_SWEEP || r->rules < before;
+    const bool all = r->rules < FEATURE_LAZY_DELETE || r->rules < before;
     r->at_once_us = 0;
-    r->sweeps_more = r->rules >= RULES_SWEEP_MORE || before >= RULES_SWEEP_MORE;
+    r->sweeps_more = r->rules >= FEATURE_LAZY_DERIVED_DATA || before >= FEATURE_LAZY_DERIVED_DATA;
     r->lagged = tx_lags(r->tx);
     while (all && tx_lags(r->tx)) {
         (void)sweep_next(r); /* whatever it cost */

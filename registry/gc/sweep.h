@@ -9,7 +9,7 @@
 
 /* What one entry may do at once of what a command asks, and what it sweeps, in microseconds as the
  * rows of the kind take on a slow machine. What is more than that is left for later entries. All
- * servers must go by the same numbers: others need another REG_RULES. */
+ * servers must go by the same numbers: others need another FEATURE_VERSION. */
 enum {
     SWEEP_AT_ONCE_US = 6000,
     SWEEP_US = 3000,
@@ -22,10 +22,6 @@ enum sweep_cost {
     COST_SESSION_US = 12,
     COST_SERVICE_US = 16
 };
-
-/* Of REG_RULES. From the second on what is derived from rows is left for later, too: the routes
- * that keys and instances publish, checks that follow sessions; and long values count. */
-enum { RULES_SWEEP = 3, RULES_SWEEP_MORE = 4 };
 
 /* A long value lies in pages of its own, each of which costs as much as a key without: so many. */
 static inline unsigned sweep_pages(struct slice value)

@@ -208,7 +208,7 @@ static void look_at_size(struct reg *r, struct floor f, bool now)
 bool reg_history_due(struct reg *r, struct buf *cmd)
 {
     const uint64_t index = atomic_exchange(&r->history_cut, 0);
-    if (index == 0 || reg_rules(r) < REG_RULES_STORY) {
+    if (index == 0 || reg_rules(r) < FEATURE_HISTORY) {
         return false;
     }
     reg_command_history(cmd, &(struct reg_history_op){.verb = REG_HISTORY_FORGET, .index = index});

@@ -314,7 +314,7 @@ static unsigned weigh_tree(struct reg *r, struct slice prefix, unsigned max)
 static void delete_tree(struct reg *r, struct slice prefix)
 {
     const unsigned max = sweep_count_max(r, COST_KEY_US);
-    const bool more = r->rules >= RULES_SWEEP_MORE;
+    const bool more = r->rules >= FEATURE_LAZY_DERIVED_DATA;
     if (max == UINT32_MAX || prefix.len > KV_PLAIN_MAX || (!more && slice_starts(prefix, routes))) {
         delete_each(r, prefix);
         return;

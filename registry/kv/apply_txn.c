@@ -210,7 +210,7 @@ static bool on_row(struct txn *t)
 static bool is_bounded(const struct reg *r, const struct reg_txn *c)
 {
     bool deletes = c->n == 1 && c->ops[0].kind != REG_TXN_KV && c->ops[0].verb == REG_TXN_DELETE;
-    return r->rules >= 1 && !(deletes && r->rules >= 2);
+    return r->rules >= FEATURE_TXN_WORK_LIMIT && !(deletes && r->rules >= FEATURE_UNLIMITED_DELETE);
 }
 
 void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)

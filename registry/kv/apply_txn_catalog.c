@@ -139,7 +139,7 @@ static void set(struct reg *r, const struct reg_txn_op *op, struct reg_result *o
         case REG_TXN_KV:
             return;
     }
-    c.flags |= op->free_ids && r->rules >= 2 ? (uint32_t)REG_REG_FREE_IDS : 0;
+    c.flags |= op->free_ids && r->rules >= FEATURE_TXN_FREE_IDS ? (uint32_t)REG_REG_FREE_IDS : 0;
     apply_register(r, &c, out);
     unwrap(out);
 }
@@ -157,7 +157,7 @@ static void drop(struct reg *r, const struct reg_txn_op *op)
     }
     /* Without an id it would mean the node. */
     if (op->kind == REG_TXN_NODE || c.service_id.len > 0 || c.check_id.len > 0) {
-        owner_delete(r, &c, op->free_ids && r->rules >= REG_RULES_PARTS, &unused);
+        owner_delete(r, &c, op->free_ids && r->rules >= FEATURE_PARTIAL_DELETE, &unused);
     }
 }
 

@@ -2,7 +2,8 @@
  *
  * Such a session is listed on a server's node, but is not linked to that node's serfHealth check.
  * When the server fails, leaves or is renamed, the session moves to another node
- * (cluster_session_move.c). Sessions are created and moved this way from REG_RULES_DEGRADED on.
+ * (cluster_session_move.c). Sessions are created and moved this way from FEATURE_CLUSTER_SESSIONS
+ * on.
  *
  * The session record has no field for this, so that older versions can read it in a snapshot or a
  * transferred state. Instead, node_checks is empty, and service_checks has one more item after its

@@ -71,7 +71,7 @@ static bool collect_batch(struct reg *r, struct slice node, struct buf *ids)
 /* Moves the next batch of @from to the nodes @to. Returns true if more sessions follow. */
 static bool move_batch(struct reg *r, struct slice from, struct reg_list to)
 {
-    if (r->rules < REG_RULES_DEGRADED || reg_list_count(to) == 0) {
+    if (r->rules < FEATURE_CLUSTER_SESSIONS || reg_list_count(to) == 0) {
         return false;
     }
     struct buf ids = BUF_INIT;
@@ -165,7 +165,7 @@ bool sessions_rename_batch(struct reg *r, struct slice from, struct slice to)
 void sessions_rename(struct reg *r, struct slice from, struct slice to)
 {
     struct buf storage = BUF_INIT;
-    if (r->rules >= REG_RULES_DEGRADED) {
+    if (r->rules >= FEATURE_CLUSTER_SESSIONS) {
         move_all(r, from, single_node(to, &storage));
     }
     buf_fini(&storage);
@@ -174,7 +174,7 @@ void sessions_rename(struct reg *r, struct slice from, struct slice to)
 void sessions_evacuate(struct reg *r, struct slice node)
 {
     struct buf storage = BUF_INIT;
-    if (r->rules >= REG_RULES_DEGRADED && owner_is_server(r, node)) {
+    if (r->rules >= FEATURE_CLUSTER_SESSIONS && owner_is_server(r, node)) {
         move_all(r, node, other_servers(r, node, &storage));
     }
     buf_fini(&storage);
@@ -183,7 +183,7 @@ void sessions_evacuate(struct reg *r, struct slice node)
 struct slice session_initial_node(struct reg *r, const struct reg_session *s, struct buf *storage)
 {
     struct reg_node node;
-    if (r->rules < REG_RULES_DEGRADED || !reg_session_is_movable(s) ||
+    if (r->rules < FEATURE_CLUSTER_SESSIONS || !reg_session_is_movable(s) ||
         rows_find_node(r, s->node, &node)) {
         return s->node;
     }

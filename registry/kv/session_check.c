@@ -48,7 +48,8 @@ static void tell(struct reg *r, const struct reg_session *s, bool alive)
     if (s->name.len == 0) {
         return; /* no check can name it */
     }
-    rows_mirror_ids(r, s->node, s->name, r->rules < 1 ? SIZE_MAX : MIRRORS_MAX, &ids);
+    rows_mirror_ids(r, s->node, s->name,
+                    r->rules < FEATURE_SESSION_CHECK_LIMIT ? SIZE_MAX : MIRRORS_MAX, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         set_check(r, s, rd_bytes(&it), alive);
     }

@@ -74,8 +74,8 @@ static void let_go(struct reg *r, const struct reg_session *s, struct slice belo
     buf_fini(&keys);
 }
 
-/* Does the session hold so many keys that they are left for later? Before RULES_SWEEP_MORE those
- * that have a say in routes are not. */
+/* Does the session hold so many keys that they are left for later? Before FEATURE_LAZY_DERIVED_DATA
+ * those that have a say in routes are not. */
 static bool bury_session(struct reg *r, const struct reg_session *s)
 {
     struct key k;
@@ -85,7 +85,7 @@ static bool bury_session(struct reg *r, const struct reg_session *s)
         sweep_allows(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
         return false;
     }
-    if (r->rules >= RULES_SWEEP_MORE) {
+    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         routes_note_grave(r);
     } else {
         let_go(r, s, SLICE_LIT("routes/"));
@@ -174,8 +174,8 @@ static bool may_hold_keys(struct reg *r, enum table t, const struct key *prefix)
     return hold;
 }
 
-/* So many sessions end that the rest is left for later. Before RULES_SWEEP_MORE not where checks
- * follow sessions. @crowded: there are very many dead ones among them. */
+/* So many sessions end that the rest is left for later. Before FEATURE_LAZY_DERIVED_DATA not where
+ * checks follow sessions. @crowded: there are very many dead ones among them. */
 static bool bury_rest(struct reg *r,
                       enum table t,
                       const struct key *prefix,
@@ -184,11 +184,11 @@ static bool bury_rest(struct reg *r,
 {
     struct key k;
     session_node_key(&k, node, none);
-    if (r->rules < RULES_SWEEP ||
-        (r->rules < RULES_SWEEP_MORE && live_any(r->tx, T_MIRRORS, key_slice(&k)))) {
+    if (r->rules < FEATURE_LAZY_DELETE ||
+        (r->rules < FEATURE_LAZY_DERIVED_DATA && live_any(r->tx, T_MIRRORS, key_slice(&k)))) {
         return false;
     }
-    if (r->rules >= RULES_SWEEP_MORE) {
+    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         routes_note_grave(r);
     } else {
         end_route_holders(r, t, prefix);
@@ -205,7 +205,7 @@ static bool bury_rest(struct reg *r,
     if (t == T_SESSION_BY_NODE) { /* so that its checks find them dead at once */
         (void)grave_dig(r, T_SESSION_BY_CHECK, key_slice(prefix));
     }
-    if (r->rules >= RULES_SWEEP_MORE) {
+    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         sessions_buried(r, node);
     }
     return true;

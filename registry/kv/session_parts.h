@@ -30,7 +30,7 @@ void session_take(struct reg *r, struct slice id);
 bool session_move(struct reg *r, struct slice id, struct slice to);
 
 /* cluster_session_move.c. These functions move the sessions for which reg_session_is_movable() is
- * true, and do nothing before REG_RULES_DEGRADED. No argument may point into the store. */
+ * true, and do nothing before FEATURE_CLUSTER_SESSIONS. No argument may point into the store. */
 
 /* Moves the next batch from a failed server to the live ones. Returns true if more follow. */
 bool sessions_rehome(struct reg *r, const struct reg_rehome *c);

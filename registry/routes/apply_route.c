@@ -23,7 +23,7 @@ void routes_note_service(struct reg *r,
     uint64_t before = was != NULL ? route_published(was, r->rules) : 0;
     uint64_t after = now != NULL ? route_published(now, r->rules) : 0;
     bool renamed = was != NULL && now != NULL && !slice_ieq(was->name, now->name);
-    if (now != NULL && r->rules >= RULES_SWEEP_MORE && r->lagged) {
+    if (now != NULL && r->rules >= FEATURE_LAZY_DERIVED_DATA && r->lagged) {
         names_note(&r->routes, now->name); /* it may have had routes of which nothing was left */
     }
     if (before == after && !renamed) {
@@ -100,5 +100,5 @@ unsigned routes_settle_some(struct reg *r)
 
 void routes_note_grave(struct reg *r)
 {
-    r->routes_buried = r->rules >= RULES_SWEEP_MORE; /* before, they were merged already */
+    r->routes_buried = r->rules >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */
 }

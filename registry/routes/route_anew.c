@@ -1,7 +1,7 @@
 /* All routes anew: for a file of a version that had none, after a restore, and when all servers
- * know what some did not (REG_RULES_ROUTES). Where that is much, later entries do it (sweep.h):
- * T_META has a row that says how far they are. Until a service's turn comes it has the routes from
- * before the restore, as gateways could do nothing with none. */
+ * know what some did not (FEATURE_ROUTE_OPTIONS). Where that is much, later entries do it
+ * (sweep.h): T_META has a row that says how far they are. Until a service's turn comes it has the
+ * routes from before the restore, as gateways could do nothing with none. */
 #include <string.h>
 
 #include "registry/gc/live.h"
@@ -193,7 +193,7 @@ static bool anew_may(struct reg *r)
 {
     const unsigned max = sweep_count_max(r, COST_SERVICE_US);
     const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES);
-    return r->rules < RULES_SWEEP_MORE ||
+    return r->rules < FEATURE_LAZY_DERIVED_DATA ||
            sweep_allows(r,
                         (rows < max ? (unsigned)rows : max) +
                             live_count(r->tx, T_KV, SLICE_LIT("routes/"), max),

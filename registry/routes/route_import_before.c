@@ -1,5 +1,5 @@
-/* Each tag by itself, as all servers read it before REG_RULES_ROUTES, and some still do while a
- * cluster is updated:
+/* Each tag by itself, as all servers read it before FEATURE_ROUTE_OPTIONS, and some still do while
+ * a cluster is updated:
  *
  *     urlprefix-HOST/PATH strip=/x proto=https prio=..       Fabio: a prefix, whatever the method
  *     traefik.http.routers.NAME.rule=Host(`h`) && PathPrefix(`/p`) && Method(`GET`)

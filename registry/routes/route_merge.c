@@ -513,7 +513,7 @@ void route_merge(struct route_target *to, struct slice name)
     write_routes(&m, to, &out);
     must_have(&m.errors);
     write_errors(&m, to, &out);
-    if (to->r != NULL && to->r->rules >= RULES_SWEEP_MORE && to->r->lagged) {
+    if (to->r != NULL && to->r->rules >= FEATURE_LAZY_DERIVED_DATA && to->r->lagged) {
         out.content = out.content || out.left; /* route.c may have passed over what was not left */
         out.any = true;
     }

@@ -58,7 +58,7 @@ uint64_t route_published(const struct reg_service *s, uint8_t rules)
             routers = routers || slice_starts(value, traefik_prefix);
         }
     }
-    return routers && rules >= REG_RULES_ROUTES ? hash_options(s, h) : h;
+    return routers && rules >= FEATURE_ROUTE_OPTIONS ? hash_options(s, h) : h;
 }
 
 /* Is @key another key of @meta with a number from 2 on behind it? */
@@ -153,7 +153,7 @@ static struct slice behind(struct slice tag, struct slice prefix)
 
 static void publish_tag(struct slice tag, struct route_about *about, const struct route_sink *to)
 {
-    const bool before = about->rules < REG_RULES_ROUTES;
+    const bool before = about->rules < FEATURE_ROUTE_OPTIONS;
     about->where = "a tag";
     if (slice_starts(tag, tag_prefix)) {
         about->source = ROUTE_TAG;
@@ -178,7 +178,7 @@ static void publish_tags(const struct reg_service *s,
     while (reg_list_next(&it, &tag)) {
         publish_tag(tag, about, to);
     }
-    if (about->rules >= REG_RULES_ROUTES) {
+    if (about->rules >= FEATURE_ROUTE_OPTIONS) {
         about->source = ROUTE_TRAEFIK;
         about->where = ROUTE_WHERE_TRAEFIK;
         route_traefik(s, about, to);

@@ -97,7 +97,7 @@ static bool is_again(const struct route_draft *d,
                      unsigned n,
                      struct slice item)
 {
-    for (unsigned i = 0; d->rules >= REG_RULES_ROUTES && i < n; i++) {
+    for (unsigned i = 0; d->rules >= FEATURE_ROUTE_OPTIONS && i < n; i++) {
         if (slice_eq(items[i], item)) {
             return true;
         }
@@ -407,7 +407,7 @@ static const struct route_field {
 static bool is_known(const struct route_draft *d, const struct route_field *f)
 {
     const bool later = f->set == set_tls_name || f->set == set_verify;
-    return !later || d->rules >= REG_RULES_ROUTES;
+    return !later || d->rules >= FEATURE_ROUTE_OPTIONS;
 }
 
 /* NULL: there is none of that name. */
@@ -551,7 +551,7 @@ static void name_it(struct route_draft *d)
 static void join_slashes(struct route_draft *d)
 {
     const struct slice path = d->r.path;
-    if (d->rules < REG_RULES_ROUTES || d->r.match == ROUTE_REGEX || path.len == 0 ||
+    if (d->rules < FEATURE_ROUTE_OPTIONS || d->r.match == ROUTE_REGEX || path.len == 0 ||
         memmem(path.p, path.len, "//", 2) == NULL) {
         return;
     }

@@ -40,7 +40,7 @@ static struct slice piece_key(char p[9], uint64_t n)
 static uint8_t take_options(const struct reg *r, struct reg_restore *c)
 {
     struct state_header h;
-    if (r->rules < REG_RULES_DEGRADED || c->bytes.len == 0 ||
+    if (r->rules < FEATURE_RESTORE_MERGE || c->bytes.len == 0 ||
         state_header_decode(c->bytes, &h) == 0) {
         return 0;
     }
@@ -56,11 +56,11 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
     const uint8_t options = take_options(r, &plain);
     if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
-        (r->rules < REG_RULES_STORY && reg_snapshot_past(&h) != 0)) {
+        (r->rules < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
     }
-    if (r->rules >= RULES_ASIDE) {
+    if (r->rules >= FEATURE_SHADOW_RESTORE) {
         aside_begin(r, c, options, out);
         return;
     }

@@ -1,19 +1,17 @@
 /* Restoring an archive, in two ways. Header for registry/ only.
  *
- * From REG_RULES 3 on (restore_aside.c) the rows go into tables aside as they come, and the end
- * lets these take the place of what there is. So it takes as long with 10 GB of keys as with one.
- * Before that (apply_restore.c), while an older server is in the cluster, the pieces wait in
+ * From feature version 3 on (restore_aside.c) the rows go into tables aside as they come, and the
+ * end lets these take the place of what there is. So it takes as long with 10 GB of keys as with
+ * one. Before that (apply_restore.c), while an older server is in the cluster, the pieces wait in
  * T_STAGE, and the end puts every row in its place. Both come to the same state.
  *
- * From REG_RULES_DEGRADED on, the end merges the live state into the restored one
+ * From FEATURE_RESTORE_MERGE on, the end merges the live state into the restored one
  * (restore_merge.h). Below that it registers the entries of servers again (owner_restore.c). */
 #ifndef REGISTRY_RESTORE_H_
 #define REGISTRY_RESTORE_H_
 
 #include "registry/snapshot/statefile.h"
 #include "registry/state.h"
-
-enum { RULES_ASIDE = 3 }; /* of REG_RULES */
 
 /* Put the row (@k, @v) of @t, which are not in the map, in its place in the tables that @r->tx
  * shows, with the rows that lead to it. */
@@ -28,8 +26,8 @@ void restore_finish(struct reg *r,
                     struct slice gathered,
                     struct reg_result *out);
 
-/* The counterpart of restore_finish() from REG_RULES_DEGRADED on. It first replaces the tables with
- * the shadow tables, as planned by restore_before_entry(). */
+/* The counterpart of restore_finish() from FEATURE_RESTORE_MERGE on. It first replaces the tables
+ * with the shadow tables, as planned by restore_before_entry(). */
 void restore_switch(struct reg *r,
                     const struct reg_restore *c,
                     const struct state_header *h,

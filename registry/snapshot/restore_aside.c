@@ -110,7 +110,7 @@ static bool aside_get(struct tx *tx, struct aside *a)
 /* The one that @c belongs to. */
 static bool aside_find(struct reg *r, const struct reg_restore *c, struct aside *a)
 {
-    return r->rules >= RULES_ASIDE && aside_get(r->tx, a) && a->id == c->id;
+    return r->rules >= FEATURE_SHADOW_RESTORE && aside_get(r->tx, a) && a->id == c->id;
 }
 
 static void aside_forget(struct reg *r)
@@ -163,7 +163,7 @@ static bool aside_put_pending(struct reg *r,
     struct reg_service s;
     struct buf pending = BUF_INIT;
     char since[REG_SINCE_SIZE];
-    if (r->rules < REG_RULES_DEGRADED || options != 0 || reg_snapshot_past(h) != 0 ||
+    if (r->rules < FEATURE_RESTORE_MERGE || options != 0 || reg_snapshot_past(h) != 0 ||
         reg_check_decode(record, &c) != 0 || c.service_id.len == 0 || reg_is_maintenance(&c)) {
         return false;
     }
@@ -202,7 +202,7 @@ static bool aside_put_row(struct reg *r,
         restore_put_row(r, t, k, v);
         return true;
     }
-    if (r->rules < REG_RULES_STORY) {
+    if (r->rules < FEATURE_HISTORY) {
         return false; /* an older server has come, which does not know that table */
     }
     restore_put_past(r, past, h, t, k, v);
@@ -263,7 +263,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
 static bool has_ended(struct reg *r, uint64_t id, struct reg_result *out)
 {
     struct slice v;
-    if (r->rules < RULES_ASIDE || !tx_get(r->tx, T_META, restored_key, &v)) {
+    if (r->rules < FEATURE_SHADOW_RESTORE || !tx_get(r->tx, T_META, restored_key, &v)) {
         return false;
     }
     struct rd rd = rd_of(v);
@@ -288,7 +288,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
                     "the last command of a restore must be in a log entry of its own");
         return true;
     }
-    if (a.options != 0 && r->rules < REG_RULES_DEGRADED) {
+    if (a.options != 0 && r->rules < FEATURE_RESTORE_MERGE) {
         aside_forget(r);
         result_fail(out, E_UNSUPPORTED, "a server running an older version has joined the cluster");
         return true;
@@ -305,7 +305,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
         return true;
     }
-    if (r->rules >= REG_RULES_DEGRADED) {
+    if (r->rules >= FEATURE_RESTORE_MERGE) {
         restore_switch(r, c, &h, a.options, out);
         return true;
     }
@@ -325,7 +325,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
 static bool is_alone(struct reg_batch batch, uint8_t *type)
 {
     struct slice body;
-    return batch.rules >= RULES_ASIDE && batch.count == 1 &&
+    return batch.rules >= FEATURE_SHADOW_RESTORE && batch.count == 1 &&
            reg_batch_next(&batch, type, &body) == 0 &&
            (*type == REG_CMD_RESTORE_BEGIN || *type == REG_CMD_RESTORE_END);
 }
@@ -355,7 +355,7 @@ void restore_before_entry(struct reg *r, struct slice entry)
         aside_open(r->tx, &h, a.number);
         brings_history = reg_snapshot_past(&h) != 0 && restore_replaces(T_PAST, a.options, true);
     }
-    if (r->rules < REG_RULES_DEGRADED) {
+    if (r->rules < FEATURE_RESTORE_MERGE) {
         owner_gather(r, aside, &r->registered);
     } else if (aside && r->history_bytes != 0 && !brings_history) {
         restore_plan_exchange(r, a.options, &r->registered);
@@ -377,7 +377,7 @@ void restore_reap(struct reg *r)
         return;
     }
     get_progress(r, &p);
-    if (r->rules < RULES_ASIDE || r->clock_ns - p.clock_ns > IDLE_NS) {
+    if (r->rules < FEATURE_SHADOW_RESTORE || r->clock_ns - p.clock_ns > IDLE_NS) {
         aside_forget(r);
         log_warn("registry", "Discarded an incomplete restore: rows=%llu total_rows=%llu",
                  (unsigned long long)p.rows, (unsigned long long)a.rows);

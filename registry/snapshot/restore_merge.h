@@ -1,4 +1,4 @@
-/* Merging the live state into a restored one, from REG_RULES_DEGRADED on. Header for registry/
+/* Merging the live state into a restored one, from FEATURE_RESTORE_MERGE on. Header for registry/
  * only.
  *
  * The merge runs in the command that ends a restore, after the tables have changed places. The main

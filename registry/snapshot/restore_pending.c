@@ -88,7 +88,7 @@ void pending_on_register(struct reg *r, struct slice node, struct slice service_
 {
     struct buf id = BUF_INIT;
     struct reg_check c;
-    if (r->rules >= REG_RULES_DEGRADED &&
+    if (r->rules >= FEATURE_RESTORE_MERGE &&
         rows_find_check(r, node, placeholder_id(&id, service_id), &c) &&
         slice_eq(c.service_id, service_id)) {
         remove_check(r, node, buf_slice(&id));
@@ -98,7 +98,7 @@ void pending_on_register(struct reg *r, struct slice node, struct slice service_
 
 void pending_on_result(struct reg *r, const struct reg_check *c)
 {
-    if (r->rules >= REG_RULES_DEGRADED && reg_status_of(c->status) == REG_PASSING &&
+    if (r->rules >= FEATURE_RESTORE_MERGE && reg_status_of(c->status) == REG_PASSING &&
         slice_starts(c->check_id, SLICE_LIT(PLACEHOLDER_PREFIX))) {
         remove_check(r, c->node, c->check_id);
     }

@@ -44,7 +44,8 @@ static uint64_t free_inside(struct reg *r)
 
 static uint64_t needed(struct reg *r, uint64_t bytes)
 {
-    uint64_t all = reg_rules(r) >= 3 ? bytes + bytes / 4 : bytes * OLD_RULES_COPIES;
+    uint64_t all =
+        reg_rules(r) >= FEATURE_SHADOW_RESTORE ? bytes + bytes / 4 : bytes * OLD_RULES_COPIES;
     uint64_t there = free_inside(r);
     return all > there ? all - there : 0;
 }

@@ -48,7 +48,7 @@ int reg_snapshot_write(struct reg *r,
  */
 int reg_snapshot_check_header(const struct state_header *h, struct errmsg *e);
 /* The first table of @h that holds the past, from 1; the rest do, too. 0: there is none. Only
- * servers from REG_RULES_STORY on can restore them. */
+ * servers from FEATURE_HISTORY on can restore them. */
 unsigned reg_snapshot_past(const struct state_header *h);
 /* What a row of its table "past" tells: how the row @value of @table was, up to the change @until.
  */

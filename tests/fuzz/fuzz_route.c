@@ -125,11 +125,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct route_sink sink = {on_route, on_error, NULL};
     struct slice text = slice_of((const char *)data, size);
-    struct route_about about = {.where = "x", .source = ROUTE_KV, .rules = REG_RULES};
+    struct route_about about = {.where = "x", .source = ROUTE_KV, .rules = FEATURE_VERSION};
     (void)route_text(text, &about, &sink); /* how many does not matter */
     route_fabio(text, &about, &sink);
     traefik(text, &about, &sink);
-    about.rules = REG_RULES_ROUTES - 1;
+    about.rules = FEATURE_ROUTE_OPTIONS - 1;
     route_fabio_before(text, &about, &sink);
     route_traefik_before(text, &about, &sink);
     return 0;

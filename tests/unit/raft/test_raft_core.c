@@ -57,7 +57,7 @@ static void what_ends_a_restore_goes_alone(void **state)
     }
     for (unsigned b = 0; b < 4; b++) {
         struct proposer_batch batch;
-        assert_int_equal(proposer_join(&p, 0, REG_RULES, &batch), 0);
+        assert_int_equal(proposer_join(&p, 0, FEATURE_VERSION, &batch), 0);
         assert_int_equal(batch.count, expected[b]);
         while (list_pop(&batch.proposals) != NULL) {
         }
@@ -104,7 +104,7 @@ static void batches_end_at_the_command_and_the_byte_limit(void **state)
         unsigned at = 0;
         for (unsigned b = 0; b < 4 && rows[i].batches[b] > 0; b++) {
             struct proposer_batch batch;
-            assert_int_equal(proposer_join(&p, 1234567, REG_RULES, &batch), 0);
+            assert_int_equal(proposer_join(&p, 1234567, FEATURE_VERSION, &batch), 0);
             if (batch.count != rows[i].batches[b]) {
                 fail_msg("%s: batch %u has %u", rows[i].name, b, batch.count);
             }

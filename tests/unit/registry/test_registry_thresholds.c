@@ -77,7 +77,7 @@ static void put_keys(int width, unsigned count)
         struct buf command = BUF_INIT;
         reg_command_kv(&command,
                        &(struct reg_kv_op){.verb = REG_KV_SET, .key = name_of(name, width, i)});
-        apply(&command, REG_RULES);
+        apply(&command, FEATURE_VERSION);
     }
     reg_commit(store.reg);
 }
@@ -149,7 +149,7 @@ static void register_with_route(const char *node, unsigned number)
         .node = {.name = slice_str(node), .address = SLICE_LIT("192.0.2.1")},
         .service = {.id = id, .name = id, .tags = reg_list_end(&builder)}};
     reg_command_register(&command, &registration);
-    apply(&command, RULES_SWEEP);
+    apply(&command, FEATURE_LAZY_DELETE);
     buf_fini(&tags);
 }
 
@@ -188,7 +188,7 @@ static void deleting_a_large_node_removes_only_its_routes(void **state)
     assert_int_equal(count_routes(&sum), SERVICES_MAX + 2);
 
     reg_command_deregister(&command, &(struct reg_deregister){.node = SLICE_LIT("large")});
-    apply(&command, RULES_SWEEP);
+    apply(&command, FEATURE_LAZY_DELETE);
     reg_commit(store.reg);
     assert_int_equal(count_routes(&sum), 2);
     assert_int_equal(sum, SHARED + SEPARATE);
@@ -258,7 +258,7 @@ static void apply_object(enum reg_acl_verb verb, struct reg_acl object)
 {
     struct buf command = BUF_INIT;
     reg_command_acl(&command, &(struct reg_acl_op){.verb = (uint8_t)verb, .object = object});
-    apply(&command, REG_RULES);
+    apply(&command, FEATURE_VERSION);
 }
 
 /* Create or delete the token whose accessor and secret are @number. */

@@ -186,7 +186,7 @@ static struct wire_hello some_hello(void)
     strcpy(h.version, "1.21.3");
     h.expect = 3;
     h.non_voter = true;
-    h.rules = REG_RULES;
+    h.rules = FEATURE_VERSION;
     h.sole = true;
     h.stream_index = 1234567890123;
     strcpy(h.shared, "domain=consul.\n");

@@ -134,7 +134,7 @@ static int setup(void **state)
 {
     (void)state;
     store = (struct test_store){.history_bytes = 0};
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
     test_store_open(&store);
     return 0;
 }
@@ -259,7 +259,7 @@ static void test_older_rules_keep_records_in_memory_only(void **state)
     (void)state;
     register_and_deregister("replicated");
     const uint64_t rows = meta_rows();
-    rules = REG_RULES_DEPARTED - 1;
+    rules = FEATURE_DEREGISTERED_IDS - 1;
     register_and_deregister("mixed");
     register_and_deregister("shared");
     register_instance("shared", "10.0.0.9", 0);
@@ -273,9 +273,9 @@ static void test_older_rules_keep_records_in_memory_only(void **state)
 static void test_records_in_memory_apply_after_an_upgrade_until_they_expire(void **state)
 {
     (void)state;
-    rules = REG_RULES_DEPARTED - 1;
+    rules = FEATURE_DEREGISTERED_IDS - 1;
     register_and_deregister("web");
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
     advance_clock(DEPARTED_RETENTION_NS - REG_STEP_NS);
     assert_true(recorded("web"));
     advance_clock(REG_STEP_NS);

@@ -372,7 +372,7 @@ static void test_while_a_server_is_older_nobody_owns_anything(void **state)
 {
     (void)state;
     (void)put(&web);
-    assert_int_equal(reg_rules(S.reg), REG_RULES);
+    assert_int_equal(reg_rules(S.reg), FEATURE_VERSION);
     S.old_rules = true;
     (void)put(&script);
     assert_int_equal(reg_rules(S.reg), 0);

@@ -1,7 +1,7 @@
 /* registry/: what concerns many rows is left for later entries, and nobody can tell. Two stores
- * take the same random commands. One does everything at once, as servers did before REG_RULES 3.
- * The other leaves what it can for later, and sweeps a few rows with each entry. After each command
- * every read must be the same.
+ * take the same random commands. One does everything at once, as servers did before feature
+ * version 3. The other leaves what it can for later, and sweeps a few rows with each entry. After
+ * each command every read must be the same.
  *
  *     test_registry_sweep [SEED [ROUNDS]]      a seed that failed is printed, and plays the same
  * again */
@@ -617,7 +617,7 @@ static void restore_step(struct side *to, enum reg_command_type type, uint64_t n
     struct buf cmd = BUF_INIT;
     const uint8_t rules = to->rules;
     /* Later rules merge the live catalog into the archive's: test_registry_restore.c. */
-    to->rules = rules < REG_RULES_DEGRADED ? rules : REG_RULES_DEGRADED - 1;
+    to->rules = rules < FEATURE_RESTORE_MERGE ? rules : FEATURE_RESTORE_MERGE - 1;
     reg_command_restore(&cmd, type, &(struct reg_restore){1, n, b});
     assert_int_equal(apply_to(to, buf_slice(&cmd), 1, 0).status, 0);
     to->rules = rules;
@@ -684,13 +684,13 @@ static void move_by_archive(struct side *d)
 static void sweep_out(bool older)
 {
     struct buf cmd = BUF_INIT;
-    lazy.rules = older ? 2 + seed % 2 : REG_RULES;
+    lazy.rules = older ? 2 + seed % 2 : FEATURE_VERSION;
     for (unsigned i = 0; reg_sweep_due(lazy.s.reg, &cmd); i++) {
         assert_true(i < (older ? 1 : 10000));
         apply_both(&cmd, 1, 0);
         compare("sweeping");
     }
-    lazy.rules = REG_RULES;
+    lazy.rules = FEATURE_VERSION;
     buf_fini(&cmd);
 }
 
@@ -756,7 +756,7 @@ static void the_past_is_as_it_was(void **state)
         struct rng rng;
         struct buf cmd = BUF_INIT;
         rng_seed(&rng, seed);
-        lazy = (struct side){.rules = REG_RULES, .s.history_bytes = 1 << 30};
+        lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
         lazy.s.reg->at_once_max_us = lazy.s.reg->few = seed % 2 == 0 ? 0 : 6000;
         lazy.s.reg->sweep_us = 1;
@@ -798,7 +798,7 @@ static void the_past_moves_with_an_archive(void **state)
     for (seed = first_seed + 3000; seed < first_seed + 3000 + rounds; seed++) {
         struct rng rng;
         rng_seed(&rng, seed);
-        lazy = (struct side){.rules = REG_RULES, .s.history_bytes = 1 << 30};
+        lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
         lazy.s.reg->at_once_max_us = lazy.s.reg->few = seed % 2 == 0 ? 0 : 6000;
         lazy.s.reg->sweep_us = 1;
@@ -871,7 +871,7 @@ static void a_forged_past_ends_no_reader(void **state)
     for (seed = first_seed + 4000; seed < first_seed + 4000 + rounds; seed++) {
         struct rng rng;
         rng_seed(&rng, seed);
-        lazy = (struct side){.rules = REG_RULES, .s.history_bytes = 1 << 30};
+        lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
         for (step_now = 0; step_now < STEPS; step_now++) {
             go_on(&rng);
@@ -905,7 +905,7 @@ static void run_round(void (*end)(struct rng *rng))
 {
     struct rng rng;
     rng_seed(&rng, seed);
-    lazy = (struct side){.rules = REG_RULES};
+    lazy = (struct side){.rules = FEATURE_VERSION};
     plain = (struct side){.rules = 2};
     test_store_open(&lazy.s);
     test_store_open(&plain.s);
@@ -1032,7 +1032,7 @@ static void tokens_and_rules_go_with_their_method_at_once(void **state)
     (void)state;
     const struct reg_acl method = {.kind = REG_ACL_METHOD, .id = SLICE_LIT("login")};
     const struct reg_acl other = {.kind = REG_ACL_METHOD, .id = SLICE_LIT("other")};
-    lazy = (struct side){.rules = REG_RULES};
+    lazy = (struct side){.rules = FEATURE_VERSION};
     plain = (struct side){.rules = 2};
     test_store_open(&lazy.s);
     test_store_open(&plain.s);

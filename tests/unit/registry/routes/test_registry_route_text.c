@@ -92,7 +92,7 @@ static const char *said(void)
     return out.p;
 }
 
-static uint8_t rules = REG_RULES;
+static uint8_t rules = FEATURE_VERSION;
 
 static const char *read_text(const char *text, uint8_t source)
 {
@@ -202,10 +202,10 @@ static void texts_say_what_they_say(void **state)
 static void what_some_servers_do_not_know_is_unknown(void **state)
 {
     (void)state;
-    rules = REG_RULES_ROUTES - 1;
+    rules = FEATURE_ROUTE_OPTIONS - 1;
     assert_string_equal(read_text("/x scheme=https tls_name=a.b; /y", ROUTE_META),
                         "(T) unknown field \"tls_name\" | exact /y");
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
 }
 
 static void expressions_are_those_that_all_gateways_read_alike(void **state)
@@ -273,12 +273,12 @@ static void meta_tags_and_body_are_read(void **state)
     s.meta = list_of(&m, meta, 14);
     s.tags = list_of(&t, tags, 2);
     buf_reset(&out);
-    route_publish(&s, REG_RULES, &sink);
+    route_publish(&s, FEATURE_VERSION, &sink);
     assert_string_equal(said(),
                         "GET exact /a id=a rev=12 | exact /a2 id=a.2 rev=12 | "
                         "exact /b scopes=x id=b prio=4 rev=12 | exact /c id=c-2 rev=12 | "
                         "exact /r rev=12 | PUT exact /t rev=12 | exact /body id=x rev=3");
-    assert_int_not_equal(route_published(&s, REG_RULES), 0);
+    assert_int_not_equal(route_published(&s, FEATURE_VERSION), 0);
     buf_fini(&m);
     buf_fini(&t);
 }
@@ -289,9 +289,9 @@ static void what_publishes_nothing_is_found_out_by_looking_at_names(void **state
     struct buf m = BUF_INIT;
     struct reg_service s = {.port = 1};
     (void)state;
-    assert_int_equal(route_published(&s, REG_RULES), 0);
+    assert_int_equal(route_published(&s, FEATURE_VERSION), 0);
     s.meta = list_of(&m, meta, 4);
-    assert_int_equal(route_published(&s, REG_RULES), 0);
+    assert_int_equal(route_published(&s, FEATURE_VERSION), 0);
     buf_fini(&m);
 }
 
@@ -352,7 +352,7 @@ static void tags_for_fabio_are_imported(void **state)
         {{"urlprefix-${DC}.org/"}, FABIO "host must not contain '$'"},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], REG_RULES);
+    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_VERSION);
 }
 
 static void rules_of_traefik_are_imported(void **state)
@@ -382,7 +382,7 @@ static void rules_of_traefik_are_imported(void **state)
         {{"traefik.http.routers.r.priority=7", "traefik.enable=true"}, ""},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], REG_RULES);
+    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_VERSION);
 }
 
 static void what_else_is_said_of_a_router_counts(void **state)
@@ -424,7 +424,7 @@ static void what_else_is_said_of_a_router_counts(void **state)
          TRAEFIK "router r: port: the service has no such port, so there is no route"},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], REG_RULES);
+    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_VERSION);
 }
 
 static void older_servers_read_a_rule_only(void **state)
@@ -434,7 +434,7 @@ static void older_servers_read_a_rule_only(void **state)
         {{RULE, ROUTER "middlewares=basic-auth@file", "traefik.enable=false"}, "prefix /api id=r"},
     };
     (void)state;
-    check_imports(rows, sizeof rows / sizeof rows[0], REG_RULES_ROUTES - 1);
+    check_imports(rows, sizeof rows / sizeof rows[0], FEATURE_ROUTE_OPTIONS - 1);
 }
 
 static void on_checked(void *arg, const struct reg_route *r)
@@ -516,7 +516,7 @@ static void odd_tags_make_no_odd_routes(void **state)
             tags[i] = text.p + at[i];
         }
         struct reg_service s = {.name = SLICE_LIT("m"), .port = 80, .tags = list_of(&t, tags, n)};
-        route_publish(&s, REG_RULES, &counted);
+        route_publish(&s, FEATURE_VERSION, &counted);
         buf_fini(&text);
         buf_fini(&t);
     }
@@ -533,14 +533,14 @@ static void what_else_is_said_of_a_router_is_published(void **state)
     (void)state;
     for (unsigned n = 0; n < 4; n++) {
         s.tags = list_of(&t, tags, n);
-        of[n] = route_published(&s, REG_RULES);
+        of[n] = route_published(&s, FEATURE_VERSION);
     }
     assert_int_equal(of[0], 0);
     assert_int_not_equal(of[1], of[0]);
     assert_int_not_equal(of[2], of[1]);
     assert_int_equal(of[3], of[2]);
     s.tags = list_of(&t, tags + 1, 2);
-    assert_int_equal(route_published(&s, REG_RULES), 0);
+    assert_int_equal(route_published(&s, FEATURE_VERSION), 0);
     buf_fini(&t);
 }
 

@@ -29,7 +29,7 @@ static uint8_t rules; /* of the entries to come */
 static int setup(void **state)
 {
     (void)state;
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
     test_store_open(&S);
     return 0;
 }
@@ -303,13 +303,13 @@ static void compare_ways(void (*fill_store)(struct rng *rng, unsigned steps), ui
         for (int way = 0; way < 2; way++) {
             test_store_close(&S);
             test_store_open(&S);
-            rules = REG_RULES;
+            rules = FEATURE_VERSION;
             rng_seed(&rng, seed);
             fill_store(&rng, 80);
             save(&archive);
             fill_store(&rng, 40);
             /* From the next ones on checks that are put back say since when they are so. */
-            rules = way == 0 ? 2 : REG_RULES_STORY - 1;
+            rules = way == 0 ? 2 : FEATURE_HISTORY - 1;
             r[way] = restore(&archive, 1);
             assert_int_equal(r[way].status, 0);
             assert_true(r[way].changed);
@@ -337,11 +337,11 @@ static void the_past_is_refused_while_a_server_is_older(void **state)
     assert_int_equal(reg_snapshot_past(&archive.header), archive.header.n_tables);
     buf_reset(&archive.body);
     state_header_encode(&archive.body, &archive.header);
-    rules = REG_RULES_STORY - 1;
+    rules = FEATURE_HISTORY - 1;
     assert_int_equal(
         command(REG_CMD_RESTORE_BEGIN, 1, archive.rows, buf_slice(&archive.body)).status,
         E_UNSUPPORTED);
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
     assert_int_equal(restore(&archive, 1).status, 0);
     pieces_fini(&archive);
 }
@@ -473,7 +473,7 @@ static void options_are_refused_if_unknown_or_while_a_server_is_older(void **sta
     assert_int_equal(command(REG_CMD_RESTORE_BEGIN, 1, archive.rows, body).status, E_UNSUPPORTED);
     archive.body.p[archive.body.len - 1] = REG_RESTORE_KV_ONLY;
     begin(&archive, 2);
-    rules = REG_RULES_DEGRADED - 1;
+    rules = FEATURE_RESTORE_MERGE - 1;
     assert_int_equal(end(&archive, 2).status, E_UNSUPPORTED);
     assert_int_equal(command(REG_CMD_RESTORE_BEGIN, 3, archive.rows, body).status, E_UNSUPPORTED);
     pieces_fini(&archive);
@@ -600,7 +600,7 @@ static void an_older_server_that_joins_ends_it(void **state)
     rules = 2;
     assert_int_equal(piece(&archive, 1, 1).status, E_CANCELED);
     assert_int_equal(end(&archive, 1).status, E_CANCELED);
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
     assert_int_equal(piece(&archive, 1, 1).status, E_CANCELED);
     save(&after);
     assert_int_equal(after.rows, archive.rows);
@@ -608,7 +608,7 @@ static void an_older_server_that_joins_ends_it(void **state)
     rules = 2;
     begin(&archive, 2);
     assert_int_equal(piece(&archive, 2, 0).status, 0);
-    rules = REG_RULES;
+    rules = FEATURE_VERSION;
     for (unsigned i = 1; i < archive.n; i++) {
         assert_int_equal(piece(&archive, 2, i).status, 0);
     }

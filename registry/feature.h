@@ -1,0 +1,51 @@
+/* Cluster features, and the feature version that introduced each.
+ *
+ * Servers of different releases must apply every log entry identically. Each server therefore
+ * announces FEATURE_VERSION in the handshake (raft/net/wire_hello.c). The leader writes the lowest
+ * version of all members into each entry, and a feature is enabled if that version is at least the
+ * feature's value. The state machine reads the version from `rules` in struct reg. Other threads
+ * call reg_rules().
+ *
+ * The values are stored in the log, so they never change. To add a feature, give it the next
+ * version, raise FEATURE_VERSION, and describe it in docs/guides/upgrades.md. */
+#ifndef REGISTRY_FEATURE_H_
+#define REGISTRY_FEATURE_H_
+
+enum {
+    FEATURE_TXN_WORK_LIMIT = 1,      /* the work of a transaction is limited */
+    FEATURE_FREE_IDS = 1,            /* REG_REG_FREE_IDS */
+    FEATURE_SESSION_CHECK_LIMIT = 1, /* at most 16 checks follow one session name */
+
+    FEATURE_OWNERSHIP = 2,        /* entries have owners; hosts can share an ID (REG_REG_OWN_IDS) */
+    FEATURE_TXN_FREE_IDS = 2,     /* reg_txn_op.free_ids */
+    FEATURE_UNLIMITED_DELETE = 2, /* a transaction with a single deletion has no work limit */
+    FEATURE_LOG_CLOCK = 2,        /* lock delays and tombstones expire on the log clock */
+
+    FEATURE_LAZY_DELETE = 3,    /* later entries complete large deletions (registry/gc/) */
+    FEATURE_RENAME_NOTICE = 3,  /* a service is notified when a renamed instance takes a check */
+    FEATURE_NAMED_PORTS = 3,    /* service records have named ports */
+    FEATURE_SHADOW_RESTORE = 3, /* a restore builds the new state in shadow tables */
+
+    FEATURE_LAZY_DERIVED_DATA = 4, /* routes and other derived data are also updated lazily */
+    FEATURE_PARTIAL_DELETE = 4,    /* a node's entries are deleted by several commands */
+    FEATURE_ROUTE_OPTIONS = 4,     /* further route options, Traefik routers and warm-up */
+
+    FEATURE_HISTORY = 5, /* commands carry their author, and history records it */
+
+    FEATURE_MOVED_INSTANCES = 6, /* writes find an instance that moved or changed its port */
+
+    FEATURE_DEREGISTERED_IDS = 7, /* deregistered IDs are part of the replicated state */
+
+    FEATURE_CONFIRMED_FAILURES = 8,   /* other servers confirm a failed probe */
+    FEATURE_RELAYED_CALLS = 8,        /* the leader relays calls between followers */
+    FEATURE_CLUSTER_SESSIONS = 8,     /* sessions of remote clients outlive their server */
+    FEATURE_SUPERSEDED_INSTANCES = 8, /* the older entry of a shared ID can be removed */
+    FEATURE_UPTIME = 8,               /* deregistration timers count the cluster's uptime */
+    FEATURE_RESTORE_MERGE = 8,        /* a restore keeps live registrations, sessions and locks */
+    FEATURE_CLOCK_FILTER = 8,         /* jumps of the leader's wall clock are filtered */
+    FEATURE_AUTHORIZED_INDEX = 8,     /* a registration carries the index of its authorization */
+
+    FEATURE_VERSION = 8 /* of this program: the highest value above */
+};
+
+#endif
