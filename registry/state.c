@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/log/log.h"
+#include "registry/gc/gc_state.h"
 
 /* 3 is as 2, with checks that know since when (reg_check.since), which older versions cannot read:
  * they say so instead of finding it out. */
@@ -60,7 +61,9 @@ void state_set_lag(struct reg *r, bool lags)
 {
     r->state.gone[REG_W_KVS] = lags ? 1 : 0;
     tx_set_lag(r->tx, lags);
-    r->lagged = r->lagged || lags;
+    if (lags) {
+        gc_note_lag(r);
+    }
 }
 
 static const struct slice rules_key = {"rules", 5};
@@ -129,11 +132,3 @@ struct tx *reg_read_tx_new(struct reg *r)
 
 /* A failed transaction is rolled back, and can be tried again for free: so its work is bounded. A
  * plain command is not: it can delete only rows that somebody has written before. */
-bool txn_goes_on(struct reg *r, uint32_t steps)
-{
-    if (!r->in_txn) {
-        return true;
-    }
-    r->txn_steps += steps;
-    return r->txn_steps <= STEPS_MAX;
-}

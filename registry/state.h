@@ -8,12 +8,9 @@
 #include <stdatomic.h>
 
 #include "base/turn.h"
-#include "registry/catalog/departed.h"
 #include "registry/decoded.h"
 #include "registry/storage/keys.h"
-#include "registry/storage/shown.h"
 #include "registry/storage/tables.h"
-#include "registry/storage/undo.h"
 #include "registry/store.h"
 
 enum {
@@ -45,83 +42,48 @@ struct names {
     size_t last;     /* where the newest begins; the text's length: unknown */
 };
 
-/* What a start goes back to: a transaction that is whole on the disk. checkpoint.h */
-struct checkpoint {
-    uint64_t raft_index; /* applied */
-    uint64_t raft_term;
-    uint64_t number; /* of the data file; 0: there is none */
-    struct file_id id;
-    uint32_t tables; /* that the writer knew: with fewer than now, derived ones are made anew */
-    struct tables_root root;
-};
-
+/* The store. Its fields are shared by all subsystems. Each subsystem keeps its own state in a
+ * struct that only its folder can see (NAME_private.h), and offers functions to the others
+ * (NAME_state.h). */
 struct reg {
-    struct tables *_Atomic tables; /* changed by reg_install(), under the lock */
-    pthread_mutex_t tables_lock;   /* between reading it and taking a reference */
+    struct storage_state *storage;
+    struct history_state *history;
+    struct gc_state *gc;
+    struct catalog_state *catalog;
+    struct kv_state *kv;
+    struct routes_state *routes;
+    struct snapshot_state *snapshot;
+    struct demand *demand;
+
     char *dir;
-    uint64_t map_size;            /* as for tables_open() */
-    unsigned readers_max;         /* the same */
-    struct turn turn;             /* of the writer's transaction, or of who must be between two */
-    pthread_mutex_t durable_lock; /* of the next three; comes before turn and tables_lock */
-    struct checkpoint durable;    /* its number is set before there is a checkpoint */
-    struct tx *pin;               /* a reader at it, or later; NULL: there is no checkpoint */
-    struct undo undo;             /* what was written again of it; under the same lock */
-    atomic_uint_fast64_t durable_index; /* durable.raft_index, for any thread */
-    uint64_t number;                    /* of the data file that @tables are; under the same lock */
-    uint64_t last_number;               /* the highest that was given to a file; likewise */
-    atomic_bool leave;                  /* reg_give_back() is to end */
-    atomic_uint_fast64_t given;         /* bytes of the disk, by that */
-    uint64_t used;                      /* pages of @durable that are not free */
-    atomic_uint_fast64_t changed;       /* reg_changed() */
-    uint64_t since_reclaim;             /* writer: how much was written */
-    struct shown shown;
+    struct tables *_Atomic tables; /* changed by reg_install(), under tables_lock */
+    pthread_mutex_t tables_lock;   /* held between reading @tables and taking a reference */
+    struct turn turn;              /* held by the writer, or by work between two transactions */
+
+    /* The entry that is being applied. */
     struct tx *tx; /* open between the first reg_apply() and reg_commit() */
     struct state state;
-    int64_t wall_ns;                  /* of the batch that is being applied: for dates */
-    int64_t clock_ns;                 /* likewise, for what lasts a while; passing.c */
-    uint32_t tomb_seq;                /* tells tombstones of one index apart */
-    uint32_t route_seq;               /* likewise, of routes, within an entry */
-    uint64_t history_bytes;           /* 0: the past is not kept; history_keep.h */
-    int64_t history_ms;               /* for how long it is */
-    bool history_behind;              /* some of it is forgotten, and still there */
-    bool history_tight;               /* the disk is nearly full, so each entry may be the last */
-    int64_t history_looked_ms;        /* when it was looked whether that is too much ... */
-    atomic_uint_fast64_t history_cut; /* ... and the index to forget it up to; 0: it is not */
-    uint64_t touches;                 /* counts up with each announcement */
-    struct buf hashes;                /* u64 each: what was touched since the last commit */
-    struct buf keys;                  /* KV keys touched, as in reg_changes */
-    bool all;                         /* too much was touched to list */
-    struct buf scratch;               /* for encoding records */
-    struct reg_decoded decoded;       /* the command that is being applied: too large for a stack */
-    struct names routes;              /* services whose routes are to be merged; routes.h */
-    bool routes_buried;               /* in this entry; likewise */
-    struct buf warming;  /* instances that may begin to warm up, or end that; warmup.h */
-    bool lagged;         /* rows did (state_lags()) at some time in this entry */
-    bool sweeps_more;    /* FEATURE_LAZY_DERIVED_DATA hold for what is left; sweep.h */
-    struct names nodes;  /* whose services are to be announced; apply_catalog.c */
-    bool sessions_ended; /* in this entry */
-    uint8_t rules;       /* of the entry */
-    uint32_t at_once_us; /* what its commands have done at once; sweep.h */
-    uint32_t at_once_max_us, few, sweep_us; /* SWEEP_..., but for tests */
-    bool in_txn;
-    uint32_t txn_steps;    /* that the transaction has taken; txn_goes_on() */
-    struct buf ended;      /* sessions that ended in this command; session_check.c */
-    bool alone;            /* the entry begins or ends a restore, no more; restore.h */
-    bool untidy;           /* reg_tidy() may have something to do */
-    struct buf registered; /* what restore_before_entry() prepared for such an entry */
-    atomic_uint_fast64_t capture_id;       /* reg_restore_capture(); 0: none */
-    struct reg_snapshot *_Atomic captured; /* the state before that restore */
+    int64_t wall_ns;            /* the entry's wall-clock time, for dates */
+    int64_t clock_ns;           /* the log clock, for durations (passing.c) */
+    uint8_t rules;              /* the entry's feature version (feature.h) */
+    uint32_t tomb_seq;          /* orders the rows that one command creates */
+    struct reg_decoded decoded; /* the current command, which is too large for the stack */
+    struct buf scratch;         /* for encoding records */
+
+    /* The changes since the last commit. */
+    uint64_t touches;  /* increases with each notification */
+    struct buf hashes; /* the touched watch keys, each a u64 */
+    struct buf keys;   /* the touched KV keys, as in reg_changes */
+    bool all;          /* there are too many changes to list */
+
+    /* Published to other threads. */
     atomic_uint_fast64_t published;
-    atomic_bool lags;                             /* state_lags(), as of the last commit */
-    atomic_bool warms;                            /* some instance may be warming up */
     atomic_uint_fast8_t rules_known;              /* reg_rules() */
-    pthread_mutex_t hash_lock;                    /* of the two below */
+    pthread_mutex_t hash_lock;                    /* protects the next two fields */
     struct state_mark hash_marks[REG_HASH_MARKS]; /* as of the last commit */
-    uint64_t hash_proposed; /* the highest mark handed out, or seen in the log */
+    uint64_t hash_proposed;                       /* the highest mark proposed or seen in the log */
     pthread_mutex_t readers_lock;
     struct list readers;
-    struct demand *demand; /* demand.h */
-    struct departed departed;
 };
 
 /* Any thread: the tables of now; the caller unrefs them. */

@@ -14,19 +14,23 @@
 
 #include "base/log/log.h"
 #include "registry/catalog/addresses.h"
+#include "registry/catalog/catalog_state.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/uptime.h"
 #include "registry/catalog/warmup.h"
+#include "registry/gc/gc_state.h"
 #include "registry/gc/sweep.h"
 #include "registry/history/history_keep.h"
+#include "registry/history/history_state.h"
+#include "registry/kv/kv_state.h"
 #include "registry/lookups/demand_parts.h"
 #include "registry/reader.h"
 #include "registry/routes/routes.h"
+#include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
+#include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/checkpoint.h"
-#include "registry/storage/mapping.h"
-
-enum { READERS_DEFAULT = 126 };
+#include "registry/storage/storage_state.h"
 
 /* The state row of a fresh or existing file. */
 static int load_state(struct reg *r, struct errmsg *e)
@@ -65,89 +69,51 @@ void derived_renew(struct tables *t)
     tables_sum(t);
 }
 
-/* Make the data file what it was at the checkpoint. A copy must prove that it is whole. */
-static int go_back(struct reg *r, struct errmsg *e)
+static bool create_subsystems(struct reg *r, const struct reg_options *o)
 {
-    struct checkpoint *c = &r->durable;
-    bool own = checkpoint_is_own(r->dir, c);
-    int rc = checkpoint_go_back(r, e);
-    if (rc != 0 || own) {
-        return rc;
-    }
-    return checkpoint_verify(r->dir, c, e);
-}
-
-static int open_tables(struct reg *r, struct errmsg *e)
-{
-    char path[FILE_PATH_SIZE];
-    struct tables *t = NULL;
-    int rc = data_prepare(r->dir, &r->durable, e);
-    if (rc == 0) {
-        rc = mapping_check(r->map_size, r->durable.root.pages * r->durable.root.page_size, e);
-    }
-    bool is_new = r->durable.number == 0;
-    r->durable.number = is_new ? 1 : r->durable.number;
-    rc = rc == 0 && !is_new ? go_back(r, e) : rc;
-    if (rc != 0 || (rc = data_path(path, r->dir, r->durable.number, e)) != 0 ||
-        (rc = tables_open(&t, path, r->map_size, r->readers_max + READERS_OWN, false, e)) != 0) {
-        return rc;
-    }
-    r->tables = t;
-    r->number = r->last_number = r->durable.number;
-    r->untidy = true; /* it may be */
-    r->history_behind = r->history_bytes == 0; /* there may be some from before */
-    rc = is_new ? 0 : checkpoint_hold(t, &r->pin, e);
-    if (rc == 0 && !is_new) {
-        checkpoint_protect(r, true);
-    }
-    return rc;
+    r->storage = storage_state_new(o);
+    r->history = history_state_new(o);
+    r->gc = gc_state_new();
+    r->catalog = catalog_state_new();
+    r->kv = kv_state_new();
+    r->routes = routes_state_new();
+    r->snapshot = snapshot_state_new();
+    r->demand = demand_new();
+    return r->storage != NULL && r->history != NULL && r->gc != NULL && r->catalog != NULL &&
+           r->kv != NULL && r->routes != NULL && r->snapshot != NULL && r->demand != NULL;
 }
 
 static int open_state(struct reg *r, struct errmsg *e)
 {
-    int rc = shown_open(&r->shown, r->dir, e);
-    if (rc != 0 || (rc = undo_open(&r->undo, r->dir, e)) != 0 || (rc = open_tables(r, e)) != 0) {
-        return rc;
-    }
-    rc = file_sync_dir(r->dir, e); /* any of these files may be new */
+    int rc = storage_open(r, e);
     if (rc != 0) {
         return rc;
     }
-    bool other_version = r->durable.tables != TABLE_COUNT;
-    if (other_version) {
-        derived_renew(r->tables);
-    }
     rc = load_state(r, e);
-    if (rc == 0 && other_version && r->pin != NULL) {
-        rc = checkpoint_make(r, e); /* so that it is done once */
+    if (rc != 0) {
+        return rc;
     }
-    if (rc == 0 && r->state.raft_index != r->durable.raft_index) {
-        rc = err_set(e, E_CORRUPT, "the state in \"%s\" does not match its checkpoint. " DATA_CURE,
-                     r->dir);
-    }
-    return rc;
+    return storage_finish_open(r, e);
 }
 
 static void free_reg(struct reg *r)
 {
-    shown_close(&r->shown);
-    undo_close(&r->undo);
+    storage_state_free(r->storage); /* its reader ends before the tables */
+    history_state_free(r->history);
+    gc_state_free(r->gc);
+    catalog_state_free(r->catalog);
+    kv_state_free(r->kv);
+    routes_state_free(r->routes);
+    snapshot_state_free(r->snapshot);
     demand_free(r->demand);
-    tx_read_free(r->pin);
     tables_unref(r->tables);
     pthread_mutex_destroy(&r->readers_lock);
     pthread_mutex_destroy(&r->tables_lock);
-    pthread_mutex_destroy(&r->durable_lock);
     pthread_mutex_destroy(&r->hash_lock);
     turn_fini(&r->turn);
     buf_fini(&r->hashes);
     buf_fini(&r->keys);
     buf_fini(&r->scratch);
-    buf_fini(&r->ended);
-    buf_fini(&r->registered);
-    buf_fini(&r->nodes.text);
-    buf_fini(&r->routes.text);
-    buf_fini(&r->warming);
     free(r->dir);
     free(r);
 }
@@ -161,29 +127,18 @@ int reg_open(struct reg **out, const struct reg_options *o, struct errmsg *e)
     list_init(&r->readers);
     pthread_mutex_init(&r->readers_lock, NULL);
     pthread_mutex_init(&r->tables_lock, NULL);
-    pthread_mutex_init(&r->durable_lock, NULL);
     pthread_mutex_init(&r->hash_lock, NULL);
     turn_init(&r->turn);
-    r->at_once_max_us = SWEEP_AT_ONCE_US;
-    r->few = SWEEP_FEW;
-    r->sweep_us = SWEEP_US;
-    r->map_size = o->map_size != 0 ? o->map_size : MAPPING_MAX;
-    r->readers_max = o->readers_max != 0 ? o->readers_max : READERS_DEFAULT;
-    r->history_bytes = o->history_bytes;
-    r->history_ms = o->history_ms;
     r->dir = strdup(o->dir);
-    r->demand = demand_new();
-    r->shown.fd = -1;
-    r->undo.fd = -1;
-    int rc = r->dir == NULL || r->demand == NULL ? err_set(e, E_NOMEM, "out of memory")
-                                                 : open_state(r, e);
+    int rc = r->dir == NULL || !create_subsystems(r, o) ? err_set(e, E_NOMEM, "out of memory")
+                                                        : open_state(r, e);
     if (rc != 0) {
         free_reg(r);
         return rc;
     }
     state_hash_publish(r);
     atomic_store(&r->published, r->state.index);
-    atomic_store(&r->lags, state_lags(&r->state));
+    gc_publish_lag(r, state_lags(&r->state));
     *out = r;
     return 0;
 }
@@ -202,11 +157,6 @@ void reg_close(struct reg *r, bool clean)
                  e.text);
     }
     free_reg(r);
-}
-
-uint64_t reg_shown_index(const struct reg *r)
-{
-    return r->shown.index;
 }
 
 void reg_applied(const struct reg *r, uint64_t *raft_index, uint64_t *raft_term)
@@ -343,7 +293,7 @@ void reg_apply(struct reg *r,
     if (rc == 0) {
         clock_step(r, &batch, raft_index);
         history_entry(r, batch.passed * REG_STEP_NS);
-        r->route_seq = 0;
+        routes_begin_entry(r);
         sweep_begin(r);
     }
     uint8_t type;
@@ -422,12 +372,12 @@ void reg_commit(struct reg *r)
     state_encode(&r->scratch, &r->state, reg_rules(r));
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "state row");
     tx_put(r->tx, T_META, state_key, buf_slice(&r->scratch));
-    shown_set(&r->shown, r->state.raft_index);
+    storage_before_commit(r);
     tx_write_commit(r->tx);
     r->tx = NULL;
     turn_give(&r->turn);
     state_hash_publish(r);
-    atomic_store(&r->lags, state_lags(&r->state));
+    gc_publish_lag(r, state_lags(&r->state));
     struct reg_changes *c = take_changes(r);
     readers_announce(r, c);
     reg_changes_unref(c);

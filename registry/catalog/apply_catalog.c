@@ -10,6 +10,7 @@
  *            service, or SERVICE of each name on the node; AGENT if the definition changed */
 #include <string.h>
 
+#include "registry/catalog/catalog_private.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
@@ -28,7 +29,7 @@ static const struct slice none = {NULL, 0};
  * commands: a node may have 100,000 of them, and a client as many changes. */
 static void bump_each_service(struct reg *r, struct slice node)
 {
-    names_note(&r->nodes, node);
+    names_note(&r->catalog->nodes, node);
 }
 
 static void bump_services_of(void *arg, struct slice node)
@@ -51,7 +52,7 @@ static void bump_services_of(void *arg, struct slice node)
 
 void catalog_settle(struct reg *r)
 {
-    names_each(&r->nodes, bump_services_of, r);
+    names_each(&r->catalog->nodes, bump_services_of, r);
     departed_expire(r);
 }
 

@@ -17,6 +17,7 @@
 
 #include "base/hash.h"
 #include "registry/catalog/addresses.h"
+#include "registry/catalog/catalog_private.h"
 #include "registry/catalog/owned.h"
 #include "registry/state.h"
 
@@ -223,14 +224,14 @@ static void departed_put(struct reg *r, struct slice key)
     if (r->rules >= FEATURE_DEREGISTERED_IDS) {
         record_put(r->tx, key, expires_ns);
     } else {
-        memory_put(&r->departed, key, expires_ns);
+        memory_put(&r->catalog->departed, key, expires_ns);
     }
 }
 
 static bool departed_holds(struct reg *r, struct tx *tx, struct slice key)
 {
     struct record unused;
-    return record_find(tx, key, &unused) || memory_has(&r->departed, key);
+    return record_find(tx, key, &unused) || memory_has(&r->catalog->departed, key);
 }
 
 void departed_note(struct reg *r, const struct reg_service *s)
@@ -279,8 +280,9 @@ void departed_expire(struct reg *r)
     if (r->rules < FEATURE_DEREGISTERED_IDS) {
         return;
     }
-    if (r->departed.used && !clock_is_before(r, r->departed.expires_ns, DEPARTED_RETENTION_NS)) {
-        memory_clear(&r->departed);
+    if (r->catalog->departed.used &&
+        !clock_is_before(r, r->catalog->departed.expires_ns, DEPARTED_RETENTION_NS)) {
+        memory_clear(&r->catalog->departed);
     }
     for (unsigned i = 0; i < DEPARTED_EXPIRED_AT_ONCE; i++) {
         if (!record_oldest(r->tx, &key, &oldest) ||
@@ -303,5 +305,5 @@ bool departed_has(struct reg *r, struct tx *tx, struct slice address, struct sli
     if (record_find(tx, mark_key(&k, id), &mark)) {
         return tombstone.sequence > mark.sequence;
     }
-    return !memory_has(&r->departed, key_slice(&k));
+    return !memory_has(&r->catalog->departed, key_slice(&k));
 }

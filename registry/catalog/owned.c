@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "registry/catalog/addresses.h"
+#include "registry/catalog/departed.h"
 #include "registry/reader.h"
 #include "registry/state.h"
 

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/rows.h"
 #include "registry/reader.h"

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "registry/catalog/catalog_private.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/sweep.h"
 #include "registry/reader.h"
@@ -91,7 +92,7 @@ static void warming_put(struct reg *r, struct slice node, struct slice id, const
     stored_must(buf_ok(&row) && buf_ok(&next) && buf_ok(&names) ? 0 : E_NOMEM, "warm-up");
     tx_put(r->tx, T_META, warming_key(&k, node, id), buf_slice(&row));
     tx_put(r->tx, T_META, buf_slice(&next), buf_slice(&names));
-    atomic_store(&r->warms, true);
+    atomic_store(&r->catalog->warms, true);
     buf_fini(&row);
     buf_fini(&next);
     buf_fini(&names);
@@ -111,10 +112,10 @@ void warmup_note(struct reg *r, struct slice node, struct slice id)
     struct warming w;
     if (r->rules >= FEATURE_ROUTE_OPTIONS && id.len > 0 &&
         ((rows_find_service(r, node, id, &s) && reg_warmup_ns(&s) > 0) ||
-         (atomic_load(&r->warms) && warming_find(r->tx, node, id, &w)))) {
-        buf_put_bytes(&r->warming, node);
-        buf_put_bytes(&r->warming, id);
-        stored_must(buf_ok(&r->warming) ? 0 : E_NOMEM, "list of instances");
+         (atomic_load(&r->catalog->warms) && warming_find(r->tx, node, id, &w)))) {
+        buf_put_bytes(&r->catalog->warming, node);
+        buf_put_bytes(&r->catalog->warming, id);
+        stored_must(buf_ok(&r->catalog->warming) ? 0 : E_NOMEM, "list of instances");
     }
 }
 
@@ -182,7 +183,7 @@ static bool take_due(struct reg *r, int64_t *due_ns, struct buf *names)
     if (is_due) {
         (void)tx_del(r->tx, T_META, buf_slice(&key)); /* it was found */
     } else if (!any) {
-        atomic_store(&r->warms, false);
+        atomic_store(&r->catalog->warms, false);
     }
     buf_fini(&key);
     return is_due;
@@ -215,13 +216,13 @@ void warmup_settle(struct reg *r)
 {
     struct buf names = BUF_INIT;
     int64_t due_ns;
-    for (struct rd it = rd_of(buf_slice(&r->warming)); rd_left(&it) > 0;) {
+    for (struct rd it = rd_of(buf_slice(&r->catalog->warming)); rd_left(&it) > 0;) {
         const struct slice node = rd_bytes(&it);
         warmup_judge(r, node, rd_bytes(&it));
     }
-    buf_reset(&r->warming);
+    buf_reset(&r->catalog->warming);
     for (unsigned i = 0; i < STEPS_AT_ONCE && r->rules >= FEATURE_ROUTE_OPTIONS &&
-                         atomic_load(&r->warms) && take_due(r, &due_ns, &names);
+                         atomic_load(&r->catalog->warms) && take_due(r, &due_ns, &names);
          i++) {
         struct rd in = rd_of(buf_slice(&names));
         const struct slice node = rd_bytes(&in);
@@ -235,7 +236,7 @@ void warmup_settle(struct reg *r)
 
 void warmup_load(struct reg *r, struct tx *tx)
 {
-    atomic_store(&r->warms, tx_any(tx, T_META, SLICE_LIT(NEXT)));
+    atomic_store(&r->catalog->warms, tx_any(tx, T_META, SLICE_LIT(NEXT)));
 }
 
 unsigned reg_warmup_step(struct reg_reader *rd, const struct reg_service *s)
@@ -251,7 +252,7 @@ bool reg_warmup_any(struct reg_reader *rd)
 
 bool reg_warmup_due(struct reg *r, uint64_t idle_ns, struct buf *cmd)
 {
-    const bool due = atomic_load(&r->warms) && idle_ns >= (uint64_t)LEAST_NS;
+    const bool due = atomic_load(&r->catalog->warms) && idle_ns >= (uint64_t)LEAST_NS;
     if (due) {
         sweep_command_idle(cmd);
     }

@@ -11,6 +11,7 @@
 #include "registry/gc/sweep.h"
 #include "registry/routes/route.h"
 #include "registry/routes/routes.h"
+#include "registry/routes/routes_state.h"
 
 enum { SERVICES_MAX = 4000, SESSIONS_LOOKED_AT = 500 };
 
@@ -99,7 +100,7 @@ static void bury_routes_in(struct reg *r, enum table t, struct slice node)
     while (tx_seek(cursor, key_slice(&at), &k, &v)) {
         const struct slice service = bury_route_service(t, v);
         if (bury_concerns(r, T_BY_NAME, service, node, &at)) {
-            names_note(&r->routes, service);
+            names_note(routes_pending(r), service);
         }
     }
     tx_cursor_free(cursor);

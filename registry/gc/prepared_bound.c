@@ -8,6 +8,7 @@
 
 #include "registry/gc/live.h"
 #include "registry/gc/sweep.h"
+#include "registry/kv/kv_state.h"
 #include "registry/prepared/prepared.h"
 
 enum { QUERIES_AT_ONCE = 64 };
@@ -92,10 +93,9 @@ void prepareds_settle(struct reg *r)
 {
     struct buf ids = BUF_INIT;
     struct key at = {.len = 0};
-    if (!r->sessions_ended) {
+    if (!kv_take_sessions_ended(r)) {
         return;
     }
-    r->sessions_ended = false;
     if (!bound_may_look(r)) {
         bound_store(r, &at);
         index_bump(r, REG_W_QUERIES, none);

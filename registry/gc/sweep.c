@@ -3,10 +3,12 @@
  * index and time: tombstones of keys, the indexes of services. */
 #include "registry/gc/sweep.h"
 
+#include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/acl_orphans.h"
 #include "registry/gc/ended.h"
+#include "registry/gc/gc_private.h"
 #include "registry/gc/news.h"
 #include "registry/routes/routes.h"
 
@@ -15,28 +17,30 @@ enum { NAMES_AT_ONCE = 64, LOOKS_A_US = 16 };
 /* The rows of this cost for which there is time in the entry. */
 static unsigned sweep_room(const struct reg *r, enum sweep_cost each)
 {
-    return r->at_once_us < r->at_once_max_us ? (r->at_once_max_us - r->at_once_us) / (uint32_t)each
-                                             : 0;
+    return r->gc->at_once_us < r->gc->at_once_max_us
+               ? (r->gc->at_once_max_us - r->gc->at_once_us) / (uint32_t)each
+               : 0;
 }
 
 unsigned sweep_count_max(const struct reg *r, enum sweep_cost each)
 {
     const unsigned room = sweep_room(r, each);
-    return r->rules < FEATURE_LAZY_DELETE ? UINT32_MAX : (room > r->few ? room : r->few) + 1;
+    return r->rules < FEATURE_LAZY_DELETE ? UINT32_MAX
+                                          : (room > r->gc->few ? room : r->gc->few) + 1;
 }
 
 bool sweep_is_full(const struct reg *r)
 {
-    return r->rules >= FEATURE_LAZY_DELETE && r->at_once_us >= r->at_once_max_us;
+    return r->rules >= FEATURE_LAZY_DELETE && r->gc->at_once_us >= r->gc->at_once_max_us;
 }
 
 bool sweep_allows(struct reg *r, unsigned n, enum sweep_cost each)
 {
-    if (r->rules >= FEATURE_LAZY_DELETE && n > r->few && n > sweep_room(r, each)) {
-        r->at_once_us += n / LOOKS_A_US; /* they were counted */
+    if (r->rules >= FEATURE_LAZY_DELETE && n > r->gc->few && n > sweep_room(r, each)) {
+        r->gc->at_once_us += n / LOOKS_A_US; /* they were counted */
         return false;
     }
-    r->at_once_us += n * (uint32_t)each;
+    r->gc->at_once_us += n * (uint32_t)each;
     return true;
 }
 
@@ -91,7 +95,7 @@ static void sweep_service(struct reg *r, struct slice record)
     news_find(r->tx, s.node, &n);
     owner_forget_service(r, &s);
     departed_note(r, &s);
-    if (r->sweeps_more) {
+    if (r->gc->sweeps_more) {
         routes_note_service(r, &s, NULL);
     }
     rows_take_service(r, &s);
@@ -286,7 +290,7 @@ static unsigned sweep_next(struct reg *r)
             return sweep_session(r, &g, key_slice(&at));
         }
         sweep_row(r, &g, key_slice(&at));
-        return sweep_cost_of(g.table) + (r->sweeps_more ? pages * COST_KEY_US : 0);
+        return sweep_cost_of(g.table) + (r->gc->sweeps_more ? pages * COST_KEY_US : 0);
     }
     if (news_first(r->tx, &n)) {
         return sweep_news(r, &n);
@@ -309,9 +313,9 @@ static unsigned sweep_next(struct reg *r)
 
 void sweep(struct reg *r)
 {
-    for (unsigned done = 0; done < r->sweep_us && tx_lags(r->tx);) {
+    for (unsigned done = 0; done < r->gc->sweep_us && tx_lags(r->tx);) {
         done += sweep_next(r);
-        done += r->sweeps_more ? routes_settle_some(r) : 0;
+        done += r->gc->sweeps_more ? routes_settle_some(r) : 0;
     }
 }
 
@@ -319,9 +323,10 @@ void sweep_begin(struct reg *r)
 {
     const uint8_t before = tx_lags(r->tx) ? rules_stored(r->tx) : 0;
     const bool all = r->rules < FEATURE_LAZY_DELETE || r->rules < before;
-    r->at_once_us = 0;
-    r->sweeps_more = r->rules >= FEATURE_LAZY_DERIVED_DATA || before >= FEATURE_LAZY_DERIVED_DATA;
-    r->lagged = tx_lags(r->tx);
+    r->gc->at_once_us = 0;
+    r->gc->sweeps_more =
+        r->rules >= FEATURE_LAZY_DERIVED_DATA || before >= FEATURE_LAZY_DERIVED_DATA;
+    r->gc->lagged = tx_lags(r->tx);
     while (all && tx_lags(r->tx)) {
         (void)sweep_next(r); /* whatever it cost */
     }
@@ -339,7 +344,7 @@ void sweep_command_idle(struct buf *cmd)
 
 bool reg_sweep_due(struct reg *r, struct buf *cmd)
 {
-    const bool due = atomic_load(&r->lags);
+    const bool due = atomic_load(&r->gc->lags);
     if (due) {
         sweep_command_idle(cmd);
     }

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "registry/acl/acl_rows.h"
+#include "registry/history/history_private.h"
 #include "registry/history/past.h"
 #include "registry/history/past_rewind.h"
 #include "registry/passing.h"
@@ -114,7 +115,7 @@ static int64_t wall_ms(const struct reg *r)
 void history_entry(struct reg *r, int64_t passed_ns)
 {
     struct floor f;
-    if (r->history_bytes == 0) {
+    if (r->history->history_bytes == 0) {
         (void)tx_del(r->tx, T_META, past_key); /* there is none, as a rule */
         return;
     }
@@ -127,7 +128,7 @@ void history_entry(struct reg *r, int64_t passed_ns)
 
 void history_command(struct reg *r, struct slice by)
 {
-    if (r->history_bytes != 0) {
+    if (r->history->history_bytes != 0) {
         tx_remember(r->tx, r->state.index, wall_ms(r), by);
     }
 }
@@ -143,17 +144,17 @@ void history_forget(struct tables *t)
 
 void history_cut(struct reg *r)
 {
-    if (r->history_bytes == 0) {
+    if (r->history->history_bytes == 0) {
         return;
     }
     floor_put(r, (struct floor){r->state.index, wall_ms(r)});
-    r->history_behind = true;
+    r->history->history_behind = true;
 }
 
 void history_begins(struct reg *r, uint64_t index, int64_t ms)
 {
     floor_put(r, (struct floor){index, ms});
-    r->history_behind = true;
+    r->history->history_behind = true;
 }
 
 bool history_floor(struct tx *tx, uint64_t *index, int64_t *ms)
@@ -169,8 +170,10 @@ bool history_floor(struct tx *tx, uint64_t *index, int64_t *ms)
  * adds to the state is refused (api/http/capacity.c). */
 static uint64_t bytes_allowed(struct reg *r, uint64_t size)
 {
-    r->history_tight = capacity_disk(r) < DISK_SPARE;
-    return r->history_tight && size / 2 < r->history_bytes ? size / 2 : r->history_bytes;
+    r->history->history_tight = capacity_disk(r) < DISK_SPARE;
+    return r->history->history_tight && size / 2 < r->history->history_bytes
+               ? size / 2
+               : r->history->history_bytes;
 }
 
 /* Now and then, or @now: may the past be as old as it is, and take as much room? Else the leader
@@ -178,19 +181,19 @@ static uint64_t bytes_allowed(struct reg *r, uint64_t size)
 static void look_at_size(struct reg *r, struct floor f, bool now)
 {
     const int64_t now_ms = wall_ms(r);
-    const int64_t since_ms = now_ms - r->history_looked_ms;
+    const int64_t since_ms = now_ms - r->history->history_looked_ms;
     const uint64_t size = past_size(r->tx);
     struct past_moment m;
-    if (!now && !r->history_tight && size <= r->history_bytes && since_ms >= 0 &&
+    if (!now && !r->history->history_tight && size <= r->history->history_bytes && since_ms >= 0 &&
         since_ms < LOOK_EVERY_MS) {
         return;
     }
-    r->history_looked_ms = now_ms;
+    r->history->history_looked_ms = now_ms;
     const uint64_t allowed = bytes_allowed(r, size);
-    const int64_t from_ms = clock_confirmed_ns(r) / 1000000 - r->history_ms;
+    const int64_t from_ms = clock_confirmed_ns(r) / 1000000 - r->history->history_ms;
     uint64_t cut = 0;
     /* To forget means to look at all that is kept, so it is done in steps. */
-    if (from_ms - f.ms > r->history_ms / 64 && past_moment_at(r->tx, from_ms, &m)) {
+    if (from_ms - f.ms > r->history->history_ms / 64 && past_moment_at(r->tx, from_ms, &m)) {
         cut = m.last;
     }
     if (size > allowed) { /* as if it had grown evenly; else this comes again */
@@ -202,12 +205,12 @@ static void look_at_size(struct reg *r, struct floor f, bool now)
             part *= 2;
         } while (cut <= f.index && part < span * 2);
     }
-    atomic_store(&r->history_cut, cut > f.index ? cut : 0);
+    atomic_store(&r->history->history_cut, cut > f.index ? cut : 0);
 }
 
 bool reg_history_due(struct reg *r, struct buf *cmd)
 {
-    const uint64_t index = atomic_exchange(&r->history_cut, 0);
+    const uint64_t index = atomic_exchange(&r->history->history_cut, 0);
     if (index == 0 || reg_rules(r) < FEATURE_HISTORY) {
         return false;
     }
@@ -292,7 +295,7 @@ void apply_history(struct reg *r, const struct reg_history_op *c, struct reg_res
     } else if (c->index > f.index && c->index < r->state.index &&
                past_moment_of(r->tx, c->index, &m)) {
         floor_put(r, (struct floor){c->index, m.ms > f.ms ? m.ms : f.ms});
-        r->history_behind = true;
+        r->history->history_behind = true;
     }
 }
 
@@ -300,7 +303,7 @@ void history_look(struct reg *r)
 {
     struct floor f;
     tx_remembered(r->tx);
-    if (!r->history_behind && floor_get(r->tx, &f)) {
+    if (!r->history->history_behind && floor_get(r->tx, &f)) {
         look_at_size(r, f, false);
     }
 }
@@ -315,17 +318,17 @@ void history_write(struct reg *r)
 bool history_tidy(struct reg *r, uint64_t until_ns)
 {
     struct floor f = {UINT64_MAX, 0};
-    if (!r->history_behind) {
+    if (!r->history->history_behind) {
         return false;
     }
     store_begin(r);
     const bool any = floor_get(r->tx, &f);
     do { /* some of it in any case, or it would never end */
-        r->history_behind = !past_forget(r->tx, f.index, FORGET_ROWS);
-    } while (r->history_behind && clock_mono_ns() < until_ns);
-    if (!r->history_behind && any) {
+        r->history->history_behind = !past_forget(r->tx, f.index, FORGET_ROWS);
+    } while (r->history->history_behind && clock_mono_ns() < until_ns);
+    if (!r->history->history_behind && any) {
         look_at_size(r, f, true); /* there may be too much yet */
     }
     reg_commit(r);
-    return r->history_behind;
+    return r->history->history_behind;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "registry/gc/ended.h"
+#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/gc/sweep.h"
 #include "registry/routes/routes.h"
@@ -230,7 +231,7 @@ void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_
         session_unhold(r, e.session, e.key);
     }
     kv_take_out(r, e.key, index, clock_ns);
-    if (r->sweeps_more) {
+    if (gc_defers_derived_data(r)) {
         routes_note_key(r, e.key);
     }
 }

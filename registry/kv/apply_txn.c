@@ -3,9 +3,12 @@
  * all errors are told; then everything is undone, announcements too. */
 #include <stdlib.h>
 
+#include "registry/catalog/catalog_state.h"
 #include "registry/gc/ended.h"
 #include "registry/gc/live.h"
 #include "registry/kv/apply_txn.h"
+#include "registry/kv/kv_private.h"
+#include "registry/routes/routes_state.h"
 
 static void add_error(struct txn *t, unsigned op, const struct reg_result *fault)
 {
@@ -218,7 +221,7 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
     struct txn t = {.r = r,
                     .tx = r->tx,
                     .scratch = &r->scratch,
-                    .steps = &r->txn_steps,
+                    .steps = &r->kv->txn_steps,
                     .goes_on = on_row,
                     .results = BUF_INIT,
                     .errors = BUF_INIT};
@@ -226,17 +229,17 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
     const struct state state = r->state;
     const size_t hashes = r->hashes.len;
     const size_t keys = r->keys.len;
-    const size_t routes = r->routes.text.len;
-    const size_t nodes = r->nodes.text.len;
+    const size_t routes = routes_pending(r)->text.len;
+    const size_t nodes = catalog_changed_nodes(r)->text.len;
     const uint64_t touches = r->touches;
     const bool all = r->all;
     check_delays(&t, c);
     tx_nest_begin(r->tx);
     if (t.errors.len == 0) {
-        r->in_txn = is_bounded(r, c);
-        r->txn_steps = 0;
+        r->kv->in_txn = is_bounded(r, c);
+        r->kv->txn_steps = 0;
         txn_run(&t, c);
-        r->in_txn = false;
+        r->kv->in_txn = false;
     }
     txn_end(&t, out);
     tx_nest_end(r->tx, out->ok);
@@ -245,9 +248,9 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
         tx_set_lag(r->tx, state_lags(&state));
         r->hashes.len = hashes;
         r->keys.len = keys;
-        names_cut(&r->routes, routes);
-        names_cut(&r->nodes, nodes);
-        buf_reset(&r->ended);
+        names_cut(routes_pending(r), routes);
+        names_cut(catalog_changed_nodes(r), nodes);
+        buf_reset(&r->kv->ended);
         r->touches = touches;
         r->all = all;
     }

@@ -8,7 +8,9 @@
 
 #include "registry/catalog/rows.h"
 #include "registry/gc/ended.h"
+#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
+#include "registry/kv/kv_private.h"
 #include "registry/kv/session_parts.h"
 
 enum {
@@ -91,7 +93,7 @@ void session_swept(struct reg *r, const struct reg_session *s, uint64_t index)
 {
     struct buf ids = BUF_INIT;
     struct reg_check c;
-    if (s->name.len > 0 && r->sweeps_more) {
+    if (s->name.len > 0 && gc_defers_derived_data(r)) {
         rows_mirror_ids(r, s->node, s->name, MIRRORS_MAX, &ids);
     }
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
@@ -112,19 +114,19 @@ void session_ended(struct reg *r, const struct reg_session *s)
 {
     struct buf record = BUF_INIT;
     reg_session_encode(&record, s);
-    buf_put_bytes(&r->ended, buf_slice(&record));
-    stored_must(buf_ok(&record) && buf_ok(&r->ended) ? 0 : E_NOMEM, "list of sessions");
+    buf_put_bytes(&r->kv->ended, buf_slice(&record));
+    stored_must(buf_ok(&record) && buf_ok(&r->kv->ended) ? 0 : E_NOMEM, "list of sessions");
     buf_fini(&record);
 }
 
 void sessions_settle(struct reg *r)
 {
-    if (r->ended.len == 0) {
+    if (r->kv->ended.len == 0) {
         return;
     }
-    while (r->ended.len > 0) { /* a check that is set here may end others */
-        struct buf turn = r->ended;
-        r->ended = (struct buf)BUF_INIT;
+    while (r->kv->ended.len > 0) { /* a check that is set here may end others */
+        struct buf turn = r->kv->ended;
+        r->kv->ended = (struct buf)BUF_INIT;
         struct rd it = rd_of(buf_slice(&turn));
         while (rd_left(&it) > 0) {
             struct reg_session one;
@@ -133,5 +135,5 @@ void sessions_settle(struct reg *r)
         }
         buf_fini(&turn);
     }
-    r->sessions_ended = true;
+    r->kv->sessions_ended = true;
 }

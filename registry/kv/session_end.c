@@ -3,6 +3,7 @@
  * is too much for one log entry it is left for later ones (ended.h). */
 #include "registry/gc/live.h"
 #include "registry/gc/sweep.h"
+#include "registry/kv/kv_private.h"
 #include "registry/kv/session_parts.h"
 #include "registry/routes/routes.h"
 
@@ -199,7 +200,7 @@ static bool bury_rest(struct reg *r,
             index_bump(r, REG_W_KVS, none);
         }
         index_bump(r, REG_W_SESSIONS, none);
-        r->sessions_ended = true;
+        r->kv->sessions_ended = true;
         r->all = true;
     }
     if (t == T_SESSION_BY_NODE) { /* so that its checks find them dead at once */

@@ -2,10 +2,12 @@
  * them. route_merge.c does it. */
 #include "registry/routes/routes.h"
 
+#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/gc/sweep.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
+#include "registry/routes/routes_private.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -23,17 +25,18 @@ void routes_note_service(struct reg *r,
     uint64_t before = was != NULL ? route_published(was, r->rules) : 0;
     uint64_t after = now != NULL ? route_published(now, r->rules) : 0;
     bool renamed = was != NULL && now != NULL && !slice_ieq(was->name, now->name);
-    if (now != NULL && r->rules >= FEATURE_LAZY_DERIVED_DATA && r->lagged) {
-        names_note(&r->routes, now->name); /* it may have had routes of which nothing was left */
+    if (now != NULL && r->rules >= FEATURE_LAZY_DERIVED_DATA && gc_has_lagged(r)) {
+        names_note(&r->routes->pending,
+                   now->name); /* it may have had routes of which nothing was left */
     }
     if (before == after && !renamed) {
         return;
     }
     if (before != 0) {
-        names_note(&r->routes, was->name);
+        names_note(&r->routes->pending, was->name);
     }
     if (after != 0 && (before == 0 || renamed)) {
-        names_note(&r->routes, now->name);
+        names_note(&r->routes->pending, now->name);
     }
 }
 
@@ -67,7 +70,7 @@ void routes_note_key(struct reg *r, struct slice key)
         return;
     }
     if (id.len > 0) {
-        names_note(&r->routes, service);
+        names_note(&r->routes->pending, service);
     } else {
         route_judge_key(r->tx, key);
         index_bump(r, REG_W_ROUTE_USE, none);
@@ -76,29 +79,34 @@ void routes_note_key(struct reg *r, struct slice key)
 
 static unsigned settle(struct reg *r)
 {
-    struct route_target to = {
-        .tx = r->tx, .r = r, .rules = r->rules, .index = r->state.index, .seq = r->route_seq};
-    names_each(&r->routes, merge_service, &to);
-    r->route_seq = to.seq;
+    struct route_target to = {.tx = r->tx,
+                              .r = r,
+                              .rules = r->rules,
+                              .index = r->state.index,
+                              .seq = r->routes->route_seq};
+    names_each(&r->routes->pending, merge_service, &to);
+    r->routes->route_seq = to.seq;
     return to.cost_us;
 }
 
 void routes_settle(struct reg *r)
 {
     (void)settle(r); /* whatever it took */
-    if (r->routes_buried && tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS) > 0) {
+    if (r->routes->routes_buried &&
+        tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS) > 0) {
         index_bump(r, REG_W_ROUTES, none);
         index_bump(r, REG_W_ROUTE_USE, none);
     }
-    r->routes_buried = false;
+    r->routes->routes_buried = false;
 }
 
 unsigned routes_settle_some(struct reg *r)
 {
-    return r->routes.last > 0 ? settle(r) : 0;
+    return r->routes->pending.last > 0 ? settle(r) : 0;
 }
 
 void routes_note_grave(struct reg *r)
 {
-    r->routes_buried = r->rules >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */
+    r->routes->routes_buried =
+        r->rules >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */
 }

@@ -9,6 +9,7 @@
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes.h"
+#include "registry/routes/routes_private.h"
 
 enum { ROWS_AT_ONCE = 64 };
 
@@ -120,19 +121,19 @@ static void anew_look(struct reg *r, enum table t, struct slice value, struct bu
     struct reg_kv e;
     if (t == T_ROUTES) {
         stored_must(reg_route_decode(value, &route), "route");
-        names_note(&r->routes, route.service);
+        names_note(&r->routes->pending, route.service);
     } else if (t == T_ROUTE_ERRORS) {
         struct rd in = rd_of(value); /* route_merge.c */
         const struct slice service = rd_bytes(&in);
         if (service.len > 0) {
-            names_note(&r->routes, service);
+            names_note(&r->routes->pending, service);
         } else {
             buf_add_slice(key, rd_bytes(&in));
         }
     } else if (t == T_SERVICES) {
         stored_must(reg_service_decode(value, &s), "service");
         if (route_published(&s, r->rules) != 0) {
-            names_note(&r->routes, s.name);
+            names_note(&r->routes->pending, s.name);
         }
     } else {
         stored_must(reg_kv_decode(value, &e), "key");
@@ -150,7 +151,7 @@ static unsigned anew_go_on(struct reg *r, struct anew *a, struct buf *key, bool 
     unsigned n = 0;
     struct live l = live_begin(r->tx, t, within);
     *more = live_seek(&l, a->at.len > 0 ? key_slice(&a->at) : within, &k, &v);
-    while (*more && n < ROWS_AT_ONCE && r->routes.last == 0 && key->len == 0) {
+    while (*more && n < ROWS_AT_ONCE && r->routes->pending.last == 0 && key->len == 0) {
         anew_look(r, t, v, key);
         a->at.len = k.len;
         memcpy(a->at.p, k.p, k.len);

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/log/log.h"
+#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/gc/sweep.h"
 #include "registry/routes/route_publish.h"
@@ -513,7 +514,7 @@ void route_merge(struct route_target *to, struct slice name)
     write_routes(&m, to, &out);
     must_have(&m.errors);
     write_errors(&m, to, &out);
-    if (to->r != NULL && to->r->rules >= FEATURE_LAZY_DERIVED_DATA && to->r->lagged) {
+    if (to->r != NULL && to->r->rules >= FEATURE_LAZY_DERIVED_DATA && gc_has_lagged(to->r)) {
         out.content = out.content || out.left; /* route.c may have passed over what was not left */
         out.any = true;
     }

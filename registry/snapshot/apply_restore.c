@@ -19,11 +19,14 @@
 #include "registry/catalog/rows.h"
 #include "registry/gc/acl_orphans.h"
 #include "registry/history/history_keep.h"
+#include "registry/history/history_state.h"
 #include "registry/routes/routes.h"
+#include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot_past.h"
+#include "registry/snapshot/snapshot_private.h"
 
 static const struct slice head_key = {"h", 1};
 
@@ -291,7 +294,7 @@ void restore_drop_lag(struct reg *r)
 static void publish_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out)
 {
     routes_rebuild(r);
-    names_cut(&r->routes, 0); /* what was noted meanwhile is among them */
+    names_cut(routes_pending(r), 0); /* what was noted meanwhile is among them */
     r->all = true;
     r->touches++;
     out->index = r->state.index;
@@ -308,7 +311,7 @@ void restore_finish(struct reg *r,
     raise_index(r, h);
     take_wide_indexes(r, h);
     store_restored_index(r, c->id);
-    restart_history(r, h, r->history_bytes != 0 && reg_snapshot_past(h) != 0);
+    restart_history(r, h, history_size_max(r) != 0 && reg_snapshot_past(h) != 0);
     owner_put_back(r, gathered);
     publish_restore(r, c, out);
 }
@@ -332,17 +335,17 @@ static void replace_tables(struct reg *r, const struct state_header *h, uint8_t 
 {
     const uint64_t command_index = r->state.index;
     raise_index(r, h);
-    if (r->registered.len > 0) {
+    if (r->snapshot->registered.len > 0) {
         if (r->state.index != command_index) {
             history_command(r, slice_of(NULL, 0));
         }
-        restore_exchange(r, buf_slice(&r->registered));
+        restore_exchange(r, buf_slice(&r->snapshot->registered));
         restore_record_table(r, T_GRAVES);
         restore_record_table(r, T_ROUTES);
         restore_record_table(r, T_ROUTE_ERRORS);
         return;
     }
-    const bool past = r->history_bytes != 0 && reg_snapshot_past(h) != 0 &&
+    const bool past = history_size_max(r) != 0 && reg_snapshot_past(h) != 0 &&
                       restore_replaces(T_PAST, options, true);
     for (int t = 0; t < TABLE_COUNT; t++) {
         if (restore_replaces((enum table)t, options, past)) {

@@ -19,11 +19,14 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/history/history_keep.h"
+#include "registry/history/history_state.h"
 #include "registry/history/past.h"
+#include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/restore_pending.h"
 #include "registry/snapshot/snapshot_past.h"
+#include "registry/snapshot/snapshot_private.h"
 #include "registry/storage/sums.h"
 
 /* Nobody goes on with a restore after so long. */
@@ -116,7 +119,7 @@ static bool aside_find(struct reg *r, const struct reg_restore *c, struct aside 
 static void aside_forget(struct reg *r)
 {
     tx_clear(r->tx, T_STAGE);
-    r->untidy = true;
+    r->snapshot->untidy = true;
 }
 
 void aside_begin(struct reg *r,
@@ -129,7 +132,7 @@ void aside_begin(struct reg *r,
     if (aside_find(r, c, &a)) {
         return; /* it was sent twice */
     }
-    if (!r->alone) { /* no leader writes that */
+    if (!r->snapshot->alone) { /* no leader writes that */
         result_fail(out, E_INVAL,
                     "the first command of a restore must be in a log entry of its own");
         return;
@@ -243,7 +246,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
     if (c->count != p.pieces) {
         return c->count < p.pieces; /* then it was sent twice */
     }
-    size_t noted = r->routes.text.len;
+    size_t noted = routes_pending(r)->text.len;
     take_sums(r, &p);
     aside_open(r->tx, &h, a.number); /* after a restart they are not */
     const bool lags = tx_lags(r->tx);
@@ -252,7 +255,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
     p.damaged = p.damaged || !aside_put_rows(r, &h, a.options, c->bytes, &p.rows);
     tx_aside(r->tx, false);
     tx_set_lag(r->tx, lags);
-    names_cut(&r->routes, noted); /* nothing has changed yet */
+    names_cut(routes_pending(r), noted); /* nothing has changed yet */
     p.pieces++;
     p.clock_ns = r->clock_ns;
     put_progress(r, &p);
@@ -283,7 +286,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
     if (!aside_find(r, c, &a)) {
         return has_ended(r, c->id, out);
     }
-    if (!r->alone) { /* no leader writes that */
+    if (!r->snapshot->alone) { /* no leader writes that */
         result_fail(out, E_INVAL,
                     "the last command of a restore must be in a log entry of its own");
         return true;
@@ -309,14 +312,14 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         restore_switch(r, c, &h, a.options, out);
         return true;
     }
-    const bool past = r->history_bytes != 0 && reg_snapshot_past(&h) != 0;
+    const bool past = history_size_max(r) != 0 && reg_snapshot_past(&h) != 0;
     for (int t = 0; t < TABLE_COUNT; t++) {
         if (restore_replaces((enum table)t, 0, past)) {
             tx_aside_swap(r->tx, (enum table)t);
         }
     }
     restore_drop_lag(r);
-    restore_finish(r, c, &h, buf_slice(&r->registered), out);
+    restore_finish(r, c, &h, buf_slice(&r->snapshot->registered), out);
     return true;
 }
 
@@ -335,9 +338,9 @@ void restore_before_entry(struct reg *r, struct slice entry)
     struct reg_batch batch;
     struct aside a;
     uint8_t type;
-    buf_fini(&r->registered);
-    r->alone = reg_batch_open(entry, &batch) == 0 && is_alone(batch, &type);
-    if (!r->alone) {
+    buf_fini(&r->snapshot->registered);
+    r->snapshot->alone = reg_batch_open(entry, &batch) == 0 && is_alone(batch, &type);
+    if (!r->snapshot->alone) {
         return;
     }
     if (type == REG_CMD_RESTORE_BEGIN) { /* its tables are others */
@@ -356,11 +359,11 @@ void restore_before_entry(struct reg *r, struct slice entry)
         brings_history = reg_snapshot_past(&h) != 0 && restore_replaces(T_PAST, a.options, true);
     }
     if (r->rules < FEATURE_RESTORE_MERGE) {
-        owner_gather(r, aside, &r->registered);
-    } else if (aside && r->history_bytes != 0 && !brings_history) {
-        restore_plan_exchange(r, a.options, &r->registered);
+        owner_gather(r, aside, &r->snapshot->registered);
+    } else if (aside && history_size_max(r) != 0 && !brings_history) {
+        restore_plan_exchange(r, a.options, &r->snapshot->registered);
     }
-    if (r->history_bytes != 0) { /* then the entry itself need not look at the journal */
+    if (history_size_max(r) != 0) { /* then the entry itself need not look at the journal */
         tx_remember(r->tx, r->state.index, 0, slice_of(NULL, 0));
     }
     reg_commit(r);
@@ -389,7 +392,7 @@ bool reg_tidy(struct reg *r, uint64_t budget_ns)
     struct aside a = {.number = 0};
     assert(r->tx == NULL);
     const uint64_t until_ns = clock_mono_ns() + budget_ns;
-    if (!r->untidy) {
+    if (!r->snapshot->untidy) {
         return history_tidy(r, until_ns);
     }
     turn_take(&r->turn);
@@ -398,8 +401,8 @@ bool reg_tidy(struct reg *r, uint64_t budget_ns)
     tx_write_commit(tx);
     tables_aside_close(r->tables, keep);
     tx = tx_write_begin(r->tables);
-    r->untidy = tx_aside_tidy(tx, keep, until_ns);
+    r->snapshot->untidy = tx_aside_tidy(tx, keep, until_ns);
     tx_write_commit(tx);
     turn_give(&r->turn);
-    return r->untidy || r->history_behind;
+    return r->snapshot->untidy || history_has_garbage(r);
 }

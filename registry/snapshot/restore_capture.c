@@ -2,35 +2,36 @@
  * to this server and does not affect the replicated state. */
 #include "registry/snapshot/restore.h"
 #include "registry/snapshot/restore_options.h"
+#include "registry/snapshot/snapshot_private.h"
 
 static void replace_captured(struct reg *r, struct reg_snapshot *snapshot)
 {
-    reg_snapshot_close(atomic_exchange(&r->captured, snapshot));
+    reg_snapshot_close(atomic_exchange(&r->snapshot->captured, snapshot));
 }
 
 void reg_restore_capture(struct reg *r, uint64_t id)
 {
-    atomic_store(&r->capture_id, id);
+    atomic_store(&r->snapshot->capture_id, id);
     replace_captured(r, NULL);
 }
 
 struct reg_snapshot *reg_restore_capture_take(struct reg *r, uint64_t id)
 {
     uint_fast64_t expected = id;
-    return atomic_compare_exchange_strong(&r->capture_id, &expected, 0)
-               ? atomic_exchange(&r->captured, NULL)
+    return atomic_compare_exchange_strong(&r->snapshot->capture_id, &expected, 0)
+               ? atomic_exchange(&r->snapshot->captured, NULL)
                : NULL;
 }
 
 void restore_capture(struct reg *r, uint64_t id)
 {
     struct reg_snapshot *snapshot;
-    if (id == 0 || atomic_load(&r->capture_id) != id ||
+    if (id == 0 || atomic_load(&r->snapshot->capture_id) != id ||
         reg_snapshot_open(r, &snapshot, NULL) != 0) {
         return;
     }
     replace_captured(r, snapshot);
-    if (atomic_load(&r->capture_id) != id) { /* the request has ended in the meantime */
+    if (atomic_load(&r->snapshot->capture_id) != id) { /* the request has ended in the meantime */
         replace_captured(r, NULL);
     }
 }

@@ -8,6 +8,7 @@
  * (restore_pending.h). It is left out if clients could confuse it with a live instance. */
 #include <string.h>
 
+#include "registry/catalog/catalog_state.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/owner.h"
@@ -50,7 +51,7 @@ static void restored_check_announce(struct reg *r, const struct reg_check *c)
     index_bump(r, REG_W_NODE_CHECKS, c->node);
     catalog_announce_status(r, c->status);
     if (c->service_id.len == 0) {
-        names_note(&r->nodes, c->node);
+        names_note(catalog_changed_nodes(r), c->node);
     } else if (c->service_name.len > 0) {
         update_index(r, REG_W_SERVICE_CHECKS, c->service_name,
                      rows_any_bound_check(r, c->service_name));
@@ -250,7 +251,7 @@ static void keep_node(struct reg *r, const struct reg_node *live)
     rows_put_node(r, live);
     index_bump(r, REG_W_NODES, none);
     index_bump(r, REG_W_NODE, live->name);
-    names_note(&r->nodes, live->name);
+    names_note(catalog_changed_nodes(r), live->name);
     buf_fini(&name);
     buf_fini(&record);
 }

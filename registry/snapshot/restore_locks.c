@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "registry/catalog/rows.h"
+#include "registry/kv/kv_state.h"
 #include "registry/kv/session_parts.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
@@ -84,7 +85,7 @@ static void invalidate_session(const struct merge *m, struct slice id)
             lock_delay_put(r, key, r->clock_ns, s.lock_delay_ns);
         }
         index_bump(r, REG_W_SESSIONS, none);
-        r->sessions_ended = true;
+        kv_note_sessions_ended(r);
     }
     buf_fini(&keys);
     buf_fini(&record);

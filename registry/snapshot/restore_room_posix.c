@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "registry/history/history_state.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/state.h"
 
@@ -27,7 +28,7 @@ uint64_t reg_restore_max(uint64_t state_max)
 uint64_t reg_restore_max_past(const struct reg *r, uint64_t state_max)
 {
     return state_max == 0 ? UINT64_MAX
-                          : reg_restore_max(state_max) + PAST_COPIES * r->history_bytes;
+                          : reg_restore_max(state_max) + PAST_COPIES * history_size_max(r);
 }
 
 /* Bytes of the disk that the state's file has and does not use. Where it has holes there are none.

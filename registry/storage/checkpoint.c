@@ -17,6 +17,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "registry/history/history_keep.h"
+#include "registry/storage/storage_private.h"
 
 int checkpoint_hold(struct tables *t, struct tx **pin, struct errmsg *e)
 {
@@ -73,8 +74,8 @@ static void on_freed_page(void *arg, uint64_t page)
 
 int checkpoint_make(struct reg *r, struct errmsg *e)
 {
-    struct checkpoint c = {.number = r->number};
-    const uint64_t before = r->durable.number;
+    struct checkpoint c = {.number = r->storage->number};
+    const uint64_t before = r->storage->durable.number;
     struct tx *pin;
     int rc = pin_new(r, &pin, &c, e);
     if (rc != 0) {
@@ -88,16 +89,17 @@ int checkpoint_make(struct reg *r, struct errmsg *e)
     }
     uint64_t freed = 0;
     uint64_t used = 0; /* of a file that is new, all pages are */
-    if (r->pin != NULL && tx_tables(r->pin) == tx_tables(pin)) {
-        tx_freed(pin, tx_number(r->pin), c.root.txn, on_freed_page, &r->undo);
-        freed = r->undo.freed;
-        used = r->used;
+    if (r->storage->pin != NULL && tx_tables(r->storage->pin) == tx_tables(pin)) {
+        tx_freed(pin, tx_number(r->storage->pin), c.root.txn, on_freed_page, &r->storage->undo);
+        freed = r->storage->undo.freed;
+        used = r->storage->used;
     }
-    tx_read_free(r->pin);
-    r->pin = pin;
-    r->durable = c;
+    tx_read_free(r->storage->pin);
+    r->storage->pin = pin;
+    r->storage->durable = c;
     checkpoint_protect(r, false);
-    (void)atomic_fetch_add(&r->changed, (freed + r->used - used) * c.root.page_size);
+    (void)atomic_fetch_add(&r->storage->changed,
+                           (freed + r->storage->used - used) * c.root.page_size);
     if (before != c.number) {
         data_forget(r->dir, before);
     }
@@ -109,17 +111,17 @@ int reg_checkpoint(struct reg *r, uint64_t *raft_index, uint64_t *raft_term, str
     struct tables *t = reg_tables_ref(r);
     must_be_written(tables_write(t));
     tables_unref(t);
-    pthread_mutex_lock(&r->durable_lock);
+    pthread_mutex_lock(&r->storage->durable_lock);
     int rc = checkpoint_make(r, e);
-    *raft_index = r->durable.raft_index;
-    *raft_term = r->durable.raft_term;
-    pthread_mutex_unlock(&r->durable_lock);
+    *raft_index = r->storage->durable.raft_index;
+    *raft_term = r->storage->durable.raft_term;
+    pthread_mutex_unlock(&r->storage->durable_lock);
     return rc;
 }
 
 uint64_t reg_durable_index(const struct reg *r)
 {
-    return atomic_load(&r->durable_index);
+    return atomic_load(&r->storage->durable_index);
 }
 
 /* ---- its pages ---- */
@@ -133,7 +135,7 @@ static uint64_t salt_of(const struct checkpoint *c)
 
 int checkpoint_go_back(struct reg *r, struct errmsg *e)
 {
-    const struct checkpoint *c = &r->durable;
+    const struct checkpoint *c = &r->storage->durable;
     struct stat st;
     char path[FILE_PATH_SIZE];
     int rc = data_path(path, r->dir, c->number, e);
@@ -145,7 +147,7 @@ int checkpoint_go_back(struct reg *r, struct errmsg *e)
     if (rc == 0 && (uint64_t)st.st_size < 2 * (uint64_t)c->root.page_size) {
         rc = err_set(e, E_CORRUPT, "\"%s\" is truncated. " DATA_CURE, path);
     }
-    rc = rc == 0 ? undo_restore(&r->undo, salt_of(c), &c->root, fd, e) : rc;
+    rc = rc == 0 ? undo_restore(&r->storage->undo, salt_of(c), &c->root, fd, e) : rc;
     int sys = rc == 0 ? tables_go_back(fd, &c->root) : 0;
     (void)close(fd); /* nothing has to be synced: the next start does the same */
     return sys == 0
@@ -156,19 +158,19 @@ int checkpoint_go_back(struct reg *r, struct errmsg *e)
 static void on_free_page(void *arg, uint64_t page)
 {
     struct reg *r = arg;
-    r->used--;
-    undo_pass(&r->undo, page);
+    r->storage->used--;
+    undo_pass(&r->storage->undo, page);
 }
 
 void checkpoint_protect(struct reg *r, bool restarted)
 {
     if (!restarted) {
-        undo_begin(&r->undo, salt_of(&r->durable), &r->durable.root);
-        undo_shrink(&r->undo);
+        undo_begin(&r->storage->undo, salt_of(&r->storage->durable), &r->storage->durable.root);
+        undo_shrink(&r->storage->undo);
     }
-    r->used = r->durable.root.pages;
-    tx_freed(r->pin, 0, r->durable.root.txn, on_free_page, r);
-    atomic_store(&r->durable_index, r->durable.raft_index);
+    r->storage->used = r->storage->durable.root.pages;
+    tx_freed(r->storage->pin, 0, r->storage->durable.root.txn, on_free_page, r);
+    atomic_store(&r->storage->durable_index, r->storage->durable.raft_index);
 }
 
 /* Pages that the checkpoint has and nobody else needs are copied before they can be used again.
@@ -176,7 +178,7 @@ void checkpoint_protect(struct reg *r, bool restarted)
 static uint64_t kept_max(const struct reg *r)
 {
     enum { MIN = 64 * 1024 * 1024, MAX = 128 * 1024 * 1024, PART = 8 };
-    uint64_t part = r->durable.root.pages * r->durable.root.page_size / PART;
+    uint64_t part = r->storage->durable.root.pages * r->storage->durable.root.page_size / PART;
     return part < MIN ? MIN : part > MAX ? MAX : part;
 }
 
@@ -185,21 +187,21 @@ static uint64_t kept_max(const struct reg *r)
 static int move_on(struct reg *r, bool *due, struct errmsg *e)
 {
     struct tx *pin;
-    struct tables *t = tx_tables(r->pin);
+    struct tables *t = tx_tables(r->storage->pin);
     int rc = checkpoint_hold(t, &pin, e);
     if (rc != 0) {
         return rc;
     }
-    tx_freed(pin, tx_number(r->pin), tx_number(pin) - 1, on_freed_page, &r->undo);
-    *due = undo_size(&r->undo) > kept_max(r);
+    tx_freed(pin, tx_number(r->storage->pin), tx_number(pin) - 1, on_freed_page, &r->storage->undo);
+    *due = undo_size(&r->storage->undo) > kept_max(r);
     if (*due) {
-        undo_give_up(&r->undo);
+        undo_give_up(&r->storage->undo);
         tx_read_free(pin);
         return 0;
     }
-    rc = undo_keep(&r->undo, tables_fd(t), e);
-    tx_read_free(rc == 0 ? r->pin : pin);
-    r->pin = rc == 0 ? pin : r->pin;
+    rc = undo_keep(&r->storage->undo, tables_fd(t), e);
+    tx_read_free(rc == 0 ? r->storage->pin : pin);
+    r->storage->pin = rc == 0 ? pin : r->storage->pin;
     return rc;
 }
 
@@ -208,27 +210,28 @@ int reg_reclaim(struct reg *r, struct errmsg *e)
     uint64_t index;
     uint64_t term;
     int rc = 0;
-    pthread_mutex_lock(&r->durable_lock);
-    bool due = r->pin != NULL && (r->undo.failed || tx_tables(r->pin) != r->tables);
-    if (r->pin != NULL && !due) {
+    pthread_mutex_lock(&r->storage->durable_lock);
+    bool due = r->storage->pin != NULL &&
+               (r->storage->undo.failed || tx_tables(r->storage->pin) != r->tables);
+    if (r->storage->pin != NULL && !due) {
         rc = move_on(r, &due, e);
     }
-    pthread_mutex_unlock(&r->durable_lock);
+    pthread_mutex_unlock(&r->storage->durable_lock);
     return due ? reg_checkpoint(r, &index, &term, e) : rc;
 }
 
 bool reg_reclaim_due(struct reg *r)
 {
     enum { EACH = 8, ENOUGH = 256 }; /* pages, about: of a transaction, and in all */
-    r->since_reclaim += EACH + tables_written(r->tables);
-    if (r->since_reclaim < ENOUGH) {
+    r->storage->since_reclaim += EACH + tables_written(r->tables);
+    if (r->storage->since_reclaim < ENOUGH) {
         return false;
     }
-    r->since_reclaim = 0;
+    r->storage->since_reclaim = 0;
     return true;
 }
 
 uint64_t reg_changed(const struct reg *r)
 {
-    return atomic_load(&r->changed);
+    return atomic_load(&r->storage->changed);
 }

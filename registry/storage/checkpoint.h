@@ -18,6 +18,17 @@
 
 #include "registry/state.h"
 #include "registry/storage/files.h"
+#include "registry/storage/undo.h"
+
+/* What a start goes back to: a transaction that is whole on the disk. */
+struct checkpoint {
+    uint64_t raft_index; /* applied */
+    uint64_t raft_term;
+    uint64_t number; /* of the data file; 0: there is none */
+    struct file_id id;
+    uint32_t tables; /* that the writer knew: with fewer than now, derived ones are made anew */
+    struct tables_root root;
+};
 
 /* A state that another server sends; what an earlier run left of it goes at the next start. */
 #define INCOMING_PREFIX "incoming-"
@@ -46,7 +57,7 @@ int checkpoint_load(const char *dir, struct checkpoint *c, struct errmsg *e);
 
 /* Stay at what @t, just opened, holds: it is that of a stored checkpoint. E_FULL. */
 int checkpoint_hold(struct tables *t, struct tx **pin, struct errmsg *e);
-/* Put the data file back to how it was at r->durable. E_CORRUPT; E_IO ... */
+/* Put the data file back to how it was at r->storage->durable. E_CORRUPT; E_IO ... */
 int checkpoint_go_back(struct reg *r, struct errmsg *e);
 /* Returns true if a backup was copied over the checkpoint file. The data file then has its old
  * identity, but other content. */
@@ -56,8 +67,8 @@ bool checkpoint_is_own(const char *dir, const struct checkpoint *c);
 /* verify.c: the data file of @c is a copy, and was put back. If it is intact, store
  * @c again with the identity of this file. E_CORRUPT with a recovery hint; E_NOSPACE ... */
 int checkpoint_verify(const char *dir, struct checkpoint *c, struct errmsg *e);
-/* r->durable is stored, and r->pin at it: keep its pages from now on. After a restart some were put
- * back already. Under the lock, where others run. */
+/* r->storage->durable is stored, and r->storage->pin at it: keep its pages from now on. After a
+ * restart some were put back already. Under the lock, where others run. */
 void checkpoint_protect(struct reg *r, bool restarted);
 /* What reg_checkpoint() does under the lock, and reg_close() at once, as nobody else needs the disk
  * then. */

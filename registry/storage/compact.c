@@ -22,7 +22,9 @@
 #include "registry/history/history_keep.h"
 #include "registry/reader.h"
 #include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/checkpoint.h"
+#include "registry/storage/storage_private.h"
 
 enum {
     BLOCK = 1024 * 1024,
@@ -67,9 +69,9 @@ static int compact_copy_to(struct reg *r, int fd, char block[BLOCK], struct errm
     }
     int n;
     while (rc == 0 && (n = reg_copy_read(copy, block, BLOCK)) != 0) {
-        rc = n < 0                    ? n
-             : atomic_load(&r->leave) ? E_CANCELED
-                                      : write_block(fd, block, (size_t)n, at);
+        rc = n < 0                             ? n
+             : atomic_load(&r->storage->leave) ? E_CANCELED
+                                               : write_block(fd, block, (size_t)n, at);
         at += n > 0 ? (uint64_t)n : 0;
     }
     reg_copy_end(copy);
@@ -102,8 +104,8 @@ static int compact_copy(struct compact *c, struct errmsg *e)
     if (rc == 0) {
         rc = file_sync_dir(c->reg->dir, e); /* before a checkpoint names the file */
     }
-    return rc == 0 ? tables_open(&c->to, path, c->reg->map_size, c->reg->readers_max + READERS_OWN,
-                                 false, e)
+    return rc == 0 ? tables_open(&c->to, path, c->reg->storage->map_size,
+                                 c->reg->storage->readers_max + READERS_OWN, false, e)
                    : rc;
 }
 
@@ -113,7 +115,7 @@ static int compact_copy(struct compact *c, struct errmsg *e)
 static int follow_noted(struct compact *c, struct tx *from)
 {
     struct slice left = buf_slice(&c->noted);
-    while (left.len > 0 && !atomic_load(&c->reg->leave)) {
+    while (left.len > 0 && !atomic_load(&c->reg->storage->leave)) {
         struct tx *to = tx_write_begin(c->to);
         size_t n = tx_follow(from, to, left);
         tx_write_commit(to);
@@ -148,7 +150,7 @@ static int take_over(struct compact *c)
     tables_unfollow(c->from);
     pthread_mutex_lock(&r->tables_lock);
     r->tables = c->to;
-    r->number = c->number;
+    r->storage->number = c->number;
     pthread_mutex_unlock(&r->tables_lock);
     return 0;
 }
@@ -184,7 +186,7 @@ static int catch_up(struct compact *c, bool last)
 static int compact_settle(struct compact *c, struct errmsg *e)
 {
     struct reg *r = c->reg;
-    pthread_mutex_lock(&r->durable_lock); /* no checkpoint is under way */
+    pthread_mutex_lock(&r->storage->durable_lock); /* no checkpoint is under way */
     int rc = catch_up(c, true);
     if (rc == 0) {
         tables_unref(c->from); /* that of @r */
@@ -193,7 +195,7 @@ static int compact_settle(struct compact *c, struct errmsg *e)
                      "Keeping the old state file until the next checkpoint: error=\"%s\"", e->text);
         }
     }
-    pthread_mutex_unlock(&r->durable_lock);
+    pthread_mutex_unlock(&r->storage->durable_lock);
     return rc;
 }
 
@@ -218,7 +220,8 @@ static void let_go(struct compact *c)
     const struct timespec rest = {.tv_nsec = REST_NS};
     struct stat st;
     readers_move(c->reg);
-    for (int i = 0; i < WAITS_MAX && !tables_alone(c->from) && !atomic_load(&c->reg->leave); i++) {
+    for (int i = 0;
+         i < WAITS_MAX && !tables_alone(c->from) && !atomic_load(&c->reg->storage->leave); i++) {
         (void)nanosleep(&rest, NULL); /* a shorter one does no harm */
     }
     int fd = tables_alone(c->from) ? dup(tables_fd(c->from)) : -1;
@@ -228,7 +231,7 @@ static void let_go(struct compact *c)
         return;
     }
     off_t size = fstat(fd, &st) == 0 ? st.st_size : 0;
-    while (size > 0 && !atomic_load(&c->reg->leave)) {
+    while (size > 0 && !atomic_load(&c->reg->storage->leave)) {
         size = size > STEP ? size - STEP : 0;
         size = ftruncate(fd, size) == 0 ? size : 0; /* else all of it goes at once */
         (void)nanosleep(&rest, NULL);
@@ -240,7 +243,7 @@ int compact(struct reg *r, struct errmsg *e)
 {
     struct compact c = {.reg = r, .noted = BUF_INIT};
     turn_take(&r->turn);
-    bool begun = !r->untidy && tables_follow(r->tables);
+    bool begun = !snapshot_has_garbage(r) && tables_follow(r->tables);
     if (begun) {
         history_write(r); /* from now on all is written at once */
     }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "registry/storage/checkpoint.h"
+#include "registry/storage/storage_private.h"
 
 /* The number in "data-<n>.mdb", or in the name of its lock file; false for any other name. */
 static bool data_number(const char *name, uint64_t *number)
@@ -42,9 +43,9 @@ static int remove_leftovers(const char *dir, uint64_t number, struct errmsg *e)
 
 uint64_t data_next(struct reg *r)
 {
-    pthread_mutex_lock(&r->durable_lock);
-    uint64_t number = ++r->last_number;
-    pthread_mutex_unlock(&r->durable_lock);
+    pthread_mutex_lock(&r->storage->durable_lock);
+    uint64_t number = ++r->storage->last_number;
+    pthread_mutex_unlock(&r->storage->durable_lock);
     data_forget(r->dir, number); /* an earlier run may have left it */
     return number;
 }

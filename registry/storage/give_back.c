@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/storage/checkpoint.h"
+#include "registry/storage/storage_private.h"
 
 #define MIB ((uint64_t)1024 * 1024)
 
@@ -35,7 +36,7 @@ enum {
 
 void reg_space(struct reg *r, struct reg_space *out)
 {
-    *out = (struct reg_space){.given = atomic_load(&r->given)};
+    *out = (struct reg_space){.given = atomic_load(&r->storage->given)};
     struct tx *tx = reg_read_tx_new(r);
     if (tx == NULL) {
         return; /* then nothing seems to lie idle */
@@ -43,7 +44,7 @@ void reg_space(struct reg *r, struct reg_space *out)
     tx_read_begin(tx);
     out->used = tx_size(tx);
     out->aside = tx_aside_size(tx);
-    out->disk = tables_on_disk(tx_tables(tx)) + undo_on_disk(&r->undo);
+    out->disk = tables_on_disk(tx_tables(tx)) + undo_on_disk(&r->storage->undo);
     out->file = tables_extent(tx_tables(tx));
     tx_read_free(tx);
     struct statvfs fs;
@@ -75,21 +76,21 @@ bool reg_give_back_due(struct reg *r)
 
 void reg_give_back_leave(struct reg *r)
 {
-    atomic_store(&r->leave, true);
+    atomic_store(&r->storage->leave, true);
 }
 
 /* Some ms of it, between two transactions. */
 static int give_some(struct reg *r, uint64_t run, uint64_t *next, uint64_t *given)
 {
     int rc = E_BUSY;
-    pthread_mutex_lock(&r->durable_lock); /* the reader at the checkpoint stays */
-    if (r->pin != NULL && tx_tables(r->pin) == r->tables) {
+    pthread_mutex_lock(&r->storage->durable_lock); /* the reader at the checkpoint stays */
+    if (r->storage->pin != NULL && tx_tables(r->storage->pin) == r->tables) {
         turn_take(&r->turn);
-        rc = tables_give_back(r->tables, r->durable.root.txn, run, clock_mono_ns() + WORK_NS, next,
-                              given);
+        rc = tables_give_back(r->tables, r->storage->durable.root.txn, run,
+                              clock_mono_ns() + WORK_NS, next, given);
         turn_give(&r->turn);
     }
-    pthread_mutex_unlock(&r->durable_lock);
+    pthread_mutex_unlock(&r->storage->durable_lock);
     return rc;
 }
 
@@ -99,13 +100,13 @@ int give_holes(struct reg *r, uint64_t run, uint64_t *given)
     uint64_t next = 0;
     int rc = 0;
     *given = 0;
-    while (rc == 0 && next != UINT64_MAX && !atomic_load(&r->leave)) {
+    while (rc == 0 && next != UINT64_MAX && !atomic_load(&r->storage->leave)) {
         rc = give_some(r, run, &next, given);
         if (rc == 0 && next != UINT64_MAX) {
             (void)nanosleep(&rest, NULL); /* a shorter one does no harm */
         }
     }
-    (void)atomic_fetch_add(&r->given, *given);
+    (void)atomic_fetch_add(&r->storage->given, *given);
     return rc;
 }
 
@@ -126,7 +127,7 @@ int reg_give_back(struct reg *r, struct errmsg *e)
     if (move) {
         rc = compact(r, e);
         reg_space(r, &now);
-        (void)atomic_fetch_add(&r->given,
+        (void)atomic_fetch_add(&r->storage->given,
                                before.disk > now.disk + given ? before.disk - now.disk - given : 0);
     }
     if (given > 0 || (move && rc == 0)) {

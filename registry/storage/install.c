@@ -17,9 +17,14 @@
 #include <unistd.h>
 
 #include "base/log/log.h"
+#include "registry/catalog/catalog_state.h"
+#include "registry/gc/gc_state.h"
+#include "registry/history/history_state.h"
 #include "registry/reader.h"
+#include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/checkpoint.h"
 #include "registry/storage/mapping.h"
+#include "registry/storage/storage_private.h"
 
 char *reg_incoming_path(const struct reg *r)
 {
@@ -84,8 +89,8 @@ static int open_received(struct reg *r, const char *path, struct fresh *f, struc
     }
     if ((rc = file_link(path, f->path, e)) != 0 || (rc = file_sync_dir(r->dir, e)) != 0 ||
         (rc = checkpoint_name_file(&f->c, r->dir, number, e)) != 0 ||
-        (rc = tables_open(&f->tables, f->path, r->map_size, r->readers_max + READERS_OWN, false,
-                          e)) != 0 ||
+        (rc = tables_open(&f->tables, f->path, r->storage->map_size,
+                          r->storage->readers_max + READERS_OWN, false, e)) != 0 ||
         (rc = make_ours(f, e)) != 0) {
         install_drop_fresh(r, f);
     }
@@ -95,24 +100,24 @@ static int open_received(struct reg *r, const char *path, struct fresh *f, struc
 /* From now on everybody who begins to read sees the new tables. The locks are the caller's. */
 static void switch_over(struct reg *r, struct fresh *f, const struct state *s)
 {
-    const uint64_t old_numbers[] = {r->number, r->durable.number};
+    const uint64_t old_numbers[] = {r->storage->number, r->storage->durable.number};
     pthread_mutex_lock(&r->tables_lock);
     struct tables *old = r->tables;
     r->tables = f->tables;
-    r->number = f->c.number;
+    r->storage->number = f->c.number;
     pthread_mutex_unlock(&r->tables_lock);
-    tx_read_free(r->pin);
-    r->pin = f->pin;
-    r->durable = f->c;
+    tx_read_free(r->storage->pin);
+    r->storage->pin = f->pin;
+    r->storage->durable = f->c;
     checkpoint_protect(r, false);
     tables_unref(old);
     data_forget(r->dir, old_numbers[0]);
     data_forget(r->dir, old_numbers[1]); /* another one only if a checkpoint has failed */
     r->state = *s;
-    r->untidy = true; /* it may be */
-    r->history_behind = r->history_bytes == 0; /* there may be some from before */
-    atomic_store(&r->lags, state_lags(s));
-    atomic_store(&r->warms, true); /* the next entry sees whether that is so */
+    snapshot_on_new_tables(r);
+    history_on_new_tables(r);
+    gc_publish_lag(r, state_lags(s));
+    catalog_on_new_tables(r);
 }
 
 static void install_announce(struct reg *r)
@@ -131,14 +136,14 @@ static void install_announce(struct reg *r)
 
 static int install_settle(struct reg *r, struct fresh *f, const struct state *s, struct errmsg *e)
 {
-    pthread_mutex_lock(&r->durable_lock); /* no checkpoint is under way */
+    pthread_mutex_lock(&r->storage->durable_lock); /* no checkpoint is under way */
     turn_take(&r->turn);
     int rc = checkpoint_store(r->dir, &f->c, e);
     if (rc == 0) {
         switch_over(r, f, s);
     }
     turn_give(&r->turn);
-    pthread_mutex_unlock(&r->durable_lock);
+    pthread_mutex_unlock(&r->storage->durable_lock);
     return rc;
 }
 
@@ -149,7 +154,8 @@ int reg_install(struct reg *r, const char *path, struct errmsg *e)
     struct fresh f = {.tables = NULL};
     struct tables_root root;
     int rc = checkpoint_inspect(path, &s, &root, e);
-    if (rc != 0 || (rc = mapping_check(r->map_size, root.pages * root.page_size, e)) != 0) {
+    if (rc != 0 ||
+        (rc = mapping_check(r->storage->map_size, root.pages * root.page_size, e)) != 0) {
         return rc;
     }
     if (s.index < r->state.index || s.raft_index < r->state.raft_index) {

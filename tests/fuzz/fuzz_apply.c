@@ -3,6 +3,7 @@
  * one, and those that pass become the entries of a new store. */
 #include <assert.h>
 
+#include "registry/gc/gc_private.h"
 #include "registry/state.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
@@ -42,8 +43,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     test_store_open(&s);
     s.old_rules = batch.rules == 0;
     if (batch.rules >= 3) { /* what is left for later (registry/gc/sweep.h) is all that can be */
-        s.reg->at_once_max_us = s.reg->few = 0;
-        s.reg->sweep_us = 1;
+        s.reg->gc->at_once_max_us = s.reg->gc->few = 0;
+        s.reg->gc->sweep_us = 1;
     }
     while (next(&batch, &command)) {
         if (reg_command_vet(room, command, &e) == 0) {

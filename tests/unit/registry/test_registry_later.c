@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "registry/gc/gc_private.h"
 #include "registry/routes/route.h"
 #include "registry/state.h"
 #include "tests/support/store.h"
@@ -21,8 +22,8 @@ static int setup(void **state)
 {
     (void)state;
     test_store_open(&S);
-    S.reg->at_once_max_us = S.reg->few = 0;
-    S.reg->sweep_us = 1;
+    S.reg->gc->at_once_max_us = S.reg->gc->few = 0;
+    S.reg->gc->sweep_us = 1;
     (void)test_node(&S, "n", "10.0.0.1");
     return 0;
 }

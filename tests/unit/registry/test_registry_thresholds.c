@@ -15,6 +15,7 @@
 #include "registry/gc/sweep.h"
 #include "registry/routes/route.h"
 #include "registry/storage/checkpoint.h"
+#include "registry/storage/storage_private.h"
 #include "registry/storage/tables_lmdb.h"
 #include "tests/support/store.h"
 
@@ -230,21 +231,21 @@ static void compaction_is_canceled_by_too_many_writes(void **state)
     int status = 0;
     (void)state;
     put_keys(5, 1000);
-    pthread_mutex_lock(&store.reg->durable_lock); /* the compaction needs it to finish */
+    pthread_mutex_lock(&store.reg->storage->durable_lock); /* the compaction needs it to finish */
     assert_int_equal(pthread_create(&thread, NULL, run_compaction, &status), 0);
     for (unsigned i = 0; i < 60000 && !compaction_started(); i++) {
         (void)usleep(1000);
     }
     const bool overflowed = overflow_written_keys();
-    pthread_mutex_unlock(&store.reg->durable_lock);
+    pthread_mutex_unlock(&store.reg->storage->durable_lock);
     assert_true(test_put(&store, "late", "1").ok);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_true(overflowed);
     assert_int_equal(status, E_CANCELED);
-    assert_int_equal(store.reg->number, 1);
+    assert_int_equal(store.reg->storage->number, 1);
 
     assert_int_equal(compact(store.reg, NULL), 0);
-    assert_true(store.reg->number > 1);
+    assert_true(store.reg->storage->number > 1);
     test_store_reopen(&store, true);
     reg_read_begin(store.rd);
     assert_true(reg_kv_find(store.rd, SLICE_LIT("00999"), &kv));

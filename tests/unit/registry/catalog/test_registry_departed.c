@@ -8,7 +8,9 @@
 
 #include <cmocka.h>
 
+#include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
+#include "registry/gc/gc_private.h"
 #include "registry/gc/sweep.h"
 #include "registry/state.h"
 #include "tests/support/store.h"
@@ -247,7 +249,7 @@ static void test_instances_of_a_lazily_deleted_node_are_recorded(void **state)
     for (unsigned i = 0; i < INSTANCES; i++) {
         register_instance(numbered(i), HOST, REG_REG_OWN_IDS);
     }
-    store.reg->at_once_max_us = 0;
+    store.reg->gc->at_once_max_us = 0;
     deregister("");
     for (unsigned i = 0; i < INSTANCES; i++) {
         assert_true(recorded(numbered(i)));

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "registry/storage/checkpoint.h"
+#include "registry/storage/storage_private.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 200, MOVES = 5 };
@@ -103,7 +104,7 @@ static void the_state_moves_while_others_read_and_write(void **state)
     assert_null(wrong);
     assert_int_equal(pthread_join(reads, &wrong), 0);
     assert_null(wrong);
-    assert_int_equal(S.reg->number, 1 + MOVES);
+    assert_int_equal(S.reg->storage->number, 1 + MOVES);
     reg_reader_close(rd);
     reg_reader_close(rests);
     test_store_reopen(&S, true);
@@ -127,7 +128,7 @@ static void who_is_told_to_leave_leaves_all_as_it_was(void **state)
     put(1, 1);
     reg_give_back_leave(S.reg);
     assert_int_equal(compact(S.reg, NULL), E_CANCELED);
-    assert_int_equal(S.reg->number, 1);
+    assert_int_equal(S.reg->storage->number, 1);
     put(1, 2);
 }
 

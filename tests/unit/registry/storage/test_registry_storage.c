@@ -18,6 +18,7 @@
 
 #include "base/rand.h"
 #include "registry/storage/checkpoint.h"
+#include "registry/storage/storage_private.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 60, VALUE_SIZE = 600, LARGE_SIZE = 300000 };
@@ -309,7 +310,7 @@ static void a_copy_whose_free_list_names_a_used_page_is_refused(void **state)
     struct buf pages = BUF_INIT;
     test_store_reopen(&S, true);
     const struct checkpoint c = stored_checkpoint();
-    tx_freed(S.reg->pin, c.root.txn, c.root.txn, on_free_page, &pages);
+    tx_freed(S.reg->storage->pin, c.root.txn, c.root.txn, on_free_page, &pages);
     close_store(false);
     mark_as_copy();
 
@@ -405,7 +406,7 @@ static void a_state_that_does_not_fit_the_mapping_is_refused(void **state)
     struct errmsg e = {""};
     struct test_store small = {0};
     test_store_open(&small);
-    small.reg->map_size = (uint64_t)data_stat().st_size / 2;
+    small.reg->storage->map_size = (uint64_t)data_stat().st_size / 2;
     char *received = test_store_send(&S, &small);
     assert_int_equal(reg_install(small.reg, received, &e), E_TOOBIG);
     free(received);

@@ -1,0 +1,14 @@
+/* The in-memory state of route merging. Only files in this folder may include this header. The
+ * fields belong to the writer thread, unless they are atomic or name a lock. */
+#ifndef REGISTRY_ROUTES_PRIVATE_H_
+#define REGISTRY_ROUTES_PRIVATE_H_
+
+#include "registry/state.h"
+
+struct routes_state {
+    struct names pending; /* the services to merge at the end of the entry */
+    uint32_t route_seq;   /* orders the tombstones that one entry creates */
+    bool routes_buried;   /* a lazy delete in this entry affected routes */
+};
+
+#endif

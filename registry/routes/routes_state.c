@@ -1,0 +1,30 @@
+/* Creates and frees the state of route merging, and gives other subsystems access to it. */
+#include "registry/routes/routes_state.h"
+
+#include <stdlib.h>
+
+#include "registry/routes/routes_private.h"
+
+struct routes_state *routes_state_new(void)
+{
+    return calloc(1, sizeof(struct routes_state));
+}
+
+void routes_state_free(struct routes_state *s)
+{
+    if (s == NULL) {
+        return;
+    }
+    buf_fini(&s->pending.text);
+    free(s);
+}
+
+void routes_begin_entry(struct reg *r)
+{
+    r->routes->route_seq = 0;
+}
+
+struct names *routes_pending(struct reg *r)
+{
+    return &r->routes->pending;
+}

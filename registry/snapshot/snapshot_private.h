@@ -1,0 +1,16 @@
+/* The in-memory state of restores. Only files in this folder may include this header. The fields
+ * belong to the writer thread, unless they are atomic or name a lock. */
+#ifndef REGISTRY_SNAPSHOT_PRIVATE_H_
+#define REGISTRY_SNAPSHOT_PRIVATE_H_
+
+#include "registry/state.h"
+
+struct snapshot_state {
+    bool alone;                      /* the entry only starts or completes a restore */
+    bool untidy;                     /* shadow tables may await deletion by reg_tidy() */
+    struct buf registered;           /* the registrations that restore_before_entry() prepared */
+    atomic_uint_fast64_t capture_id; /* the restore for reg_restore_capture(), or 0 */
+    struct reg_snapshot *_Atomic captured; /* the state before that restore */
+};
+
+#endif
