@@ -3,7 +3,6 @@
  * that comes back is found again. */
 #include "base/log/log_copy.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -23,6 +22,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/rotation.h"
+#include "base/vector.h"
 
 static struct {
     struct log_file o;
@@ -50,47 +50,14 @@ static int open_file(void)
     return fd;
 }
 
-/* Is this one of the old files? */
-static int is_old(const struct dirent *d)
-{
-    const char *slash = strrchr(file.o.path, '/');
-    const char *name = slash == NULL ? file.o.path : slash + 1;
-    size_t n = strlen(name);
-    return strncmp(d->d_name, name, n) == 0 && d->d_name[n] == '.' && d->d_name[n + 1] != '\0' &&
-           d->d_name[n + 1 + strspn(d->d_name + n + 1, "0123456789")] == '\0';
-}
-
-static void remove_oldest(void)
-{
-    char dir[PATH_MAX];
-    struct dirent **names;
-    const char *slash = strrchr(file.o.path, '/');
-    (void)snprintf(dir, sizeof dir, "%.*s", slash == NULL ? 1 : (int)(slash - file.o.path) + 1,
-                   slash == NULL ? "." : file.o.path); /* a longer path could not be opened */
-    int n = scandir(dir, &names, is_old, versionsort);
-    int keep = file.o.files_max < 0 ? 0 : file.o.files_max;
-    for (int i = 0; i < n; i++) {
-        char old[PATH_MAX + 256];
-        (void)snprintf(old, sizeof old, "%s/%s", dir, names[i]->d_name); /* it fits */
-        if (i < n - keep) {
-            (void)unlink(old); /* tried again with the next one */
-        }
-        free(names[i]);
-    }
-    if (n >= 0) {
-        free(names);
-    }
-}
-
 /* When the file cannot be renamed it goes on, until as much again has come or the time has passed.
  */
 static void rotate_file(void)
 {
-    char old[PATH_MAX + 32];
-    (void)snprintf(old, sizeof old, "%s.%lld", file.o.path,
-                   (long long)rotation_next_number(file.o.path, clock_wall_ns()));
+    const size_t keep =
+        file.o.files_max == 0 ? ROTATION_KEEP_ALL : (size_t)MAX(file.o.files_max, 0);
     file.since_ms = clock_mono_ms();
-    if (rename(file.o.path, old) != 0) {
+    if (rotation_rotate(file.o.path, clock_wall_ns(), keep) != 0) {
         file.size = 0;
         return;
     }
@@ -98,9 +65,6 @@ static void rotate_file(void)
     if (fd >= 0) {
         (void)close(file.fd); /* all is written */
         file.fd = fd;
-    }
-    if (file.o.files_max != 0) {
-        remove_oldest();
     }
 }
 

@@ -1,12 +1,15 @@
-/* Names of rotated files: PATH.<Unix time in ns>. Any thread. */
+/* Rotation of log files. A rotated file is named PATH.<Unix time in ns>. Any thread. */
 #ifndef BASE_ROTATION_H_
 #define BASE_ROTATION_H_
 
+#include <stddef.h>
 #include <stdint.h>
 
-/* Returns the number for the next rotated copy of @path: @now_ns, or one more than the highest
- * existing number if that is higher. Retention deletes the lowest numbers, so they must increase
- * even if the wall clock is set back. */
-int64_t rotation_next_number(const char *path, int64_t now_ns);
+#define ROTATION_KEEP_ALL SIZE_MAX
+
+/* Rename @path, then delete all rotated files except the newest @keep. The new name has the number
+ * @now_ns, or a higher one if the wall clock was set back. Files with short numbers, such as
+ * logrotate's PATH.1, are never deleted. Returns 0, or -1 with errno if the rename failed. */
+int rotation_rotate(const char *path, int64_t now_ns, size_t keep);
 
 #endif

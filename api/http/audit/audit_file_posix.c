@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <glob.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
@@ -57,43 +56,12 @@ void audit_file_close(struct audit_file *f)
 
 /* ---- old files ---- */
 
-static int compare_numbered(const void *a, const void *b)
-{
-    return strverscmp(*(char *const *)a, *(char *const *)b);
-}
-
-/* Remove the oldest of those that were rotated: their names end with a time in nanoseconds. */
-static void remove_old(const struct audit_options *o)
-{
-    char pattern[2 * PATH_MAX + 64];
-    size_t n = 0;
-    glob_t g;
-    for (const char *p = o->path; *p != '\0' && n < 2 * (size_t)PATH_MAX - 1; p++) {
-        if (strchr("*?[\\", *p) != NULL) {
-            pattern[n++] = '\\';
-        }
-        pattern[n++] = *p;
-    }
-    (void)snprintf(pattern + n, sizeof pattern - n, ".%s*[0-9]", "[0-9][0-9][0-9][0-9][0-9][0-9]");
-    if (o->files_max == 0 || glob(pattern, 0, NULL, &g) != 0) {
-        return;
-    }
-    qsort(g.gl_pathv, g.gl_pathc, sizeof g.gl_pathv[0], compare_numbered);
-    for (size_t i = 0; i + o->files_max < g.gl_pathc; i++) { /* sorted: the oldest first */
-        (void)unlink(g.gl_pathv[i]);                         /* it stays until the next time */
-    }
-    globfree(&g);
-}
-
 static void rotate(struct audit_file *f, int64_t now_ns)
 {
-    char old[PATH_MAX + 32];
-    (void)snprintf(old, sizeof old, "%s.%lld", f->o->path,
-                   (long long)rotation_next_number(f->o->path, now_ns)); /* fits */
-    if (rename(f->o->path, old) == 0) {
+    const size_t keep = f->o->files_max == 0 ? ROTATION_KEEP_ALL : f->o->files_max;
+    if (rotation_rotate(f->o->path, now_ns, keep) == 0) {
         audit_file_close(f);
         f->stays = false;
-        remove_old(f->o);
     } else if (!f->stays) {
         f->stays = true;
         log_warn("audit", "Cannot rotate the audit log, so the file keeps growing: error=\"%s\"",
