@@ -28,7 +28,9 @@ struct durable_calls {
 struct durable_file {
     const char *path;
     const char *suffix;                /* of the temporary file; NULL: ".tmp" */
-    const struct stat *access;         /* mode and owner to copy; NULL: mode 0600 */
+    const struct stat *access;         /* mode and owner to copy; may be NULL */
+    mode_t mode;                       /* of a file without @access, before the umask; 0: 0600 */
+    bool must_stay_readable;           /* fail if users of @access could lose read access */
     const struct durable_calls *calls; /* NULL: the real system calls */
     bool renamed;                      /* result: the path names the new content */
 };
@@ -39,6 +41,14 @@ struct durable_file {
  * After an error the file is unchanged, unless file->renamed is set. In that case the directory
  * sync failed, and a crash may bring the old content back. */
 int durable_replace(struct durable_file *file, struct slice content, struct errmsg *e);
+
+/* The two steps of durable_replace(), for a caller that validates or streams the new content.
+ *
+ * durable_prepare() writes and syncs the temporary file, and removes it after an error.
+ * durable_commit() renames the synced temporary file, sets file->renamed, and syncs the directory.
+ * If the rename fails, it removes the temporary file. */
+int durable_prepare(const struct durable_file *file, struct slice content);
+int durable_commit(struct durable_file *file);
 
 /* Syncs the directory @path. Succeeds on a file system that has no directory sync. */
 int durable_sync_dir(const char *path);

@@ -119,21 +119,28 @@ static const struct durable_calls real_calls = {
 };
 
 /* A leftover of an earlier attempt is removed, not reused: its mode may be too permissive. */
-static int create_temporary(const struct durable_calls *calls, const char *path)
+static int create_temporary(const struct durable_calls *calls, const char *path, mode_t mode)
 {
     const int flags = O_WRONLY | O_CREAT | O_EXCL;
-    const int fd = calls->open(path, flags, 0600);
+    const int fd = calls->open(path, flags, mode);
     if (fd >= 0 || errno != EEXIST) {
         return fd;
     }
-    return calls->unlink(path) == 0 ? calls->open(path, flags, 0600) : -1;
+    return calls->unlink(path) == 0 ? calls->open(path, flags, mode) : -1;
 }
 
-/* Only root can give a file to another user. Other users keep the file as their own. */
-static int copy_access(int fd, const struct stat *from)
+/* Only root can give a file to another user. Other users keep the file as their own, and give it
+ * to the previous group if they can. */
+static int copy_access(int fd, const struct durable_file *file)
 {
-    if (fchown(fd, from->st_uid, from->st_gid) != 0 && geteuid() == 0) {
-        return -1;
+    const struct stat *from = file->access;
+    if (fchown(fd, from->st_uid, from->st_gid) != 0) {
+        const bool has_group = fchown(fd, (uid_t)-1, from->st_gid) == 0;
+        const bool readable = has_group || (from->st_mode & S_IROTH) != 0;
+        if (file->must_stay_readable ? !readable : geteuid() == 0) {
+            errno = EPERM;
+            return -1;
+        }
     }
     return fchmod(fd, from->st_mode & 07777);
 }
@@ -157,16 +164,39 @@ static int write_and_sync(const struct durable_calls *calls, int fd, struct slic
     return calls->sync(fd);
 }
 
-static int write_temporary(const struct durable_calls *calls,
-                           const char *path,
-                           const struct stat *access,
-                           struct slice content)
+static const struct durable_calls *calls_of(const struct durable_file *file)
 {
-    const int fd = create_temporary(calls, path);
+    return file->calls != NULL ? file->calls : &real_calls;
+}
+
+static int temporary_name(const struct durable_file *file, char name[PATH_MAX])
+{
+    const char *suffix = file->suffix != NULL ? file->suffix : ".tmp";
+    if (snprintf(name, PATH_MAX, "%s%s", file->path, suffix) >= PATH_MAX) {
+        errno = ENAMETOOLONG;
+        return -1;
+    }
+    return 0;
+}
+
+/* Remove the temporary file after an error, and return -1 with that error in errno. */
+static int discard_temporary(const struct durable_calls *calls, const char *name)
+{
+    const int sys = errno;
+    (void)calls->unlink(name); /* The next attempt removes a leftover. */
+    errno = sys;
+    return -1;
+}
+
+static int write_temporary(const struct durable_file *file, const char *name, struct slice content)
+{
+    const struct durable_calls *calls = calls_of(file);
+    const bool is_private = file->access != NULL || file->mode == 0;
+    const int fd = create_temporary(calls, name, is_private ? 0600 : file->mode);
     if (fd < 0) {
         return -1;
     }
-    if ((access == NULL || copy_access(fd, access) == 0) &&
+    if ((file->access == NULL || copy_access(fd, file) == 0) &&
         write_and_sync(calls, fd, content) == 0) {
         return calls->close(fd);
     }
@@ -174,6 +204,31 @@ static int write_temporary(const struct durable_calls *calls,
     (void)calls->close(fd); /* The first error is reported. */
     errno = sys;
     return -1;
+}
+
+int durable_prepare(const struct durable_file *file, struct slice content)
+{
+    char name[PATH_MAX];
+    if (temporary_name(file, name) != 0) {
+        return -1;
+    }
+    return write_temporary(file, name, content) == 0 ? 0 : discard_temporary(calls_of(file), name);
+}
+
+int durable_commit(struct durable_file *file)
+{
+    const struct durable_calls *calls = calls_of(file);
+    char name[PATH_MAX];
+    char parent[PATH_MAX];
+    file->renamed = false;
+    if (temporary_name(file, name) != 0 || parent_directory(file->path, parent) != 0) {
+        return -1;
+    }
+    if (calls->rename(name, file->path) != 0) {
+        return discard_temporary(calls, name);
+    }
+    file->renamed = true;
+    return calls->sync_dir(parent);
 }
 
 static int replace_error(struct errmsg *e, const char *action, const char *path)
@@ -184,21 +239,13 @@ static int replace_error(struct errmsg *e, const char *action, const char *path)
 
 int durable_replace(struct durable_file *file, struct slice content, struct errmsg *e)
 {
-    const struct durable_calls *calls = file->calls != NULL ? file->calls : &real_calls;
-    const char *suffix = file->suffix != NULL ? file->suffix : ".tmp";
-    char temporary[PATH_MAX];
-    char parent[PATH_MAX];
+    char name[PATH_MAX];
     file->renamed = false;
-    if (snprintf(temporary, sizeof temporary, "%s%s", file->path, suffix) >= PATH_MAX ||
-        parent_directory(file->path, parent) != 0) {
+    if (temporary_name(file, name) != 0) {
         return err_set(e, E_TOOBIG, "path too long: \"%s\"", file->path);
     }
-    if (write_temporary(calls, temporary, file->access, content) != 0 ||
-        calls->rename(temporary, file->path) != 0) {
-        const int rc = replace_error(e, "write", file->path);
-        (void)calls->unlink(temporary); /* The next attempt removes a leftover. */
-        return rc;
+    if (durable_prepare(file, content) == 0 && durable_commit(file) == 0) {
+        return 0;
     }
-    file->renamed = true;
-    return calls->sync_dir(parent) == 0 ? 0 : replace_error(e, "sync the directory of", file->path);
+    return replace_error(e, file->renamed ? "sync the directory of" : "write", file->path);
 }

@@ -38,6 +38,8 @@ const char *gateway_check_of(const char *format)
     return NULL;
 }
 
+#define FRESH_SUFFIX ".new"
+
 /* ---- names ---- */
 
 static int file_fault(const char *path, struct errmsg *e)
@@ -57,7 +59,7 @@ int gateway_file_open(struct gateway_file *f, struct errmsg *e)
     char *real = realpath(f->path, NULL); /* NULL: there is none yet */
     const char *path = real != NULL ? real : f->path;
     file_add_name(&f->target, path, "");
-    file_add_name(&f->fresh, path, ".new");
+    file_add_name(&f->fresh, path, FRESH_SUFFIX);
     file_add_name(&f->before, path, ".last-good");
     free(real);
     if (!buf_ok(&f->target) || !buf_ok(&f->fresh) || !buf_ok(&f->before)) {
@@ -79,54 +81,16 @@ void gateway_file_close(struct gateway_file *f)
 
 /* ---- writing ---- */
 
-/* What may read the file @was may read @fd. An owner that only root can give matters unless
- * everybody may read it. */
-static int keep_access(int fd, const struct stat *was)
-{
-    struct stat now;
-    if (fstat(fd, &now) != 0) {
-        return -1;
-    }
-    const bool same = now.st_uid == was->st_uid && now.st_gid == was->st_gid;
-    if (!same && fchown(fd, was->st_uid, was->st_gid) != 0 &&
-        fchown(fd, (uid_t)-1, was->st_gid) != 0 && (was->st_mode & S_IROTH) == 0) {
-        return -1;
-    }
-    return fchmod(fd, was->st_mode & 07777);
-}
-
-static bool file_write_all(int fd, struct slice text)
-{
-    while (text.len > 0) {
-        const ssize_t n = write(fd, text.p, text.len);
-        if (n < 0 && errno != EINTR) {
-            return false;
-        }
-        text.p += n > 0 ? n : 0;
-        text.len -= n > 0 ? (size_t)n : 0;
-    }
-    return true;
-}
-
-/* @text as a whole, synced file beside the one that it is to replace. */
+/* Write @text to a synced file beside the current one, with the same mode and owner. */
 static int file_write_fresh(const struct gateway_file *f, struct slice text, struct errmsg *e)
 {
     struct stat was;
-    const bool had = stat(f->target.p, &was) == 0;
-    (void)unlink(f->fresh.p); /* as a rule there is none */
-    const int fd = open(f->fresh.p, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
-    if (fd < 0) {
-        return file_fault(f->fresh.p, e);
-    }
-    bool good = (!had || keep_access(fd, &was) == 0) && file_write_all(fd, text) && fsync(fd) == 0;
-    int rc = good ? 0 : file_fault(f->fresh.p, e);
-    if (close(fd) != 0 && rc == 0) {
-        rc = file_fault(f->fresh.p, e);
-    }
-    if (rc != 0) {
-        (void)unlink(f->fresh.p); /* it is worth nothing */
-    }
-    return rc;
+    const struct durable_file file = {.path = f->target.p,
+                                      .suffix = FRESH_SUFFIX,
+                                      .access = stat(f->target.p, &was) == 0 ? &was : NULL,
+                                      .mode = 0666,
+                                      .must_stay_readable = true};
+    return durable_prepare(&file, text) == 0 ? 0 : file_fault(f->fresh.p, e);
 }
 
 /* ---- checking ---- */
@@ -201,18 +165,19 @@ int gateway_file_put(struct gateway_file *f, struct slice text, struct errmsg *e
     }
     if (f->check != NULL && strstr(f->check, "{}") == NULL) {
         rc = check_in_place(f, e);
+        /* Also after a failed check, which has put the previous file back. */
+        if (durable_sync_parent(f->target.p) != 0 && rc == 0) {
+            rc = file_fault(f->target.p, e);
+        }
     } else {
+        struct durable_file file = {.path = f->target.p, .suffix = FRESH_SUFFIX};
         rc = f->check != NULL ? check_run(f, e) : 0;
-        if (rc == 0 && rename(f->fresh.p, f->target.p) != 0) {
+        if (rc == 0 && durable_commit(&file) != 0) {
             rc = file_fault(f->target.p, e);
         }
     }
     if (rc != 0) {
         (void)unlink(f->fresh.p); /* it may have gone already */
-    }
-    /* Also after a failed check, which has put the previous file back. */
-    if (durable_sync_parent(f->target.p) != 0 && rc == 0) {
-        rc = file_fault(f->target.p, e);
     }
     return rc;
 }

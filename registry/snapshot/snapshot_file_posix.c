@@ -117,17 +117,19 @@ void snapshot_file_drop(struct snapshot_file *f)
 int snapshot_file_keep(struct snapshot_file *f, struct archive_meta *meta, struct errmsg *e)
 {
     uint64_t rows;
+    struct durable_file file = {.path = f->path, .suffix = SUFFIX};
     int rc = archive_reader_end(f->reader, meta, &rows, e);
     if (rc != 0) {
         err_prefix(e, "Error verifying snapshot file");
     } else if (fsync(f->fd) != 0) {
         rc = write_failed(f, errno, e);
-    } else if (rename(f->name, f->path) != 0) {
-        rc = err_set(e, err_from_errno(errno), "Error renaming \"%s\" to \"%s\": %s", f->name,
-                     f->path, strerror(errno));
-    } else {
-        /* The file stays after a failure: it is complete, and may have replaced an older one. */
-        rc = durable_sync_parent(f->path) == 0 ? 0 : write_failed(f, errno, e);
+    } else if (durable_commit(&file) != 0) {
+        /* A renamed file stays: it is complete, and may have replaced an older one. */
+        rc = file.renamed ? write_failed(f, errno, e)
+                          : err_set(e, err_from_errno(errno), "Error renaming \"%s\" to \"%s\": %s",
+                                    f->name, f->path, strerror(errno));
+    }
+    if (file.renamed) {
         (void)close(f->fd); /* synced */
         snapshot_file_free(f);
         return rc;
