@@ -244,31 +244,14 @@ static int interface_in_network(const struct interface_address *a, const char *n
     return in_networks(a, network, ' ');
 }
 
-struct piece {
-    struct piece *next;
-    max_align_t data[];
-};
-
-static void *take_piece(void *arg, size_t n)
-{
-    struct piece **all = arg;
-    struct piece *p = calloc(1, sizeof *p + n);
-    if (p == NULL) {
-        return NULL;
-    }
-    p->next = *all;
-    *all = p;
-    return p->data;
-}
-
 static int filter_by_pattern(struct interface_list *l,
                              bool keep,
                              const char *by,
                              const char *pattern,
                              struct errmsg *e)
 {
-    struct piece *memory = NULL;
-    const struct regex_memory m = {take_piece, &memory};
+    struct regex_heap memory = {0};
+    const struct regex_memory m = {regex_heap_alloc, &memory};
     struct regex *re = regex_new(&m, slice_str(pattern), e);
     size_t n = 0;
     for (size_t i = 0; re != NULL && i < l->n; i++) {
@@ -281,11 +264,7 @@ static int filter_by_pattern(struct interface_list *l,
         buf_fini(&text);
     }
     l->n = re == NULL ? l->n : n;
-    while (memory != NULL) {
-        struct piece *p = memory;
-        memory = p->next;
-        free(p);
-    }
+    regex_heap_fini(&memory);
     return re == NULL ? E_INVAL : 0;
 }
 

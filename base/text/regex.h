@@ -26,6 +26,14 @@ struct regex_memory {
     void *arg;
 };
 
+/* Memory for callers that have no arena. Start with {0}, and pass regex_heap_alloc() and the heap
+ * as a struct regex_memory. regex_heap_fini() frees all expressions in the heap. */
+struct regex_heap {
+    struct regex_block *blocks;
+};
+void *regex_heap_alloc(void *heap, size_t n);
+void regex_heap_fini(struct regex_heap *heap);
+
 /* Compile @pattern into the memory of @m, which is copied. NULL: @e says why. */
 struct regex *regex_new(const struct regex_memory *m, struct slice pattern, struct errmsg *e);
 /* True when @text holds a match anywhere. Takes the steps from *@steps, and ends where those end.

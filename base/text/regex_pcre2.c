@@ -8,6 +8,8 @@
 
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
+#include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -33,6 +35,32 @@ static void arena_free(void *p, void *arg)
 {
     (void)p; /* the arena is freed as a whole */
     (void)arg;
+}
+
+struct regex_block {
+    struct regex_block *next;
+    max_align_t data[];
+};
+
+void *regex_heap_alloc(void *heap, size_t n)
+{
+    struct regex_heap *h = heap;
+    struct regex_block *block = calloc(1, sizeof *block + n);
+    if (block == NULL) {
+        return NULL;
+    }
+    block->next = h->blocks;
+    h->blocks = block;
+    return block->data;
+}
+
+void regex_heap_fini(struct regex_heap *heap)
+{
+    while (heap->blocks != NULL) {
+        struct regex_block *block = heap->blocks;
+        heap->blocks = block->next;
+        free(block);
+    }
 }
 
 static const char out_of_memory[] = "out of memory";

@@ -1,9 +1,9 @@
 /* members: who belongs to the cluster. */
-#include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/regex.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/table.h"
@@ -86,7 +86,9 @@ static void add_head(struct table *t, bool detailed)
 }
 
 /* Print the members of @root whose status matches. */
-static int print_members(const json_t *root, const struct members_values *v, const regex_t *status)
+static int print_members(const json_t *root,
+                         const struct members_values *v,
+                         const struct regex *status)
 {
     size_t max = json_array_size(root);
     const json_t **list = calloc(max + 1, sizeof *list);
@@ -96,7 +98,8 @@ static int print_members(const json_t *root, const struct members_values *v, con
     size_t n = 0;
     for (size_t i = 0; i < max; i++) {
         const json_t *m = json_array_get(root, i);
-        if (regexec(status, status_name(answer_int(m, "Status")), 0, NULL, 0) == 0) {
+        uint32_t steps = REGEX_STEPS_MAX;
+        if (regex_search_within(status, slice_str(status_name(answer_int(m, "Status"))), &steps)) {
             list[n++] = m;
         }
     }
@@ -122,15 +125,16 @@ static int print_members(const json_t *root, const struct members_values *v, con
 static int members_run(struct cli_call *call)
 {
     const struct members_values *v = call->values;
-    regex_t status;
+    struct regex_heap heap = {0};
+    struct errmsg e;
     if (call->n_args > 0) {
         return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
-    int rc = regcomp(&status, v->status == NULL ? ".*" : v->status, REG_EXTENDED | REG_NOSUB);
-    if (rc != 0) {
-        char why[128];
-        (void)regerror(rc, &status, why, sizeof why);
-        return cli_error("Failed to compile status regexp: %s", why);
+    const struct regex *status = regex_new(&(struct regex_memory){regex_heap_alloc, &heap},
+                                           slice_str(v->status == NULL ? ".*" : v->status), &e);
+    if (status == NULL) {
+        regex_heap_fini(&heap);
+        return cli_error("Failed to compile status regexp: %s", e.text);
     }
     struct buf path = BUF_INIT;
     buf_add_str(&path, v->wan ? "/v1/agent/members?wan=1" : "/v1/agent/members?segment=_all");
@@ -140,18 +144,17 @@ static int members_run(struct cli_call *call)
     }
     buf_add_char(&path, '\0');
     json_t *root = NULL;
-    struct errmsg e;
     struct http_rights rights;
-    rc = answer_get_list(&call->client, buf_ok(&path) ? path.p : "/", &root, &rights, &e);
+    int rc = answer_get_list(&call->client, buf_ok(&path) ? path.p : "/", &root, &rights, &e);
     if (rc == 0 && json_array_size(root) == 0) {
         (void)answer_tell_hidden(&call->client, &rights,
                                  "nodes"); /* the status is that of nobody */
     }
-    rc = rc == 0 ? print_members(root, v, &status)
+    rc = rc == 0 ? print_members(root, v, status)
                  : cli_error("Error retrieving members: %s", e.text);
     json_decref(root);
     buf_fini(&path);
-    regfree(&status);
+    regex_heap_fini(&heap);
     return rc;
 }
 
