@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "base/encoding.h"
+
 __extension__ typedef unsigned __int128 u128;
 
 void rng_seed(struct rng *r, uint64_t seed)
@@ -43,7 +45,6 @@ void rand_bytes(void *p, size_t n)
 
 void uuid_make(char out[UUID_LEN + 1])
 {
-    static const char hex[] = "0123456789abcdef";
     unsigned char b[16];
     rand_bytes(b, sizeof b);
     b[6] = (unsigned char)((b[6] & 0x0f) | 0x40);
@@ -53,15 +54,10 @@ void uuid_make(char out[UUID_LEN + 1])
         if (i == 4 || i == 6 || i == 8 || i == 10) {
             out[at++] = '-';
         }
-        out[at++] = hex[b[i] >> 4];
-        out[at++] = hex[b[i] & 15];
+        hex_encode(out + at, &b[i], 1);
+        at += 2;
     }
     out[at] = '\0';
-}
-
-static bool is_hex(char c)
-{
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
 }
 
 bool uuid_valid(struct slice s)
@@ -71,7 +67,7 @@ bool uuid_valid(struct slice s)
     }
     for (size_t i = 0; i < s.len; i++) {
         bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-        if (dash ? s.p[i] != '-' : !is_hex(s.p[i])) {
+        if (dash ? s.p[i] != '-' : hex_value(s.p[i]) < 0) {
             return false;
         }
     }

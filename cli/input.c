@@ -2,11 +2,11 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/net/http_client.h"
 
 static int input_stream(FILE *f, struct buf *out, struct errmsg *e)
@@ -63,32 +63,12 @@ int input_argument(const char *arg, struct buf *out, struct errmsg *e)
 
 int input_base64(struct buf *b)
 {
-    size_t n = 0;
-    size_t pad = 0;
-    for (size_t i = 0; i < b->len; i++) {
-        char c = b->p[i];
-        if (c == '\r' || c == '\n' || (c == ' ' && i + 1 == b->len)) {
-            continue;
-        }
-        if (pad > 0 && c != '=') {
-            return E_INVAL;
-        }
-        pad += c == '=';
-        b->p[n++] = c;
-    }
-    b->len = n;
-    if (n == 0) {
-        return 0;
-    }
-    if (n % 4 != 0 || n > INT32_MAX || pad > 2) {
+    const bool ends_in_space = b->len > 0 && b->p[b->len - 1] == ' ';
+    size_t size;
+    if (!base64_decode(slice_of(b->p, b->len - ends_in_space), b->p, &size)) {
         return E_INVAL;
     }
-    unsigned char *p = (unsigned char *)b->p;
-    int got = EVP_DecodeBlock(p, p, (int)n); /* works from left to right, never ahead of itself */
-    if (got < 0) {
-        return E_INVAL;
-    }
-    b->len = (size_t)got - pad;
+    b->len = size;
     return 0;
 }
 

@@ -5,18 +5,17 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/encoding.h"
+
 static void escape(struct buf *b, const char *s)
 {
-    static const char hex[] = "0123456789ABCDEF";
     for (; *s != '\0'; s++) {
         unsigned char c = (unsigned char)*s;
         if ((c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
             strchr("-_.~", c) != NULL) {
             buf_add_char(b, (char)c);
         } else {
-            buf_add_char(b, '%');
-            buf_add_char(b, hex[c >> 4]);
-            buf_add_char(b, hex[c & 15]);
+            percent_add(b, *s);
         }
     }
 }

@@ -6,43 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/hash.h"
-
-static int digit(char c)
-{
-    return c >= 'A' && c <= 'Z'   ? c - 'A'
-           : c >= 'a' && c <= 'z' ? c - 'a' + 26
-           : c >= '0' && c <= '9' ? c - '0' + 52
-           : c == '+'             ? 62
-           : c == '/'             ? 63
-                                  : -1;
-}
-
-/* Decode standard base64 with its padding into @out, which holds 3 bytes for each 4 of @s. Returns
- * how many bytes came out; -1: it is none. */
-static ssize_t decode64(const char *s, size_t n, char *out)
-{
-    size_t got = 0;
-    if (n % 4 != 0) {
-        return -1;
-    }
-    size_t pad =
-        n == 0 ? 0 : (size_t)(s[n - 1] == '=') + (size_t)(s[n - 1] == '=' && s[n - 2] == '=');
-    uint32_t bits = 0;
-    for (size_t i = 0; i < n; i++) {
-        int d = i < n - pad ? digit(s[i]) : 0;
-        if (d < 0) {
-            return -1;
-        }
-        bits = bits << 6 | (uint32_t)d;
-        if (i % 4 == 3) {
-            out[got++] = (char)(bits >> 16);
-            out[got++] = (char)(bits >> 8);
-            out[got++] = (char)bits;
-        }
-    }
-    return (ssize_t)(got - pad);
-}
 
 static struct rollcall_value *decode_value(const json_t *entry)
 {
@@ -60,15 +25,15 @@ static struct rollcall_value *decode_value(const json_t *entry)
     }
     char *rest = (char *)(v + 1);
     memcpy(rest, json_string_value(key), key_size);
-    ssize_t size = n == 0 ? 0 : decode64(json_string_value(text), n, rest + key_size);
-    if (size < 0) {
+    size_t size;
+    if (!base64_decode(slice_of(json_string_value(text), n), rest + key_size, &size)) {
         free(v);
         return NULL;
     }
-    rest[key_size + (size_t)size] = '\0';
+    rest[key_size + size] = '\0';
     *v = (struct rollcall_value){.key = rest,
                                  .data = rest + key_size,
-                                 .size = (size_t)size,
+                                 .size = size,
                                  .index = (uint64_t)json_number_value(index)};
     return v;
 }

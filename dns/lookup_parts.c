@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "base/encoding.h"
+
 void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slice name)
 {
     struct dns_deps *deps = lookup->deps;
@@ -67,14 +69,10 @@ bool lookup_host_ref(struct lookup *lookup, struct slice host, struct dns_ref *o
 
 struct dns_ref lookup_addr_ref(struct lookup *lookup, const struct dns_place *place)
 {
-    static const char digits[] = "0123456789abcdef";
     size_t n = place->kind == DNS_PLACE_V4 ? 4 : 16;
     uint8_t label[1 + 32];
     label[0] = (uint8_t)(2 * n);
-    for (size_t i = 0; i < n; i++) {
-        label[1 + 2 * i] = (uint8_t)digits[place->ip[i] >> 4];
-        label[2 + 2 * i] = (uint8_t)digits[place->ip[i] & 15];
-    }
+    hex_encode((char *)label + 1, place->ip, n);
     return dns_plan_ref(lookup->builder, label, 1 + 2 * n, DNS_SUFFIX_ADDR);
 }
 

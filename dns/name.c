@@ -11,6 +11,8 @@
 
 #include <assert.h>
 
+#include "base/encoding.h"
+
 /* ---- the zone ---- */
 
 static int domain_compile(const char *text, struct dns_suffix *suffix, struct errmsg *e)
@@ -203,14 +205,6 @@ static void labels_split(struct labels *labels, struct dns_ask *ask, size_t len)
     ask->full = slice_of(ask->text + 1, ask->wire_len < 2 ? 0 : ask->wire_len - 2);
 }
 
-static int name_hex_digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* <hex>.addr: 8 or 32 digits. Another length is a name without records, as in Consul. */
 static enum dns_ask_kind ask_addr(struct dns_ask *ask, struct slice hex)
 {
@@ -219,8 +213,8 @@ static enum dns_ask_kind ask_addr(struct dns_ask *ask, struct slice hex)
     }
     ask->addr_len = (uint8_t)(hex.len / 2);
     for (size_t i = 0; i < ask->addr_len; i++) {
-        int high = name_hex_digit(hex.p[2 * i]);
-        int low = name_hex_digit(hex.p[2 * i + 1]);
+        int high = hex_value_lower(hex.p[2 * i]);
+        int low = hex_value_lower(hex.p[2 * i + 1]);
         if (high < 0 || low < 0) {
             return DNS_ASK_NONE;
         }
@@ -271,8 +265,8 @@ static void ask_reverse(struct dns_ask *ask, const struct labels *labels)
         for (unsigned i = 0; i < 16; i++) {
             struct slice high = labels_at(labels, 31 - 2 * i);
             struct slice low = labels_at(labels, 30 - 2 * i);
-            int h = high.len == 1 ? name_hex_digit(high.p[0]) : -1;
-            int v = low.len == 1 ? name_hex_digit(low.p[0]) : -1;
+            int h = high.len == 1 ? hex_value_lower(high.p[0]) : -1;
+            int v = low.len == 1 ? hex_value_lower(low.p[0]) : -1;
             if (h < 0 || v < 0) {
                 return;
             }

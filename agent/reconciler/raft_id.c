@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/encoding.h"
 #include "base/rand.h"
 
 uint64_t raft_id_of(struct slice uuid)
@@ -13,9 +14,9 @@ uint64_t raft_id_of(struct slice uuid)
         return 0;
     }
     for (size_t i = 0; i < uuid.len; i++) {
-        char c = slice_lower(uuid.p[i]);
+        char c = uuid.p[i];
         if (c != '-') {
-            unsigned digit = (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
+            unsigned digit = (unsigned)hex_value(c);
             half[n / 16] = half[n / 16] << 4 | digit;
             n++;
         }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/hash.h"
 
 /* The index that stands for an event: the two halves of its id, as Consul folds them. */
@@ -12,10 +13,9 @@ static uint64_t event_index(const char *id)
     uint64_t half[2] = {0, 0};
     unsigned digits = 0;
     for (; id != NULL && *id != '\0' && digits < 32; id++) {
-        const char *hex = "0123456789abcdef";
-        const char *at = strchr(hex, slice_lower(*id));
-        if (*id != '-' && at != NULL) {
-            half[digits / 16] = half[digits / 16] << 4 | (uint64_t)(at - hex);
+        const int digit = hex_value(*id);
+        if (digit >= 0) {
+            half[digits / 16] = half[digits / 16] << 4 | (uint64_t)digit;
             digits++;
         }
     }

@@ -16,6 +16,7 @@
 #include <openssl/x509.h>
 
 #include "base/buf.h"
+#include "base/encoding.h"
 
 enum { KID_MAX = 127 };
 
@@ -73,36 +74,10 @@ int jwt_keys_add_pem(struct jwt_keys *k, struct slice pem, struct errmsg *e)
                         : err_set(e, E_INVAL, "a key is not a PEM public key or certificate");
 }
 
-/* Base64 for URLs, without padding, to @out. False: it is none. */
-static bool decode(struct slice in, struct buf *out)
-{
-    unsigned bits = 0;
-    unsigned n = 0;
-    for (size_t i = 0; i < in.len; i++) {
-        char c = in.p[i];
-        unsigned v = c >= 'A' && c <= 'Z'   ? (unsigned)(c - 'A')
-                     : c >= 'a' && c <= 'z' ? (unsigned)(c - 'a') + 26
-                     : c >= '0' && c <= '9' ? (unsigned)(c - '0') + 52
-                     : c == '-'             ? 62
-                     : c == '_'             ? 63
-                                            : 64;
-        if (v == 64) {
-            return false;
-        }
-        bits = bits << 6 | v;
-        n += 6;
-        if (n >= 8) {
-            n -= 8;
-            buf_add_char(out, (char)(bits >> n));
-        }
-    }
-    return n < 6 && buf_ok(out);
-}
-
 static bool member(const json_t *jwk, const char *name, struct buf *out)
 {
     const char *text = json_string_value(json_object_get(jwk, name));
-    return text != NULL && decode(slice_str(text), out) && out->len > 0;
+    return text != NULL && base64url_decode(slice_str(text), out) && out->len > 0;
 }
 
 static EVP_PKEY *from_params(const char *type, OSSL_PARAM_BLD *b)
@@ -318,7 +293,8 @@ static json_t *part(struct slice text)
 {
     struct buf b = BUF_INIT;
     json_error_t fault;
-    json_t *v = decode(text, &b) ? json_loadb(b.p, b.len, JSON_REJECT_DUPLICATES, &fault) : NULL;
+    json_t *v =
+        base64url_decode(text, &b) ? json_loadb(b.p, b.len, JSON_REJECT_DUPLICATES, &fault) : NULL;
     buf_fini(&b);
     if (!json_is_object(v)) {
         json_decref(v);
@@ -344,7 +320,7 @@ int jwt_verify(const struct jwt_keys *keys,
     json_t *header = part(slice_of(token.p, (size_t)(first - token.p)));
     json_t *body = part(slice_of(first + 1, (size_t)(last - first) - 1));
     bool good = header != NULL && body != NULL &&
-                decode(slice_of(last + 1, token.len - text.len - 1), &sig);
+                base64url_decode(slice_of(last + 1, token.len - text.len - 1), &sig);
     const struct algorithm *a = good ? algorithm_of(header, allowed) : NULL;
     int rc = 0;
     if (!good) {

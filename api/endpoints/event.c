@@ -3,13 +3,14 @@
  *
  * The list's index is no counter but the exclusive or of the two halves of the last event's id, as
  * in Consul: clients compute it too. */
+#include "registry/event.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/json/regex.h"
+#include "base/encoding.h"
 #include "base/rand.h"
 #include "base/text/json.h"
 #include "registry/acl/visibility.h"
-#include "registry/event.h"
 
 /* What Consul's gossip can carry: an event's name, and its form on the wire. */
 enum { EVENT_WIRE_FIXED = 13 + 1 + 3 + 39 + 2 + 2 + 2 + 2 };
@@ -80,21 +81,15 @@ static void on_fired(struct api_req *r, int status, const struct reg_result *res
     api_reply_json(r, buf_slice(body));
 }
 
-static unsigned digit(char c)
-{
-    return (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
-}
-
 /* The index of a list is the exclusive or of the halves of its last event's id. Go's clients
  * compute the same, and JavaScript holds no more than 53 bits. So the first 11 bits of both halves
  * are equal. */
 static void make_id(char uuid[UUID_LEN + 1])
 {
-    static const char hex[] = "0123456789abcdef";
     uuid_make(uuid);
     uuid[0] = uuid[19];
     uuid[1] = uuid[20];
-    uuid[2] = hex[(digit(uuid[21]) & 14) | (digit(uuid[2]) & 1)];
+    uuid[2] = hex_digit((unsigned)((hex_value(uuid[21]) & 14) | (hex_value(uuid[2]) & 1)));
 }
 
 void event_fire(struct api_req *r)
@@ -226,11 +221,10 @@ static uint64_t id_index(struct slice uuid)
     uint64_t half[2] = {0, 0};
     unsigned digits = 0;
     for (size_t i = 0; i < uuid.len && digits < 32; i++) {
-        char c = slice_lower(uuid.p[i]);
-        bool letter = c >= 'a' && c <= 'f';
-        if (letter || (c >= '0' && c <= '9')) {
+        const int digit = hex_value(uuid.p[i]);
+        if (digit >= 0) {
             uint64_t *h = &half[digits++ / 16];
-            *h = *h << 4 | (uint64_t)(letter ? c - 'a' + 10 : c - '0');
+            *h = *h << 4 | (uint64_t)digit;
         }
     }
     return half[0] ^ half[1];

@@ -7,6 +7,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/key_listing.h"
 #include "api/json/render.h"
+#include "base/encoding.h"
 
 /* ---- reading ---- */
 
@@ -158,7 +159,7 @@ static void add_escaped(struct buf *b, struct slice s)
         } else if (c == ' ') {
             buf_add_char(b, '+');
         } else {
-            buf_printf(b, "%%%02X", (unsigned)(unsigned char)c);
+            percent_add(b, c);
         }
     }
 }

@@ -2,9 +2,8 @@
  * place. */
 #include "api/gateways/route_path.h"
 
-#include <ctype.h>
-
 #include "api/gateways/route_render.h"
+#include "base/encoding.h"
 #include "base/net/http_address.h"
 #include "base/net/http_client.h"
 
@@ -64,10 +63,7 @@ static bool is_resolved(struct slice path, struct slice normal)
 {
     size_t n = 0;
     for (size_t i = 0; i < path.len; i++, n++) {
-        const bool encoded = path.p[i] == '%' && path.len - i > 2 &&
-                             isxdigit((unsigned char)path.p[i + 1]) != 0 &&
-                             isxdigit((unsigned char)path.p[i + 2]) != 0;
-        i += encoded ? 2 : 0;
+        i += percent_at(path, i) >= 0 ? 2 : 0;
     }
     return n == normal.len;
 }

@@ -10,6 +10,7 @@
 
 #include "api/gateways/route_regex.h"
 #include "api/http/endpoint.h"
+#include "base/encoding.h"
 #include "base/hash.h"
 #include "registry/snapshot/snapshot.h"
 
@@ -66,7 +67,6 @@ static bool is_name_char(char c)
 
 void route_name(struct buf *b, struct slice s)
 {
-    static const char hex[] = "0123456789abcdef";
     for (size_t i = 0; i < s.len; i++) {
         size_t from = i;
         while (i < s.len && is_name_char(s.p[i])) {
@@ -75,7 +75,7 @@ void route_name(struct buf *b, struct slice s)
         buf_add(b, s.p + from, i - from);
         if (i < s.len) {
             unsigned char c = (unsigned char)s.p[i];
-            buf_add(b, (char[]){'.', hex[c >> 4], hex[c & 15]}, 3);
+            buf_add(b, (char[]){'.', hex_digit(c >> 4), hex_digit(c)}, 3);
         }
     }
 }

@@ -2,6 +2,7 @@
 #include "api/http/front.h"
 
 #include "api/http/page.h"
+#include "base/encoding.h"
 
 /* ---- redirects ---- */
 
@@ -15,14 +16,11 @@ static bool stays_in_path(char c)
 
 static void front_escape(struct buf *out, struct slice path)
 {
-    static const char hex[] = "0123456789ABCDEF";
     for (size_t i = 0; i < path.len; i++) {
-        unsigned char c = (unsigned char)path.p[i];
         if (stays_in_path(path.p[i])) {
             buf_add_char(out, path.p[i]);
         } else {
-            char escape[3] = {'%', hex[c >> 4], hex[c & 15]};
-            buf_add(out, escape, sizeof escape);
+            percent_add(out, path.p[i]);
         }
     }
 }

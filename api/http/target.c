@@ -1,6 +1,7 @@
 /* How: everything works on borrowed slices; text is copied only where an escape makes it differ. */
 #include "api/http/target.h"
 
+#include "base/encoding.h"
 #include "base/err.h"
 
 /* The length of "http://" or "https://" in front of a whole URL, in any case; 0: there is none. */
@@ -43,15 +44,6 @@ int target_split(struct slice text, struct target *t)
     return 0;
 }
 
-static int hex_value(char c)
-{
-    char lower = slice_lower(c);
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 int target_decode(struct slice in, bool plus, char *room, struct slice *out)
 {
     size_t i = 0;
@@ -67,12 +59,11 @@ int target_decode(struct slice in, bool plus, char *room, struct slice *out)
     for (; i < in.len; i++) {
         char c = in.p[i];
         if (c == '%') {
-            int high = i + 2 < in.len ? hex_value(in.p[i + 1]) : -1;
-            int low = i + 2 < in.len ? hex_value(in.p[i + 2]) : -1;
-            if (high < 0 || low < 0) {
+            const int byte = percent_at(in, i);
+            if (byte < 0) {
                 return E_PROTO;
             }
-            c = (char)(high << 4 | low);
+            c = (char)byte;
             i += 2;
         } else if (c == '+' && plus) {
             c = ' ';
@@ -110,10 +101,9 @@ static struct slice decode_remark(struct slice in, char *room)
     size_t n = 0;
     for (size_t i = 0; i < in.len; i++) {
         char c = in.p[i];
-        int high = c == '%' && i + 2 < in.len ? hex_value(in.p[i + 1]) : -1;
-        int low = high >= 0 ? hex_value(in.p[i + 2]) : -1;
-        room[n++] = (char)(low >= 0 ? high << 4 | low : c == '+' ? ' ' : c);
-        i += low >= 0 ? 2 : 0;
+        const int byte = percent_at(in, i);
+        room[n++] = (char)(byte >= 0 ? byte : c == '+' ? ' ' : c);
+        i += byte >= 0 ? 2 : 0;
     }
     return slice_of(room, n);
 }

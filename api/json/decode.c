@@ -21,6 +21,7 @@
 #include "api/json/json_syntax.h"
 #include "api/json/utf8.h"
 #include "base/duration.h"
+#include "base/encoding.h"
 #include "base/text/suggest.h"
 #include "registry/command.h"
 
@@ -297,53 +298,6 @@ int decode_duration_text(struct slice s, int64_t *ns, struct errmsg *e)
     return duration_parse(s, ns) == 0 ? 0 : bad_duration(e, s);
 }
 
-static int base64_value(char c)
-{
-    if (c >= 'A' && c <= 'Z') {
-        return c - 'A';
-    }
-    if (c >= 'a' && c <= 'z') {
-        return c - 'a' + 26;
-    }
-    if (c >= '0' && c <= '9') {
-        return c - '0' + 52;
-    }
-    return c == '+' ? 62 : c == '/' ? 63 : -1;
-}
-
-/* The standard alphabet, padded; line ends are skipped, as Go does. Returns the offset of the first
- * fault, or SIZE_MAX. */
-static size_t base64_decode(struct slice s, char *out, size_t *n)
-{
-    uint32_t bits = 0;
-    unsigned have = 0;
-    unsigned pad = 0;
-    *n = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        char c = s.p[i];
-        if (c == '\r' || c == '\n') {
-            continue;
-        }
-        int v = base64_value(c);
-        bool is_pad = c == '=' && have + pad >= 2 && have + pad < 4 && have >= 2;
-        if (is_pad ? false : v < 0 || pad > 0) {
-            return i;
-        }
-        pad += is_pad;
-        have += !is_pad;
-        bits = bits << 6 | (uint32_t)(is_pad ? 0 : v);
-        if (have + pad == 4) {
-            for (unsigned k = 0; k < 3 - pad; k++) {
-                out[(*n)++] = (char)(bits >> (16 - 8 * k));
-            }
-            bits = 0;
-            have = pad == 0 ? 0 : 4; /* nothing may follow the padding */
-            pad = pad == 0 ? 0 : 4;
-        }
-    }
-    return have == 0 || have + pad == 8 ? SIZE_MAX : s.len;
-}
-
 static int decode_base64(struct decoder *d,
                          const struct where *w,
                          const json_t *v,
@@ -355,9 +309,8 @@ static int decode_base64(struct decoder *d,
     struct slice s = slice_of(json_string_value(v), json_string_length(v));
     char *to = d->mem->alloc(d->mem->arg, s.len + 1);
     size_t n;
-    size_t bad = base64_decode(s, to, &n);
-    if (bad != SIZE_MAX) {
-        return err_set(d->e, E_INVAL, "illegal base64 data at input byte %zu", bad);
+    if (!base64_decode(s, to, &n)) {
+        return err_set(d->e, E_INVAL, "illegal base64 data at input byte %zu", n);
     }
     *out = slice_of(to, n);
     return 0;

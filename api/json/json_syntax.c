@@ -5,6 +5,8 @@
 
 #include <stdio.h>
 
+#include "base/encoding.h"
+
 enum { DEPTH_MAX = 2048 };
 
 struct scan {
@@ -54,11 +56,6 @@ static bool at_digit(const struct scan *s)
     return s->p < s->end && *s->p >= '0' && *s->p <= '9';
 }
 
-static bool is_hex(char c)
-{
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
-}
-
 static int scan_escape(struct scan *s)
 {
     s->p++;
@@ -71,7 +68,7 @@ static int scan_escape(struct scan *s)
     }
     s->p++;
     for (int i = 0; i < 4; i++, s->p++) {
-        if (s->p == s->end || !is_hex(*s->p)) {
+        if (s->p == s->end || hex_value(*s->p) < 0) {
             return unexpected(s, "in \\u hexadecimal character escape");
         }
     }

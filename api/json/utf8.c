@@ -1,6 +1,7 @@
 /* Sequences are judged by RFC 3629: no overlong forms, no surrogates, nothing above U+10FFFF. */
 #include "api/json/utf8.h"
 
+#include "base/encoding.h"
 #include "base/utf8.h"
 
 void utf8_mend(struct buf *b, struct slice s)
@@ -25,11 +26,11 @@ static unsigned escaped_unit(struct slice s, size_t at)
         return 0;
     }
     for (size_t i = at + 2; i < at + 6; i++) {
-        char c = slice_lower(s.p[i]);
-        if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'))) {
+        const int digit = hex_value(s.p[i]);
+        if (digit < 0) {
             return 0;
         }
-        unit = unit << 4 | (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
+        unit = unit << 4 | (unsigned)digit;
     }
     return unit;
 }

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "base/encoding.h"
+
 static bool find_char(struct slice s, const char *set, size_t *at)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -233,16 +235,13 @@ void url_resolve(struct buf *out, const struct url *base, struct slice ref)
 
 void url_target(struct buf *out, const struct url *u)
 {
-    static const char hex[] = "0123456789ABCDEF";
     if (u->path.len == 0 || u->path.p[0] != '/') {
         buf_add_char(out, '/');
     }
     for (size_t i = 0; i < u->path.len; i++) {
         unsigned char c = (unsigned char)u->path.p[i];
         if (c <= ' ' || c >= 0x7f || c == '"' || c == '<' || c == '>') {
-            buf_add_char(out, '%');
-            buf_add_char(out, hex[c >> 4]);
-            buf_add_char(out, hex[c & 15]);
+            percent_add(out, (char)c);
         } else {
             buf_add_char(out, (char)c);
         }

@@ -8,6 +8,7 @@
 
 #include "base/date.h"
 #include "base/duration.h"
+#include "base/encoding.h"
 
 /* What a byte inside a string needs. */
 enum { PLAIN = 0, ESCAPE = 1, WIDE = 2 };
@@ -91,9 +92,9 @@ void json_key(struct json *j, const char *key)
 
 static void add_u16_escape(struct buf *b, unsigned code)
 {
-    static const char hex[] = "0123456789abcdef";
     char out[6] = {
-        '\\', 'u', hex[code >> 12 & 15], hex[code >> 8 & 15], hex[code >> 4 & 15], hex[code & 15]};
+        '\\',           'u', hex_digit(code >> 12), hex_digit(code >> 8), hex_digit(code >> 4),
+        hex_digit(code)};
     buf_add(b, out, sizeof out);
 }
 
@@ -207,26 +208,10 @@ void json_cstr(struct json *j, const char *s)
 
 void json_base64(struct json *j, struct slice bytes)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     comma(j);
-    size_t out_len = (bytes.len + 2) / 3 * 4 + 2;
-    char *out = buf_reserve(j->b, out_len);
-    if (out == NULL) {
-        return;
-    }
-    *out++ = '"';
-    for (size_t i = 0; i < bytes.len; i += 3) {
-        size_t n = bytes.len - i;
-        unsigned v = (unsigned)(unsigned char)bytes.p[i] << 16;
-        v |= n > 1 ? (unsigned)(unsigned char)bytes.p[i + 1] << 8 : 0;
-        v |= n > 2 ? (unsigned)(unsigned char)bytes.p[i + 2] : 0;
-        *out++ = digits[v >> 18];
-        *out++ = digits[v >> 12 & 63];
-        *out++ = n > 1 ? digits[v >> 6 & 63] : '=';
-        *out++ = n > 2 ? digits[v & 63] : '=';
-    }
-    *out = '"';
-    j->b->len += out_len;
+    buf_add_char(j->b, '"');
+    base64_add(j->b, bytes);
+    buf_add_char(j->b, '"');
 }
 
 void json_u64(struct json *j, uint64_t v)

@@ -1,8 +1,8 @@
 /* The small commands: info, keygen, leave, version. */
-#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/rand.h"
 #include "base/version.h"
 #include "cli/api_call.h"
@@ -54,14 +54,12 @@ const struct cli_command cli_info = {
 static int keygen_run(struct cli_call *call)
 {
     unsigned char key[32];
-    unsigned char text[48];
     if (cli_no_arguments(call) != 0) {
         return 1;
     }
     rand_bytes(key, sizeof key);
-    int n = EVP_EncodeBlock(text, key, sizeof key);
     struct buf out = BUF_INIT;
-    buf_add(&out, text, (size_t)n);
+    base64_add(&out, slice_of((const char *)key, sizeof key));
     buf_add_char(&out, '\n');
     int status = cli_print(&out);
     buf_fini(&out);

@@ -1,10 +1,10 @@
 /* kv get, put, delete. Texts and exit statuses are Consul's (docs/internals/consul.md 6). */
 #include <jansson.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -38,14 +38,12 @@ static int kv_add_value(struct buf *out, const json_t *entry)
     if (n == 0) {
         return 0;
     }
-    char *at = n > INT32_MAX ? NULL : buf_reserve(out, n / 4 * 3 + 4);
-    int got =
-        at == NULL ? -1 : EVP_DecodeBlock((unsigned char *)at, (const unsigned char *)text, (int)n);
-    if (got < 0) {
+    char *at = buf_reserve(out, n);
+    size_t size;
+    if (at == NULL || !base64_decode(slice_of(text, n), at, &size)) {
         return E_PROTO;
     }
-    size_t pad = text[n - 1] != '=' ? 0 : text[n - 2] == '=' ? 2 : 1;
-    out->len += (size_t)got - pad;
+    out->len += size;
     return 0;
 }
 

@@ -2,11 +2,11 @@
  * headers of the definition are ignored, as net/http does: they are ours to write. */
 #include "healthcheck/probes/http_request.h"
 
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "healthcheck/probes/probe.h"
 #include "healthcheck/probes/result.h"
 
@@ -82,20 +82,13 @@ static void add_header(struct buf *out, const char *name, struct slice value)
 static void add_basic_auth(struct buf *out, const char *name, struct slice userinfo)
 {
     struct buf plain = BUF_INIT;
-    hc_text_unescape(&plain, userinfo);
+    percent_decode(&plain, userinfo);
     if (memchr(userinfo.p, ':', userinfo.len) == NULL) {
         buf_add_char(&plain, ':');
     }
-    /* Base64 yields 4 bytes for 3, and EVP_EncodeBlock adds a NUL. */
-    size_t size = (plain.len + 2) / 3 * 4 + 1;
     buf_add_str(out, name);
     buf_add_str(out, ": Basic ");
-    char *to = buf_ok(&plain) ? buf_reserve(out, size) : NULL;
-    if (to != NULL) {
-        int n =
-            EVP_EncodeBlock((unsigned char *)to, (const unsigned char *)plain.p, (int)plain.len);
-        out->len += (size_t)n;
-    }
+    base64_add(out, buf_slice(&plain));
     out->failed = out->failed || plain.failed;
     buf_add_str(out, "\r\n");
     buf_fini(&plain);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/list.h"
 #include "healthcheck/probes/grpc.h"
 #include "healthcheck/probes/h2_session.h"
@@ -135,7 +136,7 @@ static void grpc_take_field(struct hc_probe *probe, struct slice name, struct sl
     } else if (slice_is(name, "grpc-message") &&
                probe->text.len == 0) { /* one byte can repeat it */
         size_t shown = value.len < HC_GRPC_RESPONSE_MAX ? value.len : HC_GRPC_RESPONSE_MAX;
-        hc_text_unescape(&probe->text, slice_of(value.p, shown));
+        percent_decode(&probe->text, slice_of(value.p, shown));
     }
 }
 

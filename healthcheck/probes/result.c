@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/net/url.h"
 
 enum { TAIL_FIRST = 512 };
@@ -83,7 +84,6 @@ void hc_tail_write(const struct hc_tail *tail, struct buf *out)
 
 void hc_text_quote(struct buf *b, struct slice s)
 {
-    static const char hex[] = "0123456789abcdef";
     buf_add_char(b, '"');
     for (size_t i = 0; i < s.len; i++) {
         unsigned char c = (unsigned char)s.p[i];
@@ -98,36 +98,13 @@ void hc_text_quote(struct buf *b, struct slice s)
             buf_add_str(b, "\\t");
         } else if (c < 0x20 || c == 0x7f) {
             buf_add_str(b, "\\x");
-            buf_add_char(b, hex[c >> 4]);
-            buf_add_char(b, hex[c & 15]);
+            buf_add_char(b, hex_digit(c >> 4));
+            buf_add_char(b, hex_digit(c));
         } else {
             buf_add_char(b, (char)c);
         }
     }
     buf_add_char(b, '"');
-}
-
-static int text_hex_value(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    char l = slice_lower(c);
-    return l >= 'a' && l <= 'f' ? l - 'a' + 10 : -1;
-}
-
-void hc_text_unescape(struct buf *b, struct slice s)
-{
-    for (size_t i = 0; i < s.len; i++) {
-        int hi = s.p[i] == '%' && i + 2 < s.len ? text_hex_value(s.p[i + 1]) : -1;
-        int lo = hi >= 0 ? text_hex_value(s.p[i + 2]) : -1;
-        if (lo >= 0) {
-            buf_add_char(b, (char)(hi << 4 | lo));
-            i += 2;
-        } else {
-            buf_add_char(b, s.p[i]);
-        }
-    }
 }
 
 /* Append host:port, and what of a URL somebody may have written in its place is no secret. */

@@ -33,8 +33,6 @@ void hc_tail_write(const struct hc_tail *tail, struct buf *out);
 
 /* Append Go's %q of @s: quoted, with ", \ and control characters escaped. */
 void hc_text_quote(struct buf *b, struct slice s);
-/* Append @s with %XX undone (user names in URLs, grpc-message). A broken escape stays as it is. */
-void hc_text_unescape(struct buf *b, struct slice s);
 /* Append what @def probes, for the log: scheme, host and port of a URL, the program of a script,
  * else the target as it is. No user, password, path, query or argument: they may hold secrets. */
 void hc_text_target(struct buf *b, const struct reg_probe *def);

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/hash.h"
 
 enum { DIGITS = 2 * WIRE_CLUSTER_ID };
 static const char FILE_NAME[] = "cluster";
-static const char hex[] = "0123456789abcdef";
 
 void identity_of(const struct raft_configuration *c, uint8_t out[WIRE_CLUSTER_ID])
 {
@@ -32,12 +32,6 @@ bool identity_is_none(const uint8_t id[WIRE_CLUSTER_ID])
     return memcmp(id, none, sizeof none) == 0;
 }
 
-static int digit_of(char c)
-{
-    const char *at = c == '\0' ? NULL : strchr(hex, c);
-    return at == NULL ? -1 : (int)(at - hex);
-}
-
 int identity_load(const struct file_ops *ops,
                   const char *dir,
                   uint8_t out[WIRE_CLUSTER_ID],
@@ -52,7 +46,7 @@ int identity_load(const struct file_ops *ops,
     }
     bool good = rc == 0 && n == DIGITS + 1;
     for (int i = 0; good && i < DIGITS; i++) {
-        int digit = digit_of(text[i]);
+        int digit = hex_value_lower(text[i]);
         good = digit >= 0;
         out[i / 2] = (uint8_t)(out[i / 2] << 4 | (digit & 15));
     }
@@ -72,10 +66,7 @@ int identity_store(const struct file_ops *ops,
                    struct errmsg *e)
 {
     char text[DIGITS + 1];
-    for (int i = 0; i < WIRE_CLUSTER_ID; i++) {
-        text[2 * i] = hex[id[i] >> 4];
-        text[2 * i + 1] = hex[id[i] & 15];
-    }
+    hex_encode(text, id, WIRE_CLUSTER_ID);
     text[DIGITS] = '\n';
     return file_replace(ops, dir, FILE_NAME, text, sizeof text, e);
 }

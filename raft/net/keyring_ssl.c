@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/log/log.h"
 #include "base/rand.h"
 #include "base/tls/seal.h"
@@ -32,16 +33,12 @@ struct keyring {
 static bool key_parse(struct slice text, struct keyring_key *key)
 {
     unsigned char bytes[3 * KEYRING_TEXT / 4 + 3];
-    size_t padding = 0;
     if (text.len == 0 || text.len >= KEYRING_TEXT || text.len % 4 != 0) {
         return false;
     }
-    while (padding < 2 && text.p[text.len - 1 - padding] == '=') {
-        padding++;
-    }
-    int n = EVP_DecodeBlock(bytes, (const unsigned char *)text.p, (int)text.len);
-    size_t len = n < 0 ? 0 : (size_t)n - padding;
-    bool good = len == 16 || len == 24 || len == 32;
+    size_t len;
+    const bool good =
+        base64_decode(text, (char *)bytes, &len) && (len == 16 || len == 24 || len == 32);
     if (good) {
         memset(key, 0, sizeof *key);
         memcpy(key->bytes, bytes, len);
@@ -53,7 +50,8 @@ static bool key_parse(struct slice text, struct keyring_key *key)
 
 void keyring_key_text(const struct keyring_key *key, char text[KEYRING_TEXT])
 {
-    (void)EVP_EncodeBlock((unsigned char *)text, key->bytes, key->len); /* it fits by its size */
+    base64_encode(text, slice_of((const char *)key->bytes, key->len)); /* it fits by its size */
+    text[base64_length(key->len)] = '\0';
 }
 
 static int keys_find(const struct keyring_keys *all, const struct keyring_key *key)

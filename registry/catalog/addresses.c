@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "registry/state.h"
 
 size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
@@ -30,12 +31,8 @@ size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
 
 void addresses_prefix(struct key *k, bool services, const uint8_t *ip, size_t n)
 {
-    static const char digits[] = "0123456789abcdef";
     char text[1 + 2 * IP_MAX] = {services ? 's' : 'n'};
-    for (size_t i = 0; i < n; i++) {
-        text[1 + 2 * i] = digits[ip[i] >> 4];
-        text[2 + 2 * i] = digits[ip[i] & 15];
-    }
+    hex_encode(text + 1, ip, n);
     key_reset(k);
     key_id(k, slice_of(text, 1 + 2 * n));
 }

@@ -2,6 +2,8 @@
  * */
 #include "registry/routes/route_json.h"
 
+#include "base/encoding.h"
+
 static const char *skip(const char *p, const char *end, unsigned depth, enum rj_type *type);
 
 static const char *space(const char *p, const char *end)
@@ -15,12 +17,6 @@ static const char *space(const char *p, const char *end)
 static bool is_digit(char c)
 {
     return c >= '0' && c <= '9';
-}
-
-static int hex(char c)
-{
-    char l = slice_lower(c);
-    return is_digit(c) ? c - '0' : l >= 'a' && l <= 'f' ? l - 'a' + 10 : -1;
 }
 
 /* @p is behind the opening quote. */
@@ -37,7 +33,8 @@ static const char *skip_string(const char *p, const char *end)
             return NULL;
         }
         if (*p == 'u') {
-            if (end - p < 5 || hex(p[1]) < 0 || hex(p[2]) < 0 || hex(p[3]) < 0 || hex(p[4]) < 0) {
+            if (end - p < 5 || hex_value(p[1]) < 0 || hex_value(p[2]) < 0 || hex_value(p[3]) < 0 ||
+                hex_value(p[4]) < 0) {
                 return NULL;
             }
             p += 4;
@@ -194,7 +191,8 @@ void rj_text(const struct rj_value *v, struct buf *out)
         } else if (*++p != 'u') {
             buf_add_char(out, to[strchr(from, *p) - from]);
         } else {
-            int c = hex(p[1]) << 12 | hex(p[2]) << 8 | hex(p[3]) << 4 | hex(p[4]);
+            int c = hex_value(p[1]) << 12 | hex_value(p[2]) << 8 | hex_value(p[3]) << 4 |
+                    hex_value(p[4]);
             buf_add_char(out, c < 0x80 ? (char)c : '\x80');
             p += 4;
         }

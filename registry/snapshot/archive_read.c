@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <zlib.h>
 
+#include "base/encoding.h"
 #include "registry/snapshot/archive.h"
 #include "registry/snapshot/tar.h"
 
@@ -279,11 +280,7 @@ static unsigned sum_of(const struct archive_reader *r, struct slice line)
 {
     char hex[2 * SHA256_DIGEST_LENGTH + 3];
     for (unsigned f = 0; f < SUMS; f++) {
-        for (unsigned i = 0; i < SHA256_DIGEST_LENGTH; i++) {
-            static const char digits[] = "0123456789abcdef";
-            hex[2 * i] = digits[r->digest[f][i] >> 4];
-            hex[2 * i + 1] = digits[r->digest[f][i] & 15];
-        }
+        hex_encode(hex, r->digest[f], SHA256_DIGEST_LENGTH);
         hex[64] = hex[65] = ' ';
         if (slice_starts(line, slice_of(hex, 66)) &&
             slice_is(slice_of(line.p + 66, line.len - 66), names[f])) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
 #include "base/log/log.h"
 
 enum { PART_PLAIN_MAX = 140, PART_HEAD = 72, HASH_HEX = 64 };
@@ -43,7 +44,6 @@ static void append(struct key *k, struct slice s, bool fold)
 
 static void append_hashed(struct key *k, struct slice s, bool fold)
 {
-    static const char hex[] = "0123456789abcdef";
     unsigned char digest[SHA256_DIGEST_LENGTH];
     unsigned char *whole = malloc(s.len + 1);
     if (whole == NULL) {
@@ -63,10 +63,7 @@ static void append_hashed(struct key *k, struct slice s, bool fold)
     append(k, head, fold);
     char tail[1 + HASH_HEX];
     tail[0] = '\xff';
-    for (size_t i = 0; i < sizeof digest; i++) {
-        tail[1 + 2 * i] = hex[digest[i] >> 4];
-        tail[2 + 2 * i] = hex[digest[i] & 15];
-    }
+    hex_encode(tail + 1, digest, sizeof digest);
     append(k, slice_of(tail, sizeof tail), false);
 }
 

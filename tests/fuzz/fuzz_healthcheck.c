@@ -4,6 +4,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
+#include "base/encoding.h"
 #include "base/net/url.h"
 #include "healthcheck/probes/grpc.h"
 #include "healthcheck/probes/result.h"
@@ -62,7 +63,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             (void)hc_grpc_response(s, &status); /* any answer is fine, a crash is not */
             break;
         default:
-            hc_text_unescape(&b, s);
+            percent_decode(&b, s);
             hc_text_quote(&b, s);
             break;
     }

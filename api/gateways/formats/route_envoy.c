@@ -11,6 +11,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/gateway_write.h"
 #include "api/gateways/handlers.h"
+#include "base/encoding.h"
 
 struct kind {
     const char *path;
@@ -148,13 +149,12 @@ static struct slice discovery_service_of(struct api_req *r, struct slice name)
     for (size_t i = 0; i < name.len && name.p[i] != '@'; i++) {
         char c = name.p[i];
         if (c == '.') {
-            static const char digits[] = "0123456789abcdef";
-            const char *high = i + 2 < name.len ? strchr(digits, name.p[i + 1]) : NULL;
-            const char *low = high != NULL ? strchr(digits, name.p[i + 2]) : NULL;
-            if (low == NULL) {
+            const int high = i + 2 < name.len ? hex_value_lower(name.p[i + 1]) : -1;
+            const int low = high >= 0 ? hex_value_lower(name.p[i + 2]) : -1;
+            if (low < 0) {
                 break;
             }
-            c = (char)((high - digits) << 4 | (low - digits));
+            c = (char)(high << 4 | low);
             i += 2;
         }
         out[n++] = c;

@@ -13,6 +13,7 @@
 #include <http_parser.h>
 #include <pthread.h>
 
+#include "base/encoding.h"
 #include "base/err.h"
 
 enum state {
@@ -349,15 +350,6 @@ int http1_head(struct http1 *s, struct slice in, size_t *used, struct http_head 
     return 0;
 }
 
-static int hex_digit(char c)
-{
-    char lower = slice_lower(c);
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 /* Copy what @in holds of the s->left bytes; returns how many, or E_TOOBIG. */
 static int64_t copy_body(struct http1 *s, struct slice in, struct buf *body)
 {
@@ -384,7 +376,7 @@ static int step_behind_size(struct http1 *s, char c)
 /* One byte of a chunk's size line. */
 static int step_size(struct http1 *s, char c)
 {
-    int digit = hex_digit(c);
+    int digit = hex_value(c);
     if (digit >= 0) {
         if (s->digits > 0 && s->left == 0 && digit == 0) { /* of several zeros in front */
             return ++s->extra <= EXTRA_MAX ? E_AGAIN : refuse(s, 500, bad_size);

@@ -6,6 +6,7 @@
 #include "api/http/read/read_past.h"
 #include "api/http/request.h"
 #include "base/duration.h"
+#include "base/encoding.h"
 
 /* Go's strconv.ParseUint(s, 10, 64). */
 static bool parse_index(struct slice s, uint64_t *index)
@@ -101,12 +102,11 @@ static uint64_t parse_hash(struct slice s)
 {
     uint64_t v = 0;
     for (size_t i = 0; i < s.len; i++) {
-        char c = s.p[i];
-        bool digit = c >= '0' && c <= '9';
-        if (!digit && !(c >= 'a' && c <= 'f')) {
+        const int digit = hex_value_lower(s.p[i]);
+        if (digit < 0) {
             return 0;
         }
-        v = v << 4 | (uint64_t)(digit ? c - '0' : c - 'a' + 10);
+        v = v << 4 | (uint64_t)digit;
     }
     return s.len <= 16 ? v : 0;
 }

@@ -12,6 +12,8 @@
 
 #include <stdio.h>
 
+#include "base/encoding.h"
+
 struct parser {
     const struct decode_memory *m;
     const struct filter_type *type;
@@ -93,14 +95,6 @@ struct word {
     enum { WORD_STRING, WORD_NUMBER, WORD_SELECTOR } kind;
     struct slice text; /* without quotes */
 };
-
-static int hex_value(char c)
-{
-    return is_digit(c)            ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
 
 /* The number that the @n digits at @s write in base @base; -1 if they are none. */
 static int32_t digits_value(struct slice s, size_t n, int base)

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "base/encoding.h"
 #include "base/list.h"
 #include "base/rand.h"
 #include "healthcheck/probes/grpc.h"
@@ -500,7 +501,7 @@ static void escapes_are_undone_where_they_are_whole(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
-    hc_text_unescape(&b, SLICE_LIT("a%20b%2Fc%zz%4"));
+    percent_decode(&b, SLICE_LIT("a%20b%2Fc%zz%4"));
     assert_text(&b, "a b/c%zz%4");
     buf_reset(&b);
     hc_text_quote(&b, SLICE_LIT("a\"b\\c\n\x01"));
