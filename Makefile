@@ -102,7 +102,7 @@ $(B)/$(1)/librollcall.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(filter client/%,$$(CLI
 	$$(Q)rm -f $$@ && ar rcs $$@ $$^
 $(B)/$(1)/libsupport.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(SUPPORT))
 	$$(Q)rm -f $$@ && ar rcs $$@ $$^
-$(patsubst %.c,$(B)/$(1)/%,$(TESTS)): %: %.o \
+$(patsubst %.c,$(B)/$(1)/%,$(TESTS)): %: %.o $(B)/$(1)/tests/support/select_case.o \
 		$(B)/$(1)/libsupport.a $(B)/$(1)/librollcall.a $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) $$(FAST_LINK) $$(WRAP) -o $$@ $$^ $$(LIBS) -lcmocka -Wl,--as-needed -lsystemd
 $(B)/$(1)/rollcall: $(B)/$(1)/cli/main.o $(B)/$(1)/libserver.a
@@ -195,7 +195,7 @@ coverage: runner-deps
 
 # UNIT_TREE=obj: without the sanitizers, which takes a third of the time.
 UNIT_TREE ?= asan
-UNIT_BINS := $(patsubst tests/unit/%.c,$(B)/$(UNIT_TREE)/tests/unit/%,$(TESTS))
+UNIT_BINS := $(patsubst %.c,$(B)/$(UNIT_TREE)/%,$(if $(TEST),$(filter %/$(TEST).c,$(TESTS)),$(TESTS)))
 FUZZ_BINS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/tests/fuzz/%,$(FUZZ))
 .PHONY: unit-bins fuzz-bins tsan-bins
 unit-bins: $(UNIT_BINS)
@@ -210,9 +210,10 @@ tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
 test-bins: quick-deps
 	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood client-worker asan/rollcall sim)
 
-## make unit            run the unit tests under ASan and UBSan
+## make unit            run the unit tests under ASan and UBSan; TEST=test_dns_name selects a program, CASE='*port*' its cases
 .PHONY: unit
 unit: unit-deps
+	$(if $(UNIT_BINS),,$(error no unit test is named $(TEST); tests/run --list unit shows them))
 	@$(MAKE) unit-bins
 	@for t in $(UNIT_BINS); do echo "== $$t"; $$t || exit 1; done
 
