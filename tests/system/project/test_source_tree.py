@@ -1,0 +1,154 @@
+"""The source folders form layers, stay small, and keep their private headers private."""
+
+import functools
+import re
+from collections import Counter
+from pathlib import Path
+
+from tests.support.harness import ROOT
+
+REGISTRY = "acl catalog gc history kv lookups prepared routes snapshot storage"
+
+# The layers from the bottom up. A folder may include its own layer and the layers before it.
+LAYERS = [
+    ["base", "base/log"],
+    ["base/text"],
+    ["base/tls"],
+    ["base/process"],
+    ["base/net"],
+    ["client"],
+    ["registry", *(f"registry/{name}" for name in REGISTRY.split())],
+    ["raft/log"],
+    ["raft/net"],
+    ["raft/guard"],
+    ["raft", "raft/membership"],
+    ["healthcheck/probes"],
+    ["healthcheck"],
+    ["dns"],
+    ["api/json"],
+    ["api/json/filter"],
+    ["api/http", "api/http/audit", "api/http/conn", "api/http/read"],
+    ["api/endpoints"],
+    ["api/snapshot"],
+    ["api/acl"],
+    ["api/gateways"],
+    ["api/gateways/formats"],
+    ["api/console", "api/console/health", "api/explain", "api/history"],
+    ["api"],
+    ["agent/config"],
+    ["agent/reconciler"],
+    ["agent/watches"],
+    ["agent"],
+    ["cli"],
+    ["cli/acl"],
+    ["cli/kv"],
+    ["cli/snapshot"],
+    ["cli/gateway"],
+    ["cli/commands"],
+]
+LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in layer}
+INDEPENDENT = {"raft", "healthcheck", "dns", "api"}  # they communicate through registry/
+
+# These counts may only fall. Lower a limit when a change reduces its count.
+MUTUAL_INCLUDES_MAX = 34
+SHARED_NAMES_MAX = 470
+
+FILES_IN_FOLDER_MAX = 52
+DEFINITION = re.compile(r"^(?!#|typedef)[a-z][^\n;={}]*?\b(\w+)\((?:[^;{}]*?)\)\n\{", re.MULTILINE)
+
+
+@functools.cache
+def sources():
+    """Return the text of each source file, by its path."""
+    tops = {folder.split("/")[0] for folder in LAYER_OF}
+    paths = [path.relative_to(ROOT) for top in tops for path in (ROOT / top).rglob("*.[ch]")]
+    return {path: (ROOT / path).read_text() for path in paths if "examples" not in path.parts}
+
+
+def includes():
+    return [
+        (path, Path(name))
+        for path, text in sources().items()
+        for name in re.findall(r'^#include "(\w+/[^"]+)"', text, re.MULTILINE)
+    ]
+
+
+def folder(path):
+    return str(path.parent)
+
+
+def violations(is_forbidden):
+    return [
+        f"{path} includes {header}" for path, header in includes() if is_forbidden(path, header)
+    ]
+
+
+def test_no_folder_includes_a_higher_layer():
+    assert not violations(lambda path, header: LAYER_OF[folder(path)] < LAYER_OF[folder(header)])
+
+
+def test_independent_folders_do_not_include_each_other():
+    def is_forbidden(path, header):
+        return len({path.parts[0], header.parts[0]} & INDEPENDENT) == 2
+
+    assert not violations(is_forbidden)
+
+
+def test_endpoints_include_one_header_of_the_http_engine():
+    def is_forbidden(path, header):
+        engine = LAYER_OF["api/http"]
+        is_endpoint = engine < LAYER_OF[folder(path)] < LAYER_OF["api"]
+        return is_endpoint and LAYER_OF[folder(header)] == engine and header.name != "endpoint.h"
+
+    assert not violations(is_forbidden)
+
+
+def test_a_private_header_is_included_only_by_c_files_of_its_folder():
+    def is_forbidden(path, header):
+        is_owner = path.suffix == ".c" and path.parent == header.parent
+        return header.name.endswith("_private.h") and not is_owner
+
+    assert any(header.name.endswith("_private.h") for _, header in includes())
+    assert not violations(is_forbidden)
+
+
+def test_the_inside_of_the_store_is_hidden_from_other_folders():
+    reaching, size = {Path("registry/state.h")}, 0
+    while len(reaching) > size:
+        size = len(reaching)
+        reaching |= {path for path, header in includes() if header in reaching}
+    assert not [path for path in reaching if path.parts[0] != "registry"]
+
+
+def test_few_folders_include_each_other():
+    edges = {(folder(path), folder(header)) for path, header in includes()}
+    pairs = sorted((a, b) for a, b in edges if a < b and (b, a) in edges)
+    assert len(pairs) <= MUTUAL_INCLUDES_MAX, pairs
+
+
+def test_folders_are_small():
+    sizes = Counter(map(folder, sources()))
+    assert not {name: size for name, size in sizes.items() if size > FILES_IN_FOLDER_MAX}
+
+
+def test_each_folder_has_a_readme():
+    assert not [name for name in LAYER_OF if not (ROOT / name / "README.md").exists()]
+
+
+def test_few_functions_share_a_name():
+    """Start the name of a static function with its module's name, so that a search finds it."""
+    counts = Counter(
+        name
+        for path, text in sources().items()
+        if path.suffix == ".c" and path.parts[0] != "client"
+        for name in DEFINITION.findall(text)
+        if not name.startswith("on_")
+    )
+    shared = {name: count for name, count in counts.most_common() if count > 1}
+    assert sum(shared.values()) <= SHARED_NAMES_MAX, shared
+
+
+def test_each_unit_test_is_in_the_folder_of_its_code():
+    unit = ROOT / "tests/unit"
+    paths = [path.relative_to(unit) for path in unit.rglob("test_*.c")]
+    assert not [path for path in paths if folder(path) not in LAYER_OF]
