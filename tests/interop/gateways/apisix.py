@@ -1,23 +1,35 @@
-"""APISIX with its own code, from its sources (lua.py). What of its configuration its own program would write for nginx is
-here as its template has it; only the plugins are fewer."""
+"""APISIX from its sources (lua.py). nginx.conf follows its template, but has fewer plugins."""
+
 from __future__ import annotations
 
 import os
 import re
 import shutil
 
-from gateway import free_ports, listens, snippet, until, with_places
-from lua import LuaGateway
+from tests.interop.gateways.gateway import listens, snippet, with_places
+from tests.interop.gateways.lua import LuaGateway
+from tests.support.harness import until
+from tests.support.ports import free_ports
 
-PLUGINS = 'plugins: [proxy-rewrite, key-auth, fault-injection]\nstream_plugins: []\n'
-ZONES = ('internal-status', 'lrucache-lock', 'worker-events', 'standalone-config', 'status-report', 'balancer-ewma',
-         'balancer-ewma-locks', 'balancer-ewma-last-touched-at', 'upstream-healthcheck', 'consul')
-PHASES = '''
+PLUGINS = "plugins: [proxy-rewrite, key-auth, fault-injection]\nstream_plugins: []\n"
+ZONES = (
+    "internal-status",
+    "lrucache-lock",
+    "worker-events",
+    "standalone-config",
+    "status-report",
+    "balancer-ewma",
+    "balancer-ewma-locks",
+    "balancer-ewma-last-touched-at",
+    "upstream-healthcheck",
+    "consul",
+)
+PHASES = """
     header_filter_by_lua_block { apisix.http_header_filter_phase() }
     body_filter_by_lua_block { apisix.http_body_filter_phase() }
     log_by_lua_block { apisix.http_log_phase() }
-'''
-CHECK = '''
+"""
+CHECK = """
     local core = require("apisix.core")
     local load = package.loaded.tinyyaml and package.loaded.tinyyaml.parse or require("lyaml").load
     local routes = core.config.fetch_created_obj("/routes")
@@ -31,48 +43,56 @@ CHECK = '''
             ngx.say(route.id, ": ", err)
         end
     end
-'''
+"""
 
 
 class Driver(LuaGateway):
-    name = 'apisix'
-    rendering = 'apisix-yaml?endpoints=inline&auth_by=key-auth'
+    name = "apisix"
+    rendering = "apisix-yaml?endpoints=inline&auth_by=key-auth"
 
     def version(self) -> str:
-        found = re.search(r'VERSION = "(.+)"', self.source('apisix', 'core', 'version.lua'))
-        return found.group(1) if found else ''
+        found = re.search(r'VERSION = "(.+)"', self.source("apisix", "core", "version.lua"))
+        return found.group(1) if found else ""
 
-    def start(self, binary: str, registry, folder: str) -> None:
-        self.prepare(binary, registry, folder)
+    def start(self, registry, folder: str) -> None:
+        self.prepare(registry, folder)
         self.admin, self.grpc_port = free_ports(2)
-        self.credentials = {'apikey': 'KEY'}
-        os.mkdir(self.path('conf'))
-        self.write('conf/config.yaml', snippet('apisix', '# conf/config.yaml') + PLUGINS)
-        default = os.path.join(self.program, 'conf', 'config-default.yaml')
-        if os.path.exists(default):     # of older versions
-            shutil.copy(default, self.path('conf'))
-        self.write('conf/own.yaml', snippet('apisix', '# conf/own.yaml'))
-        command = with_places(snippet('apisix', 'rollcall routes render -watch'), {
-            'conf/routes.yaml': self.path('conf/routes.yaml')})
+        self.credentials = {"apikey": "KEY"}
+        os.mkdir(self.path("conf"))
+        self.write("conf/config.yaml", snippet("apisix", "# conf/config.yaml") + PLUGINS)
+        default = os.path.join(self.program, "conf", "config-default.yaml")
+        if os.path.exists(default):  # of older versions
+            shutil.copy(default, self.path("conf"))
+        self.write("conf/own.yaml", snippet("apisix", "# conf/own.yaml"))
+        command = with_places(
+            snippet("apisix", "rollcall routes render -watch"),
+            {"conf/routes.yaml": self.path("conf/routes.yaml")},
+        )
         watch = self.render(command)
-        with open(self.path('conf/routes.yaml')) as f:
-            self.write('conf/apisix.yaml', snippet('apisix', '# conf/own.yaml') + f.read())
+        with open(self.path("conf/routes.yaml")) as f:
+            self.write("conf/apisix.yaml", snippet("apisix", "# conf/own.yaml") + f.read())
         self.nginx(self.configuration())
-        until('APISIX listens', lambda: listens(self.port))
-        self.spawn(watch, 'watch.log')
-        with open(self.path('error.log')) as f:
-            refused = [line for line in f if 'failed to check item data' in line]
+        until("APISIX listens", lambda: listens(self.port))
+        self.spawn(watch, "watch.log")
+        with open(self.path("error.log")) as f:
+            refused = [line for line in f if "failed to check item data" in line]
         assert not refused, refused[:3]
 
     def configuration(self) -> str:
         """For nginx; the variables are those of its template."""
-        variables = dict(re.findall(r'^ +set \$(\w+) +([^;{]*);', self.source('apisix', 'cli', 'ngx_tpl.lua'), re.MULTILINE))
-        variables.pop('apisix_request_id', None)
-        sets = ''.join(f'set ${name} {value};\n' for name, value in variables.items())
-        zones = ''.join(f'lua_shared_dict {name} 10m;\n' for name in ZONES)
-        page = snippet('apisix', '# conf/config.yaml')
-        return f'''{zones}
-{page.partition('http_configuration_snippet: |')[2]}
+        variables = dict(
+            re.findall(
+                r"^ +set \$(\w+) +([^;{]*);",
+                self.source("apisix", "cli", "ngx_tpl.lua"),
+                re.MULTILINE,
+            )
+        )
+        variables.pop("apisix_request_id", None)
+        sets = "".join(f"set ${name} {value};\n" for name, value in variables.items())
+        zones = "".join(f"lua_shared_dict {name} 10m;\n" for name in ZONES)
+        page = snippet("apisix", "# conf/config.yaml")
+        return f"""{zones}
+{page.partition("http_configuration_snippet: |")[2]}
 map $http_host $var_x_forwarded_port {{ default $server_port; }}
 map $http_host $var_x_forwarded_host {{ default $http_host; }}
 init_by_lua_block {{
@@ -114,4 +134,4 @@ server {{
     client_max_body_size 64m;
     client_body_buffer_size 64m;
     location = /check {{ content_by_lua_block {{ {CHECK} }} }}
-}}'''
+}}"""

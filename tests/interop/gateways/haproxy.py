@@ -1,40 +1,66 @@
 """HAProxy, with the sections of its page beside the rendering."""
+
 from __future__ import annotations
 
 import base64
 import shlex
 import subprocess
 
-from gateway import Gateway, listens, snippet, until, with_places
+from tests.interop.gateways.gateway import Gateway, listens, snippet, with_places
+from tests.support.harness import until
 
-PASSWORD = 'in-the-tests-only'
+PASSWORD = "in-the-tests-only"
 
 
 class Driver(Gateway):
-    name = 'haproxy'
+    name = "haproxy"
 
-    def start(self, binary: str, registry, folder: str) -> None:
-        self.prepare(binary, registry, folder)
-        self.credentials = {'Authorization': 'Basic ' + base64.b64encode(f'anna:{PASSWORD}'.encode()).decode()}
-        members = with_places(snippet('haproxy', '# Authentication for'), {
-            'password HASH': f'insecure-password {PASSWORD}'})
-        self.write('haproxy.cfg', members + snippet('haproxy', '# /etc/haproxy') +
-                   snippet('haproxy', 'resolvers rollcall'))
-        command = with_places(snippet('haproxy', 'rollcall routes render -watch'), {
-            '/etc/haproxy/rollcall.cfg': self.path('rollcall.cfg'), '127.0.0.1:8000': f'127.0.0.1:{self.port}',
-            '=auto': shlex.quote(f"={self.program} -c -f {self.path('haproxy.cfg')} -f {{}}"),
-            ' haproxy ': ' -auth-by=members haproxy ', 'systemctl reload haproxy': 'RELOAD'})
+    def start(self, registry, folder: str) -> None:
+        self.prepare(registry, folder)
+        self.credentials = {
+            "Authorization": "Basic " + base64.b64encode(f"anna:{PASSWORD}".encode()).decode()
+        }
+        members = with_places(
+            snippet("haproxy", "# Authentication for"),
+            {"password HASH": f"insecure-password {PASSWORD}"},
+        )
+        self.write(
+            "haproxy.cfg",
+            members
+            + snippet("haproxy", "# /etc/haproxy")
+            + snippet("haproxy", "resolvers rollcall"),
+        )
+        command = with_places(
+            snippet("haproxy", "rollcall routes render -watch"),
+            {
+                "/etc/haproxy/rollcall.cfg": self.path("rollcall.cfg"),
+                "127.0.0.1:8000": f"127.0.0.1:{self.port}",
+                "=auto": shlex.quote(f"={self.program} -c -f {self.path('haproxy.cfg')} -f {{}}"),
+                " haproxy ": " -auth-by=members haproxy ",
+                "systemctl reload haproxy": "RELOAD",
+            },
+        )
         watch = self.render(command)
-        said = self.check(self.path('rollcall.cfg'))
-        assert said == '', said
-        master = self.spawn([self.program, '-W', '-f', self.path('haproxy.cfg'), '-f', self.path('rollcall.cfg')],
-                            'haproxy.log')
-        until('HAProxy listens', lambda: listens(self.port))    # earlier, a signal to reload ends it
-        self.spawn(watch[:-1] + ['sh', '-c', f'kill -USR2 {master.pid}'], 'watch.log')
+        said = self.check(self.path("rollcall.cfg"))
+        assert said == "", said
+        master = self.spawn(
+            [self.program, "-W", "-f", self.path("haproxy.cfg"), "-f", self.path("rollcall.cfg")],
+            "haproxy.log",
+        )
+        until("HAProxy listens", lambda: listens(self.port))  # earlier, a signal to reload ends it
+        self.spawn(watch[:-1] + ["sh", "-c", f"kill -USR2 {master.pid}"], "watch.log")
 
     def check(self, file: str) -> str | None:
-        """... which also warns of host names that it does not find now."""
-        out = subprocess.run([self.program, '-c', '-f', self.path('haproxy.cfg'), '-f', file], check=False,
-                             capture_output=True, text=True)
-        warnings = [line for line in out.stderr.splitlines() if 'WARNING' in line and 'could not resolve' not in line]
-        return out.stderr if out.returncode != 0 else '\n'.join(warnings)
+        """Treat warnings as errors, except those about host names that do not resolve."""
+        out = subprocess.run(
+            [self.program, "-c", "-f", self.path("haproxy.cfg"), "-f", file],
+            check=False,
+            capture_output=True,
+            text=True,
+        )
+        warnings = [
+            line
+            for line in out.stderr.splitlines()
+            if "WARNING" in line and "could not resolve" not in line
+        ]
+        return out.stderr if out.returncode != 0 else "\n".join(warnings)

@@ -1,17 +1,29 @@
-"""Kong with its own code, from its sources (lua.py), and the nginx.conf that its own program would write, as far as it is
-needed. Only what takes a configuration at the admin interface is here anew."""
+"""Kong from its sources (lua.py), with a reduced nginx.conf and a substitute for POST /config."""
+
 from __future__ import annotations
 
 import json
 import re
 
-from gateway import free_ports, listens, snippet, until, with_places
-from lua import LuaGateway
+from tests.interop.gateways.gateway import listens, snippet, with_places
+from tests.interop.gateways.lua import LuaGateway
+from tests.support.harness import until
+from tests.support.ports import free_ports
 
-ZONES = ('kong', 'kong_locks', 'kong_healthchecks', 'kong_cluster_events', 'kong_rate_limiting_counters', 'kong_secrets',
-         'kong_core_db_cache', 'kong_core_db_cache_miss', 'kong_db_cache', 'kong_db_cache_miss')
-PLUGINS = 'request-termination,request-transformer,key-auth,cors'
-CONFIG = '''
+ZONES = (
+    "kong",
+    "kong_locks",
+    "kong_healthchecks",
+    "kong_cluster_events",
+    "kong_rate_limiting_counters",
+    "kong_secrets",
+    "kong_core_db_cache",
+    "kong_core_db_cache_miss",
+    "kong_db_cache",
+    "kong_db_cache_miss",
+)
+PLUGINS = "request-termination,request-transformer,key-auth,cors"
+CONFIG = """
     ngx.req.read_body()
     local text = ngx.req.get_body_data():match("\\r\\n\\r\\n(.*)\\r\\n%-%-")
     local declarative = require("kong.db.declarative")
@@ -21,55 +33,71 @@ CONFIG = '''
     end
     ngx.status = entities and 201 or 400
     ngx.say(err or "")
-'''
-CHECK = '''
+"""
+CHECK = """
     ngx.req.read_body()
     local entities, err = kong.db.declarative_config:parse_string(ngx.req.get_body_data())
     ngx.say(entities and "" or err)
-'''
+"""
 
 
 class Driver(LuaGateway):
-    name = 'kong'
-    rendering = 'kong-expressions?endpoints=inline&auth_by=key-auth'
-    flavor = 'expressions'
-    directives = ''     # for nginx, as its settings say
+    name = "kong"
+    rendering = "kong-expressions?endpoints=inline&auth_by=key-auth"
+    flavor = "expressions"
+    directives = ""  # for nginx, as its settings say
 
     def version(self) -> str:
-        found = re.search(r'major = (\d+),\s+minor = (\d+),\s+patch = (\d+)', self.source('kong', 'meta.lua'))
-        return '.'.join(found.groups()) if found else ''
+        found = re.search(
+            r"major = (\d+),\s+minor = (\d+),\s+patch = (\d+)", self.source("kong", "meta.lua")
+        )
+        return ".".join(found.groups()) if found else ""
 
-    def start(self, binary: str, registry, folder: str) -> None:
-        self.prepare(binary, registry, folder)
+    def start(self, registry, folder: str) -> None:
+        self.prepare(registry, folder)
         self.admin, self.grpc_port = free_ports(2)
-        self.credentials = {'apikey': 'KEY'}
-        command = with_places(snippet('kong', 'rollcall routes render -watch'), {
-            '/etc/kong': self.folder, '127.0.0.1:8001': f'127.0.0.1:{self.admin}',
-            'kong-expressions': self.rendering.partition('?')[0]})
-        own = self.write('own.json', snippet('kong', '{'))
+        self.credentials = {"apikey": "KEY"}
+        command = with_places(
+            snippet("kong", "rollcall routes render -watch"),
+            {
+                "/etc/kong": self.folder,
+                "127.0.0.1:8001": f"127.0.0.1:{self.admin}",
+                "kong-expressions": self.rendering.partition("?")[0],
+            },
+        )
+        own = self.write("own.json", snippet("kong", "{"))
         watch = self.render(command)
-        with open(own) as f, open(self.path('routes.json')) as g:
-            self.write('kong.json', json.dumps({**json.load(f), **json.load(g)}))
-        self.write('.kong_env', self.settings(snippet('kong', 'export KONG_DATABASE=off')))
+        with open(own) as f, open(self.path("routes.json")) as g:
+            self.write("kong.json", json.dumps({**json.load(f), **json.load(g)}))
+        self.write(".kong_env", self.settings(snippet("kong", "export KONG_DATABASE=off")))
         self.nginx(self.configuration())
-        until('Kong listens', lambda: listens(self.port) or self.log())
-        self.spawn(watch, 'watch.log')
+        until("Kong listens", lambda: listens(self.port))
+        self.spawn(watch, "watch.log")
 
     def settings(self, start: str) -> str:
         """Those of the documented start, and what is only of this run."""
-        start = with_places(start, {'/etc/kong': self.folder, 'expressions': self.flavor})
+        start = with_places(start, {"/etc/kong": self.folder, "expressions": self.flavor})
         own = {k.lower(): v.strip("'") for k, v in re.findall(r"KONG_(\w+)=('.*?'|\S+)", start)}
-        self.directives = ''.join(f'{k[12:]} {v};\n' for k, v in own.items() if k.startswith('nginx_proxy_'))
-        more = {'prefix': self.folder, 'plugins': PLUGINS, 'proxy_listen': f'127.0.0.1:{self.port}', 'vaults': 'off',
-                'admin_listen': 'off', 'anonymous_reports': 'off', 'upstream_keepalive_pool_size': '0'}
-        return ''.join(f'{k} = {v}\n' for k, v in {**own, **more}.items())
+        self.directives = "".join(
+            f"{k[12:]} {v};\n" for k, v in own.items() if k.startswith("nginx_proxy_")
+        )
+        more = {
+            "prefix": self.folder,
+            "plugins": PLUGINS,
+            "proxy_listen": f"127.0.0.1:{self.port}",
+            "vaults": "off",
+            "admin_listen": "off",
+            "anonymous_reports": "off",
+            "upstream_keepalive_pool_size": "0",
+        }
+        return "".join(f"{k} = {v}\n" for k, v in {**own, **more}.items())
 
     def configuration(self) -> str:
-        template = self.source('kong', 'templates', 'nginx_kong.lua')
-        variables = sorted(set(re.findall(r'set \$(\w+) ', template)) - {'kong_proxy_mode'})
-        sets = ''.join(f"set ${name} '';\n" for name in variables)
-        zones = ''.join(f'lua_shared_dict {name} 12m;\n' for name in ZONES)
-        return f'''{zones}
+        template = self.source("kong", "templates", "nginx_kong.lua")
+        variables = sorted(set(re.findall(r"set \$(\w+) ", template)) - {"kong_proxy_mode"})
+        sets = "".join(f"set ${name} '';\n" for name in variables)
+        zones = "".join(f"lua_shared_dict {name} 12m;\n" for name in ZONES)
+        return f"""{zones}
 init_by_lua_block {{
     require "resty.core"
     Kong = require "kong"
@@ -118,4 +146,4 @@ server {{
 server {{
     listen unix:{self.folder}/sockets/we;
     location / {{ content_by_lua_block {{ require("resty.events.compat").run() }} }}
-}}'''
+}}"""

@@ -1,4 +1,5 @@
 """nginx, with the server of its page around the rendering."""
+
 from __future__ import annotations
 
 import base64
@@ -6,43 +7,71 @@ import os
 import shlex
 import subprocess
 
-from gateway import Gateway, Server, free_ports, snippet, until, with_places
+from tests.interop.gateways.gateway import Gateway, snippet, with_places
+from tests.support.harness import Server, until
+from tests.support.ports import free_ports
 
-TEMPORARY = ('client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi')
+TEMPORARY = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
 class Driver(Gateway):
-    name = 'nginx'
+    name = "nginx"
 
     def frame(self, text: str, folder: str) -> str:
         """A whole configuration around what stands in the http block."""
-        mine = 'user root;\n' if os.geteuid() == 0 else ''     # else its worker may not enter the folder
-        return (f'{mine}daemon off; worker_processes 1; pid {folder}/pid;\nerror_log {folder}/error.log;\nevents {{}}\n'
-                'http {\naccess_log off;\n' + ''.join(f'{kind}_temp_path {folder}/{kind};\n' for kind in TEMPORARY) +
-                text + '}\n')
+        mine = (
+            "user root;\n" if os.geteuid() == 0 else ""
+        )  # else its worker may not enter the folder
+        return (
+            f"{mine}daemon off; worker_processes 1; pid {folder}/pid;\n"
+            f"error_log {folder}/error.log;\nevents {{}}\n"
+            "http {\naccess_log off;\n"
+            + "".join(f"{kind}_temp_path {folder}/{kind};\n" for kind in TEMPORARY)
+            + text
+            + "}\n"
+        )
 
-    def start(self, binary: str, registry: Server, folder: str) -> None:
-        self.prepare(binary, registry, folder)
+    def start(self, registry: Server, folder: str) -> None:
+        self.prepare(registry, folder)
         self.grpc_port = free_ports(1)[0]
-        self.write('users', 'anna:{PLAIN}secret\n')
-        self.credentials = {'Authorization': 'Basic ' + base64.b64encode(b'anna:secret').decode()}
-        self.write('nginx.conf', self.frame(with_places(snippet('nginx', '# /etc/nginx/conf.d'), {
-            '/etc/nginx/rollcall.conf': self.path('rollcall.conf'),
-            '/etc/nginx/rollcall.users': self.path('users'),
-            '/etc/ssl/certs/ca-certificates.crt': self.ca_file,
-            '127.0.0.1:8000': f'127.0.0.1:{self.port}', '127.0.0.1:8001': f'127.0.0.1:{self.grpc_port}'}), folder))
-        nginx = [self.program, '-c', self.path('nginx.conf')]
-        watch = self.render(with_places(snippet('nginx', 'rollcall routes render -watch'), {
-            '/etc/nginx/rollcall.conf': self.path('rollcall.conf'),
-            '=auto': shlex.quote('=' + shlex.join(nginx + ['-t'])),
-            'nginx -s reload': shlex.join(nginx + ['-s', 'reload'])}))
-        said = self.check(self.path('rollcall.conf'))
-        assert said == '', said
-        self.spawn(nginx, 'nginx.log')
-        until('nginx starts', lambda: os.path.exists(self.path('pid')) or self.log())
-        self.spawn(watch, 'watch.log')
+        self.write("users", "anna:{PLAIN}secret\n")
+        self.credentials = {"Authorization": "Basic " + base64.b64encode(b"anna:secret").decode()}
+        self.write(
+            "nginx.conf",
+            self.frame(
+                with_places(
+                    snippet("nginx", "# /etc/nginx/conf.d"),
+                    {
+                        "/etc/nginx/rollcall.conf": self.path("rollcall.conf"),
+                        "/etc/nginx/rollcall.users": self.path("users"),
+                        "/etc/ssl/certs/ca-certificates.crt": self.ca_file,
+                        "127.0.0.1:8000": f"127.0.0.1:{self.port}",
+                        "127.0.0.1:8001": f"127.0.0.1:{self.grpc_port}",
+                    },
+                ),
+                self.folder,
+            ),
+        )
+        nginx = [self.program, "-c", self.path("nginx.conf")]
+        watch = self.render(
+            with_places(
+                snippet("nginx", "rollcall routes render -watch"),
+                {
+                    "/etc/nginx/rollcall.conf": self.path("rollcall.conf"),
+                    "=auto": shlex.quote("=" + shlex.join(nginx + ["-t"])),
+                    "nginx -s reload": shlex.join(nginx + ["-s", "reload"]),
+                },
+            )
+        )
+        said = self.check(self.path("rollcall.conf"))
+        assert said == "", said
+        self.spawn(nginx, "nginx.log")
+        until("nginx starts", lambda: os.path.exists(self.path("pid")))
+        self.spawn(watch, "watch.log")
 
     def check(self, file: str) -> str | None:
-        config = self.write('check.conf', self.frame(f'include {file};\n', self.folder))
-        out = subprocess.run([self.program, '-t', '-q', '-c', config], check=False, capture_output=True, text=True)
-        return out.stderr or ('' if out.returncode == 0 else f'status {out.returncode}')
+        config = self.write("check.conf", self.frame(f"include {file};\n", self.folder))
+        out = subprocess.run(
+            [self.program, "-t", "-q", "-c", config], check=False, capture_output=True, text=True
+        )
+        return out.stderr or ("" if out.returncode == 0 else f"status {out.returncode}")

@@ -1,0 +1,112 @@
+"""The additional setups on the pages of Envoy and Traefik, applied to each page's first file."""
+
+import textwrap
+
+import pytest
+
+from tests.interop.gateways import envoy, traefik
+from tests.interop.gateways.gateway import snippet, with_places
+from tests.interop.gateways.variants import VARIANTS, expect, get
+from tests.support.ports import free_ports
+
+pytestmark = [pytest.mark.extra, pytest.mark.release]
+
+CREDENTIALS = {"Authorization": traefik.HEADER}
+ROUTES = {"route-open": "/open/*", "route-closed": "/closed/* auth=required"}
+
+
+def versions_of(module):
+    variants = [variant for variant in VARIANTS if variant.driver is module.Driver]
+    return pytest.mark.parametrize("variant", variants, ids=str)
+
+
+@pytest.fixture
+def registry(gateway, server, backend, tmp_path):
+    """A function that starts a server with two services, and prepares the gateway for it."""
+
+    def create(acl=False):
+        node = server(acl=acl)
+        for name, meta in (("web", ROUTES), ("quiet", {})):
+            body = {"Name": name, "Address": "127.0.0.1", "Port": backend(name).port, "Meta": meta}
+            node.put("/v1/agent/service/register", body)
+        gateway.prepare(node, tmp_path / "gateway")
+        return node
+
+    return create
+
+
+def envoy_config(gateway):
+    places = {
+        "127.0.0.1:8000": f"127.0.0.1:{gateway.port}",
+        "port_value: 8500": f"port_value: {gateway.registry.http_port}",
+    }
+    return with_places(snippet("envoy", "# envoy.yaml"), places)
+
+
+def start_envoy(gateway, config):
+    options = ["--concurrency", "1", "--use-dynamic-base-id", "-l", "warning"]
+    path = gateway.write("envoy.yaml", config)
+    gateway.spawn([gateway.program, "-c", path, *options], "envoy.log")
+
+
+def traefik_config():
+    return snippet("traefik", "# traefik.yml\nentryPoints")
+
+
+def start_traefik(gateway, config):
+    places = {
+        "127.0.0.1:8000": f"127.0.0.1:{gateway.port}",
+        "127.0.0.1:8500": gateway.registry.http_address,
+    }
+    path = gateway.write("traefik.yml", with_places(config, places))
+    gateway.spawn([gateway.program, f"--configFile={path}"], "traefik.log")
+
+
+@versions_of(envoy)
+def test_envoy_sends_its_token(registry, gateway):
+    node = registry(acl=True)
+    addition = snippet("envoy", "# in envoy.yaml: the cluster rollcall")
+    addition = with_places(addition, {"TOKEN": node.token})
+    start_envoy(gateway, envoy_config(gateway) + textwrap.indent(addition, " " * 6))
+    expect(gateway, get("/open/x"), "web /open/x")
+
+
+@versions_of(envoy)
+def test_envoy_custom_listener_authenticates_only_protected_routes(registry, gateway):
+    registry()
+    auth_by = {'"}': '", auth_by: envoy.filters.http.basic_auth}'}
+    config = with_places(envoy_config(gateway), auth_by)
+    generated_port = gateway.port
+    [gateway.port] = free_ports(1)
+    places = {"port_value: 8001": f"port_value: {gateway.port}", "alice:{SHA}...": traefik.USER}
+    listener = with_places(snippet("envoy", "# in envoy.yaml: static_resources"), places)
+    start_envoy(gateway, config + textwrap.indent(listener, "  "))
+    expect(gateway, get("/open/x"), "web /open/x")
+    expect(gateway, get("/closed/x"), 401)
+    expect(gateway, get("/closed/x"), "web /closed/x", CREDENTIALS)
+    expect(gateway, get("/nothing"), 404)
+
+    # No cluster has the filter's name, so the generated listener denies protected routes.
+    gateway.port = generated_port
+    expect(gateway, get("/open/x"), "web /open/x")
+    expect(gateway, get("/closed/x"), 403, CREDENTIALS)
+
+
+@versions_of(traefik)
+def test_traefik_sends_its_token(registry, gateway):
+    node = registry(acl=True)
+    addition = snippet("traefik", "# traefik.yml: providers.http")
+    addition = with_places(addition, {"TOKEN": node.token})
+    start_traefik(gateway, traefik_config() + textwrap.indent(addition, " " * 4))
+    expect(gateway, get("/open/x"), "web /open/x")
+
+
+@versions_of(traefik)
+def test_traefik_catalog_provider_exposes_only_routes(registry, gateway):
+    registry()
+    config = with_places(traefik_config(), {"render/traefik": "render/traefik?endpoints=discovery"})
+    provider = snippet("traefik", "# traefik.yml: providers\n")
+    start_traefik(gateway, config + textwrap.indent(provider, "  "))
+    expect(gateway, get("/open/x"), "web /open/x")
+    for path in ("/", "/unused-consul", "/v1/status/leader", "/unused-quiet"):
+        expect(gateway, get(path), 404)
