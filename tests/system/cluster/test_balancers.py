@@ -2,13 +2,10 @@
 
 import contextlib
 import http.client
-import re
-import shutil
-import subprocess
-from pathlib import Path
 
 import pytest
 
+from tests.support.balancer import balancer
 from tests.support.harness import TIMEOUT_S, until
 from tests.support.network import CLIENT
 from tests.system.cluster.test_stalls import stopped
@@ -16,21 +13,7 @@ from tests.system.health.heartbeats import PASS, check_of, readiness, register, 
 
 pytestmark = pytest.mark.long
 
-PAGE = Path(__file__).resolve().parents[3] / "docs/guides/load-balancers.md"
 PORTS = {"haproxy": 8500, "nginx": 8501}
-NGINX = """daemon off; master_process off; user root; pid {dir}/pid; events {{}}
-http {{
-access_log off; client_body_temp_path {dir}/body; proxy_temp_path {dir}/proxy;
-fastcgi_temp_path {dir}/fastcgi; uwsgi_temp_path {dir}/uwsgi; scgi_temp_path {dir}/scgi;
-{text}}}
-"""
-
-
-def documented_config(name, servers):
-    (text,) = re.findall(rf"^```{name}\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
-    addresses = {n + 1: f"{node.host}:{node.http_port}" for n, node in enumerate(servers)}
-    addresses[10] = f"{CLIENT}:{PORTS[name]}"
-    return re.sub(r"10\.0\.0\.(\d+):8500", lambda match: addresses[int(match[1])], text)
 
 
 def send(name, method, path):
@@ -42,23 +25,6 @@ def send(name, method, path):
         return response.status, response.read()
 
 
-@contextlib.contextmanager
-def balancer(name, servers, directory):
-    program = shutil.which(name) or shutil.which(name, path="/usr/sbin")
-    if not program:
-        pytest.skip(f"{name} is not installed")
-    text = documented_config(name, servers)
-    config = directory / f"{name}.conf"
-    config.write_text(NGINX.format(dir=directory, text=text) if name == "nginx" else text)
-    flags = ["-e", "stderr", "-c"] if name == "nginx" else ["-db", "-f"]
-    with subprocess.Popen([program, *flags, config]) as process:
-        try:
-            until(name, lambda: send(name, "GET", "/v1/status/leader")[0] == 200)
-            yield
-        finally:
-            process.kill()
-
-
 def all_succeed(method, path):
     """Return whether both balancers succeed often enough to have used each server twice."""
     return all(send(name, method, path)[0] == 200 for name in PORTS for _ in range(6))
@@ -68,7 +34,10 @@ def all_succeed(method, path):
 def servers(network, tmp_path):
     created = network.cluster()
     wait_settled(created)
-    with balancer("haproxy", created, tmp_path), balancer("nginx", created, tmp_path):
+    with contextlib.ExitStack() as stack:
+        for name, port in PORTS.items():
+            stack.enter_context(balancer(name, created, CLIENT, port, tmp_path))
+            until(name, lambda name=name: send(name, "GET", "/v1/status/leader")[0] == 200)
         yield created
 
 
