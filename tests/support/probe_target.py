@@ -5,15 +5,19 @@ import selectors
 import socket
 import struct
 import threading
+import time
 
 HANG, RESET = "hang", "reset"
 
 
 class Target:
-    """Listens at address. Set behaviors[server.host] or default to a status code, HANG or RESET."""
+    """Listens at address. Set behaviors[server.host] or default to a status code, HANG or RESET.
+
+    last_probed maps each requested path to the time.monotonic() of its latest request.
+    """
 
     def __init__(self, address="127.0.0.1"):
-        self.default, self.behaviors = 200, {}
+        self.default, self.behaviors, self.last_probed = 200, {}, {}
         self.listener = socket.create_server((address, 0), backlog=4096)
         self.address, self.port = self.listener.getsockname()
         self.url = f"http://{self.address}:{self.port}/"
@@ -35,12 +39,14 @@ class Target:
             for key in list(selector.get_map().values()):
                 key.fileobj.close()
 
-    @staticmethod
-    def respond(connection, behavior):
+    def respond(self, connection, behavior):
         """Read from the connection. Return True if it stays open."""
         with contextlib.suppress(OSError):
-            if not connection.recv(65536):
+            request = connection.recv(65536)
+            if not request:
                 return False
+            path = request.partition(b" ")[2].partition(b" ")[0]
+            self.last_probed[path.decode(errors="replace")] = time.monotonic()
             if behavior == HANG:
                 return True
             if behavior == RESET:
