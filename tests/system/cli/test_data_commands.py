@@ -1,0 +1,216 @@
+"""`kv import`, `kv export`, `services` and `maint` match Consul's output and exit status."""
+
+import base64
+import codecs
+import json
+
+import pytest
+
+pytestmark = pytest.mark.release
+
+# The output of Consul 1.7.3 for three keys.
+EXPORTED = """[
+\t{
+\t\t"key": "a/\\u003cü\\u0026\\"x",
+\t\t"flags": 18446744073709551615,
+\t\t"value": "endlaQp6ZWlsZW4="
+\t},
+\t{
+\t\t"key": "a/b",
+\t\t"flags": 0,
+\t\t"value": "MQ=="
+\t},
+\t{
+\t\t"key": "a/dir/",
+\t\t"flags": 0,
+\t\t"value": ""
+\t}
+]
+"""
+KEYS = ['a/<ü&"x', "a/b", "a/dir/"]
+SERVICES_HCL = """
+// An agent configuration with Windows line endings.
+service {
+  name = "web"
+  id   = "web-1"
+  port = 8080
+  tagged_addresses { lan_ipv4 { address = "10.0.0.1" port = 80 } }
+  meta { Some_Key = "kept" }
+  check { id = "alive" ttl = "30s" deregister_critical_service_after = "10m" }
+}
+service {
+  name = "db"
+  ports = [{ name = "main" port = 5432 default = true }, { name = "admin" port = 5433 }]
+}
+""".replace("\n", "\r\n")
+
+
+@pytest.fixture(scope="module")
+def node(module_server):
+    return module_server()
+
+
+def lines(label, names):
+    return "".join(f"{label}: {name}\n" for name in names)
+
+
+def test_kv_export_reproduces_the_imported_file(node, tmp_path):
+    file = tmp_path / "keys.json"
+    file.write_bytes(EXPORTED.encode())
+    assert node.output("kv", "import", f"@{file}") == lines("Imported", KEYS)
+    assert node.output("kv", "export", "a/") == EXPORTED
+    assert node.output("kv", "export", "/a/") == EXPORTED
+    assert node.output("kv", "get", KEYS[0]) == "zwei\nzeilen\n"
+    assert "18446744073709551615" in node.output("kv", "get", "-detailed", KEYS[0])
+    assert node.output("kv", "export", "nothing") == "[]\n"
+
+
+@pytest.mark.parametrize(
+    ("bom", "encoding"),
+    [
+        pytest.param(codecs.BOM_UTF8, "utf-8", id="utf-8-bom"),
+        pytest.param(codecs.BOM_UTF16_LE, "utf-16le", id="utf-16le-bom"),
+        pytest.param(codecs.BOM_UTF16_BE, "utf-16be", id="utf-16be-bom"),
+        pytest.param(b"", "utf-16le", id="utf-16le"),
+    ],
+)
+def test_kv_import_reads_windows_encodings(node, bom, encoding):
+    prefix = f"{encoding}-{len(bom)}"
+    data = bom + EXPORTED.replace("\n", "\r\n").encode(encoding)
+    output = node.output("kv", "import", f"-prefix=/{prefix}/", "-", stdin=data)
+    assert output == lines("Imported", [f"{prefix}/{key}" for key in KEYS])
+    assert node.output("kv", "export", prefix) == EXPORTED.replace('"a/', f'"{prefix}/a/')
+
+
+def test_kv_import_writes_many_keys_in_order_up_to_an_error(node):
+    def entry(number, flags, value):
+        key = f"large/{number:04}"
+        return {"key": key, "flags": flags, "value": base64.b64encode(value).decode()}
+
+    entries = [entry(n, n, b"x" * (n % 50) * 1000) for n in range(300)]
+    with_duplicate = [*entries[:70], entry(70, 0, b"y" * 400_000), *entries[70:]]
+    output = node.output("kv", "import", "-", stdin=json.dumps(with_duplicate).encode())
+    assert output == lines("Imported", [each["key"] for each in with_duplicate])
+    assert json.loads(node.output("kv", "export", "large/")) == entries
+
+    node.output("kv", "delete", "-recurse", "large/")
+    entries[100]["value"] = "?"
+    output = node.output("kv", "import", "-", stdin=json.dumps(entries).encode(), status=1)
+    assert output.endswith("Error base 64 decoding value for key large/0100\n")
+    assert json.loads(node.output("kv", "export", "large/")) == entries[:100]
+    node.output("kv", "delete", "-recurse", "large/")
+
+
+INVALID_IMPORTS = {
+    "file-name-without-at": ("x", "to read a file, put @"),
+    "object": ("{}", "expected a list of entries"),
+    "negative-flags": ('[{"key": "k", "flags": -1}]', "not an integer"),
+    "invalid-base64": ('[{"key": "k", "value": "?"}]', "Error base 64 decoding value for key k"),
+    "number-as-entry": ("[7]", "entry 1"),
+    "missing-file": ("@nowhere", "Failed to read file: open nowhere: No such file"),
+    "empty": ("", "Empty DATA"),
+    "namespace": ('[{"key": "k", "namespace": "team"}]', "Namespaces"),
+}
+
+
+@pytest.mark.parametrize("case", INVALID_IMPORTS)
+def test_kv_import_explains_invalid_data(node, tmp_path, case):
+    data, message = INVALID_IMPORTS[case]
+    assert message in node.output("kv", "import", data, status=1, cwd=tmp_path)
+
+
+def test_kv_import_tolerates_field_case_and_the_default_namespace(node):
+    node.output("kv", "import", '[{"KEY": "q//r", "Value": "eA==\\n", "namespace": "default"}]')
+    assert node.output("kv", "get", "q//r") == "x\n"
+
+
+def test_services_commands_read_an_agent_configuration(node, tmp_path):
+    file = tmp_path / "web.hcl"
+    file.write_bytes(SERVICES_HCL.encode())
+    assert node.output("services", "register", file) == lines("Registered service", ["web", "db"])
+    services = node.get("/v1/agent/services")
+    web = services["web-1"]
+    assert (web["Port"], web["Meta"]) == (8080, {"Some_Key": "kept"})
+    assert web["TaggedAddresses"]["lan_ipv4"]["Port"] == 80
+    assert [port["Port"] for port in services["db"]["Ports"]] == [5432, 5433]
+    assert "alive" in node.get("/v1/agent/checks")
+    output = node.output("services", "deregister", file)
+    assert output == lines("Deregistered service", ["web-1", "db"])
+
+
+def test_services_commands_read_a_directory_and_standard_input(node, tmp_path):
+    text = '{"services": [{"name": "c"}, {"Name": "d", "Port": 1}], "check": {"name": "n"}}'
+    (tmp_path / "2.json").write_text(text, encoding="utf-8-sig")
+    (tmp_path / "1.HCL").write_text('service { name = "b" }', encoding="utf-16")
+    (tmp_path / "3.txt").write_text("no definition")
+    assert node.output("services", "register", tmp_path) == lines("Registered service", "bcd")
+    assert node.output("services", "deregister", tmp_path) == lines("Deregistered service", "bcd")
+    output = node.output("services", "register", "-", stdin=b'service { name = "e" }')
+    assert output == "Registered service: e\n"
+    node.output("services", "deregister", "-id=e")
+
+
+INVALID_DEFINITIONS = {
+    "misspelled-key": (
+        "service {\n prot = 1 }",
+        "line 2: invalid config key service.prot (did you mean service.port?)",
+    ),
+    "wrong-type": ('service { name = "a" port = "x" }', "port"),
+    "no-service": ('log_level = "info"', 'neither "service"'),
+    "syntax-error": ("service {", "bad.hcl"),
+}
+
+
+@pytest.mark.parametrize("case", INVALID_DEFINITIONS)
+def test_services_register_explains_an_invalid_file(node, tmp_path, case):
+    text, message = INVALID_DEFINITIONS[case]
+    file = tmp_path / "bad.hcl"
+    file.write_text(text)
+    assert message in node.output("services", "register", file, status=1).lower()
+
+
+@pytest.mark.parametrize(
+    ("argument", "message"),
+    [
+        ("-address=1.2.3.4:80", "without a port"),
+        ("-address=999.1.1.1", "not an IP"),
+        ("-address=[::1]:80", "without a port"),
+        ("-address=1::2::3", "not an IP"),
+        ("-tagged-address=lan=999.1.1.1:80", "not an IP"),
+        ("web.hcl", "cannot be combined"),
+    ],
+)
+def test_services_register_rejects_invalid_arguments(node, argument, message):
+    assert message in node.output("services", "register", "-name=a", argument, status=1)
+
+
+def test_maint_enables_lists_and_disables_maintenance(node):
+    def maint(*flags):
+        return node.output("maint", *flags)
+
+    node.output("services", "register", "-name=m", "-id=m 1")
+    assert maint() == ""
+    assert maint("-enable", "-reason=disk & fan") == "Node maintenance is now enabled\n"
+    assert maint("-enable", "-service=m 1") == 'Service maintenance is now enabled for "m 1"\n'
+    listed = maint()
+    assert "Node:\n  Name:   node1\n  Reason: disk & fan\n\n" in listed
+    assert (
+        "Service:\n  ID:     m 1\n  Reason: Maintenance mode is enabled for this service" in listed
+    )
+    assert maint("-disable", "-service=m 1") == 'Service maintenance is now disabled for "m 1"\n'
+    assert maint("-disable") == "Node maintenance is now disabled\n"
+    assert maint() == ""
+    node.output("services", "deregister", "-id=m 1")
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        ("-enable -disable", "Only one of"),
+        ("-reason=x", "Reason may only"),
+        ("-service=x", "Service requires either"),
+        ("-enable -service=no", "Error enabling service"),
+    ],
+)
+def test_maint_rejects_invalid_flags(node, flags, message):
+    assert message in node.output("maint", *flags.split(), status=1)
