@@ -8,7 +8,7 @@ const { freePorts } = require('./net');
 const { keep } = require('./processes');
 
 const PROGRAM = process.env.ENVOY || process.env.ENVOY_NEW;
-const PAGE = path.join(__dirname, '..', '..', '..', 'docs', 'guides', 'gateways', 'envoy.md');
+const PAGE = path.join(__dirname, '..', '..', '..', '..', 'docs', 'guides', 'gateways', 'envoy.md');
 
 class Envoy {
   constructor(name) {

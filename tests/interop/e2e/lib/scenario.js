@@ -84,8 +84,8 @@ function describe(error) {
   const message = String((error && error.message) || error).replace(/\s*\n\s*/g, ' | ')
     .slice(0, 900);
   const place = String((error && error.stack) || '').split('\n')
-    .find((line) => /tests\/e2e\/(?!lib)/.test(line));
-  return place ? `${message} [${place.trim().replace(/^at /, '').replace(/\S*tests\/e2e\//, '')}]`
+    .find((line) => /interop\/e2e\/(?!lib)/.test(line));
+  return place ? `${message} [${place.trim().replace(/^at /, '').replace(/\S*interop\/e2e\//, '')}]`
     : message;
 }
 
