@@ -1,97 +1,121 @@
-"""Certificates for tests: made by `rollcall tls`, and those that are odd by openssl."""
+"""Certificates for tests. A pair is a tuple of paths: (certificate, key)."""
+
 import os
+import ssl
 import subprocess
 import threading
 import time
+from pathlib import Path
 
-NAMES = 'DNS:server.dc1.consul,DNS:localhost'
+SERVER_NAMES = "DNS:server.dc1.consul,DNS:localhost"
+OPENSSL_CA_CONFIG = """\
+[ca]
+default_ca=x
+[x]
+database=index
+new_certs_dir=.
+rand_serial=yes
+default_md=sha256
+policy=p
+x509_extensions=e
+[p]
+commonName=supplied
+[e]
+subjectAltName={names}
+{extensions}
+"""
 
 
-def day(n):
-    return time.strftime('%Y%m%d%H%M%SZ', time.gmtime(time.time() + n * 86400))
+def days_from_now(days):
+    return time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + days * 86400))
 
 
 class Pki:
+    """A CA with a server pair and a client pair, created in folder by `rollcall tls`."""
+
     def __init__(self, binary, folder):
-        self.binary, self.dir, self.lock = binary, folder, threading.Lock()
+        self.binary, self.dir, self.lock = str(binary), str(folder), threading.Lock()
         os.makedirs(folder, exist_ok=True)
-        self.make('ca', 'create')
-        self.ca, self.ca_key = self.path('consul-agent-ca.pem'), self.path('consul-agent-ca-key.pem')
-        self.believed = self.ca
-        self.server = self.issue('-server')
-        self.client = self.issue('-client')
+        self.run_tls("ca", "create")
+        self.ca, self.ca_key = self.pair(self.path("consul-agent-ca"))
+        self.trusted = self.ca  # the ca_file of servers
+        self.server = self.issue("-server")
+        self.client = self.issue("-client")
 
     def path(self, name):
         return os.path.join(self.dir, name)
 
     @staticmethod
     def pair(prefix):
-        return prefix + '.pem', prefix + '-key.pem'
+        return f"{prefix}.pem", f"{prefix}-key.pem"
 
-    def make(self, *args, at=None):
-        run = subprocess.run([self.binary, 'tls', *args], cwd=at or self.dir, capture_output=True, text=True)
-        assert run.returncode == 0, run.stderr
-        return run.stdout
+    def run(self, *command):
+        result = subprocess.run(command, cwd=self.dir, capture_output=True, text=True, check=False)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
+
+    def run_tls(self, *args):
+        return self.run(self.binary, "tls", *args)
 
     def issue(self, *args):
-        """(certificate, key), signed by our authority."""
-        with self.lock:  # two at a time might choose the same number
-            lines = self.make('cert', 'create', *args).splitlines()
-        saved = [line.split()[-1] for line in lines if line.startswith('==> Saved')]
-        return tuple(self.path(name) for name in saved)
+        """Return a new pair. args are flags of `rollcall tls cert create`."""
+        with self.lock:  # concurrent commands could choose the same file name
+            lines = self.run_tls("cert", "create", *args).splitlines()
+        return tuple(self.path(line.split()[-1]) for line in lines if line.startswith("==> Saved"))
 
-    def stanza(self, pair, **rules):
-        return dict({'ca_file': self.believed, 'cert_file': pair[0], 'key_file': pair[1]}, **rules)
+    def stanza(self, pair, **settings):
+        """Return a value for tls.https or tls.internal_rpc in a server's configuration."""
+        return {"ca_file": self.trusted, "cert_file": pair[0], "key_file": pair[1], **settings}
+
+    def context(self, pair=None):
+        """Return a client's SSLContext that trusts the CA and presents the pair."""
+        context = ssl.create_default_context(cafile=self.ca)
+        if pair:
+            context.load_cert_chain(*pair)
+        return context
 
 
-class OddPki(Pki):
-    """... with certificates that must not hold, or only just."""
+class ExtendedPki(Pki):
+    """A Pki that also has invalid and unusual certificates, most of them signed by openssl."""
 
     def __init__(self, binary, folder):
         super().__init__(binary, folder)
-        other = self.path('other')
-        os.makedirs(other)
-        self.make('ca', 'create', at=other)
-        self.make('cert', 'create', '-server', at=other)
-        self.stranger = self.pair(os.path.join(other, 'dc1-server-consul-0'))
-        self.other_ca = os.path.join(other, 'consul-agent-ca.pem')
-        self.expired = self.sign('expired', days=(-3, -1))
-        self.early = self.sign('early', days=(1, 3))
-        self.elsewhere = self.sign('elsewhere', 'DNS:server.dc2.consul')
-        self.serves = self.sign('serves', more='extendedKeyUsage=serverAuth')
-        self.calls = self.sign('calls', more='extendedKeyUsage=clientAuth')
-        self.middle = self.sign('middle', more='basicConstraints=critical,CA:TRUE')
-        self.below = self.sign('below', by=self.middle)  # its file holds the authority between, too
-        with open(self.below[0], 'a') as chain, open(self.middle[0]) as middle:
-            chain.write(middle.read())
-        self.stolen = self.issue('-server')
-        self.revoke(self.stolen[0])
+        other = Pki(binary, self.path("other"))
+        self.other_ca, self.of_other_ca = other.ca, other.server
+        self.expired = self.sign("expired", days=(-3, -1))
+        self.not_yet_valid = self.sign("not-yet-valid", days=(1, 3))
+        self.other_datacenter = self.sign("other-datacenter", "DNS:server.dc2.consul")
+        self.server_auth_only = self.sign("server-auth", extensions="extendedKeyUsage=serverAuth")
+        self.client_auth_only = self.sign("client-auth", extensions="extendedKeyUsage=clientAuth")
+        intermediate = self.sign("intermediate", extensions="basicConstraints=critical,CA:TRUE")
+        self.chained = self.sign("chained", issuer=intermediate)
+        with open(self.chained[0], "a") as chain:
+            chain.write(Path(intermediate[0]).read_text())
+        self.revoked = self.issue("-server")
+        self.revoke(self.revoked[0])
 
-    def openssl(self, *args):
-        run = subprocess.run(['openssl', *args], capture_output=True, text=True, cwd=self.dir)
-        assert run.returncode == 0, run.stderr
+    def openssl_ca(self, issuer, *args):
+        self.run(
+            "openssl", "ca", "-config", "ca.cnf", "-cert", issuer[0], "-keyfile", issuer[1], *args
+        )
 
-    def sign(self, name, names=NAMES, days=(-1, 9), more='', by=None):
-        """(certificate, key), signed by openssl: it can do what `rollcall tls` does not."""
-        cert, key = self.pair(self.path(name))
-        by = by or (self.ca, self.ca_key)
-        with open(self.path('ca.cnf'), 'w') as f:
-            f.write('[ca]\ndefault_ca=x\n[x]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\ndefault_md=sha256\n'
-                    f'policy=p\nx509_extensions=e\n[p]\ncommonName=supplied\n[e]\nsubjectAltName={names}\n{more}\n')
-        open(self.path('index'), 'a').close()
-        self.openssl('req', '-new', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes',
-                     '-subj', '/CN=' + name, '-keyout', key, '-out', 'csr')
-        self.openssl('ca', '-batch', '-notext', '-config', 'ca.cnf', '-cert', by[0], '-keyfile', by[1],
-                     '-startdate', day(days[0]), '-enddate', day(days[1]), '-in', 'csr', '-out', cert)
-        return cert, key
+    def sign(self, name, names=SERVER_NAMES, days=(-1, 9), extensions="", issuer=None):
+        """Return a new pair. days is the period of validity, relative to now."""
+        certificate, key = self.pair(self.path(name))
+        config = OPENSSL_CA_CONFIG.format(names=names, extensions=extensions)
+        Path(self.dir, "ca.cnf").write_text(config)
+        Path(self.dir, "index").touch()
+        request = "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
+        self.run(*request.split(), "-subj", f"/CN={name}", "-keyout", key, "-out", "csr")
+        period = ["-startdate", days_from_now(days[0]), "-enddate", days_from_now(days[1])]
+        issuer = issuer or (self.ca, self.ca_key)
+        self.openssl_ca(issuer, "-batch", "-notext", *period, "-in", "csr", "-out", certificate)
+        return certificate, key
 
-    def revoke(self, cert):
-        """docs/guides/tls.md, "Revoke a certificate"; the list is past its date at once."""
-        by = ['-config', 'ca.cnf', '-cert', self.ca, '-keyfile', self.ca_key]
-        self.openssl('ca', *by, '-revoke', cert)
-        self.openssl('ca', *by, '-gencrl', '-crlsec', '1', '-out', 'revoked.pem')
-        self.believed = self.path('believed.pem')
-        with open(self.believed, 'w') as to:
-            for part in (self.ca, self.path('revoked.pem')):
-                with open(part) as f:
-                    to.write(f.read())
+    def revoke(self, certificate):
+        """Follow "Revoke a certificate" in docs/guides/tls.md. The CRL expires after a second."""
+        issuer, crl = (self.ca, self.ca_key), Path(self.dir, "revoked.pem")
+        self.openssl_ca(issuer, "-revoke", certificate)
+        self.openssl_ca(issuer, "-gencrl", "-crlsec", "1", "-out", crl)
+        self.trusted = self.path("trusted.pem")
+        Path(self.trusted).write_text(Path(self.ca).read_text() + crl.read_text())

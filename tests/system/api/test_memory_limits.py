@@ -17,6 +17,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+from h2.events import ResponseReceived, StreamReset
 
 from tests.support import http2
 from tests.support.feed_client import Subscriber, checksum
@@ -214,12 +215,13 @@ def test_http2_streams_with_different_large_results(https):
     node.put("/v1/kv/a", VALUE)
     client, count = http2.Client(port, context, window=0), 250
     with growth_below(node, 2 * HELD_MIB + CACHE_MIB):
-        requests = (http2.request(2 * i + 1, "GET", f"/v1/kv/a?n={i}") for i in range(count))
-        client.send(b"".join(requests))
+        for i in range(count):
+            client.request("GET", f"/v1/kv/a?n={i}")
+        client.flush()
         answered = set()
-        for frame in client.frames():
-            if frame.kind in (http2.HEADERS, http2.RST_STREAM):
-                answered.add(frame.stream)
+        for event in client.events():
+            if isinstance(event, ResponseReceived | StreamReset):
+                answered.add(event.stream_id)
             if len(answered) == count:
                 break
         assert len(answered) == count
