@@ -1,41 +1,37 @@
-"""A machine for one reader: files, network, processes and services of its own, and nothing left of them.
+"""Throwaway machines with their own files, network, processes and services. They need root.
 
-Its first process is `boot`, which says what it is made of. The kernel takes it down with that process,
-which ends with this one, however that ends. Only root can have one."""
+boot-machine is a machine's first process. The kernel removes the machine when that process exits,
+which happens at the latest when the thread that created the machine exits.
+"""
+
 import contextlib
 import functools
 import itertools
 import os
 import shutil
 import subprocess
-import sys
-import time
-from typing import Self
+from pathlib import Path
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
-NUMBERS = itertools.count(1)
-SPACES = ['--mount', '--net', '--pid', '--uts', '--ipc', '--cgroup']
+from tests.support.harness import ROOT, until
 
+# Read at import, because pytest may later enter a user namespace in which every user is root.
+IS_ROOT = os.geteuid() == 0
+NAMESPACES = ["--mount", "--net", "--pid", "--uts", "--ipc", "--cgroup"]
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+JOIN_CGROUP = '[ -z "$0" ] || echo 0 >"$0/cgroup.procs"; exec "$@"'
 
-@functools.cache
-def can_boot_systemd() -> bool:
-    path = own_cgroup() if os.path.exists('/usr/lib/systemd/systemd') else None
-    if path:
-        os.rmdir(path)
-    return path is not None
+_cgroup_numbers = itertools.count(1)
 
 
-def own_cgroup() -> str | None:
-    """A new control group below ours, for a systemd to rule; None where they cannot be had."""
-    with open('/proc/self/mountinfo', encoding='utf-8') as f:
-        rows = [line.split() for line in f]
-    mounts = [row[4] for row in rows if row[row.index('-') + 1] == 'cgroup2']
-    with open('/proc/self/cgroup', encoding='utf-8') as f:
-        ours = [line.strip()[3:] for line in f if line.startswith('0::')]
-    if not mounts or not ours:
+def create_cgroup():
+    """Create a control group below that of this process. Return its path, or None."""
+    rows = [line.split() for line in Path("/proc/self/mountinfo").read_text().splitlines()]
+    mounts = [row[4] for row in rows if row[row.index("-") + 1] == "cgroup2"]
+    lines = Path("/proc/self/cgroup").read_text().splitlines()
+    own = [line[3:].rstrip("/") for line in lines if line.startswith("0::")]
+    if not mounts or not own:
         return None
-    path = f'{mounts[0]}{ours[0].rstrip("/")}/rollcall-docs-{os.getpid()}-{next(NUMBERS)}'
+    path = f"{mounts[0]}{own[0]}/rollcall-docs-{os.getpid()}-{next(_cgroup_numbers)}"
     try:
         os.mkdir(path)
     except OSError:
@@ -43,129 +39,145 @@ def own_cgroup() -> str | None:
     return path
 
 
-def child_of(parent: int) -> int:
-    for name in filter(str.isdigit, os.listdir('/proc')):
-        with contextlib.suppress(OSError), open(f'/proc/{name}/stat', encoding='utf-8') as f:
-            if int(f.read().rpartition(')')[2].split()[1]) == parent:
-                return int(name)
-    raise OSError('the first process of the machine is gone')
+def remove_cgroup(path):
+    def removed():
+        for folder, _, _ in os.walk(path, topdown=False):
+            os.rmdir(folder)
+        return True
+
+    until(f"the processes in {path} to exit", removed)
 
 
-def group_is_running(group: int) -> bool:
+@functools.cache
+def can_boot_systemd():
+    path = create_cgroup() if os.path.exists("/usr/lib/systemd/systemd") else None
+    if path:
+        os.rmdir(path)
+    return path is not None
+
+
+def processes():
+    """Yield the ID, state, parent and process group of each process."""
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            status = Path(f"/proc/{name}/stat").read_text(errors="replace")
+            state, parent, group = status.rpartition(")")[2].split()[:3]
+            yield int(name), state, int(parent), int(group)
+
+
+def child_of(process):
+    for pid, _, parent, _ in processes():
+        if parent == process:
+            return pid
+    raise OSError("the first process of the machine has exited")
+
+
+def group_is_running(wanted):
     """Return whether the process group has a member that is not a zombie."""
-    for name in filter(str.isdigit, os.listdir('/proc')):
-        with contextlib.suppress(OSError), open(f'/proc/{name}/stat', encoding='utf-8', errors='replace') as f:
-            state, _, member_of = f.read().rpartition(')')[2].split()[:3]
-            if int(member_of) == group and state != 'Z':
-                return True
-    return False
-
-
-def run(*command: str) -> None:
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise OSError(f'{" ".join(command)}: {done.stderr.strip()}')
-
-
-RUNNING: list['Machine'] = []      # those that were not stopped yet
+    return any(group == wanted and state != "Z" for _, state, _, group in processes())
 
 
 class Machine:
-    """A context manager; `enter` is what to put before a command that is to run in it."""
+    """A context manager. `enter` is the command prefix that runs a program in the machine.
 
-    def __init__(self, name: str, disk: str = '') -> None:
-        self.cgroup = own_cgroup() if can_boot_systemd() else None
-        self.has_systemd = self.cgroup is not None
-        argv = ['setpriv', '--pdeathsig=KILL', 'sh', '-c', '[ -z "$0" ] || echo 0 >"$0/cgroup.procs"; exec "$@"',
-                self.cgroup or '', 'unshare', *SPACES, '--fork', '--kill-child', os.path.join(HERE, 'boot'),
-                name, ROOT]
-        self.outer = subprocess.Popen(argv + ['systemd'] * self.has_systemd, stdin=subprocess.PIPE,
-                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                                      start_new_session=True, env=dict(os.environ, DISK=disk))
-        RUNNING.append(self)
-        assert self.outer.stdout
-        told = self.outer.stdout.readline()
-        if told != 'ready\n':
-            told += self.outer.stdout.read()
+    disk is the root directory of another system. By default, the machine has a copy of the host's.
+    """
+
+    def __init__(self, name, disk=""):
+        self.cgroup = create_cgroup() if can_boot_systemd() else None
+        command = ["setpriv", "--pdeathsig=KILL", "sh", "-c", JOIN_CGROUP, self.cgroup or ""]
+        command += ["unshare", *NAMESPACES, "--fork", "--kill-child"]
+        command += [Path(__file__).with_name("boot-machine"), name, ROOT]
+        self.outer = subprocess.Popen(
+            [*command, "systemd"] if self.cgroup else command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            start_new_session=True,
+            env={**os.environ, "DISK": str(disk)},
+        )
+        try:
+            self.wait_booted()
+        except BaseException:
             self.stop()
-            raise OSError(told.strip())
-        self.first = child_of(self.outer.pid)
-        self.enter = ['nsenter', f'--target={self.first}', *SPACES, 'env', '-i', 'HOME=/root', 'TERM=dumb',
-                      'LANG=C.UTF-8', 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin']
-        if self.has_systemd:
-            self.wait_for_systemd()
+            raise
 
-    def wait_for_systemd(self) -> None:
-        for _ in range(200):
-            run = subprocess.run([*self.enter, 'systemctl', 'is-system-running'], capture_output=True,
-                                 text=True, check=False)
-            if run.stdout.strip() in ('running', 'degraded'):
-                return
-            time.sleep(0.05)
-        self.stop()
-        raise OSError(f'systemd does not start: {run.stdout}{run.stderr}')
+    def wait_booted(self):
+        line = self.outer.stdout.readline()
+        if line != "ready\n":
+            raise OSError((line + self.outer.stdout.read()).strip())
+        self.init_pid = child_of(self.outer.pid)
+        self.enter = ["nsenter", f"--target={self.init_pid}", *NAMESPACES, "env", "-i"]
+        self.enter += ["--default-signal=INT"]  # a background job inherits an ignored Ctrl-C
+        self.enter += ["HOME=/root", "TERM=dumb", "LANG=C.UTF-8", f"PATH={PATH}"]
 
-    def cable(self, lan: 'Machine', number: int) -> None:
-        """Give it the address 10.0.0.NUMBER in the network of @lan, which may be itself."""
-        there, here = ([f'--target={m.first}', '--net', 'ip'] for m in (lan, self))
-        if lan is self:
-            run('nsenter', *there, 'link', 'add', 'lan', 'type', 'bridge')
-            run('nsenter', *there, 'link', 'set', 'lan', 'up')
-        run('nsenter', *there, 'link', 'add', f'port{number}', 'type', 'veth', 'peer', 'name', 'eth0',
-            'netns', str(self.first))
-        run('nsenter', *there, 'link', 'set', f'port{number}', 'master', 'lan', 'up')
-        run('nsenter', *here, 'address', 'add', f'10.0.0.{number}/24', 'dev', 'eth0')
-        run('nsenter', *here, 'link', 'set', 'eth0', 'up')
-        # Pages that need no more than addresses of further servers have these ones, on the same machine.
-        run('nsenter', *here, 'route', 'add', 'local', '10.0.0.8/29', 'dev', 'lo')
+        def systemd_is_running():
+            return self.run("systemctl is-system-running").stdout.strip() in ("running", "degraded")
 
-    def listeners(self) -> set[str]:
-        """Who listens for TCP in it, by address and port as the kernel writes them."""
-        out: set[str] = set()
-        for name in ('tcp', 'tcp6'):
-            with open(f'/proc/{self.first}/net/{name}', encoding='utf-8') as f:
-                out |= {row.split()[1] for row in f if row.split()[3] == '0A'}
-        return out
+        if self.cgroup:
+            until("systemd to start", systemd_is_running)
 
-    def stop(self) -> None:
+    def run(self, script, stdin=""):
+        """Run a shell script, which stops at the first error. Return its CompletedProcess."""
+        command = [*self.enter, "bash", "-euc", script]
+        return subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
+
+    def output(self, script, stdin=""):
+        """Run a shell script that must succeed, and return its output."""
+        result = self.run(script, stdin)
+        assert result.returncode == 0, f"{script}\n{result.stdout[-2000:]}{result.stderr[-1000:]}"
+        return result.stdout
+
+    def ip(self, arguments):
+        command = ["nsenter", f"--target={self.init_pid}", "--net", "ip", *arguments.split()]
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            raise OSError(f"ip {arguments}: {result.stderr.strip()}")
+
+    def connect(self, hub, number):
+        """Give the machine the address 10.0.0.NUMBER on the bridge of hub, which may be itself."""
+        if hub is self:
+            hub.ip("link add lan type bridge")
+            hub.ip("link set lan up")
+        hub.ip(f"link add port{number} type veth peer name eth0 netns {self.init_pid}")
+        hub.ip(f"link set port{number} master lan up")
+        self.ip(f"address add 10.0.0.{number}/24 dev eth0")
+        self.ip("link set eth0 up")
+        # Local addresses for pages that run several servers on one machine.
+        self.ip("route add local 10.0.0.8/29 dev lo")
+
+    def listeners(self):
+        """Return the addresses of the listening TCP sockets, in the kernel's notation."""
+        text = "".join(Path(f"/proc/{self.init_pid}/net/{n}").read_text() for n in ("tcp", "tcp6"))
+        return {row[1] for row in map(str.split, text.splitlines()) if row[3] == "0A"}
+
+    def stop(self):
         self.outer.kill()
         self.outer.wait()
-        for pipe in (self.outer.stdin, self.outer.stdout):
-            if pipe:
-                pipe.close()
-        if self in RUNNING:
-            RUNNING.remove(self)
+        self.outer.stdin.close()
+        self.outer.stdout.close()
         if self.cgroup:
-            self._remove_cgroup(self.cgroup)
+            remove_cgroup(self.cgroup)
 
-    @staticmethod
-    def _remove_cgroup(path: str) -> None:
-        for _ in range(100):    # until the last process in it has ended
-            try:
-                for folder, _, _ in os.walk(path, topdown=False):
-                    os.rmdir(folder)
-                return
-            except OSError:
-                time.sleep(0.05)
-        print(f'{path} is still in use', file=sys.stderr)
-
-    def __enter__(self) -> Self:
+    def __enter__(self):
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, *_):
         self.stop()
 
 
-def why_none() -> str:
-    """Why there can be no such machine here; empty if there can."""
-    if os.geteuid() != 0:
-        return 'only root can have a machine of its own for a page'
-    missing = [p for p in ('unshare', 'nsenter', 'setpriv', 'ip') if shutil.which(p) is None]
+@functools.cache
+def why_unavailable():
+    """Return the reason why no machine can be created here, or an empty string."""
+    if not IS_ROOT:
+        return "cannot create a machine: it needs root"
+    missing = [name for name in ("unshare", "nsenter", "setpriv", "ip") if not shutil.which(name)]
     if missing:
-        return f'no {", ".join(missing)} here'
+        return f"not installed: {', '.join(missing)}"
     try:
-        with Machine('probe') as m:
-            m.cable(m, 1)
-            return ''
-    except OSError as e:
-        return f'no machine of its own for a page: {e}'
+        with Machine("probe") as machine:
+            machine.connect(machine, 1)
+    except OSError as error:
+        return f"cannot create a machine: {error}"
+    return ""

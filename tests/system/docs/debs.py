@@ -11,7 +11,9 @@ import shutil
 import subprocess
 from pathlib import Path
 
-CACHE = Path(__file__).resolve().parents[2] / "build/docs-packages"
+from tests.support.harness import ROOT
+
+CACHE = ROOT / "build/docs-packages"
 
 
 def apt_get(directory: Path, *args: str) -> str:

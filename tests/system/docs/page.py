@@ -1,97 +1,108 @@
-"""A page of the documentation as a reader works through it: blocks to type, files to write, text to look at.
+"""Parses a page into commands, files and other blocks. README.md describes the rules."""
 
-README.md beside this file tells the rules by which pages are written."""
 import re
 import subprocess
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
-SHELL = ('', 'sh')      # indented blocks, and fenced ones of this language, are commands
-MARKER = re.compile(r'^<!-- (skip|run|ctrl-c|on|copy|install): (.*?) -->$', re.DOTALL)
-PRINTS = re.compile(r'\s+# prints (.*)$')
+from tests.support.harness import ROOT
+
+MARKERS = ("run", "ctrl-c", "on", "copy", "install")
+MARKER_START = rf"<!-- (skip|{'|'.join(MARKERS)}): "
+PRINTS = re.compile(r"\s+# prints (.*)$")
+PLACEHOLDER = re.compile(r"<([A-Z][\w-]+)>")
+
+
+class PageError(Exception):
+    """A page contains a mistake."""
 
 
 @dataclass
 class Command:
-    """What is typed before Enter is hit for good; `prints` is what the page says it prints."""
     text: str
-    prints: str = ''
+    prints: str = ""  # text that the output must contain
 
 
 @dataclass
 class Block:
-    """`kind` is the language of a fenced block, or the name of a marker for what the page says in words."""
     line: int
-    kind: str
+    kind: str  # a language, or one of MARKERS
     text: str
-    path: str = ''      # where the reader is told to write it
-    skip: str = ''
-    commands: list[Command] = field(default_factory=list)
+    path: str = ""  # the file to which the page writes the block
+    skip: str = ""  # the reason in the preceding skip marker
 
 
-def complete(text: str) -> bool:
-    """Would a shell run this now, or wait for more?"""
-    if text.endswith('\\'):
+def all_pages():
+    paths = [path for top in ("docs", "client") for path in (ROOT / top).rglob("*.md")]
+    return ["README.md", "SECURITY.md", *sorted(str(path.relative_to(ROOT)) for path in paths)]
+
+
+def is_complete(text):
+    """Return whether a shell would run the text now, instead of waiting for another line."""
+    if text.endswith("\\"):
         return False
-    run = subprocess.run(['bash', '-n'], input=text + '\n', capture_output=True, text=True, check=False)
-    return run.returncode == 0 and not run.stderr
+    result = subprocess.run(
+        ["bash", "-n"], input=text + "\n", capture_output=True, text=True, check=False
+    )
+    return result.returncode == 0 and not result.stderr
 
 
-def split(text: str) -> list[Command]:
-    """The commands of a block, one by one."""
-    out, rest = [], ''
+def split_commands(text):
+    commands, pending = [], ""
     for line in text.splitlines():
-        rest += ('\n' if rest else '') + line
-        if not rest.strip() or rest.lstrip().startswith('#') and '\n' not in rest:
-            rest = ''
-        elif complete(PLACE.sub('x', rest)):
-            told = PRINTS.search(rest)
-            out.append(Command(PRINTS.sub('', rest), told.group(1).strip() if told else ''))
-            rest = ''
-    return out + ([Command(rest)] if rest else [])
+        pending += ("\n" if pending else "") + line
+        if not pending.strip() or pending.lstrip().startswith("#") and "\n" not in pending:
+            pending = ""
+        elif is_complete(PLACEHOLDER.sub("x", pending)):
+            prints = PRINTS.search(pending)
+            commands.append(Command(PRINTS.sub("", pending), prints[1].strip() if prints else ""))
+            pending = ""
+    return commands + ([Command(pending)] if pending else [])
 
 
-PLACE = re.compile(r'<([A-Z][\w-]+)>')      # <SecretID>: what a command before has printed behind that name
+def continues_paragraph(prose):
+    """Return whether an indented line after this text continues a list item."""
+    return bool(prose.strip("\n")) and not prose.endswith("\n\n")
 
 
-def blocks(page: str) -> list[Block]:
-    """All that a page wants done or shown, in its order."""
-    out: list[Block] = []
-    lines = page.splitlines()
-    told, skip, i = '', '', 0       # the paragraph before, the marker before
+def continues_block(lines):
+    """Return whether an indented block continues with these lines. It may have blank lines."""
+    return next((line for line in lines[:2] if line), "").startswith("    ")
+
+
+def parse(page):
+    """Return the blocks and markers in the text of a page."""
+    blocks, lines = [], page.splitlines()
+    prose, skip, i = "", "", 0
     while i < len(lines):
         line, start = lines[i], i + 1
         i += 1
-        if line.startswith('<!-- ') and re.match(r'<!-- (skip|run|ctrl-c|on|copy|install): ', line):
-            while not lines[i - 1].endswith('-->'):
+        if re.match(MARKER_START, line):
+            while not lines[i - 1].endswith("-->"):
                 i += 1
-            found = MARKER.match('\n'.join(lines[start - 1:i]))
-            assert found, f'line {start}: this marker is not understood'
-            if found.group(1) == 'skip':
-                skip = found.group(2)
+            text = "\n".join(lines[start - 1 : i])
+            marker = re.fullmatch(MARKER_START + "(.*?) -->", text, re.DOTALL)
+            if not marker:
+                raise PageError(f"line {start}: invalid marker")
+            if marker[1] == "skip":
+                skip = marker[2]
             else:
-                out.append(Block(start, found.group(1), found.group(2)))
+                blocks.append(Block(start, marker[1], marker[2]))
             continue
-        if line.startswith('```'):
-            end = next(n for n in range(i, len(lines)) if lines[n].startswith('```'))
-            kind, text = line[3:].strip(), lines[i:end]
+        if line.startswith("```"):
+            end = next(n for n in range(i, len(lines)) if lines[n].startswith("```"))
+            kind, body = line[3:].strip(), lines[i:end]
             i = end + 1
-        elif line.startswith('    ') and not told_in_list(told):
-            while i < len(lines) and (lines[i].startswith('    ') or not lines[i] and i + 1 < len(lines)
-                                      and lines[i + 1].startswith('    ')):
+        elif line.startswith("    ") and not continues_paragraph(prose):
+            while continues_block(lines[i : i + 2]):
                 i += 1
-            kind, text = 'sh', [row[4:] for row in lines[start - 1:i]]
+            kind, body = "sh", [row[4:] for row in lines[start - 1 : i]]
         else:
-            told = told + '\n' + line if line else told + '\n\n'
+            prose += "\n" + (line or "\n")
             continue
-        paragraph = told.strip().split('\n\n')[-1]
-        path = re.search(r'`([^`\s]*[./][^`\s]*)`:$', paragraph) or re.match(r'# (\S*[./]\S*)$', text[0])
-        out.append(Block(start, kind, '\n'.join(text), path.group(1) if path and kind not in SHELL else '', skip,
-                         split('\n'.join(text)) if kind == 'sh' else []))
-        told, skip = '', ''
-    return out
-
-
-def told_in_list(told: str) -> bool:
-    """Is an indented line the rest of an item, and no block?"""
-    last = told.strip('\n').split('\n')[-1]
-    return bool(last) and not told.endswith('\n\n')
+        paragraph = prose.strip().split("\n\n")[-1]
+        named = re.search(r"`([^`\s]*[./][^`\s]*)`:$", paragraph)
+        named = named or re.match(r"# (\S*[./]\S*)$", body[0])
+        path = named[1] if named and kind not in ("", "sh") else ""
+        blocks.append(Block(start, kind, "\n".join(body), path, skip))
+        prose, skip = "", ""
+    return blocks
