@@ -3,11 +3,8 @@
 import ipaddress
 import re
 
-import dns.message
-import dns.query
 import dns.reversename
 
-from tests.support.harness import TIMEOUT_S
 from tests.system.acl.acl_state import SERVER_NAME
 
 ENCODED_ADDRESS = re.compile(r"\b([0-9a-f]{8})\.addr\.")
@@ -39,9 +36,7 @@ def set_dns_token(server, secret):
 
 
 def resolve(server, name, record_type, tcp=False):
-    query = dns.message.make_query(name, record_type, use_edns=0, payload=4096)
-    send = dns.query.tcp if tcp else dns.query.udp
-    return send(query, "127.0.0.1", timeout=TIMEOUT_S, port=server.dns_port)
+    return server.query(name, record_type, tcp=tcp, use_edns=0, payload=4096)
 
 
 def response_text(response):
