@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,30 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-
-extern char **environ;
-
-/* The environment with @variable, unless that is NULL, in front, where it counts; to be freed. NULL
- * without memory. */
-static const char **child_environment(const char *variable)
-{
-    size_t n = 0;
-    const size_t name = variable == NULL ? 0 : strcspn(variable, "=") + 1;
-    while (environ[n] != NULL) {
-        n++;
-    }
-    const char **out = calloc(n + 2, sizeof *out);
-    size_t at = 0;
-    if (out != NULL && variable != NULL) {
-        out[at++] = variable;
-    }
-    for (size_t i = 0; out != NULL && i < n; i++) {
-        if (variable == NULL || strncmp(environ[i], variable, name) != 0) {
-            out[at++] = environ[i];
-        }
-    }
-    return out;
-}
+#include "base/process/spawn.h"
 
 /* What is run: @args, or a shell with them as one line, which @line keeps. */
 static const char **child_args(const struct child *c, struct buf *line)
@@ -65,65 +41,23 @@ static const char **child_args(const struct child *c, struct buf *line)
     return out;
 }
 
-static int child_files(const struct child *c, posix_spawn_file_actions_t *files)
-{
-    int rc = c->input < 0
-                 ? posix_spawn_file_actions_addopen(files, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
-                 : posix_spawn_file_actions_adddup2(files, c->input, STDIN_FILENO);
-    if (rc == 0 && c->output > 0) {
-        rc = posix_spawn_file_actions_adddup2(files, c->output, STDOUT_FILENO);
-        rc = rc == 0 ? posix_spawn_file_actions_adddup2(files, c->output, STDERR_FILENO) : rc;
-    }
-    return rc;
-}
-
-static int child_spawn(const struct child *c, const char **args, const char **env, pid_t *pid)
-{
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attr;
-    sigset_t none;
-    sigset_t usual;
-    (void)sigemptyset(&none); /* these cannot fail for such signals */
-    (void)sigemptyset(&usual);
-    (void)sigaddset(&usual, SIGPIPE);
-    (void)sigaddset(&usual, SIGTERM);
-    (void)sigaddset(&usual, SIGINT);
-    (void)sigaddset(&usual, SIGCHLD);
-    int rc = posix_spawnattr_init(&attr);
-    if (rc != 0) {
-        return rc;
-    }
-    (void)posix_spawnattr_setflags(
-        &attr, (short)(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF |
-                       (c->group ? POSIX_SPAWN_SETPGROUP : 0))); /* its own: 0 is the default */
-    (void)posix_spawnattr_setsigmask(&attr, &none);              /* setters cannot fail */
-    (void)posix_spawnattr_setsigdefault(&attr, &usual);
-    rc = posix_spawn_file_actions_init(&files);
-    if (rc == 0) {
-        rc = child_files(c, &files);
-        /* exec takes pointers to what it does not change */
-        rc = rc == 0 ? posix_spawnp(pid, args[0], &files, &attr, (char *const *)(const void *)args,
-                                    (char *const *)(const void *)env)
-                     : rc;
-        (void)posix_spawn_file_actions_destroy(&files); /* cannot fail */
-    }
-    (void)posix_spawnattr_destroy(&attr); /* the same */
-    return rc;
-}
-
 int child_start(const struct child *c, pid_t *pid, struct errmsg *e)
 {
+    static const int default_signals[] = {SIGPIPE, SIGTERM, SIGINT, SIGCHLD, 0};
     struct buf line = BUF_INIT;
-    const char **env = child_environment(c->variable);
     const char **args = child_args(c, &line);
-    int rc =
-        env == NULL || args == NULL || !buf_ok(&line) ? err_set(e, E_NOMEM, "out of memory") : 0;
+    int rc = args == NULL || !buf_ok(&line) ? err_set(e, E_NOMEM, "out of memory") : 0;
     if (rc == 0) {
-        int sys = child_spawn(c, args, env, pid);
+        const struct spawn_options options = {.argv = args,
+                                              .variable = c->variable,
+                                              .input_fd = c->input,
+                                              .output_fd = c->output > 0 ? c->output : -1,
+                                              .default_signals = default_signals,
+                                              .new_group = c->group};
+        int sys = spawn_process(&options, pid);
         rc = sys == 0 ? 0 : err_set(e, err_from_errno(sys), "%s: %s", args[0], strerror(sys));
     }
     free(args);
-    free(env);
     buf_fini(&line);
     return rc;
 }

@@ -7,13 +7,13 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "base/process/spawn.h"
 
 enum { LOOK_MS = 100 /* how often *stop is looked at */ };
 
@@ -58,77 +58,18 @@ static int open_ends(struct ends *f, struct slice input, struct errmsg *e)
     return 0;
 }
 
-extern char **environ;
-
-/* The environment with CONSUL_INDEX in front, where it counts; to be freed. NULL without memory. */
-static char **environment(char index[48])
-{
-    size_t n = 0;
-    while (environ[n] != NULL) {
-        n++;
-    }
-    char **out = calloc(n + 2, sizeof *out);
-    if (out == NULL) {
-        return NULL;
-    }
-    size_t at = 0;
-    out[at++] = index;
-    for (size_t i = 0; i < n; i++) {
-        if (strncmp(environ[i], "CONSUL_INDEX=", 13) != 0) {
-            out[at++] = environ[i];
-        }
-    }
-    return out;
-}
-
-/* Its signals are as a shell would have them: this process blocks and ignores some. */
-static int attributes(posix_spawnattr_t *a)
-{
-    sigset_t none;
-    sigset_t usual;
-    (void)sigemptyset(&none); /* these cannot fail for such signals */
-    (void)sigemptyset(&usual);
-    (void)sigaddset(&usual, SIGPIPE);
-    (void)sigaddset(&usual, SIGTERM);
-    (void)sigaddset(&usual, SIGINT);
-    (void)sigaddset(&usual, SIGHUP);
-    int rc = posix_spawnattr_init(a);
-    if (rc == 0) {
-        (void)posix_spawnattr_setflags(
-            a, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-        (void)posix_spawnattr_setpgroup(a, 0); /* setters cannot fail */
-        (void)posix_spawnattr_setsigmask(a, &none);
-        (void)posix_spawnattr_setsigdefault(a, &usual);
-    }
-    return rc;
-}
-
 static int spawn(pid_t *pid, const char *const *args, uint64_t index, const struct ends *f)
 {
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attr;
-    char text[48];
-    (void)snprintf(text, sizeof text, "CONSUL_INDEX=%llu", (unsigned long long)index);
-    char **env = environment(text);
-    int rc = env == NULL ? ENOMEM : attributes(&attr);
-    if (rc != 0) {
-        free(env);
-        return rc;
-    }
-    rc = posix_spawn_file_actions_init(&files);
-    if (rc == 0) {
-        rc = posix_spawn_file_actions_adddup2(&files, f->input, STDIN_FILENO);
-        rc = rc == 0 ? posix_spawn_file_actions_adddup2(&files, f->theirs, STDOUT_FILENO) : rc;
-        rc = rc == 0 ? posix_spawn_file_actions_adddup2(&files, f->theirs, STDERR_FILENO) : rc;
-        /* exec takes pointers to what it does not change */
-        rc = rc == 0
-                 ? posix_spawnp(pid, args[0], &files, &attr, (char *const *)(const void *)args, env)
-                 : rc;
-        (void)posix_spawn_file_actions_destroy(&files); /* cannot fail */
-    }
-    (void)posix_spawnattr_destroy(&attr); /* the same */
-    free(env);
-    return rc;
+    static const int default_signals[] = {SIGPIPE, SIGTERM, SIGINT, SIGHUP, 0};
+    char variable[48];
+    (void)snprintf(variable, sizeof variable, "CONSUL_INDEX=%llu", (unsigned long long)index);
+    const struct spawn_options options = {.argv = args,
+                                          .variable = variable,
+                                          .input_fd = f->input,
+                                          .output_fd = f->theirs,
+                                          .default_signals = default_signals,
+                                          .new_group = true};
+    return spawn_process(&options, pid);
 }
 
 /* One look at its output. False: no more will come. */

@@ -12,7 +12,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,9 +21,8 @@
 
 #include "base/duration.h"
 #include "base/list.h"
+#include "base/process/spawn.h"
 #include "healthcheck/probes/probe.h"
-
-extern char **environ;
 
 #define SCRIPT_TIMEOUT_NS ((int64_t)30000000000)
 /* Reads of HC_READ_SIZE once the process has ended. A pipe holds 64 KiB; what a process in the
@@ -51,73 +49,6 @@ static char **script_argv_new(struct reg_list args)
         argv[n] = NULL;
     }
     return argv;
-}
-
-/* Nothing to read, all output into @out_fd, and no other descriptor. */
-static int script_set_files(posix_spawn_file_actions_t *files, int out_fd)
-{
-    int rc = posix_spawn_file_actions_addopen(files, 0, "/dev/null", O_RDONLY, 0);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = posix_spawn_file_actions_adddup2(files, out_fd, 1);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = posix_spawn_file_actions_adddup2(files, out_fd, 2);
-    if (rc != 0) {
-        return rc;
-    }
-    return posix_spawn_file_actions_addclosefrom_np(files, 3);
-}
-
-/* A process group of its own, and no signal blocked or ignored. */
-static int script_set_attributes(posix_spawnattr_t *attr)
-{
-    sigset_t none;
-    sigset_t all;
-    sigemptyset(&none);
-    sigfillset(&all);
-    int rc = posix_spawnattr_setpgroup(attr, 0);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = posix_spawnattr_setsigmask(attr, &none);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = posix_spawnattr_setsigdefault(attr, &all);
-    if (rc != 0) {
-        return rc;
-    }
-    return posix_spawnattr_setflags(
-        attr, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-}
-
-/* 0, or an errno. */
-static int script_spawn(pid_t *pid, char **argv, int out_fd)
-{
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attr;
-    int rc = posix_spawn_file_actions_init(&files);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = posix_spawnattr_init(&attr);
-    if (rc != 0) {
-        goto err_after_files;
-    }
-    rc = script_set_files(&files, out_fd);
-    if (rc == 0) {
-        rc = script_set_attributes(&attr);
-    }
-    if (rc == 0) {
-        rc = posix_spawnp(pid, argv[0], &files, &attr, argv, environ);
-    }
-    (void)posix_spawnattr_destroy(&attr); /* frees only */
-err_after_files:
-    (void)posix_spawn_file_actions_destroy(&files); /* likewise */
-    return rc;
 }
 
 /* The program cannot be started. In Go's words. */
@@ -312,7 +243,12 @@ static void script_start(struct hc_probe *probe)
         script_fail_start(probe, argv[0], errno);
     } else {
         (void)fcntl(fds[1], F_SETFL, 0); /* scripts do not expect EAGAIN */
-        int rc = script_spawn(&script->pid, argv, fds[1]);
+        const struct spawn_options options = {.argv = (const char *const *)argv,
+                                              .input_fd = -1,
+                                              .output_fd = fds[1],
+                                              .new_group = true,
+                                              .close_other_fds = true};
+        int rc = spawn_process(&options, &script->pid);
         (void)close(fds[1]);
         script->out_fd = fds[0];
         if (rc != 0) {
