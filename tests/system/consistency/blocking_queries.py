@@ -1,5 +1,4 @@
-"""Many waiting queries on one server, from one thread."""
-from __future__ import annotations
+"""Many concurrent blocking queries from one thread, with one connection for each path."""
 
 import selectors
 import socket
@@ -8,97 +7,94 @@ from dataclasses import dataclass
 
 
 @dataclass
-class Answer:
+class Result:
     status: int
     index: int
     body: bytes
 
 
-class Waiter:
-    """One connection that asks for one path, again and again."""
-
-    def __init__(self, address: tuple[str, int], path: str) -> None:
-        self.path = path
-        self.index = 0
-        self.answer: Answer | None = None  # of the query that waits; None while it does
-        self.got = b''
-        self.socket = socket.create_connection(address)
-        self.waits = False
-
-    def ask(self, index: int, wait: str) -> None:
-        mark = '&' if '?' in self.path else '?'
-        self.got, self.answer, self.waits = b'', None, True
-        self.socket.sendall(f'GET {self.path}{mark}index={index}&wait={wait} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
-
-    def read(self) -> None:
-        piece = self.socket.recv(1 << 20)
-        if not piece:
-            raise ConnectionError(f'{self.path}: the server closed the connection')
-        self.got += piece
-        head, end, rest = self.got.partition(b'\r\n\r\n')
-        if not end:
-            return
-        fields = {k.lower(): v for k, _, v in (line.partition(': ') for line in head.decode('latin-1').split('\r\n')[1:])}
-        if fields.get('transfer-encoding') == 'chunked':
-            body = b''
-            while True:
-                size, end, rest = rest.partition(b'\r\n')
-                if not end or len(rest) < int(size, 16) + 2:
-                    return
-                if int(size, 16) == 0:
-                    break
-                body, rest = body + rest[:int(size, 16)], rest[int(size, 16) + 2:]
-        elif len(rest) < int(fields.get('content-length', 0)):
-            return
-        else:
-            body = rest
-        self.answer = Answer(int(head.split()[1]), int(fields.get('x-consul-index', 0)), body)
-        self.waits = False
+def parse_response(data):
+    """Return the Result of an HTTP response, or None if it is incomplete."""
+    head, separator, rest = data.partition(b"\r\n\r\n")
+    if not separator:
+        return None
+    lines = head.decode("latin-1").split("\r\n")[1:]
+    headers = {name.lower(): value for name, _, value in (x.partition(": ") for x in lines)}
+    if headers.get("transfer-encoding") == "chunked":
+        body = b""
+        while True:
+            digits, separator, rest = rest.partition(b"\r\n")
+            if not separator or len(rest) < (size := int(digits, 16)) + 2:
+                return None
+            if size == 0:
+                break
+            body, rest = body + rest[:size], rest[size + 2 :]
+    elif len(rest) < int(headers.get("content-length", 0)):
+        return None
+    else:
+        body = rest
+    return Result(int(head.split()[1]), int(headers.get("x-consul-index", 0)), body)
 
 
-class Crowd:
-    """A waiter for each path."""
+class Queries:
+    """A context manager with the connections. `pending` has the paths that await a response."""
 
-    def __init__(self, address: tuple[str, int], paths: list[str]) -> None:
-        self.waiters = [Waiter(address, p) for p in paths]
+    def __init__(self, server, paths):
         self.selector = selectors.DefaultSelector()
-        for w in self.waiters:
-            self.selector.register(w.socket, selectors.EVENT_READ, w)
+        self.sockets, self.pending, self.results = {}, {}, {}
+        for path in dict.fromkeys(paths):
+            self.sockets[path] = socket.create_connection((server.host, server.http_port))
+            self.selector.register(self.sockets[path], selectors.EVENT_READ, path)
 
-    def turn(self, timeout: float) -> bool:
-        """Take in what has come; False when nothing came in time."""
-        events = self.selector.select(timeout)
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.selector.close()
+        for connection in self.sockets.values():
+            connection.close()
+
+    def send(self, path, index, wait):
+        assert path not in self.pending, path
+        self.pending[path] = b""
+        target = f"{path}{'&' if '?' in path else '?'}index={index}&wait={wait}"
+        self.sockets[path].sendall(f"GET {target} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+
+    def receive(self, timeout_s):
+        """Read the available data. Return False if none arrived in time."""
+        events = self.selector.select(timeout_s)
         for key, _ in events:
-            key.data.read()
+            path, data = key.data, key.fileobj.recv(1 << 20)
+            assert data, f"{path}: the server closed the connection"
+            self.pending[path] += data
+            if result := parse_response(self.pending[path]):
+                self.results[path] = result
+                del self.pending[path]
         return bool(events)
 
-    def look(self) -> dict[str, Answer]:
-        """What each path says now. Nobody may be waiting."""
-        for w in self.waiters:
-            assert not w.waits, w.path
-            w.ask(0, '1s')
-        end = time.monotonic() + 20
-        while any(w.waits for w in self.waiters):
-            if not self.turn(1) and time.monotonic() > end:
-                raise TimeoutError(', '.join(w.path for w in self.waiters if w.waits))
-        return {w.path: w.answer for w in self.waiters if w.answer is not None}
+    def still_blocked(self, paths, timeout_s):
+        """Wait for the responses to these paths. Return the paths that got none in time."""
+        deadline = time.monotonic() + timeout_s
+        while self.pending.keys() & paths and time.monotonic() < deadline:
+            self.receive(0.05)
+        return sorted(self.pending.keys() & paths)
 
-    def wait(self, known: dict[str, Answer]) -> None:
-        """Every path waits for news about what is known."""
-        for w in self.waiters:
-            w.ask(max(known[w.path].index, 1), '60s')
+    def read(self):
+        """Return the current Result of each path."""
+        for path in self.sockets:
+            self.send(path, 0, "1s")
+        missing = self.still_blocked(self.sockets.keys(), 20)
+        assert not missing, f"no response to {missing}"
+        return dict(self.results)
 
-    def woken(self) -> set[str]:
-        return {w.path for w in self.waiters if not w.waits}
+    def block(self):
+        """Read all paths, and start a blocking query for each. Return the results of the read."""
+        results = self.read()
+        for path, result in results.items():
+            self.send(path, max(result.index, 1), "60s")
+        return results
 
-    def woken_of(self, wanted: set[str], within_s: float) -> set[str]:
-        """Which of @wanted wake in time: it returns when all have."""
-        end = time.monotonic() + within_s
-        while wanted - self.woken() and time.monotonic() < end:
-            self.turn(0.05)
-        return wanted & self.woken()
 
-    def close(self) -> None:
-        self.selector.close()
-        for w in self.waiters:
-            w.socket.close()
+def read_all(server, paths):
+    with Queries(server, paths) as queries:
+        return queries.read()
