@@ -1,222 +1,222 @@
-"""A headless Chromium, driven over the DevTools protocol through a pipe: no port is opened, and nothing beside it is needed.
+"""A headless Chromium with one page, controlled through the DevTools protocol over a pipe."""
 
-One Browser, one page. Ends with its `with` block, whatever happens."""
 import base64
 import json
 import os
 import select
 import shutil
 import subprocess
-import tempfile
 import time
-from collections.abc import Callable
-from types import TracebackType
-from typing import Any, Self
+from pathlib import Path
 
-LIMIT = 30.0  # seconds for one answer, and for what a test waits for
+from tests.support.harness import until
 
-KEYS = {'Enter': ('Enter', 13, '\r'), 'Escape': ('Escape', 27, ''), 'Tab': ('Tab', 9, ''),
-        'ArrowDown': ('ArrowDown', 40, ''), 'ArrowUp': ('ArrowUp', 38, ''),
-        'ArrowLeft': ('ArrowLeft', 37, ''), 'ArrowRight': ('ArrowRight', 39, ''), ' ': ('Space', 32, ' ')}
+TIMEOUT_S = 30
+FLAGS = [
+    "--headless=new",
+    "--remote-debugging-pipe",
+    "--no-sandbox",
+    "--no-first-run",
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--disable-extensions",
+    "--hide-scrollbars",
+    "--force-color-profile=srgb",
+]
+# The code, the virtual key code and the text of keys that are not letters.
+KEYS = {
+    "Enter": ("Enter", 13, "\r"),
+    "Escape": ("Escape", 27, ""),
+    "Tab": ("Tab", 9, ""),
+    "ArrowDown": ("ArrowDown", 40, ""),
+    "ArrowUp": ("ArrowUp", 38, ""),
+    "ArrowLeft": ("ArrowLeft", 37, ""),
+    "ArrowRight": ("ArrowRight", 39, ""),
+    " ": ("Space", 32, " "),
+}
 
 
-def program() -> str | None:
-    """The browser, if there is one: $CHROMIUM, or Debian's."""
-    return os.environ.get('CHROMIUM') or shutil.which('chromium')
+def find_chromium():
+    return os.environ.get("CHROMIUM") or shutil.which("chromium")
+
+
+def element(selector):
+    """Return the JavaScript expression for the first element that matches a CSS selector."""
+    return f"document.querySelector({json.dumps(selector)})"
 
 
 class Browser:
-    def __init__(self, binary: str, width: int = 1440, height: int = 900) -> None:
-        self.home = tempfile.mkdtemp(prefix='browser-')
-        self.events: list[dict[str, Any]] = []
-        self.last = 0
-        self.rest = b''
-        self.asking: set[str] = set()  # requests that have no answer yet; those that wait for news apart
-        ours, theirs = os.pipe(), os.pipe()
-        self.input, self.output = theirs[1], ours[0]
-        # It reads from descriptor 3 and writes to 4, whatever numbers the pipes have here.
-        self.proc = subprocess.Popen(
-            ['sh', '-c', f'exec 3<&{theirs[0]} 4>&{ours[1]}; exec "$@" 2>/dev/null', 'sh', binary, '--headless=new',
-             '--remote-debugging-pipe', '--no-sandbox', '--no-first-run', '--disable-gpu', '--disable-dev-shm-usage',
-             '--disable-background-networking', '--disable-component-update', '--disable-sync', '--disable-extensions',
-             '--hide-scrollbars', '--force-color-profile=srgb', f'--user-data-dir={self.home}',
-             f'--window-size={width},{height}', 'about:blank'],
-            pass_fds=(theirs[0], ours[1]), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
-        os.close(theirs[0])
-        os.close(ours[1])
-        self.session = ''
+    """The caller owns the profile directory, and must call close()."""
+
+    def __init__(self, binary, profile, width=1440, height=900):
+        self.events, self.last_id, self.buffer, self.session = [], 0, b"", None
+        self.pending_requests = set()  # excludes blocking queries
+        child_input, self.input = os.pipe()
+        self.output, child_output = os.pipe()
+        # Chromium uses descriptors 3 and 4. Unlike dash, bash can duplicate those above 9.
+        script = f'exec "$@" 3<&{child_input} 4>&{child_output}'
+        options = [f"--user-data-dir={profile}", f"--window-size={width},{height}"]
+        self.process = subprocess.Popen(
+            ["bash", "-c", script, "bash", binary, *FLAGS, *options, "about:blank"],
+            pass_fds=(child_input, child_output),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
+        os.close(child_input)
+        os.close(child_output)
         try:
-            pages = [t for t in self.send('Target.getTargets')['targetInfos'] if t['type'] == 'page']
-            self.session = self.send('Target.attachToTarget', targetId=pages[0]['targetId'], flatten=True)['sessionId']
-            for domain in ('Page', 'Runtime', 'Network', 'Log'):
-                self.send(f'{domain}.enable')
-            self.size(width, height)
+            page = until("the browser's page", self._find_page, TIMEOUT_S)
+            attached = self.send("Target.attachToTarget", targetId=page["targetId"], flatten=True)
+            self.session = attached["sessionId"]
+            for domain in ("Page", "Runtime", "Network", "Log"):
+                self.send(f"{domain}.enable")
+            self.resize(width, height)
         except BaseException:
             self.close()
             raise
 
-    def __enter__(self) -> Self:
-        return self
+    def _find_page(self):
+        targets = self.send("Target.getTargets")["targetInfos"]
+        return next((target for target in targets if target["type"] == "page"), None)
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        self.close()
-
-    def close(self) -> None:
-        self.proc.terminate()
+    def close(self):
+        self.process.terminate()
         try:
-            self.proc.wait(10)
+            self.process.wait(10)
         except subprocess.TimeoutExpired:
-            self.proc.kill()
-            self.proc.wait()
+            self.process.kill()
+            self.process.wait()
         os.close(self.input)
         os.close(self.output)
-        shutil.rmtree(self.home, ignore_errors=True)
 
-    # ---- the protocol ----
-
-    def receive(self, limit: float) -> dict[str, Any] | None:
-        end = time.monotonic() + limit
-        while b'\0' not in self.rest:
-            ready = select.select([self.output], [], [], max(0.0, end - time.monotonic()))[0]
-            if not ready:
+    def _receive(self, deadline):
+        """Return the next message, or None at the deadline."""
+        while b"\0" not in self.buffer:
+            if not select.select([self.output], [], [], max(0, deadline - time.monotonic()))[0]:
                 return None
             data = os.read(self.output, 1 << 20)
             if not data:
-                raise RuntimeError('the browser has ended')
-            self.rest += data
-        line, self.rest = self.rest.split(b'\0', 1)
-        message: dict[str, Any] = json.loads(line)
-        if message.get('method') == 'Page.javascriptDialogOpening':  # "leave the page?" waits for nobody
-            self.tell('Page.handleJavaScriptDialog', accept=True)
-        params = message.get('params', {})
-        if message.get('method') == 'Network.requestWillBeSent' and 'index=' not in params['request']['url']:
-            self.asking.add(params['requestId'])
-        elif message.get('method') in ('Network.loadingFinished', 'Network.loadingFailed'):
-            self.asking.discard(params['requestId'])
+                raise RuntimeError("the browser exited")
+            self.buffer += data
+        text, self.buffer = self.buffer.split(b"\0", 1)
+        message = json.loads(text)
+        method, params = message.get("method"), message.get("params", {})
+        if method == "Page.javascriptDialogOpening":  # the warning about unsaved changes
+            self._post("Page.handleJavaScriptDialog", accept=True)
+        elif method == "Network.requestWillBeSent" and "index=" not in params["request"]["url"]:
+            self.pending_requests.add(params["requestId"])
+        elif method in ("Network.loadingFinished", "Network.loadingFailed"):
+            self.pending_requests.discard(params["requestId"])
         return message
 
-    def tell(self, method: str, **params: Any) -> int:
-        self.last += 1
-        message = {'id': self.last, 'method': method, 'params': params}
+    def _post(self, method, **params):
+        self.last_id += 1
+        message = {"id": self.last_id, "method": method, "params": params}
         if self.session:
-            message['sessionId'] = self.session
-        os.write(self.input, json.dumps(message).encode() + b'\0')
-        return self.last
+            message["sessionId"] = self.session
+        os.write(self.input, json.dumps(message).encode() + b"\0")
+        return self.last_id
 
-    def send(self, method: str, **params: Any) -> dict[str, Any]:
-        number = self.tell(method, **params)
-        end = time.monotonic() + LIMIT
-        while time.monotonic() < end:
-            got = self.receive(end - time.monotonic())
-            if got is None:
-                break
-            if got.get('id') != number:
-                self.events.append(got)
-            elif 'error' in got:
-                raise RuntimeError(f'{method}: {got["error"]}')
+    def send(self, method, **params):
+        """Run a DevTools command, and return its result."""
+        command_id, deadline = self._post(method, **params), time.monotonic() + TIMEOUT_S
+        while time.monotonic() < deadline and (message := self._receive(deadline)):
+            if message.get("id") != command_id:
+                self.events.append(message)
+            elif "error" in message:
+                raise RuntimeError(f"{method}: {message['error']}")
             else:
-                result: dict[str, Any] = got['result']
-                return result
+                return message["result"]
         raise TimeoutError(method)
 
-    def pump(self, seconds: float = 0.0) -> None:
-        """Take the events that have come."""
-        while (got := self.receive(seconds)) is not None:
-            self.events.append(got)
-            seconds = 0.0
+    def _read_events(self, wait_s=0):
+        """Read the events that have arrived. Wait up to wait_s for the first."""
+        deadline = time.monotonic() + wait_s
+        while message := self._receive(deadline):
+            self.events.append(message)
+            deadline = 0
 
-    def settle(self, limit: float = LIMIT) -> None:
-        """Until the page has drawn what it asked for."""
-        end = time.monotonic() + limit
-        quiet = 0
-        while time.monotonic() < end:
-            self.run('new Promise((f) => requestAnimationFrame(() => requestAnimationFrame(f)))')
-            self.pump(0.03)
-            quiet = 0 if self.asking else quiet + 1
-            if quiet == 2:  # an answer may lead to the next question
-                return
-        raise TimeoutError(f'{len(self.asking)} requests have no answer')
+    def wait_idle(self):
+        """Wait until the page has rendered the responses to all its requests."""
 
-    # ---- what tests do ----
+        def idle():
+            self.run("new Promise((f) => requestAnimationFrame(() => requestAnimationFrame(f)))")
+            self._read_events(0.03)
+            return not self.pending_requests
 
-    def open(self, url: str) -> None:
-        self.send('Page.navigate', url=url)
-        self.pump()
-        self.asking.clear()  # what the page before had asked
+        # The check is repeated because a response may trigger another request.
+        until("the page's requests to finish", lambda: idle() and idle(), TIMEOUT_S)
 
-    def run(self, script: str) -> Any:
-        """The value of an expression, or of what it promises."""
-        r = self.send('Runtime.evaluate', expression=script, awaitPromise=True, returnByValue=True, userGesture=True)
-        if 'exceptionDetails' in r:
-            raise RuntimeError(r['exceptionDetails'].get('exception', {}).get('description') or str(r['exceptionDetails']))
-        return r['result'].get('value')
+    def open(self, url):
+        self.send("Page.navigate", url=url)
+        self._read_events()
+        self.pending_requests.clear()  # they belong to the previous page
 
-    def wait(self, script: str, limit: float = LIMIT) -> Any:
-        """Until an expression is true. Its value; True for an element."""
-        look = f'(x => x instanceof Node || x)({script})'
-        return self.until(lambda: self.run(look), script, limit)
+    def run(self, script):
+        """Return the value of a JavaScript expression. A promise is awaited."""
+        options = {"awaitPromise": True, "returnByValue": True, "userGesture": True}
+        result = self.send("Runtime.evaluate", expression=script, **options)
+        if details := result.get("exceptionDetails"):
+            raise RuntimeError(details.get("exception", {}).get("description") or str(details))
+        return result["result"].get("value")
 
-    @staticmethod
-    def until(what: Callable[[], Any], name: str, limit: float = LIMIT) -> Any:
-        end = time.monotonic() + limit
-        while True:
-            value = what()
-            if value:
-                return value
-            if time.monotonic() > end:
-                raise TimeoutError(f'never true: {name}')
-            time.sleep(0.05)
+    def wait(self, script, timeout_s=TIMEOUT_S):
+        """Wait until an expression is true. Return its value, or True for an element."""
+        test = f"(x => x instanceof Node || x)({script})"
+        return until(script, lambda: self.run(test), timeout_s)
 
-    def text(self, selector: str = 'body') -> str:
-        return str(self.run(f'document.querySelector({json.dumps(selector)})?.innerText || ""'))
+    def text(self, selector="body"):
+        return self.run(f'{element(selector)}?.innerText || ""')
 
-    def key(self, key: str, ctrl: bool = False) -> None:
-        code, number, text = KEYS.get(key, (f'Key{key.upper()}', ord(key[0].upper()), key))
-        common = {'key': key, 'code': code, 'windowsVirtualKeyCode': number, 'modifiers': 2 if ctrl else 0}
-        self.send('Input.dispatchKeyEvent', type='keyDown', **common, **({} if ctrl or not text else {'text': text}))
-        self.send('Input.dispatchKeyEvent', type='keyUp', **common)
+    def key(self, key, ctrl=False):
+        code, number, text = KEYS.get(key, (f"Key{key.upper()}", ord(key[0].upper()), key))
+        event = {"key": key, "code": code, "windowsVirtualKeyCode": number}
+        event["modifiers"] = 2 if ctrl else 0
+        typed = {"text": text} if text and not ctrl else {}
+        self.send("Input.dispatchKeyEvent", type="keyDown", **event, **typed)
+        self.send("Input.dispatchKeyEvent", type="keyUp", **event)
 
-    def type(self, text: str) -> None:
-        self.send('Input.insertText', text=text)
+    def type(self, text):
+        self.send("Input.insertText", text=text)
 
-    def click(self, selector: str) -> None:
-        """Where a person would press: the middle of what is there to be seen."""
-        self.wait(f'document.querySelector({json.dumps(selector)})')
-        x, y = self.run(f'''(() => {{
-            const e = document.querySelector({json.dumps(selector)});
-            e.scrollIntoView({{ block: 'center' }});
-            const r = e.getBoundingClientRect();
-            return [r.left + r.width / 2, r.top + r.height / 2];
-        }})()''')
-        self.press(x, y)
+    def click(self, expression):
+        """Wait until a JavaScript expression yields an element, and click its center."""
+        x, y = self.wait(f"""((it) => {{
+            it?.scrollIntoView({{ block: 'center' }});
+            const r = it?.getBoundingClientRect();
+            return r && [r.left + r.width / 2, r.top + r.height / 2];
+        }})({expression})""")
+        for kind in ("mouseMoved", "mousePressed", "mouseReleased"):
+            self.send("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
 
-    def press(self, x: float, y: float) -> None:
-        for kind in ('mouseMoved', 'mousePressed', 'mouseReleased'):
-            self.send('Input.dispatchMouseEvent', type=kind, x=x, y=y, button='left', clickCount=1)
+    def resize(self, width, height=900):
+        metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 760}
+        self.send("Emulation.setDeviceMetricsOverride", **metrics)
 
-    def size(self, width: int, height: int = 900) -> None:
-        self.send('Emulation.setDeviceMetricsOverride', width=width, height=height, deviceScaleFactor=1, mobile=width < 760)
+    def set_color_scheme(self, scheme):
+        features = [{"name": "prefers-color-scheme", "value": scheme}]
+        self.send("Emulation.setEmulatedMedia", features=features)
 
-    def dark(self, on: bool) -> None:
-        self.send('Emulation.setEmulatedMedia', features=[{'name': 'prefers-color-scheme', 'value': 'dark' if on else 'light'}])
+    def screenshot(self, path):
+        Path(path).write_bytes(base64.b64decode(self.send("Page.captureScreenshot")["data"]))
 
-    def picture(self, path: str) -> None:
-        data = base64.b64decode(self.send('Page.captureScreenshot')['data'])
-        with open(path, 'wb') as f:
-            f.write(data)
-
-    def complaints(self) -> list[str]:
-        """Errors of scripts, and what the page's own policy refused, since the last time."""
-        self.pump()
-        out = []
-        for e in self.events:
-            p = e.get('params', {})
-            if e.get('method') == 'Runtime.exceptionThrown':
-                d = p['exceptionDetails']
-                out.append(d.get('exception', {}).get('description') or d['text'])
-            elif e.get('method') == 'Runtime.consoleAPICalled' and p['type'] == 'error':
-                out.append(' '.join(str(a.get('description') or a.get('value')) for a in p['args']))
-            elif e.get('method') == 'Log.entryAdded' and p['entry']['source'] == 'security':
-                out.append(p['entry']['text'])
+    def errors(self):
+        """Return the script errors and security policy violations since the previous call."""
+        self._read_events()
+        errors = []
+        for event in self.events:
+            method, params = event.get("method"), event.get("params", {})
+            if method == "Runtime.exceptionThrown":
+                details = params["exceptionDetails"]
+                errors.append(details.get("exception", {}).get("description") or details["text"])
+            elif method == "Runtime.consoleAPICalled" and params["type"] == "error":
+                args = (arg.get("description") or arg.get("value") for arg in params["args"])
+                errors.append(" ".join(map(str, args)))
+            elif method == "Log.entryAdded" and params["entry"]["source"] == "security":
+                errors.append(params["entry"]["text"])
         self.events = []
-        return out
+        return errors

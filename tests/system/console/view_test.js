@@ -1,5 +1,5 @@
-// What console/view.js promises, tried in a browser: page.py runs it, and wants an empty list of faults.
-// It is the value of an expression: a function that gets the module.
+// Tests of console/view.js. test_ui_files.py runs them in a browser and expects no faults.
+// The file is one expression: a function that receives the module.
 async ({ html, svg, each, show, draw, own, afterDraw }) => {
   const faults = [];
   const root = document.createElement('div');

@@ -1,0 +1,219 @@
+"""The console's screens: layout, accessibility, escaping, counts and labels."""
+
+import json
+import re
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+
+from tests.support.browser import element
+from tests.system.console.helpers import REGISTER, set_node_check
+from tests.system.console.ui import MARKUP, npm_tool, register
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+SCREENS = [
+    "#/",
+    "#/services",
+    "#/service/web",
+    "#/explain/web",
+    "#/nodes",
+    "#/node/host-1",
+    "#/routes?url=/web/1",
+    "#/keys",
+    "#/keys/app/",
+    "#/keys/app/web.json",
+    "#/access",
+    "#/servers",
+    "#/login",
+]
+AXE_VIOLATIONS = """
+    axe.run(document, { runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] })
+    .then((result) => result.violations.map((v) =>
+        v.id + ': ' + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160)).join(' | ')))"""
+
+
+def assert_rendered(browser, screen, width):
+    assert browser.run("document.documentElement.scrollWidth") <= width, screen
+    assert "could not be displayed" not in browser.text("main"), screen
+
+
+def column(browser, table, title):
+    """Wait for the table with this accessible name, and return the cells of one column."""
+    return browser.wait(f"""((table) => {{
+        const all = (selector) => [...table?.querySelectorAll(selector) || []];
+        const at = all('th').findIndex((h) => h.innerText.trim() === {json.dumps(title)});
+        return at >= 0 && all('tr[aria-rowindex]').map((r) => r.cells[at].innerText.trim());
+    }})({element(f'table[aria-label="{table}"]')})""")
+
+
+@pytest.mark.parametrize("width", [390, 768, 1024, 1440])
+def test_screens_fit_the_window(shared_ui, browser, width):
+    shared_ui.load()
+    browser.resize(width)
+    for screen in SCREENS:
+        shared_ui.navigate(screen)
+        assert_rendered(browser, screen, width)
+        shared_ui.assert_no_errors()
+
+
+@pytest.mark.parametrize(("width", "scheme"), [(1440, "light"), (1024, "dark"), (390, "light")])
+def test_screens_have_no_accessibility_violations(shared_ui, browser, width, scheme):
+    axe = Path(npm_tool("AXE")).read_text()
+    shared_ui.load()
+    browser.run(axe + "; 0")
+    browser.resize(width)
+    browser.set_color_scheme(scheme)
+    violations = []
+    for screen in SCREENS:
+        shared_ui.navigate(screen)
+        violations += [f"{screen}: {violation}" for violation in browser.run(AXE_VIOLATIONS)]
+    assert not violations, "\n".join(violations[:20])
+
+
+def test_counts_match_the_api(shared_ui, browser):
+    ui, node = shared_ui, shared_ui.server
+    ui.load("#/services")
+    ui.wait_element("main tbody tr[aria-rowindex] .of")
+    rows = browser.run(r"""[...document.querySelectorAll('main .list tbody tr[aria-rowindex]')]
+        .map((row) => [...row.cells].slice(0, 2).map((c) => c.innerText.split('\n')[0].trim()))""")
+    expected = {}
+    for name in node.get("/v1/catalog/services"):
+        entries = node.get(f"/v1/health/service/{name}")
+        healthy = [e for e in entries if all(c["Status"] != "critical" for c in e["Checks"])]
+        expected[name] = f"{len(healthy)} of {len(entries)}"
+    assert dict(rows) == expected
+    unhealthy = node.get("/v1/x/overview")["NeedsTotal"]
+    ui.navigate("#/", f"{unhealthy} unhealthy service{'' if unhealthy == 1 else 's'}")
+    ui.wait_text(f"{len(expected)} services by severity")
+    ui.navigate("#/service/web", "2 of 3 instances healthy")
+    ui.navigate("#/explain/web", "returns 2 of 3 instances")
+    ui.navigate("#/routes?url=GET%20/web/7", "2 of 3 instances healthy")
+    ui.assert_no_errors()
+
+
+def test_markup_in_any_field_is_escaped(ui, browser):
+    short, quoted = MARKUP[:200], quote(MARKUP, safe="")
+    meta = {"owner": short, "notes": short}
+    check = {"CheckID": short, "ServiceID": short, "Status": "critical"}
+    body = {
+        "Node": "odd-node",
+        "Address": "10.0.0.9",
+        "NodeMeta": {"zone": short, "kind": short},
+        "Service": {"Service": "odd", "ID": short, "Port": 1, "Tags": [MARKUP], "Meta": meta},
+        "Checks": [{**check, "Name": MARKUP, "Output": MARKUP, "Notes": MARKUP}],
+    }
+    ui.server.put("/v1/catalog/register", body)
+    body = {"Name": MARKUP, "Node": "odd-node", "NodeChecks": []}
+    session = ui.server.put("/v1/session/create", body)["ID"]
+    ui.server.put(f"/v1/kv/odd?acquire={session}", MARKUP)
+    ui.load()
+    for screen in (
+        "#/",
+        "#/services",
+        "#/service/odd",
+        "#/explain/odd",
+        "#/nodes",
+        "#/node/odd-node",
+        "#/keys",
+        "#/keys/odd",
+        f"#/services?q={quoted}",
+        f"#/{quoted}",
+        f"#/service/{quoted}",
+        f"#/routes?url={quoted}",
+        f"#/keys?find={quoted}",
+    ):
+        ui.navigate(screen)
+        assert browser.run('document.querySelectorAll("main img, main script").length') == 0, screen
+        assert browser.run("document.title") != "injected", screen
+        assert_rendered(browser, screen, 1440)
+    ui.navigate("#/service/odd", "<img src=x")
+    ui.assert_no_errors()
+
+
+@pytest.mark.parametrize(
+    ("query", "text"),
+    [
+        ("web", "An HTTP query without a tag filter returns 2 of 3 instances."),
+        ("mail?as=dns&tag=v1", "A DNS query for the tag v1 returns 0 of 1 instance."),
+    ],
+    ids=["http", "dns"],
+)
+def test_explain_heading_is_a_sentence(shared_ui, browser, query, text):
+    heading = """[...document.querySelector('h1.question')?.childNodes || []]
+        .map((n) => n instanceof Comment ? '' : (n.selectedOptions?.[0] || n).textContent)
+        .join('')"""
+    shared_ui.load(f"#/explain/{query}")
+    browser.wait(f"{heading} === {json.dumps(text)}")
+
+
+def test_lookup_rate_is_rounded(shared_ui, browser):
+    # A server reports a fractional rate only after a minute, so the test supplies the response.
+    rows = [{"Reader": "cart", "PerMinute": 12.943}, {"Reader": "cron", "PerMinute": 0.2}]
+    shared_ui.load()
+    browser.run(f"""((real) => {{
+        window.fetch = async (url, options) => url.includes('x/list/readers')
+            ? Response.json({json.dumps({"Total": 2, "Rows": rows})}) : real(url, options);
+    }})(fetch)""")
+    shared_ui.navigate("#/service/db")
+    assert column(browser, "consumers", "Lookups per minute") == ["13", "<1"]
+
+
+def test_durations_omit_zero_units(ui, browser):
+    intervals = ("1m", "1h", "1m30s", "10m", "1h5s")
+    checks = [{"TCP": ui.server.http_address, "Interval": interval} for interval in intervals]
+    ui.server.put(REGISTER, {"Name": "timed", "Port": 1, "Checks": checks})
+    session = ui.server.put("/v1/session/create", {"TTL": "10m0s", "NodeChecks": []})["ID"]
+    ui.server.put(f"/v1/kv/timed?acquire={session}", "")
+    ui.load("#/service/timed")
+    ui.wait_text("Interval:", ".detail")
+    assert sorted(re.findall(r"Interval: (.*)", browser.text(".detail"))) == sorted(intervals)
+    ui.navigate("#/keys")
+    assert column(browser, "sessions", "Session TTL") == ["10m"]
+
+
+def test_events_have_a_subject_a_unit_and_a_matching_verb(ui):
+    for status in ("critical", "passing"):
+        for number in (1, 2):
+            register(ui.server, "geo-7", "geo", number, status)
+    ui.load()
+    ui.wait_text("2 instances of geo: registered", ".events")
+    ui.wait_text("2 instances of geo are passing", ".events")
+    register(ui.server, "geo-7", "geo", 1, "warning")
+    ui.wait_text("1 instance of geo has a warning", ".events")
+    ui.server.put("/v1/catalog/deregister", {"Node": "geo-7", "ServiceID": "geo-2"})
+    ui.wait_text("1 instance of geo: deregistered", ".events")
+    set_node_check(ui.server, "geo-7", "10.0.0.7", "serfHealth", "critical")
+    ui.wait_text("Node geo-7 is unreachable", ".events")
+
+
+def test_key_history_counts_no_line_for_a_missing_value(ui, browser):
+    for value in ("a", "b", "b\n", None, "a\nb\n", "a\nc\n", None):
+        ui.server.call("DELETE" if value is None else "PUT", "/v1/kv/counted", value)
+    ui.load("#/keys/counted")
+    ui.wait_text("History")
+    counts = browser.run('[...document.querySelectorAll(".tally")].map((e) => e.innerText)')
+    assert counts[::-1] == ["+1", "+1 \u22121", "+1", "\u22121", "+2", "+1 \u22121", "\u22122"]
+
+
+def test_optional_columns_show_the_documented_metadata(ui, browser):
+    node_meta = {"zone": "z1", "kind": "large", "version": "12.4"}
+    node = {"Node": "meta-node", "Address": "10.0.0.8", "NodeMeta": node_meta}
+    instances = (
+        {"Meta": {"owner": "payments", "notes": "runbooks/meta"}},
+        {"Meta": {"zone": "z2"}},
+        {"Meta": {"zone": "z2"}, "Locality": {"Zone": "z3"}},
+    )
+    for number, fields in enumerate(instances, 1):
+        service = {"Service": "meta", "ID": f"meta-{number}", **fields}
+        ui.server.put("/v1/catalog/register", {**node, "Service": service})
+    ui.load("#/nodes?q=meta-node")
+    for title, value in (("Zone", "z1"), ("Kind", "large"), ("Version", "12.4")):
+        assert column(browser, "nodes", title) == [value], title
+    ui.load("#/services?q=meta")
+    assert column(browser, "services", "Owner") == ["payments"]
+    ui.load("#/service/meta?sort=ID")
+    assert column(browser, "instances", "Zone") == ["z1", "z2", "z3"]
+    ui.click("Runbook")
+    browser.wait('location.hash === "#/keys/runbooks/meta"')
