@@ -1,339 +1,271 @@
-/* A lock is a key held by a session. The session has a TTL and no checks, so that it outlives the
- * registry server that it was made at.
+/* The library's locks: the protocol of key_lock.h over the client's connections.
  *
- * Getting it goes on in the caller's thread: try, wait for the key to change, renew the session,
- * try again. Keeping it is a task that alternately renews the session and waits for a change of the
- * key.
- *
- * A successful renewal proves only that the session existed when the request was sent: an operator
- * or the removal of its node can invalidate it at any later time. Another client can acquire the
- * key one lock delay after that. The lease therefore starts when the renewal is sent, and is one
- * second shorter than the lock delay. */
+ * The caller's thread acquires and releases the lock with blocking calls. In between, a task of
+ * the background thread monitors it. The session has a TTL and no checks, so that it outlives the
+ * server that created it. Its lock delay is one second longer than the lease. */
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-
-#include <jansson.h>
 
 #include "base/clock.h"
-#include "base/clock_boot.h"
 #include "base/list.h"
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
 #include "client/follow.h"
-#include "client/values.h"
+#include "client/key_lock.h"
 
-enum {
-    LEASE_MS = 14000,
-    WAIT_MS = 3000, /* between renewals; the rest of the lease covers three servers that hang */
-    RETRY_MAX_MS = 500,
-    DELAY_MS = 1000,
-    SESSION_SIZE = 64,
-};
+enum { RETRY_MAX_MS = 500 };
 
-/* By this mark Consul's own clients know their locks, and refuse others. */
-static const char flags[] = "3304740253564472344";
+static const char session_definition[] =
+    "{\"Name\":\"librollcall\",\"TTL\":\"15s\",\"LockDelay\":\"15s\","
+    "\"Behavior\":\"release\",\"Checks\":[],\"NodeChecks\":[]}";
 
 struct rollcall_lock {
     struct task task;
+    struct key_lock protocol;
     struct rollcall *client;
     char *key;
-    char session[SESSION_SIZE];
     void (*on_lost)(void *arg);
     void *arg;
-    atomic_bool lost;
-    bool renewing; /* the request under way, else it waits for a change */
     struct follow follow;
-    uint64_t asked_ms;           /* by clock_boot_ms(), as the next */
-    _Atomic uint64_t renewed_ms; /* when the last successful renewal was sent */
-    atomic_bool expired;         /* once set, a late response does not revive the lease */
+    _Atomic uint64_t renewed_ms;
+    atomic_bool lost;
+    atomic_bool expired; /* once set, a late response does not revive the lease */
+    /* The error to report if the last blocking call, or the protocol after it, has failed. */
+    int error_code;
+    struct rollcall_error error;
 };
 
-static struct rollcall_lock *lock_of(struct task *t)
+static struct rollcall_lock *lock_of(struct task *task)
 {
-    return container_of(t, struct rollcall_lock, task);
+    return container_of(task, struct rollcall_lock, task);
 }
 
-/* ---- keeping it ---- */
+/* ---- the transport ---- */
 
-/* Any thread. */
-static bool lease_has_expired(struct rollcall_lock *l)
+static void build_request(struct rollcall_lock *lock,
+                          const struct key_lock_request *from,
+                          struct request *request)
 {
-    if (atomic_load(&l->renewed_ms) + LEASE_MS <= clock_boot_ms()) {
-        atomic_store(&l->expired, true);
+    request_init(request, from->method, from->path, from->id);
+    if (from->session_arg != NULL) {
+        request_param(request, from->session_arg, lock->protocol.session);
     }
-    return atomic_load(&l->expired);
+    if (from->query[0] != '\0') {
+        buf_printf(&request->target, "%c%s", from->session_arg != NULL ? '&' : '?', from->query);
+    }
+    if (from->wait_ms > 0) {
+        follow_ask(&lock->follow, request, from->wait_ms, clock_mono_ms());
+    }
+    if (from->body != NULL) {
+        buf_add_str(&request->body, from->body);
+    }
 }
 
-static void lose(struct rollcall_lock *l, const char *why)
+static int send_blocking(struct key_lock *protocol,
+                         const struct key_lock_request *from,
+                         struct key_lock_response *response,
+                         struct errmsg *e)
 {
-    l->task.lease_end_ms = 0;
-    l->task.due_ms = TASK_RESTS;
-    if (!atomic_exchange(&l->lost, true)) {
-        loop_log(l->task.loop, "lost the lock %s: %s", l->key, why);
-        if (l->on_lost != NULL) {
-            loop_callback_begin(l->task.loop);
-            l->on_lost(l->arg);
-            loop_callback_end(l->task.loop);
+    struct rollcall_lock *lock = container_of(protocol, struct rollcall_lock, protocol);
+    struct request request;
+    struct answer answer;
+    build_request(lock, from, &request);
+    const uint64_t deadline_ms = client_until(lock->client) + from->wait_ms;
+    lock->error_code = call(&lock->client->loop, &request, deadline_ms, &answer, &lock->error);
+    if (lock->error_code != 0) {
+        return err_set(e, E_CONN, "%s", lock->error.text);
+    }
+    lock->error_code = refused(&answer, &lock->error);
+    if (answer.status != 200 && !(answer.status == 404 && from->allow_404)) {
+        answer_fini(&answer);
+        return err_set(e, E_INVAL, "%s", lock->error.text);
+    }
+    if (strcmp(from->method, "GET") == 0) {
+        (void)follow_answered(&lock->follow, answer.index, clock_mono_ms()); /* no pacing here */
+    }
+    *response = (struct key_lock_response){.status = answer.status, .body = answer.body};
+    answer.body = (struct buf)BUF_INIT;
+    answer_fini(&answer);
+    return 0;
+}
+
+/* ---- the monitoring task ---- */
+
+/* Any thread may call this. */
+static bool lease_has_expired(struct rollcall_lock *lock)
+{
+    if (key_lock_lease_age_ms(&lock->protocol) >= KEY_LOCK_LEASE_MS) {
+        atomic_store(&lock->expired, true);
+    }
+    return atomic_load(&lock->expired);
+}
+
+static void report_loss(struct rollcall_lock *lock, const char *reason)
+{
+    lock->task.lease_end_ms = 0;
+    lock->task.due_ms = TASK_RESTS;
+    if (!atomic_exchange(&lock->lost, true)) {
+        loop_log(lock->task.loop, "lost the lock %s: %s", lock->key, reason);
+        if (lock->on_lost != NULL) {
+            loop_callback_begin(lock->task.loop);
+            lock->on_lost(lock->arg);
+            loop_callback_end(lock->task.loop);
         }
     }
 }
 
-static bool lose_if_expired(struct rollcall_lock *l)
+static bool report_loss_if_expired(struct rollcall_lock *lock)
 {
-    const bool expired = lease_has_expired(l);
+    const bool expired = lease_has_expired(lock);
     if (expired) {
-        lose(l, "no server renewed the session in time");
+        report_loss(lock, "no server renewed the session in time");
     }
     return expired;
 }
 
-static bool ask(struct task *t, const struct server *to, struct request *r, uint64_t now_ms)
+static bool on_due(struct task *task,
+                   const struct server *server,
+                   struct request *request,
+                   uint64_t now_ms)
 {
-    struct rollcall_lock *l = lock_of(t);
-    (void)to; /* any will do */
-    if (lose_if_expired(l)) {
+    struct rollcall_lock *lock = lock_of(task);
+    (void)server;
+    (void)now_ms;
+    if (report_loss_if_expired(lock)) {
         return false;
     }
-    const uint64_t renew_at_ms = atomic_load(&l->renewed_ms) + WAIT_MS;
-    l->asked_ms = clock_boot_ms();
-    l->renewing = l->asked_ms >= renew_at_ms;
-    if (l->renewing) {
-        request_init(r, "PUT", "/v1/session/renew/", l->session);
-    } else {
-        request_init(r, "GET", "/v1/kv/", l->key);
-        follow_ask(&l->follow, r, (uint32_t)(renew_at_ms - l->asked_ms), now_ms);
-    }
+    const struct key_lock_request next = key_lock_monitor_request(&lock->protocol);
+    build_request(lock, &next, request);
     return true;
 }
 
-static bool is_ours(const struct rollcall_lock *l, const struct answer *a)
+static bool on_response(struct task *task, const struct answer *answer, uint64_t now_ms)
 {
-    struct values v;
-    if (a->status != 200 || !values_decode(buf_slice(&a->body), &v)) {
+    struct rollcall_lock *lock = lock_of(task);
+    if (answer_is_trouble(answer)) {
         return false;
     }
-    bool ours = v.count == 1 && strcmp(v.session, l->session) == 0;
-    values_fini(&v);
-    return ours;
-}
-
-static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
-{
-    struct rollcall_lock *l = lock_of(t);
-    if (answer_is_trouble(a)) {
-        return false;
-    }
-    if (lose_if_expired(l)) {
+    if (report_loss_if_expired(lock)) {
         return true;
     }
-    if (l->renewing && a->status == 404) {
-        lose(l, "the session was invalidated");
-    } else if (l->renewing && a->status == 200) {
-        atomic_store(&l->renewed_ms, l->asked_ms);
-        t->lease_end_ms = l->asked_ms + LEASE_MS;
-        t->due_ms = now_ms;
-    } else if (l->renewing) {
-        t->due_ms = now_ms + DELAY_MS;
-    } else if (!is_ours(l, a)) {
-        lose(l, "the session no longer holds the key");
+    struct errmsg ignored;
+    const int rc = key_lock_monitor_response(&lock->protocol, answer->status,
+                                             buf_slice(&answer->body), &ignored);
+    if (!lock->protocol.renewing && rc == 0) {
+        task->due_ms = follow_answered(&lock->follow, answer->index, now_ms);
+    } else if (!lock->protocol.renewing) {
+        report_loss(lock, "the session no longer holds the key");
+    } else if (rc == 0) {
+        task->lease_end_ms = atomic_load(&lock->renewed_ms) + KEY_LOCK_LEASE_MS;
+        task->due_ms = now_ms;
+    } else if (rc == E_NOTFOUND) {
+        report_loss(lock, "the session was invalidated");
     } else {
-        t->due_ms = follow_answered(&l->follow, a->index, now_ms);
+        task->due_ms = now_ms + KEY_LOCK_RETRY_MS;
     }
     return true;
 }
 
-static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
+static void on_failure(struct task *task, int code, const char *reason, uint64_t now_ms)
 {
-    struct rollcall_lock *l = lock_of(t);
     (void)code;
-    (void)why;
-    if (!lose_if_expired(l) && t->due_ms > now_ms + RETRY_MAX_MS) {
-        t->due_ms = now_ms + RETRY_MAX_MS;
+    (void)reason;
+    if (!report_loss_if_expired(lock_of(task)) && task->due_ms > now_ms + RETRY_MAX_MS) {
+        task->due_ms = now_ms + RETRY_MAX_MS;
     }
 }
 
-static void end(struct task *t)
+static void on_client_free(struct task *task)
 {
-    rollcall_unlock(lock_of(t));
+    rollcall_unlock(lock_of(task));
 }
 
-static void let_go(struct task *t)
+static void on_task_free(struct task *task)
 {
-    struct rollcall_lock *l = lock_of(t);
-    free(l->key);
-    free(l);
+    struct rollcall_lock *lock = lock_of(task);
+    free(lock->key);
+    free(lock);
 }
 
-/* ---- getting it ---- */
+/* ---- the public functions ---- */
 
-static int make_session(struct rollcall_lock *l, struct rollcall_error *e)
+static int acquire_and_monitor(struct rollcall_lock *lock,
+                               uint32_t wait_ms,
+                               struct rollcall_error *e)
 {
-    struct request r;
-    struct answer a;
-    request_init(&r, "PUT", "/v1/session/create", NULL);
-    buf_add_str(&r.body,
-                "{\"Name\":\"librollcall\",\"TTL\":\"15s\",\"LockDelay\":\"15s\","
-                "\"Behavior\":\"release\",\"Checks\":[],\"NodeChecks\":[]}");
-    atomic_store(&l->renewed_ms, clock_boot_ms());
-    int rc = call(&l->client->loop, &r, client_until(l->client), &a, e);
+    struct errmsg ignored; /* lock->error has the library's wording */
+    const int rc = key_lock_acquire(&lock->protocol, wait_ms, &ignored);
+    if (rc == E_TIMEOUT) {
+        return fail(e, ROLLCALL_ECONFLICT, "another session holds the lock %s", lock->key);
+    }
     if (rc != 0) {
-        return rc;
+        return fail(e, lock->error_code, "%s", lock->error.text);
     }
-    json_t *root = json_loadb(a.body.p, a.body.len, 0, NULL);
-    const char *id = json_string_value(json_object_get(root, "ID"));
-    if (a.status != 200 || id == NULL || strlen(id) >= SESSION_SIZE) {
-        rc = refused(&a, e);
-    } else {
-        (void)snprintf(l->session, sizeof l->session, "%s", id); /* fits */
+    if (lease_has_expired(lock)) {
+        return fail(e, ROLLCALL_ETIMEOUT, "the lease on %s expired during its acquisition",
+                    lock->key);
     }
-    json_decref(root);
-    answer_fini(&a);
-    return rc;
+    lock->protocol.value = NULL; /* it was borrowed for this call */
+    lock->task.lease_end_ms = atomic_load(&lock->renewed_ms) + KEY_LOCK_LEASE_MS;
+    lock->follow = (struct follow){.index = 0};
+    return task_start(&lock->client->loop, &lock->task, e);
 }
 
-/* Ask something about the lock for which the status alone matters. */
-static int tell(struct rollcall_lock *l, const char *path, const char *id, struct rollcall_error *e)
+static int start_lock(struct rollcall_lock *lock, uint32_t wait_ms, struct rollcall_error *e)
 {
-    struct request r;
-    struct answer a;
-    request_init(&r, "PUT", path, id);
-    int rc = call(&l->client->loop, &r, client_until(l->client), &a, e);
-    if (rc == 0) {
-        rc = a.status == 200 ? 0 : refused(&a, e);
-        answer_fini(&a);
+    struct errmsg ignored;
+    if (key_lock_create_session(&lock->protocol, session_definition, &ignored) != 0) {
+        return fail(e, lock->error_code, "%s", lock->error.text);
     }
-    return rc;
-}
-
-/* ROLLCALL_ECONFLICT: somebody else has it. */
-static int try_once(struct rollcall_lock *l, const char *value, struct rollcall_error *e)
-{
-    struct request r;
-    struct answer a;
-    request_init(&r, "PUT", "/v1/kv/", l->key);
-    request_param(&r, "acquire", l->session);
-    request_param(&r, "flags", flags);
-    buf_add_str(&r.body, value != NULL ? value : "");
-    int rc = call(&l->client->loop, &r, client_until(l->client), &a, e);
-    if (rc == 0) {
-        bool got = slice_starts(buf_slice(&a.body), SLICE_LIT("true"));
-        rc = a.status != 200 ? refused(&a, e)
-             : got           ? 0
-                   : fail(e, ROLLCALL_ECONFLICT, "another session holds the lock %s", l->key);
-        answer_fini(&a);
-    }
-    return rc;
-}
-
-/* Wait until the key may be free, for @wait_ms at most. After the end of a session that was not
- * released the registry holds the key back for a while, though nobody has it: that is waited out in
- * steps. */
-static int wait_free(struct rollcall_lock *l, uint64_t wait_ms, struct rollcall_error *e)
-{
-    struct request r;
-    struct answer a;
-    request_init(&r, "GET", "/v1/kv/", l->key);
-    follow_ask(&l->follow, &r, wait_ms < WAIT_MS ? (uint32_t)wait_ms : WAIT_MS, clock_mono_ms());
-    int rc = call(&l->client->loop, &r, client_until(l->client) + WAIT_MS, &a, e);
+    const int rc = acquire_and_monitor(lock, wait_ms, e);
     if (rc != 0) {
-        return rc;
-    }
-    (void)follow_answered(&l->follow, a.index, clock_mono_ms());
-    struct values v = {.count = 0};
-    bool free_now =
-        a.status == 404 || (values_decode(buf_slice(&a.body), &v) && v.session[0] == '\0');
-    values_fini(&v);
-    answer_fini(&a);
-    if (free_now) {
-        uint64_t pause = wait_ms < DELAY_MS ? wait_ms : DELAY_MS;
-        const struct timespec t = {.tv_sec = (time_t)(pause / 1000),
-                                   .tv_nsec = (long)(pause % 1000) * 1000000};
-        (void)nanosleep(&t, NULL); /* a signal may shorten it */
-    }
-    return 0;
-}
-
-static int renew(struct rollcall_lock *l, struct rollcall_error *e)
-{
-    const uint64_t sent_ms = clock_boot_ms();
-    int rc = tell(l, "/v1/session/renew/", l->session, e);
-    if (rc == 0) {
-        atomic_store(&l->renewed_ms, sent_ms);
+        key_lock_destroy_session(&lock->protocol);
     }
     return rc;
 }
-
-static int get_lock(struct rollcall_lock *l,
-                    const char *value,
-                    uint32_t wait_ms,
-                    struct rollcall_error *e)
-{
-    uint64_t until = clock_mono_ms() + wait_ms;
-    for (;;) {
-        int rc = try_once(l, value, e);
-        uint64_t now = clock_mono_ms();
-        if (rc != ROLLCALL_ECONFLICT || now >= until) {
-            return rc;
-        }
-        rc = wait_free(l, until - now, e);
-        rc = rc == 0 ? renew(l, e) : rc;
-        if (rc != 0) {
-            return rc;
-        }
-    }
-}
-
-/* ---- the interface ---- */
 
 int rollcall_lock(struct rollcall *c,
                   const char *key,
                   const char *value,
                   uint32_t wait_ms,
-                  void (*on_lost)(void *arg),
+                  void (*lost)(void *arg),
                   void *arg,
-                  struct rollcall_lock **out,
+                  struct rollcall_lock **l,
                   struct rollcall_error *e)
 {
-    static const struct task_kind kind = {ask, answered, failed, end, let_go};
+    static const struct task_kind kind = {on_due, on_response, on_failure, on_client_free,
+                                          on_task_free};
+    static const struct key_lock_transport transport = {.send = send_blocking};
     int rc = loop_usable(&c->loop, true, e);
-    if (rc == 0 && key[0] == '\0') {
-        rc = fail(e, ROLLCALL_EINVAL, "the key is empty");
-    }
-    struct rollcall_lock *l = rc == 0 ? calloc(1, sizeof *l) : NULL;
-    if (l == NULL) {
-        return rc != 0 ? rc : fail(e, ROLLCALL_ENOMEM, "out of memory");
-    }
-    l->task.kind = &kind;
-    l->client = c;
-    l->on_lost = on_lost;
-    l->arg = arg;
-    l->key = strdup(key);
-    rc = l->key == NULL ? fail(e, ROLLCALL_ENOMEM, "out of memory") : make_session(l, e);
-    if (rc == 0) {
-        rc = get_lock(l, value, wait_ms, e);
-        /* A slow acquisition must not return a lease that is about to expire. */
-        if (rc == 0 && clock_boot_ms() - atomic_load(&l->renewed_ms) >= LEASE_MS / 2) {
-            rc = renew(l, e);
-        }
-        if (rc == 0 && lease_has_expired(l)) {
-            rc = fail(e, ROLLCALL_ETIMEOUT, "the lease on %s expired during its acquisition", key);
-        }
-        l->task.lease_end_ms = atomic_load(&l->renewed_ms) + LEASE_MS;
-        l->follow = (struct follow){.index = 0};
-        rc = rc == 0 ? task_start(&c->loop, &l->task, e) : rc;
-        if (rc != 0) {
-            (void)tell(l, "/v1/session/destroy/", l->session, NULL); /* else it ends by its TTL */
-        }
-    }
     if (rc != 0) {
-        let_go(&l->task);
         return rc;
     }
-    *out = l;
+    if (key[0] == '\0') {
+        return fail(e, ROLLCALL_EINVAL, "the key is empty");
+    }
+    struct rollcall_lock *lock = calloc(1, sizeof *lock);
+    if (lock == NULL) {
+        return fail(e, ROLLCALL_ENOMEM, "out of memory");
+    }
+    lock->task.kind = &kind;
+    lock->client = c;
+    lock->on_lost = lost;
+    lock->arg = arg;
+    lock->key = strdup(key);
+    lock->protocol = (struct key_lock){.transport = &transport,
+                                       .kind = &key_lock_exclusive,
+                                       .key = lock->key,
+                                       .value = value,
+                                       .renewed_ms = &lock->renewed_ms};
+    rc = lock->key != NULL ? start_lock(lock, wait_ms, e)
+                           : fail(e, ROLLCALL_ENOMEM, "out of memory");
+    if (rc != 0) {
+        on_task_free(&lock->task);
+        return rc;
+    }
+    *l = lock;
     return 0;
 }
 
@@ -348,16 +280,11 @@ void rollcall_unlock(struct rollcall_lock *l)
         return;
     }
     if (loop_usable(l->task.loop, true, NULL) == 0) {
-        /* Destroying alone would hold the key back for the lock delay. */
-        struct request r;
-        struct answer a;
-        atomic_store(&l->lost, true); /* on purpose: no callback */
-        request_init(&r, "PUT", "/v1/kv/", l->key);
-        request_param(&r, "release", l->session);
-        if (call(&l->client->loop, &r, client_until(l->client), &a, NULL) == 0) {
-            answer_fini(&a);
-        }
-        (void)tell(l, "/v1/session/destroy/", l->session, NULL); /* else it ends by its TTL */
+        /* The task is still running. These two writes use none of the fields that it changes. */
+        struct errmsg ignored;
+        atomic_store(&l->lost, true);                          /* suppresses the callback */
+        (void)key_lock_release(&l->protocol, false, &ignored); /* only avoids the lock delay */
+        key_lock_destroy_session(&l->protocol);
     }
     task_close(&l->task);
 }
