@@ -4,7 +4,7 @@
  *                  └─► the program, once the lock is ours
  *
  * This process makes no request while the program runs. It reads the time of the last renewal from
- * shared memory and enforces the lease (kv_lock.h), so a request that hangs cannot delay it. If
+ * shared memory and enforces the lease (lock_client.h), so a request that hangs cannot delay it. If
  * this process is killed, the helper kills the program. */
 #include <errno.h>
 #include <poll.h>
@@ -23,7 +23,7 @@
 #include "base/duration.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
-#include "cli/kv/kv_lock.h"
+#include "cli/kv/lock_client.h"
 #include "cli/kv/process_tree.h"
 
 enum { GRACE_MS = 5000, TICK_MS = 100, STATUS_CHILD = 2 };
@@ -57,14 +57,14 @@ static const struct flag lock_flags_table[] = {
 
 /* The memory that this process shares with the helper. */
 struct lock_shared {
-    struct kv_lock_lease lease;
+    struct lock_client_lease lease;
     _Atomic pid_t program; /* 0: not running */
 };
 
 /* One run. A pid of 0: it does not run. */
 struct lock_run {
     const struct cli_call *call;
-    struct kv_lock lock;
+    struct lock_client lock;
     int64_t timeout_ms;
     pid_t helper;
     pid_t parent; /* of the helper */
@@ -119,10 +119,10 @@ static void help_forever(struct lock_run *r, int out)
     (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
     (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
     if (pthread_create(&guard, NULL, guard_program, r) == 0) {
-        report.rc = kv_lock_take(&r->lock, r->timeout_ms, &report.why);
+        report.rc = lock_client_acquire(&r->lock, r->timeout_ms, &report.why);
         ssize_t n = write(out, &report, sizeof report);
         if (n == (ssize_t)sizeof report && report.rc == 0) {
-            kv_lock_watch(&r->lock);
+            lock_client_monitor(&r->lock);
         }
     }
     _exit(0);
@@ -239,7 +239,7 @@ static void end_child(struct lock_run *r, const sigset_t *set)
     int sig = SIGTERM;
     while (process_tree_signal(&r->tree, sig) > 0 || r->tree.program > 0) {
         if (sig != SIGKILL &&
-            (clock_boot_ms() >= kill_ms || lease_is_older(r, KV_LOCK_STOPPED_MS))) {
+            (clock_boot_ms() >= kill_ms || lease_is_older(r, LOCK_CLIENT_STOPPED_MS))) {
             sig = SIGKILL;
             continue;
         }
@@ -261,7 +261,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     char why[64];
     lock_tell(r, "Starting handler\n");
     process_tree_init(&r->tree);
-    int rc = lease_is_older(r, KV_LOCK_LEASE_MS)
+    int rc = lease_is_older(r, KEY_LOCK_LEASE_MS)
                  ? err_set(&e, E_TIMEOUT, "the lease expired before the program could start")
                  : child_start(&c, &r->tree.program, &e);
     if (rc != 0) {
@@ -272,7 +272,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     bool expired = false;
     while (r->tree.program > 0 && r->helper > 0 && !r->ended && !expired) {
         (void)lock_event(r, set); /* it sets r->ended */
-        expired = lease_is_older(r, KV_LOCK_LEASE_MS);
+        expired = lease_is_older(r, KEY_LOCK_LEASE_MS);
     }
     const bool killed = r->tree.program > 0;
     if (killed || r->ended) {
@@ -282,7 +282,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
                   r->ended ? "Shutdown triggered, killing child\n" : "Lock lost, killing child\n");
         if (expired) {
             (void)cli_error("Lock lost: no server renewed the session for %d s",
-                            KV_LOCK_LEASE_MS / 1000);
+                            KEY_LOCK_LEASE_MS / 1000);
         }
     } else {
         lock_tell(r, "Child terminated, releasing lock\n");
@@ -297,10 +297,10 @@ static int run_child(struct lock_run *r, const sigset_t *set)
 static int lock_give_back(struct lock_run *r)
 {
     struct errmsg e = {""};
-    if (kv_lock_release(&r->lock, &e) != 0) {
+    if (lock_client_release(&r->lock, &e) != 0) {
         return cli_error("Lock release failed: %s", e.text);
     }
-    int rc = kv_lock_clean(&r->lock, &e);
+    int rc = lock_client_delete_key(&r->lock, &e);
     if (rc != 0 && rc != E_BUSY) {
         return cli_error("Lock cleanup failed: %s", e.text);
     }
@@ -327,8 +327,8 @@ static int lock_setup(struct lock_run *r)
     const struct lock_values *v = r->call->values;
     const char *timeout = v->timeout != NULL ? v->timeout : v->try;
     int64_t ns = 0;
-    r->lock = (struct kv_lock){.client = r->call->client, .n = 1, .retries = UINT64_MAX};
-    if (!lock_number(v->n, &r->lock.n) || r->lock.n == 0 || r->lock.n > INT32_MAX) {
+    r->lock = (struct lock_client){.client = r->call->client, .limit = 1, .retries = UINT64_MAX};
+    if (!lock_number(v->n, &r->lock.limit) || r->lock.limit == 0 || r->lock.limit > INT32_MAX) {
         return cli_error("Lock holder limit must be positive");
     }
     if (!lock_number(v->monitor_retry, &r->lock.retries)) {
@@ -367,7 +367,7 @@ static int open_lock(struct lock_run *r)
         buf_printf(&name, "' at '%s'", r->lock.prefix);
     }
     buf_add_char(&name, '\0');
-    int rc = buf_ok(&name) ? kv_lock_open(&r->lock, name.p, &e)
+    int rc = buf_ok(&name) ? lock_client_open(&r->lock, name.p, &e)
                            : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
     buf_fini(&name);
     return rc == 0 ? 0 : cli_error("Lock acquisition failed: %s", e.text);
@@ -406,7 +406,7 @@ static int lock_run(struct cli_call *call)
                      : status;
     }
     stop_helper(&r);
-    kv_lock_close(&r.lock);
+    lock_client_close(&r.lock);
     return status;
 }
 
