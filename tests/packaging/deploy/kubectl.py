@@ -1,95 +1,79 @@
-"""The kubectl commands of docs/guides/kubernetes.md, as far as it has them, for the pods that are played here."""
-from __future__ import annotations
+"""Runs the kubectl commands of docs/guides/kubernetes.md against the simulated StatefulSet."""
 
-import os
 import re
 import shlex
 import shutil
-import subprocess
-import time
-from collections.abc import Callable
-from typing import Any
 
-import yaml
+from tests.packaging.deploy.kubelet import as_user
+from tests.packaging.deploy.shipped import load_yaml, run
+from tests.support.harness import ROOT, until
 
-PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'docs', 'guides', 'kubernetes.md')
+GUIDE = ROOT / "docs/guides/kubernetes.md"
 
 
-def page() -> str:
-    with open(PAGE, encoding='utf-8') as f:
-        return f.read()
+def follow_guide(stateful_set, text):
+    """Run the first block of commands after this text."""
+    block = re.search(r"(?:^    .+\n)+", GUIDE.read_text().split(text, 1)[1], re.MULTILINE)[0]
+    kubectl = Kubectl(stateful_set)
+    for line in block.splitlines():
+        program, verb, *words = shlex.split(line.partition(" #")[0])
+        assert program == "kubectl", line
+        names = [word for word in words if not word.startswith("-")]
+        flags = dict(word.lstrip("-").partition("=")[::2] for word in words if word.startswith("-"))
+        getattr(kubectl, verb)(names, flags)
 
 
-def steps(behind: str) -> list[str]:
-    """The first block of commands behind this text."""
-    block = re.search(r'(?:^    .+\n)+', page().split(behind, 1)[1], re.MULTILINE)
-    assert block, behind
-    return [line.partition(' #')[0].strip() for line in block[0].splitlines()]
+def ordinal_of(name):
+    return int(name.rpartition("-")[2])
 
 
 class Kubectl:
-    def __init__(self, world: Any, sts: Any) -> None:
-        self.world, self.sts = world, sts
-        self.claims: set[int] = set()  # those that go with their pods
-        self.ended: int | None = None  # the status of the pod `recover`
+    """Each method is a subcommand."""
 
-    def run(self, line: str) -> None:
-        program, verb, *words = shlex.split(line)
-        assert program == 'kubectl', line
-        names = [w for w in words if not w.startswith('-')]
-        flags = dict(w.lstrip('-').partition('=')[::2] for w in words if w.startswith('-'))
-        getattr(self, verb)(names, flags)
+    def __init__(self, stateful_set):
+        self.set, self.name, self.node = stateful_set, stateful_set.template.name, stateful_set.node
+        self.deleted_claims = set()  # these volumes are removed with their pods
+        self.recovered = False
 
-    @staticmethod
-    def ordinal(name: str) -> int:
-        return int(name.rpartition('-')[2])
+    def scale(self, names, flags):
+        assert names == ["statefulset", self.name], names
+        self.set.scale(int(flags["replicas"]))
 
-    def scale(self, names: list[str], flags: dict[str, str]) -> None:
-        assert names == ['statefulset', self.sts.template.name], names
-        self.sts.scale(int(flags['replicas']))
-
-    def patch(self, names: list[str], flags: dict[str, str]) -> None:
-        """Of the ConfigMap: a pod reads it when it is made."""
+    def patch(self, names, flags):
+        """Patch the ConfigMap. A pod reads it when it is created."""
         kind, name, text = names
-        assert (kind, name) == ('configmap', self.sts.template.name), names
-        self.sts.template.servers = yaml.safe_load(text)['data']['servers']
+        assert (kind, name) == ("configmap", self.name), names
+        self.set.template.servers = load_yaml(text)[0]["data"]["servers"]
 
-    def delete(self, names: list[str], flags: dict[str, str]) -> None:
+    def delete(self, names, flags):
         kind, *names = names
-        if names == ['recover']:
-            assert self.ended is not None
+        if names == ["recover"]:
+            assert self.recovered, "the recovery pod does not exist"
             return
-        for i in map(self.ordinal, names):
-            if kind == 'pod':
-                self.sts.delete(i, wipe=shutil.rmtree if i in self.claims else None)
-            elif flags.get('wait') == 'false' and i in self.sts.pods:  # it goes when its pod does
-                self.claims.add(i)
+        for ordinal in map(ordinal_of, names):
+            if kind == "pod":
+                self.set.delete(ordinal, wipe={ordinal} & self.deleted_claims)
+            elif flags.get("wait") == "false" and ordinal in self.set.pods:
+                self.deleted_claims.add(ordinal)
             else:
-                self.until(f'{i} has ended', lambda i=i: i not in self.sts.pods)
-                shutil.rmtree(os.path.join(self.world.dir, 'volumes', f'{self.sts.template.name}-{i}'))
+                until(f"the deletion of pod {ordinal}", lambda n=ordinal: n not in self.set.pods)
+                shutil.rmtree(self.node.volume(f"{self.name}-{ordinal}"))
 
-    def wait(self, names: list[str], flags: dict[str, str]) -> None:
-        limit = float(flags.get('timeout', '30s').removesuffix('s'))
-        name = names[-1].removeprefix('pod/')
-        self.until(f'{names} {flags}', lambda: self.ended == 0 if name == 'recover' else self.ordinal(name) not in self.sts.pods, limit)
+    def wait(self, names, flags):
+        name = names[-1].removeprefix("pod/")
+        if name == "recover":
+            assert self.recovered, "the recovery pod does not exist"
+            return
+        timeout_s = float(flags.get("timeout", "30s").removesuffix("s"))
+        until(f"the deletion of {name}", lambda: ordinal_of(name) not in self.set.pods, timeout_s)
 
-    @staticmethod
-    def until(what: str, test: Callable[[], bool], limit: float = 60) -> None:
-        end = time.monotonic() + limit
-        while not test():
-            assert time.monotonic() < end, f'kubectl waits in vain: {what}'
-            time.sleep(0.05)
-
-    def apply(self, names: list[str], flags: dict[str, str]) -> None:
-        """The pod that the page has under this name, run to its end."""
-        text = re.search(rf'```yaml\n# {re.escape(names[0])}\n(.*?)```', page(), re.DOTALL)
-        assert text, names
-        spec = yaml.safe_load(text[1])['spec']
-        pod, user = spec['containers'][0], str(spec['securityContext']['runAsUser'])
-        claim = spec['volumes'][0]['persistentVolumeClaim']['claimName'].removeprefix('data-')
-        place = os.path.join(self.world.dir, 'volumes', claim)
-        args = [a.replace(pod['volumeMounts'][0]['mountPath'], place) for a in pod['args']]
-        done = subprocess.run(['setpriv', '--reuid', user, '--regid', user, '--clear-groups', self.world.binary, *args],
-                              capture_output=True, text=True, check=False)
-        self.ended = done.returncode
-        assert self.ended == 0, done.stdout + done.stderr
+    def apply(self, names, flags):
+        """Run the pod that the guide defines in the named file, until it exits."""
+        pattern = rf"```yaml\n# {re.escape(names[0])}\n(.*?)```"
+        spec = load_yaml(re.search(pattern, GUIDE.read_text(), re.DOTALL)[1])[0]["spec"]
+        container, claim = spec["containers"][0], spec["volumes"][0]["persistentVolumeClaim"]
+        volume = str(self.node.volume(claim["claimName"].removeprefix("data-")))
+        mount = container["volumeMounts"][0]["mountPath"]
+        args = [arg.replace(mount, volume) for arg in container["args"]]
+        run(*as_user(spec["securityContext"]["runAsUser"]), self.node.binary, *args)
+        self.recovered = True

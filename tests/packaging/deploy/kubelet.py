@@ -1,5 +1,10 @@
-"""Pods as processes: each has a network namespace with an address of its own, which changes with each life, a
-volume that stays, the user, arguments, environment and probes of the manifest, and a cluster's DNS."""
+"""Simulates the kubelet and the cluster DNS for the pods of deploy/kubernetes/rollcall.yaml.
+
+Each pod is a Server with the user, arguments, environment and probes of the manifest. It gets a
+new network namespace and address whenever it is created, and keeps its volume.
+"""
+
+import copy
 import http.client
 import json
 import os
@@ -7,253 +12,221 @@ import re
 import shutil
 import signal
 import socket
-import struct
 import subprocess
 import threading
 import time
+from contextlib import closing
 
-SUBNET, GATEWAY, BRIDGE = '10.78', '10.78.0.1', 'podbr0'
-ZONE = '.default.svc.cluster.local'
-LAG_S = 1.0  # until DNS and the Service know of a change
-BACKOFF_S = 5  # before a container that ended is started again
+import dns.flags
+import dns.message
+import dns.rcode
+import dns.rdatatype
+import dns.rrset
 
+from tests.packaging.deploy.shipped import BARE_CONFIG, by_kind
+from tests.support.network import CLIENT, ip
 
-def sh(*command):
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-
-
-def connect(host, port, timeout):
-    return http.client.HTTPConnection(host, port, timeout=timeout)
-
-
-def ask(host, method, path, body=None, timeout=5.0, port=8500):
-    """(status, body), or (0, the error) without an answer."""
-    conn = connect(host, port, timeout)
-    try:
-        conn.request(method, path, body)
-        answer = conn.getresponse()
-        return answer.status, answer.read().decode()
-    except (OSError, http.client.HTTPException) as e:
-        return 0, str(e)
-    finally:
-        conn.close()
+ZONE = ".default.svc.cluster.local"
+PROPAGATION_S = 1.0  # until DNS and the Service reflect a change
+BACKOFF_S = 5  # before a container that exited repeatedly is restarted
+BIND_RESOLV_CONF = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
 
 
-class Late:
-    """A value that others learn LAG_S later."""
+def as_user(user):
+    return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
+
+
+class Delayed:
+    """A value whose changes become visible after PROPAGATION_S."""
 
     def __init__(self, value):
-        self.lock, self.past = threading.Lock(), [(0.0, value)]
+        self.lock, self.history = threading.Lock(), [(0.0, value)]
 
     def set(self, value):
         with self.lock:
-            if self.past[-1][1] != value:
-                self.past.append((time.monotonic(), value))
+            if self.history[-1][1] != value:
+                self.history.append((time.monotonic(), value))
 
     def get(self):
         with self.lock:
-            known = time.monotonic() - LAG_S
-            while len(self.past) > 1 and self.past[1][0] <= known:
-                self.past.pop(0)
-            return self.past[0][1]
+            while len(self.history) > 1 and self.history[1][0] <= time.monotonic() - PROPAGATION_S:
+                self.history.pop(0)
+            return self.history[0][1]
 
 
-class ClusterDNS:
-    """Answers A for the names of headless services and their pods; `names()` gives {name: addresses}."""
+class ClusterDNS(threading.Thread):
+    """Serves A records. `records` maps the names of headless services and pods to addresses."""
 
-    def __init__(self, names):
-        self.names, self.silent = names, False
+    def __init__(self):
+        super().__init__(daemon=True)
+        self.records, self.drops_queries = Delayed({}), False
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self.socket.bind((GATEWAY, 53))
-        threading.Thread(target=self.serve, daemon=True).start()
+        self.socket.bind((CLIENT, 53))
+        self.start()
 
-    def serve(self):
-        while True:
-            query, peer = self.socket.recvfrom(512)
-            if not self.silent:
-                self.socket.sendto(self.answer(query), peer)
+    def run(self):
+        with self.socket:
+            while (received := self.socket.recvfrom(512))[0]:
+                if not self.drops_queries:
+                    response = self.respond(dns.message.from_wire(received[0]))
+                    self.socket.sendto(response.to_wire(), received[1])
 
-    def answer(self, query):
-        at, labels = 12, []
-        while query[at]:
-            labels.append(query[at + 1:at + 1 + query[at]].decode().lower())
-            at += 1 + query[at]
-        name, (kind,) = '.'.join(labels), struct.unpack('!H', query[at + 1:at + 3])
-        found = self.names().get(name.removesuffix(ZONE)) if name.endswith(ZONE) else None
-        addresses = (found or []) if kind == 1 else []
-        head = struct.pack('!HHHHHH', *struct.unpack('!H', query[:2]), 0x8580 if found else 0x8583, 1, len(addresses), 0, 0)
-        return head + query[12:at + 5] + b''.join(
-            struct.pack('!HHHIH', 0xc00c, 1, 1, 5, 4) + socket.inet_aton(a) for a in addresses)
+    def respond(self, query):
+        [question] = query.question
+        name = question.name.to_text(omit_final_dot=True).lower()
+        addresses = name.endswith(ZONE) and self.records.get().get(name.removesuffix(ZONE))
+        response = dns.message.make_response(query, recursion_available=True)
+        response.flags |= dns.flags.AA
+        if not addresses:
+            response.set_rcode(dns.rcode.NXDOMAIN)
+        elif question.rdtype == dns.rdatatype.A:
+            response.answer.append(dns.rrset.from_text_list(question.name, 5, "IN", "A", addresses))
+        return response
+
+    def close(self):
+        self.socket.sendto(b"", self.socket.getsockname())
+        self.join()
+
+
+class Node:
+    """The network, DNS, program and volumes that pods share. All users can read the directory."""
+
+    def __init__(self, network, binary, directory):
+        self.network, self.directory = network, directory
+        self.binary = shutil.copy(binary, directory / "rollcall")
+        self.resolv_conf = directory / "resolv.conf"
+        search = f"{ZONE[1:]} svc.cluster.local cluster.local"
+        self.resolv_conf.write_text(f"nameserver {CLIENT}\nsearch {search}\noptions ndots:5\n")
+        self.dns = ClusterDNS()
+
+    def volume(self, pod_name):
+        return self.directory / "volumes" / pod_name
 
 
 class Template:
-    """What the StatefulSet says of its pods, with the configuration that is mounted."""
+    """The pod template of the StatefulSet, with the contents of its ConfigMap and Secret."""
 
-    def __init__(self, documents, secret=None, config=None, servers=None, files=None):
-        found = {d['kind']: d for d in documents}
-        self.spec = found['StatefulSet']['spec']
-        self.name = found['StatefulSet']['metadata']['name']
-        self.service = self.spec['serviceName']
-        self.pod = self.spec['template']['spec']
-        self.container = self.pod['containers'][0]
-        data = found['ConfigMap']['data']
-        self.servers = str(servers or data['servers'])
-        self.config = {**json.loads(data['rollcall.json']), 'ports': {'grpc': -1}, **(config or {})}
-        self.secret, self.files, self.binary = secret, files or {}, None
+    def __init__(self, documents, config, servers, secret=None):
+        found = by_kind(documents)
+        self.spec = found["StatefulSet"]["spec"]
+        self.name = found["StatefulSet"]["metadata"]["name"]
+        self.pod = self.spec["template"]["spec"]
+        self.container = self.pod["containers"][0]
+        self.config = {**json.loads(found["ConfigMap"]["data"]["rollcall.json"]), **config}
+        self.servers, self.secret, self.binary = str(servers), secret, None
 
-    def but(self, **changes):
-        """A copy with some fields changed."""
-        other = object.__new__(Template)
-        other.__dict__.update(self.__dict__, **changes)
-        return other
+    def replace(self, **changes):
+        """Return a new revision of the template."""
+        revision = copy.copy(self)
+        vars(revision).update(changes)
+        return revision
 
     def environment(self, name, address):
-        given = {'metadata.name': name, 'status.podIP': address}
-        env = {}
-        for e in self.container['env']:
-            source = e.get('valueFrom', {})
-            env[e['name']] = (e.get('value') or given.get(source.get('fieldRef', {}).get('fieldPath')) or
-                              (self.servers if 'configMapKeyRef' in source else None) or
-                              (self.secret if 'secretKeyRef' in source else None))
-        return {k: v for k, v in env.items() if v is not None}
+        fields = {"metadata.name": name, "status.podIP": address}
 
-    def probe(self, which):
-        p = self.container[which]
-        ports = {q['name']: q['containerPort'] for q in self.container['ports']}
-        port = p['httpGet']['port']
-        return (ports.get(port, port), p['httpGet']['path'], p.get('periodSeconds', 10), p.get('timeoutSeconds', 1),
-                p.get('failureThreshold', 3))
+        def value(variable):
+            source = variable.get("valueFrom", {})
+            if "configMapKeyRef" in source:
+                return self.servers
+            if "secretKeyRef" in source:
+                return self.secret
+            return variable.get("value") or fields.get(source.get("fieldRef", {}).get("fieldPath"))
+
+        return {each["name"]: value(each) for each in self.container["env"] if value(each)}
 
 
-class Pod:
-    """One life of a pod, from its creation to the end of its process."""
-    count = 0
+class Probe:
+    def __init__(self, container, kind):
+        self.spec, self.due, self.failures = container[kind], 0.0, 0
+        ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+        self.port = ports.get(self.spec["httpGet"]["port"], self.spec["httpGet"]["port"])
 
-    def __init__(self, world, ordinal, template):
-        Pod.count += 1
-        self.world, self.ordinal, self.template = world, ordinal, template
-        self.name = f'{template.name}-{ordinal}'
-        self.ip, self.ns = f'{SUBNET}.{1 + Pod.count // 250}.{1 + Pod.count % 250}', f'pod{Pod.count}'
-        self.ready, self.terminating, self.gone, self.restarts = False, False, False, 0
-        self.volume = os.path.join(world.dir, 'volumes', self.name)
-        self.log = os.path.join(world.dir, self.name + '.log')
-        self.proc = None
-        self.attach()
-        self.keeper = threading.Thread(target=self.keep, daemon=True)
-        self.keeper.start()
+    def run(self, host):
+        """Return True after a success, False at the failure threshold, and otherwise None."""
+        if time.monotonic() < self.due:
+            return None
+        timeout_s = self.spec.get("timeoutSeconds", 1)
+        try:
+            with closing(http.client.HTTPConnection(host, self.port, timeout_s)) as connection:
+                connection.request("GET", self.spec["httpGet"]["path"])
+                passed = 200 <= connection.getresponse().status < 400
+        except (OSError, http.client.HTTPException):
+            passed = False
+        self.due = time.monotonic() + self.spec.get("periodSeconds", 10)
+        self.failures = 0 if passed else self.failures + 1
+        return passed or (False if self.failures >= self.spec.get("failureThreshold", 3) else None)
 
-    def attach(self):
-        link = f'v{Pod.count}'
-        sh('ip', 'netns', 'add', self.ns)
-        sh('ip', 'link', 'add', link, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', self.ns)
-        sh('ip', 'link', 'set', link, 'master', BRIDGE, 'up')
-        for command in ('link set lo up', f'addr add {self.ip}/16 dev eth0', 'link set eth0 up',
-                        f'route add default via {GATEWAY}'):
-            sh('ip', '-n', self.ns, *command.split())
 
-    def prepare(self):
-        """Volume, mounted files; returns the program's arguments."""
-        user = self.template.pod['securityContext']['runAsUser']
-        etc = os.path.join(self.world.dir, f'{self.ns}.etc')
-        os.makedirs(etc, exist_ok=True)
-        files = {'rollcall.json': json.dumps(self.template.config).replace('/MOUNTED', etc), **self.template.files}
-        for name, text in files.items():
-            with open(os.path.join(etc, name), 'w', encoding='utf-8') as f:
-                f.write(text)
-        if not os.path.isdir(self.volume):
-            os.makedirs(self.volume)
-            os.chown(self.volume, user, user)
-        env = self.template.environment(self.name, self.ip)
-        paths = {'/var/lib/rollcall': self.volume, '/etc/rollcall.d': os.path.join(etc, 'rollcall.json')}
-        args = []
-        for arg in self.template.container['args']:
-            arg = re.sub(r'\$\((\w+)\)', lambda m: env[m.group(1)], arg).replace('-config-dir=', '-config-file=')
-            flag, equals, value = arg.partition('=')
-            args.append(flag + equals + paths.get(value, value))
-        return user, env, args
+class Pod(threading.Thread):
+    """The thread runs the probes and restarts the container. It exits when the pod is deleted."""
 
-    def start(self):
-        user, env, args = self.prepare()
-        inside = ('mount --bind "$1" /etc/resolv.conf && shift && exec setpriv --reuid "$0" --regid "$0" --clear-groups '
-                  '--no-new-privs --bounding-set=-all "$@"')
-        with open(self.log, 'ab') as log:
-            log.write(f'---- {self.ns} {self.ip} {time.monotonic():.2f}\n'.encode())
-            log.flush()
-            self.proc = subprocess.Popen(
-                ['nsenter', f'--net=/run/netns/{self.ns}', 'unshare', '--mount', 'sh', '-c', inside, str(user),
-                 self.world.resolv, self.template.binary or self.world.binary, *args], stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                env={'PATH': os.environ['PATH'], **env})
-
-    def keep(self):
-        """Start it, ask the probes, start it again when it ends, until it is deleted."""
-        probes = {w: [*self.template.probe(w), 0.0, 0] for w in ('readinessProbe', 'livenessProbe')}
+    def __init__(self, node, ordinal, template):
+        super().__init__(name=f"{template.name}-{ordinal}", daemon=True)
+        self.node, self.template, self.volume = node, template, node.volume(self.name)
+        self.ready, self.terminating, self.grace_s = False, threading.Event(), None
+        self.server = self.create_server(node)
         self.start()
-        while not self.terminating:
-            if self.proc.poll() is not None:
+
+    def create_server(self, node):
+        template, user = self.template, self.template.pod["securityContext"]["runAsUser"]
+        if not self.volume.exists():
+            self.volume.mkdir(parents=True)
+            os.chown(self.volume, user, user)
+        server = node.network.server(
+            start=False,
+            binary=template.binary or node.binary,
+            directory=node.directory,
+            config={**BARE_CONFIG, "bind_addr": None, "node_name": None, **template.config},
+        )
+        ip([f"route add default via {CLIENT}"], node.network.inside(server))
+        env = template.environment(self.name, server.host)
+        server.prefix += ["unshare", "--mount", "sh", "-c", BIND_RESOLV_CONF, node.resolv_conf]
+        server.prefix += [*as_user(user), "--no-new-privs", "--bounding-set=-all", "env", "-i"]
+        server.prefix += [f"{name}={value}" for name, value in env.items()]
+        # The server's configuration file replaces the mounted ConfigMap.
+        args = [arg for arg in template.container["args"] if arg != "-config-dir=/etc/rollcall.d"]
+        assert args.pop(0) == "agent"
+        args = [re.sub(r"\$\((\w+)\)", lambda match: env[match[1]], arg) for arg in args]
+        server.args = [arg.replace("/var/lib/rollcall", str(self.volume)) for arg in args]
+        return server
+
+    def run(self):
+        server, backoff_s = self.server, 0.5
+        readiness = Probe(self.template.container, "readinessProbe")
+        liveness = Probe(self.template.container, "livenessProbe")
+        server.start(wait=False)
+        while not self.terminating.wait(0.05):
+            if not server.running:
                 self.ready = False
-                if not self.pause(BACKOFF_S if self.restarts else 0.5):
+                if self.terminating.wait(backoff_s):
                     break
-                self.restarts += 1
-                self.start()
-            for which, p in probes.items():
-                port, path, period, timeout, threshold, due, failed = p
-                if time.monotonic() < due or self.terminating:
-                    continue
-                good = 200 <= ask(self.ip, 'GET', path, timeout=timeout, port=port)[0] < 400
-                p[5], p[6] = time.monotonic() + period, 0 if good else failed + 1
-                if which == 'readinessProbe' and (good or p[6] >= threshold):
-                    self.ready = good
-                elif which == 'livenessProbe' and p[6] >= threshold:
-                    self.proc.kill()
-                    p[6] = 0
-            time.sleep(0.05)
-
-    def pause(self, seconds):
-        end = time.monotonic() + seconds
-        while time.monotonic() < end and not self.terminating:
-            time.sleep(0.02)
-        return not self.terminating
-
-    def delete(self, grace=None):
-        """TERM, and KILL after the grace period, on a thread of its own; `gone` when that is over."""
-        grace = self.template.pod['terminationGracePeriodSeconds'] if grace is None else grace
-        self.terminating, self.ready = True, False
-
-        def end():
-            self.keeper.join()
-            self.proc.send_signal(signal.SIGTERM if grace > 0 else signal.SIGKILL)
+                backoff_s = BACKOFF_S
+                server.start(wait=False)
+            if (ready := readiness.run(server.host)) is not None:
+                self.ready = ready and not self.terminating.is_set()
+            if liveness.run(server.host) is False:
+                server.signal(signal.SIGKILL)
+                liveness.failures = 0
+        if self.grace_s > 0:
+            server.signal(signal.SIGTERM)
             try:
-                self.proc.wait(grace if grace > 0 else None)
+                server.process.wait(self.grace_s)
             except subprocess.TimeoutExpired:
-                self.world.complaints.append(f'{self.name} did not end within its grace period')
-                self.proc.kill()
-                self.proc.wait()
-            sh('ip', 'netns', 'del', self.ns)
-            self.gone = True
-        threading.Thread(target=end, daemon=True).start()
+                print(f"{self.name} did not exit within its grace period")
+        server.kill()
+        ip(["link delete eth0"], self.node.network.inside(server))
 
-    def get(self, path, timeout=5.0):
-        status, body = ask(self.ip, 'GET', path, timeout=timeout)
-        return json.loads(body) if status == 200 else None
+    def delete(self, grace_s=None):
+        default = self.template.pod["terminationGracePeriodSeconds"]
+        self.grace_s, self.ready = default if grace_s is None else grace_s, False
+        self.terminating.set()
 
-    def said(self, *words):
-        with open(self.log, encoding='utf-8', errors='replace') as log:
-            return any(all(w in line for w in words) for line in log)
-
-
-class World:
-    """The bridge, the DNS and the folder that all pods share. Call it inside of sandbox.enter()."""
-
-    def __init__(self, binary, folder):
-        self.dir, self.complaints = folder, []
-        os.chmod(folder, 0o755)
-        self.binary = shutil.copy(binary, os.path.join(folder, 'rollcall'))
-        self.resolv = os.path.join(folder, 'resolv.conf')
-        with open(self.resolv, 'w', encoding='utf-8') as f:
-            f.write(f'nameserver {GATEWAY}\nsearch {ZONE[1:]} svc.cluster.local cluster.local\noptions ndots:5\n')
-        # With an address of its own: else it has that of a port, and all lose it for seconds when that pod goes.
-        sh('ip', 'link', 'add', BRIDGE, 'address', '0a:58:0a:4e:00:01', 'type', 'bridge')
-        sh('ip', 'addr', 'add', GATEWAY + '/16', 'dev', BRIDGE)
-        sh('ip', 'link', 'set', BRIDGE, 'up')
-        self.names = Late({})
-        self.dns = ClusterDNS(self.names.get)
+    def get(self, path):
+        """Return the JSON of a successful response, and otherwise None."""
+        try:
+            response = self.server.request(
+                "GET", path, headers={"Connection": "close"}, timeout_s=5
+            )
+        except (OSError, http.client.HTTPException):
+            return None
+        return response.json() if response.status == 200 else None

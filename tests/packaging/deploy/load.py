@@ -1,101 +1,80 @@
-"""Clients that write all the time through a Service, and note what was acknowledged."""
+"""Clients that keep writing through a Kubernetes Service, and record the acknowledged writes."""
+
 import collections
 import http.client
-import json
+import itertools
 import random
 import threading
 import time
-
-from kubelet import ask, connect
 
 CLIENTS = 4
 
 
 class Load:
-    """`endpoints()` gives the addresses that the Service has. Half of the clients keep their connections."""
+    """endpoints() returns the servers behind the Service. Half of the clients use keep-alive."""
 
     def __init__(self, endpoints):
-        self.endpoints, self.stop, self.lock = endpoints, False, threading.Lock()
-        self.acknowledged, self.failures = set(), collections.Counter()
-        self.mark()
-        self.threads = [threading.Thread(target=self.write, args=(i,), daemon=True) for i in range(CLIENTS)]
-        for t in self.threads:
-            t.start()
+        self.endpoints, self.stopped, self.lock = endpoints, threading.Event(), threading.Lock()
+        self.acknowledged = set()
+        self.reset_statistics()
+        self.threads = [threading.Thread(target=self.write, args=(n,)) for n in range(CLIENTS)]
+        for thread in self.threads:
+            thread.start()
 
-    def mark(self):
-        """Count anew."""
+    def reset_statistics(self):
         with self.lock:
-            self.last, self.gap, self.writes = time.monotonic(), 0.0, 0
-            self.failures.clear()
+            self.last_write, self.outage_s, self.writes = time.monotonic(), 0.0, 0
+            self.failures = collections.Counter()
 
-    def told(self):
+    def summary(self):
         with self.lock:
-            gap = max(self.gap, time.monotonic() - self.last)
-            failed = sum(self.failures.values())
-            why = '; '.join(f'{n}x {text}' for text, n in self.failures.most_common(3))
-            return gap, self.writes, failed, why
+            text = f"{max(self.outage_s, time.monotonic() - self.last_write):.2f} s without a write"
+            if failed := self.failures.total():
+                reasons = "; ".join(f"{n}x {why}" for why, n in self.failures.most_common(3))
+                text += f" ({failed} of {self.writes + failed} writes failed: {reasons})"
+            return text
 
-    def reach(self, host):
-        """A connection, or None: one that does not come about within a second goes to an address that nobody has any more."""
-        conn = connect(host, 8500, 1)
-        try:
-            conn.connect()
-            conn.sock.settimeout(10)
-            return conn
-        except OSError as e:
-            self.note('', f'{type(e).__name__} {e}')
-            conn.close()
-            time.sleep(0.005)
-            return None
-
-    def write(self, me):
-        conn, i = None, 0
-        while not self.stop:
-            if conn is None:
-                known = self.endpoints()
-                if not known:
-                    time.sleep(0.02)
-                    continue
-                conn = self.reach(random.choice(known))
-                if conn is None:
-                    continue
-            i += 1
-            key, why = f'load/{me}/{i}', None
+    def write(self, client):
+        connection = None
+        for number in itertools.count(1):
+            if self.stopped.wait(0.005):
+                break
+            key = f"load/{client}/{number}"
             try:
-                conn.request('PUT', '/v1/kv/' + key, str(i))
-                answer = conn.getresponse()
-                body = answer.read()
-                if (answer.status, body) != (200, b'true'):
-                    why = f'{answer.status} {body[:60].decode(errors="replace")}'
-                if answer.getheader('Connection') == 'close' or me % 2:
-                    conn.close()
-                    conn = None
-            except (OSError, http.client.HTTPException) as e:
-                why = f'{type(e).__name__} {e}'
-                conn.close()
-                conn = None
-            self.note(key, why)
-            time.sleep(0.005)
+                if connection is None or connection.sock is None:
+                    if not (servers := self.endpoints()):
+                        continue
+                    # The short timeout applies to the address of a pod that no longer exists.
+                    connection = random.choice(servers).connect(timeout_s=1)
+                    connection.connect()
+                    connection.sock.settimeout(10)
+                connection.request("PUT", f"/v1/kv/{key}", str(number))
+                response = connection.getresponse()
+                result = response.status, response.read()[:60]
+                self.record(key, None if result == (200, b"true") else str(result))
+                if client % 2:
+                    connection.close()
+            except (OSError, http.client.HTTPException) as error:
+                self.record(key, repr(error))
+                connection.close()
+        if connection:
+            connection.close()
 
-    def note(self, key, why):
-        now = time.monotonic()
+    def record(self, key, failure):
         with self.lock:
-            if why is not None:
-                self.failures[why] += 1
+            if failure:
+                self.failures[failure] += 1
                 return
+            now = time.monotonic()
             self.acknowledged.add(key)
             self.writes += 1
-            self.gap, self.last = max(self.gap, now - self.last), now
+            self.outage_s, self.last_write = max(self.outage_s, now - self.last_write), now
 
-    def end(self):
-        self.stop = True
-        for t in self.threads:
-            t.join()
+    def stop(self):
+        self.stopped.set()
+        for thread in self.threads:
+            thread.join()
 
-    def lost(self, host):
-        """Acknowledged keys that the server at `host` has not."""
-        with self.lock:
-            had = set(self.acknowledged)
-        status, body = ask(host, 'GET', '/v1/kv/load/?keys&consistent', timeout=20)
-        assert status == 200, (host, status, body[:200])
-        return had - set(json.loads(body))
+    def lost_keys(self, server):
+        """Return the acknowledged keys that the server lacks. Call stop() first."""
+        return self.acknowledged - set(server.get("/v1/kv/load/?keys&consistent", timeout_s=20))

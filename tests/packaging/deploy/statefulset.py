@@ -1,62 +1,60 @@
-"""A StatefulSet's controller with the rules of Kubernetes, and a Service in front of its pods.
+"""Simulates the StatefulSet controller of Kubernetes, and the Service in front of its pods.
 
-Parallel: what is missing is created at once, what is too much deleted at once. OrderedReady: one after the
-other, and the next when all before it are ready. An update goes from the last pod to the first, and on when
-the pod it has replaced is ready."""
+With the policy Parallel, pods are created and deleted at once. With OrderedReady, a pod is created
+when all pods before it are ready. An update replaces the last pod first, and continues when the
+replacement is ready.
+"""
+
+import shutil
 import threading
-import time
 
-from kubelet import Late, Pod
+from tests.packaging.deploy.kubelet import Delayed, Pod
 
 
-class StatefulSet:
-    def __init__(self, world, template, replicas, policy=None):
-        self.world, self.template, self.replicas = world, template, replicas
-        self.policy = policy or template.spec['podManagementPolicy']
-        self.pods, self.lock, self.stop, self.held = {}, threading.RLock(), False, set()
-        self.endpoints = Late(())
-        self.worker = threading.Thread(target=self.run, daemon=True)
-        self.worker.start()
+class StatefulSet(threading.Thread):
+    """`unschedulable` has the ordinals of pods that the controller must not create."""
+
+    def __init__(self, node, template, replicas, policy=None):
+        super().__init__(daemon=True)
+        self.node, self.template, self.replicas = node, template, replicas
+        self.policy = policy or template.spec["podManagementPolicy"]
+        self.pods, self.unschedulable, self.endpoints = {}, set(), Delayed([])
+        self.lock, self.stopped = threading.RLock(), threading.Event()
+        self.start()
 
     def run(self):
-        while not self.stop:
+        while not self.stopped.wait(0.05):
             with self.lock:
                 self.reconcile()
                 self.publish()
-            time.sleep(0.05)
 
     def reconcile(self):
-        for i, pod in list(self.pods.items()):
-            if pod.gone:
-                del self.pods[i]
-        ordered = self.policy == 'OrderedReady'
-        for i in range(self.replicas):
-            if i not in self.pods and i not in self.held:
-                self.pods[i] = Pod(self.world, i, self.template)
-            if ordered and not (i in self.pods and self.pods[i].ready):
+        self.pods = {ordinal: pod for ordinal, pod in self.pods.items() if pod.is_alive()}
+        ordered = self.policy == "OrderedReady"
+        for ordinal in range(self.replicas):
+            if ordinal not in self.pods and ordinal not in self.unschedulable:
+                self.pods[ordinal] = Pod(self.node, ordinal, self.template)
+            if ordered and not (ordinal in self.pods and self.pods[ordinal].ready):
                 return
-        for i in sorted((i for i in self.pods if i >= self.replicas), reverse=True):
-            if not self.pods[i].terminating:
-                self.pods[i].delete()
+        for ordinal in sorted((n for n in self.pods if n >= self.replicas), reverse=True):
+            if not self.pods[ordinal].terminating.is_set():
+                self.pods[ordinal].delete()
             if ordered:
                 return
-        for i in reversed(range(self.replicas)):
-            pod = self.pods.get(i)
-            if pod and pod.template is not self.template and not pod.terminating:
+        for ordinal in reversed(range(self.replicas)):
+            pod = self.pods.get(ordinal)
+            if pod and pod.template is not self.template and not pod.terminating.is_set():
                 pod.delete()
                 return
             if not pod or not pod.ready:
                 return
 
     def publish(self):
-        """What DNS and the Service say."""
-        t = self.template
-        names = {f'{p.name}.{t.service}': [p.ip] for p in self.pods.values() if not p.gone}
-        names[t.service] = sorted(ip for ips in names.values() for ip in ips)
-        self.world.names.set(names)
-        self.endpoints.set(tuple(sorted(p.ip for p in self.pods.values() if p.ready and not p.terminating)))
-
-    # ---- what users do ----
+        service = self.template.spec["serviceName"]
+        records = {f"{pod.name}.{service}": [pod.server.host] for pod in self.pods.values()}
+        records[service] = sorted(address for [address] in records.values())
+        self.node.dns.records.set(records)
+        self.endpoints.set([pod.server for pod in self.running() if pod.ready])
 
     def scale(self, replicas):
         with self.lock:
@@ -66,36 +64,33 @@ class StatefulSet:
         with self.lock:
             self.template = template
 
-    def delete(self, *ordinals, grace=None, wipe=None, back=None):
-        """kubectl delete pod; `wipe` is called with the volume of each when it has ended. Only those of `back` return."""
+    def delete(self, *ordinals, grace_s=None, wipe=(), keep_down=()):
+        """Delete pods, and then the volumes of those in wipe. Those in keep_down do not return."""
         with self.lock:
-            pods = [self.pods[i] for i in ordinals]
-            self.held |= set(ordinals)
-            for p in pods:
-                p.delete(grace)
-        while not all(p.gone for p in pods):
-            time.sleep(0.02)
-        for p in pods:
-            if wipe:
-                wipe(p.volume)
+            pods = {ordinal: self.pods[ordinal] for ordinal in ordinals}
+            self.unschedulable |= set(ordinals)
+            for pod in pods.values():
+                pod.delete(grace_s)
+        for pod in pods.values():
+            pod.join()
+        for ordinal in wipe:
+            shutil.rmtree(pods[ordinal].volume)
         with self.lock:
-            self.held -= set(ordinals if back is None else back)
+            self.unschedulable -= set(ordinals) - set(keep_down)
 
-    def done(self):
-        """Has everything been done that was asked for?"""
+    def is_rolled_out(self):
         with self.lock:
-            return (sorted(self.pods) == list(range(self.replicas)) and
-                    all(p.ready and p.template is self.template for p in self.pods.values()))
+            updated = all(pod.ready and pod.template is self.template for pod in self.pods.values())
+            return updated and sorted(self.pods) == list(range(self.replicas))
 
     def running(self):
         with self.lock:
-            return [self.pods[i] for i in sorted(self.pods) if not self.pods[i].terminating]
+            return [pod for _, pod in sorted(self.pods.items()) if not pod.terminating.is_set()]
 
     def close(self):
-        self.stop = True
-        self.worker.join()
-        for p in self.pods.values():
-            if not p.terminating:
-                p.delete(grace=0)
-        while not all(p.gone for p in self.pods.values()):
-            time.sleep(0.02)
+        self.stopped.set()
+        self.join()
+        for pod in self.running():
+            pod.delete(grace_s=0)
+        for pod in self.pods.values():
+            pod.join()

@@ -1,0 +1,65 @@
+"""Access to the files in deploy/, and to the programs that check them."""
+
+import fcntl
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from tests.support.harness import ROOT
+
+DEPLOY = ROOT / "deploy"
+DEFAULT_PORTS = {"http": 8500, "dns": 8600, "server": 8300}
+# Removes the settings of the harness that the shipped commands must provide themselves.
+BARE_CONFIG = {
+    **dict.fromkeys(["server", "bootstrap_expect", "data_dir", "client_addr"]),
+    "ports": {**DEFAULT_PORTS, "grpc": -1},
+}
+CONDA_PACKAGES = {"helm": "kubernetes-helm", "coredns": "coredns", "prometheus": "prometheus"}
+
+
+def load_yaml(text):
+    """Return the documents in a YAML text, or skip the test."""
+    yaml = pytest.importorskip("yaml", reason="not installed: yaml")
+    return [document for document in yaml.safe_load_all(text) if document]
+
+
+def manifests():
+    return load_yaml((DEPLOY / "kubernetes/rollcall.yaml").read_text())
+
+
+def by_kind(documents):
+    return {document["kind"]: document for document in documents}
+
+
+def run(*command, **options):
+    """Run a command that must succeed, and return its output."""
+    result = subprocess.run(command, capture_output=True, text=True, check=False, **options)
+    assert result.returncode == 0, f"{command}: {result.stdout[-3000:]}{result.stderr[-3000:]}"
+    return result.stdout
+
+
+def require(program):
+    return shutil.which(program) or pytest.skip(f"not installed: {program}")
+
+
+def conda_program(name):
+    """Return the path of a program that Debian lacks or builds without a feature, or skip the test.
+
+    A variable such as HELM takes precedence. Otherwise micromamba installs the program from
+    conda-forge into build/programs. The last choice is the program in the PATH.
+    """
+    if named := os.environ.get(name.upper()):
+        return require(named)
+    prefix = ROOT / "build/programs" / name
+    installed = prefix / "bin" / name
+    if shutil.which("micromamba"):
+        prefix.parent.mkdir(parents=True, exist_ok=True)
+        with prefix.with_suffix(".lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not installed.exists():
+                command = ["micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge"]
+                command.append(CONDA_PACKAGES[name])
+                subprocess.run(command, stdin=subprocess.DEVNULL, timeout=120, check=False)
+    return str(installed) if installed.exists() else require(name)

@@ -1,0 +1,197 @@
+"""Prometheus scrapes a cluster with deploy/monitoring/scrape.yaml, and each panel has data."""
+
+import http.client
+import http.server
+import itertools
+import json
+import math
+import re
+import socket
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from urllib.parse import parse_qs, urlencode, urlparse
+
+import dns.message
+import pytest
+
+from tests.packaging.deploy.shipped import DEFAULT_PORTS, DEPLOY, conda_program
+from tests.support.harness import until
+from tests.support.ports import free_ports
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+STATIC_JOB, POD_JOB = "registry", "registry-pods"
+
+
+def pod(name, app, address):
+    """Return the fields of a Kubernetes pod that Prometheus reads."""
+    ports = [
+        {"name": port, "containerPort": DEFAULT_PORTS[port], "protocol": "TCP"}
+        for port in ("http", "server")
+    ]
+    labels, ready = {"app.kubernetes.io/name": app}, {"type": "Ready", "status": "True"}
+    return {
+        "metadata": {"name": name, "namespace": "default", "uid": name, "labels": labels},
+        "spec": {"containers": [{"name": "main", "image": "main", "ports": ports}]},
+        "status": {"phase": "Running", "podIP": address, "hostIP": address, "conditions": [ready]},
+    }
+
+
+@pytest.fixture(scope="module")
+def program():
+    return conda_program("prometheus")
+
+
+@pytest.fixture(scope="module")
+def servers(program, module_cluster):
+    """A cluster whose clients keep writing, querying and changing the status of a check."""
+    created = module_cluster(own_addresses=True, config={"ports": DEFAULT_PORTS})
+    first, done = created[0], threading.Event()
+    checks = {
+        "flapping": {"CheckID": "flapping", "TTL": "30s"},
+        "probed": {"TCP": first.http_address, "Interval": "1s"},
+    }
+    for name, check in checks.items():
+        first.put("/v1/agent/service/register", {"Name": name, "Check": check})
+
+    def generate_traffic():
+        query = dns.message.make_query("consul.service.consul", "A").to_wire()
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
+            for number, node in enumerate(itertools.cycle(created)):
+                if done.wait(0.1):
+                    return
+                first.request("PUT", f"/v1/agent/check/{('pass', 'fail')[number % 2]}/flapping")
+                node.put("/v1/kv/k", str(number))
+                client.sendto(query, (node.host, node.dns_port))
+
+    with ThreadPoolExecutor(1) as pool:
+        traffic = pool.submit(generate_traffic)
+        yield created
+        done.set()
+        traffic.result()
+
+
+@pytest.fixture(scope="module")
+def kubernetes_api(servers):
+    """The URL of a mock that lists the servers and one other pod. A watch reports no changes."""
+    pods = [pod(f"rollcall-{n}", "rollcall", node.host) for n, node in enumerate(servers)]
+    pods.append(pod("other", "other", servers[0].host))
+    listing = {"kind": "PodList", "apiVersion": "v1", "metadata": {"resourceVersion": "1"}}
+    done = threading.Event()
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            url = urlparse(self.path)
+            self.send_response(200 if url.path == "/api/v1/pods" else 404)
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            if "watch" in parse_qs(url.query):
+                done.wait()
+            else:
+                self.wfile.write(json.dumps({**listing, "items": pods}).encode())
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as api:
+        threading.Thread(target=api.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{api.server_port}"
+        done.set()
+        api.shutdown()
+
+
+class Prometheus:
+    def __init__(self, program, folder):
+        self.program, self.folder, self.log_path = program, folder, folder / "log"
+        self.port, self.jobs, self.process = free_ports(1)[0], {STATIC_JOB, POD_JOB}, None
+
+    def start(self, config):
+        (self.folder / "prometheus.yml").write_text(config)
+        flags = [
+            f"--config.file={self.folder}/prometheus.yml",
+            f"--storage.tsdb.path={self.folder}/data",
+            f"--web.listen-address=127.0.0.1:{self.port}",
+        ]
+        with self.log_path.open("wb") as log:
+            self.process = subprocess.Popen([self.program, *flags], stdout=log, stderr=log)
+        until("Prometheus", lambda: re.search("Server is ready|level=error", self.log()))
+
+    def stop(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def log(self):
+        return self.log_path.read_text()
+
+    def get(self, path, **parameters):
+        assert self.process.poll() is None, self.log()[-2000:]
+        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=10)) as connection:
+            connection.request("GET", f"/api/v1/{path}?{urlencode(parameters)}")
+            response = json.load(connection.getresponse())
+        assert response["status"] == "success", (parameters, response)
+        return response["data"]
+
+    def has_data(self, expression):
+        results = self.get("query", query=expression)["result"]
+        return any(math.isfinite(float(result["value"][1])) for result in results)
+
+
+@pytest.fixture(scope="module")
+def prometheus(program, servers, kubernetes_api, tmp_path_factory):
+    config = (DEPLOY / "monitoring/scrape.yaml").read_text()
+    for number, node in enumerate(servers, 1):
+        config = config.replace(f"10.0.0.{number}:", f"{node.host}:")
+    assert config.count("{role: pod}") == 1 and '"10.0.0.' not in config
+    config = config.replace("{role: pod}", f'{{role: pod, api_server: "{kubernetes_api}"}}')
+    config = "global: {scrape_interval: 1s, scrape_timeout: 1s}\n" + config
+    created = Prometheus(program, tmp_path_factory.mktemp("prometheus"))
+    try:
+        created.start(config)
+        if "kubernetes_sd_configs not found" in created.log():  # Debian's build
+            created.stop()
+            created.jobs.remove(POD_JOB)
+            created.start(config.partition(f"  - job_name: {POD_JOB}")[0])
+        yield created
+    finally:
+        created.stop()
+
+
+@pytest.fixture(params=[STATIC_JOB, POD_JOB])
+def job(request, prometheus):
+    if request.param not in prometheus.jobs:
+        pytest.skip("this Prometheus lacks Kubernetes discovery; set PROMETHEUS to another build")
+    return request.param
+
+
+def dashboard():
+    return json.loads((DEPLOY / "monitoring/grafana-dashboard.json").read_text())
+
+
+def test_scrape_job_finds_exactly_the_servers(prometheus, servers, job):
+    expected = {
+        node.http_address if job == STATIC_JOB else f"rollcall-{n}"
+        for n, node in enumerate(servers)
+    }
+
+    def instances():
+        targets = prometheus.get("targets")["activeTargets"]
+        labels = [target["labels"] for target in targets if target["health"] == "up"]
+        return {each["instance"] for each in labels if each["job"] == job}
+
+    until(f"the targets {expected}", lambda: instances() == expected)
+
+
+def test_dashboard_offers_each_job(prometheus):
+    [variable] = [each for each in dashboard()["templating"]["list"] if each["name"] == "job"]
+    match = {"match[]": re.fullmatch(r"label_values\((\w+), job\)", variable["query"]["query"])[1]}
+    until("the jobs", lambda: set(prometheus.get("label/job/values", **match)) == prometheus.jobs)
+
+
+def test_each_dashboard_panel_has_data(prometheus, job):
+    panels = dashboard()["panels"]
+    queries = [(panel["title"], target["expr"]) for panel in panels for target in panel["targets"]]
+    assert len(queries) >= 20
+    for title, template in queries:
+        expression = template.replace("$job", job).replace("$__rate_interval", "10s")
+        assert "$" not in expression
+        until(f"data in {title}: {expression}", lambda e=expression: prometheus.has_data(e))

@@ -1,0 +1,352 @@
+"""The start commands, configurations, manifests, Helm chart and systemd unit in deploy/ work.
+
+The commands of containers and pods run as plain processes, with local paths and addresses.
+"""
+
+import json
+import os
+import re
+import socket
+import subprocess
+from pathlib import Path
+
+import dns.exception
+import dns.message
+import dns.query
+import pytest
+
+from tests.packaging.deploy.shipped import (
+    BARE_CONFIG,
+    DEPLOY,
+    by_kind,
+    conda_program,
+    load_yaml,
+    manifests,
+    require,
+    run,
+)
+from tests.support.harness import ROOT, until
+from tests.support.ports import free_subnet
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+SINGLE_SERVER = ["-server", "-ui", "-bootstrap-expect=1", "-client=0.0.0.0"]
+CONFIG_DIR, DATA_DIR = "-config-dir=etc", "-data-dir=DATA"
+# The container's command, its environment, and the arguments that the program must receive.
+ENTRYPOINT_CASES = {
+    "agent": (["agent", *SINGLE_SERVER], {}, ["agent", CONFIG_DIR, DATA_DIR, *SINGLE_SERVER]),
+    "consul-agent": (
+        ["consul", "agent", *SINGLE_SERVER],
+        {},
+        ["agent", CONFIG_DIR, DATA_DIR, *SINGLE_SERVER],
+    ),
+    "flags-only": (SINGLE_SERVER, {}, ["agent", CONFIG_DIR, DATA_DIR, *SINGLE_SERVER]),
+    "dev": (["agent", "-dev"], {}, ["agent", CONFIG_DIR, "-dev"]),
+    "explicit-directories": (
+        ["agent", "-data-dir", "x", "--config-dir=y"],
+        {},
+        ["agent", "-data-dir", "x", "--config-dir=y"],
+    ),
+    "bind-interface": (
+        ["agent"],
+        {"CONSUL_BIND_INTERFACE": "eth0"},
+        ["agent", '-bind={{ GetInterfaceIP "eth0" }}', CONFIG_DIR, DATA_DIR],
+    ),
+    "version": (["--version"], {}, ["--version"]),
+    "other-command": (["kv", "get", "a b"], {}, ["kv", "get", "a b"]),
+}
+ALL_CHART_VALUES = """
+replicas: 5
+tls: {secret: rollcall-tls}
+config:
+  log_json: false
+  raft_snapshot_threshold: 1000000
+  acl: {enabled: true, tokens: {initial_management: t-1}}
+configSecret: more
+service: {clusterIP: 10.96.0.53, ipFamilyPolicy: PreferDualStack, annotations: {a: b}}
+topologySpread: [{topologyKey: topology.kubernetes.io/zone}]
+affinity: {nodeAffinity: {}}
+priorityClassName: high
+serviceAccountName: registry
+image: {pullSecrets: [{name: registry}]}
+podLabels: {team: a}
+podAnnotations: {note: b}
+env: [{name: TZ, value: UTC}]
+volumes: [{name: extra, emptyDir: {}}]
+volumeMounts: [{name: extra, mountPath: /extra}]
+serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: token}
+alerts: {enabled: true}
+"""
+VALUES_ADDED_LATER = """
+service podDisruptionBudget serviceMonitor alerts podLabels podAnnotations env volumes volumeMounts
+topologySpread affinity priorityClassName serviceAccountName configSecret
+"""
+
+
+def replace_values(args, replacements):
+    parts = (arg.partition("=") for arg in args)
+    return [flag + equals + replacements.get(value, value) for flag, equals, value in parts]
+
+
+def start_commands(cluster, commands, hostnames, config="{}"):
+    """Start a server with each command, and wait until the servers have formed a cluster."""
+    servers = cluster(len(commands), start=False, own_addresses=True, config=BARE_CONFIG)
+    addresses = {name: node.host for name, node in zip(hostnames, servers, strict=True)}
+    for node, (subcommand, *args) in zip(servers, commands, strict=True):
+        assert subcommand == "agent"
+        config_dir = node.directory / "etc"
+        config_dir.mkdir()
+        (config_dir / "rollcall.json").write_text(config)
+        local = {
+            "$(POD_NAME)": node.name,
+            "$(POD_IP)": node.host,
+            "0.0.0.0": node.host,
+            "/var/lib/rollcall": str(node.data_dir),
+            "/etc/rollcall.d": str(config_dir),
+        }
+        node.args = replace_values(args, addresses | local)
+        node.start(wait=False)
+
+    def knows_all_peers(node):
+        response = node.request("GET", "/v1/status/peers")
+        return response.status == 200 and len(response.json()) == len(servers)
+
+    until("a cluster", lambda: all(map(knows_all_peers, servers)))
+    return servers
+
+
+def compose_services():
+    [compose] = load_yaml((DEPLOY / "container/compose.yaml").read_text())
+    return list(compose["services"].values())
+
+
+def pod_container():
+    return by_kind(manifests())["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]
+
+
+def config_map():
+    return by_kind(manifests())["ConfigMap"]["data"]
+
+
+def test_image_command_starts_a_server_that_passes_the_health_check(cluster, binary):
+    text = (DEPLOY / "container/Containerfile").read_text()
+    commands = re.findall(r"^(?:HEALTHCHECK .* )?CMD (\[.*\])$", text, re.MULTILINE)
+    health_check, command = map(json.loads, commands)
+    command += ["-data-dir=/var/lib/rollcall", "-config-dir=/etc/rollcall.d"]
+    config = json.dumps({"acl": {"enabled": True, "default_policy": "deny"}})
+    [node] = start_commands(cluster, [command], ["localhost"], config)
+    run(binary, *health_check[1:], env={**os.environ, "ROLLCALL_HTTP_ADDR": node.host})
+
+
+@pytest.mark.parametrize(
+    ("command", "env", "expected"), ENTRYPOINT_CASES.values(), ids=ENTRYPOINT_CASES
+)
+def test_entrypoint_translates_the_command(tmp_path, command, env, expected):
+    (tmp_path / "etc").mkdir()
+    (tmp_path / "rollcall").write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
+    (tmp_path / "rollcall").chmod(0o755)
+    defaults = {
+        "PATH": f"{tmp_path}:/usr/bin:/bin",
+        "ROLLCALL_DATA_DIR": "DATA",
+        "ROLLCALL_CONFIG_DIR": "etc",
+        "CONSUL_DIR": "none",
+        "CONSUL_DISABLE_PERM_MGMT": "1",
+    }
+    output = run("sh", DEPLOY / "container/entrypoint", *command, env=defaults | env, cwd=tmp_path)
+    assert output.splitlines() == expected
+
+
+def test_compose_services_form_a_cluster(cluster):
+    services = compose_services()
+    start_commands(cluster, [s["command"] for s in services], [s["hostname"] for s in services])
+
+
+def test_pods_form_a_cluster_and_pass_their_probes(cluster):
+    stateful_set, container, data = (
+        by_kind(manifests())["StatefulSet"],
+        pod_container(),
+        config_map(),
+    )
+    name, spec = stateful_set["metadata"]["name"], stateful_set["spec"]
+    hosts = [f"{name}-{n}.{spec['serviceName']}" for n in range(spec["replicas"])]
+    args = replace_values(container["args"], {"$(SERVERS)": data["servers"]})
+    args.remove(f"-retry-join={spec['serviceName']}")  # needs the cluster DNS of test_pods.py
+    args += [f"-retry-join={host}" for host in hosts[1:]]
+    servers = start_commands(cluster, [args] * len(hosts), hosts, data["rollcall.json"])
+    for probe in ("startupProbe", "readinessProbe", "livenessProbe"):
+        path = container[probe]["httpGet"]["path"]
+        for node in servers:
+            until(probe, lambda n=node, p=path: n.request("GET", p).status == 200, 15)
+
+
+def test_configuration_files_are_valid(binary):
+    paths = [
+        path for path in DEPLOY.rglob("*.json") if not {"helm", "monitoring"} & set(path.parts)
+    ]
+    assert len(paths) >= 4
+    for path in paths:
+        run(binary, "validate", path)
+
+
+def test_pod_configuration_is_valid(binary, tmp_path):
+    (tmp_path / "rollcall.json").write_text(config_map()["rollcall.json"])
+    run(binary, "validate", tmp_path)
+    values = {
+        "$(SERVERS)": config_map()["servers"],
+        "$(POD_NAME)": "rollcall-0",
+        "$(POD_IP)": "127.0.0.1",
+        "/etc/rollcall.d": str(tmp_path),
+    }
+    run(binary, "validate", *replace_values(pod_container()["args"][1:], values))
+
+
+def test_compose_configuration_is_valid(binary):
+    for service in compose_services():
+        flags = [*service["command"][1:], "-data-dir=/var/lib/rollcall", "-advertise=127.0.0.1"]
+        run(binary, "validate", *flags)
+
+
+def check_schemas(documents):
+    node = require("node")
+    run(ROOT / "tests/interop/e2e/install")
+    env = {**os.environ, "NODE_PATH": str(ROOT / "build/e2e/node_modules")}
+    run(node, Path(__file__).with_name("kubernetes.js"), env=env, input=json.dumps(documents))
+
+
+def test_manifests_match_the_kubernetes_schemas():
+    check_schemas(manifests())
+
+
+def test_schema_check_rejects_an_unknown_field():
+    document = manifests()[0]
+    document["metadata"]["label"] = {}
+    with pytest.raises(AssertionError, match='"label"'):
+        check_schemas([document])
+
+
+def render_chart(values):
+    command = [conda_program("helm"), "template", "rollcall", DEPLOY / "helm/rollcall", "-f", "-"]
+    return load_yaml(run(*command, input=json.dumps(values)))
+
+
+def test_chart_defaults_render_the_manifests():
+    assert render_chart({}) == manifests()
+
+
+def test_chart_accepts_the_values_of_an_older_release():
+    """`helm upgrade --reuse-values` does not add the defaults of new values."""
+    values = {**dict.fromkeys(VALUES_ADDED_LATER.split()), "tls": {"servers": None, "http": None}}
+    assert render_chart(values) == manifests()
+
+
+def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
+    [values] = load_yaml(ALL_CHART_VALUES)
+    documents = render_chart(values)
+    check_schemas([*documents, *render_chart({"serviceMonitor": {"enabled": True}})])
+    rendered = by_kind(documents)
+    assert "ServiceMonitor" in rendered
+    alerts = load_yaml((DEPLOY / "monitoring/alerts.yaml").read_text())
+    assert [rendered["PrometheusRule"]["spec"]] == alerts
+    assert "t-1" not in json.dumps(rendered["ConfigMap"]), "the token belongs in the Secret"
+
+    secret = rendered["Secret"]["stringData"]["values.json"]
+    assert json.loads(secret) == values["config"]
+    (tmp_path / "rollcall.json").write_text(config_map()["rollcall.json"])
+    (tmp_path / "values.json").write_text(secret)
+    run(binary, "validate", "-quiet", tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [
+        ("replica", {"replica": 3}),
+        ("servers", {"tls": {"servers": "maybe"}}),
+        ("replicas", {"replicas": "three"}),
+    ],
+    ids=["unknown-key", "unknown-choice", "wrong-type"],
+)
+def test_chart_rejects_an_invalid_value(name, values):
+    with pytest.raises(AssertionError, match=f"(?s)Error: .*{name}"):
+        render_chart(values)
+
+
+def test_chart_enables_tls_in_steps_that_each_restart_the_pods():
+    # The values, verify_outgoing, verify_incoming and the HTTP port.
+    steps = [
+        ({}, False, False, 8500),
+        ({"secret": "s", "servers": "accept", "http": True}, False, False, 8500),
+        ({"secret": "s", "servers": "offer", "http": True}, True, False, 8500),
+        ({"secret": "s", "servers": "require", "http": True}, True, True, 8500),
+        ({"secret": "s"}, True, True, -1),
+    ]
+    templates = set()
+    for tls, outgoing, incoming, http_port in steps:
+        rendered = by_kind(render_chart({"tls": tls}))
+        templates.add(json.dumps(rendered["StatefulSet"]["spec"]["template"]))
+        config = json.loads(rendered["ConfigMap"]["data"]["rollcall.json"])
+        rpc = config.get("tls", {}).get("internal_rpc", {})
+        assert rpc.get("verify_outgoing", False) == outgoing, tls
+        assert rpc.get("verify_incoming", False) == incoming, tls
+        assert config.get("ports", {}).get("http", 8500) == http_port, tls
+    assert len(templates) == len(steps)
+
+
+def test_coredns_forwards_the_domain_as_documented(server, tmp_path):
+    coredns, subnet = conda_program("coredns"), free_subnet()
+    node, address = server(host=f"{subnet}1"), f"{subnet}99"
+    page = (ROOT / "docs/guides/dns-forwarding.md").read_text()
+    block = re.search(r"```text\n(consul:53 \{.*?\n\})", page, re.DOTALL)[1]
+    block = re.sub(r"10\.96\.0\.5[34]", f"{node.host}:{node.dns_port}", block)
+    corefile = tmp_path / "Corefile"
+    corefile.write_text(block.replace("consul:53 {", f"consul:5300 {{\n    bind {address}"))
+
+    def resolves():
+        query = dns.message.make_query("consul.service.consul", "A")
+        try:
+            response = dns.query.udp(query, address, port=5300, timeout=1)
+        except dns.exception.Timeout:
+            return False
+        return [str(record) for records in response.answer for record in records] == [node.host]
+
+    with subprocess.Popen([coredns, "-conf", corefile]) as process:
+        try:
+            until("a response from CoreDNS", resolves, 30)
+        finally:
+            process.kill()
+
+
+def test_systemd_accepts_the_unit_and_rates_it_as_hardened(tmp_path):
+    analyze, unit = require("systemd-analyze"), tmp_path / "rollcall.service"
+    text = (DEPLOY / "systemd/rollcall.service").read_text()
+    text = re.sub(r"^Documentation=.*\n", "", text, flags=re.MULTILINE)
+    unit.write_text(text.replace("/usr/local/bin/rollcall", "/bin/true"))
+    result = subprocess.run([analyze, "verify", unit], capture_output=True, text=True, check=False)
+    assert result.returncode == 0 and "rollcall" not in result.stderr, result.stderr
+    run(analyze, "security", "--offline=yes", "--threshold=30", unit)
+
+
+@pytest.mark.parametrize(
+    ("flag", "status"),
+    [
+        pytest.param("-http-port=IN_USE", 75, id="port-in-use"),
+        pytest.param("-bind=192.0.2.1", 75, id="missing-address"),
+        pytest.param('-bind={{ GetInterfaceIP "late0" }}', 75, id="missing-interface"),
+        pytest.param("-bootstrap-expect=3", 1, id="conflicting-flags"),
+        pytest.param("-log-level=loud", 1, id="invalid-value"),
+    ],
+)
+def test_exit_status_tells_systemd_whether_to_restart(server, flag, status):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        args = ["-bootstrap", flag.replace("IN_USE", str(listener.getsockname()[1]))]
+        node = server(start=False, config={"bootstrap_expect": None}, args=args)
+        node.start(wait=False)
+        assert node.wait_exit() == status
+    assert "RestartPreventExitStatus=1\n" in (DEPLOY / "systemd/rollcall.service").read_text()
+
+
+def test_dashboard_uses_only_exported_metrics(server):
+    dashboard = (DEPLOY / "monitoring/grafana-dashboard.json").read_text()
+    used = set(re.findall(r"\b((?:consul|rollcall|process)_\w+)\b(?=\{)", dashboard))
+    assert len(used) > 15
+    text = server().request("GET", "/v1/agent/metrics?format=prometheus").text
+    assert used - set(re.findall(r"^(\w+)", text, re.MULTILINE)) == set()
