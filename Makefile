@@ -51,6 +51,8 @@ TESTS   := $(sort $(shell find tests/unit -name 'test_*.c'))
 SUPPORT := $(filter-out %_shim.c,$(sort $(wildcard tests/support/*.c)))
 FUZZ    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 
+PYTEST := /usr/bin/python3 -B -m pytest -q --rollcall=$(B)/rollcall --release=$(B)/rollcall
+
 ifndef V
 Q := @
 endif
@@ -135,7 +137,7 @@ $(B)/bench-hold $(B)/bench-history $(B)/bench-console: $(B)/obj/tests/bench/hold
 		$(B)/obj/tests/bench/hold_restore.o
 $(B)/bench-%: $(B)/obj/tests/bench/bench_%.o $(B)/obj/libserver.a
 	$(Q)$(CC) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
-$(B)/dns-flood: tests/dns/flood.c | deps
+$(B)/dns-flood: tests/system/dns/flood.c | deps
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $< -o $@
 # The simulation: optimised, with assertions; what ends the process ends one server there.
@@ -166,7 +168,7 @@ $(B)/examples/%: client/examples/%.c client/rollcall.h $(B)/librollcall.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS) -lnghttp2
 
-$(B)/client-worker: tests/client/worker.c client/rollcall.h $(B)/librollcall.a
+$(B)/client-worker: tests/system/client/worker.c client/rollcall.h $(B)/librollcall.a
 	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS)
 
 ## make client          build the C client library (build/librollcall.{a,so}) and its examples
@@ -227,14 +229,15 @@ sim: $(B)/sim
 
 ## make conformance     replay recorded Consul exchanges; ARGS="--scenario 'kv-*' -v" selects some and shows details
 .PHONY: conformance
-conformance: $(B)/rollcall
-	@python3 tests/conformance/replay.py --bin $(B)/rollcall --threshold 0 $(ARGS)
+conformance: unit-deps
+	@$(MAKE) $(B)/rollcall
+	@/usr/bin/python3 -B tests/interop/conformance/replay.py --bin $(B)/rollcall --threshold 0 $(ARGS)
 
-## make e2e             run the scenarios of tests/e2e at full length; ARGS="http-gateway" selects scenarios
+## make e2e             run the scenarios of tests/interop/e2e at full length; ARGS="-k http-gateway" selects scenarios
 .PHONY: e2e
 e2e: test-deps
 	@$(MAKE) $(B)/rollcall
-	@E2E_FULL=1 E2E_SECONDS=1800 tests/e2e/run $(B)/rollcall $(ARGS)
+	@E2E_FULL=1 E2E_SECONDS=1800 $(PYTEST) -n 8 tests/interop/e2e $(ARGS)
 
 ## make docs            regenerate the API and command references from docs/openapi.json and the program's help
 .PHONY: docs
@@ -242,11 +245,11 @@ docs: $(B)/rollcall
 	docs/generate/api.py
 	docs/generate/cli.py $(B)/rollcall
 
-## make test-docs       run the commands of the documentation on throwaway machines; ARGS="docs/guides/tls.md" selects a page
+## make test-docs       run the commands of the documentation on throwaway machines; ARGS="-k tls.md" selects a page
 .PHONY: test-docs
 test-docs: test-deps
 	@$(MAKE) $(B)/rollcall client
-	@tests/docs/run $(B)/rollcall $(ARGS)
+	@$(PYTEST) -n 4 tests/system/docs/test_pages.py -m 'not long' $(ARGS)
 
 ## make test-all        run test and test-long, then packaging, arm64, the Go and Spring clients, and other gateway versions
 .PHONY: test-all
@@ -256,6 +259,7 @@ test-all: runner-deps
 ## make bench           run the benchmarks and compare the results with their targets; ARGS="--quick 'kv-*'" selects some
 .PHONY: bench
 bench: all $(B)/bench-load
+	@deploy/install-packages python3 python3-dnspython
 	@tests/bench/run $(B)/rollcall $(ARGS)
 
 ## make soak            run a cluster under load and faults for HOURS=1 or SECONDS=; SEED= repeats a fault schedule
@@ -264,13 +268,13 @@ SECONDS ?= $(shell expr $(HOURS) '*' 3600)
 .PHONY: soak
 soak: test-deps
 	@$(MAKE) $(B)/rollcall
-	@tests/chaos/run $(B)/rollcall $(SECONDS) $(SEED)
+	@CHAOS_SECONDS=$(SECONDS) SEED=$(SEED) $(PYTEST) -s tests/system/chaos/test_random_faults.py
 
 ## make attacks         run malicious clients against a test server; CONNECTIONS=100000 raises the number of connections
 .PHONY: attacks
 attacks: test-deps
 	@$(MAKE) $(B)/rollcall
-	@tests/attacks/run $(B)/rollcall $(ARGS)
+	@$(PYTEST) -s tests/system/abuse $(ARGS)
 
 ## make fuzz            run each fuzz target for SECONDS_EACH seconds (default 600)
 SECONDS_EACH ?= 600

@@ -1,8 +1,8 @@
-"""The table of test suites, and the builds that they need.
+"""Finds the test suites, and names the builds that they need.
 
 A suite is a command. It prints a line that starts with "FAIL " for each failed test, a line that
-starts with "skip " for each skipped test, and "N passed, N failed" last. A suite belongs to a part
-(the word before the first "-" of its name, unless it names another) and to a level.
+starts with "skip " for each skipped test, and "N passed, N failed" last. A suite belongs to a
+level, to a part (the word before the first "-" of its name) and to a group, such as "system".
 """
 
 import re
@@ -47,8 +47,7 @@ class Suite:
 PYTEST = "/usr/bin/python3 -m pytest -q --rollcall={tree}/rollcall --release={bin}"
 PYTEST_GROUPS = ["system", "interop", "packaging", "bench"]
 MARKER_EXPRESSIONS = {QUICK: "not long and not extra", LONG: "long and not extra", EXTRA: "extra"}
-SLOWEST = []
-TSAN = "env 'TSAN_OPTIONS=suppressions=tests/tsan/suppressions.txt exitcode=66'"
+TSAN = "env 'TSAN_OPTIONS=suppressions=tests/system/threads/suppressions.txt exitcode=66'"
 TSAN_UNIT_TESTS = [
     "raft/test_raft_cluster",
     "registry/storage/test_registry_give_back",
@@ -58,78 +57,13 @@ TSAN_UNIT_TESTS = [
     "client/test_client_tasks",
     "client/test_client_tls",
 ]
-BENCH = "tests/bench/run {bin} --quick"
-BENCH_CASES = "start kv-* health-* dns-srv watch-* feed-* held-keys history-* routes-match"
+SWEEP_TEST = "{tree}/tests/unit/registry/gc/test_registry_sweep"
 
-# Within a level, the suites that take longest come first, because suites start in this order.
+# The suites that use neither pytest nor the default unit test build.
 SUITES = [
-    Suite("conformance", QUICK, "python3 tests/conformance/check.py {bin}"),
-    Suite("acl-matrix", QUICK, "tests/acl/matrix.py {bin}"),
-    Suite("acl-story", QUICK, "tests/acl/story.py {bin}"),
-    Suite("acl-bypass", QUICK, "tests/acl/bypass.py {bin}"),
-    Suite("console-api", QUICK, "tests/console/run {bin}"),
-    Suite("docs-pages", QUICK, "tests/docs/run {bin}"),
-    Suite("docs-keys", QUICK, "python3 tests/docs/check_config.py {bin}"),
-    Suite("docs-differences", QUICK, "tests/docs/differences.py {bin}"),
-    Suite("docs-operations", QUICK, "tests/docs/operations.py {bin}"),
-    Suite("docs-faults", QUICK, "tests/docs/faults.py {bin}"),
-    Suite("dns", QUICK, "tests/dns/run {bin} parsers hostile fresh names"),
-    Suite("gateways-table", QUICK, "tests/gateways/run -debian {bin}"),
-    Suite("routes", QUICK, "tests/routes/run {bin}"),
-    Suite("snapshots", QUICK, "tests/snapshots/run {bin}"),
-    Suite("health-failover", QUICK, "tests/health/run {bin}"),
-    Suite("health-owners", QUICK, "tests/health/owners {bin}"),
-    Suite("crash-kills", QUICK, "tests/crash/run {bin}"),
-    Suite("crash-formats", QUICK, "tests/crash/formats {bin}"),
-    Suite("crash-copies", QUICK, "tests/crash/copies {bin}"),
-    Suite("crash-volumes", QUICK, "tests/crash/volumes {bin}"),
-    Suite("history", QUICK, "tests/history/run {bin}"),
-    Suite("truth", QUICK, "tests/truth/run {bin} 1"),
-    Suite("commands", QUICK, "tests/commands/run {bin}"),
-    Suite("tls", QUICK, "tests/tls/run {bin}"),
-    Suite("config", QUICK, "tests/config/run {bin}"),
-    Suite("watches", QUICK, "tests/watches/run {bin}"),
-    Suite("rules", QUICK, "tests/rules/run {bin}"),
-    Suite("client-install", QUICK, "tests/client/install"),
-    Suite("client-https", QUICK, "tests/client/https {bin}"),
-    Suite("tree", QUICK, "tests/tree/run", pool=COMPUTING),
     Suite("sim", QUICK, "nice tests/sim/run 1000", "sim", pool=COMPUTING),
-    Suite("chaos", LONG, "tests/chaos/run {bin} 120"),
-    Suite("chaos-partial", LONG, "tests/chaos/partial {bin} 120"),
-    Suite("docs-long", LONG, "tests/docs/run {bin} --long"),
-    Suite("console-page", LONG, "tests/console/page {bin}"),
-    Suite("clients", LONG, "tests/clients/run {bin}"),
-    Suite("deploy-files", LONG, "tests/deploy/run {bin}"),
-    Suite("gateways-odd", LONG, "tests/gateways/odd -debian {bin}"),
-    Suite("tls-npm", LONG, "tests/tls/run {bin} npm"),
-    Suite("dns-clients", LONG, "tests/dns/run {bin} forwarders gateways"),
-    Suite("dns-load", LONG, "tests/dns/run {bin} load", pool=EXCLUSIVE),
-    Suite("chaos-checker", LONG, "tests/chaos/test_checker.py"),
-    Suite("chaos-faults", LONG, "tests/chaos/test_faults.py"),
-    Suite("chaos-invariants", LONG, "tests/chaos/test_invariants.py"),
-    Suite("operations", LONG, "tests/operations/run {bin}"),
-    Suite("operations-space", LONG, "tests/operations/space {bin}"),
-    Suite("client-failover", LONG, "tests/client/run {bin}"),
-    Suite("e2e", LONG, "tests/e2e/run {bin}"),
-    Suite("attacks", LONG, "tests/attacks/run {bin}"),
-    Suite("health-roaming", LONG, "tests/health/roaming {bin}"),
-    Suite("health-haproxy", LONG, "tests/health/roaming {bin} haproxy 1 1"),
-    Suite("health-nginx", LONG, "tests/health/roaming {bin} nginx 1 1"),
-    Suite("health-cut", LONG, "tests/health/cut {bin}"),
-    Suite("health-hostile", LONG, "tests/health/hostile {bin}"),
-    Suite("health-leases", LONG, "tests/health/leases {bin}"),
-    Suite("deploy-containers", LONG, "tests/deploy/containers {bin}"),
-    Suite("deploy-alerts", LONG, "tests/deploy/alerts {bin}"),
-    Suite("deploy-dashboard", LONG, "tests/deploy/dashboard {bin}"),
-    Suite("deploy-systemd", LONG, "tests/deploy/systemd {bin}"),
-    Suite("deploy-pods", LONG, "tests/deploy/pods {bin}"),
-    Suite("image", LONG, "tests/deploy/image"),
-    Suite("bench", LONG, f"{BENCH} {BENCH_CASES}", output="status"),
-    Suite("debian-build", LONG, "nice tests/debian/run {bin} build", pool=COMPUTING),
-    Suite("debian-test", LONG, "tests/debian/run {bin} test", pool=EXCLUSIVE),
     Suite("sim-long", LONG, "nice tests/sim/run 5000 1001", "sim", pool=COMPUTING),
     Suite("fuzz", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", "fuzz", pool=COMPUTING),
-    Suite("tsan", LONG, "tests/tsan/run build/tsan/rollcall", "tsan"),
     *(
         Suite(
             f"tsan-{Path(test).name}",
@@ -140,27 +74,33 @@ SUITES = [
         )
         for test in TSAN_UNIT_TESTS
     ),
-    Suite("packages", EXTRA, "sh -c 'make packages && tests/debian/packages'"),
-    Suite(
-        "cross",
-        EXTRA,
-        "env SYSTEM=bookworm-cross deploy/on-debian bookworm tests/debian/cross",
-        output="status",
-    ),
-    Suite("go_api", EXTRA, "env CLIENT_SECONDS=1500 tests/clients/run {bin} go-api-all"),
-    Suite("spring", EXTRA, "env CLIENT_SECONDS=900 tests/clients/run {bin} spring"),
-    Suite("gateways_all-table", EXTRA, "tests/gateways/run {bin}"),
-    Suite("gateways_all-pages", EXTRA, "tests/gateways/pages {bin}"),
-    Suite("gateways_all-same", EXTRA, "tests/gateways/same {bin}"),
-    Suite("gateways_all-odd", EXTRA, "tests/gateways/odd -count=10000 {bin}"),
-    Suite("pods", EXTRA, "tests/deploy/pods {bin} --all"),
-    Suite("balancers-haproxy", EXTRA, "tests/health/roaming {bin} haproxy"),
-    Suite("balancers-nginx", EXTRA, "tests/health/roaming {bin} nginx"),
-    Suite(
-        "seeds", EXTRA, "{tree}/tests/unit/registry/gc/test_registry_sweep 100 40", "unit", "status"
-    ),
-    Suite("image_whole", EXTRA, "tests/deploy/image --whole"),
-    Suite("bench_all", EXTRA, f"{BENCH} [!kr]* kv-* routes-*", output="status"),
+    Suite("seeds", EXTRA, f"{SWEEP_TEST} 100 40", "unit", "status"),
+]
+
+# Suites start in this order, followed by all others, so that a run does not end with a slow suite.
+SLOWEST = [
+    "conformance-transcripts",
+    "gateways-routing",
+    "docs-pages",
+    "acl-matrix",
+    "client-https",
+    "health-failover",
+    "routes-watch",
+    "snapshots-transfer",
+    "history-reads",
+    "consistency-random_writes",
+    "acl-permission_sweeps",
+    "debian-build",
+    "chaos-partial_faults",
+    "chaos-random_faults",
+    "deploy-pods",
+    "deploy-image",
+    "deploy-alerts",
+    "e2e-scenarios",
+    "console-ui_screens",
+    "console-ui_actions",
+    "cluster-operations",
+    "storage-disk_usage",
 ]
 
 

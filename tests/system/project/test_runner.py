@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.runner import execution, verdict
 from tests.support.runner.main import print_summary
-from tests.support.runner.suites import QUICK, Suite, all_suites
+from tests.support.runner.suites import QUICK, SLOWEST, Suite, all_suites
 
 PASS = "echo '1 passed, 0 failed'"
 LATE = "echo 'FAIL election: timed out'"
@@ -106,3 +106,4 @@ def test_lists_name_existing_suites_and_conditions(monkeypatch):
         assert condition in verdict.CONDITIONS
         assert any(verdict.fnmatchcase(each, name) for each in names), name
     assert {name for name, _, _ in verdict.rows(verdict.TIMING_SENSITIVE)} <= names
+    assert set(SLOWEST) <= names

@@ -1,5 +1,5 @@
 /* api/: what HAProxy and Caddy are told of protected routes, weights and odd names. The gateways
- * themselves are played by tests/gateways/run. */
+ * themselves are played by tests/interop/gateways. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
