@@ -1,7 +1,7 @@
 # Rollcall: build, run, test, measure. `make help` lists the targets.
 #
 # Sources are found, not listed: every .c below the folders of SRC_DIRS belongs to the program, every
-# tests/unit/test_*.c is one test program, every tests/fuzz/fuzz_*.c one fuzz target. Each set of
+# test_*.c below tests/unit is one test program, every tests/fuzz/fuzz_*.c one fuzz target. Each set of
 # flags has an object tree of its own below build/.
 
 comma    := ,
