@@ -4,7 +4,6 @@
 
 #include "api/gateways/route_render.h"
 #include "base/encoding.h"
-#include "base/net/http_address.h"
 #include "base/net/http_client.h"
 
 static struct slice without_query(struct slice target)
@@ -51,7 +50,7 @@ static size_t resolve_path(char *s, size_t len)
 void route_path_normal(struct buf *b, struct slice target)
 {
     const size_t from = b->len;
-    http_unescape(b, without_query(target));
+    percent_decode(b, without_query(target));
     if (buf_ok(b) && b->len > from) {
         b->len = from + (b->p[from] == '/' ? resolve_path(b->p + from, b->len - from) : 0);
     }

@@ -2,25 +2,10 @@
  * user, whose password is nobody's business. */
 #include "base/net/http_address.h"
 
-#include <openssl/evp.h>
 #include <string.h>
 #include <strings.h>
 
-static int address_hex_value(char c)
-{
-    char lower = slice_lower(c);
-    return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
-void http_unescape(struct buf *out, struct slice s)
-{
-    for (size_t i = 0; i < s.len; i++) {
-        int high = s.p[i] == '%' && s.len - i > 2 ? address_hex_value(s.p[i + 1]) : -1;
-        int low = high < 0 ? -1 : address_hex_value(s.p[i + 2]);
-        buf_add_char(out, (char)(low < 0 ? s.p[i] : high << 4 | low));
-        i += low < 0 ? 0 : 2;
-    }
-}
+#include "base/encoding.h"
 
 void http_add_basic(struct buf *out, const char *name, struct slice user)
 {
@@ -30,12 +15,7 @@ void http_add_basic(struct buf *out, const char *name, struct slice user)
         buf_add_char(&plain, ':');
     }
     buf_printf(out, "%s: Basic ", name);
-    /* Base64 yields 4 bytes for 3, and EVP_EncodeBlock adds a NUL. */
-    char *to = buf_ok(&plain) ? buf_reserve(out, (plain.len + 2) / 3 * 4 + 1) : NULL;
-    if (to != NULL) {
-        out->len += (size_t)EVP_EncodeBlock((unsigned char *)to, (const unsigned char *)plain.p,
-                                            (int)plain.len);
-    }
+    base64_add(out, buf_slice(&plain));
     out->failed = out->failed || plain.failed;
     buf_add_str(out, "\r\n");
     buf_fini(&plain);
@@ -60,7 +40,7 @@ static bool address_take(char *to, size_t size, struct slice s)
 static bool address_take_user(struct http_address *a, struct slice escaped)
 {
     struct buf plain = BUF_INIT;
-    http_unescape(&plain, escaped);
+    percent_decode(&plain, escaped);
     bool good = buf_ok(&plain) && plain.len < sizeof a->user &&
                 (plain.len == 0 || memchr(plain.p, '\0', plain.len) == NULL);
     if (good) {

@@ -26,7 +26,4 @@ int http_address_parse(struct http_address *a, struct slice text, bool https, st
 /* Append "@name: Basic ..." with CR LF, for "name:password" or a name alone. */
 void http_add_basic(struct buf *out, const char *name, struct slice user);
 
-/* Append @s with its %XX replaced; those that are none stay. */
-void http_unescape(struct buf *out, struct slice s);
-
 #endif

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/encoding.h"
 #include "base/escape.h"
 #include "base/net/http_socket.h"
 
@@ -231,14 +232,6 @@ void http_client_fini(struct http_client *c)
     c->tls = NULL;
 }
 
-static void add_escape(struct buf *b, char c)
-{
-    static const char hex[] = "0123456789ABCDEF";
-    buf_add_char(b, '%');
-    buf_add_char(b, hex[(unsigned char)c >> 4]);
-    buf_add_char(b, hex[(unsigned char)c & 15]);
-}
-
 static void escape(struct buf *b, struct slice s, const char *also)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -248,7 +241,7 @@ static void escape(struct buf *b, struct slice s, const char *also)
         if (plain) {
             buf_add_char(b, c);
         } else {
-            add_escape(b, c);
+            percent_add(b, c);
         }
     }
 }
@@ -263,7 +256,7 @@ void http_escape_path(struct buf *b, struct slice s)
         struct slice part = slice_of(s.p + from, to - from);
         bool dots = slice_is(part, ".") || slice_is(part, "..");
         for (size_t i = 0; dots && i < part.len; i++) {
-            add_escape(b, '.');
+            percent_add(b, '.');
         }
         escape(b, dots ? slice_of(NULL, 0) : part, ":@$&+,=");
         if (slash != NULL) {

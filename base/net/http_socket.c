@@ -11,6 +11,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/encoding.h"
 #include "base/list.h"
 #include "base/net/http_address.h"
 #include "base/net/keepalive.h"
@@ -174,7 +175,7 @@ static int receive_some(struct tls_pipe *p, char *to, size_t size, struct errmsg
 void http_add_proxy_user(struct buf *out, const struct url *proxy)
 {
     struct buf user = BUF_INIT;
-    http_unescape(&user, proxy->userinfo);
+    percent_decode(&user, proxy->userinfo);
     if (user.len > 0) {
         http_add_basic(out, "Proxy-Authorization", buf_slice(&user));
     }
