@@ -7,6 +7,8 @@ import os
 import re
 import shutil
 import subprocess
+import tempfile
+from pathlib import Path
 
 import pytest
 
@@ -95,6 +97,13 @@ def built_tests(tmp_path_factory):
         shutil.rmtree(directory, ignore_errors=True)
 
 
+@pytest.fixture
+def directory():
+    """A temporary directory. The path of tmp_path is too long for the tests' Unix sockets."""
+    with tempfile.TemporaryDirectory(prefix="go-api-", dir="/tmp") as path:
+        yield Path(path)
+
+
 def create_certificates(binary, directory):
     """Create the files that the tests expect in ../test, which is not part of the module."""
     for args in (
@@ -147,15 +156,15 @@ def run_go_tests(binary, directory, package, is_selected, timeout_s):
 
 @pytest.mark.extra
 @pytest.mark.parametrize("package", PACKAGES)
-def test_all_go_tests_in_scope(built_tests, binary, tmp_path, package):
+def test_all_go_tests_in_scope(built_tests, binary, directory, package):
     def is_in_scope(name):
         return re.search(IN_SCOPE, name) or not re.search("|".join(OUT_OF_SCOPE.values()), name)
 
-    run_go_tests(binary, tmp_path, package, is_in_scope, timeout_s=1500)
+    run_go_tests(binary, directory, package, is_in_scope, timeout_s=1500)
 
 
 @pytest.mark.parametrize("package", PACKAGES)
-def test_sample_of_go_tests(binary, tmp_path, package):
+def test_sample_of_go_tests(binary, directory, package):
     if not (BUILD_DIR / "watch.test").exists():
         pytest.skip("the Go tests are not built: make test-all builds them")
-    run_go_tests(binary, tmp_path, package, re.compile(SAMPLE).search, timeout_s=150)
+    run_go_tests(binary, directory, package, re.compile(SAMPLE).search, timeout_s=150)
