@@ -1,0 +1,44 @@
+"""Runs commands as an ordinary user in the empty Debian systems of deploy/on-debian."""
+
+import os
+import platform
+import re
+import subprocess
+import textwrap
+
+import pytest
+
+from tests.support.harness import ROOT
+
+UNAVAILABLE = 77  # exit status of deploy/on-debian
+
+
+def other_release():
+    """Return $DEBIAN_RELEASE, or the supported release that this machine does not run."""
+    own = platform.freedesktop_os_release().get("VERSION_CODENAME")
+    return os.environ.get("DEBIAN_RELEASE") or ("trixie" if own == "bookworm" else "bookworm")
+
+
+def system_root(system):
+    return ROOT / "build/debian" / system
+
+
+def run_on(release, *command, system=None, prefix=()):
+    """Run a command that must succeed. Skip the test if the system cannot be created."""
+    result = subprocess.run(
+        [*prefix, ROOT / "deploy/on-debian", release, *command],
+        env={**os.environ, "SYSTEM": system or release},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        check=False,
+    )
+    lines = result.stdout.splitlines()
+    if result.returncode == UNAVAILABLE:
+        pytest.skip(lines[-1])
+    # The indentation keeps tests/run from reading these lines as results of this suite.
+    relevant = [line for line in lines if not re.match(r"ok | +skipped: ", line)]
+    print(textwrap.indent("\n".join(relevant[-200:]), "  "))
+    assert result.returncode == 0, f"{command} exited with {result.returncode} on {release}"
