@@ -5,9 +5,10 @@ import http.client
 import json
 import random
 import socket
-import struct
 from urllib.parse import quote
 
+import dns.message
+import dns.query
 import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, TIMEOUT_S
@@ -221,15 +222,11 @@ class Sweep:
         names += [f"{service}.service.consul" for service in ("web", "db", "consul")]
         names += [f"{node}.node.consul" for node in ("n1", "n2", "n3")]
         with socket.create_connection(("127.0.0.1", self.node.dns_port), TIMEOUT_S) as connection:
-            responses = connection.makefile("rb")
+            connection.setblocking(False)  # as dnspython requires
             for name in names:
-                labels = b"".join(bytes([len(part)]) + part.encode() for part in name.split("."))
-                for kind in (1, 2, 6, 12, 16, 28, 33, 255):  # A NS SOA PTR TXT AAAA SRV ANY
-                    packet = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels
-                    packet += struct.pack("!BHH", 0, kind, 1)
-                    connection.sendall(struct.pack("!H", len(packet)) + packet)
-                    length = int.from_bytes(responses.read(2), "big")
-                    assert len(responses.read(length)) >= 12, f"no response to {name} type {kind}"
+                for kind in ("A", "NS", "SOA", "PTR", "TXT", "AAAA", "SRV", "ANY"):
+                    query = dns.message.make_query(name, kind)
+                    dns.query.tcp(query, "127.0.0.1", timeout=TIMEOUT_S, sock=connection)
 
     def run(self, token, rounds):
         self.token = token

@@ -15,10 +15,6 @@ def unused_address():
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
-def wait_for_log(server, text):
-    until(f"{text!r} in the log of {server.name}", lambda: text in server.log())
-
-
 def test_first_server_bootstraps_when_join_addresses_refuse_connections(server):
     first = server(config={"retry_join": [unused_address(), unused_address()]})
     first.put("/v1/kv/key", "value")
@@ -71,7 +67,7 @@ def test_servers_with_the_same_name_do_not_bootstrap(cluster):
         each.config.update(node_name=name, bootstrap_expect=3, retry_join=addresses)
         each.start(wait=False)
     for each in servers:
-        wait_for_log(each, "unique node names; another server has the same name as")
+        each.wait_logged("unique node names; another server has the same name as")
         assert each.get("/v1/status/leader") == ""
     assert "Two servers have the same name" in servers[0].log()
 
@@ -107,7 +103,7 @@ def test_survivor_reports_peers_that_returned_without_data(cluster):
         shutil.rmtree(each.data_dir)
     for each in servers:
         each.start(wait=False)
-    wait_for_log(servers[0], "returned without data")
+    servers[0].wait_logged("returned without data")
     report = next(line for line in servers[0].log().splitlines() if "returned without" in line)
     assert "1 of 3 voters have their data" in report and "operator recover" in report
     assert "is reachable" not in report

@@ -2,9 +2,10 @@
 
 import ipaddress
 import random
-import socket
-import struct
 
+import dns.message
+import dns.query
+import dns.rcode
 import pytest
 
 from tests.support.harness import TIMEOUT_S, until
@@ -25,18 +26,14 @@ def address(network, number):
 
 def resolve(server, service, source="127.0.0.1"):
     """Return the address of a service with one instance, or None if the name does not exist."""
-    labels = b"".join(bytes([len(s)]) + s.encode() for s in (service, "service", "consul", ""))
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
-        client.settimeout(TIMEOUT_S)
-        client.bind((source, 0))
-        client.connect(("127.0.0.1", server.dns_port))
-        client.send(struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels + struct.pack("!2H", 1, 1))
-        response = client.recv(512)
-    _, flags, _, *counts = struct.unpack_from("!6H", response)
-    if flags & 15 == 3:
+    query = dns.message.make_query(f"{service}.service.consul", "A")
+    response = dns.query.udp(query, "127.0.0.1", TIMEOUT_S, server.dns_port, source=source)
+    if response.rcode() == dns.rcode.NXDOMAIN:
         return None
-    assert (flags & 15, counts) == (0, [1, 0, 0]), f"{service}: {response}"
-    return socket.inet_ntoa(response[-4:])
+    assert response.rcode() == dns.rcode.NOERROR, response
+    assert not response.authority and not response.additional, response
+    [[record]] = response.answer
+    return record.address
 
 
 def register_services(server, numbers, network):
