@@ -1,7 +1,7 @@
 /* A typed, growable array, and MIN and MAX.
  *
  *     VECTOR(int64_t) numbers = {0};
- *     if (!vector_push(&numbers, 42)) { ... }
+ *     if (!vector_push(&numbers, &number)) { ... }
  *     for (size_t i = 0; i < numbers.len; i++) { use(numbers.items[i]); }
  *     vector_fini(&numbers);
  *
@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h> /* MIN and MAX */
 
 #define VECTOR(type)     \
@@ -20,27 +21,36 @@
         size_t capacity; \
     }
 
-/* Append @item. Returns false, and leaves the vector unchanged, if memory is exhausted. */
-#define vector_push(v, item)                                                             \
-    ((v)->items = vector_grow((v)->items, (v)->len, &(v)->capacity, sizeof *(v)->items), \
-     (v)->len < (v)->capacity && ((v)->items[(v)->len++] = (item), true))
+/* Append a copy of *@item. Returns false, and leaves the vector unchanged, if memory is exhausted.
+ * The conditional makes the compiler compare the types. */
+#define vector_push(v, item)                                                  \
+    vector_append(&(v)->items, &(v)->len, &(v)->capacity, sizeof *(v)->items, \
+                  true ? (item) : (v)->items)
 
 /* Free the items, and leave an empty vector. */
 #define vector_fini(v) (free((v)->items), (v)->items = NULL, (v)->len = (v)->capacity = 0)
 
-/* For vector_push(): return @items with room for one more item, or unchanged after a failure. */
-static inline void *vector_grow(void *items, size_t len, size_t *capacity, size_t item_size)
+/* Implements vector_push(). @items points to the vector's pointer, which can have any type. */
+static inline bool vector_append(void *items,
+                                 size_t *len,
+                                 size_t *capacity,
+                                 size_t item_size,
+                                 const void *item)
 {
-    if (len < *capacity) {
-        return items;
+    char *array;
+    memcpy(&array, items, sizeof array);
+    if (*len == *capacity) {
+        const size_t larger = MAX(8, 2 * *capacity);
+        array = reallocarray(array, larger, item_size);
+        if (array == NULL) {
+            return false;
+        }
+        memcpy(items, &array, sizeof array);
+        *capacity = larger;
     }
-    const size_t larger = MAX(8, 2 * *capacity);
-    void *grown = reallocarray(items, larger, item_size);
-    if (grown == NULL) {
-        return items;
-    }
-    *capacity = larger;
-    return grown;
+    memcpy(array + *len * item_size, item, item_size);
+    ++*len;
+    return true;
 }
 
 #endif

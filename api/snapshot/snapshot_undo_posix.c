@@ -1,5 +1,5 @@
-/* The copies are files of registry/snapshot/snapshot_file.h, so each is verified and synced before it gets
- * its name. */
+/* The copies are files of registry/snapshot/snapshot_file.h, so each is verified and synced before
+ * it gets its name. */
 #include "api/snapshot/snapshot_undo.h"
 
 #include <errno.h>

@@ -35,9 +35,9 @@ static void rotated_find(struct rotated *found, const char *path)
             continue;
         }
         char *end;
-        const long long number = strtoll(entry->d_name + name_len + 1, &end, 10);
-        if (*end == '\0' && number >= NUMBER_MIN && number < LLONG_MAX &&
-            !vector_push(&found->numbers, number)) {
+        const int64_t number = strtoll(entry->d_name + name_len + 1, &end, 10);
+        if (*end == '\0' && number >= NUMBER_MIN && number < INT64_MAX &&
+            !vector_push(&found->numbers, &number)) {
             break;
         }
     }

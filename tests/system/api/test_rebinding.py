@@ -1,4 +1,4 @@
-"""DNS rebinding on a real agent. tests/unit/api/http/test_api_rebinding.c covers the individual rules."""
+"""DNS rebinding on a real agent. test_api_rebinding.c covers the individual rules."""
 
 import json
 

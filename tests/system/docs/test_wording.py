@@ -1,4 +1,4 @@
-"""The documentation and the product's messages use standard terms, and generated pages are current."""
+"""Pages and messages use standard terms, and generated pages are current."""
 
 import re
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
-SOURCE_FOLDERS = "agent api base cli client dns healthcheck raft registry".split()
+SOURCE_FOLDERS = ["agent", "api", "base", "cli", "client", "dns", "healthcheck", "raft", "registry"]
 
 # Phrases that readers do not understand or cannot search for, and the terms to use instead.
 REPLACEMENTS = {

@@ -90,7 +90,8 @@ static void a_vector_keeps_its_items_while_it_grows(void **state)
     (void)state;
     VECTOR(size_t) squares = {0};
     for (size_t i = 0; i < 1000; i++) {
-        assert_true(vector_push(&squares, i * i));
+        const size_t square = i * i;
+        assert_true(vector_push(&squares, &square));
     }
     assert_int_equal(squares.len, 1000);
     for (size_t i = 0; i < squares.len; i++) {

@@ -1,4 +1,5 @@
-/* Size thresholds that a request cannot pass reliably. See tests/system/thresholds/thresholds.md. */
+/* Size thresholds that a request cannot pass reliably. See tests/system/thresholds/thresholds.md.
+ */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>

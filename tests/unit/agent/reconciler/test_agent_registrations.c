@@ -1,4 +1,5 @@
-/* agent/reconciler/registrations.h: a server registers its entries again after its node was removed. */
+/* agent/reconciler/registrations.h: a server registers its entries again after its node was
+ * removed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

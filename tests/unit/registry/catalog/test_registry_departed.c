@@ -1,4 +1,5 @@
-/* registry/catalog/departed.h: the record of deregistered IDs is replicated, durable and limited. */
+/* registry/catalog/departed.h: the record of deregistered IDs is replicated, durable and limited.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,5 @@
-/* registry/storage/selftest.h: the installed LMDB passes, and a library that behaves differently fails. */
+/* registry/storage/selftest.h: the installed LMDB passes, and a library that behaves differently
+ * fails. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
