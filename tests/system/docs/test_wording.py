@@ -34,7 +34,7 @@ REPLACEMENTS = {
     r"\b(somebody|nobody|everybody|anybody|whoever)\b": "the name of the subject",
 }
 
-# The state machine stores these files' errors. registry/routes/route_message.c rewords them for users.
+# The state machine stores these files' errors. route_message.c rewords them for users.
 STORED_TEXT = {"route_message.c", "route_text.c", "route_traefik.c"}
 
 C_TOKEN = re.compile(r"""/\*.*?\*/|'(?:[^'\\]|\\.)+'|((?:"(?:[^"\\\n]|\\.)*"\s*)+)""", re.DOTALL)
