@@ -135,12 +135,10 @@ int key_lock_acquire_key(struct key_lock *lock, const char *key, bool *acquired,
     return key_lock_write(lock, &request, acquired, e);
 }
 
-int key_lock_release(struct key_lock *lock, bool keep_flags, struct errmsg *e)
+int key_lock_release(struct key_lock *lock, struct errmsg *e)
 {
-    struct key_lock_request request = ownership_request(lock, "release", lock->key);
-    if (!keep_flags) {
-        request.query[0] = '\0';
-    }
+    /* The request carries the flags, because a write without them resets them to 0. */
+    const struct key_lock_request request = ownership_request(lock, "release", lock->key);
     return key_lock_write(lock, &request, NULL, e);
 }
 

@@ -112,9 +112,8 @@ void key_lock_destroy_session(struct key_lock *lock);
  * has another use. The caller must check the lease before it starts the protected work. */
 int key_lock_acquire(struct key_lock *lock, int64_t timeout_ms, struct errmsg *e);
 
-/* Releases an exclusive lock without a lock delay. It is not an error if the lock is lost.
- * Without @keep_flags, the server resets the key's Flags to 0. */
-int key_lock_release(struct key_lock *lock, bool keep_flags, struct errmsg *e);
+/* Releases an exclusive lock without a lock delay. It is not an error if the lock is lost. */
+int key_lock_release(struct key_lock *lock, struct errmsg *e);
 
 /* Returns the time since the last successful renewal was sent, including suspension. */
 int64_t key_lock_lease_age_ms(const struct key_lock *lock);

@@ -282,8 +282,8 @@ void rollcall_unlock(struct rollcall_lock *l)
     if (loop_usable(l->task.loop, true, NULL) == 0) {
         /* The task is still running. These two writes use none of the fields that it changes. */
         struct errmsg ignored;
-        atomic_store(&l->lost, true);                          /* suppresses the callback */
-        (void)key_lock_release(&l->protocol, false, &ignored); /* only avoids the lock delay */
+        atomic_store(&l->lost, true);                   /* suppresses the callback */
+        (void)key_lock_release(&l->protocol, &ignored); /* only avoids the lock delay */
         key_lock_destroy_session(&l->protocol);
     }
     task_close(&l->task);

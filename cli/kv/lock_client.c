@@ -254,7 +254,7 @@ int lock_client_release(struct lock_client *client, struct errmsg *e)
     if (client->limit > 1) {
         return semaphore_leave(&client->semaphore, e);
     }
-    const int rc = key_lock_release(&client->semaphore.lock, true, e);
+    const int rc = key_lock_release(&client->semaphore.lock, e);
     if (rc != 0) {
         err_prefix(e, "failed to release lock");
     }

@@ -107,7 +107,7 @@ static void release_keeps_the_flags(void **state)
     struct scripted_lock scripted;
     struct errmsg e;
     scripted_init(&scripted, script);
-    assert_int_equal(key_lock_release(&scripted.lock, true, &e), 0);
+    assert_int_equal(key_lock_release(&scripted.lock, &e), 0);
 }
 
 static void slow_renewals_do_not_hide_the_loss_of_the_key(void **state)

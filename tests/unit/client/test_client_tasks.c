@@ -145,7 +145,7 @@ static bool serve_lock(struct registry *g, struct fake_request *r)
         }
         return fake_reply(r, 200, 0, free_now ? "true" : "false");
     }
-    if (fake_is(r, "PUT /v1/kv/lock?release=s-1 ")) {
+    if (fake_is(r, "PUT /v1/kv/lock?release=s-1&flags=3304740253564472344 ")) {
         trace(g, "release");
         return fake_reply(r, 200, 0, "true");
     }
