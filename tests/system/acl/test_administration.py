@@ -178,6 +178,8 @@ def test_audit_log_is_complete_and_has_no_secret(server, tmp_path):
     assert "node:write" in by_path["/v1/catalog/deregister"]["reason"]
     node.start()
     node.output("kv", "put", "a", "z")
+    # The key that encrypts the secrets survives the restart.
+    assert node.token in [token.get("SecretID") for token in cli_json(node, "acl", "token", "list")]
 
 
 def test_snapshot_restores_tokens_in_another_cluster(node, server, tmp_path):

@@ -142,12 +142,16 @@ def test_reload_does_not_rerun_unchanged_watches(node):
     node.put("/v1/agent/check/pass/c")
     wait_for_input(node, "service", bool)
     wait_for_input(node, "checks", lambda checks: checks == [])
+    write_key(node, "before")
+    wait_for_input(node, "prefix", bool)
+    node.put("/v1/event/fire/deploy", "one")
+    wait_for_input(node, "event", bool)
     before = run_counts()
     for level in ("DEBUG", "INFO"):
         node.config["log_level"] = level
         node.reload()
     write_key(node, "after")
-    wait_for_input(node, "prefix", bool)
+    wait_for_input(node, "prefix", lambda entries: has_value(entries[0], "after"))
     assert run_counts() == {**before, "key": before["key"] + 1, "prefix": before["prefix"] + 1}
 
 
@@ -274,6 +278,12 @@ def test_http_handler_receives_the_new_state(server, webhook):
     assert path == "/hook?x=1" and headers["X-Mine"] == "yes"
     assert headers["X-Consul-Index"] == str(entry["ModifyIndex"])
     assert headers["Content-Type"] == "application/json"
+
+    # A reload replaces a watch that differs only in its URL.
+    handler["path"] = f"{webhook.url}/moved"
+    node.reload()
+    until("a request to the new URL", lambda: webhook.requests[-1][0] == "/moved", TIMEOUT_S)
+    assert has_value(webhook.requests[-1][2], "new")
 
 
 def test_shutdown_kills_a_hanging_handler(node):
