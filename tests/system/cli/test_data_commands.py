@@ -54,6 +54,11 @@ def lines(label, names):
     return "".join(f"{label}: {name}\n" for name in names)
 
 
+def assert_nothing_registered(node):
+    assert node.get("/v1/catalog/services") == {"consul": []}
+    assert [check["CheckID"] for check in node.get("/v1/health/state/any")] == ["serfHealth"]
+
+
 def test_kv_export_reproduces_the_imported_file(node, tmp_path):
     file = tmp_path / "keys.json"
     file.write_bytes(EXPORTED.encode())
@@ -136,6 +141,7 @@ def test_services_commands_read_an_agent_configuration(node, tmp_path):
     assert "alive" in node.get("/v1/agent/checks")
     output = node.output("services", "deregister", file)
     assert output == lines("Deregistered service", ["web-1", "db"])
+    assert_nothing_registered(node)
 
 
 def test_services_commands_read_a_directory_and_standard_input(node, tmp_path):
@@ -148,6 +154,7 @@ def test_services_commands_read_a_directory_and_standard_input(node, tmp_path):
     output = node.output("services", "register", "-", stdin=b'service { name = "e" }')
     assert output == "Registered service: e\n"
     node.output("services", "deregister", "-id=e")
+    assert_nothing_registered(node)
 
 
 INVALID_DEFINITIONS = {
@@ -167,6 +174,7 @@ def test_services_register_explains_an_invalid_file(node, tmp_path, case):
     file = tmp_path / "bad.hcl"
     file.write_text(text)
     assert message in node.output("services", "register", file, status=1).lower()
+    assert_nothing_registered(node)
 
 
 @pytest.mark.parametrize(
@@ -182,6 +190,7 @@ def test_services_register_explains_an_invalid_file(node, tmp_path, case):
 )
 def test_services_register_rejects_invalid_arguments(node, argument, message):
     assert message in node.output("services", "register", "-name=a", argument, status=1)
+    assert_nothing_registered(node)
 
 
 def test_maint_enables_lists_and_disables_maintenance(node):
@@ -201,6 +210,7 @@ def test_maint_enables_lists_and_disables_maintenance(node):
     assert maint("-disable") == "Node maintenance is now disabled\n"
     assert maint() == ""
     node.output("services", "deregister", "-id=m 1")
+    assert_nothing_registered(node)
 
 
 @pytest.mark.parametrize(

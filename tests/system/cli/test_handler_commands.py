@@ -172,6 +172,7 @@ def test_lock_terminates_the_handler(node, tmp_path, limit, cause):
             lock.terminate()
         assert lock.wait(20) == 0
         assert state.read_text() == "terminated\n"
+    assert sessions() <= others, "the command did not destroy its session"
 
 
 def test_session_renewal_stops_when_lock_is_killed(node):

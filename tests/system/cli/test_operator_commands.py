@@ -75,6 +75,11 @@ def test_snapshot_decode_prints_one_record_per_line(server, tmp_path):
     node.output("kv", "put", "-flags=7", "snap/a", "x")
     node.output("services", "register", "-name=snap", "-id=snap-1", "-port=80")
     session = node.put("/v1/session/create", {"Name": "snap"})["ID"]
+    holder = node.put("/v1/session/create", {"Name": "holder", "TTL": "1h"})["ID"]
+    assert node.put(f"/v1/kv/job/.lock?acquire={holder}") is True
+    node.put("/v1/kv/a/%3C%C3%BC%26%22x?flags=18446744073709551615", "two\nlines")
+    node.put("/v1/kv/a/dir/")
+    node.output("kv", "import", '[{"key": "q//r", "value": "eA=="}]')
     query = node.call("POST", "/v1/query", {"Name": "snap", "Service": {"Service": "snap"}})["ID"]
     node.output("snapshot", "save", snapshot)
     lines = [json.loads(line) for line in node.output("snapshot", "decode", snapshot).splitlines()]

@@ -27,11 +27,8 @@ def observe(node, victim, transitions):
             assert sorted(entry["Service"]["ID"] for entry in web.json()) == INSTANCES, node.name
 
 
-@pytest.mark.parametrize("lost", ["outgoing", "incoming"])
-@pytest.mark.parametrize("role", ["follower", "leader"])
-def test_health_changes_once_and_no_instance_is_missing(network, role, lost):
-    servers = network.cluster()
-    wait_healthy(servers, 60)
+def partition_and_heal(network, servers, role, lost):
+    # A registration moves the instance, so each server owns four despite earlier partitions.
     for n, instance in enumerate(INSTANCES):
         body = {"ID": instance, "Name": "web", "Address": CLIENT, "Port": 1000 + n}
         check = {"TTL": "1h", "Status": "passing"}
@@ -51,3 +48,13 @@ def test_health_changes_once_and_no_instance_is_missing(network, role, lost):
         wait_healthy(servers, 60)
         time.sleep(2)  # leaves time for flapping
     assert list(transitions.values()) == [["passing", "critical", "passing"]] * 2
+
+
+def test_health_changes_once_and_no_instance_is_missing(network):
+    """All partitions affect one cluster, so at least one server fails again after a recovery."""
+    servers = network.cluster()
+    wait_healthy(servers, 60)
+    for role in ("follower", "leader"):
+        for lost in ("outgoing", "incoming"):
+            print(f"the {role} loses its {lost} packets")
+            partition_and_heal(network, servers, role, lost)
