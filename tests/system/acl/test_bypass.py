@@ -5,6 +5,7 @@ import http.client
 import json
 import socket
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -65,13 +66,13 @@ def pipelining(server, path, body, token=""):
                 connection.sendall(request.encode() * 16)
                 connection.recv(1 << 16)
 
-    thread = threading.Thread(target=repeat)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
+    with ThreadPoolExecutor(1) as pool:
+        sender = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            done.set()
+        sender.result()
 
 
 def test_node_id_cannot_rename_another_node(node):
