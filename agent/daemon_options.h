@@ -20,7 +20,7 @@
 #include "agent/stats.h"
 #include "agent/token_secrets.h"
 #include "agent/watches/watches.h"
-#include "api/console/health/pictures.h"
+#include "api/console/health/health_cache.h"
 #include "api/http/audit/audit.h"
 #include "api/http/conn/clients.h"
 #include "api/http/request_limits.h"

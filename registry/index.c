@@ -6,7 +6,7 @@
 
 #include "base/hash.h"
 #include "registry/gc/live.h"
-#include "registry/gc/news.h"
+#include "registry/gc/deferred_index.h"
 
 enum { KEYS_MAX = 1024 * 1024, HASHES_MAX = 65536 };
 

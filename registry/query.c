@@ -10,9 +10,9 @@
 #include "base/log/log.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/addresses.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
-#include "registry/history/past.h"
+#include "registry/history/mvcc.h"
 #include "registry/kv/cluster_session.h"
 #include "registry/reader.h"
 
@@ -350,7 +350,7 @@ void reg_service_checks(struct reg_reader *rd, struct reg_iter *it, struct slice
     range_name(rd, it, T_BY_SERVICE, service);
 }
 
-/* In the past all checks are looked at: past.h. */
+/* In the past all checks are looked at: mvcc.h. */
 void reg_state_checks(struct reg_reader *rd, struct reg_iter *it, struct slice status)
 {
     if (tx_went_back(rd->tx) == 0) {

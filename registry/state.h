@@ -29,7 +29,7 @@ struct state {
     struct state_hash hash;
 };
 
-/* Do rows lag behind the state (grave.h, news.h)? Table-wide kinds have no names that vanish, so
+/* Do rows lag behind the state (range_tombstone.h, deferred_index.h)? Table-wide kinds have no names that vanish, so
  * there is room for that in the row, which older versions read, too. */
 static inline bool state_lags(const struct state *s)
 {
@@ -161,7 +161,7 @@ void apply_session(struct reg *r, const struct reg_session_op *c, struct reg_res
 void catalog_settle(struct reg *r);
 /* A check came to, or left, @status, and the tables already show it. */
 void catalog_announce_status(struct reg *r, struct slice status);
-/* apply_bury.c: bury the services and checks of @node. False: they are few, and nothing was done.
+/* lazy_deregister.c: bury the services and checks of @node. False: they are few, and nothing was done.
  */
 bool bury_node(struct reg *r, struct slice node);
 /* Likewise the checks of an instance, which goes. */
@@ -221,7 +221,7 @@ struct slice kv_tomb_order_key(char p[TOMB_ORDER_SIZE], uint64_t index, uint32_t
 void kv_tomb_order_encode(struct buf *b, int64_t clock_ns, struct slice stored);
 /* @key, which is not in the map, goes and leaves a tombstone of the command @index. */
 void kv_take_out(struct reg *r, struct slice key, uint64_t index, int64_t clock_ns);
-/* The entry @record was deleted by the command @index at @clock_ns: now it goes. For sweep.c. */
+/* The entry @record was deleted by the command @index at @clock_ns: now it goes. For collector.c. */
 void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_ns);
 /* A session linked to this check, or living on this node, has to end. */
 void sessions_end_of_check(struct reg *r, struct slice node, struct slice check_id);
@@ -238,12 +238,12 @@ void session_began(struct reg *r, const struct reg_session *s);
 /* Likewise: it is no more. At the end of a command, for all that ended: tell their checks. */
 void session_ended(struct reg *r, const struct reg_session *s);
 void sessions_settle(struct reg *r);
-/* Very many of @node have ended, and lie in graves (ended.h): tell the checks that show one of them
+/* Very many of @node have ended, and lie in graves (dead_session.h): tell the checks that show one of them
  * as in force. The others hear of it when the session is swept: it ended at the command @index, and
  * a check that has changed since knows better. */
 void sessions_buried(struct reg *r, struct slice node);
 void session_swept(struct reg *r, const struct reg_session *s, uint64_t index);
-/* prepared_bound.c: at the end of an entry in which sessions ended: delete the queries that are
+/* prepared_orphans.c: at the end of an entry in which sessions ended: delete the queries that are
  * bound to one that does not exist. */
 void prepareds_settle(struct reg *r);
 /* What of that was left for later: some of it, returns how many were looked at, 0: there is

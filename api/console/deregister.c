@@ -1,7 +1,7 @@
 /* PUT /v1/x/deregister, and taking it back. */
 #include "api/console/handlers.h"
 #include "api/console/lost.h"
-#include "api/explain/gone.h"
+#include "api/explain/deregistered.h"
 #include "base/text/json.h"
 #include "registry/acl/visibility.h"
 

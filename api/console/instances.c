@@ -1,9 +1,9 @@
 /* x/list/instances: of a service, of a node, or all. */
-#include "api/console/health/asked.h"
-#include "api/console/health/lane.h"
+#include "api/console/health/health_request.h"
+#include "api/console/health/timeline.h"
 #include "api/console/health/view.h"
 #include "api/console/listings.h"
-#include "api/console/place.h"
+#include "api/console/location.h"
 #include "api/endpoints/common.h"
 #include "api/json/render.h"
 #include "base/text/moment.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/words.h"
+#include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
 
 struct kept_row {

@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 
-#include "api/explain/gone.h"
+#include "api/explain/deregistered.h"
 #include "base/hash.h"
 #include "registry/acl/visibility.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 enum {
     CHANGES_MAX = 5000000, /* that are looked at: some seconds */

@@ -2,7 +2,7 @@
 #ifndef API_CONSOLE_LOST_H_
 #define API_CONSOLE_LOST_H_
 
-#include "api/console/act.h"
+#include "api/console/bulk.h"
 
 enum { LOST_NODES_MAX = 1000 /* that come back at once */ };
 

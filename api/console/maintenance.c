@@ -2,11 +2,11 @@
  * for instances that no agent has. So either endpoint, and `rollcall maint`, can end it. */
 #include "registry/catalog/maintenance.h"
 
-#include "api/console/act.h"
+#include "api/console/bulk.h"
 #include "api/console/handlers.h"
 #include "base/clock.h"
 #include "registry/acl/visibility.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 static const char by_default[] =
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default "

@@ -1,10 +1,10 @@
 /* x/list/nodes: the nodes of the store, each with the sum of its instances in the picture. */
 #include <stdlib.h>
 
-#include "api/console/health/asked.h"
+#include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
 #include "api/console/listings.h"
-#include "api/console/place.h"
+#include "api/console/location.h"
 #include "api/endpoints/common.h"
 #include "registry/history/history.h"
 

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/health/asked.h"
-#include "api/console/health/needs.h"
+#include "api/console/health/health_request.h"
+#include "api/console/health/unhealthy.h"
 #include "api/console/health/service_row.h"
-#include "api/console/tidy.h"
+#include "api/console/suggestions.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
 #include "registry/history/history.h"

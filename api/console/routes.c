@@ -2,16 +2,16 @@
  * gateways have them. */
 #include <stdlib.h>
 
-#include "api/console/health/asked.h"
+#include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
 #include "api/console/listings.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/gateway_record.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_table.h"
-#include "api/history/who.h"
+#include "api/history/author_name.h"
 #include "registry/history/history.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 struct route_row {
     struct reg_route route;

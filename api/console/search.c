@@ -7,11 +7,11 @@
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/health/asked.h"
+#include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
 #include "api/console/listing.h"
-#include "api/console/place.h"
-#include "api/console/words.h"
+#include "api/console/location.h"
+#include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 

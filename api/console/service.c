@@ -2,11 +2,11 @@
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/health/asked.h"
+#include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
 #include "api/console/listings.h"
-#include "api/console/readers.h"
-#include "api/console/tidy.h"
+#include "api/console/consumers.h"
+#include "api/console/suggestions.h"
 
 /* ---- one ---- */
 

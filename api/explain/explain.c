@@ -5,10 +5,10 @@
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/health/asked.h"
-#include "api/console/place.h"
+#include "api/console/health/health_request.h"
+#include "api/console/location.h"
 #include "api/endpoints/common.h"
-#include "api/explain/gone.h"
+#include "api/explain/deregistered.h"
 #include "api/gateways/gateway_record.h"
 #include "api/gateways/route_render.h"
 #include "base/net/http_client.h"

@@ -2,9 +2,9 @@
  * whose instances are all gone. */
 #include <string.h>
 
-#include "api/console/words.h"
+#include "api/console/search_terms.h"
 #include "api/explain/explain.h"
-#include "api/explain/gone.h"
+#include "api/explain/deregistered.h"
 #include "base/date.h"
 #include "base/text/suggest.h"
 #include "registry/acl/visibility.h"

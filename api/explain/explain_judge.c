@@ -7,7 +7,7 @@
 #include "api/console/gateways.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_render.h"
-#include "api/history/who.h"
+#include "api/history/author_name.h"
 #include "base/clock.h"
 #include "base/net/url.h"
 #include "base/text/labels.h"
@@ -19,7 +19,7 @@
 #include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
 #include "registry/history/history.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 /* ---- whose answer ---- */
 

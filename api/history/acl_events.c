@@ -1,8 +1,8 @@
 /* A link to a policy or a role is told by its name: that of then, if it is gone. */
 #include "api/history/acl_events.h"
 
-#include "api/history/who.h"
-#include "registry/history/acl_story.h"
+#include "api/history/author_name.h"
+#include "registry/history/acl_changelog.h"
 
 static void acl_add_name(struct api_req *r, struct buf *b, enum reg_acl_kind kind, struct slice id)
 {

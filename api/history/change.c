@@ -2,12 +2,12 @@
  * time step by step. A reader that has gone back sees nothing of what came later, so this has one
  * of its own. */
 #include "api/console/handlers.h"
-#include "api/console/health/asked.h"
+#include "api/console/health/health_request.h"
 #include "api/console/listing.h"
 #include "base/text/moment.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 enum {
     CHANGE_BESIDE_MS = 1000, /* who stands at a change stands that much behind it at most */

@@ -3,7 +3,7 @@
 #include "api/history/event_of.h"
 
 #include "api/endpoints/common.h"
-#include "api/explain/gone.h"
+#include "api/explain/deregistered.h"
 #include "api/history/revision.h"
 #include "registry/catalog/condition.h"
 

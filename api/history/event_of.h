@@ -3,7 +3,7 @@
 #define API_CONSOLE_EVENT_OF_H_
 
 #include "api/history/event_list.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 struct event_source {
     struct api_req *r;

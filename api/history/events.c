@@ -3,7 +3,7 @@
 #include "api/endpoints/common.h"
 #include "api/history/acl_events.h"
 #include "api/history/event_of.h"
-#include "api/history/who.h"
+#include "api/history/author_name.h"
 #include "base/date.h"
 #include "base/text/moment.h"
 

@@ -3,7 +3,7 @@
 #include "registry/acl/visibility.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/service_names.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 #include "registry/snapshot/snapshot.h"
 
 enum {

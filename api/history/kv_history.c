@@ -1,8 +1,8 @@
 /* GET /v1/x/kv-history/KEY: what a key was, newest first, with whoever changed it and why. */
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
-#include "api/history/who.h"
-#include "registry/history/story.h"
+#include "api/history/author_name.h"
+#include "registry/history/changelog.h"
 
 enum { VERSIONS = 100, VERSIONS_MAX = 1000, BYTES_MAX = 4 * 1024 * 1024 };
 

@@ -6,7 +6,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "base/text/json.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 struct purge {
     uint64_t next; /* the change that ended the newest version which is left */

@@ -6,9 +6,9 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/key_listing.h"
-#include "api/history/who.h"
+#include "api/history/author_name.h"
 #include "base/text/moment.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 
 enum {
     KEYS_MAX = REG_TXN_OPS_MANY,

@@ -3,7 +3,7 @@
 #include "registry/acl/acl_rows.h"
 #include "registry/gc/acl_orphans.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/passing.h"
 
 enum { REAPED_MAX = REG_BATCH_COMMANDS_MAX }; /* tokens that expired: as many as an entry brings */

@@ -15,9 +15,9 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/news.h"
-#include "registry/gc/place.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/deferred_index.h"
+#include "registry/gc/resume_cursor.h"
+#include "registry/gc/collector.h"
 #include "registry/kv/session_parts.h"
 #include "registry/snapshot/restore_pending.h"
 

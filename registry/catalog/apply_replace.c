@@ -1,12 +1,12 @@
 /* An instance is registered with all of its checks: those that it had before, and that are not
  * among them, go.
  *
- * Others may stay among them, so there is no range of rows to mark (grave.h). Of very many one
+ * Others may stay among them, so there is no range of rows to mark (range_tombstone.h). Of very many one
  * command deletes some, and says that there are more: then it is sent again. The new checks come
  * with the first, so the instance is never without any. */
 #include "registry/catalog/owner.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 
 static bool is_among(struct slice id, const struct reg_check *checks, unsigned n)
 {

@@ -9,7 +9,7 @@
 
 #include "base/hash.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/place.h"
+#include "registry/gc/resume_cursor.h"
 
 enum { PART_MAX = 128, PART_LOOKS = 4096 };
 

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "registry/catalog/addresses.h"
-#include "registry/gc/grave.h"
+#include "registry/gc/range_tombstone.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/routes/routes.h"
 
 enum { DEAD_LOOKED_AT = 4 };

@@ -38,7 +38,7 @@ void rows_instance_key(struct key *k, const struct reg_check *c);
 bool rows_service_key(struct key *k, const struct reg_check *c);
 
 /* Is there any instance of, any check bound to, the service @name; any check of this status? While
- * more than a few of the dead come first (live.h) the answer is yes: sweep.c sees to the index
+ * more than a few of the dead come first (live.h) the answer is yes: collector.c sees to the index
  * then.
  */
 bool rows_any_instance(struct reg *r, struct slice name);

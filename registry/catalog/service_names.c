@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "registry/gc/live.h"
-#include "registry/history/past.h"
+#include "registry/history/mvcc.h"
 #include "registry/reader.h"
 #include "registry/storage/scan.h"
 
@@ -15,7 +15,7 @@ void reg_service_names(struct reg_reader *rd, struct reg_iter *it)
     scan_begin(rd, it, T_SERVICE_INDEX, NULL, 0);
 }
 
-/* Rows may be left of names whose last instance is in a grave (grave.h). */
+/* Rows may be left of names whose last instance is in a grave (range_tombstone.h). */
 static bool name_lives(struct tx *tx, struct slice name)
 {
     struct key k = {.len = name.len};

@@ -12,7 +12,7 @@
 #include "base/duration.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/reader.h"
 
 enum { STEPS_AT_ONCE = 128 /* of an entry; the next ones make the others */ };

@@ -2,7 +2,7 @@
  *
  * They go with it, and may be 100,000 among as many others. So the method goes, and from then on
  * one whose method is not there, or is a younger one of that name, is not found; later log
- * entries take them out (sweep.h). */
+ * entries take them out (collector.h). */
 #ifndef REGISTRY_ACL_ORPHANS_H_
 #define REGISTRY_ACL_ORPHANS_H_
 

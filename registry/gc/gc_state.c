@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "registry/gc/gc_private.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 
 struct gc_state *gc_state_new(void)
 {

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "registry/catalog/rows.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 
 /* Where the rows of @t lead to; @t itself if they are records. TABLE_COUNT: nothing of it is ever
  * dead. */

@@ -1,4 +1,4 @@
-/* Reading the rows that live: as the functions of tables.h, without what lies in a grave (grave.h).
+/* Reading the rows that live: as the functions of tables.h, without what lies in a grave (range_tombstone.h).
  * Header for registry/ only.
  *
  * Every look at the tables that have graves, or index one that has, goes through these: T_KV,

@@ -1,14 +1,14 @@
-/* T_META "past": u64 floor, i64 when that was. Times are those of the journal (past.h), which never
+/* T_META "past": u64 floor, i64 when that was. Times are those of the journal (mvcc.h), which never
  * go down, though the leader's clock may. */
-#include "registry/history/history_keep.h"
+#include "registry/history/history_writer.h"
 
 #include <string.h>
 
 #include "base/clock.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/history/history_private.h"
-#include "registry/history/past.h"
-#include "registry/history/past_rewind.h"
+#include "registry/history/mvcc.h"
+#include "registry/history/mvcc_rewind.h"
 #include "registry/passing.h"
 #include "registry/reader.h"
 #include "registry/storage/capacity.h"

@@ -1,4 +1,4 @@
-/* For how long the past is kept (past.h), and which change was the last one at a time.
+/* For how long the past is kept (mvcc.h), and which change was the last one at a time.
  *
  * Times are those of the log, the leader's time of day. What is kept begins at the
  * *floor*: the index from which on every read of the past is whole. The leader raises it for all

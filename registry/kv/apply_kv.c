@@ -5,10 +5,10 @@
  * every server forgets the same ones at the same entry. */
 #include <string.h>
 
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/routes/routes.h"
 
 enum {

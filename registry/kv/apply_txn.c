@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "registry/catalog/catalog_state.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/kv/apply_txn.h"
 #include "registry/kv/kv_private.h"

@@ -1,11 +1,11 @@
 /* Moves cluster-owned sessions (cluster_session.h) from one server's node to others.
  *
  * A move changes only Node and ModifyIndex. Locks and leases refer to the session ID, so they are
- * not affected. One command moves a limited batch and stores a resume cursor (place.h). */
+ * not affected. One command moves a limited batch and stores a resume cursor (resume_cursor.h). */
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/live.h"
-#include "registry/gc/place.h"
+#include "registry/gc/resume_cursor.h"
 #include "registry/kv/cluster_session.h"
 #include "registry/kv/session_parts.h"
 

@@ -1,11 +1,11 @@
 /* The index of a prefix is that of its last change, of which there may be no row any more: a
  * deleted key leaves a tombstone for a while, and where many were deleted at once first its row
- * (grave.h). */
+ * (range_tombstone.h). */
 #include <string.h>
 
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
-#include "registry/history/past.h"
+#include "registry/history/mvcc.h"
 #include "registry/query.h"
 #include "registry/reader.h"
 #include "registry/storage/scan.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "registry/catalog/rows.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/kv/kv_private.h"

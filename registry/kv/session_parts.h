@@ -1,10 +1,10 @@
 /* What the files about sessions share: apply_session.c, where what is not said to be elsewhere is,
- * session_end.c, lock_delay.c and ended.c. */
+ * session_end.c, lock_delay.c and dead_session.c. */
 #ifndef REGISTRY_SESSION_PARTS_H_
 #define REGISTRY_SESSION_PARTS_H_
 
 #include "registry/catalog/owned.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 
 enum { SESSION_ID_SIZE = 36 };
 

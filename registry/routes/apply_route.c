@@ -4,7 +4,7 @@
 
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes_private.h"

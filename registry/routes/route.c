@@ -3,7 +3,7 @@
 #include "registry/routes/route.h"
 
 #include "registry/gc/live.h"
-#include "registry/history/past.h"
+#include "registry/history/mvcc.h"
 #include "registry/reader.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"

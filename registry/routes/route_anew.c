@@ -1,11 +1,11 @@
 /* All routes anew: for a file of a version that had none, after a restore, and when all servers
  * know what some did not (FEATURE_ROUTE_OPTIONS). Where that is much, later entries do it
- * (sweep.h): T_META has a row that says how far they are. Until a service's turn comes it has the
+ * (collector.h): T_META has a row that says how far they are. Until a service's turn comes it has the
  * routes from before the restore, as gateways could do nothing with none. */
 #include <string.h>
 
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes.h"

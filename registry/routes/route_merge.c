@@ -14,7 +14,7 @@
 #include "base/log/log.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/routes/route_publish.h"
 
 enum {

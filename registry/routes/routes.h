@@ -1,7 +1,7 @@
 /* The merge of what services publish into the table of routes. For registry/'s writer only.
  *
  * Derived in the log entry that changed a registration or a key below "routes/", once for each
- * service, after the entry's commands; where these are very many, in later ones (sweep.h). What
+ * service, after the entry's commands; where these are very many, in later ones (collector.h). What
  * comes out depends on the instances and keys that there are, not on the way there:
  *
  * - a key of an operator wins over what instances publish;
@@ -21,7 +21,7 @@ void routes_note_key(struct reg *r, struct slice key);
 /* Merge what was noted. */
 void routes_settle(struct reg *r);
 /* The same while rows are swept, which concern one service after another: not the last one alone,
- * as the next row may be of it. Returns its cost (sweep.h). */
+ * as the next row may be of it. Returns its cost (collector.h). */
 unsigned routes_settle_some(struct reg *r);
 /* Keys or instances that may have a say in routes are in a grave from now on. What they defined is
  * merged when they are swept; until then route.c shows no route of which nothing is left. */

@@ -18,7 +18,7 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/acl_orphans.h"
-#include "registry/history/history_keep.h"
+#include "registry/history/history_writer.h"
 #include "registry/history/history_state.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"

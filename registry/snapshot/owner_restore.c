@@ -7,7 +7,7 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 
 /* A walk through a table aside. */
 struct beside {

@@ -16,7 +16,7 @@
 /* Put the row (@k, @v) of @t, which are not in the map, in its place in the tables that @r->tx
  * shows, with the rows that lead to it. */
 void restore_put_row(struct reg *r, enum table t, struct slice k, struct slice v);
-/* What was left for later of the state before (sweep.h) is gone with it. */
+/* What was left for later of the state before (collector.h) is gone with it. */
 void restore_drop_lag(struct reg *r);
 /* The tables hold the rows of an archive with the header @h: all that is left to do. @gathered: by
  * owner_gather(), before. */

@@ -11,7 +11,7 @@
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/coord.h"
 #include "registry/event.h"
-#include "registry/history/history_keep.h"
+#include "registry/history/history_writer.h"
 #include "registry/prepared/prepared.h"
 #include "registry/reader.h"
 #include "registry/snapshot/snapshot_parts.h"

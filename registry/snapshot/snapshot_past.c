@@ -6,10 +6,10 @@
 #include "registry/snapshot/snapshot_past.h"
 
 #include "registry/acl/acl_rows.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
-#include "registry/history/history_keep.h"
-#include "registry/history/past_rows.h"
+#include "registry/history/history_writer.h"
+#include "registry/history/mvcc_rows.h"
 #include "registry/routes/route.h"
 
 enum { NUMBER_KEY = 8 };

@@ -1,14 +1,14 @@
 /* The past as two more tables of an archive. Header for registry/ only.
  *
  *     "past"     BE u64 1, 2, ... -> u8 table, u64 number, u8 existed, key as buf_put_bytes()
- *                writes it, value: what a row was before the change @number (past_archive.h)
+ *                writes it, value: what a row was before the change @number (mvcc_archive.h)
  *     "journal"  BE u64 0 -> u64 floor, i64 ms: where history begins; then the journal's rows
  *
  * Tables go by their numbers there, as in history itself. */
 #ifndef REGISTRY_SNAPSHOT_PAST_H_
 #define REGISTRY_SNAPSHOT_PAST_H_
 
-#include "registry/history/past_archive.h"
+#include "registry/history/mvcc_archive.h"
 #include "registry/snapshot/snapshot_parts.h"
 #include "registry/snapshot/statefile.h"
 #include "registry/state.h"

@@ -1,12 +1,12 @@
 /* An archive is read by servers that know nothing of graves and news. So what these stand for is
- * written out, as sweep.c would do it: the dead are left out, their tombstones are among the
+ * written out, as collector.c would do it: the dead are left out, their tombstones are among the
  * others, and the indexes of services are those that readers see. Keys go up within a table. */
 #include <stdlib.h>
 
 #include "registry/gc/acl_orphans.h"
-#include "registry/gc/ended.h"
+#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/snapshot/snapshot_parts.h"
 
 struct rows {

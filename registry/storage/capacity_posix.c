@@ -3,7 +3,7 @@
 
 #include <sys/statvfs.h>
 
-#include "registry/history/past.h"
+#include "registry/history/mvcc.h"
 #include "registry/reader.h"
 
 uint64_t capacity_disk(const struct reg *r)

@@ -16,7 +16,7 @@
 
 #include "base/hash.h"
 #include "base/log/log.h"
-#include "registry/history/history_keep.h"
+#include "registry/history/history_writer.h"
 #include "registry/storage/storage_private.h"
 
 int checkpoint_hold(struct tables *t, struct tx **pin, struct errmsg *e)

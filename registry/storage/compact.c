@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "base/log/log.h"
-#include "registry/history/history_keep.h"
+#include "registry/history/history_writer.h"
 #include "registry/reader.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_state.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "registry/history/history_keep.h"
+#include "registry/history/history_writer.h"
 
 enum { PIPE_SIZE = 1024 * 1024 };
 

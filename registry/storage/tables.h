@@ -47,10 +47,10 @@ enum table {
     T_ACL,              /* kind, id -> record of registry/acl/acl_object.h */
     T_ACL_KEYS,         /* names, secrets and times of expiry -> ids; acl_object.c */
     T_STAGE,            /* what a restore under way has brought so far (apply_restore.c) */
-    T_GRAVES,           /* a table's letter, end of a range -> what of it is dead: grave.h */
-    T_NEWS,             /* node -> what its services are yet to show: news.h */
-    T_PAST,             /* table, key, number of a change -> what the row was before: past.h */
-    T_JOURNAL,          /* BE u64 number of a change -> when it was, and what changed: past.h */
+    T_GRAVES,           /* a table's letter, end of a range -> what of it is dead: range_tombstone.h */
+    T_NEWS,             /* node -> what its services are yet to show: deferred_index.h */
+    T_PAST,             /* table, key, number of a change -> what the row was before: mvcc.h */
+    T_JOURNAL,          /* BE u64 number of a change -> when it was, and what changed: mvcc.h */
     TABLE_COUNT
 };
 
@@ -145,7 +145,7 @@ uint64_t tables_written(struct tables *t);
 void tx_read_begin(struct tx *tx);
 void tx_read_end(struct tx *tx);
 
-/* Do rows lag behind what they mean (grave.h, news.h)? As long as it is not said, they do not. */
+/* Do rows lag behind what they mean (range_tombstone.h, deferred_index.h)? As long as it is not said, they do not. */
 void tx_set_lag(struct tx *tx, bool lags);
 bool tx_lags(const struct tx *tx);
 
@@ -163,7 +163,7 @@ void tx_clear(struct tx *tx, enum table t);
 uint64_t tx_count(struct tx *tx, enum table t);
 /* What all tables take, in bytes, without what is free between them. */
 uint64_t tx_size(struct tx *tx);
-/* The last row of @t at or before @key; no transaction that has gone back (past.h). */
+/* The last row of @t at or before @key; no transaction that has gone back (mvcc.h). */
 bool tx_last(struct tx *tx,
              enum table t,
              struct slice key,

@@ -6,7 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "registry/history/past_whole.h"
+#include "registry/history/mvcc_full_version.h"
 #include "registry/storage/sums.h"
 
 /* A key of T_PAST, or none yet. */
@@ -15,7 +15,7 @@ struct past_key {
     char p[511];
 };
 
-/* What the change under way has written: past_keep_lmdb.c. */
+/* What the change under way has written: mvcc_write_lmdb.c. */
 struct past_pending {
     struct buf rows;         /* struct noted, key, the row as it was, and as it became by that */
     bool twice;              /* one of them was written again since */
@@ -53,8 +53,8 @@ struct tables {
     bool follows;
     bool lost;                             /* not all is noted */
     struct past_pending past;              /* likewise */
-    struct past_count counts[PAST_COUNTS]; /* past_whole.h */
-    /* past_tail_lmdb.c */
+    struct past_count counts[PAST_COUNTS]; /* mvcc_full_version.h */
+    /* mvcc_tail_lmdb.c */
     pthread_mutex_t tail_lock;
     struct past_tail *tail; /* NULL: there is none */
     bool tail_over;         /* the writer's: with its transaction the tail ends */
@@ -71,7 +71,7 @@ struct tx {
     uint64_t remembers;             /* the writer's: tx_remember() */
     uint64_t at;                    /* a reader's: tx_go_back() */
     struct past_value *past_values; /* that were made for it */
-    struct past_reader *reader;     /* past_reader_lmdb.c; NULL: the writer's */
+    struct past_reader *reader;     /* mvcc_reader_lmdb.c; NULL: the writer's */
     struct past_tail *tail; /* a reader's: the journal's end when it began, or NULL; and ... */
     unsigned tail_rows;     /* ... so much of that */
 };

@@ -1,7 +1,7 @@
 /* A store without entries needs no command: the first server's registration sets the version. */
 #include "registry/storage/upgrade.h"
 
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 
 bool reg_upgrade_due(const struct reg *r, uint8_t common, struct buf *cmd)
 {

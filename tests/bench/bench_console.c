@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "api/console/health/pictures.h"
+#include "api/console/health/health_cache.h"
 #include "base/log/log.h"
 #include "base/rand.h"
 #include "registry/catalog/service_names.h"

@@ -3,7 +3,7 @@
  * there since the last time that it came before. */
 #include <stdlib.h>
 
-#include "api/console/health/picture.h"
+#include "api/console/health/health_snapshot.h"
 #include "api/console/health/spells.h"
 #include "api/console/health/trail.h"
 

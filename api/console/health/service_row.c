@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
-#include "api/console/health/asked.h"
-#include "api/console/health/picture_service.h"
-#include "api/console/readers.h"
+#include "api/console/health/health_request.h"
+#include "api/console/health/health_service.h"
+#include "api/console/consumers.h"
 #include "registry/history/history.h"
 #include "registry/routes/route.h"
 

@@ -8,7 +8,7 @@
 
 /* Since when it is in its state, in Unix ms; 0: that is not remembered. */
 int64_t service_since(struct api_req *r, const struct view *v);
-/* How often the instance changed that comes and goes most (flaps.h); 0: none does. */
+/* How often the instance changed that comes and goes most (flapping.h); 0: none does. */
 uint32_t service_flaps(const struct api_req *r,
                        const struct picture *p,
                        const struct view *v,

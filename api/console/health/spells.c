@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#include "api/console/health/asked.h"
-#include "api/console/health/pictures.h"
+#include "api/console/health/health_request.h"
+#include "api/console/health/health_cache.h"
 #include "api/console/health/view.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"

@@ -5,9 +5,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "api/console/health/picture.h"
+#include "api/console/health/health_snapshot.h"
 #include "registry/catalog/service_names.h"
-#include "registry/history/story.h"
+#include "registry/history/changelog.h"
 #include "registry/snapshot/snapshot.h"
 
 enum {

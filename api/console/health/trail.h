@@ -1,7 +1,7 @@
 /* The trail: when checks changed their status, and when they and instances came and went, from now
  * back to where somebody has looked.
  *
- * The registry remembers every change (registry/history/story.h); here is what matters of them to who looks
+ * The registry remembers every change (registry/history/changelog.h); here is what matters of them to who looks
  * at the health of all instances over hours, in some bytes each. It is read once, and then goes on
  * with what happens. A check that is not there counts as passing.
  *

@@ -2,7 +2,7 @@
 #ifndef API_CONSOLE_VIEW_H_
 #define API_CONSOLE_VIEW_H_
 
-#include "api/console/health/picture.h"
+#include "api/console/health/health_snapshot.h"
 #include "registry/acl/acl.h"
 
 enum { VIEW_MARKS_MAX = 240 };

@@ -57,7 +57,7 @@ TSAN_UNIT_TESTS = [
     "client/test_client_tasks",
     "client/test_client_tls",
 ]
-SWEEP_TEST = "{tree}/tests/unit/registry/gc/test_registry_sweep"
+SWEEP_TEST = "{tree}/tests/unit/registry/gc/test_registry_gc"
 
 # The suites that use neither pytest nor the default unit test build.
 SUITES = [

@@ -1,5 +1,5 @@
-/* registry/: what follows from rows that are left for later entries (sweep.h), and is not the same
- * at once: routes, and checks of type "session". test_registry_sweep has all that is. */
+/* registry/: what follows from rows that are left for later entries (collector.h), and is not the same
+ * at once: routes, and checks of type "session". test_registry_gc has all that is. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "registry/acl/acl_book.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/routes/route.h"
 #include "registry/storage/checkpoint.h"
 #include "registry/storage/storage_private.h"

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "api/console/health/pictures.h"
+#include "api/console/health/health_cache.h"
 #include "registry/catalog/service_names.h"
 #include "tests/support/api.h"
 

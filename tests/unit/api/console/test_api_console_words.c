@@ -1,4 +1,4 @@
-/* api/console/words.h: what a search matches. */
+/* api/console/search_terms.h: what a search matches. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "api/console/words.h"
+#include "api/console/search_terms.h"
 
 static void test_match(void **state)
 {

@@ -12,7 +12,7 @@
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/gc/gc_private.h"
-#include "registry/gc/sweep.h"
+#include "registry/gc/collector.h"
 #include "registry/state.h"
 #include "tests/support/store.h"
 
