@@ -76,13 +76,13 @@ static void stop_counters(struct daemon *d)
 
 static int start_pictures(struct daemon *d, struct errmsg *e)
 {
-    d->pictures = pictures_new();
+    d->pictures = health_cache_new();
     return d->pictures != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
 static void stop_pictures(struct daemon *d)
 {
-    pictures_free(d->pictures);
+    health_cache_free(d->pictures);
 }
 
 static int start_identities(struct daemon *d, struct errmsg *e)
@@ -712,5 +712,5 @@ void daemon_refresh(struct daemon *d)
 {
     assert(owner_is_here(&d->owner));
     identities_refresh(&d->identities);
-    pictures_tidy(d->pictures, clock_mono_ms());
+    health_cache_expire(d->pictures, clock_mono_ms());
 }

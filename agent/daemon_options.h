@@ -47,7 +47,7 @@ struct daemon {
     struct clients *clients;
     struct request_limits *requests;
     struct dns_limit dns_limit;
-    struct pictures *pictures;
+    struct health_cache *pictures;
     struct identities identities;
     struct acl_setup *acl; /* NULL: ACLs are off, whatever the cluster has */
     struct audit *audit;   /* NULL: no trail is kept */

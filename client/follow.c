@@ -10,7 +10,7 @@ enum { CHANGES_APART_MS = 50, SAME_APART_MS = 1000 };
 void follow_ask(struct follow *f, struct request *r, uint32_t wait_ms, uint64_t now_ms)
 {
     assert(wait_ms > 0); /* 0 would mean the server's default */
-    f->asked_ms = now_ms;
+    f->request_time_ms = now_ms;
     if (f->index > 0) {
         request_param_u64(r, "index", f->index);
         request_param_u64(r, "wait", wait_ms);
@@ -23,6 +23,6 @@ uint64_t follow_answered(struct follow *f, uint64_t got, uint64_t now_ms)
 {
     uint64_t apart = got == f->index ? SAME_APART_MS : CHANGES_APART_MS;
     f->index = got == 0 ? 1 : got < f->index ? 0 : got;
-    uint64_t next = f->asked_ms + apart;
+    uint64_t next = f->request_time_ms + apart;
     return next > now_ms ? next : now_ms;
 }

@@ -12,7 +12,7 @@ enum { FOLLOW_WAIT_MS = 30000 };
 
 struct follow {
     uint64_t index; /* 0: ask without waiting */
-    uint64_t asked_ms;
+    uint64_t request_time_ms;
 };
 
 /* Let @r wait for a change, for @wait_ms at most; servers may be late by a sixteenth. */

@@ -37,7 +37,7 @@ struct rollcall_registration {
     bool refused;
     struct rollcall_error trouble; /* the last one, until it is registered */
     uint64_t leave_by_ms;
-    uint64_t asked_ms;     /* when the request under way was sent */
+    uint64_t request_time_ms; /* when the request under way was sent */
     uint64_t ttl_until_ms; /* when the TTL expires at the earliest */
 };
 
@@ -109,7 +109,7 @@ static void ask_to_beat(const struct rollcall_registration *r, struct request *o
 static bool ask(struct task *t, const struct server *to, struct request *out, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
-    r->asked_ms = now_ms;
+    r->request_time_ms = now_ms;
     r->asked = r->state;
     switch (r->state) {
         case ABSENT:
@@ -176,7 +176,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     } else {
         bool news = r->state == ABSENT;
         r->state = PRESENT;
-        r->ttl_until_ms = r->asked_ms + r->service.ttl_ms;
+        r->ttl_until_ms = r->request_time_ms + r->service.ttl_ms;
         r->refused = false;
         if (news) {
             loop_log(t->loop, "registered %s", r->service.id);

@@ -25,7 +25,7 @@ struct exchange {
     enum dns_transport transport;
     struct dns_attempt *attempt;
     unsigned tried;    /* of the order; the last of them is being asked ... */
-    uint64_t asked_ms; /* ... since then, on the loop's clock */
+    uint64_t request_time_ms; /* ... since then, on the loop's clock */
     unsigned n_order;
     uint8_t order[DNS_RECURSORS_MAX];
     size_t n;
@@ -146,7 +146,7 @@ static void exchange_log_answer(const struct exchange *exchange, const uint8_t *
         return;
     }
     const struct dns_text_question text = dns_text_of_query(exchange->msg, exchange->n);
-    uint64_t ms = uv_now(exchange->relay->attempts.loop) - exchange->asked_ms;
+    uint64_t ms = uv_now(exchange->relay->attempts.loop) - exchange->request_time_ms;
     log_debug("dns", "%s: recursor=%s name=%s type=%s rcode=%s ms=%llu",
               reply == NULL ? "Recursor did not respond" : "Recursor responded",
               dns_text_address(exchange_recursor(exchange)).text, text.name, text.type,
@@ -160,7 +160,7 @@ static bool exchange_ask_next(struct exchange *exchange)
     struct dns_relay *relay = exchange->relay;
     while (exchange->tried < exchange->n_order) {
         exchange->tried++;
-        exchange->asked_ms = uv_now(relay->attempts.loop);
+        exchange->request_time_ms = uv_now(relay->attempts.loop);
         /* A new id each time: a late answer to an earlier attempt must not pass for one to this. */
         rand_bytes(exchange->msg, ID_SIZE);
         const struct dns_attempt_options options = {.to = exchange_recursor(exchange),

@@ -265,7 +265,7 @@ static void propose_sweep(struct repl *repl)
     struct propose *propose = &repl->propose;
     struct buf cmd = BUF_INIT;
     if (propose->sweep_busy || propose->waiting.count > 0 ||
-        (!reg_sweep_due(repl->options.store, &cmd) && !reg_history_due(repl->options.store, &cmd) &&
+        (!reg_gc_due(repl->options.store, &cmd) && !reg_history_due(repl->options.store, &cmd) &&
          !reg_upgrade_due(repl->options.store, propose_common_rules(repl), &cmd) &&
          !reg_warmup_due(repl->options.store, clock_mono_ns() - propose->flight.began_ns, &cmd))) {
         return;

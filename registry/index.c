@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "registry/gc/live.h"
 #include "registry/gc/deferred_index.h"
+#include "registry/gc/live.h"
 
 enum { KEYS_MAX = 1024 * 1024, HASHES_MAX = 65536 };
 
@@ -138,7 +138,7 @@ static uint64_t index_of_service(struct tx *tx,
     if (!live_any(tx, kind == REG_W_SERVICE ? T_BY_NAME : T_BY_SERVICE, key_slice(&k))) {
         return stored > s->gone[kind] ? stored : 0;
     }
-    const uint64_t news = news_of(tx, kind, key_slice(&k));
+    const uint64_t news = deferred_index_of(tx, kind, key_slice(&k));
     return news > stored ? news : stored;
 }
 

@@ -110,9 +110,9 @@ bool reg_kv_find(struct reg_reader *rd, struct slice key, struct reg_kv *out)
     if (!get(rd, T_KV, &k, &v)) {
         return false;
     }
-    struct grave unused;
+    struct range_tombstone unused;
     stored_must(reg_kv_decode(v, out), "key");
-    return ended_view(rd->tx, out, &unused);
+    return dead_session_view_key(rd->tx, out, &unused);
 }
 
 static bool shows_session(struct reg_reader *rd, const struct reg_session *s)
@@ -162,7 +162,7 @@ void reg_iter_end(struct reg_iter *it)
 /* Rows that are passed over count for reg_read_bound(), too. */
 static bool on_passed(void *arg)
 {
-    return reader_row(arg);
+    return consumer_row(arg);
 }
 
 static struct live live_of(const struct reg_iter *it)
@@ -180,7 +180,7 @@ static bool step(struct reg_iter *it, struct slice *k, struct slice *v)
     if (it->cursor == NULL) {
         return false;
     }
-    if (!reader_row(it->rd)) {
+    if (!consumer_row(it->rd)) {
         return false;
     }
     const struct live l = live_of(it);
@@ -353,7 +353,7 @@ void reg_service_checks(struct reg_reader *rd, struct reg_iter *it, struct slice
 /* In the past all checks are looked at: mvcc.h. */
 void reg_state_checks(struct reg_reader *rd, struct reg_iter *it, struct slice status)
 {
-    if (tx_went_back(rd->tx) == 0) {
+    if (tx_read_index(rd->tx) == 0) {
         range_name(rd, it, T_BY_STATE, status);
     } else {
         range_all(rd, it, T_CHECKS);
@@ -473,10 +473,11 @@ static bool kv_row(struct reg_iter *it, struct slice *value)
 bool reg_kvs_next(struct reg_iter *it, struct reg_kv *out)
 {
     struct slice v;
-    struct grave unused;
+    struct range_tombstone unused;
     while (it->cursor != NULL && kv_row(it, &v)) {
         stored_must(reg_kv_decode(v, out), "key");
-        if (ended_view(it->rd->tx, out, &unused) && slice_starts(out->key, it->full_prefix) &&
+        if (dead_session_view_key(it->rd->tx, out, &unused) &&
+            slice_starts(out->key, it->full_prefix) &&
             (it->after.len == 0 || slice_cmp(out->key, it->after) > 0) &&
             shows(it->rd, ACL_KEY, out->key)) {
             return true;

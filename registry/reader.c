@@ -238,7 +238,7 @@ void reg_read_bound(struct reg_reader *rd, uint64_t rows)
     rd->rows_left = rows;
 }
 
-bool reader_row(struct reg_reader *rd)
+bool consumer_row(struct reg_reader *rd)
 {
     rd->cut = rd->cut || rd->rows_left == 0;
     rd->rows_left -= rd->cut ? 0 : 1;

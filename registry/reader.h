@@ -58,7 +58,7 @@ static inline bool shows(struct reg_reader *rd, enum acl_resource resource, stru
 }
 
 /* A range is about to yield one more row; false: there were enough (reg_read_bound()). */
-bool reader_row(struct reg_reader *rd);
+bool consumer_row(struct reg_reader *rd);
 
 /* Writer thread: put @c into every inbox, publish its index, wake who waits for it. */
 void readers_announce(struct reg *r, struct reg_changes *c);

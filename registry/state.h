@@ -29,8 +29,8 @@ struct state {
     struct state_hash hash;
 };
 
-/* Do rows lag behind the state (range_tombstone.h, deferred_index.h)? Table-wide kinds have no names that vanish, so
- * there is room for that in the row, which older versions read, too. */
+/* Do rows lag behind the state (range_tombstone.h, deferred_index.h)? Table-wide kinds have no
+ * names that vanish, so there is room for that in the row, which older versions read, too. */
 static inline bool state_lags(const struct state *s)
 {
     return s->gone[REG_W_KVS] != 0;
@@ -161,11 +161,12 @@ void apply_session(struct reg *r, const struct reg_session_op *c, struct reg_res
 void catalog_settle(struct reg *r);
 /* A check came to, or left, @status, and the tables already show it. */
 void catalog_announce_status(struct reg *r, struct slice status);
-/* lazy_deregister.c: bury the services and checks of @node. False: they are few, and nothing was done.
+/* lazy_deregister.c: bury the services and checks of @node. False: they are few, and nothing was
+ * done.
  */
-bool bury_node(struct reg *r, struct slice node);
+bool lazy_delete_node(struct reg *r, struct slice node);
 /* Likewise the checks of an instance, which goes. */
-bool bury_instance_checks(struct reg *r, const struct reg_service *s);
+bool lazy_delete_checks(struct reg *r, const struct reg_service *s);
 /* The instance and its checks go; harmless when there is none. */
 void catalog_drop_service(struct reg *r, struct slice node, struct slice id);
 /* apply_replace.c: the checks that the instance of @c had before go. False: there are more. */
@@ -221,7 +222,8 @@ struct slice kv_tomb_order_key(char p[TOMB_ORDER_SIZE], uint64_t index, uint32_t
 void kv_tomb_order_encode(struct buf *b, int64_t clock_ns, struct slice stored);
 /* @key, which is not in the map, goes and leaves a tombstone of the command @index. */
 void kv_take_out(struct reg *r, struct slice key, uint64_t index, int64_t clock_ns);
-/* The entry @record was deleted by the command @index at @clock_ns: now it goes. For collector.c. */
+/* The entry @record was deleted by the command @index at @clock_ns: now it goes. For collector.c.
+ */
 void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_ns);
 /* A session linked to this check, or living on this node, has to end. */
 void sessions_end_of_check(struct reg *r, struct slice node, struct slice check_id);
@@ -238,9 +240,9 @@ void session_began(struct reg *r, const struct reg_session *s);
 /* Likewise: it is no more. At the end of a command, for all that ended: tell their checks. */
 void session_ended(struct reg *r, const struct reg_session *s);
 void sessions_settle(struct reg *r);
-/* Very many of @node have ended, and lie in graves (dead_session.h): tell the checks that show one of them
- * as in force. The others hear of it when the session is swept: it ended at the command @index, and
- * a check that has changed since knows better. */
+/* Very many of @node have ended, and lie in graves (dead_session.h): tell the checks that show one
+ * of them as in force. The others hear of it when the session is swept: it ended at the command
+ * @index, and a check that has changed since knows better. */
 void sessions_buried(struct reg *r, struct slice node);
 void session_swept(struct reg *r, const struct reg_session *s, uint64_t index);
 /* prepared_orphans.c: at the end of an entry in which sessions ended: delete the queries that are
@@ -248,7 +250,7 @@ void session_swept(struct reg *r, const struct reg_session *s, uint64_t index);
 void prepareds_settle(struct reg *r);
 /* What of that was left for later: some of it, returns how many were looked at, 0: there is
  * nothing; forget that there may be some. */
-unsigned prepareds_sweep(struct reg *r);
+unsigned prepared_orphans_collect(struct reg *r);
 void prepareds_forget(struct reg *r);
 /* Is the stored query bound to a session that is no more? */
 bool prepared_went(struct tx *tx, struct slice record);

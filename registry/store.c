@@ -18,10 +18,10 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/uptime.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/gc_state.h"
 #include "registry/gc/collector.h"
-#include "registry/history/history_writer.h"
+#include "registry/gc/gc_state.h"
 #include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
 #include "registry/kv/kv_state.h"
 #include "registry/lookups/demand_parts.h"
 #include "registry/reader.h"
@@ -65,7 +65,7 @@ void derived_renew(struct tables *t)
     addresses_ensure(t);
     rows_rebuild_mirrors(t);
     routes_ensure(t);
-    history_forget(t);
+    history_validate(t);
     tables_sum(t);
 }
 
@@ -259,14 +259,14 @@ void store_begin(struct reg *r)
 static void settle(struct reg *r)
 {
     if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
-        sweep(r);
+        gc_step(r);
         sessions_settle(r);
     }
     prepareds_settle(r);
     catalog_settle(r);
     warmup_settle(r);
     if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
-        sweep(r);
+        gc_step(r);
     }
     routes_settle(r);
 }
@@ -292,9 +292,9 @@ void reg_apply(struct reg *r,
     r->rules = rc == 0 ? batch.rules : 0;
     if (rc == 0) {
         clock_step(r, &batch, raft_index);
-        history_entry(r, batch.passed * REG_STEP_NS);
+        history_entry_begin(r, batch.passed * REG_STEP_NS);
         routes_begin_entry(r);
-        sweep_begin(r);
+        gc_entry_begin(r);
     }
     uint8_t type;
     struct slice body;
@@ -331,7 +331,7 @@ void reg_apply(struct reg *r,
     if (rules_note(r) < FEATURE_ROUTE_OPTIONS && r->rules >= FEATURE_ROUTE_OPTIONS) {
         routes_read_again(r);
     }
-    history_look(r);
+    history_entry_end(r);
     r->state.raft_index = raft_index;
     r->state.raft_term = raft_term;
 }

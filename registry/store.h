@@ -150,7 +150,7 @@ bool reg_state_hash_due(struct reg *r, struct buf *cmd);
 
 /* Any thread, on the leader: does a large deletion wait for entries in which its rows go? Then
  * append to @cmd a command that changes nothing. Call it again once that is applied. */
-bool reg_sweep_due(struct reg *r, struct buf *cmd);
+bool reg_gc_due(struct reg *r, struct buf *cmd);
 
 /* ---- readers ---- */
 

@@ -10,16 +10,16 @@
 #include "registry/routes/route.h"
 
 static const struct decode_field act_fields[] = {
-    DECODE_FIELD("Service", STR, struct act_in, service),
-    DECODE_FIELD("IDs", STRS, struct act_in, ids),
-    DECODE_FIELD("Node", STR, struct act_in, node),
-    DECODE_FIELD("Enable", BOOL, struct act_in, enable),
-    DECODE_FIELD("Reason", TEXT, struct act_in, reason),
-    DECODE_FIELD("Until", STR, struct act_in, until),
-    DECODE_FIELD("Undo", BOOL, struct act_in, undo),
+    DECODE_FIELD("Service", STR, struct bulk_request, service),
+    DECODE_FIELD("IDs", STRS, struct bulk_request, ids),
+    DECODE_FIELD("Node", STR, struct bulk_request, node),
+    DECODE_FIELD("Enable", BOOL, struct bulk_request, enable),
+    DECODE_FIELD("Reason", TEXT, struct bulk_request, reason),
+    DECODE_FIELD("Until", STR, struct bulk_request, until),
+    DECODE_FIELD("Undo", BOOL, struct bulk_request, undo),
 };
 static const struct decode_object act_object = {
-    "Act", sizeof(struct act_in), act_fields, sizeof act_fields / sizeof act_fields[0], false,
+    "Act", sizeof(struct bulk_request), act_fields, sizeof act_fields / sizeof act_fields[0], false,
     false};
 
 static int act_cmp_ids(const void *a, const void *b)
@@ -27,7 +27,7 @@ static int act_cmp_ids(const void *a, const void *b)
     return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-static void act_sort_ids(struct api_req *r, struct act *a)
+static void act_sort_ids(struct api_req *r, struct bulk *a)
 {
     struct rd it = reg_list_iter(a->in.ids);
     a->ids = api_alloc(r, (reg_list_count(a->in.ids) + 1) * sizeof *a->ids);
@@ -37,9 +37,9 @@ static void act_sort_ids(struct api_req *r, struct act *a)
     qsort(a->ids, a->n_ids, sizeof *a->ids, act_cmp_ids);
 }
 
-bool act_begin(struct api_req *r)
+bool bulk_begin(struct api_req *r)
 {
-    struct act *a = api_alloc(r, sizeof *a);
+    struct bulk *a = api_alloc(r, sizeof *a);
     r->user = a;
     a->ops = api_buf(r);
     if (!handler_decode(r, &act_object, &a->in)) {
@@ -57,7 +57,7 @@ bool act_begin(struct api_req *r)
     return api_allowed(r, ACL_SERVICE, a->in.service, ACL_WRITE);
 }
 
-bool act_means(const struct act *a, struct slice node, struct slice id)
+bool bulk_selects(const struct bulk *a, struct slice node, struct slice id)
 {
     return (a->in.node.len == 0 || slice_ieq(a->in.node, node)) &&
            (reg_list_absent(a->in.ids) ||
@@ -66,20 +66,20 @@ bool act_means(const struct act *a, struct slice node, struct slice id)
 
 /* ---- doing it ---- */
 
-void act_add(struct act *a, const struct reg_txn_op *op)
+void bulk_add(struct bulk *a, const struct reg_txn_op *op)
 {
     buf_add(a->ops, op, sizeof *op);
     a->n += buf_ok(a->ops);
 }
 
-const struct reg_txn_op *act_op(const struct act *a, unsigned i)
+const struct reg_txn_op *bulk_op(const struct bulk *a, unsigned i)
 {
     return (const struct reg_txn_op *)(const void *)a->ops->p + i;
 }
 
-bool act_op_is_visible(const struct api_req *r, const struct reg_txn_op *op)
+bool bulk_op_is_visible(const struct api_req *r, const struct reg_txn_op *op)
 {
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     const struct slice node = op->kind == REG_TXN_NODE      ? op->node.name
                               : op->kind == REG_TXN_SERVICE ? op->service.node
                                                             : op->check.node;
@@ -91,23 +91,23 @@ static unsigned act_count_visible(const struct api_req *r, unsigned n)
 {
     unsigned visible = 0;
     for (unsigned i = 0; i < n; i++) {
-        visible += act_op_is_visible(r, act_op(r->user, i));
+        visible += bulk_op_is_visible(r, bulk_op(r->user, i));
     }
     return visible;
 }
 
-void act_mark_filtered(struct api_req *r)
+void bulk_mark_filtered(struct api_req *r)
 {
     api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
 }
 
-const char *act_replacement_denial(struct api_req *r)
+const char *bulk_replacement_denial(struct api_req *r)
 {
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     const char *denial = NULL;
     reg_read_begin(r->reader);
     for (unsigned i = 0; denial == NULL && i < a->n; i++) {
-        const struct reg_txn_op *op = act_op(a, i);
+        const struct reg_txn_op *op = bulk_op(a, i);
         struct reg_check old;
         if (op->kind != REG_TXN_CHECK || op->verb != REG_TXN_SET ||
             !reg_check_find(r->reader, op->check.node, op->check.check_id, &old) ||
@@ -124,7 +124,7 @@ const char *act_replacement_denial(struct api_req *r)
 
 static void on_act_sent(struct api_req *r, int status, const struct reg_result *result)
 {
-    struct act *a = r->user;
+    struct bulk *a = r->user;
     const bool one =
         a->sending == 0; /* who deletes what is not there any more has what they want */
     if (status != 0 || result->status != 0) {
@@ -136,7 +136,7 @@ static void on_act_sent(struct api_req *r, int status, const struct reg_result *
                         act_count_visible(r, a->sent), act_count_visible(r, a->n));
     } else {
         a->sent += one ? 1 : a->sending;
-        act_send(r);
+        bulk_send(r);
     }
 }
 
@@ -148,9 +148,9 @@ static bool act_is_owned(const struct reg_txn_op *op)
 }
 
 /* The command for the next operations; a->sending: how many, 0 for one that needs its own. */
-static void act_encode(struct act *a, struct buf *cmd)
+static void act_encode(struct bulk *a, struct buf *cmd)
 {
-    const struct reg_txn_op *op = act_op(a, a->sent);
+    const struct reg_txn_op *op = bulk_op(a, a->sent);
     a->sending = 0;
     if (act_is_owned(op)) {
         struct reg_deregister one = {.node = op->check.node, .check_id = op->check.check_id};
@@ -167,9 +167,9 @@ static void act_encode(struct act *a, struct buf *cmd)
     reg_command_txn(cmd, &(struct reg_txn){.ops = op, .n = a->sending});
 }
 
-void act_send(struct api_req *r)
+void bulk_send(struct api_req *r)
 {
-    struct act *a = r->user;
+    struct bulk *a = r->user;
     struct buf *cmd = api_buf(r);
     if (a->sent == a->n) {
         a->done(r);
@@ -183,15 +183,15 @@ void act_send(struct api_req *r)
 
 /* ---- what it would do ---- */
 
-void act_preview(struct api_req *r, api_render_fn render)
+void bulk_preview(struct api_req *r, api_render_fn render)
 {
     api_reply_render(r, render);
 }
 
 static void act_put_readers(struct api_req *r, struct json *j, struct slice service)
 {
-    const struct reader_row *row;
-    const unsigned n = readers_of(r, service, &row);
+    const struct consumer_row *row;
+    const unsigned n = consumers_of(r, service, &row);
     json_key(j, "Readers");
     json_arr(j);
     for (unsigned i = 0; i < n; i++) {
@@ -213,11 +213,11 @@ static unsigned act_count_routes(struct api_req *r, struct slice service)
     return n;
 }
 
-void act_render_preview(struct api_req *r,
-                        struct buf *out,
-                        bool (*after)(struct api_req *r, const struct reg_service *s))
+void bulk_render_preview(struct api_req *r,
+                         struct buf *out,
+                         bool (*after)(struct api_req *r, const struct reg_service *s))
 {
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     struct reg_iter it;
     struct reg_service s;
     struct json j = json_to(out);
@@ -228,7 +228,7 @@ void act_render_preview(struct api_req *r,
     while (reg_instances_next(&it, &s)) {
         struct reg_condition c;
         reg_condition(r->reader, &s, &c);
-        const bool means = act_means(a, s.node, s.id);
+        const bool means = bulk_selects(a, s.node, s.id);
         const bool well = c.state <= REG_IS_WARNING;
         changes += means;
         healthy += well;
@@ -236,7 +236,7 @@ void act_render_preview(struct api_req *r,
     }
     reg_iter_end(&it);
     if (reg_read_hid(r->reader) && r->who->anonymous) {
-        act_mark_filtered(r); /* api_reply_render() adds the header only for other tokens */
+        bulk_mark_filtered(r); /* api_reply_render() adds the header only for other tokens */
     }
     json_obj(&j);
     json_put_u64(&j, "Changes", changes);

@@ -4,16 +4,16 @@
  * REG_TXN_OPS_MAX, one after the other; what an agent looks after is deleted by a command for each
  * (registry/catalog/owner.h). So a bound on one command is none for them, and an act that fails midway says
  * how far it came. */
-#ifndef API_CONSOLE_ACT_H_
-#define API_CONSOLE_ACT_H_
+#ifndef API_CONSOLE_BULK_H_
+#define API_CONSOLE_BULK_H_
 
 #include "api/endpoints/common.h"
 #include "registry/catalog/condition.h"
 
-enum { ACT_MAX = 10000 }; /* instances */
+enum { BULK_MAX = 10000 }; /* instances */
 
 /* The body of both. */
-struct act_in {
+struct bulk_request {
     struct slice service;
     struct reg_list ids; /* absent: all instances */
     struct slice node;   /* empty: on any. Several may each have an instance of one name */
@@ -23,8 +23,8 @@ struct act_in {
     bool undo;
 };
 
-struct act {
-    struct act_in in;
+struct bulk {
+    struct bulk_request in;
     struct slice *ids; /* those of @in, sorted */
     unsigned n_ids;
     int64_t until_ns;
@@ -36,29 +36,29 @@ struct act {
     void (*done)(struct api_req *r); /* all is applied */
 };
 
-/* Decode the body into a new r->user, a struct act; look whether the caller may do it. False: the
+/* Decode the body into a new r->user, a struct bulk; look whether the caller may do it. False: the
  * request was answered. */
-bool act_begin(struct api_req *r);
+bool bulk_begin(struct api_req *r);
 /* Is the instance with this id among those that are meant? */
-bool act_means(const struct act *a, struct slice node, struct slice id);
-void act_add(struct act *a, const struct reg_txn_op *op);
-const struct reg_txn_op *act_op(const struct act *a, unsigned i);
+bool bulk_selects(const struct bulk *a, struct slice node, struct slice id);
+void bulk_add(struct bulk *a, const struct reg_txn_op *op);
+const struct reg_txn_op *bulk_op(const struct bulk *a, unsigned i);
 /* Send the operations, then call done(). */
-void act_send(struct api_req *r);
+void bulk_send(struct api_req *r);
 
 /* Return true if the response may name and count @op. An act needs only service:write, so it also
  * changes instances on nodes that the token cannot read. */
-bool act_op_is_visible(const struct api_req *r, const struct reg_txn_op *op);
+bool bulk_op_is_visible(const struct api_req *r, const struct reg_txn_op *op);
 /* Add the header that marks the response as filtered by ACLs. Call it at most once. */
-void act_mark_filtered(struct api_req *r);
+void bulk_mark_filtered(struct api_req *r);
 /* Return the text of a 403 response if an operation would replace a check of a service or node that
  * the token cannot write, or else NULL. Call it outside a read transaction. */
-const char *act_replacement_denial(struct api_req *r);
+const char *bulk_replacement_denial(struct api_req *r);
 
 /* Answer what the act would change, and who would be hurt. @after: would @s be in answers then? */
-void act_preview(struct api_req *r, api_render_fn render);
-void act_render_preview(struct api_req *r,
-                        struct buf *out,
-                        bool (*after)(struct api_req *r, const struct reg_service *s));
+void bulk_preview(struct api_req *r, api_render_fn render);
+void bulk_render_preview(struct api_req *r,
+                         struct buf *out,
+                         bool (*after)(struct api_req *r, const struct reg_service *s));
 
 #endif

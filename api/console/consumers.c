@@ -26,17 +26,17 @@ static void readers_add(struct buf *b,
                         struct slice name,
                         bool service)
 {
-    const struct reader_row out = {.name = name,
-                                   .is_service = service,
-                                   .how = demand_way_names[row->way],
-                                   .per_minute = row->per_minute,
-                                   .last_ms = row->last_s * 1000};
+    const struct consumer_row out = {.name = name,
+                                     .is_service = service,
+                                     .how = demand_way_names[row->way],
+                                     .per_minute = row->per_minute,
+                                     .last_ms = row->last_s * 1000};
     buf_add(b, &out, sizeof out);
 }
 
-static unsigned readers_taken(const struct buf *b, const struct reader_row **out)
+static unsigned readers_taken(const struct buf *b, const struct consumer_row **out)
 {
-    *out = (const struct reader_row *)(const void *)b->p;
+    *out = (const struct consumer_row *)(const void *)b->p;
     return buf_ok(b) ? (unsigned)(b->len / sizeof **out) : 0;
 }
 
@@ -48,7 +48,7 @@ static void readers_gather(struct api_req *r,
 {
     const struct demand_row *row;
     const size_t n = demand_find(v, subject, &row);
-    for (size_t i = 0; i < n && i < READERS_SHOWN_MAX; i++) {
+    for (size_t i = 0; i < n && i < CONSUMERS_SHOWN_MAX; i++) {
         const bool told = readers_tells_name(r, &row[i]);
         struct slice name = slice_str(row[i].name);
         if (!told) {
@@ -74,11 +74,12 @@ static bool readers_has_routes(struct api_req *r, struct slice service)
 static unsigned readers_of_subject(struct api_req *r,
                                    enum demand_kind kind,
                                    struct slice name,
-                                   const struct reader_row **out)
+                                   const struct consumer_row **out)
 {
     const enum acl_resource resource = kind == DEMAND_KEYS ? ACL_KEY : ACL_SERVICE;
     struct buf *rows = api_buf(r);
-    struct demand_view *v = reg_reads_past(r->reader) ? NULL : demand_view(r->server->store);
+    struct demand_view *v =
+        reg_read_is_historical(r->reader) ? NULL : demand_view(r->server->store);
     if (v != NULL && acl_may(r->acl, resource, name, ACL_READ)) {
         readers_gather(r, v, demand_subject(kind, name), rows);
         if (kind == DEMAND_SERVICE && readers_has_routes(r, name)) {
@@ -89,26 +90,27 @@ static unsigned readers_of_subject(struct api_req *r,
     return readers_taken(rows, out);
 }
 
-unsigned readers_of(struct api_req *r, struct slice service, const struct reader_row **out)
+unsigned consumers_of(struct api_req *r, struct slice service, const struct consumer_row **out)
 {
     return readers_of_subject(r, DEMAND_SERVICE, service, out);
 }
 
-unsigned readers_of_keys(struct api_req *r, struct slice key, const struct reader_row **out)
+unsigned consumers_of_key(struct api_req *r, struct slice key, const struct consumer_row **out)
 {
     return readers_of_subject(r, DEMAND_KEYS, key, out);
 }
 
-unsigned readers_read_by(struct api_req *r, struct slice reader, const struct reader_row **out)
+unsigned dependencies_of(struct api_req *r, struct slice reader, const struct consumer_row **out)
 {
     struct buf *rows = api_buf(r);
-    struct demand_view *v = reg_reads_past(r->reader) ? NULL : demand_view(r->server->store);
+    struct demand_view *v =
+        reg_read_is_historical(r->reader) ? NULL : demand_view(r->server->store);
     const uint32_t *place;
     size_t n = 0;
     if (v != NULL && acl_may(r->acl, ACL_SERVICE, reader, ACL_READ)) {
         n = demand_find_asker(v, demand_subject(DEMAND_SERVICE, reader), &place);
     }
-    for (size_t i = 0; i < n && i < READERS_SHOWN_MAX; i++) {
+    for (size_t i = 0; i < n && i < CONSUMERS_SHOWN_MAX; i++) {
         const struct demand_row *row = &v->rows[place[i]];
         if (row->by == DEMAND_BY_SERVICE && row->service != NULL &&
             acl_may(r->acl, ACL_SERVICE, slice_str(row->service), ACL_READ)) {

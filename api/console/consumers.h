@@ -8,15 +8,15 @@
  * May be asked for many services in one answer: each question is a search in a sorted list. What it
  * yields lives as long as the request. In a bracket of its reader. Any thread that the request is
  * answered on. */
-#ifndef API_CONSOLE_READERS_H_
-#define API_CONSOLE_READERS_H_
+#ifndef API_CONSOLE_CONSUMERS_H_
+#define API_CONSOLE_CONSUMERS_H_
 
 #include "api/http/endpoint.h"
 
-enum { READERS_SHOWN_MAX = 1000 }; /* of one service; those who read most */
+enum { CONSUMERS_SHOWN_MAX = 1000 }; /* of one service; those who read most */
 
-struct reader_row {
-    struct slice name; /* of the reader; for readers_read_by() of the service that is read */
+struct consumer_row {
+    struct slice name; /* of the reader; for dependencies_of() of the service that is read */
     bool is_service;   /* it is the name of a service */
     const char *how;   /* "http", "dns" or "gateway" */
     double per_minute; /* over the last minutes */
@@ -24,10 +24,10 @@ struct reader_row {
 };
 
 /* Those who read @service, the most frequent first. Returns how many. */
-unsigned readers_of(struct api_req *r, struct slice service, const struct reader_row **out);
+unsigned consumers_of(struct api_req *r, struct slice service, const struct consumer_row **out);
 /* Those who read @key, or others up to its last "/", likewise. */
-unsigned readers_of_keys(struct api_req *r, struct slice key, const struct reader_row **out);
+unsigned consumers_of_key(struct api_req *r, struct slice key, const struct consumer_row **out);
 /* The services that the service @reader reads, likewise. */
-unsigned readers_read_by(struct api_req *r, struct slice reader, const struct reader_row **out);
+unsigned dependencies_of(struct api_req *r, struct slice reader, const struct consumer_row **out);
 
 #endif

@@ -1,11 +1,11 @@
 /* x/list/readers, of a service or of a key; x/list/reads: what a service reads. */
+#include "api/console/consumers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
 #include "api/console/listings.h"
-#include "api/console/consumers.h"
 
 struct reader_cells {
-    struct reader_row row;
+    struct consumer_row row;
     bool known; /* the service that it names is there */
     enum reg_state state;
     uint32_t healthy, total;
@@ -13,16 +13,16 @@ struct reader_cells {
 
 static void readers_find(struct api_req *r, struct api_resource *res)
 {
-    (void)asked_find(r, res); /* without a picture it has said so */
+    (void)health_request_find(r, res); /* without a picture it has said so */
     res->private_body = true; /* reads move no index */
 }
 
-static struct reader_cells reader_cells_of(struct api_req *r, const struct reader_row *row)
+static struct reader_cells reader_cells_of(struct api_req *r, const struct consumer_row *row)
 {
     struct reader_cells out = {.row = *row};
     struct view v;
-    const struct picture_service *s =
-        row->is_service ? picture_find(asked_picture(r), row->name) : NULL;
+    const struct health_service *s =
+        row->is_service ? health_snapshot_find(health_request_snapshot(r), row->name) : NULL;
     if (s != NULL && view_of(&v, s, r->acl)) {
         out.known = true;
         out.state = v.state;
@@ -34,7 +34,7 @@ static struct reader_cells reader_cells_of(struct api_req *r, const struct reade
 
 static void readers_list_rows(struct api_req *r,
                               struct listing *l,
-                              const struct reader_row *row,
+                              const struct consumer_row *row,
                               unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
@@ -58,9 +58,9 @@ static void reader_put_state(struct json *j, const struct reader_cells *c)
 static void readers_each(struct api_req *r, struct listing *l)
 {
     const struct slice key = listing_param(r, "key");
-    const struct reader_row *row;
-    const unsigned n = key.len > 0 ? readers_of_keys(r, key, &row)
-                                   : readers_of(r, listing_param(r, "service"), &row);
+    const struct consumer_row *row;
+    const unsigned n = key.len > 0 ? consumers_of_key(r, key, &row)
+                                   : consumers_of(r, listing_param(r, "service"), &row);
     readers_list_rows(r, l, row, n);
 }
 
@@ -78,7 +78,7 @@ static void readers_write(struct api_req *r, const void *row, struct json *j)
     json_obj_end(j);
 }
 
-const struct listing_kind listing_readers = {
+const struct listing_kind listing_consumers = {
     .name = "readers",
     .columns =
         {{"Reader", false}, {"How", false}, {"PerMinute", true}, {"Last", true}, {"State", true}},
@@ -94,9 +94,9 @@ const struct listing_kind listing_readers = {
 static void reads_each(struct api_req *r, struct listing *l)
 {
     const struct slice reader = listing_param(r, "reader");
-    const struct reader_row *row;
+    const struct consumer_row *row;
     const unsigned n =
-        readers_read_by(r, reader.len > 0 ? reader : listing_param(r, "service"), &row);
+        dependencies_of(r, reader.len > 0 ? reader : listing_param(r, "service"), &row);
     readers_list_rows(r, l, row, n);
 }
 
@@ -116,7 +116,7 @@ static void reads_write(struct api_req *r, const void *row, struct json *j)
     json_obj_end(j);
 }
 
-const struct listing_kind listing_reads = {
+const struct listing_kind listing_dependencies = {
     .name = "reads",
     .columns =
         {{"Service", false}, {"How", false}, {"PerMinute", true}, {"Last", true}, {"State", true}},

@@ -16,11 +16,11 @@ static bool deregister_takes_out(struct api_req *r, const struct reg_service *s)
 
 static void deregister_render(struct api_req *r, struct buf *out)
 {
-    act_render_preview(r, out, deregister_takes_out);
+    bulk_render_preview(r, out, deregister_takes_out);
 }
 
 /* Returns how many are meant. */
-static unsigned deregister_plan(struct api_req *r, struct act *a)
+static unsigned deregister_plan(struct api_req *r, struct bulk *a)
 {
     struct reg_iter it;
     struct reg_service s;
@@ -29,35 +29,35 @@ static unsigned deregister_plan(struct api_req *r, struct act *a)
     reg_read_begin(r->reader);
     (void)reg_read_as(r->reader, r->acl);
     reg_instances(r->reader, &it, a->in.service);
-    while (n <= ACT_MAX && reg_instances_next_on_any_node(&it, &s)) {
-        if (act_means(a, s.node, s.id) && s.origin != REG_ORIGIN_SYSTEM && n++ < ACT_MAX) {
+    while (n <= BULK_MAX && reg_instances_next_on_any_node(&it, &s)) {
+        if (bulk_selects(a, s.node, s.id) && s.origin != REG_ORIGIN_SYSTEM && n++ < BULK_MAX) {
             hidden = hidden || !reg_instance_is_visible(r->acl, s.name, s.node);
-            act_add(a, &(struct reg_txn_op){.kind = REG_TXN_SERVICE,
-                                            .verb = REG_TXN_DELETE,
-                                            .service = {.origin = s.origin,
-                                                        .node = api_copy(r, s.node),
-                                                        .id = api_copy(r, s.id)}});
+            bulk_add(a, &(struct reg_txn_op){.kind = REG_TXN_SERVICE,
+                                             .verb = REG_TXN_DELETE,
+                                             .service = {.origin = s.origin,
+                                                         .node = api_copy(r, s.node),
+                                                         .id = api_copy(r, s.id)}});
         }
     }
     reg_iter_end(&it);
     reg_read_end(r->reader);
     if (hidden) {
-        act_mark_filtered(r);
+        bulk_mark_filtered(r);
     }
     return n;
 }
 
 static void deregister_done(struct api_req *r)
 {
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     struct buf *out = api_buf(r);
     struct json j = json_to(out);
     json_obj(&j);
     json_key(&j, "Removed");
     json_arr(&j);
     for (unsigned i = 0; i < a->n; i++) {
-        if (act_op_is_visible(r, act_op(a, i))) {
-            json_str(&j, act_op(a, i)->service.id);
+        if (bulk_op_is_visible(r, bulk_op(a, i))) {
+            json_str(&j, bulk_op(a, i)->service.id);
         }
     }
     json_arr_end(&j);
@@ -67,17 +67,17 @@ static void deregister_done(struct api_req *r)
 
 static void deregister_run(struct api_req *r)
 {
-    struct act *a = r->user;
+    struct bulk *a = r->user;
     const unsigned n = deregister_plan(r, a);
     a->what = "Deregistered service";
     a->done = deregister_done;
     if (n == 0) {
         api_reply_error(r, 404, "No matching instance that can be deregistered was found");
-    } else if (n > ACT_MAX) {
+    } else if (n > BULK_MAX) {
         api_reply_error(r, 400, "The request matches more than %d instances: select fewer with IDs",
-                        ACT_MAX);
+                        BULK_MAX);
     } else {
-        act_send(r);
+        bulk_send(r);
     }
 }
 
@@ -85,15 +85,15 @@ static void deregister_run(struct api_req *r)
 
 static void deregister_undone(struct api_req *r)
 {
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     struct buf *out = api_buf(r);
     struct json j = json_to(out);
     json_obj(&j);
     json_key(&j, "Restored");
     json_arr(&j);
     for (unsigned i = 0; i < a->n; i++) {
-        if (act_op(a, i)->kind == REG_TXN_SERVICE) {
-            json_str(&j, act_op(a, i)->service.id);
+        if (bulk_op(a, i)->kind == REG_TXN_SERVICE) {
+            json_str(&j, bulk_op(a, i)->service.id);
         }
     }
     json_arr_end(&j);
@@ -104,7 +104,7 @@ static void deregister_undone(struct api_req *r)
 /* Is what @op brings back missing, and is there a node for it? What is there now stays as it is.
  * *@homeless counts the instances without one. */
 static bool deregister_lacks(struct api_req *r,
-                             const struct act *a,
+                             const struct bulk *a,
                              const struct reg_txn_op *op,
                              unsigned *homeless)
 {
@@ -121,18 +121,18 @@ static bool deregister_lacks(struct api_req *r,
         return false; /* a node check affects every service on the node */
     }
     bool known = reg_node_find(r->reader, host, &node);
-    for (unsigned i = 0; !known && i < a->n && act_op(a, i)->kind == REG_TXN_NODE; i++) {
-        known = slice_ieq(act_op(a, i)->node.name, host); /* it comes back, too */
+    for (unsigned i = 0; !known && i < a->n && bulk_op(a, i)->kind == REG_TXN_NODE; i++) {
+        known = slice_ieq(bulk_op(a, i)->node.name, host); /* it comes back, too */
     }
     *homeless += of_service && !known;
     return known &&
            (id.len == 0 ? !reg_check_find(r->reader, host, op->check.check_id, &check)
                         : !reg_service_find(r->reader, host, id, &there)) &&
-           !(of_service && gone_elsewhere(r->reader, &op->service, &there));
+           !(of_service && deregistered_has_moved(r->reader, &op->service, &there));
 }
 
 /* Returns how many instances have no node. */
-static unsigned deregister_plan_undo(struct api_req *r, struct act *a, struct slice records)
+static unsigned deregister_plan_undo(struct api_req *r, struct bulk *a, struct slice records)
 {
     struct rd it = rd_of(records);
     unsigned homeless = 0;
@@ -146,7 +146,7 @@ static unsigned deregister_plan_undo(struct api_req *r, struct act *a, struct sl
             break; /* a version's that is newer than this one */
         }
         if (deregister_lacks(r, a, &op, &homeless)) {
-            act_add(a, &op);
+            bulk_add(a, &op);
         }
     }
     reg_read_end(r->reader);
@@ -154,19 +154,19 @@ static unsigned deregister_plan_undo(struct api_req *r, struct act *a, struct sl
 }
 
 /* NULL, or why the caller may not restore the missing nodes or replace existing checks. */
-static const char *deregister_denial(struct api_req *r, const struct act *a)
+static const char *deregister_denial(struct api_req *r, const struct bulk *a)
 {
     const char *denial = NULL;
-    for (unsigned i = 0; denial == NULL && i < a->n && act_op(a, i)->kind == REG_TXN_NODE; i++) {
-        denial = api_denial_stored(r, ACL_NODE, act_op(a, i)->node.name, ACL_WRITE);
+    for (unsigned i = 0; denial == NULL && i < a->n && bulk_op(a, i)->kind == REG_TXN_NODE; i++) {
+        denial = api_denial_stored(r, ACL_NODE, bulk_op(a, i)->node.name, ACL_WRITE);
     }
-    return denial != NULL ? denial : act_replacement_denial(r);
+    return denial != NULL ? denial : bulk_replacement_denial(r);
 }
 
 static void on_lost_found(struct api_req *r, void *arg)
 {
     struct lost *lost = arg;
-    struct act *a = r->user;
+    struct bulk *a = r->user;
     struct buf *records = api_buf(r); /* as long as the operations */
     *records = lost->records;
     const unsigned homeless = deregister_plan_undo(r, a, buf_slice(records));
@@ -174,7 +174,7 @@ static void on_lost_found(struct api_req *r, void *arg)
     a->what = "Restored deregistered service";
     a->done = deregister_undone;
     if (lost->hidden) {
-        act_mark_filtered(r);
+        bulk_mark_filtered(r);
     }
     if (!buf_ok(records)) {
         api_reply_error(r, 503, "Out of memory while searching history for the instances");
@@ -186,13 +186,13 @@ static void on_lost_found(struct api_req *r, void *arg)
     } else if (denial != NULL) {
         api_reply_denied(r, denial);
     } else {
-        act_send(r);
+        bulk_send(r);
     }
 }
 
 static void deregister_undo(struct api_req *r)
 {
-    struct act *a = r->user;
+    struct bulk *a = r->user;
     struct lost *lost = api_alloc(r, sizeof *lost);
     *lost = (struct lost){.store = r->server->store, .act = a, .as = r->acl};
     api_work(r, lost_find, lost, on_lost_found);
@@ -200,14 +200,14 @@ static void deregister_undo(struct api_req *r)
 
 void deregister_put(struct api_req *r)
 {
-    if (!act_begin(r)) {
+    if (!bulk_begin(r)) {
         return;
     }
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     if (a->in.undo && reg_list_count(a->in.ids) == 0) {
         api_reply_error(r, 400, "Missing IDs: list the instances to restore");
     } else if (api_flag(r, "dry-run")) {
-        act_preview(r, deregister_render);
+        bulk_preview(r, deregister_render);
     } else {
         api_await_fresh(r, false, a->in.undo ? deregister_undo : deregister_run);
     }

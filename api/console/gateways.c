@@ -97,7 +97,7 @@ static void gateways_put(struct json *j,
 void gateways_render(struct api_req *r, struct buf *out)
 {
     const int64_t now_ns = clock_wall_ns();
-    const bool past = reg_reads_past(r->reader); /* they live only now */
+    const bool past = reg_read_is_historical(r->reader); /* they live only now */
     const struct route_table *t = past ? NULL : route_table(r);
     struct json j = json_to(out);
     struct reg_iter it;

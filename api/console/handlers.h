@@ -29,7 +29,7 @@ void kv_undo_put(struct api_req *r);
 /* GET x/dns */
 void console_dns_get(struct api_req *r);
 /* DELETE x/who/ */
-void who_delete(struct api_req *r);
+void token_name_purge_delete(struct api_req *r);
 /* GET x/kv-search */
 void kv_search_find(struct api_req *r, struct api_resource *res);
 void kv_search_render(struct api_req *r, struct buf *out);
@@ -48,8 +48,8 @@ void console_service_render(struct api_req *r, struct buf *out);
 void listing_find(struct api_req *r, struct api_resource *res);
 void listing_render(struct api_req *r, struct buf *out);
 /* GET x/tape */
-void console_tape_find(struct api_req *r, struct api_resource *res);
-void console_tape_render(struct api_req *r, struct buf *out);
+void console_histogram_find(struct api_req *r, struct api_resource *res);
+void console_histogram_render(struct api_req *r, struct buf *out);
 /* GET x/change */
 void console_change_find(struct api_req *r, struct api_resource *res);
 void console_change_render(struct api_req *r, struct buf *out);

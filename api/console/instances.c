@@ -11,7 +11,7 @@
 struct instance_row {
     struct slice node, id;
     struct reg_condition now;
-    const struct lanes *lanes; /* the same for all; may be NULL */
+    const struct timelines *lanes; /* the same for all; may be NULL */
 };
 
 static void instances_find(struct api_req *r, struct api_resource *res)
@@ -29,7 +29,7 @@ static void instances_find(struct api_req *r, struct api_resource *res)
         handler_depend(r, res, REG_W_NODES, node);
     }
     int64_t from_ms = 0;
-    if (!asked_time(r, "from", &from_ms)) {
+    if (!request_time_param(r, "from", &from_ms)) {
         res->status = 400;
         res->error = "Invalid value for ?from: must be " MOMENT_FORMS;
     }
@@ -38,7 +38,7 @@ static void instances_find(struct api_req *r, struct api_resource *res)
 
 /* What all instances of a look share. */
 struct walk {
-    const struct lanes *lanes;
+    const struct timelines *lanes;
     struct listing *l;
     struct reg_node node; /* of the last one */
     bool known;
@@ -56,13 +56,13 @@ static void instances_add(struct api_req *r, struct walk *w, const struct reg_se
     }
     reg_condition(r->reader, s, &row.now);
     buf_reset(w->address);
-    place_address(w->address, s, &w->node);
+    location_address(w->address, s, &w->node);
     const struct listing_cell cells[] = {
         {.text = s->id},
         {.text = s->name},
         {.text = s->node},
         {.text = s->address.len > 0 ? s->address : w->node.address, .number = s->port},
-        {.text = place_zone(s, &w->node)},
+        {.text = location_zone(s, &w->node)},
         {.text = slice_str(reg_state_name(row.now.state)), .number = view_rank(row.now.state)},
         {.number = (int64_t)row.now.index}, /* it rises with time */
         {.text = row.now.why},
@@ -80,8 +80,9 @@ static void instances_each(struct api_req *r, struct listing *l)
     struct reg_iter it;
     struct reg_service s;
     int64_t from_ms = 0;
-    if (asked_time(r, "from", &from_ms) && from_ms != 0 && (service.len > 0 || node.len > 0)) {
-        w.lanes = lanes_of(r, from_ms, service, node);
+    if (request_time_param(r, "from", &from_ms) && from_ms != 0 &&
+        (service.len > 0 || node.len > 0)) {
+        w.lanes = timelines_of(r, from_ms, service, node);
     }
     if (service.len > 0) {
         reg_instances(r->reader, &it, service);
@@ -108,13 +109,13 @@ static void instances_write(struct api_req *r, const void *at, struct json *j)
         !reg_node_find(r->reader, row->node, &n)) {
         return; /* they were there in this bracket */
     }
-    place_address(address, &s, &n);
+    location_address(address, &s, &n);
     json_obj(j);
     json_put_str(j, "ID", s.id);
     json_put_str(j, "Service", s.name);
     json_put_str(j, "Node", s.node);
     json_put_str(j, "Address", buf_slice(address));
-    json_put_str(j, "Zone", place_zone(&s, &n));
+    json_put_str(j, "Zone", location_zone(&s, &n));
     json_key(j, "Tags");
     render_strings(j, s.tags);
     json_put_i64(j, "Weight", s.weight_passing);
@@ -122,7 +123,7 @@ static void instances_write(struct api_req *r, const void *at, struct json *j)
     json_put_ms(j, "Since", reg_condition_since(r->reader, &row->now));
     json_put_str(j, "Why", row->now.why);
     json_key(j, "History");
-    lane_write(r, row->lanes, &s, &row->now, j);
+    timeline_write(r, row->lanes, &s, &row->now, j);
     json_obj_end(j);
 }
 

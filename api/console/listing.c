@@ -148,7 +148,7 @@ static bool row_matches(const struct listing *l, const struct listing_cell *cell
     for (int i = 0; i < LISTING_CELLS && l->kind->columns[i].name != NULL; i++) {
         texts[n++] = cells[i].text;
     }
-    return words_match(&l->words, texts, n);
+    return search_terms_match(&l->words, texts, n);
 }
 
 void listing_add(struct listing *l, const struct listing_cell *cells, const void *row)
@@ -234,7 +234,7 @@ void listing_render(struct api_req *r, struct buf *out)
     l.down = sort.len > 0 && sort.p[0] == '-';
     (void)listing_number_of(r, "limit", LISTING_LIMIT_MAX, &limit); /* find has asked */
     (void)listing_number_of(r, "offset", INT32_MAX, &at);
-    words_take(&l.words, listing_param(r, "q"));
+    search_terms_parse(&l.words, listing_param(r, "q"));
     l.kind->each(r, &l);
     out->failed = out->failed || !buf_ok(l.kept) || !buf_ok(l.rows);
 

@@ -12,7 +12,7 @@ extern const struct listing_kind listing_routes;    /* routes.c */
 extern const struct listing_kind listing_tokens;    /* tokens.c */
 extern const struct listing_kind listing_policies;  /* tokens.c */
 extern const struct listing_kind listing_sessions;  /* sessions.c */
-extern const struct listing_kind listing_readers;   /* consumers_list.c */
-extern const struct listing_kind listing_reads;     /* likewise */
+extern const struct listing_kind listing_consumers; /* consumers_list.c */
+extern const struct listing_kind listing_dependencies; /* likewise */
 
 #endif

@@ -22,13 +22,13 @@ static struct slice zone_of(struct slice locality, struct reg_list meta)
     return zone;
 }
 
-struct slice place_zone(const struct reg_service *s, const struct reg_node *n)
+struct slice location_zone(const struct reg_service *s, const struct reg_node *n)
 {
     const struct slice own = s == NULL ? slice_of(NULL, 0) : zone_of(s->locality, s->meta);
     return own.len > 0 ? own : zone_of(n->locality, n->meta);
 }
 
-void place_address(struct buf *b, const struct reg_service *s, const struct reg_node *n)
+void location_address(struct buf *b, const struct reg_service *s, const struct reg_node *n)
 {
     const struct slice ip = s->address.len > 0 ? s->address : n->address;
     const bool v6 = ip.len > 0 && memchr(ip.p, ':', ip.len) != NULL;

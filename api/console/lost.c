@@ -12,7 +12,7 @@
 enum {
     CHANGES_MAX = 5000000, /* that are looked at: some seconds */
     NODES_ROOM = 32 << 20, /* bytes of nodes and of their checks that may be needed */
-    SEATS = 4 * 16384      /* for ACT_MAX instances and their nodes; a power of two */
+    SEATS = 4 * 16384      /* for BULK_MAX instances and their nodes; a power of two */
 };
 
 /* An instance that was found, or the node of one, whose id is empty. */
@@ -59,21 +59,21 @@ static void lost_add(struct buf *to, enum reg_txn_kind kind, struct slice record
 }
 
 static void lost_take_service(struct lost_walk *w,
-                              struct reg_story *story,
+                              struct reg_changelog *story,
                               struct reg_reader *rd,
                               const struct reg_change *c)
 {
     const struct reg_service *s = &c->before.service;
-    const struct act *a = w->lost->act;
+    const struct bulk *a = w->lost->act;
     const uint64_t id = lost_id(s->node, s->id);
     struct lost_seat *seat = lost_seat(w, id);
     struct reg_service other;
-    if (w->n == ACT_MAX || seat->id != 0 || !slice_ieq(s->name, a->in.service) ||
-        !act_means(a, s->node, s->id)) {
+    if (w->n == BULK_MAX || seat->id != 0 || !slice_ieq(s->name, a->in.service) ||
+        !bulk_selects(a, s->node, s->id)) {
         return; /* one that went more than once comes back as it was last */
     }
-    reg_story_after(story);
-    if (gone_elsewhere(rd, s, &other)) {
+    reg_changelog_read_after(story);
+    if (deregistered_has_moved(rd, s, &other)) {
         return; /* it only moved */
     }
     if (!reg_instance_is_visible(w->lost->as, s->name, s->node)) {
@@ -111,13 +111,13 @@ static void lost_take_node(struct lost_walk *w, const struct reg_change *c)
 static void lost_take_check(struct lost_walk *w, const struct reg_change *c)
 {
     const struct reg_check *check = &c->before.check;
-    const struct act *a = w->lost->act;
+    const struct bulk *a = w->lost->act;
     if (!reg_check_is_visible(w->lost->as, check)) {
         return;
     }
     if ((check->service_id.len == 0 && w->checks.len < NODES_ROOM) ||
         (slice_ieq(check->service_name, a->in.service) &&
-         act_means(a, check->node, check->service_id))) {
+         bulk_selects(a, check->node, check->service_id))) {
         buf_reset(&w->record);
         reg_check_encode(&w->record, check);
         lost_keep(&w->checks, lost_id(check->node, check->service_id), c->index, &w->record);
@@ -160,8 +160,8 @@ static void lost_walk(struct lost_walk *w, struct reg_reader *rd)
 {
     struct reg_change c;
     uint64_t last = 0; /* the index at which all were found */
-    struct reg_story *story = reg_story_down(rd, UINT64_MAX);
-    for (unsigned i = 0; i < CHANGES_MAX && reg_story_next(story, &c); i++) {
+    struct reg_changelog *story = reg_changelog_backward(rd, UINT64_MAX);
+    for (unsigned i = 0; i < CHANGES_MAX && reg_changelog_next(story, &c); i++) {
         if (w->n >= w->lost->act->n_ids) {
             last = last == 0 ? c.index : last;
             if (c.index < last) {
@@ -176,7 +176,7 @@ static void lost_walk(struct lost_walk *w, struct reg_reader *rd)
             lost_take_node(w, &c);
         }
     }
-    reg_story_end(story);
+    reg_changelog_end(story);
 }
 
 void lost_find(void *arg)

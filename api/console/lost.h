@@ -8,7 +8,7 @@ enum { LOST_NODES_MAX = 1000 /* that come back at once */ };
 
 struct lost {
     struct reg *store;
-    const struct act *act; /* which ones */
+    const struct bulk *act; /* which ones */
     const struct acl *as;  /* what the caller may see */
     /* Found: u8 enum reg_txn_kind and the record as buf_put_bytes() writes it, nodes before
      * instances before checks. Empty: nothing is remembered. */

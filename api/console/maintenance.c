@@ -41,8 +41,8 @@ static bool maintenance_takes_out(struct api_req *r, const struct reg_service *s
 
 static void maintenance_render(struct api_req *r, struct buf *out)
 {
-    const struct act *a = r->user;
-    act_render_preview(r, out, a->in.enable ? maintenance_takes_out : maintenance_lets_back);
+    const struct bulk *a = r->user;
+    bulk_render_preview(r, out, a->in.enable ? maintenance_takes_out : maintenance_lets_back);
 }
 
 /* ---- doing it ---- */
@@ -52,8 +52,8 @@ static void maintenance_recall(struct api_req *r, struct reg_check *c)
 {
     struct reg_change change;
     bool found = false;
-    struct reg_story *story = reg_story_of(r->reader, REG_KIND_CHECK, c->node, c->check_id);
-    while (!found && reg_story_next(story, &change)) {
+    struct reg_changelog *story = reg_changelog_of(r->reader, REG_KIND_CHECK, c->node, c->check_id);
+    while (!found && reg_changelog_next(story, &change)) {
         found = change.existed;
     }
     if (found) {
@@ -62,12 +62,12 @@ static void maintenance_recall(struct api_req *r, struct reg_check *c)
         c->notes = api_copy(r, was->notes);
         c->definition = ends ? api_copy(r, was->definition) : c->definition;
     }
-    reg_story_end(story);
+    reg_changelog_end(story);
 }
 
 static struct reg_check maintenance_check(struct api_req *r, const struct reg_service *s)
 {
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     struct buf *id = api_buf(r);
     struct buf *definition = api_buf(r);
     buf_add_str(id, "_service_maintenance:");
@@ -92,19 +92,19 @@ static struct reg_check maintenance_check(struct api_req *r, const struct reg_se
 }
 
 /* The maintenance that @s has; an agent's own may have another id. */
-static void maintenance_end(struct api_req *r, struct act *a, const struct reg_service *s)
+static void maintenance_end(struct api_req *r, struct bulk *a, const struct reg_service *s)
 {
     struct reg_iter it;
     struct reg_check c;
     const struct acl *as = reg_read_as(r->reader, NULL);
     reg_instance_checks(r->reader, &it, s->node, s->id);
-    while (a->n < ACT_MAX && reg_checks_next(&it, &c)) {
+    while (a->n < BULK_MAX && reg_checks_next(&it, &c)) {
         if (reg_is_maintenance(&c) && reg_check_is_visible_on_any_node(r->acl, &c)) {
-            act_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
-                                            .verb = REG_TXN_DELETE,
-                                            .check = {.origin = c.origin,
-                                                      .node = api_copy(r, c.node),
-                                                      .check_id = api_copy(r, c.check_id)}});
+            bulk_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
+                                             .verb = REG_TXN_DELETE,
+                                             .check = {.origin = c.origin,
+                                                       .node = api_copy(r, c.node),
+                                                       .check_id = api_copy(r, c.check_id)}});
         }
     }
     reg_iter_end(&it);
@@ -112,7 +112,7 @@ static void maintenance_end(struct api_req *r, struct act *a, const struct reg_s
 }
 
 /* The operations for all that are meant. Returns how many instances these are. */
-static unsigned maintenance_plan(struct api_req *r, struct act *a)
+static unsigned maintenance_plan(struct api_req *r, struct bulk *a)
 {
     struct reg_iter it;
     struct reg_service s;
@@ -121,24 +121,24 @@ static unsigned maintenance_plan(struct api_req *r, struct act *a)
     reg_read_begin(r->reader);
     (void)reg_read_as(r->reader, r->acl);
     reg_instances(r->reader, &it, a->in.service);
-    while (n <= ACT_MAX && reg_instances_next_on_any_node(&it, &s)) {
-        if (!act_means(a, s.node, s.id)) {
+    while (n <= BULK_MAX && reg_instances_next_on_any_node(&it, &s)) {
+        if (!bulk_selects(a, s.node, s.id)) {
             continue;
         }
         n++;
         hidden = hidden || !reg_instance_is_visible(r->acl, s.name, s.node);
         if (!a->in.enable) {
             maintenance_end(r, a, &s);
-        } else if (a->n < ACT_MAX) {
-            act_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
-                                            .verb = REG_TXN_SET,
-                                            .check = maintenance_check(r, &s)});
+        } else if (a->n < BULK_MAX) {
+            bulk_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
+                                             .verb = REG_TXN_SET,
+                                             .check = maintenance_check(r, &s)});
         }
     }
     reg_iter_end(&it);
     reg_read_end(r->reader);
     if (hidden) {
-        act_mark_filtered(r);
+        bulk_mark_filtered(r);
     }
     return n;
 }
@@ -150,31 +150,31 @@ static void maintenance_done(struct api_req *r)
 
 static void maintenance_run(struct api_req *r)
 {
-    struct act *a = r->user;
+    struct bulk *a = r->user;
     const unsigned n = maintenance_plan(r, a);
-    const char *denial = act_replacement_denial(r);
+    const char *denial = bulk_replacement_denial(r);
     a->what = a->in.enable ? "Entered maintenance mode" : "Left maintenance mode";
     a->done = maintenance_done;
     if (n == 0) {
         api_reply_error(r, 404, "No matching instance was found");
-    } else if (n > ACT_MAX) {
+    } else if (n > BULK_MAX) {
         api_reply_error(r, 400, "The request matches more than %d instances: select fewer with IDs",
-                        ACT_MAX);
+                        BULK_MAX);
     } else if (denial != NULL) {
         api_reply_denied(r, denial);
     } else {
-        act_send(r);
+        bulk_send(r);
     }
 }
 
 void maintenance_put(struct api_req *r)
 {
-    if (!act_begin(r)) {
+    if (!bulk_begin(r)) {
         return;
     }
-    const struct act *a = r->user;
+    const struct bulk *a = r->user;
     if (api_flag(r, "dry-run")) {
-        act_preview(r, maintenance_render);
+        bulk_preview(r, maintenance_render);
     } else if (a->in.enable && a->until_ns != 0 && a->until_ns <= clock_wall_ns()) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
     } else if (a->until_ns != 0 && reg_rules(r->server->store) < FEATURE_HISTORY) {

@@ -48,15 +48,15 @@ static struct node_map map_new(struct node_row *rows, size_t n)
     return m;
 }
 
-static bool is_worse(const struct picture_instance *x, const struct picture_instance *than)
+static bool is_worse(const struct health_instance *x, const struct health_instance *than)
 {
     const int order = view_rank((enum reg_state)x->state) - view_rank((enum reg_state)than->state);
     return order < 0 || (order == 0 && x->index < than->index);
 }
 
 static void add_to_node(struct node_row *n,
-                        const struct picture_service *s,
-                        const struct picture_instance *x)
+                        const struct health_service *s,
+                        const struct health_instance *x)
 {
     n->sum.count[x->state]++;
     n->sum.total++;
@@ -66,10 +66,10 @@ static void add_to_node(struct node_row *n,
     }
 }
 
-static void sum_up(const struct node_map *m, const struct picture *p, const struct acl *acl)
+static void sum_up(const struct node_map *m, const struct health_snapshot *p, const struct acl *acl)
 {
     for (uint32_t i = 0; i < p->n; i++) {
-        const struct picture_service *s = p->services[i];
+        const struct health_service *s = p->services[i];
         for (uint32_t k = 0; k < s->n; k++) {
             struct node_row *n = *node_place_of(m, s->instances[k].node);
             if (n != NULL && view_includes(acl, s, &s->instances[k])) {
@@ -82,7 +82,7 @@ static void sum_up(const struct node_map *m, const struct picture *p, const stru
 
 static void nodes_find(struct api_req *r, struct api_resource *res)
 {
-    const struct picture *p = asked_find(r, res);
+    const struct health_snapshot *p = health_request_find(r, res);
     handler_depend(r, res, REG_W_NODES, slice_of(NULL, 0));
     res->is_long = res->is_long || (p != NULL && view_all_is_long(p, r->acl));
 }
@@ -101,7 +101,7 @@ static uint32_t node_failing(const struct node_row *n)
 /* Since when it is as it is shown; the time may be missing. */
 static struct reg_since node_since(const struct node_row *n)
 {
-    const struct picture_instance *x = n->sum.by;
+    const struct health_instance *x = n->sum.by;
     return n->state != REG_IS_PASSING ? n->since
            : node_failing(n) > 0      ? (struct reg_since){x->index, x->since_ms}
                                       : (struct reg_since){n->node.create_index, 0};
@@ -123,7 +123,7 @@ static void gather_nodes(struct reg_reader *rd, struct buf *rows)
     while (reg_nodes_next(&it, &n.node)) {
         struct reg_condition own;
         reg_node_condition(rd, n.node.name, &own);
-        n.hash = picture_node(n.node.name);
+        n.hash = health_name_hash(n.node.name);
         n.state = own.state;
         n.why = own.why;
         n.since = (struct reg_since){own.index, own.since_ms};
@@ -137,7 +137,7 @@ static void list_node(struct listing *l, const struct node_row *n)
     const struct listing_cell cells[] = {
         {.text = n->node.name},
         {.text = n->node.address},
-        {.text = place_zone(NULL, &n->node)},
+        {.text = location_zone(NULL, &n->node)},
         {.text = slice_str(reg_state_name(n->state)), .number = view_rank(n->state)},
         {.number = n->sum.total},
         {.number = node_failing(n)},
@@ -156,7 +156,7 @@ static void nodes_each(struct api_req *r, struct listing *l)
     const size_t n = buf_ok(list) ? list->len / sizeof *rows : 0;
     const struct node_map map = map_new(rows, n);
     if (map.at != NULL) {
-        sum_up(&map, asked_picture(r), r->acl);
+        sum_up(&map, health_request_snapshot(r), r->acl);
         free(map.at);
     }
     for (size_t i = 0; i < n; i++) {
@@ -172,7 +172,7 @@ static void nodes_write(struct api_req *r, const void *row, struct json *j)
     json_obj(j);
     json_put_str(j, "Node", n->node.name);
     json_put_str(j, "Address", n->node.address);
-    json_put_str(j, "Zone", place_zone(NULL, &n->node));
+    json_put_str(j, "Zone", location_zone(NULL, &n->node));
     json_put_str(j, "Kind", node_meta(&n->node, "kind"));
     json_put_str(j, "Version", node_meta(&n->node, "version"));
     json_put_cstr(j, "State", reg_state_name(n->state));

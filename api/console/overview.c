@@ -7,8 +7,8 @@
 
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/unhealthy.h"
 #include "api/console/health/service_row.h"
+#include "api/console/health/unhealthy.h"
 #include "api/console/suggestions.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
@@ -18,7 +18,7 @@ enum { ROLL_MAX = 1200 };
 
 void console_overview_find(struct api_req *r, struct api_resource *res)
 {
-    const struct picture *p = asked_find_rough(r, res);
+    const struct health_snapshot *p = health_request_find_rough(r, res);
     res->is_long = res->is_long || (p != NULL && view_all_is_long(p, r->acl));
     /* An instance may fail for too long by now, and the figures move, without any change. */
     res->keep_ms = 1000;
@@ -44,7 +44,7 @@ static void put_roll(struct json *j, const struct view *all, uint32_t n)
 static void put_last(struct api_req *r, struct json *j, const struct view *all, uint32_t n)
 {
     const struct view *last = NULL;
-    for (uint32_t i = 0; !reg_reads_past(r->reader) && i < n; i++) {
+    for (uint32_t i = 0; !reg_read_is_historical(r->reader) && i < n; i++) {
         const struct view *v = &all[i];
         if (v->recovered != NULL &&
             (last == NULL || v->recovered->index > last->recovered->index)) {
@@ -94,7 +94,7 @@ static void put_figures(struct api_req *r, struct json *j)
 {
     struct figures f = {NAN, NAN, NAN};
     struct metrics_interval interval = {.seconds = 1};
-    if (!reg_reads_past(r->reader)) {
+    if (!reg_read_is_historical(r->reader)) {
         metrics_read(clock_mono_ms(), clock_wall_ns(), &interval, take_figure, &f);
     }
     json_key(j, "Figures");
@@ -107,7 +107,7 @@ static void put_figures(struct api_req *r, struct json *j)
 
 void console_overview_render(struct api_req *r, struct buf *out)
 {
-    const struct picture *p = asked_picture(r);
+    const struct health_snapshot *p = health_request_snapshot(r);
     uint32_t n;
     struct view *all = view_all(p, r->acl, &n);
     uint64_t instances = 0;
@@ -116,17 +116,17 @@ void console_overview_render(struct api_req *r, struct buf *out)
     }
     struct json j = json_to(out);
     json_obj(&j);
-    json_put_ms(&j, "Time", asked_ms(r));
+    json_put_ms(&j, "Time", request_time_ms(r));
     json_put_u64(&j, "Services", n);
     json_put_u64(&j, "Instances", instances);
-    const uint32_t needs = needs_write(r, &j, p, all, n);
+    const uint32_t needs = unhealthy_write(r, &j, p, all, n);
     json_put_u64(&j, "NeedsTotal", needs);
     put_roll(&j, all, n);
     put_last(r, &j, all, n);
     json_key(&j, "Tidy");
     json_arr(&j);
-    if (needs == 0 && !reg_reads_past(r->reader)) {
-        tidy_write(r, &j, all, n);
+    if (needs == 0 && !reg_read_is_historical(r->reader)) {
+        suggestions_write(r, &j, all, n);
     }
     json_arr_end(&j);
     put_figures(r, &j);

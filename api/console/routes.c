@@ -10,8 +10,8 @@
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_table.h"
 #include "api/history/author_name.h"
-#include "registry/history/history.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history.h"
 
 struct route_row {
     struct reg_route route;
@@ -28,7 +28,7 @@ struct gateway_has {
 
 static void routes_find_all(struct api_req *r, struct api_resource *res)
 {
-    (void)asked_find_rough(r, res); /* @res says what it needs */
+    (void)health_request_find_rough(r, res); /* @res says what it needs */
     handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
     handler_watch(res, REG_W_PREFIX, SLICE_LIT(GATEWAY_PREFIX));
 }
@@ -41,7 +41,7 @@ static struct buf *gateways_of(struct api_req *r)
     unsigned seen = 0;
     const struct acl *as = reg_read_as(r->reader, NULL); /* reports need service:read instead */
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
-    while (gateway_record_next(&it, &seen, asked_ms(r) * 1000000, &g)) {
+    while (gateway_record_next(&it, &seen, request_time_ms(r) * 1000000, &g)) {
         struct gateway_has has = {.name = g.name};
         if (acl_may(r->acl, ACL_SERVICE, g.name, ACL_READ) &&
             handler_uint(g.raw[REPORT_INDEX], &has.index)) {
@@ -75,7 +75,8 @@ static struct slice taken_by(const struct reg_route *route, struct buf *room)
 /* False: nothing of its service is there, for the caller. */
 static bool route_view(struct api_req *r, const struct route_row *row, struct view *v)
 {
-    const struct picture_service *s = picture_find(asked_picture(r), row->route.service);
+    const struct health_service *s =
+        health_snapshot_find(health_request_snapshot(r), row->route.service);
     return s != NULL && view_of(v, s, r->acl);
 }
 
@@ -145,7 +146,7 @@ static void routes_write(struct api_req *r, const void *at, struct json *j)
     json_put_u64(j, "Healthy", seen ? v.healthy : 0);
     json_put_cstr(j, "State", reg_state_name(seen ? v.state : REG_IS_CRITICAL));
     json_put_ms(j, "Changed", reg_time_of(r->reader, row->route.modify_index));
-    json_put_str(j, "By", who_did(r, &by));
+    json_put_str(j, "By", author_name(r, &by));
     put_gateways(j, row);
     json_put_bool(j, "Conflict", row->conflict);
     json_obj_end(j);

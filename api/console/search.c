@@ -71,11 +71,11 @@ static struct hit *search_take(struct search *s, enum hit_kind kind, struct slic
 
 static void search_services(struct search *s)
 {
-    const struct picture *p = asked_picture(s->r);
+    const struct health_snapshot *p = health_request_snapshot(s->r);
     for (uint32_t i = 0; i < p->n; i++) {
         struct view v;
         const struct slice name = p->services[i]->name;
-        if (!words_match(&s->words, &name, 1) || !view_of(&v, p->services[i], s->r->acl)) {
+        if (!search_terms_match(&s->words, &name, 1) || !view_of(&v, p->services[i], s->r->acl)) {
             continue;
         }
         struct hit *h = search_take(s, HIT_SERVICE, name);
@@ -97,7 +97,8 @@ static void search_nodes(struct search *s)
     reg_nodes(s->r->reader, &it);
     while (reg_nodes_next(&it, &n)) {
         const struct slice texts[] = {n.name, n.address};
-        struct hit *h = words_match(&s->words, texts, 2) ? search_take(s, HIT_NODE, n.name) : NULL;
+        struct hit *h =
+            search_terms_match(&s->words, texts, 2) ? search_take(s, HIT_NODE, n.name) : NULL;
         if (h != NULL) {
             struct reg_condition c;
             reg_node_condition(s->r->reader, n.name, &c);
@@ -116,7 +117,7 @@ static void take_instance(struct search *s, const struct reg_service *x, const s
         struct reg_condition c;
         struct buf where = BUF_INIT;
         reg_condition(s->r->reader, x, &c);
-        place_address(&where, x, n);
+        location_address(&where, x, n);
         h->detail = api_copy(s->r, buf_slice(&where));
         h->state = reg_state_name(c.state);
         h->go[0] = x->name;
@@ -133,7 +134,7 @@ static void search_instances(struct search *s)
     while (reg_instances_next(&it, &x)) {
         const struct slice texts[] = {x.id, x.address};
         struct reg_node n;
-        if (words_match(&s->words, texts, 2) && reg_node_find(s->r->reader, x.node, &n)) {
+        if (search_terms_match(&s->words, texts, 2) && reg_node_find(s->r->reader, x.node, &n)) {
             take_instance(s, &x, &n);
         }
     }
@@ -148,7 +149,8 @@ static void search_keys(struct search *s)
     unsigned seen = 0;
     reg_kvs(s->r->reader, &it, all, all);
     while (seen++ < HIT_KEYS_MAX && reg_kvs_next(&it, &e)) {
-        const bool fits = words_match(&s->words, &e.key, 1) && handler_lists_key(s->r, e.key);
+        const bool fits =
+            search_terms_match(&s->words, &e.key, 1) && handler_lists_key(s->r, e.key);
         struct hit *h = fits ? search_take(s, HIT_KEY, e.key) : NULL;
         if (h != NULL) {
             h->go[0] = e.key;
@@ -164,7 +166,7 @@ static void search_routes(struct search *s)
         const struct reg_route *x = &t->routes[i];
         const struct slice texts[] = {x->path, x->service};
         if (!acl_may(s->r->acl, ACL_SERVICE, x->service, ACL_READ) ||
-            !words_match(&s->words, texts, 2)) {
+            !search_terms_match(&s->words, texts, 2)) {
             continue;
         }
         struct hit *h = search_take(s, HIT_ROUTE, x->path);
@@ -201,7 +203,7 @@ static void hit_write(struct json *j, const struct hit *h)
 
 void console_search_find(struct api_req *r, struct api_resource *res)
 {
-    (void)asked_find_rough(r, res); /* @res says what it needs */
+    (void)health_request_find_rough(r, res); /* @res says what it needs */
     res->private_body = true; /* it depends on more than it watches, and nobody waits for it */
 }
 
@@ -213,7 +215,7 @@ void console_search_render(struct api_req *r, struct buf *out)
     const struct hit *all[HIT_KINDS * HITS_MAX];
     unsigned n = 0;
     s->r = r;
-    words_take(&s->words, listing_param(r, "q"));
+    search_terms_parse(&s->words, listing_param(r, "q"));
     for (int k = 0; s->words.n > 0 && k < HIT_KINDS; k++) {
         kinds[k](s);
         for (unsigned i = 0; i < s->n[k]; i++) {

@@ -1,6 +1,6 @@
 #include "api/console/search_terms.h"
 
-void words_take(struct words *w, struct slice q)
+void search_terms_parse(struct words *w, struct slice q)
 {
     w->n = 0;
     while (q.len > 0 && w->n < WORDS_MAX) {
@@ -17,7 +17,7 @@ void words_take(struct words *w, struct slice q)
     }
 }
 
-bool words_in(struct slice text, struct slice word)
+bool search_term_occurs(struct slice text, struct slice word)
 {
     const char first = slice_lower(word.p[0]);
     for (size_t i = 0; i + word.len <= text.len; i++) {
@@ -28,12 +28,12 @@ bool words_in(struct slice text, struct slice word)
     return false;
 }
 
-bool words_match(const struct words *w, const struct slice *texts, unsigned n)
+bool search_terms_match(const struct words *w, const struct slice *texts, unsigned n)
 {
     for (unsigned i = 0; i < w->n; i++) {
         bool found = false;
         for (unsigned k = 0; !found && k < n; k++) {
-            found = words_in(texts[k], w->at[i].text);
+            found = search_term_occurs(texts[k], w->at[i].text);
         }
         if (found == w->at[i].absent) {
             return false;

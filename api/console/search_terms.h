@@ -1,7 +1,7 @@
 /* The words that somebody searches for. Each must be in one of the texts, in any case of letters;
  * one that begins with "-" in none. Pure. */
-#ifndef API_CONSOLE_WORDS_H_
-#define API_CONSOLE_WORDS_H_
+#ifndef API_CONSOLE_SEARCH_TERMS_H_
+#define API_CONSOLE_SEARCH_TERMS_H_
 
 #include <stdbool.h>
 
@@ -18,9 +18,9 @@ struct words {
 };
 
 /* Views into @q. */
-void words_take(struct words *w, struct slice q);
+void search_terms_parse(struct words *w, struct slice q);
 /* Is @word, which is not empty, in @text? */
-bool words_in(struct slice text, struct slice word);
-bool words_match(const struct words *w, const struct slice *texts, unsigned n);
+bool search_term_occurs(struct slice text, struct slice word);
+bool search_terms_match(const struct words *w, const struct slice *texts, unsigned n);
 
 #endif

@@ -32,7 +32,7 @@ static void hint_unchecked(struct json *j, const struct view *all, uint32_t n)
                        count == 1 ? "1 service has an instance without a health check"
                                   : "%u services have instances without a health check",
                        count);
-        put_hint(j, "services", TIDY_UNCHECKED, text);
+        put_hint(j, "services", SEARCH_TERM_UNCHECKED, text);
     }
 }
 
@@ -56,7 +56,7 @@ static void hint_conflicts(struct api_req *r, struct json *j)
     }
 }
 
-void tidy_write(struct api_req *r, struct json *j, const struct view *all, uint32_t n)
+void suggestions_write(struct api_req *r, struct json *j, const struct view *all, uint32_t n)
 {
     hint_unchecked(j, all, n);
     hint_conflicts(r, j);

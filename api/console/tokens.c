@@ -101,7 +101,8 @@ static void tokens_each(struct api_req *r, struct listing *l)
             continue;
         }
         row.may = token_may(r, a, room);
-        row.used_s = reg_reads_past(r->reader) ? 0 : acl_used_last(r->server->acl->used, a->id);
+        row.used_s =
+            reg_read_is_historical(r->reader) ? 0 : acl_used_last(r->server->acl->used, a->id);
         const struct listing_cell cells[] = {{.text = description_of(a)}, {.text = a->id},
                                              {.text = row.may},           {.number = a->expires_ns},
                                              {.number = a->created_ns},   {.number = row.used_s},

@@ -28,7 +28,7 @@ struct slice acl_secret_shown(const struct api_req *r, const struct reg_acl *a, 
     if (!acl_may(r->acl, ACL_ACL, none, ACL_WRITE)) {
         return ACL_HIDDEN;
     }
-    if (reg_reads_past(r->reader)) {
+    if (reg_read_is_historical(r->reader)) {
         return none; /* it may have been changed because others knew it */
     }
     buf_reset(room);

@@ -199,7 +199,7 @@ static void explain_put_place(struct explain *x, struct json *j, const struct re
     struct buf *text = api_buf(x->r);
     struct reg_node node;
     if (reg_node_find(x->r->reader, s->node, &node)) { /* else it is not shown */
-        place_address(text, s, &node);
+        location_address(text, s, &node);
     }
     json_put_str(j, "Address", buf_slice(text));
 }
@@ -283,13 +283,13 @@ static void explain_put_note(const struct explain *x, struct json *j, unsigned i
 static void explain_put_gone(const struct explain *x, struct json *j)
 {
     struct buf *undo = api_buf(x->r);
-    struct gone gone;
-    gone_find(x->r, x->service, asked_ms(x->r) - GONE_MS, &gone);
+    struct deregistered gone;
+    deregistered_find(x->r, x->service, request_time_ms(x->r) - GONE_MS, &gone);
     if (gone.n > 0 && !slice_ieq(x->service, SLICE_LIT("consul"))) { /* the leader manages these */
-        gone_undo(&gone, x->service, undo);
+        deregistered_undo_command(&gone, x->service, undo);
     }
     json_key(j, "Gone");
-    gone_write(&gone, j);
+    deregistered_write(&gone, j);
     json_put_u64(j, "GoneTotal", gone.total);
     json_put_str(j, "Undo", buf_slice(undo));
 }

@@ -3,8 +3,8 @@
  * An answer is a row of *stages*, which each instance passes one after the other. What decides them
  * is the code that makes the answers themselves: reg_checks_bar(), reg_list_has(), acl_may(),
  * labels_encode(), route_render_objection() and route_backend_is_reachable(). */
-#ifndef API_CONSOLE_EXPLAIN_H_
-#define API_CONSOLE_EXPLAIN_H_
+#ifndef API_EXPLAIN_EXPLAIN_H_
+#define API_EXPLAIN_EXPLAIN_H_
 
 #include "api/console/gateways.h"
 #include "api/explain/remedy.h"

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "api/console/search_terms.h"
-#include "api/explain/explain.h"
 #include "api/explain/deregistered.h"
+#include "api/explain/explain.h"
 #include "base/date.h"
 #include "base/text/suggest.h"
 #include "registry/acl/visibility.h"
@@ -78,7 +78,7 @@ static void explain_suggest(struct api_req *r, struct slice name, struct buf *te
         suggest_try(&near, word);
         if (near.best != NULL) {
             memcpy(best, word, sizeof best);
-        } else if (*part == '\0' && words_in(s.name, name)) {
+        } else if (*part == '\0' && search_term_occurs(s.name, name)) {
             memcpy(part, word, sizeof part);
         }
     }
@@ -91,24 +91,24 @@ static void explain_suggest(struct api_req *r, struct slice name, struct buf *te
 /* It was there, and may be what is looked for. */
 static bool explain_was(const struct explain *x, struct buf *text)
 {
-    struct gone gone;
+    struct deregistered gone;
     struct buf *undo = api_buf(x->r);
-    gone_find(x->r, x->service, 0, &gone);
+    deregistered_find(x->r, x->service, 0, &gone);
     if (gone.n == 0) {
         return false;
     }
-    const struct gone_instance *last = &gone.instances[0];
+    const struct deregistered_instance *last = &gone.instances[0];
     buf_add_str(text, " Its last instance, ");
     buf_add_slice(text, last->id);
-    buf_printf(text, ", was %s", gone_ways[last->way]);
-    buf_add_str(text, last->by.len > 0 && last->way == GONE_TAKEN ? " by " : "");
-    buf_add_slice(text, last->way == GONE_TAKEN ? last->by : slice_of(NULL, 0));
+    buf_printf(text, ", was %s", deregistered_cause_texts[last->way]);
+    buf_add_str(text, last->by.len > 0 && last->way == DEREGISTERED_BY_OPERATOR ? " by " : "");
+    buf_add_slice(text, last->way == DEREGISTERED_BY_OPERATOR ? last->by : slice_of(NULL, 0));
     buf_add_str(text, last->server.len > 0 ? " at " : "");
     buf_add_slice(text, last->server);
     buf_add_str(text, " (");
     date_format(text, last->ms * 1000000);
     buf_add_str(text, ").");
-    gone_undo(&gone, x->service, undo);
+    deregistered_undo_command(&gone, x->service, undo);
     buf_add_str(text, undo->len > 0 ? " To restore the instance: "
                                     : " The service reappears when an instance registers.");
     buf_add_slice(text, buf_slice(undo));

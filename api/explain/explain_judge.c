@@ -18,8 +18,8 @@
 #include "registry/acl/visibility.h"
 #include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
-#include "registry/history/history.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history.h"
 
 /* ---- whose answer ---- */
 
@@ -161,7 +161,7 @@ static void explain_gather_late(struct explain *x)
 void explain_gateways(struct explain *x)
 {
     explain_gather_routes(x);
-    if (!reg_reads_past(x->r->reader)) { /* of the past nothing is known of them */
+    if (!reg_read_is_historical(x->r->reader)) { /* of the past nothing is known of them */
         explain_gather_late(x);
     }
 }
@@ -389,7 +389,7 @@ static void explain_add_author(const struct explain *x, const struct reg_check *
 {
     struct reg_change change;
     if (c->probe.kind == REG_PROBE_NONE && reg_check_since(x->r->reader, c, &change)) {
-        buf_add_slice(out, who_did(x->r, &change.by));
+        buf_add_slice(out, author_name(x->r, &change.by));
     }
 }
 

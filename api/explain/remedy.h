@@ -4,8 +4,8 @@
  * Commands are for a shell on a server. What comes from registrations is quoted there, so that a
  * name cannot become a command. No secret of a check is told: addresses without user and password.
  */
-#ifndef API_CONSOLE_REMEDY_H_
-#define API_CONSOLE_REMEDY_H_
+#ifndef API_EXPLAIN_REMEDY_H_
+#define API_EXPLAIN_REMEDY_H_
 
 #include "api/http/endpoint.h"
 #include "registry/catalog/condition.h"

@@ -64,7 +64,7 @@ static struct event acl_event(struct api_req *r, const struct reg_acl_change *c)
 {
     struct buf *text = api_buf(r);
     struct buf *why = api_buf(r);
-    const struct slice by = who_did(r, &c->by);
+    const struct slice by = author_name(r, &c->by);
     buf_add_str(text, !c->exists ? "deleted " : c->existed ? "changed " : "created ");
     acl_add_subject(text, c->exists ? &c->after : &c->before);
     if (c->by.note.len > 0) {
@@ -81,35 +81,36 @@ static struct event acl_event(struct api_req *r, const struct reg_acl_change *c)
         .to = REG_STATES,
         .why = buf_slice(why),
         .by = by,
-        .server = slice_eq(by, c->by.address) ? api_copy(r, who_visible_machine(r, &c->by))
+        .server = slice_eq(by, c->by.address) ? api_copy(r, author_visible_server(r, &c->by))
                                               : slice_of(NULL, 0),
         .text = buf_slice(text),
         .count = 1,
     };
 }
 
-struct reg_acl_story *acl_events_begin(struct api_req *r)
+struct reg_acl_changelog *acl_events_begin(struct api_req *r)
 {
     /* Without ACLs there are none. */
-    return r->acl == NULL || !who_reads_acls(r) ? NULL : reg_acl_story(r->reader);
+    return r->acl == NULL || !author_tokens_are_visible(r) ? NULL : reg_acl_changelog(r->reader);
 }
 
 bool acl_events_next(struct api_req *r,
-                     struct reg_acl_story *story,
+                     struct reg_acl_changelog *story,
                      uint64_t index,
                      struct event *out)
 {
     struct reg_acl_change c;
-    if (story == NULL || reg_acl_story_peek(story) <= index || !reg_acl_story_next(story, &c)) {
+    if (story == NULL || reg_acl_changelog_peek(story) <= index ||
+        !reg_acl_changelog_next(story, &c)) {
         return false;
     }
     *out = acl_event(r, &c);
     return true;
 }
 
-void acl_events_end(struct reg_acl_story *story)
+void acl_events_end(struct reg_acl_changelog *story)
 {
     if (story != NULL) {
-        reg_acl_story_end(story);
+        reg_acl_changelog_end(story);
     }
 }

@@ -9,7 +9,7 @@
 
 enum { NEIGHBOURS_MAX = 1000 /* instances at an address that are looked at */ };
 
-bool who_reads_acls(const struct api_req *r)
+bool author_tokens_are_visible(const struct api_req *r)
 {
     return acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_READ);
 }
@@ -17,14 +17,15 @@ bool who_reads_acls(const struct api_req *r)
 static struct slice who_token(struct api_req *r, const struct reg_author *by)
 {
     struct reg_acl token;
-    if (by->accessor.len == 0 || slice_is(by->accessor, ACL_ANONYMOUS_ID) || !who_reads_acls(r) ||
+    if (by->accessor.len == 0 || slice_is(by->accessor, ACL_ANONYMOUS_ID) ||
+        !author_tokens_are_visible(r) ||
         !reg_acl_find(r->reader, REG_ACL_TOKEN, by->accessor, &token)) {
         return slice_of(NULL, 0);
     }
     return token.description;
 }
 
-struct slice who_machine(const struct reg_author *by)
+struct slice author_server(const struct reg_author *by)
 {
     return url_is_loopback(by->address) ? by->server : slice_of(NULL, 0);
 }
@@ -34,9 +35,9 @@ static struct slice who_visible_node(const struct api_req *r, struct slice node)
     return acl_may(r->acl, ACL_NODE, node, ACL_READ) ? node : slice_of(NULL, 0);
 }
 
-struct slice who_visible_machine(const struct api_req *r, const struct reg_author *by)
+struct slice author_visible_server(const struct api_req *r, const struct reg_author *by)
 {
-    return who_visible_node(r, who_machine(by));
+    return who_visible_node(r, author_server(by));
 }
 
 /* Each machine has its own services at a loopback address, so none is named. */
@@ -47,7 +48,7 @@ static struct slice who_service(struct api_req *r, const struct reg_author *by)
     struct reg_iter it;
     struct reg_service s = {.name = {NULL, 0}};
     struct slice name = {NULL, 0};
-    if (by->address.len == 0 || by->address.len >= sizeof text || who_machine(by).len > 0) {
+    if (by->address.len == 0 || by->address.len >= sizeof text || author_server(by).len > 0) {
         return s.name;
     }
     memcpy(text, by->address.p, by->address.len);
@@ -65,7 +66,7 @@ static struct slice who_service(struct api_req *r, const struct reg_author *by)
     return alone ? name : slice_of(NULL, 0);
 }
 
-struct slice who_did(struct api_req *r, const struct reg_author *by)
+struct slice author_name(struct api_req *r, const struct reg_author *by)
 {
     struct slice name = who_token(r, by);
     name = name.len > 0 ? name : who_service(r, by);
@@ -80,11 +81,11 @@ static void who_put(struct json *j, const char *key, struct slice s)
     }
 }
 
-void who_write(struct api_req *r, const struct reg_author *by, struct json *j)
+void author_write(struct api_req *r, const struct reg_author *by, struct json *j)
 {
-    who_put(j, "By", who_did(r, by));
+    who_put(j, "By", author_name(r, by));
     who_put(j, "Address", by->address);
-    who_put(j, "Accessor", who_reads_acls(r) ? by->accessor : slice_of(NULL, 0));
+    who_put(j, "Accessor", author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
     who_put(j, "Server", who_visible_node(r, by->server));
     who_put(j, "Note", by->note);
 }

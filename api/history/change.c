@@ -23,8 +23,8 @@ static int direction_of(const struct api_req *r)
 
 static bool start_of(struct api_req *r, int64_t *ms)
 {
-    *ms = asked_ms(r);
-    return asked_time(r, "from", ms);
+    *ms = request_time_ms(r);
+    return request_time_param(r, "from", ms);
 }
 
 void console_change_find(struct api_req *r, struct api_resource *res)
@@ -61,11 +61,12 @@ static int64_t next_change(struct reg_reader *rd, int dir, int64_t from_ms, stru
     if (at == 0 && dir < 0) {
         return 0;
     }
-    struct reg_story *s = dir < 0 ? reg_story_down(rd, at) : reg_story_up(rd, at);
-    for (unsigned i = 0; ms == 0 && i < CHANGES_MAX && reg_story_next(s, &c); i++) {
+    struct reg_changelog *s =
+        dir < 0 ? reg_changelog_backward(rd, at) : reg_changelog_forward(rd, at);
+    for (unsigned i = 0; ms == 0 && i < CHANGES_MAX && reg_changelog_next(s, &c); i++) {
         ms = is_of_health(&c, service) ? c.ms : 0;
     }
-    reg_story_end(s);
+    reg_changelog_end(s);
     return ms;
 }
 

@@ -1,7 +1,7 @@
 /* For api/console/ only: events, newest first, of which neighbours that say the same are one. Pure.
  */
-#ifndef API_CONSOLE_EVENT_LIST_H_
-#define API_CONSOLE_EVENT_LIST_H_
+#ifndef API_HISTORY_EVENT_LIST_H_
+#define API_HISTORY_EVENT_LIST_H_
 
 #include "api/http/endpoint.h"
 #include "registry/catalog/condition.h"
@@ -20,7 +20,7 @@ struct event {
     struct slice service, instance, node, key; /* what it is about; some are empty */
     enum reg_state from, to; /* REG_STATES: it has none, or its checks said nothing yet */
     struct slice why, by;
-    struct slice server; /* who_machine() */
+    struct slice server; /* author_server() */
     struct slice text;   /* of a note */
     unsigned count;
 };

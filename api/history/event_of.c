@@ -49,7 +49,7 @@ static bool event_of_machine(const struct event_source *from,
         e->why = c->exists ? reg_check_line(&c->after.check) : slice_of(NULL, 0);
         return e->from != e->to;
     }
-    reg_story_after(from->story);
+    reg_changelog_read_after(from->story);
     e->count = event_hosted(from, e->node, &s);
     if (e->count == 0) {
         return false;
@@ -57,7 +57,7 @@ static bool event_of_machine(const struct event_source *from,
     e->service = s.name;
     e->instance = s.id;
     e->to = event_state(from->r, &s, &e->why);
-    reg_story_before(from->story);
+    reg_changelog_read_before(from->story);
     e->from = event_state(from->r, &s, &before);
     return e->from != e->to;
 }
@@ -79,12 +79,12 @@ static bool event_of_check(const struct event_source *from,
     if (check->service_id.len == 0) {
         return event_of_machine(from, c, e);
     }
-    reg_story_before(from->story);
+    reg_changelog_read_before(from->story);
     if (!reg_service_find(r->reader, check->node, check->service_id, &s)) {
         return false; /* it came with its instance */
     }
     e->from = event_state(r, &s, &before);
-    reg_story_after(from->story);
+    reg_changelog_read_after(from->story);
     if (!reg_service_find(r->reader, check->node, check->service_id, &s)) {
         return false;
     }
@@ -107,8 +107,8 @@ static const struct reg_service *event_before(const struct event_source *from,
     if (c->existed) {
         return &c->before.service;
     }
-    reg_story_before(from->story);
-    return gone_elsewhere(from->r->reader, &c->after.service, other) ? other : NULL;
+    reg_changelog_read_before(from->story);
+    return deregistered_has_moved(from->r->reader, &c->after.service, other) ? other : NULL;
 }
 
 /* An instance that came, or is registered otherwise. */
@@ -132,7 +132,7 @@ static bool event_of_registration(const struct event_source *from,
     }
     e->kind = EVENT_VERSION;
     e->from = c->existed ? REG_STATES : REG_IS_AWAY;
-    reg_story_after(from->story);
+    reg_changelog_read_after(from->story);
     e->to = event_state(from->r, s, &unused);
     e->why = buf_slice(why);
     return true;
@@ -151,13 +151,13 @@ static bool event_of_instance(const struct event_source *from,
     if (c->exists) {
         return event_of_registration(from, c, e);
     }
-    reg_story_after(from->story);
-    if (gone_elsewhere(from->r->reader, s, &other)) {
+    reg_changelog_read_after(from->story);
+    if (deregistered_has_moved(from->r->reader, s, &other)) {
         return false; /* that is told of where it is */
     }
-    const enum gone_way way = gone_way(from->r->reader, from->story, &c->by, s);
+    const enum deregistered_cause way = deregistered_cause(from->r->reader, from->story, &c->by, s);
     e->kind = EVENT_HEALTH;
-    e->why = slice_str(gone_ways[way]);
+    e->why = slice_str(deregistered_cause_texts[way]);
     e->from = event_state(from->r, s, &unused);
     e->to = REG_IS_AWAY;
     return true;

@@ -1,13 +1,13 @@
 /* For api/console/ only: what a change of the catalog or of a key means to people. */
-#ifndef API_CONSOLE_EVENT_OF_H_
-#define API_CONSOLE_EVENT_OF_H_
+#ifndef API_HISTORY_EVENT_OF_H_
+#define API_HISTORY_EVENT_OF_H_
 
 #include "api/history/event_list.h"
 #include "registry/history/changelog.h"
 
 struct event_source {
     struct api_req *r;
-    struct reg_story *story; /* that told the change last */
+    struct reg_changelog *story; /* that told the change last */
     struct slice service;    /* that is asked for: its machines count as its instances; or empty */
     struct buf *room;        /* for texts of the event */
 };

@@ -2,8 +2,8 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/history/acl_events.h"
-#include "api/history/event_of.h"
 #include "api/history/author_name.h"
+#include "api/history/event_of.h"
 #include "base/date.h"
 #include "base/text/moment.h"
 
@@ -11,7 +11,7 @@ enum {
     EVENTS = 40,
     EVENTS_MAX = 500,
     CHANGES_MAX = 50000, /* that are looked at for them */
-    KV_PLAIN = 440       /* bytes of a key that reg_story_keys() looks at */
+    KV_PLAIN = 440       /* bytes of a key that reg_changelog_filter_prefix() looks at */
 };
 
 /* What is asked for. Texts that are empty say nothing. */
@@ -106,13 +106,13 @@ static unsigned events_kinds(const struct events_ask *ask)
     }
     return ask->service.len > 0 || ask->node.len > 0 ? health
            : ask->by.len > 0                         ? health | 1U << REG_KIND_KV
-                                                     : health | REG_STORY_NOTED;
+                                                     : health | REG_CHANGELOG_NOTED;
 }
 
 /* What was done to the ACLs after the change @index, and before those that were told. */
 static void events_add_acls(struct api_req *r,
                             const struct events_ask *ask,
-                            struct reg_acl_story *acls,
+                            struct reg_acl_changelog *acls,
                             uint64_t index,
                             struct event_list *list)
 {
@@ -130,16 +130,17 @@ static void events_gather(struct api_req *r, const struct events_ask *ask, struc
     struct reg_change c;
     struct event e;
     unsigned looked = 0;
-    struct reg_acl_story *acls =
+    struct reg_acl_changelog *acls =
         ask->service.len + ask->node.len + ask->key.len == 0 ? acl_events_begin(r) : NULL;
     const uint64_t from = ask->to_ms != 0 ? reg_index_at(r->reader, ask->to_ms) : UINT64_MAX;
-    struct reg_story *story = reg_story_down(r->reader, from);
+    struct reg_changelog *story = reg_changelog_backward(r->reader, from);
     const struct event_source source = {
         .r = r, .story = story, .service = ask->service, .room = api_buf(r)};
-    reg_story_only(story, events_kinds(ask));
-    reg_story_keys(story, slice_of(ask->key.p, ask->key.len < KV_PLAIN ? ask->key.len : KV_PLAIN));
+    reg_changelog_filter_kinds(story, events_kinds(ask));
+    reg_changelog_filter_prefix(
+        story, slice_of(ask->key.p, ask->key.len < KV_PLAIN ? ask->key.len : KV_PLAIN));
     bool more;
-    while ((more = reg_story_next(story, &c)) && c.ms >= ask->from_ms &&
+    while ((more = reg_changelog_next(story, &c)) && c.ms >= ask->from_ms &&
            event_list_wants(list, c.ms)) {
         if (++looked > CHANGES_MAX) {
             struct buf *text = api_buf(r);
@@ -151,15 +152,16 @@ static void events_gather(struct api_req *r, const struct events_ask *ask, struc
         if (!event_of(&source, &c, &e)) {
             continue;
         }
-        reg_story_after(story);
-        e.by = who_did(r, &c.by);
-        e.server = slice_eq(e.by, c.by.address) ? who_visible_machine(r, &c.by) : slice_of(NULL, 0);
+        reg_changelog_read_after(story);
+        e.by = author_name(r, &c.by);
+        e.server =
+            slice_eq(e.by, c.by.address) ? author_visible_server(r, &c.by) : slice_of(NULL, 0);
         if (event_is_asked(ask, &e, e.by) ||
             (ask->by.len > 0 && event_is_asked(ask, &e, c.by.accessor))) {
             event_list_add(list, r, &e);
         }
     }
-    reg_story_end(story);
+    reg_changelog_end(story);
     events_add_acls(r, ask, acls, 0, list);
     acl_events_end(acls);
     if (!more) {

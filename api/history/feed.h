@@ -6,8 +6,8 @@
  * counts for nothing; all there is follows, up to a line with nothing but the index.
  *
  * A line follows from the index of its change alone, so all servers write the same. */
-#ifndef API_CONSOLE_FEED_H_
-#define API_CONSOLE_FEED_H_
+#ifndef API_HISTORY_FEED_H_
+#define API_HISTORY_FEED_H_
 
 #include "api/endpoints/key_listing.h"
 #include "base/list.h"
@@ -63,8 +63,8 @@ bool feed_wants_key(const struct feed_target *t, struct slice key);
 
 /* Tell the @targets what came behind the index @from: at most some @changes more than the last one
  * takes, and up to *@upto. In a bracket of @rd that shows everything, and now. E_AGAIN: it is done,
- * and more is to come (reg_story_lags()). E_NOTFOUND: that is not remembered; E_TOOBIG: one change
- * concerns too many. Some was told then. */
+ * and more is to come (reg_changelog_lag()). E_NOTFOUND: that is not remembered; E_TOOBIG: one
+ * change concerns too many. Some was told then. */
 int feed_tell(struct list *targets,
               struct reg_reader *rd,
               uint64_t from,

@@ -1,4 +1,4 @@
-/* Each change is told as it was then: the reader goes back to it (reg_story_after()). */
+/* Each change is told as it was then: the reader goes back to it (reg_changelog_read_after()). */
 #include "api/history/feed.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/maintenance.h"
@@ -290,20 +290,20 @@ int feed_tell(struct list *targets,
     if (h.from_index == 0 || from < h.from_index || from < reg_restored_index(rd)) {
         return E_NOTFOUND;
     }
-    struct reg_story *s = reg_story_up(rd, from);
-    reg_story_only(s, feed_kinds(targets));
-    while (x.rc == 0 && reg_story_next(s, &c)) {
+    struct reg_changelog *s = reg_changelog_forward(rd, from);
+    reg_changelog_filter_kinds(s, feed_kinds(targets));
+    while (x.rc == 0 && reg_changelog_next(s, &c)) {
         const uint64_t previous = x.index;
         teller_begin(&x, c.index);
         if ((n++ >= changes || x.full) && c.index != previous) {
             *upto = previous; /* all of that change was told */
             break;
         }
-        reg_story_after(s);
+        reg_changelog_read_after(s);
         on_change(&x, &c);
     }
     teller_end(&x);
-    reg_story_end(s);
+    reg_changelog_end(s);
     buf_fini(&x.object);
-    return x.rc == 0 && reg_story_lags(rd) ? E_AGAIN : x.rc;
+    return x.rc == 0 && reg_changelog_lag(rd) ? E_AGAIN : x.rc;
 }

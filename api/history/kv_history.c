@@ -36,7 +36,7 @@ static void kv_history_version(struct api_req *r, const struct reg_change *c, st
     json_put_u64(j, "Index", c->index);
     json_key(j, "Time");
     json_date(j, c->ms * 1000000);
-    who_write(r, &c->by, j);
+    author_write(r, &c->by, j);
     json_key(j, "Value");
     if (c->exists) {
         json_str(j, c->after.kv.value);
@@ -53,20 +53,20 @@ void kv_history_render(struct api_req *r, struct buf *out)
     struct reg_change c;
     uint64_t limit;
     (void)kv_history_limit(r, &limit); /* find has looked */
-    struct reg_story *s = reg_story_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
+    struct reg_changelog *s = reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
     json_arr(&j);
     bool more = true;
     bool existed = true; /* before the oldest that is told */
     while (more && limit-- > 0 && out->len < BYTES_MAX) {
-        more = reg_story_next(s, &c);
+        more = reg_changelog_next(s, &c);
         if (more) {
             existed = c.existed;
-            reg_story_after(s);
+            reg_changelog_read_after(s);
             kv_history_version(r, &c, &j);
         }
     }
     json_arr_end(&j);
-    reg_story_end(s);
+    reg_changelog_end(s);
     if (!more && existed) {
         api_tell_since(r);
     }

@@ -31,15 +31,16 @@ static uint64_t purge_step(struct api_req *r, struct purge *p, uint64_t from)
     uint64_t next = 0;
     reg_read_begin(r->reader);
     if (from == 0 || reg_read_at(r->reader, from) == 0) {
-        struct reg_story *s = reg_story_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
-        while (n <= REG_PURGE_VERSIONS && reg_story_next(s, &c)) {
+        struct reg_changelog *s =
+            reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
+        while (n <= REG_PURGE_VERSIONS && reg_changelog_next(s, &c)) {
             next = n == 0 ? c.index : next;
             p->next = c.index;
             p->versions += c.existed && n < REG_PURGE_VERSIONS;
             n++;
         }
         p->next = n > REG_PURGE_VERSIONS ? p->next : 0;
-        reg_story_end(s);
+        reg_changelog_end(s);
     }
     reg_read_end(r->reader);
     return next;
@@ -123,7 +124,7 @@ static void purge_token_sent(struct api_req *r, int status, const struct reg_res
     }
 }
 
-void who_delete(struct api_req *r)
+void token_name_purge_delete(struct api_req *r)
 {
     if (purge_begin(r) && api_allowed(r, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
         r->user = api_alloc(r, sizeof(struct purge));

@@ -13,7 +13,7 @@
 enum {
     KEYS_MAX = REG_TXN_OPS_MANY,
     CHANGES_MAX = 100000, /* that are looked at */
-    PREFIX_MAX = 440      /* bytes that reg_story_keys() takes */
+    PREFIX_MAX = 440      /* bytes that reg_changelog_filter_prefix() takes */
 };
 
 /* A key that is to be another. */
@@ -80,10 +80,11 @@ static void undo_find_key(struct api_req *r, struct undo *u)
         undo_refuse(u, 400, "Invalid value for ?index: must be the index of a change");
         return;
     }
-    struct reg_story *story = reg_story_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
+    struct reg_changelog *story =
+        reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
     unsigned later = 0;
     bool found = false;
-    while (!found && later < CHANGES_MAX && reg_story_next(story, &c)) {
+    while (!found && later < CHANGES_MAX && reg_changelog_next(story, &c)) {
         found = wanted == 0 || c.index == wanted;
         later += !found;
     }
@@ -100,7 +101,7 @@ static void undo_find_key(struct api_req *r, struct undo *u)
     } else {
         undo_add(r, u, &c);
     }
-    reg_story_end(story);
+    reg_changelog_end(story);
 }
 
 /* The key, or all keys below the prefix, if they were changed behind the index @from. */
@@ -110,10 +111,11 @@ static void undo_find_since(struct api_req *r, struct undo *u, uint64_t from)
     struct reg_change c;
     unsigned looked = 0;
     const struct key_listing listing = key_listing_of(r->server, r->acl, r->tail);
-    struct reg_story *story = reg_story_up(r->reader, from);
-    reg_story_only(story, 1U << REG_KIND_KV);
-    reg_story_keys(story, slice_of(r->tail.p, r->tail.len < PREFIX_MAX ? r->tail.len : PREFIX_MAX));
-    while (u->status == 0 && (recurse || u->n == 0) && reg_story_next(story, &c)) {
+    struct reg_changelog *story = reg_changelog_forward(r->reader, from);
+    reg_changelog_filter_kinds(story, 1U << REG_KIND_KV);
+    reg_changelog_filter_prefix(
+        story, slice_of(r->tail.p, r->tail.len < PREFIX_MAX ? r->tail.len : PREFIX_MAX));
+    while (u->status == 0 && (recurse || u->n == 0) && reg_changelog_next(story, &c)) {
         const struct slice key = c.exists ? c.after.kv.key : c.before.kv.key;
         if (recurse ? !key_listing_includes(&listing, key) : !slice_eq(key, r->tail)) {
             continue;
@@ -126,7 +128,7 @@ static void undo_find_since(struct api_req *r, struct undo *u, uint64_t from)
             undo_add(r, u, &c);
         }
     }
-    reg_story_end(story);
+    reg_changelog_end(story);
 }
 
 /* Each key as it is now. Those that are as they were are left out. */

@@ -1,6 +1,6 @@
 /* For api/console/ only: what a registration changed, as people say it. Pure. */
-#ifndef API_CONSOLE_REVISION_H_
-#define API_CONSOLE_REVISION_H_
+#ifndef API_HISTORY_REVISION_H_
+#define API_HISTORY_REVISION_H_
 
 #include "registry/model.h"
 

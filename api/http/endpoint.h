@@ -55,7 +55,7 @@ struct clients;
 struct request_limits;
 struct audit;
 struct filter;
-struct pictures;
+struct health_cache;
 struct rng;
 
 /* Identity and settings of this server, immutable; shared by all loops. */
@@ -131,7 +131,8 @@ struct api_server {
     bool dns_only_passing;     /* dns_config.only_passing: what DNS leaves out */
     unsigned dns_udp_answers;  /* dns_config.udp_answer_limit; 0: as many as fit */
     unsigned dns_addresses;    /* dns_config.a_record_limit; 0: none */
-    struct pictures *pictures; /* api/console/health/health_cache.h. NULL in tests: none is kept */
+    struct health_cache
+        *pictures; /* api/console/health/health_cache.h. NULL in tests: none is kept */
     struct reg *store;
     struct reg_proposer *proposer;
     struct reg_prober *prober; /* may be NULL in tests */

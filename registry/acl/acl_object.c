@@ -195,7 +195,7 @@ bool reg_acls_next(struct reg_iter *it, struct reg_acl *out)
     while (scan_next(it, &v)) {
         if (it->table == T_ACL_KEYS) {
             bool found = acl_get(it->rd->tx, kind_of(it->prefix[0]), v, out);
-            if (!found && reg_reads_past(it->rd)) {
+            if (!found && reg_read_is_historical(it->rd)) {
                 continue; /* an archive that somebody made may have brought such a name */
             }
             stored_must(found ? 0 : E_NOTFOUND, "ACL name");

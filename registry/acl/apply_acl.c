@@ -2,8 +2,8 @@
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
 #include "registry/acl/acl_rows.h"
 #include "registry/gc/acl_orphans.h"
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
 #include "registry/passing.h"
 
 enum { REAPED_MAX = REG_BATCH_COMMANDS_MAX }; /* tokens that expired: as many as an entry brings */
@@ -268,9 +268,9 @@ static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice me
 {
     struct key k;
     acl_id_key(&k, kind, none);
-    const unsigned max = sweep_count_max(r, COST_KEY_US);
+    const unsigned max = gc_inline_count_max(r, COST_KEY_US);
     if (max == UINT32_MAX || (kind != REG_ACL_TOKEN && r->rules < FEATURE_LAZY_DERIVED_DATA) ||
-        sweep_allows(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
+        gc_allows_inline(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
         drop_of_method(r, kind, method);
         return;
     }

@@ -15,9 +15,9 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
+#include "registry/gc/collector.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/resume_cursor.h"
-#include "registry/gc/collector.h"
 #include "registry/kv/session_parts.h"
 #include "registry/snapshot/restore_pending.h"
 
@@ -36,9 +36,9 @@ static void bump_services_of(void *arg, struct slice node)
 {
     struct reg *r = arg;
     struct buf names = BUF_INIT; /* copied, because writing moves the map */
-    const unsigned n = rows_count_services(r, node, sweep_count_max(r, COST_NAME_US));
-    if (!sweep_allows(r, n, COST_NAME_US)) {
-        news_put(r, node, false);
+    const unsigned n = rows_count_services(r, node, gc_inline_count_max(r, COST_NAME_US));
+    if (!gc_allows_inline(r, n, COST_NAME_US)) {
+        deferred_index_add(r, node, false);
         r->all = true;
         return;
     }
@@ -138,7 +138,7 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
     struct reg_service s;
     if (rows_keep_service(r, node, id, &keep, &s)) {
         warmup_note(r, s.node, s.id);
-        if (!bury_instance_checks(r, &s)) {
+        if (!lazy_delete_checks(r, &s)) {
             delete_instance_checks(r, node, id);
         }
         owner_forget_service(r, &s);
@@ -179,7 +179,7 @@ static void delete_node(struct reg *r, struct slice name)
         if (r->rules >= FEATURE_RENAME_NOTICE) { /* older servers announce in the other order */
             sessions_end_of_node(r, n.name);
         }
-        if (!bury_node(r, n.name)) {
+        if (!lazy_delete_node(r, n.name)) {
             delete_entries(r, n.name);
         }
         if (r->rules < FEATURE_RENAME_NOTICE) {
@@ -187,7 +187,7 @@ static void delete_node(struct reg *r, struct slice name)
         }
         rows_drop_node(r, &n);
         coords_drop(r, name);
-        place_forget(r, name);
+        resume_cursor_clear(r, name);
         index_bump(r, REG_W_NODES, none);
         index_drop(r, REG_W_NODE, name);
         index_drop(r, REG_W_NODE_CHECKS, name);

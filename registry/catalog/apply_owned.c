@@ -7,8 +7,8 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/resume_cursor.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/resume_cursor.h"
 #include "registry/kv/session_parts.h"
 
 enum {
@@ -220,7 +220,7 @@ static void along_find(struct reg *r, struct slice node, unsigned max, struct al
 {
     struct buf place = BUF_INIT;
     *a = (struct along){.ids = BUF_INIT, .last = BUF_INIT, .max = max};
-    rows_each_service(r, node, max > 0 ? place_get(r, PLACE_RENAMING, node, &place) : none,
+    rows_each_service(r, node, max > 0 ? resume_cursor_get(r, RESUME_RENAME, node, &place) : none,
                       along_take, a);
     stored_must(buf_ok(&a->ids) && buf_ok(&a->last) ? 0 : E_NOMEM, "list of instances");
     buf_fini(&place);
@@ -292,7 +292,7 @@ static bool rename_some(struct reg *r, struct slice from, const struct reg_node 
     if (more) {
         rename_begin(r, n);
         along_move(r, from, n->name, &along);
-        place_put(r, PLACE_RENAMING, from, buf_slice(&along.last));
+        resume_cursor_put(r, RESUME_RENAME, from, buf_slice(&along.last));
     } else if (sessions_rename_batch(r, from, n->name)) {
         rename_begin(r, n);
         more = true;
@@ -305,7 +305,7 @@ static bool rename_some(struct reg *r, struct slice from, const struct reg_node 
 static bool rename_goal(struct reg *r, struct slice from, struct buf *to)
 {
     buf_reset(to);
-    return place_get(r, PLACE_RENAMED_TO, from, to).len > 0;
+    return resume_cursor_get(r, RESUME_RENAME_TARGET, from, to).len > 0;
 }
 
 /* Instances had begun to move from @from to the node @lost when the server got yet another name, or
@@ -324,8 +324,8 @@ static bool rename_turn(struct reg *r,
     if (rows_count_services(r, lost, 1) == 0) {
         apply_deregister(r, &(struct reg_deregister){.node = lost}, &unused);
     }
-    place_put(r, PLACE_RENAMING, lost, none);
-    place_put(r, PLACE_RENAMED_TO, from, none);
+    resume_cursor_put(r, RESUME_RENAME, lost, none);
+    resume_cursor_put(r, RESUME_RENAME_TARGET, from, none);
     return false;
 }
 
@@ -346,7 +346,7 @@ bool owned_rename_some(struct reg *r, const struct reg_node *n)
     if (!more && !slice_ieq(buf_slice(&from), n->name)) {
         more = rename_some(r, buf_slice(&from), n);
         if (more) {
-            place_put(r, PLACE_RENAMED_TO, buf_slice(&from), n->name);
+            resume_cursor_put(r, RESUME_RENAME_TARGET, buf_slice(&from), n->name);
         }
     }
     buf_fini(&to);
@@ -428,9 +428,10 @@ void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *
 {
     struct plan p = {.r = r, .to = c->to, .moves = BUF_INIT, .last = BUF_INIT};
     struct buf place = BUF_INIT;
-    rows_each_service(r, c->node, place_get(r, PLACE_REHOMING, c->node, &place), consider, &p);
+    rows_each_service(r, c->node, resume_cursor_get(r, RESUME_REHOME, c->node, &place), consider,
+                      &p);
     stored_must(buf_ok(&p.moves) && buf_ok(&p.last) ? 0 : E_NOMEM, "list of moves");
-    place_put(r, PLACE_REHOMING, c->node, p.more ? buf_slice(&p.last) : none);
+    resume_cursor_put(r, RESUME_REHOME, c->node, p.more ? buf_slice(&p.last) : none);
     struct rd it = rd_of(buf_slice(&p.moves));
     while (rd_left(&it) > 0) {
         struct slice id = rd_bytes(&it);

@@ -1,12 +1,12 @@
 /* An instance is registered with all of its checks: those that it had before, and that are not
  * among them, go.
  *
- * Others may stay among them, so there is no range of rows to mark (range_tombstone.h). Of very many one
- * command deletes some, and says that there are more: then it is sent again. The new checks come
- * with the first, so the instance is never without any. */
+ * Others may stay among them, so there is no range of rows to mark (range_tombstone.h). Of very
+ * many one command deletes some, and says that there are more: then it is sent again. The new
+ * checks come with the first, so the instance is never without any. */
 #include "registry/catalog/owner.h"
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
 
 static bool is_among(struct slice id, const struct reg_check *checks, unsigned n)
 {
@@ -59,7 +59,7 @@ bool replace_checks(struct reg *r, const struct reg_register *c)
     struct buf ids = BUF_INIT;
     struct reg_result unused = {.ok = true};
     const bool parts = r->rules >= FEATURE_LAZY_DERIVED_DATA;
-    unsigned max = parts ? sweep_count_max(r, COST_CHECK_US) - 1 : UINT32_MAX - 1;
+    unsigned max = parts ? gc_inline_count_max(r, COST_CHECK_US) - 1 : UINT32_MAX - 1;
     max = max > 0 ? max : 1;
     const unsigned n = replace_find(r, c, max, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
@@ -67,7 +67,7 @@ bool replace_checks(struct reg *r, const struct reg_register *c)
             r, &(struct reg_deregister){.node = c->node.name, .check_id = rd_bytes(&it)}, &unused);
     }
     if (parts) {
-        (void)sweep_allows(r, n < max ? n : max, COST_CHECK_US); /* it counts them */
+        (void)gc_allows_inline(r, n < max ? n : max, COST_CHECK_US); /* it counts them */
     }
     buf_fini(&ids);
     return n <= max;

@@ -215,8 +215,8 @@ static bool delete_part(struct reg *r, struct slice node, enum place at)
     struct part p = {.ids = BUF_INIT, .last = BUF_INIT};
     struct buf place = BUF_INIT;
     struct reg_result unused = {.ok = true};
-    const struct slice after = place_get(r, at, node, &place);
-    if (at == PLACE_SERVICES) {
+    const struct slice after = resume_cursor_get(r, at, node, &place);
+    if (at == RESUME_SERVICES) {
         rows_each_service(r, node, after, part_service, &p);
     } else {
         rows_each_check(r, node, after, part_check, &p);
@@ -224,11 +224,11 @@ static bool delete_part(struct reg *r, struct slice node, enum place at)
     stored_must(buf_ok(&p.ids) && buf_ok(&p.last) ? 0 : E_NOMEM, "list of entries");
     for (struct rd it = rd_of(buf_slice(&p.ids)); rd_left(&it) > 0;) {
         struct reg_deregister c = {.node = node};
-        *(at == PLACE_SERVICES ? &c.service_id : &c.check_id) = rd_bytes(&it);
+        *(at == RESUME_SERVICES ? &c.service_id : &c.check_id) = rd_bytes(&it);
         apply_deregister(r, &c, &unused);
     }
     if (p.last.len > 0) {
-        place_put(r, at, node, buf_slice(&p.last));
+        resume_cursor_put(r, at, node, buf_slice(&p.last));
     }
     buf_fini(&place);
     buf_fini(&p.last);
@@ -239,12 +239,12 @@ static bool delete_part(struct reg *r, struct slice node, enum place at)
 /* As delete_from_server(), by several commands: the sender goes on while one changes something. */
 static void delete_parts(struct reg *r, struct slice node)
 {
-    if (delete_part(r, node, PLACE_SERVICES) || delete_part(r, node, PLACE_CHECKS)) {
+    if (delete_part(r, node, RESUME_SERVICES) || delete_part(r, node, RESUME_CHECKS)) {
         r->touches++; /* there is more */
         return;
     }
-    place_put(r, PLACE_SERVICES, node, slice_of(NULL, 0));
-    place_put(r, PLACE_CHECKS, node, slice_of(NULL, 0));
+    resume_cursor_put(r, RESUME_SERVICES, node, slice_of(NULL, 0));
+    resume_cursor_put(r, RESUME_CHECKS, node, slice_of(NULL, 0));
 }
 
 void owner_delete(struct reg *r, const struct reg_deregister *c, bool parts, struct reg_result *out)

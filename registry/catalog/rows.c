@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "registry/catalog/addresses.h"
-#include "registry/gc/range_tombstone.h"
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
+#include "registry/gc/range_tombstone.h"
 #include "registry/routes/routes.h"
 
 enum { DEAD_LOOKED_AT = 4 };
@@ -457,7 +457,7 @@ void rows_put_service(struct reg *r, const struct reg_service *s)
     struct key name;
     struct reg_service was;
     pair_key(&k, s->node, s->id);
-    grave_open(r, T_SERVICES, key_slice(&k));
+    range_tombstone_split(r, T_SERVICES, key_slice(&k));
     bool is_new = !rows_find_service(r, s->node, s->id, &was);
     routes_note_service(r, is_new ? NULL : &was, s);
     addresses_put_service(r->tx, is_new ? NULL : &was, s, key_slice(&k));
@@ -477,14 +477,14 @@ static void make_way(struct reg *r, const struct key *k, const struct reg_check 
     if (!tx_lags(r->tx)) {
         return;
     }
-    grave_open(r, T_CHECKS, key_slice(k));
+    range_tombstone_split(r, T_CHECKS, key_slice(k));
     if (tx_get(r->tx, T_CHECKS, key_slice(k), &v)) {
         stored_must(reg_check_decode(v, &was), "check");
         rows_instance_key(&i, &was);
-        grave_open(r, T_BY_INSTANCE, key_slice(&i));
+        range_tombstone_split(r, T_BY_INSTANCE, key_slice(&i));
     }
     rows_instance_key(&i, c);
-    grave_open(r, T_BY_INSTANCE, key_slice(&i));
+    range_tombstone_split(r, T_BY_INSTANCE, key_slice(&i));
 }
 
 static const enum table check_indexes[] = {T_BY_INSTANCE, T_BY_STATE, T_BY_SERVICE, T_MIRRORS};

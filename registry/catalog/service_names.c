@@ -30,12 +30,12 @@ static bool name_lives(struct tx *tx, struct slice name)
 static uint64_t name_changed(struct reg_reader *rd, struct slice name)
 {
     struct slice value;
-    const uint64_t at = tx_went_back(rd->tx);
-    tx_go_back(rd->tx, 0);
+    const uint64_t at = tx_read_index(rd->tx);
+    tx_read_at(rd->tx, 0);
     const bool found = tx_get(rd->tx, T_SERVICE_INDEX, name, &value);
     const uint64_t changed =
         found ? index_of_row(rd->tx, &rd->state, T_SERVICE_INDEX, name, value) : 0;
-    tx_go_back(rd->tx, at);
+    tx_read_at(rd->tx, at);
     return changed != 0 ? changed : UINT64_MAX;
 }
 
@@ -43,7 +43,7 @@ bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out)
 {
     struct tx *tx = it->rd->tx;
     struct slice value;
-    bool more = it->cursor != NULL && reader_row(it->rd);
+    bool more = it->cursor != NULL && consumer_row(it->rd);
     while (more) {
         more = it->started ? tx_next(it->cursor, &out->key, &value)
                            : tx_seek(it->cursor, slice_of(NULL, 0), &out->key, &value);
@@ -53,7 +53,7 @@ bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out)
             out->changed = name_changed(it->rd, out->key);
             return true;
         }
-        more = more && reader_row(it->rd);
+        more = more && consumer_row(it->rd);
     }
     return false;
 }

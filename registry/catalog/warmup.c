@@ -254,7 +254,7 @@ bool reg_warmup_due(struct reg *r, uint64_t idle_ns, struct buf *cmd)
 {
     const bool due = atomic_load(&r->catalog->warms) && idle_ns >= (uint64_t)LEAST_NS;
     if (due) {
-        sweep_command_idle(cmd);
+        gc_command_noop(cmd);
     }
     return due;
 }

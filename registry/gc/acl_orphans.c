@@ -117,7 +117,7 @@ static unsigned orphans_sweep(struct reg *r, enum reg_acl_kind kind)
     return n + 1;
 }
 
-unsigned acl_orphans_sweep(struct reg *r)
+unsigned acl_orphans_collect(struct reg *r)
 {
     unsigned n = 0;
     for (size_t i = 0; n == 0 && i < ORPHAN_KINDS; i++) {

@@ -3,8 +3,8 @@
  * They go with it, and may be 100,000 among as many others. So the method goes, and from then on
  * one whose method is not there, or is a younger one of that name, is not found; later log
  * entries take them out (collector.h). */
-#ifndef REGISTRY_ACL_ORPHANS_H_
-#define REGISTRY_ACL_ORPHANS_H_
+#ifndef REGISTRY_GC_ACL_ORPHANS_H_
+#define REGISTRY_GC_ACL_ORPHANS_H_
 
 #include "registry/acl/acl_object.h"
 #include "registry/state.h"
@@ -16,6 +16,6 @@ void acl_orphans_note(struct reg *r, enum reg_acl_kind kind);
 /* There are none: all was restored. */
 void acl_orphans_forget(struct reg *r);
 /* Take out those among the next objects; how many were looked at. 0: there is nothing to do. */
-unsigned acl_orphans_sweep(struct reg *r);
+unsigned acl_orphans_collect(struct reg *r);
 
 #endif

@@ -8,33 +8,33 @@
 #include "registry/catalog/rows.h"
 #include "registry/gc/acl_orphans.h"
 #include "registry/gc/dead_session.h"
-#include "registry/gc/gc_private.h"
 #include "registry/gc/deferred_index.h"
+#include "registry/gc/gc_private.h"
 #include "registry/routes/routes.h"
 
 enum { NAMES_AT_ONCE = 64, LOOKS_A_US = 16 };
 
 /* The rows of this cost for which there is time in the entry. */
-static unsigned sweep_room(const struct reg *r, enum sweep_cost each)
+static unsigned sweep_room(const struct reg *r, enum gc_cost each)
 {
     return r->gc->at_once_us < r->gc->at_once_max_us
                ? (r->gc->at_once_max_us - r->gc->at_once_us) / (uint32_t)each
                : 0;
 }
 
-unsigned sweep_count_max(const struct reg *r, enum sweep_cost each)
+unsigned gc_inline_count_max(const struct reg *r, enum gc_cost each)
 {
     const unsigned room = sweep_room(r, each);
     return r->rules < FEATURE_LAZY_DELETE ? UINT32_MAX
                                           : (room > r->gc->few ? room : r->gc->few) + 1;
 }
 
-bool sweep_is_full(const struct reg *r)
+bool gc_inline_is_full(const struct reg *r)
 {
     return r->rules >= FEATURE_LAZY_DELETE && r->gc->at_once_us >= r->gc->at_once_max_us;
 }
 
-bool sweep_allows(struct reg *r, unsigned n, enum sweep_cost each)
+bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost each)
 {
     if (r->rules >= FEATURE_LAZY_DELETE && n > r->gc->few && n > sweep_room(r, each)) {
         r->gc->at_once_us += n / LOOKS_A_US; /* they were counted */
@@ -47,7 +47,7 @@ bool sweep_allows(struct reg *r, unsigned n, enum sweep_cost each)
 static const struct slice number_key = {"swept", 5};
 
 /* Those of the command itself count from 0, r->tomb_seq. */
-uint32_t sweep_next_number(struct tx *tx)
+uint32_t gc_tombstone_seq_peek(struct tx *tx)
 {
     struct slice v;
     uint32_t n = 0;
@@ -59,9 +59,9 @@ uint32_t sweep_next_number(struct tx *tx)
     return n | 0x80000000u;
 }
 
-uint32_t sweep_number(struct reg *r)
+uint32_t gc_tombstone_seq_next(struct reg *r)
 {
-    const uint32_t n = sweep_next_number(r->tx);
+    const uint32_t n = gc_tombstone_seq_peek(r->tx);
     buf_reset(&r->scratch);
     buf_put_u32(&r->scratch, n + 1);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "number of a tombstone");
@@ -90,9 +90,9 @@ static void sweep_index(struct reg *r, enum reg_watch_kind kind, struct slice na
 static void sweep_service(struct reg *r, struct slice record)
 {
     struct reg_service s;
-    struct news n;
+    struct deferred_index n;
     stored_must(reg_service_decode(record, &s), "service");
-    news_find(r->tx, s.node, &n);
+    deferred_index_find(r->tx, s.node, &n);
     owner_forget_service(r, &s);
     departed_note(r, &s);
     if (r->gc->sweeps_more) {
@@ -107,11 +107,11 @@ static void sweep_service(struct reg *r, struct slice record)
 static void sweep_check(struct reg *r, struct slice record)
 {
     struct reg_check c;
-    struct news n;
+    struct deferred_index n;
     stored_must(reg_check_decode(record, &c), "check");
     rows_drop_check(r, &c);
     if (c.service_id.len > 0) {
-        news_find(r->tx, c.node, &n);
+        deferred_index_find(r->tx, c.node, &n);
         sweep_index(r, REG_W_SERVICE, c.service_name, n.checks);
         sweep_index(r, REG_W_SERVICE_CHECKS, c.service_name, n.checks);
     }
@@ -147,12 +147,12 @@ static void sweep_instance_check(struct reg *r, struct slice key, uint64_t index
 {
     struct slice v;
     struct reg_check c;
-    struct news n;
+    struct deferred_index n;
     struct buf record = BUF_INIT;
     stored_must(tx_get(r->tx, T_CHECKS, key, &v) ? 0 : E_CORRUPT, "index of checks");
     buf_add_slice(&record, v);
     stored_must(buf_ok(&record) ? reg_check_decode(buf_slice(&record), &c) : E_NOMEM, "check");
-    news_find(r->tx, c.node, &n);
+    deferred_index_find(r->tx, c.node, &n);
     const uint64_t told = n.checks > index ? n.checks : index;
     rows_drop_check(r, &c);
     sweep_tell(r, REG_W_SERVICE, c.service_name, told);
@@ -162,7 +162,7 @@ static void sweep_instance_check(struct reg *r, struct slice key, uint64_t index
     buf_fini(&record);
 }
 
-void sweep_row(struct reg *r, const struct grave *g, struct slice key)
+void gc_collect_row(struct reg *r, const struct range_tombstone *g, struct slice key)
 {
     struct slice v;
     struct buf record = BUF_INIT; /* copied, because writing moves the map */
@@ -184,7 +184,7 @@ void sweep_row(struct reg *r, const struct grave *g, struct slice key)
             break;
         case T_SESSION_BY_CHECK:
         case T_SESSION_BY_NODE:
-            while (!ended_sweep(r, buf_slice(&record))) {
+            while (!dead_session_collect(r, buf_slice(&record))) {
             }
             break;
         default:
@@ -194,19 +194,19 @@ void sweep_row(struct reg *r, const struct grave *g, struct slice key)
 }
 
 /* Some of the keys that it held, or all and the session. */
-static unsigned sweep_session(struct reg *r, const struct grave *g, struct slice key)
+static unsigned sweep_session(struct reg *r, const struct range_tombstone *g, struct slice key)
 {
     struct slice v;
     struct buf id = BUF_INIT;
     stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "range tombstone");
     buf_add_slice(&id, v);
     stored_must(buf_ok(&id) ? 0 : E_NOMEM, "record");
-    const bool done = ended_sweep(r, buf_slice(&id));
+    const bool done = dead_session_collect(r, buf_slice(&id));
     buf_fini(&id);
-    return done ? COST_SESSION_US + COST_KEY_US : ENDED_AT_ONCE * 2 * COST_KEY_US;
+    return done ? COST_SESSION_US + COST_KEY_US : DEAD_SESSION_KEYS_MAX * 2 * COST_KEY_US;
 }
 
-static enum sweep_cost sweep_cost_of(enum table t)
+static enum gc_cost sweep_cost_of(enum table t)
 {
     return t == T_KV                               ? COST_KEY_US
            : t == T_SERVICES || t == T_BY_INSTANCE ? COST_SERVICE_US
@@ -214,7 +214,10 @@ static enum sweep_cost sweep_cost_of(enum table t)
 }
 
 /* The first row in @g, if any is left, and its pages. */
-static bool sweep_find(struct tx *tx, const struct grave *g, struct key *at, unsigned *pages)
+static bool sweep_find(struct tx *tx,
+                       const struct range_tombstone *g,
+                       struct key *at,
+                       unsigned *pages)
 {
     struct slice k;
     struct slice v;
@@ -223,7 +226,7 @@ static bool sweep_find(struct tx *tx, const struct grave *g, struct key *at, uns
     if (any) {
         at->len = k.len;
         memcpy(at->p, k.p, k.len);
-        *pages = sweep_pages(v);
+        *pages = gc_overflow_pages(v);
     }
     tx_cursor_free(c);
     return any;
@@ -232,7 +235,7 @@ static bool sweep_find(struct tx *tx, const struct grave *g, struct key *at, uns
 /* ---- news ---- */
 
 /* The names of the next services on the node of @n; @n->done moves on. */
-static unsigned sweep_names(struct reg *r, struct news *n, struct buf *names)
+static unsigned sweep_names(struct reg *r, struct deferred_index *n, struct buf *names)
 {
     struct key from = n->node;
     struct slice k;
@@ -256,7 +259,7 @@ static unsigned sweep_names(struct reg *r, struct news *n, struct buf *names)
     return count;
 }
 
-static unsigned sweep_news(struct reg *r, struct news *n)
+static unsigned sweep_news(struct reg *r, struct deferred_index *n)
 {
     struct buf names = BUF_INIT;
     const unsigned count = sweep_names(r, n, &names);
@@ -264,9 +267,9 @@ static unsigned sweep_news(struct reg *r, struct news *n)
         sweep_index(r, REG_W_SERVICE, rd_bytes(&it), n->services);
     }
     if (count == NAMES_AT_ONCE) {
-        news_store(r, n);
+        deferred_index_store(r, n);
     } else {
-        news_drop(r, n);
+        deferred_index_remove(r, n);
     }
     buf_fini(&names);
     return (count + 1) * COST_NAME_US;
@@ -277,29 +280,29 @@ static unsigned sweep_news(struct reg *r, struct news *n)
 /* The next thing that is left; returns its cost. */
 static unsigned sweep_next(struct reg *r)
 {
-    struct grave g;
-    struct news n;
+    struct range_tombstone g;
+    struct deferred_index n;
     struct key at;
     unsigned pages = 0;
-    if (grave_first(r->tx, &g)) {
+    if (range_tombstone_first(r->tx, &g)) {
         if (!sweep_find(r->tx, &g, &at, &pages)) {
-            grave_close(r, &g);
+            range_tombstone_remove(r, &g);
             return COST_NAME_US;
         }
         if (g.table == T_SESSION_BY_NODE || g.table == T_SESSION_BY_CHECK) {
             return sweep_session(r, &g, key_slice(&at));
         }
-        sweep_row(r, &g, key_slice(&at));
+        gc_collect_row(r, &g, key_slice(&at));
         return sweep_cost_of(g.table) + (r->gc->sweeps_more ? pages * COST_KEY_US : 0);
     }
-    if (news_first(r->tx, &n)) {
+    if (deferred_index_first(r->tx, &n)) {
         return sweep_news(r, &n);
     }
-    const unsigned tokens = acl_orphans_sweep(r);
+    const unsigned tokens = acl_orphans_collect(r);
     if (tokens > 0) {
         return tokens * COST_CHECK_US;
     }
-    const unsigned queries = prepareds_sweep(r);
+    const unsigned queries = prepared_orphans_collect(r);
     if (queries > 0) {
         return queries * COST_NAME_US;
     }
@@ -311,7 +314,7 @@ static unsigned sweep_next(struct reg *r)
     return 0;
 }
 
-void sweep(struct reg *r)
+void gc_step(struct reg *r)
 {
     for (unsigned done = 0; done < r->gc->sweep_us && tx_lags(r->tx);) {
         done += sweep_next(r);
@@ -319,7 +322,7 @@ void sweep(struct reg *r)
     }
 }
 
-void sweep_begin(struct reg *r)
+void gc_entry_begin(struct reg *r)
 {
     const uint8_t before = tx_lags(r->tx) ? rules_stored(r->tx) : 0;
     const bool all = r->rules < FEATURE_LAZY_DELETE || r->rules < before;
@@ -333,7 +336,7 @@ void sweep_begin(struct reg *r)
 }
 
 /* A claim about no state: every version takes it, and compares nothing. */
-void sweep_command_idle(struct buf *cmd)
+void gc_command_noop(struct buf *cmd)
 {
     const size_t at = reg_command_begin(cmd, REG_CMD_STATE_HASH);
     buf_put_u8(cmd, 0);
@@ -342,11 +345,11 @@ void sweep_command_idle(struct buf *cmd)
     reg_command_end(cmd, at);
 }
 
-bool reg_sweep_due(struct reg *r, struct buf *cmd)
+bool reg_gc_due(struct reg *r, struct buf *cmd)
 {
     const bool due = atomic_load(&r->gc->lags);
     if (due) {
-        sweep_command_idle(cmd);
+        gc_command_noop(cmd);
     }
     return due;
 }

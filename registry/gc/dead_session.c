@@ -1,4 +1,5 @@
-/* A key that names a dead session was not written since that ended, as ended_settle() comes before.
+/* A key that names a dead session was not written since that ended, as dead_session_settle_key()
+ * comes before.
  */
 #include "registry/gc/dead_session.h"
 
@@ -15,10 +16,10 @@ static bool ended_in(struct tx *tx,
                      enum table t,
                      const struct key *key,
                      bool any,
-                     struct grave *out)
+                     struct range_tombstone *out)
 {
-    struct grave g;
-    if (!grave_find(tx, t, key_slice(key), &g) || (any && g.index >= out->index)) {
+    struct range_tombstone g;
+    if (!range_tombstone_find(tx, t, key_slice(key), &g) || (any && g.index >= out->index)) {
         return any;
     }
     *out = g;
@@ -29,14 +30,14 @@ static bool ended_with_check(struct tx *tx,
                              const struct reg_session *s,
                              struct slice check_id,
                              bool any,
-                             struct grave *out)
+                             struct range_tombstone *out)
 {
     struct key k;
     session_check_key(&k, s->node, check_id, s->id);
     return ended_in(tx, T_SESSION_BY_CHECK, &k, any, out);
 }
 
-bool ended_is(struct tx *tx, const struct reg_session *s, struct grave *out)
+bool dead_session_is(struct tx *tx, const struct reg_session *s, struct range_tombstone *out)
 {
     struct key k;
     struct slice id;
@@ -54,7 +55,10 @@ bool ended_is(struct tx *tx, const struct reg_session *s, struct grave *out)
     return any;
 }
 
-bool ended_find(struct tx *tx, struct slice id, struct reg_session *s, struct grave *out)
+bool dead_session_find(struct tx *tx,
+                       struct slice id,
+                       struct reg_session *s,
+                       struct range_tombstone *out)
 {
     struct key k;
     struct slice v;
@@ -67,19 +71,19 @@ bool ended_find(struct tx *tx, struct slice id, struct reg_session *s, struct gr
         return false;
     }
     stored_must(reg_session_decode(v, s), "session");
-    return ended_is(tx, s, out);
+    return dead_session_is(tx, s, out);
 }
 
 /* The dead session that @e names. */
 static bool ended_holder(struct tx *tx,
                          const struct reg_kv *e,
                          struct reg_session *s,
-                         struct grave *out)
+                         struct range_tombstone *out)
 {
-    return ended_find(tx, e->session, s, out);
+    return dead_session_find(tx, e->session, s, out);
 }
 
-bool ended_view(struct tx *tx, struct reg_kv *e, struct grave *g)
+bool dead_session_view_key(struct tx *tx, struct reg_kv *e, struct range_tombstone *g)
 {
     struct reg_session s;
     if (!ended_holder(tx, e, &s, g)) {
@@ -104,9 +108,10 @@ static uint64_t ended_count_of(struct tx *tx, struct slice id)
          more && slice_starts(k, key_slice(&from)); more = tx_next(c, &k, &v)) {
         struct key kv;
         struct reg_kv e;
-        struct grave g;
+        struct range_tombstone g;
         key_kv(&kv, v);
-        if (tx_get(tx, T_KV, key_slice(&kv), &row) && !grave_find(tx, T_KV, key_slice(&kv), &g)) {
+        if (tx_get(tx, T_KV, key_slice(&kv), &row) &&
+            !range_tombstone_find(tx, T_KV, key_slice(&kv), &g)) {
             stored_must(reg_kv_decode(row, &e), "key");
             n += slice_ieq(e.session, id) ? 1 : 0;
         }
@@ -115,27 +120,27 @@ static uint64_t ended_count_of(struct tx *tx, struct slice id)
     return n;
 }
 
-bool ended_any(struct tx *tx)
+bool dead_session_any(struct tx *tx)
 {
-    struct grave g;
-    return tx_lags(tx) && (grave_next(tx, T_SESSION_BY_NODE, none, &g) ||
-                           grave_next(tx, T_SESSION_BY_CHECK, none, &g));
+    struct range_tombstone g;
+    return tx_lags(tx) && (range_tombstone_next(tx, T_SESSION_BY_NODE, none, &g) ||
+                           range_tombstone_next(tx, T_SESSION_BY_CHECK, none, &g));
 }
 
-uint64_t ended_count_keys(struct tx *tx)
+uint64_t dead_session_count_keys(struct tx *tx)
 {
-    struct grave g;
+    struct range_tombstone g;
     struct slice k;
     struct slice v;
     uint64_t n = 0;
-    if (!ended_any(tx)) {
+    if (!dead_session_any(tx)) {
         return 0;
     }
     void *c = tx_cursor(tx, T_SESSIONS);
     for (bool more = tx_seek(c, none, &k, &v); more; more = tx_next(c, &k, &v)) {
         struct reg_session s;
         stored_must(reg_session_decode(v, &s), "session");
-        if (s.behavior == REG_SESSION_DELETE && ended_is(tx, &s, &g)) {
+        if (s.behavior == REG_SESSION_DELETE && dead_session_is(tx, &s, &g)) {
             n += ended_count_of(tx, s.id);
         }
     }
@@ -150,7 +155,7 @@ uint64_t ended_count_keys(struct tx *tx)
 static bool ended_release(struct reg *r,
                           struct reg_kv *e,
                           const struct reg_session *s,
-                          const struct grave *g)
+                          const struct range_tombstone *g)
 {
     struct key k;
     const bool deleted = s->behavior == REG_SESSION_DELETE;
@@ -172,20 +177,20 @@ static bool ended_release(struct reg *r,
     return !deleted;
 }
 
-bool ended_before(struct reg *r, struct reg_kv *e, uint64_t index)
+bool dead_session_settle_deleted_key(struct reg *r, struct reg_kv *e, uint64_t index)
 {
     struct reg_session s;
-    struct grave g;
+    struct range_tombstone g;
     return !ended_holder(r->tx, e, &s, &g) || g.index > index || ended_release(r, e, &s, &g);
 }
 
-void ended_settle(struct reg *r, struct slice key)
+void dead_session_settle_key(struct reg *r, struct slice key)
 {
     struct key k;
     struct slice v;
     struct reg_kv e;
     struct reg_session s;
-    struct grave g;
+    struct range_tombstone g;
     key_kv(&k, key);
     if (!tx_lags(r->tx) || !tx_get(r->tx, T_KV, key_slice(&k), &v)) {
         return;
@@ -194,9 +199,10 @@ void ended_settle(struct reg *r, struct slice key)
     if (!ended_holder(r->tx, &e, &s, &g)) {
         return;
     }
-    struct grave own;
-    if (grave_find(r->tx, T_KV, key_slice(&k), &own)) {
-        grave_open(r, T_KV, key_slice(&k)); /* sweeps it, in the order in which things happened */
+    struct range_tombstone own;
+    if (range_tombstone_find(r->tx, T_KV, key_slice(&k), &own)) {
+        range_tombstone_split(r, T_KV,
+                              key_slice(&k)); /* sweeps it, in the order in which things happened */
         return;
     }
     struct buf record = BUF_INIT;
@@ -206,7 +212,7 @@ void ended_settle(struct reg *r, struct slice key)
     buf_fini(&record);
 }
 
-/* Up to ENDED_AT_ONCE keys that the session is noted to hold, copied. */
+/* Up to DEAD_SESSION_KEYS_MAX keys that the session is noted to hold, copied. */
 static unsigned ended_collect(struct reg *r, struct slice id, struct buf *keys)
 {
     struct key from;
@@ -218,7 +224,7 @@ static unsigned ended_collect(struct reg *r, struct slice id, struct buf *keys)
     key_separator(&from);
     void *c = tx_cursor(r->tx, T_HELD);
     for (bool more = tx_seek(c, key_slice(&from), &k, &v);
-         more && n < ENDED_AT_ONCE && slice_starts(k, key_slice(&from));
+         more && n < DEAD_SESSION_KEYS_MAX && slice_starts(k, key_slice(&from));
          more = tx_next(c, &k, &v)) {
         buf_put_bytes(keys, v);
         n++;
@@ -233,8 +239,8 @@ static void ended_forget(struct reg *r, struct slice id)
 {
     struct buf keep = BUF_INIT;
     struct reg_session s;
-    struct grave g;
-    const bool dead = ended_find(r->tx, id, &s, &g);
+    struct range_tombstone g;
+    const bool dead = dead_session_find(r->tx, id, &s, &g);
     if (dead) {
         reg_session_encode(&keep, &s);
         stored_must(buf_ok(&keep) ? reg_session_decode(buf_slice(&keep), &s) : E_NOMEM, "session");
@@ -246,18 +252,18 @@ static void ended_forget(struct reg *r, struct slice id)
     buf_fini(&keep);
 }
 
-bool ended_sweep(struct reg *r, struct slice id)
+bool dead_session_collect(struct reg *r, struct slice id)
 {
     struct buf keys = BUF_INIT;
     const unsigned n = ended_collect(r, id, &keys);
     for (struct rd it = rd_of(buf_slice(&keys)); rd_left(&it) > 0;) {
         const struct slice key = rd_bytes(&it);
-        ended_settle(r, key);
+        dead_session_settle_key(r, key);
         session_unhold(r, id, key); /* if it was not held any more */
     }
     buf_fini(&keys);
-    if (n < ENDED_AT_ONCE) {
+    if (n < DEAD_SESSION_KEYS_MAX) {
         ended_forget(r, id);
     }
-    return n < ENDED_AT_ONCE;
+    return n < DEAD_SESSION_KEYS_MAX;
 }

@@ -13,7 +13,7 @@ static void news_copy(struct key *to, struct slice s)
     }
 }
 
-static void news_decode(struct slice k, struct slice v, struct news *n)
+static void news_decode(struct slice k, struct slice v, struct deferred_index *n)
 {
     struct rd in = rd_of(v);
     news_copy(&n->node, k);
@@ -23,45 +23,45 @@ static void news_decode(struct slice k, struct slice v, struct news *n)
     stored_must(rd_done(&in) ? 0 : E_CORRUPT, "deferred index update");
 }
 
-void news_store(struct reg *r, const struct news *n)
+void deferred_index_store(struct reg *r, const struct deferred_index *n)
 {
     struct buf row = BUF_INIT;
     buf_put_u64(&row, n->services);
     buf_put_u64(&row, n->checks);
     buf_put_bytes(&row, key_slice(&n->done));
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "deferred index update");
-    tx_put(r->tx, T_NEWS, key_slice(&n->node), buf_slice(&row));
+    tx_put(r->tx, T_DEFERRED_INDEXES, key_slice(&n->node), buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
 }
 
-void news_find(struct tx *tx, struct slice node, struct news *out)
+void deferred_index_find(struct tx *tx, struct slice node, struct deferred_index *out)
 {
     struct slice v;
     struct key k;
     key_reset(&k);
     key_name(&k, node);
-    *out = (struct news){.node = k};
-    if (tx_get(tx, T_NEWS, key_slice(&k), &v)) {
+    *out = (struct deferred_index){.node = k};
+    if (tx_get(tx, T_DEFERRED_INDEXES, key_slice(&k), &v)) {
         news_decode(key_slice(&k), v, out);
     }
 }
 
-void news_put(struct reg *r, struct slice node, bool checks)
+void deferred_index_add(struct reg *r, struct slice node, bool checks)
 {
-    struct news n;
-    news_find(r->tx, node, &n);
+    struct deferred_index n;
+    deferred_index_find(r->tx, node, &n);
     n.services = r->state.index;
     n.checks = checks ? r->state.index : n.checks;
     n.done.len = 0;
-    news_store(r, &n);
+    deferred_index_store(r, &n);
 }
 
-bool news_first(struct tx *tx, struct news *out)
+bool deferred_index_first(struct tx *tx, struct deferred_index *out)
 {
     struct slice k;
     struct slice v;
-    void *c = tx_cursor(tx, T_NEWS);
+    void *c = tx_cursor(tx, T_DEFERRED_INDEXES);
     const bool any = tx_seek(c, slice_of(NULL, 0), &k, &v);
     if (any) {
         news_decode(k, v, out);
@@ -70,9 +70,9 @@ bool news_first(struct tx *tx, struct news *out)
     return any;
 }
 
-void news_drop(struct reg *r, const struct news *n)
+void deferred_index_remove(struct reg *r, const struct deferred_index *n)
 {
-    (void)tx_del(r->tx, T_NEWS, key_slice(&n->node)); /* it was found */
+    (void)tx_del(r->tx, T_DEFERRED_INDEXES, key_slice(&n->node)); /* it was found */
 }
 
 /* Does @service have a row on @node, living or dead? Both are parts of keys. */
@@ -87,12 +87,12 @@ static bool news_concern(struct tx *tx, enum table t, struct slice service, stru
     return tx_any(tx, t, key_slice(&k));
 }
 
-uint64_t news_of(struct tx *tx, enum reg_watch_kind kind, struct slice service)
+uint64_t deferred_index_of(struct tx *tx, enum reg_watch_kind kind, struct slice service)
 {
     uint64_t index = 0;
     struct slice k;
     struct slice v;
-    void *c = tx_cursor(tx, T_NEWS);
+    void *c = tx_cursor(tx, T_DEFERRED_INDEXES);
     for (bool more = tx_seek(c, slice_of(NULL, 0), &k, &v); more; more = tx_next(c, &k, &v)) {
         struct rd in = rd_of(v);
         const uint64_t services = rd_u64(&in);

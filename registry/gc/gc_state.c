@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "registry/gc/gc_private.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/gc_private.h"
 
 struct gc_state *gc_state_new(void)
 {
@@ -12,9 +12,9 @@ struct gc_state *gc_state_new(void)
     if (s == NULL) {
         return NULL;
     }
-    s->at_once_max_us = SWEEP_AT_ONCE_US;
-    s->few = SWEEP_FEW;
-    s->sweep_us = SWEEP_US;
+    s->at_once_max_us = GC_INLINE_US;
+    s->few = GC_INLINE_ROWS_MIN;
+    s->sweep_us = GC_STEP_US;
     return s;
 }
 

@@ -1,14 +1,14 @@
 /* A node is deregistered with so many services and checks, or an instance with so many checks, that
- * other writes cannot wait for all of them: they go to graves (range_tombstone.h). What is announced is what
- * deleting them one by one announces, or more: that everything may have changed, the list of
- * services among it. */
+ * other writes cannot wait for all of them: they go to graves (range_tombstone.h). What is
+ * announced is what deleting them one by one announces, or more: that everything may have changed,
+ * the list of services among it. */
 #include <string.h>
 
 #include "registry/catalog/rows.h"
-#include "registry/gc/range_tombstone.h"
-#include "registry/gc/live.h"
-#include "registry/gc/deferred_index.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/deferred_index.h"
+#include "registry/gc/live.h"
+#include "registry/gc/range_tombstone.h"
 #include "registry/routes/route.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
@@ -69,7 +69,7 @@ static void bury_checks(struct reg *r, struct slice node)
     struct key k;
     bury_statuses(r, node, &statuses);
     bury_key(&k, node);
-    if (grave_dig(r, T_CHECKS, key_slice(&k))) {
+    if (range_tombstone_add(r, T_CHECKS, key_slice(&k))) {
         index_bump(r, REG_W_CHECKS, none);
         r->state.gone[REG_W_SERVICE_CHECKS] = r->state.index;
     }
@@ -137,20 +137,20 @@ static void bury_services(struct reg *r, struct slice node)
         bury_routes(r, node);
     }
     bury_key(&k, node);
-    if (grave_dig(r, T_SERVICES, key_slice(&k))) {
+    if (range_tombstone_add(r, T_SERVICES, key_slice(&k))) {
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
         r->state.gone[REG_W_SERVICE] = r->state.index;
         if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
-            routes_note_grave(r);
+            routes_note_range_delete(r);
         }
     }
 }
 
-bool bury_node(struct reg *r, struct slice node)
+bool lazy_delete_node(struct reg *r, struct slice node)
 {
     struct key k;
-    const unsigned max = sweep_count_max(r, COST_CHECK_US);
+    const unsigned max = gc_inline_count_max(r, COST_CHECK_US);
     bury_key(&k, node);
     if (max == UINT32_MAX) {
         return false;
@@ -158,12 +158,12 @@ bool bury_node(struct reg *r, struct slice node)
     /* A service counts twice: it takes as much longer. */
     const unsigned services = live_count(r->tx, T_SERVICES, key_slice(&k), max);
     const unsigned checks = live_count(r->tx, T_CHECKS, key_slice(&k), max);
-    if (sweep_allows(r, 2 * services + checks, COST_CHECK_US)) {
+    if (gc_allows_inline(r, 2 * services + checks, COST_CHECK_US)) {
         return false;
     }
     bury_checks(r, node);
     bury_services(r, node);
-    news_put(r, node, true);
+    deferred_index_add(r, node, true);
     r->all = true;
     return true;
 }
@@ -218,22 +218,22 @@ static void bury_instance_sessions(struct reg *r, const struct reg_service *s)
     buf_fini(&ids);
 }
 
-bool bury_instance_checks(struct reg *r, const struct reg_service *s)
+bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
 {
     struct key k;
     struct buf statuses = BUF_INIT;
-    const unsigned max = sweep_count_max(r, COST_CHECK_US);
+    const unsigned max = gc_inline_count_max(r, COST_CHECK_US);
     key_reset(&k);
     key_name(&k, s->node);
     key_id(&k, s->id);
     key_separator(&k);
     if (r->rules < FEATURE_LAZY_DERIVED_DATA ||
-        sweep_allows(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
+        gc_allows_inline(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
         return false;
     }
     bury_instance_sessions(r, s);
     bury_statuses(r, s->node, &statuses);
-    (void)grave_dig(r, T_BY_INSTANCE, key_slice(&k)); /* they were counted */
+    (void)range_tombstone_add(r, T_BY_INSTANCE, key_slice(&k)); /* they were counted */
     index_bump(r, REG_W_CHECKS, none);
     index_bump(r, REG_W_NODE_CHECKS, s->node);
     for (struct rd it = rd_of(buf_slice(&statuses)); rd_left(&it) > 0;) {

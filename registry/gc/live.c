@@ -43,21 +43,21 @@ static bool ends_with(struct slice s, struct slice end)
 static bool live_session_ended(struct tx *tx, enum table t, struct slice value)
 {
     struct reg_session s;
-    struct grave g;
+    struct range_tombstone g;
     struct slice v = value;
     if (t != T_SESSIONS) {
         stored_must(tx_get(tx, T_SESSIONS, value, &v) ? 0 : E_CORRUPT, "index of sessions");
     }
     stored_must(reg_session_decode(v, &s), "session");
-    return ended_is(tx, &s, &g);
+    return dead_session_is(tx, &s, &g);
 }
 
 static bool live_went_with_session(struct tx *tx, struct slice value)
 {
     struct reg_kv e;
-    struct grave unused;
+    struct range_tombstone unused;
     stored_must(reg_kv_decode(value, &e), "key");
-    return !ended_view(tx, &e, &unused);
+    return !dead_session_view_key(tx, &e, &unused);
 }
 
 /* Likewise, of a prepared query. */
@@ -76,17 +76,17 @@ static bool live_query_went(struct tx *tx, enum table t, struct slice value)
 /* Did the check go with its instance? @key is the check's own. */
 static bool live_went_with_instance(struct tx *tx, struct slice key)
 {
-    struct grave g;
+    struct range_tombstone g;
     struct slice v;
     struct reg_check c;
     struct key k;
-    if (!grave_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &g)) {
+    if (!range_tombstone_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &g)) {
         return false;
     }
     stored_must(tx_get(tx, T_CHECKS, key, &v) ? 0 : E_CORRUPT, "index of checks");
     stored_must(reg_check_decode(v, &c), "check");
     rows_instance_key(&k, &c);
-    return grave_find(tx, T_BY_INSTANCE, key_slice(&k), &g);
+    return range_tombstone_find(tx, T_BY_INSTANCE, key_slice(&k), &g);
 }
 
 /* Is the row dead? Then the living are to be looked for from @on on; if that is empty, from the
@@ -97,7 +97,7 @@ static bool live_is_dead(struct tx *tx,
                          struct slice value,
                          struct key *on)
 {
-    struct grave g;
+    struct range_tombstone g;
     const enum table records = live_records_of(t, key);
     const struct slice record = records == t ? key : value;
     on->len = 0;
@@ -105,17 +105,17 @@ static bool live_is_dead(struct tx *tx,
         return live_query_went(tx, t, value);
     }
     if (t == T_SESSIONS || t == T_SESSION_BY_NODE || t == T_SESSION_BY_CHECK) {
-        const bool own = t != T_SESSIONS && grave_find(tx, t, key, &g);
+        const bool own = t != T_SESSIONS && range_tombstone_find(tx, t, key, &g);
         if (own) {
             *on = g.to;
         }
         return own || live_session_ended(tx, t, value);
     }
-    if (t == T_BY_INSTANCE && grave_find(tx, t, key, &g)) {
+    if (t == T_BY_INSTANCE && range_tombstone_find(tx, t, key, &g)) {
         *on = g.to;
         return true;
     }
-    if (records == TABLE_COUNT || !grave_find(tx, records, record, &g)) {
+    if (records == TABLE_COUNT || !range_tombstone_find(tx, records, record, &g)) {
         return (t == T_KV && live_went_with_session(tx, value)) ||
                (records == T_CHECKS && t != T_BY_INSTANCE && live_went_with_instance(tx, record));
     }
@@ -194,17 +194,17 @@ unsigned live_count(struct tx *tx, enum table t, struct slice prefix, unsigned m
 /* The checks that went with their instances, and lie in no grave of their own. */
 static uint64_t live_count_instance_checks(struct tx *tx)
 {
-    struct grave g;
-    struct grave own;
+    struct range_tombstone g;
+    struct range_tombstone own;
     struct slice k;
     struct slice v;
     uint64_t n = 0;
-    for (bool any = grave_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &g); any;
-         any = grave_next(tx, T_BY_INSTANCE, key_slice(&g.to), &g)) {
+    for (bool any = range_tombstone_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &g); any;
+         any = range_tombstone_next(tx, T_BY_INSTANCE, key_slice(&g.to), &g)) {
         void *c = tx_cursor(tx, T_BY_INSTANCE);
         for (bool more = tx_seek(c, key_slice(&g.from), &k, &v);
              more && slice_cmp(k, key_slice(&g.to)) < 0; more = tx_next(c, &k, &v)) {
-            n += grave_find(tx, T_CHECKS, v, &own) ? 0 : 1;
+            n += range_tombstone_find(tx, T_CHECKS, v, &own) ? 0 : 1;
         }
         tx_cursor_free(c);
     }
@@ -214,14 +214,14 @@ static uint64_t live_count_instance_checks(struct tx *tx)
 uint64_t live_total(struct tx *tx, enum table t)
 {
     uint64_t n = tx_count(tx, t);
-    struct grave g;
+    struct range_tombstone g;
     struct slice k;
     struct slice v;
     if (!tx_lags(tx)) {
         return n;
     }
-    for (bool any = grave_next(tx, t, slice_of(NULL, 0), &g); any;
-         any = grave_next(tx, t, key_slice(&g.to), &g)) {
+    for (bool any = range_tombstone_next(tx, t, slice_of(NULL, 0), &g); any;
+         any = range_tombstone_next(tx, t, key_slice(&g.to), &g)) {
         void *c = tx_cursor(tx, t);
         for (bool more = tx_seek(c, key_slice(&g.from), &k, &v);
              more && slice_cmp(k, key_slice(&g.to)) < 0; more = tx_next(c, &k, &v)) {
@@ -229,7 +229,7 @@ uint64_t live_total(struct tx *tx, enum table t)
         }
         tx_cursor_free(c);
     }
-    return t == T_KV       ? n - ended_count_keys(tx)
+    return t == T_KV       ? n - dead_session_count_keys(tx)
            : t == T_CHECKS ? n - live_count_instance_checks(tx)
                            : n;
 }

@@ -1,12 +1,12 @@
-/* Reading the rows that live: as the functions of tables.h, without what lies in a grave (range_tombstone.h).
- * Header for registry/ only.
+/* Reading the rows that live: as the functions of tables.h, without what lies in a grave
+ * (range_tombstone.h). Header for registry/ only.
  *
  * Every look at the tables that have graves, or index one that has, goes through these: T_KV,
  * T_SERVICES, T_CHECKS, T_SESSIONS, T_SESSION_BY_NODE, T_BY_*, T_ADDRESSES, T_MIRRORS and
  * T_QUERIES, whose rows die with their session. Where
  * nothing is dead they cost a test. Any transaction. */
-#ifndef REGISTRY_LIVE_H_
-#define REGISTRY_LIVE_H_
+#ifndef REGISTRY_GC_LIVE_H_
+#define REGISTRY_GC_LIVE_H_
 
 #include "registry/storage/tables.h"
 

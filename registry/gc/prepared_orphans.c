@@ -1,13 +1,13 @@
 /* Prepared queries go with the session that they are bound to. Whenever one ends all queries are
  * looked at: operators make them, so they are few, and no index is kept. Where they are many that
- * is left for later log entries (collector.h): while rows lag live.h finds no query whose session is no
- * more.
+ * is left for later log entries (collector.h): while rows lag live.h finds no query whose session
+ * is no more.
  *
  * While some may be left T_META has a row: up to which key of T_QUERIES there are none. */
 #include <string.h>
 
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
 #include "registry/kv/kv_state.h"
 #include "registry/prepared/prepared.h"
 
@@ -83,10 +83,10 @@ void prepareds_forget(struct reg *r)
 /* Is there time for all of them in this entry? */
 static bool bound_may_look(struct reg *r)
 {
-    const unsigned max = sweep_count_max(r, COST_NAME_US);
+    const unsigned max = gc_inline_count_max(r, COST_NAME_US);
     const uint64_t n = tx_count(r->tx, T_QUERIES);
     return r->rules < FEATURE_LAZY_DERIVED_DATA ||
-           sweep_allows(r, n < max ? (unsigned)n : max, COST_NAME_US);
+           gc_allows_inline(r, n < max ? (unsigned)n : max, COST_NAME_US);
 }
 
 void prepareds_settle(struct reg *r)
@@ -109,7 +109,7 @@ void prepareds_settle(struct reg *r)
     buf_fini(&ids);
 }
 
-unsigned prepareds_sweep(struct reg *r)
+unsigned prepared_orphans_collect(struct reg *r)
 {
     struct slice v;
     struct key at = {.len = 0};

@@ -1,5 +1,6 @@
-/* A row of T_GRAVES: the table's letter and the end of the range -> u64 index, i64 clock, the
- * range's first key. As the end is the key, the first row behind a key tells whether that is dead.
+/* A row of T_RANGE_TOMBSTONES: the table's letter and the end of the range -> u64 index, i64 clock,
+ * the range's first key. As the end is the key, the first row behind a key tells whether that is
+ * dead.
  */
 #include "registry/gc/range_tombstone.h"
 
@@ -49,7 +50,7 @@ static void grave_row_key(struct key *k, enum table t, struct slice to, bool beh
     }
 }
 
-static void grave_decode(struct slice key, struct slice value, struct grave *g)
+static void grave_decode(struct slice key, struct slice value, struct range_tombstone *g)
 {
     struct rd in = rd_of(value);
     g->index = rd_u64(&in);
@@ -66,7 +67,7 @@ static void grave_decode(struct slice key, struct slice value, struct grave *g)
     stored_must(E_CORRUPT, "range tombstone");
 }
 
-bool grave_good(struct slice key, struct slice value)
+bool range_tombstone_is_valid(struct slice key, struct slice value)
 {
     struct rd in = rd_of(value);
     (void)rd_u64(&in);
@@ -79,7 +80,7 @@ bool grave_good(struct slice key, struct slice value)
     return known && rd_done(&in) && from.len <= KEY_SIZE && key.len + 1 <= KEY_SIZE;
 }
 
-void grave_end_of(struct key *to, struct slice prefix)
+void range_tombstone_end(struct key *to, struct slice prefix)
 {
     enum { LAST = KV_PLAIN_MAX + 40 }; /* behind every key, as none is longer and all 0xff */
     size_t n = prefix.len;
@@ -95,13 +96,16 @@ void grave_end_of(struct key *to, struct slice prefix)
     to->p[n - 1]++;
 }
 
-bool grave_next(struct tx *tx, enum table t, struct slice key, struct grave *out)
+bool range_tombstone_next(struct tx *tx,
+                          enum table t,
+                          struct slice key,
+                          struct range_tombstone *out)
 {
     struct key from;
     struct slice k;
     struct slice v;
     grave_row_key(&from, t, key, true);
-    void *c = tx_cursor(tx, T_GRAVES);
+    void *c = tx_cursor(tx, T_RANGE_TOMBSTONES);
     bool found = tx_seek(c, key_slice(&from), &k, &v) && k.p[0] == from.p[0];
     if (found) {
         grave_decode(k, v, out);
@@ -110,16 +114,19 @@ bool grave_next(struct tx *tx, enum table t, struct slice key, struct grave *out
     return found;
 }
 
-bool grave_find(struct tx *tx, enum table t, struct slice key, struct grave *out)
+bool range_tombstone_find(struct tx *tx,
+                          enum table t,
+                          struct slice key,
+                          struct range_tombstone *out)
 {
-    return grave_next(tx, t, key, out) && slice_cmp(key_slice(&out->from), key) <= 0;
+    return range_tombstone_next(tx, t, key, out) && slice_cmp(key_slice(&out->from), key) <= 0;
 }
 
-bool grave_first(struct tx *tx, struct grave *out)
+bool range_tombstone_first(struct tx *tx, struct range_tombstone *out)
 {
     struct slice k;
     struct slice v;
-    void *c = tx_cursor(tx, T_GRAVES);
+    void *c = tx_cursor(tx, T_RANGE_TOMBSTONES);
     bool found = tx_seek(c, slice_of(NULL, 0), &k, &v);
     if (found) {
         grave_decode(k, v, out);
@@ -140,7 +147,10 @@ static bool grave_any(struct tx *tx, enum table t, struct slice from, struct sli
 }
 
 /* Store @g for [@from, @to), if there is anything in it. */
-static bool grave_put(struct reg *r, const struct grave *g, struct slice from, struct slice to)
+static bool grave_put(struct reg *r,
+                      const struct range_tombstone *g,
+                      struct slice from,
+                      struct slice to)
 {
     struct key k;
     struct buf row = BUF_INIT;
@@ -152,23 +162,23 @@ static bool grave_put(struct reg *r, const struct grave *g, struct slice from, s
     buf_put_bytes(&row, from);
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "range tombstone");
     grave_row_key(&k, g->table, to, false);
-    tx_put(r->tx, T_GRAVES, key_slice(&k), buf_slice(&row));
+    tx_put(r->tx, T_RANGE_TOMBSTONES, key_slice(&k), buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
     return true;
 }
 
 /* What is dead already stays as it is: only the rows between are new. */
-bool grave_dig(struct reg *r, enum table t, struct slice prefix)
+bool range_tombstone_add(struct reg *r, enum table t, struct slice prefix)
 {
-    struct grave g = {.table = t, .index = r->state.index, .clock_ns = r->clock_ns};
-    struct grave old;
+    struct range_tombstone g = {.table = t, .index = r->state.index, .clock_ns = r->clock_ns};
+    struct range_tombstone old;
     struct key at;
     bool any = false;
     grave_copy(&at, prefix);
-    grave_end_of(&g.to, prefix);
+    range_tombstone_end(&g.to, prefix);
     while (slice_cmp(key_slice(&at), key_slice(&g.to)) < 0) {
-        const bool more = tx_lags(r->tx) && grave_next(r->tx, t, key_slice(&at), &old) &&
+        const bool more = tx_lags(r->tx) && range_tombstone_next(r->tx, t, key_slice(&at), &old) &&
                           slice_cmp(key_slice(&old.from), key_slice(&g.to)) < 0;
         any = grave_put(r, &g, key_slice(&at), key_slice(more ? &old.from : &g.to)) || any;
         at = more ? old.to : g.to;
@@ -176,28 +186,28 @@ bool grave_dig(struct reg *r, enum table t, struct slice prefix)
     return any;
 }
 
-void grave_close(struct reg *r, const struct grave *g)
+void range_tombstone_remove(struct reg *r, const struct range_tombstone *g)
 {
     struct key k;
     grave_row_key(&k, g->table, key_slice(&g->to), false);
-    (void)tx_del(r->tx, T_GRAVES, key_slice(&k)); /* it was found */
+    (void)tx_del(r->tx, T_RANGE_TOMBSTONES, key_slice(&k)); /* it was found */
 }
 
-void grave_open(struct reg *r, enum table t, struct slice key)
+void range_tombstone_split(struct reg *r, enum table t, struct slice key)
 {
-    struct grave g;
+    struct range_tombstone g;
     struct key at;
     struct slice v;
-    if (!tx_lags(r->tx) || !grave_find(r->tx, t, key, &g)) {
+    if (!tx_lags(r->tx) || !range_tombstone_find(r->tx, t, key, &g)) {
         return;
     }
     grave_copy(&at, key);
-    grave_close(r, &g);
+    range_tombstone_remove(r, &g);
     (void)grave_put(r, &g, key_slice(&g.from), key_slice(&at)); /* there may be nothing in it */
     at.p[at.len++] = '\0';
     (void)grave_put(r, &g, key_slice(&at), key_slice(&g.to)); /* likewise */
     at.len--;
     if (tx_get(r->tx, t, key_slice(&at), &v)) {
-        sweep_row(r, &g, key_slice(&at));
+        gc_collect_row(r, &g, key_slice(&at));
     }
 }

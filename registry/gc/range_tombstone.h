@@ -5,20 +5,20 @@
  * that go through live.h do not find them, nor do other commands. Later entries take them out, some
  * at a time (collector.h).
  *
- * Before a row is written into such a range grave_open() is called: what lay there goes at once,
- * and the range ends there and begins anew behind it. So a grave says nothing of a row but where it
- * lies, and holds within one command, too.
+ * Before a row is written into such a range range_tombstone_split() is called: what lay there goes
+ * at once, and the range ends there and begins anew behind it. So a grave says nothing of a row but
+ * where it lies, and holds within one command, too.
  *
- * Only T_KV, T_SERVICES, T_CHECKS, T_BY_INSTANCE and T_SESSION_BY_* (dead_session.h) have graves; rows of
- * the tables that index these are as dead as what they lead to. The checks of an instance do not
- * lie side by side in T_CHECKS, but in T_BY_INSTANCE: where their rows there are dead, so are they.
- * There are none as a rule: tx_lags() is what that costs. */
-#ifndef REGISTRY_GRAVE_H_
-#define REGISTRY_GRAVE_H_
+ * Only T_KV, T_SERVICES, T_CHECKS, T_BY_INSTANCE and T_SESSION_BY_* (dead_session.h) have graves;
+ * rows of the tables that index these are as dead as what they lead to. The checks of an instance
+ * do not lie side by side in T_CHECKS, but in T_BY_INSTANCE: where their rows there are dead, so
+ * are they. There are none as a rule: tx_lags() is what that costs. */
+#ifndef REGISTRY_GC_RANGE_TOMBSTONE_H_
+#define REGISTRY_GC_RANGE_TOMBSTONE_H_
 
 #include "registry/state.h"
 
-struct grave {
+struct range_tombstone {
     enum table table;
     struct key from; /* the first key that is dead ... */
     struct key to;   /* ... and the first behind it that is not */
@@ -26,24 +26,30 @@ struct grave {
     int64_t clock_ns;
 };
 
-/* Is it a row of T_GRAVES? */
-bool grave_good(struct slice key, struct slice value);
+/* Is it a row of T_RANGE_TOMBSTONES? */
+bool range_tombstone_is_valid(struct slice key, struct slice value);
 
 /* The first key behind all that begin with @prefix. */
-void grave_end_of(struct key *to, struct slice prefix);
+void range_tombstone_end(struct key *to, struct slice prefix);
 
 /* The grave in which @key of @t lies, if it does. Any transaction. */
-bool grave_find(struct tx *tx, enum table t, struct slice key, struct grave *out);
+bool range_tombstone_find(struct tx *tx,
+                          enum table t,
+                          struct slice key,
+                          struct range_tombstone *out);
 /* The first grave of @t that ends behind @key. */
-bool grave_next(struct tx *tx, enum table t, struct slice key, struct grave *out);
+bool range_tombstone_next(struct tx *tx,
+                          enum table t,
+                          struct slice key,
+                          struct range_tombstone *out);
 /* The first of all, in the order in which they are emptied. */
-bool grave_first(struct tx *tx, struct grave *out);
+bool range_tombstone_first(struct tx *tx, struct range_tombstone *out);
 
 /* What lives of @t below @prefix is dead from this command on. False: nothing did. */
-bool grave_dig(struct reg *r, enum table t, struct slice prefix);
+bool range_tombstone_add(struct reg *r, enum table t, struct slice prefix);
 /* @key of @t is about to be written. */
-void grave_open(struct reg *r, enum table t, struct slice key);
+void range_tombstone_split(struct reg *r, enum table t, struct slice key);
 /* It holds no row any more. */
-void grave_close(struct reg *r, const struct grave *g);
+void range_tombstone_remove(struct reg *r, const struct range_tombstone *g);
 
 #endif

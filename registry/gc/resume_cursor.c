@@ -4,9 +4,9 @@
 #include "registry/gc/collector.h"
 
 static const struct slice kinds[PLACES] = {
-    [PLACE_RENAMING] = {"renaming", 8},  [PLACE_RENAMED_TO] = {"renamed", 7},
-    [PLACE_REHOMING] = {"rehoming", 8},  [PLACE_SERVICES] = {"del-services", 12},
-    [PLACE_CHECKS] = {"del-checks", 10}, [PLACE_SESSIONS] = {"move-sessions", 13}};
+    [RESUME_RENAME] = {"renaming", 8},    [RESUME_RENAME_TARGET] = {"renamed", 7},
+    [RESUME_REHOME] = {"rehoming", 8},    [RESUME_SERVICES] = {"del-services", 12},
+    [RESUME_CHECKS] = {"del-checks", 10}, [RESUME_SESSIONS] = {"move-sessions", 13}};
 
 static struct slice place_key(struct key *k, enum place p, struct slice node)
 {
@@ -16,7 +16,7 @@ static struct slice place_key(struct key *k, enum place p, struct slice node)
     return key_slice(k);
 }
 
-struct slice place_get(struct reg *r, enum place p, struct slice node, struct buf *id)
+struct slice resume_cursor_get(struct reg *r, enum place p, struct slice node, struct buf *id)
 {
     struct key k;
     struct slice v;
@@ -28,7 +28,7 @@ struct slice place_get(struct reg *r, enum place p, struct slice node, struct bu
     return buf_slice(id);
 }
 
-void place_put(struct reg *r, enum place p, struct slice node, struct slice id)
+void resume_cursor_put(struct reg *r, enum place p, struct slice node, struct slice id)
 {
     struct key k;
     if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
@@ -41,9 +41,9 @@ void place_put(struct reg *r, enum place p, struct slice node, struct slice id)
     }
 }
 
-void place_forget(struct reg *r, struct slice node)
+void resume_cursor_clear(struct reg *r, struct slice node)
 {
     for (enum place p = 0; p < PLACES; p++) {
-        place_put(r, p, node, slice_of(NULL, 0));
+        resume_cursor_put(r, p, node, slice_of(NULL, 0));
     }
 }

@@ -8,9 +8,9 @@
 
 #include "base/log/log.h"
 #include "registry/acl/acl_rows.h"
+#include "registry/history/changelog.h"
 #include "registry/history/history.h"
 #include "registry/history/mvcc.h"
-#include "registry/history/changelog.h"
 #include "registry/reader.h"
 #include "registry/storage/keys.h"
 
@@ -21,13 +21,13 @@ struct acl_change {
     struct key key;
 };
 
-struct reg_acl_story {
+struct reg_acl_changelog {
     struct reg_reader *rd;
     uint64_t last;          /* no change behind it */
     enum reg_acl_kind kind; /* that is looked at */
     unsigned looked;
     unsigned n, told;
-    struct acl_change changes[2 * REG_ACL_STORY_MAX];
+    struct acl_change changes[2 * REG_ACL_CHANGELOG_MAX];
 };
 
 static int acl_newest_first(const void *a, const void *b)
@@ -37,10 +37,10 @@ static int acl_newest_first(const void *a, const void *b)
     return (x->number < y->number) - (x->number > y->number);
 }
 
-static void acl_story_sort(struct reg_acl_story *s)
+static void acl_story_sort(struct reg_acl_changelog *s)
 {
     qsort(s->changes, s->n, sizeof *s->changes, acl_newest_first);
-    s->n = s->n < REG_ACL_STORY_MAX ? s->n : REG_ACL_STORY_MAX;
+    s->n = s->n < REG_ACL_CHANGELOG_MAX ? s->n : REG_ACL_CHANGELOG_MAX;
 }
 
 /* Tokens that were made do not count, nor do those of logins. */
@@ -53,7 +53,7 @@ static bool acl_story_wants(enum reg_acl_kind kind, struct slice was)
 
 static bool acl_story_add(void *arg, struct slice key, uint64_t number, struct slice was)
 {
-    struct reg_acl_story *s = arg;
+    struct reg_acl_changelog *s = arg;
     struct acl_change *c = &s->changes[s->n];
     if (number <= s->last && key.len <= sizeof c->key.p && acl_story_wants(s->kind, was)) {
         c->number = number;
@@ -62,16 +62,16 @@ static bool acl_story_add(void *arg, struct slice key, uint64_t number, struct s
         c->key.len = key.len;
         s->n++;
     }
-    if (s->n == 2 * REG_ACL_STORY_MAX) {
+    if (s->n == 2 * REG_ACL_CHANGELOG_MAX) {
         acl_story_sort(s);
     }
     return ++s->looked < VERSIONS_MAX;
 }
 
-struct reg_acl_story *reg_acl_story(struct reg_reader *rd)
+struct reg_acl_changelog *reg_acl_changelog(struct reg_reader *rd)
 {
     struct reg_history h;
-    struct reg_acl_story *s = calloc(1, sizeof *s);
+    struct reg_acl_changelog *s = calloc(1, sizeof *s);
     if (s == NULL) {
         log_fatal("registry", "Out of memory for the ACL change log");
     }
@@ -83,7 +83,7 @@ struct reg_acl_story *reg_acl_story(struct reg_reader *rd)
         s->kind = (enum reg_acl_kind)kind;
         s->looked = 0;
         acl_kind_key(&prefix, s->kind);
-        past_versions(rd->tx, T_ACL, key_slice(&prefix), acl_story_add, s);
+        mvcc_versions(rd->tx, T_ACL, key_slice(&prefix), acl_story_add, s);
     }
     acl_story_sort(s);
     while (s->n > 0 && s->changes[s->n - 1].number <= h.from_index) {
@@ -92,26 +92,26 @@ struct reg_acl_story *reg_acl_story(struct reg_reader *rd)
     return s;
 }
 
-static bool acl_story_row(struct reg_acl_story *s,
+static bool acl_story_row(struct reg_acl_changelog *s,
                           const struct acl_change *c,
                           uint64_t number,
                           struct reg_acl *out)
 {
     struct slice v;
-    const uint64_t at = tx_went_back(s->rd->tx);
-    tx_go_back(s->rd->tx, number);
+    const uint64_t at = tx_read_index(s->rd->tx);
+    tx_read_at(s->rd->tx, number);
     const bool exists = tx_get(s->rd->tx, T_ACL, key_slice(&c->key), &v);
-    tx_go_back(s->rd->tx, at);
+    tx_read_at(s->rd->tx, at);
     stored_must(exists ? reg_acl_decode(v, out) : 0, "ACL object");
     return exists;
 }
 
-uint64_t reg_acl_story_peek(const struct reg_acl_story *s)
+uint64_t reg_acl_changelog_peek(const struct reg_acl_changelog *s)
 {
     return s->told < s->n ? s->changes[s->told].number : 0;
 }
 
-bool reg_acl_story_next(struct reg_acl_story *s, struct reg_acl_change *out)
+bool reg_acl_changelog_next(struct reg_acl_changelog *s, struct reg_acl_change *out)
 {
     while (s->told < s->n) {
         const struct acl_change *c = &s->changes[s->told++];
@@ -127,7 +127,7 @@ bool reg_acl_story_next(struct reg_acl_story *s, struct reg_acl_change *out)
     return false;
 }
 
-void reg_acl_story_end(struct reg_acl_story *s)
+void reg_acl_changelog_end(struct reg_acl_changelog *s)
 {
     free(s);
 }

@@ -3,8 +3,8 @@
  * A command may be signed: its author stands behind its body, and the highest bit of its type says
  * so. Whoever reads the log takes the two apart (reg_batch_next()), so applying a command does not
  * depend on its author. Servers below FEATURE_HISTORY cannot read signed commands. Pure. */
-#ifndef REGISTRY_AUTHOR_H_
-#define REGISTRY_AUTHOR_H_
+#ifndef REGISTRY_HISTORY_AUTHOR_H_
+#define REGISTRY_HISTORY_AUTHOR_H_
 
 #include "base/buf.h"
 

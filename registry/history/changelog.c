@@ -13,17 +13,17 @@
 #include "registry/reader.h"
 #include "registry/storage/keys.h"
 
-struct reg_story {
+struct reg_changelog {
     struct reg_reader *rd;
-    uint64_t at;            /* where the reader is: tx_went_back() */
+    uint64_t at;            /* where the reader is: tx_read_index() */
     bool lags;              /* tx_lags(), there */
     uint64_t told;          /* the change that was told last */
-    unsigned kinds;         /* reg_story_only() */
-    struct slice prefix;    /* reg_story_keys() */
+    unsigned kinds;         /* reg_changelog_filter_kinds() */
+    struct slice prefix;    /* reg_changelog_filter_prefix() */
     uint64_t last;          /* the last change that is told ... */
     uint64_t floor;         /* ... and the last that is not */
     const void *mark;       /* what the reader had found before */
-    struct past_walk *walk; /* through all; NULL: of one row, by the next three */
+    struct mvcc_walk *walk; /* through all; NULL: of one row, by the next three */
     enum reg_kind kind;
     struct key key;
     uint64_t next; /* changes up to here are yet to be told */
@@ -45,44 +45,44 @@ static bool story_kind(enum table t, enum reg_kind *out)
     return false;
 }
 
-static struct reg_story *story_new(struct reg_reader *rd)
+static struct reg_changelog *story_new(struct reg_reader *rd)
 {
     struct reg_history h;
-    struct reg_story *s = calloc(1, sizeof *s);
+    struct reg_changelog *s = calloc(1, sizeof *s);
     if (s == NULL) {
         log_fatal("registry", "Out of memory for the change log");
     }
     reg_history(rd, &h);
     s->rd = rd;
-    s->at = tx_went_back(rd->tx);
+    s->at = tx_read_index(rd->tx);
     s->lags = tx_lags(rd->tx);
     s->kinds = ~0U;
     s->last = rd->state.index;
     s->floor = h.from_index != 0 ? h.from_index : UINT64_MAX;
-    s->mark = tx_past_mark(rd->tx);
+    s->mark = tx_mvcc_mark(rd->tx);
     return s;
 }
 
-struct reg_story *reg_story_up(struct reg_reader *rd, uint64_t index)
+struct reg_changelog *reg_changelog_forward(struct reg_reader *rd, uint64_t index)
 {
-    struct reg_story *s = story_new(rd);
-    s->walk = past_walk_new(rd->tx, index > s->floor ? index : s->floor, false);
+    struct reg_changelog *s = story_new(rd);
+    s->walk = mvcc_walk_new(rd->tx, index > s->floor ? index : s->floor, false);
     return s;
 }
 
-struct reg_story *reg_story_down(struct reg_reader *rd, uint64_t index)
+struct reg_changelog *reg_changelog_backward(struct reg_reader *rd, uint64_t index)
 {
-    struct reg_story *s = story_new(rd);
-    s->walk = past_walk_new(rd->tx, index < s->last ? index : s->last, true);
+    struct reg_changelog *s = story_new(rd);
+    s->walk = mvcc_walk_new(rd->tx, index < s->last ? index : s->last, true);
     return s;
 }
 
-struct reg_story *reg_story_of(struct reg_reader *rd,
-                               enum reg_kind kind,
-                               struct slice node_or_key,
-                               struct slice id)
+struct reg_changelog *reg_changelog_of(struct reg_reader *rd,
+                                       enum reg_kind kind,
+                                       struct slice node_or_key,
+                                       struct slice id)
 {
-    struct reg_story *s = story_new(rd);
+    struct reg_changelog *s = story_new(rd);
     s->kind = kind;
     s->next = s->last;
     key_reset(&s->key);
@@ -97,49 +97,49 @@ struct reg_story *reg_story_of(struct reg_reader *rd,
     return s;
 }
 
-void reg_story_only(struct reg_story *s, unsigned kinds)
+void reg_changelog_filter_kinds(struct reg_changelog *s, unsigned kinds)
 {
     s->kinds = kinds;
 }
 
-void reg_story_keys(struct reg_story *s, struct slice prefix)
+void reg_changelog_filter_prefix(struct reg_changelog *s, struct slice prefix)
 {
     s->prefix = prefix;
 }
 
-static void story_look_at(struct reg_story *s, uint64_t number)
+static void story_look_at(struct reg_changelog *s, uint64_t number)
 {
-    tx_go_back(s->rd->tx, number);
-    tx_set_lag(s->rd->tx, s->lags || tx_any(s->rd->tx, T_GRAVES, slice_of(NULL, 0)));
+    tx_read_at(s->rd->tx, number);
+    tx_set_lag(s->rd->tx, s->lags || tx_any(s->rd->tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0)));
 }
 
-static void story_return(struct reg_story *s)
+static void story_return(struct reg_changelog *s)
 {
-    tx_go_back(s->rd->tx, s->at);
+    tx_read_at(s->rd->tx, s->at);
     tx_set_lag(s->rd->tx, s->lags);
 }
 
-void reg_story_before(struct reg_story *s)
+void reg_changelog_read_before(struct reg_changelog *s)
 {
     story_look_at(s, s->told - 1);
 }
 
-void reg_story_after(struct reg_story *s)
+void reg_changelog_read_after(struct reg_changelog *s)
 {
     story_look_at(s, s->told);
 }
 
-void reg_story_end(struct reg_story *s)
+void reg_changelog_end(struct reg_changelog *s)
 {
     story_return(s);
-    tx_past_release(s->rd->tx, s->mark);
+    tx_mvcc_release(s->rd->tx, s->mark);
     if (s->walk != NULL) {
-        past_walk_free(s->walk);
+        mvcc_walk_free(s->walk);
     }
     free(s);
 }
 
-bool reg_story_lags(const struct reg_reader *rd)
+bool reg_changelog_lag(const struct reg_reader *rd)
 {
     return state_lags(&rd->state);
 }
@@ -165,15 +165,15 @@ static void record_decode(enum reg_kind kind, struct slice v, struct reg_record 
 }
 
 /* The row as it was after the change @number. */
-static bool story_row(struct reg_story *s,
+static bool story_row(struct reg_changelog *s,
                       enum reg_kind kind,
                       struct slice key,
                       uint64_t number,
                       struct slice *value)
 {
-    tx_go_back(s->rd->tx, number);
+    tx_read_at(s->rd->tx, number);
     const bool exists = tx_get(s->rd->tx, story_tables[kind], key, value);
-    tx_go_back(s->rd->tx, s->at);
+    tx_read_at(s->rd->tx, s->at);
     return exists;
 }
 
@@ -207,16 +207,16 @@ static void filter_side(struct reg_reader *rd,
 }
 
 /* Rows that went with many others were dead before they went: by whose hand? */
-static struct slice story_burier(struct reg_story *s,
+static struct slice story_burier(struct reg_changelog *s,
                                  enum reg_kind kind,
                                  struct slice key,
                                  uint64_t number)
 {
-    struct grave g;
+    struct range_tombstone g;
     story_look_at(s, number - 1);
-    const bool buried = grave_find(s->rd->tx, story_tables[kind], key, &g);
+    const bool buried = range_tombstone_find(s->rd->tx, story_tables[kind], key, &g);
     story_return(s);
-    return buried ? past_author(s->rd->tx, g.index) : slice_of(NULL, 0);
+    return buried ? mvcc_author(s->rd->tx, g.index) : slice_of(NULL, 0);
 }
 
 static struct reg_author story_author(struct slice by)
@@ -227,7 +227,7 @@ static struct reg_author story_author(struct slice by)
 }
 
 /* What the change @number did with the row. False: nothing that may be told. */
-static bool story_tell(struct reg_story *s,
+static bool story_tell(struct reg_changelog *s,
                        enum reg_kind kind,
                        struct slice key,
                        uint64_t number,
@@ -254,7 +254,7 @@ static bool story_tell(struct reg_story *s,
     return out->existed || out->exists;
 }
 
-static bool story_wants(const struct reg_story *s,
+static bool story_wants(const struct reg_changelog *s,
                         enum reg_kind kind,
                         struct slice key,
                         struct slice by)
@@ -264,16 +264,16 @@ static bool story_wants(const struct reg_story *s,
         return false;
     }
     return (s->kinds >> kind & 1) != 0 ||
-           ((s->kinds & REG_STORY_NOTED) != 0 && by.len > 0 &&
+           ((s->kinds & REG_CHANGELOG_NOTED) != 0 && by.len > 0 &&
             reg_author_decode(by, &author) == 0 && author.note.len > 0);
 }
 
-static bool walk_next(struct reg_story *s, struct reg_change *out)
+static bool walk_next(struct reg_changelog *s, struct reg_change *out)
 {
-    struct past_event e;
+    struct mvcc_event e;
     enum reg_kind kind;
-    while (past_walk_next(s->walk, &e) && e.number > s->floor && e.number <= s->last) {
-        tx_past_release(s->rd->tx, s->mark);
+    while (mvcc_walk_next(s->walk, &e) && e.number > s->floor && e.number <= s->last) {
+        tx_mvcc_release(s->rd->tx, s->mark);
         if (story_kind(e.table, &kind) && story_wants(s, kind, e.key, e.by) &&
             story_tell(s, kind, e.key, e.number, e.by, out)) {
             out->ms = e.ms;
@@ -283,33 +283,33 @@ static bool walk_next(struct reg_story *s, struct reg_change *out)
     return false;
 }
 
-static bool row_next(struct reg_story *s, struct reg_change *out)
+static bool row_next(struct reg_changelog *s, struct reg_change *out)
 {
     const enum table t = story_tables[s->kind];
     struct slice v;
-    struct past_moment m;
+    struct mvcc_moment m;
     while (s->next > s->floor) {
-        tx_past_release(s->rd->tx, s->mark);
+        tx_mvcc_release(s->rd->tx, s->mark);
         const uint64_t number = story_row(s, s->kind, key_slice(&s->key), s->next, &v)
-                                    ? past_stamps(t, v).modified
-                                    : past_went(s->rd->tx, t, key_slice(&s->key), s->next);
+                                    ? mvcc_stamps(t, v).modified
+                                    : mvcc_deleted_at(s->rd->tx, t, key_slice(&s->key), s->next);
         if (number <= s->floor || number > s->next) {
             return false;
         }
         s->next = number - 1;
-        if (story_tell(s, s->kind, key_slice(&s->key), number, past_author(s->rd->tx, number),
+        if (story_tell(s, s->kind, key_slice(&s->key), number, mvcc_author(s->rd->tx, number),
                        out)) {
-            out->ms = past_moment_of(s->rd->tx, number, &m) ? m.ms : 0;
+            out->ms = mvcc_moment_of(s->rd->tx, number, &m) ? m.ms : 0;
             return true;
         }
     }
     return false;
 }
 
-bool reg_story_next(struct reg_story *s, struct reg_change *out)
+bool reg_changelog_next(struct reg_changelog *s, struct reg_change *out)
 {
     story_return(s);
-    tx_past_release(s->rd->tx, s->mark);
+    tx_mvcc_release(s->rd->tx, s->mark);
     return s->walk != NULL ? walk_next(s, out) : row_next(s, out);
 }
 
@@ -317,10 +317,10 @@ bool reg_story_next(struct reg_story *s, struct reg_change *out)
 bool reg_check_since(struct reg_reader *rd, const struct reg_check *c, struct reg_change *out)
 {
     const struct reg_since since = reg_since_of(c);
-    struct reg_story *s = reg_story_of(rd, REG_KIND_CHECK, c->node, c->check_id);
+    struct reg_changelog *s = reg_changelog_of(rd, REG_KIND_CHECK, c->node, c->check_id);
     const bool known = since.index > s->floor && since.index <= s->last &&
                        story_tell(s, REG_KIND_CHECK, key_slice(&s->key), since.index,
-                                  past_author(rd->tx, since.index), out);
+                                  mvcc_author(rd->tx, since.index), out);
     out->index = since.index;
     out->ms = since.ms;
     free(s);
@@ -329,5 +329,5 @@ bool reg_check_since(struct reg_reader *rd, const struct reg_check *c, struct re
 
 struct reg_author reg_author_of(struct reg_reader *rd, uint64_t index)
 {
-    return story_author(past_author(rd->tx, index));
+    return story_author(mvcc_author(rd->tx, index));
 }

@@ -19,7 +19,7 @@ enum {
 };
 #define DISK_SPARE (UINT64_C(512) << 20) /* bytes that are free, or the past makes room */
 
-static const struct slice past_key = {"past", 4};
+static const struct slice mvcc_key = {"past", 4};
 
 struct floor {
     uint64_t index;
@@ -29,7 +29,7 @@ struct floor {
 static bool floor_get(struct tx *tx, struct floor *out)
 {
     struct slice v;
-    if (!tx_get(tx, T_META, past_key, &v)) {
+    if (!tx_get(tx, T_META, mvcc_key, &v)) {
         return false;
     }
     struct rd in = rd_of(v);
@@ -45,7 +45,7 @@ static void floor_put(struct reg *r, struct floor f)
     buf_put_u64(&r->scratch, f.index);
     buf_put_u64(&r->scratch, (uint64_t)f.ms);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "history");
-    tx_put(r->tx, T_META, past_key, buf_slice(&r->scratch));
+    tx_put(r->tx, T_META, mvcc_key, buf_slice(&r->scratch));
 }
 
 /* ---- reading ---- */
@@ -55,28 +55,28 @@ void reg_history(struct reg_reader *rd, struct reg_history *out)
     struct floor f;
     *out = (struct reg_history){0};
     if (floor_get(rd->tx, &f)) {
-        *out = (struct reg_history){f.index, f.ms, past_size(rd->tx)};
+        *out = (struct reg_history){f.index, f.ms, mvcc_size(rd->tx)};
     }
 }
 
 uint64_t reg_index_at(struct reg_reader *rd, int64_t ms)
 {
     struct floor f;
-    struct past_moment m;
+    struct mvcc_moment m;
     if (!floor_get(rd->tx, &f) || ms < f.ms) {
         return 0;
     }
-    return past_moment_at(rd->tx, ms, &m) && m.last > f.index ? m.last : f.index;
+    return mvcc_moment_at(rd->tx, ms, &m) && m.last > f.index ? m.last : f.index;
 }
 
 int64_t reg_time_of(struct reg_reader *rd, uint64_t index)
 {
     struct floor f;
-    struct past_moment m;
+    struct mvcc_moment m;
     if (!floor_get(rd->tx, &f) || index < f.index) {
         return 0;
     }
-    return past_moment_of(rd->tx, index, &m) && m.last > f.index ? m.ms : f.ms;
+    return mvcc_moment_of(rd->tx, index, &m) && m.last > f.index ? m.ms : f.ms;
 }
 
 int reg_read_at(struct reg_reader *rd, uint64_t index)
@@ -85,8 +85,9 @@ int reg_read_at(struct reg_reader *rd, uint64_t index)
     if (index == 0 || index > rd->state.index || !floor_get(rd->tx, &f) || index < f.index) {
         return E_NOTFOUND;
     }
-    tx_go_back(rd->tx, index);
-    tx_set_lag(rd->tx, state_lags(&rd->state) || tx_any(rd->tx, T_GRAVES, slice_of(NULL, 0)));
+    tx_read_at(rd->tx, index);
+    tx_set_lag(rd->tx,
+               state_lags(&rd->state) || tx_any(rd->tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0)));
     rd->state.index = index;
     for (int i = 0; i < WATCH_KINDS; i++) {
         rd->state.wide[i] = rd->state.wide[i] < index ? rd->state.wide[i] : index;
@@ -100,9 +101,9 @@ void reg_reader_stay(struct reg_reader *rd, uint64_t index)
     rd->stays_at = index;
 }
 
-bool reg_reads_past(const struct reg_reader *rd)
+bool reg_read_is_historical(const struct reg_reader *rd)
 {
-    return tx_went_back(rd->tx) != 0;
+    return tx_read_index(rd->tx) != 0;
 }
 
 /* ---- keeping ---- */
@@ -112,37 +113,37 @@ static int64_t wall_ms(const struct reg *r)
     return r->wall_ns / 1000000;
 }
 
-void history_entry(struct reg *r, int64_t passed_ns)
+void history_entry_begin(struct reg *r, int64_t passed_ns)
 {
     struct floor f;
     if (r->history->history_bytes == 0) {
-        (void)tx_del(r->tx, T_META, past_key); /* there is none, as a rule */
+        (void)tx_del(r->tx, T_META, mvcc_key); /* there is none, as a rule */
         return;
     }
-    past_rewind(r->tx, wall_ms(r), passed_ns / 1000000);
-    tx_remember(r->tx, r->state.index, wall_ms(r), slice_of(NULL, 0));
+    mvcc_rewind(r->tx, wall_ms(r), passed_ns / 1000000);
+    tx_history_begin(r->tx, r->state.index, wall_ms(r), slice_of(NULL, 0));
     if (!floor_get(r->tx, &f)) {
-        history_cut(r);
+        history_restart(r);
     }
 }
 
 void history_command(struct reg *r, struct slice by)
 {
     if (r->history->history_bytes != 0) {
-        tx_remember(r->tx, r->state.index, wall_ms(r), by);
+        tx_history_begin(r->tx, r->state.index, wall_ms(r), by);
     }
 }
 
-void history_forget(struct tables *t)
+void history_validate(struct tables *t)
 {
     struct tx *tx = tx_write_begin(t);
     if (!state_remembers(tx)) {
-        (void)tx_del(tx, T_META, past_key); /* there may be none */
+        (void)tx_del(tx, T_META, mvcc_key); /* there may be none */
     }
     tx_write_commit(tx);
 }
 
-void history_cut(struct reg *r)
+void history_restart(struct reg *r)
 {
     if (r->history->history_bytes == 0) {
         return;
@@ -151,7 +152,7 @@ void history_cut(struct reg *r)
     r->history->history_behind = true;
 }
 
-void history_begins(struct reg *r, uint64_t index, int64_t ms)
+void history_restart_at(struct reg *r, uint64_t index, int64_t ms)
 {
     floor_put(r, (struct floor){index, ms});
     r->history->history_behind = true;
@@ -182,8 +183,8 @@ static void look_at_size(struct reg *r, struct floor f, bool now)
 {
     const int64_t now_ms = wall_ms(r);
     const int64_t since_ms = now_ms - r->history->history_looked_ms;
-    const uint64_t size = past_size(r->tx);
-    struct past_moment m;
+    const uint64_t size = mvcc_size(r->tx);
+    struct mvcc_moment m;
     if (!now && !r->history->history_tight && size <= r->history->history_bytes && since_ms >= 0 &&
         since_ms < LOOK_EVERY_MS) {
         return;
@@ -193,7 +194,7 @@ static void look_at_size(struct reg *r, struct floor f, bool now)
     const int64_t from_ms = clock_confirmed_ns(r) / 1000000 - r->history->history_ms;
     uint64_t cut = 0;
     /* To forget means to look at all that is kept, so it is done in steps. */
-    if (from_ms - f.ms > r->history->history_ms / 64 && past_moment_at(r->tx, from_ms, &m)) {
+    if (from_ms - f.ms > r->history->history_ms / 64 && mvcc_moment_at(r->tx, from_ms, &m)) {
         cut = m.last;
     }
     if (size > allowed) { /* as if it had grown evenly; else this comes again */
@@ -201,16 +202,16 @@ static void look_at_size(struct reg *r, struct floor f, bool now)
         const uint64_t span = r->state.index - f.index;
         uint64_t part = (uint64_t)((double)span * share) + 1;
         do { /* there may be a gap, of commands that changed nothing which is remembered */
-            cut = past_moment_of(r->tx, f.index + part, &m) && m.last > cut ? m.last : cut;
+            cut = mvcc_moment_of(r->tx, f.index + part, &m) && m.last > cut ? m.last : cut;
             part *= 2;
         } while (cut <= f.index && part < span * 2);
     }
-    atomic_store(&r->history->history_cut, cut > f.index ? cut : 0);
+    atomic_store(&r->history->history_restart, cut > f.index ? cut : 0);
 }
 
 bool reg_history_due(struct reg *r, struct buf *cmd)
 {
-    const uint64_t index = atomic_exchange(&r->history->history_cut, 0);
+    const uint64_t index = atomic_exchange(&r->history->history_restart, 0);
     if (index == 0 || reg_rules(r) < FEATURE_HISTORY) {
         return false;
     }
@@ -262,10 +263,10 @@ static void purge(struct reg *r, const struct reg_history_op *c, struct floor f)
     if (c->verb == REG_HISTORY_PURGE_KEY && c->index > f.index && c->index <= r->state.index) {
         key_reset(&k);
         key_kv(&k, c->key);
-        past_purge(r->tx, T_KV, key_slice(&k), c->index, REG_PURGE_VERSIONS, erase_value);
+        mvcc_purge(r->tx, T_KV, key_slice(&k), c->index, REG_PURGE_VERSIONS, erase_value);
     } else if (c->verb == REG_HISTORY_PURGE_TOKEN) {
         acl_id_key(&k, REG_ACL_TOKEN, c->key);
-        past_purge_plain(r->tx, T_ACL, key_slice(&k), c->index, erase_name);
+        mvcc_purge_plain(r->tx, T_ACL, key_slice(&k), c->index, erase_name);
     }
 }
 
@@ -277,14 +278,14 @@ uint64_t reg_purge_token_next(struct reg_reader *rd, struct slice accessor, uint
         return 0;
     }
     acl_id_key(&k, REG_ACL_TOKEN, accessor);
-    return past_purge_plain_next(rd->tx, T_ACL, key_slice(&k), index);
+    return mvcc_purge_plain_next(rd->tx, T_ACL, key_slice(&k), index);
 }
 
 /* Servers may remember different things, or nothing, so nothing of that is in the result. */
 void apply_history(struct reg *r, const struct reg_history_op *c, struct reg_result *out)
 {
     struct floor f;
-    struct past_moment m;
+    struct mvcc_moment m;
     (void)out;                                        /* as it is: done */
     r->all = r->all || c->verb != REG_HISTORY_FORGET; /* answers that were kept tell it yet */
     if (!floor_get(r->tx, &f)) {
@@ -293,29 +294,29 @@ void apply_history(struct reg *r, const struct reg_history_op *c, struct reg_res
     if (c->verb != REG_HISTORY_FORGET) {
         purge(r, c, f);
     } else if (c->index > f.index && c->index < r->state.index &&
-               past_moment_of(r->tx, c->index, &m)) {
+               mvcc_moment_of(r->tx, c->index, &m)) {
         floor_put(r, (struct floor){c->index, m.ms > f.ms ? m.ms : f.ms});
         r->history->history_behind = true;
     }
 }
 
-void history_look(struct reg *r)
+void history_entry_end(struct reg *r)
 {
     struct floor f;
-    tx_remembered(r->tx);
+    tx_history_end(r->tx);
     if (!r->history->history_behind && floor_get(r->tx, &f)) {
         look_at_size(r, f, false);
     }
 }
 
-void history_write(struct reg *r)
+void history_flush(struct reg *r)
 {
     struct tx *tx = tx_write_begin(r->tables);
-    past_write(tx);
+    mvcc_write(tx);
     tx_write_commit(tx);
 }
 
-bool history_tidy(struct reg *r, uint64_t until_ns)
+bool history_expire(struct reg *r, uint64_t until_ns)
 {
     struct floor f = {UINT64_MAX, 0};
     if (!r->history->history_behind) {
@@ -324,7 +325,7 @@ bool history_tidy(struct reg *r, uint64_t until_ns)
     store_begin(r);
     const bool any = floor_get(r->tx, &f);
     do { /* some of it in any case, or it would never end */
-        r->history->history_behind = !past_forget(r->tx, f.index, FORGET_ROWS);
+        r->history->history_behind = !mvcc_expire(r->tx, f.index, FORGET_ROWS);
     } while (r->history->history_behind && clock_mono_ns() < until_ns);
     if (!r->history->history_behind && any) {
         look_at_size(r, f, true); /* there may be too much yet */

@@ -4,8 +4,8 @@
  * *floor*: the index from which on every read of the past is whole. The leader raises it for all
  * servers with time, or when the past takes more room than it may; a restore sets it to now. Rows
  * behind it go little by little, with the entries that are applied. */
-#ifndef REGISTRY_HISTORY_H_
-#define REGISTRY_HISTORY_H_
+#ifndef REGISTRY_HISTORY_HISTORY_H_
+#define REGISTRY_HISTORY_HISTORY_H_
 
 #include "base/err.h"
 #include "registry/store.h"
@@ -54,6 +54,6 @@ int reg_read_at(struct reg_reader *rd, uint64_t index);
  * remembered: else it shows what is. */
 void reg_reader_stay(struct reg_reader *rd, uint64_t index);
 /* Did this one go back? */
-bool reg_reads_past(const struct reg_reader *rd);
+bool reg_read_is_historical(const struct reg_reader *rd);
 
 #endif

@@ -1,7 +1,7 @@
 /* Access to the in-memory state of the retention of history, for the rest of registry/. The
  * functions run on the writer thread, unless their comment says otherwise. */
-#ifndef REGISTRY_HISTORY_STATE_H_
-#define REGISTRY_HISTORY_STATE_H_
+#ifndef REGISTRY_HISTORY_HISTORY_STATE_H_
+#define REGISTRY_HISTORY_HISTORY_STATE_H_
 
 #include "registry/state.h"
 

@@ -137,13 +137,13 @@ static int diff_lz4(struct slice was, struct slice now, char *out, int size)
     return LZ4_compress_fast_continue(&lz, was.p, out, (int)was.len, size, 1);
 }
 
-int past_diff(struct slice was, struct slice now, char *out, int size)
+int mvcc_diff(struct slice was, struct slice now, char *out, int size)
 {
     const int n = diff_simple(was, now, out);
     return n > 0 ? n : diff_lz4(was, now, out, size);
 }
 
-struct slice past_undiff(struct slice diff, struct slice now, char *out, int size)
+struct slice mvcc_undiff(struct slice diff, struct slice now, char *out, int size)
 {
     const int n =
         LZ4_decompress_safe_usingDict(diff.p, out, (int)diff.len, size, now.p, (int)now.len);

@@ -4,15 +4,15 @@
 
 #include "base/hash.h"
 
-bool past_whole_is_due(struct past_count *counts,
-                       unsigned table,
-                       struct slice key,
-                       uint64_t number,
-                       unsigned every)
+bool mvcc_full_version_is_due(struct mvcc_count *counts,
+                              unsigned table,
+                              struct slice key,
+                              uint64_t number,
+                              unsigned every)
 {
     const uint64_t hash = hash64(table, key);
     const uint32_t whose = (uint32_t)(hash >> 32) | 1;
-    struct past_count *c = &counts[hash % PAST_COUNTS];
+    struct mvcc_count *c = &counts[hash % MVCC_COUNTS];
     if (c->whose == whose) { /* records that change together are not all due together */
         c->changes = (c->changes + 1) % every;
         return c->changes == whose % every;

@@ -1,7 +1,7 @@
 /* Reading the journal: what changed, and when. */
 #include "registry/history/mvcc_lmdb.h"
 
-struct slice past_journal_key(char p[8], uint64_t number)
+struct slice mvcc_journal_key(char p[8], uint64_t number)
 {
     for (int i = 0; i < 8; i++) {
         p[i] = (char)(number >> 8 * (7 - i));
@@ -19,7 +19,7 @@ static uint64_t journal_number(struct slice key)
 
 static void journal_decode(uint64_t first,
                            struct slice value,
-                           struct past_moment *row,
+                           struct mvcc_moment *row,
                            struct rd *items)
 {
     *items = rd_of(value);
@@ -30,14 +30,14 @@ static void journal_decode(uint64_t first,
     tables_must(version == JOURNAL_VERSION && rd_ok(items) ? 0 : MDB_CORRUPTED, "read (journal)");
 }
 
-bool past_items(struct tx *tx, uint64_t number, struct past_moment *row, struct rd *items)
+bool mvcc_items(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
 {
     char p[8];
     uint64_t first;
     struct slice k;
     struct slice v;
-    if (!past_tail_last(tx, number, &first, &v)) {
-        if (!tx_last(tx, T_JOURNAL, past_journal_key(p, number), &k, &v)) {
+    if (!mvcc_tail_last(tx, number, &first, &v)) {
+        if (!tx_last(tx, T_JOURNAL, mvcc_journal_key(p, number), &k, &v)) {
             return false;
         }
         first = journal_number(k);
@@ -46,25 +46,25 @@ bool past_items(struct tx *tx, uint64_t number, struct past_moment *row, struct 
     return true;
 }
 
-bool past_items_from(struct tx *tx, uint64_t number, struct past_moment *row, struct rd *items)
+bool mvcc_items_from(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
 {
     char p[8];
     uint64_t first;
     struct slice k;
     struct slice v;
     void *c = tx_cursor(tx, T_JOURNAL);
-    const bool written = tx_seek(c, past_journal_key(p, number), &k, &v);
+    const bool written = tx_seek(c, mvcc_journal_key(p, number), &k, &v);
     tx_cursor_free(c);
     if (written) {
         first = journal_number(k);
-    } else if (!past_tail_from(tx, number, &first, &v)) {
+    } else if (!mvcc_tail_from(tx, number, &first, &v)) {
         return false;
     }
     journal_decode(first, v, row, items);
     return true;
 }
 
-bool past_items_next(struct rd *items, struct past_item *out)
+bool mvcc_items_next(struct rd *items, struct mvcc_item *out)
 {
     if (rd_left(items) == 0) {
         return false;
@@ -79,26 +79,26 @@ bool past_items_next(struct rd *items, struct past_item *out)
     return true;
 }
 
-struct slice past_apply(const struct past_item *item, struct slice later, char room[PAST_DIFF_MAX])
+struct slice mvcc_apply(const struct mvcc_item *item, struct slice later, char room[MVCC_DIFF_MAX])
 {
-    const struct slice was = past_undiff(item->diff, later, room, PAST_DIFF_MAX);
+    const struct slice was = mvcc_undiff(item->diff, later, room, MVCC_DIFF_MAX);
     tables_must(was.p != NULL && was.len == item->size ? 0 : MDB_CORRUPTED, "read (journal)");
     return was;
 }
 
-bool past_moment_of(struct tx *tx, uint64_t number, struct past_moment *out)
+bool mvcc_moment_of(struct tx *tx, uint64_t number, struct mvcc_moment *out)
 {
     struct rd items;
-    return past_items(tx, number, out, &items);
+    return mvcc_items(tx, number, out, &items);
 }
 
 /* Times rise with the numbers, so the numbers between the first and the last are halved. */
-bool past_moment_at(struct tx *tx, int64_t ms, struct past_moment *out)
+bool mvcc_moment_at(struct tx *tx, int64_t ms, struct mvcc_moment *out)
 {
-    struct past_moment m;
+    struct mvcc_moment m;
     struct rd items;
-    if (!past_items_from(tx, 0, out, &items) || out->ms > ms ||
-        !past_moment_of(tx, UINT64_MAX, &m)) {
+    if (!mvcc_items_from(tx, 0, out, &items) || out->ms > ms ||
+        !mvcc_moment_of(tx, UINT64_MAX, &m)) {
         return false;
     }
     if (m.ms <= ms) {
@@ -109,7 +109,7 @@ bool past_moment_at(struct tx *tx, int64_t ms, struct past_moment *out)
     uint64_t high = m.first;   /* ... and this is */
     while (low + 1 < high) {
         const uint64_t half = low + (high - low) / 2;
-        (void)past_moment_of(tx, half, &m); /* there is *out at least */
+        (void)mvcc_moment_of(tx, half, &m); /* there is *out at least */
         if (m.ms <= ms) {
             *out = m;
             low = half;
@@ -122,16 +122,16 @@ bool past_moment_at(struct tx *tx, int64_t ms, struct past_moment *out)
 
 /* How the record @key was before the change @number. That may stand in the row before the last one:
  * an entry without commands has the number of the last command, too. */
-bool past_item_find(struct tx *tx,
+bool mvcc_item_find(struct tx *tx,
                     uint64_t number,
                     enum table t,
                     struct slice key,
-                    struct past_item *out)
+                    struct mvcc_item *out)
 {
     struct rd items;
-    struct past_moment m = {.first = number + 1};
-    while (past_items(tx, m.first - 1, &m, &items) && m.last >= number) {
-        while (past_items_next(&items, out)) {
+    struct mvcc_moment m = {.first = number + 1};
+    while (mvcc_items(tx, m.first - 1, &m, &items) && m.last >= number) {
+        while (mvcc_items_next(&items, out)) {
             if (m.first + out->later == number && out->table == t &&
                 out->change == CHANGE_CHANGED_BY && slice_eq(out->key, key)) {
                 return true;

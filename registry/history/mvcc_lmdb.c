@@ -1,6 +1,6 @@
 /* Reading what rows were. What a row was at N is found from a version of later on:
  *
- *     the first entry of T_PAST with a higher number; without one, the row as it is now
+ *     the first entry of T_VERSIONS with a higher number; without one, the row as it is now
  *     while that version was made by a change behind N: what the journal says that it was before
  *
  * For index tables, whose rows follow from records, that is decided by the record. */
@@ -13,18 +13,18 @@
 #include "base/log/log.h"
 
 enum { NUMBER_SIZE = 7 };
-static_assert(1 + PAST_KEY_MAX + NUMBER_SIZE == sizeof(((struct past_key *)0)->p), "a key fits");
+static_assert(1 + MVCC_KEY_MAX + NUMBER_SIZE == sizeof(((struct mvcc_key *)0)->p), "a key fits");
 
 /* ---- keys ---- */
 
-struct slice past_cut(struct slice key)
+struct slice mvcc_short_key(struct slice key)
 {
-    return slice_of(key.p, key.len > PAST_KEY_MAX ? PAST_KEY_MAX : key.len);
+    return slice_of(key.p, key.len > MVCC_KEY_MAX ? MVCC_KEY_MAX : key.len);
 }
 
-void past_key(struct past_key *k, enum table t, struct slice key, uint64_t number)
+void mvcc_key(struct mvcc_key *k, enum table t, struct slice key, uint64_t number)
 {
-    key = past_cut(key);
+    key = mvcc_short_key(key);
     k->p[0] = (char)t;
     if (key.len > 0) {
         memcpy(k->p + 1, key.p, key.len);
@@ -35,7 +35,7 @@ void past_key(struct past_key *k, enum table t, struct slice key, uint64_t numbe
     }
 }
 
-uint64_t past_number(struct slice key)
+uint64_t mvcc_number(struct slice key)
 {
     uint64_t n = 0;
     tables_must(key.len > NUMBER_SIZE ? 0 : MDB_CORRUPTED, "read (history)");
@@ -45,7 +45,7 @@ uint64_t past_number(struct slice key)
     return n;
 }
 
-int past_compare(const MDB_val *a, const MDB_val *b)
+int mvcc_compare(const MDB_val *a, const MDB_val *b)
 {
     const struct slice x = slice_of(a->mv_data, a->mv_size);
     const struct slice y = slice_of(b->mv_data, b->mv_size);
@@ -58,7 +58,7 @@ int past_compare(const MDB_val *a, const MDB_val *b)
                      : memcmp(x.p + x.len - NUMBER_SIZE, y.p + y.len - NUMBER_SIZE, NUMBER_SIZE);
 }
 
-MDB_cursor *past_open(struct tx *tx, enum table t)
+MDB_cursor *mvcc_open(struct tx *tx, enum table t)
 {
     MDB_cursor *c;
     const MDB_dbi aside = tx->aside ? tx->t->aside[t] : 0;
@@ -80,81 +80,81 @@ static bool past_now(struct tx *tx, enum table t, struct slice key, struct slice
 
 /* ---- values ---- */
 
-struct past_value {
-    struct past_value *next;
+struct mvcc_value {
+    struct mvcc_value *next;
     char p[];
 };
 
-struct slice past_value_new(struct tx *tx, struct slice s)
+struct slice mvcc_value_new(struct tx *tx, struct slice s)
 {
-    struct past_value *v = malloc(sizeof *v + s.len);
+    struct mvcc_value *v = malloc(sizeof *v + s.len);
     if (v == NULL) {
         log_fatal("registry", "Out of memory for a history row: bytes=%zu", s.len);
     }
-    v->next = tx->past_values;
-    tx->past_values = v;
+    v->next = tx->mvcc_values;
+    tx->mvcc_values = v;
     if (s.len > 0) {
         memcpy(v->p, s.p, s.len);
     }
     return slice_of(v->p, s.len);
 }
 
-const void *tx_past_mark(const struct tx *tx)
+const void *tx_mvcc_mark(const struct tx *tx)
 {
-    return tx->past_values;
+    return tx->mvcc_values;
 }
 
-void tx_past_release(struct tx *tx, const void *mark)
+void tx_mvcc_release(struct tx *tx, const void *mark)
 {
     if (tx->reader != NULL) {
-        past_reader_forget(tx->reader);
+        mvcc_reader_forget(tx->reader);
     }
-    while (tx->past_values != NULL && tx->past_values != mark) {
-        struct past_value *v = tx->past_values;
-        tx->past_values = v->next;
+    while (tx->mvcc_values != NULL && tx->mvcc_values != mark) {
+        struct mvcc_value *v = tx->mvcc_values;
+        tx->mvcc_values = v->next;
         free(v);
     }
 }
 
-void tx_go_back(struct tx *tx, uint64_t number)
+void tx_read_at(struct tx *tx, uint64_t number)
 {
     assert(tx->remembers == 0);
     tx->at = number;
 }
 
-uint64_t tx_went_back(const struct tx *tx)
+uint64_t tx_read_index(const struct tx *tx)
 {
     return tx->at;
 }
 
-/* @value is what the record was at some time behind tx->at, with no entry of T_PAST between. Follow
- * the journal back. False: it did not exist. Records of an archive that somebody made may name any
- * change as their last: then the way ends there. */
+/* @value is what the record was at some time behind tx->at, with no entry of T_VERSIONS between.
+ * Follow the journal back. False: it did not exist. Records of an archive that somebody made may
+ * name any change as their last: then the way ends there. */
 static bool past_follow(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
-    char rooms[2][PAST_DIFF_MAX];
+    char rooms[2][MVCC_DIFF_MAX];
     unsigned steps = 0;
-    struct past_stamps s = past_stamps(t, *value);
+    struct mvcc_stamps s = mvcc_stamps(t, *value);
     uint64_t later = UINT64_MAX;
     while (s.modified > tx->at && s.modified < later) {
-        struct past_item item;
+        struct mvcc_item item;
         if (s.created > tx->at) {
             return false;
         }
-        if (!past_item_find(tx, s.modified, t, key, &item)) {
+        if (!mvcc_item_find(tx, s.modified, t, key, &item)) {
             break;
         }
-        *value = past_apply(&item, *value, rooms[steps++ % 2]);
+        *value = mvcc_apply(&item, *value, rooms[steps++ % 2]);
         later = s.modified;
-        s = past_stamps(t, *value);
+        s = mvcc_stamps(t, *value);
     }
     if (steps > 0) {
-        *value = past_value_new(tx, *value);
+        *value = mvcc_value_new(tx, *value);
     }
     return true;
 }
 
-bool past_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct past_entry *out)
+bool mvcc_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry *out)
 {
     MDB_val v;
     const int rc = mdb_cursor_get(c, &k, &v, op);
@@ -163,7 +163,7 @@ bool past_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct past_entry
     }
     tables_must(rc, "read (history)");
     const char *const p = k.mv_data;
-    out->number = past_number(slice_of(p, k.mv_size));
+    out->number = mvcc_number(slice_of(p, k.mv_size));
     tables_must(v.mv_size > 0 ? 0 : MDB_CORRUPTED, "read (history)");
     out->table = (enum table)(unsigned char)p[0];
     out->key = slice_of(p + 1, k.mv_size - 1 - NUMBER_SIZE);
@@ -171,36 +171,37 @@ bool past_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct past_entry
     return true;
 }
 
-bool past_entry_seek(MDB_cursor *c,
+bool mvcc_entry_seek(MDB_cursor *c,
                      enum table t,
                      struct slice key,
                      uint64_t number,
-                     struct past_entry *out)
+                     struct mvcc_entry *out)
 {
-    struct past_key k;
-    past_key(&k, t, key, number);
-    return past_entry_at(c, (MDB_val){k.len, k.p}, MDB_SET_RANGE, out);
+    struct mvcc_key k;
+    mvcc_key(&k, t, key, number);
+    return mvcc_entry_at(c, (MDB_val){k.len, k.p}, MDB_SET_RANGE, out);
 }
 
-bool past_whole_behind(struct tx *tx,
-                       enum table t,
-                       struct slice key,
-                       uint64_t number,
-                       struct slice *value)
+bool mvcc_next_full_version(struct tx *tx,
+                            enum table t,
+                            struct slice key,
+                            uint64_t number,
+                            struct slice *value)
 {
-    struct past_entry e;
+    struct mvcc_entry e;
     unsigned steps = 0;
-    MDB_cursor *c = past_open(tx, T_PAST);
-    bool more = past_entry_seek(c, t, key, number + 1, &e);
-    while (more && e.table == t && slice_eq(e.key, past_cut(key)) && e.value.p[0] != WAS_WHOLE) {
-        more = ++steps < WHOLE_EVERY && past_entry_at(c, (MDB_val){0, NULL}, MDB_NEXT, &e);
+    MDB_cursor *c = mvcc_open(tx, T_VERSIONS);
+    bool more = mvcc_entry_seek(c, t, key, number + 1, &e);
+    while (more && e.table == t && slice_eq(e.key, mvcc_short_key(key)) &&
+           e.value.p[0] != WAS_WHOLE) {
+        more = ++steps < WHOLE_EVERY && mvcc_entry_at(c, (MDB_val){0, NULL}, MDB_NEXT, &e);
     }
     mdb_cursor_close(c);
     *value = more ? slice_of(e.value.p + 1, e.value.len - 1) : slice_of(NULL, 0);
-    return more && e.table == t && slice_eq(e.key, past_cut(key));
+    return more && e.table == t && slice_eq(e.key, mvcc_short_key(key));
 }
 
-struct slice past_entry_value(struct tx *tx, const struct past_entry *e, char room[PAST_DIFF_MAX])
+struct slice mvcc_entry_value(struct tx *tx, const struct mvcc_entry *e, char room[MVCC_DIFF_MAX])
 {
     struct slice whole;
     struct rd in = rd_of(e->value);
@@ -208,58 +209,58 @@ struct slice past_entry_value(struct tx *tx, const struct past_entry *e, char ro
         return slice_of(in.p, rd_left(&in));
     }
     const uint16_t size = rd_u16(&in);
-    const bool any = past_whole_behind(tx, e->table, e->key, e->number, &whole);
+    const bool any = mvcc_next_full_version(tx, e->table, e->key, e->number, &whole);
     const struct slice was =
-        any ? past_undiff(slice_of(in.p, rd_left(&in)), whole, room, PAST_DIFF_MAX)
+        any ? mvcc_undiff(slice_of(in.p, rd_left(&in)), whole, room, MVCC_DIFF_MAX)
             : slice_of(NULL, 0);
     tables_must(was.p != NULL && was.len == size ? 0 : MDB_CORRUPTED, "read (history)");
     return was;
 }
 
-uint64_t past_went(struct tx *tx, enum table t, struct slice key, uint64_t number)
+uint64_t mvcc_deleted_at(struct tx *tx, enum table t, struct slice key, uint64_t number)
 {
-    struct past_entry e;
-    MDB_cursor *c = past_open(tx, T_PAST);
-    const MDB_cursor_op before = past_entry_seek(c, t, key, number + 1, &e) ? MDB_PREV : MDB_LAST;
-    bool more = past_entry_at(c, (MDB_val){0, NULL}, before, &e);
-    key = past_cut(key);
+    struct mvcc_entry e;
+    MDB_cursor *c = mvcc_open(tx, T_VERSIONS);
+    const MDB_cursor_op before = mvcc_entry_seek(c, t, key, number + 1, &e) ? MDB_PREV : MDB_LAST;
+    bool more = mvcc_entry_at(c, (MDB_val){0, NULL}, before, &e);
+    key = mvcc_short_key(key);
     while (more && e.table == t && slice_eq(e.key, key) && e.value.p[0] == WAS_NONE) {
-        more = past_entry_at(c, (MDB_val){0, NULL}, MDB_PREV, &e);
+        more = mvcc_entry_at(c, (MDB_val){0, NULL}, MDB_PREV, &e);
     }
     mdb_cursor_close(c);
     return more && e.table == t && slice_eq(e.key, key) ? e.number : 0;
 }
 
-bool past_resolve(struct tx *tx,
+bool mvcc_resolve(struct tx *tx,
                   enum table t,
                   struct slice key,
-                  const struct past_entry *e,
+                  const struct mvcc_entry *e,
                   const struct slice *now,
                   struct slice *value)
 {
     if (e != NULL ? e->value.p[0] == WAS_NONE : now == NULL) {
         return false;
     }
-    char room[PAST_DIFF_MAX];
-    *value = e != NULL ? past_entry_value(tx, e, room) : *now;
+    char room[MVCC_DIFF_MAX];
+    *value = e != NULL ? mvcc_entry_value(tx, e, room) : *now;
     if (value->p == room) {
-        *value = past_value_new(tx, *value);
+        *value = mvcc_value_new(tx, *value);
     }
-    switch (past_way(t)) {
-        case PAST_RECORD:
+    switch (mvcc_way(t)) {
+        case MVCC_RECORD:
             return past_follow(tx, t, key, value);
-        case PAST_INDEX: {
+        case MVCC_INDEX: {
             struct slice record;
-            return past_get(tx, past_records_of(t, key), *value, &record) &&
-                   past_index_has(t, key, record);
+            return mvcc_get(tx, mvcc_records_of(t, key), *value, &record) &&
+                   mvcc_index_has(t, key, record);
         }
-        case PAST_LINK: { /* an archive that somebody made may have others */
+        case MVCC_LINK: { /* an archive that somebody made may have others */
             struct slice record;
-            return past_get(tx, past_records_of(t, key), *value, &record);
+            return mvcc_get(tx, mvcc_records_of(t, key), *value, &record);
         }
-        case PAST_NOT:
-        case PAST_NAMES:
-        case PAST_PLAIN:
+        case MVCC_NOT:
+        case MVCC_NAMES:
+        case MVCC_PLAIN:
             return true;
     }
     return true;
@@ -267,31 +268,32 @@ bool past_resolve(struct tx *tx,
 
 static bool past_look(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
-    struct past_entry e;
+    struct mvcc_entry e;
     struct slice now;
     const bool exists = past_now(tx, t, key, &now);
-    if (!past_keeps(t, key)) {
+    if (!mvcc_is_versioned(t, key)) {
         *value = now;
         return exists;
     }
-    MDB_cursor *c = tx->reader != NULL ? past_reader_cursor(tx, T_PAST, t) : past_open(tx, T_PAST);
-    const bool kept = past_entry_seek(c, t, key, tx->at + 1, &e) && e.table == t &&
-                      slice_eq(e.key, past_cut(key));
+    MDB_cursor *c =
+        tx->reader != NULL ? mvcc_reader_cursor(tx, T_VERSIONS, t) : mvcc_open(tx, T_VERSIONS);
+    const bool kept = mvcc_entry_seek(c, t, key, tx->at + 1, &e) && e.table == t &&
+                      slice_eq(e.key, mvcc_short_key(key));
     if (tx->reader == NULL) {
         mdb_cursor_close(c);
     }
-    return past_resolve(tx, t, key, kept ? &e : NULL, exists ? &now : NULL, value);
+    return mvcc_resolve(tx, t, key, kept ? &e : NULL, exists ? &now : NULL, value);
 }
 
-bool past_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
+bool mvcc_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
     bool was;
-    if (past_way(t) != PAST_RECORD) {
+    if (mvcc_way(t) != MVCC_RECORD) {
         return past_look(tx, t, key, value);
     }
-    if (!past_recall(tx, t, key, &was, value)) {
+    if (!mvcc_recall(tx, t, key, &was, value)) {
         was = past_look(tx, t, key, value);
-        past_retain(tx, t, key, was, *value);
+        mvcc_retain(tx, t, key, was, *value);
     }
     return was;
 }
@@ -305,7 +307,7 @@ static uint64_t table_size(struct tx *tx, enum table t)
     return (uint64_t)(st.ms_branch_pages + st.ms_leaf_pages + st.ms_overflow_pages) * st.ms_psize;
 }
 
-uint64_t past_size(struct tx *tx)
+uint64_t mvcc_size(struct tx *tx)
 {
-    return table_size(tx, T_PAST) + table_size(tx, T_JOURNAL);
+    return table_size(tx, T_VERSIONS) + table_size(tx, T_JOURNAL);
 }

@@ -5,8 +5,8 @@
  * one before it whole:
  *
  *     journal: what @number made of it, by a diff  ─►  only that it did
- *     T_PAST (row, number)                         ─►  the version before @number, erased
- *     T_PAST (row, the change that made that one)  ─►  the version before that, still whole */
+ *     T_VERSIONS (row, number)                         ─►  the version before @number, erased
+ *     T_VERSIONS (row, the change that made that one)  ─►  the version before that, still whole */
 #include <string.h>
 
 #include "base/log/log.h"
@@ -18,7 +18,7 @@ struct purge {
     struct tx *tx;
     enum table table;
     struct slice key;
-    past_erase_fn erase;
+    mvcc_erase_fn erase;
     struct buf value; /* that is to be written */
 };
 
@@ -35,40 +35,40 @@ static void purge_write(struct purge *p, enum table t, struct slice key)
  * them whole, the oldest first, as each is read from those behind it. */
 static void purge_unfold(struct purge *p, uint64_t number)
 {
-    struct past_key k;
-    struct past_entry e;
+    struct mvcc_key k;
+    struct mvcc_entry e;
     uint64_t numbers[WHOLE_EVERY];
     unsigned n = 0;
-    MDB_cursor *c = past_open(p->tx, T_PAST);
-    const bool any = past_entry_seek(c, p->table, p->key, number, &e);
-    bool more = past_entry_at(c, (MDB_val){0, NULL}, any ? MDB_PREV : MDB_LAST, &e);
-    while (more && n < WHOLE_EVERY && e.table == p->table && slice_eq(e.key, past_cut(p->key)) &&
-           e.value.p[0] != WAS_WHOLE) {
+    MDB_cursor *c = mvcc_open(p->tx, T_VERSIONS);
+    const bool any = mvcc_entry_seek(c, p->table, p->key, number, &e);
+    bool more = mvcc_entry_at(c, (MDB_val){0, NULL}, any ? MDB_PREV : MDB_LAST, &e);
+    while (more && n < WHOLE_EVERY && e.table == p->table &&
+           slice_eq(e.key, mvcc_short_key(p->key)) && e.value.p[0] != WAS_WHOLE) {
         numbers[n++] = e.number;
-        more = past_entry_at(c, (MDB_val){0, NULL}, MDB_PREV, &e);
+        more = mvcc_entry_at(c, (MDB_val){0, NULL}, MDB_PREV, &e);
     }
     mdb_cursor_close(c);
     while (n-- > 0) {
-        char room[PAST_DIFF_MAX];
-        c = past_open(p->tx, T_PAST);
-        (void)past_entry_seek(c, p->table, p->key, numbers[n], &e); /* it was there */
+        char room[MVCC_DIFF_MAX];
+        c = mvcc_open(p->tx, T_VERSIONS);
+        (void)mvcc_entry_seek(c, p->table, p->key, numbers[n], &e); /* it was there */
         mdb_cursor_close(c);
         if (e.value.p[0] == WAS_NEAR) {
             buf_reset(&p->value);
             buf_put_u8(&p->value, WAS_WHOLE);
-            buf_add_slice(&p->value, past_entry_value(p->tx, &e, room));
-            past_key(&k, p->table, p->key, numbers[n]);
-            purge_write(p, T_PAST, slice_of(k.p, k.len));
+            buf_add_slice(&p->value, mvcc_entry_value(p->tx, &e, room));
+            mvcc_key(&k, p->table, p->key, numbers[n]);
+            purge_write(p, T_VERSIONS, slice_of(k.p, k.len));
         }
     }
 }
 
 static void purge_put(struct purge *p, uint64_t number, struct slice was, bool erase)
 {
-    struct past_key k;
-    was = past_value_new(p->tx, was); /* what is in the map moves as it is written */
+    struct mvcc_key k;
+    was = mvcc_value_new(p->tx, was); /* what is in the map moves as it is written */
     purge_unfold(p, number);
-    past_key(&k, p->table, p->key, number);
+    mvcc_key(&k, p->table, p->key, number);
     buf_reset(&p->value);
     buf_put_u8(&p->value, WAS_WHOLE);
     if (erase) {
@@ -76,14 +76,14 @@ static void purge_put(struct purge *p, uint64_t number, struct slice was, bool e
     } else {
         buf_add_slice(&p->value, was);
     }
-    purge_write(p, T_PAST, slice_of(k.p, k.len));
+    purge_write(p, T_VERSIONS, slice_of(k.p, k.len));
 }
 
 /* The row as it was after the change @number. */
 static bool purge_get(struct purge *p, uint64_t number, struct slice *was)
 {
     p->tx->at = number;
-    const bool existed = past_get(p->tx, p->table, p->key, was);
+    const bool existed = mvcc_get(p->tx, p->table, p->key, was);
     p->tx->at = 0;
     return existed;
 }
@@ -91,22 +91,22 @@ static bool purge_get(struct purge *p, uint64_t number, struct slice *was)
 /* The journal tells no more of the change @number than that there was one. */
 static void purge_journal(struct purge *p, uint64_t number)
 {
-    struct past_moment row = {.first = number + 1};
-    struct past_item item;
+    struct mvcc_moment row = {.first = number + 1};
+    struct mvcc_item item;
     struct rd items;
     char at[8];
-    while (past_items(p->tx, row.first - 1, &row, &items) && row.last >= number) {
+    while (mvcc_items(p->tx, row.first - 1, &row, &items) && row.last >= number) {
         const struct rd all = items;
         const char *from = items.p;
-        while (past_items_next(&items, &item)) {
+        while (mvcc_items_next(&items, &item)) {
             if (row.first + item.later == number && item.table == p->table &&
                 item.change == CHANGE_CHANGED_BY && slice_eq(item.key, p->key)) {
                 buf_reset(&p->value);
-                past_journal_head(&p->value, &row);
+                mvcc_journal_head(&p->value, &row);
                 buf_add(&p->value, all.p, (size_t)(from - all.p));
-                past_item_put(&p->value, item.later, (uint8_t)item.table, CHANGE_CHANGED, item.key);
+                mvcc_item_put(&p->value, item.later, (uint8_t)item.table, CHANGE_CHANGED, item.key);
                 buf_add(&p->value, items.p, rd_left(&items));
-                purge_write(p, T_JOURNAL, past_journal_key(at, row.first));
+                purge_write(p, T_JOURNAL, mvcc_journal_key(at, row.first));
                 return;
             }
             from = items.p;
@@ -120,10 +120,10 @@ static uint64_t purge_version(struct purge *p, uint64_t number)
     struct slice was;
     struct slice older;
     if (!purge_get(p, number - 1, &was)) { /* it was made anew: go on with how it went before */
-        return past_went(p->tx, p->table, p->key, number - 1);
+        return mvcc_deleted_at(p->tx, p->table, p->key, number - 1);
     }
-    was = past_value_new(p->tx, was); /* as above */
-    const uint64_t made = past_stamps(p->table, was).modified;
+    was = mvcc_value_new(p->tx, was); /* as above */
+    const uint64_t made = mvcc_stamps(p->table, was).modified;
     if (made > 0 && made < number && purge_get(p, made - 1, &older)) {
         purge_put(p, made, older, false);
         purge_journal(p, made);
@@ -133,56 +133,56 @@ static uint64_t purge_version(struct purge *p, uint64_t number)
     return made < number ? made : 0;
 }
 
-void past_purge(struct tx *tx,
+void mvcc_purge(struct tx *tx,
                 enum table t,
                 struct slice key,
                 uint64_t number,
                 unsigned versions,
-                past_erase_fn erase)
+                mvcc_erase_fn erase)
 {
     struct purge p = {.tx = tx, .table = t, .key = key, .erase = erase};
-    past_flush(tx);
+    mvcc_flush(tx);
     while (versions-- > 0 && number > 0) {
         number = purge_version(&p, number);
-        tx_past_release(tx, NULL);
+        tx_mvcc_release(tx, NULL);
     }
     buf_fini(&p.value);
 }
 
 static uint64_t purge_plain_first(struct tx *tx, enum table t, struct slice key, uint64_t from)
 {
-    return past_went(tx, t, key, from > 0 && from < PAST_NUMBER_MAX ? from : PAST_NUMBER_MAX);
+    return mvcc_deleted_at(tx, t, key, from > 0 && from < MVCC_NUMBER_MAX ? from : MVCC_NUMBER_MAX);
 }
 
-uint64_t past_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from)
+uint64_t mvcc_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from)
 {
     uint64_t number = purge_plain_first(tx, t, key, from);
     for (unsigned n = 0; number > 0 && n < PURGE_PLAIN_MAX; n++) {
-        number = past_went(tx, t, key, number - 1);
+        number = mvcc_deleted_at(tx, t, key, number - 1);
     }
     return number;
 }
 
-/* Its versions are all in T_PAST. */
-void past_purge_plain(struct tx *tx,
+/* Its versions are all in T_VERSIONS. */
+void mvcc_purge_plain(struct tx *tx,
                       enum table t,
                       struct slice key,
                       uint64_t from,
-                      past_erase_fn erase)
+                      mvcc_erase_fn erase)
 {
     struct purge p = {.tx = tx, .table = t, .key = key, .erase = erase};
-    past_flush(tx);
+    mvcc_flush(tx);
     uint64_t number = purge_plain_first(tx, t, key, from);
     for (unsigned n = 0; number > 0 && n < PURGE_PLAIN_MAX; n++) {
-        struct past_key k;
+        struct mvcc_key k;
         struct slice was;
         purge_unfold(&p, number + 1);
-        past_key(&k, t, key, number);
-        tables_must(tx_get(tx, T_PAST, slice_of(k.p, k.len), &was) ? 0 : MDB_CORRUPTED,
+        mvcc_key(&k, t, key, number);
+        tables_must(tx_get(tx, T_VERSIONS, slice_of(k.p, k.len), &was) ? 0 : MDB_CORRUPTED,
                     "read (history)");
         purge_put(&p, number, slice_of(was.p + 1, was.len - 1), true);
-        number = past_went(tx, t, key, number - 1);
-        tx_past_release(tx, NULL);
+        number = mvcc_deleted_at(tx, t, key, number - 1);
+        tx_mvcc_release(tx, NULL);
     }
     buf_fini(&p.value);
 }

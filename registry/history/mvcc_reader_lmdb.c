@@ -17,7 +17,7 @@ struct known {
     uint64_t at;
     enum table table;
     size_t len;
-    char key[sizeof(((struct past_key *)0)->p)];
+    char key[sizeof(((struct mvcc_key *)0)->p)];
     bool was;
     struct slice value;
 };
@@ -27,23 +27,24 @@ struct lent {
     uint64_t turn;      /* in which it was used last */
 };
 
-struct past_reader {
-    struct lent lent[2 * TABLE_COUNT]; /* of T_PAST, by the table that it tells of; of any table */
+struct mvcc_reader {
+    struct lent
+        lent[2 * TABLE_COUNT]; /* of T_VERSIONS, by the table that it tells of; of any table */
     uint64_t turn;                     /* transactions so far */
     uint64_t era;                      /* from 1 on */
     struct known known[KNOWN];
 };
 
-struct past_reader *past_reader_new(void)
+struct mvcc_reader *mvcc_reader_new(void)
 {
-    struct past_reader *r = calloc(1, sizeof *r);
+    struct mvcc_reader *r = calloc(1, sizeof *r);
     if (r != NULL) {
         r->era = 1;
     }
     return r;
 }
 
-void past_reader_free(struct past_reader *r)
+void mvcc_reader_free(struct mvcc_reader *r)
 {
     for (int i = 0; r != NULL && i < 2 * TABLE_COUNT; i++) {
         if (r->lent[i].cursor != NULL) {
@@ -53,40 +54,40 @@ void past_reader_free(struct past_reader *r)
     free(r);
 }
 
-void past_reader_forget(struct past_reader *r)
+void mvcc_reader_forget(struct mvcc_reader *r)
 {
     r->era++;
 }
 
-void past_reader_end(struct past_reader *r)
+void mvcc_reader_end(struct mvcc_reader *r)
 {
-    past_reader_forget(r);
+    mvcc_reader_forget(r);
     r->turn++;
 }
 
-/* LMDB first looks whether a key is on the page where the cursor is. The rows that T_PAST has of
- * neighbours often are. The changes of a record lie far apart, so any other cursor forgets where it
- * was. */
-MDB_cursor *past_reader_cursor(struct tx *tx, enum table in, enum table of)
+/* LMDB first looks whether a key is on the page where the cursor is. The rows that T_VERSIONS has
+ * of neighbours often are. The changes of a record lie far apart, so any other cursor forgets where
+ * it was. */
+MDB_cursor *mvcc_reader_cursor(struct tx *tx, enum table in, enum table of)
 {
-    struct past_reader *r = tx->reader;
-    struct lent *l = &r->lent[in == T_PAST ? of : TABLE_COUNT + in];
+    struct mvcc_reader *r = tx->reader;
+    struct lent *l = &r->lent[in == T_VERSIONS ? of : TABLE_COUNT + in];
     if (l->cursor == NULL) {
-        l->cursor = past_open(tx, in);
-    } else if (l->turn != r->turn || in != T_PAST) {
+        l->cursor = mvcc_open(tx, in);
+    } else if (l->turn != r->turn || in != T_VERSIONS) {
         tables_must(mdb_cursor_renew(tx->txn, l->cursor), "read (history)");
     }
     l->turn = r->turn;
     return l->cursor;
 }
 
-static struct known *known_place(struct past_reader *r, enum table t, struct slice key)
+static struct known *known_place(struct mvcc_reader *r, enum table t, struct slice key)
 {
     const size_t n = key.len < KEY_END ? key.len : KEY_END;
     return &r->known[hash64(t, slice_of(key.p + key.len - n, n)) % KNOWN];
 }
 
-bool past_recall(struct tx *tx, enum table t, struct slice key, bool *was, struct slice *value)
+bool mvcc_recall(struct tx *tx, enum table t, struct slice key, bool *was, struct slice *value)
 {
     const struct known *k = tx->reader != NULL ? known_place(tx->reader, t, key) : NULL;
     if (k == NULL || k->era != tx->reader->era || k->at != tx->at || k->table != t ||
@@ -98,7 +99,7 @@ bool past_recall(struct tx *tx, enum table t, struct slice key, bool *was, struc
     return true;
 }
 
-void past_retain(struct tx *tx, enum table t, struct slice key, bool was, struct slice value)
+void mvcc_retain(struct tx *tx, enum table t, struct slice key, bool was, struct slice value)
 {
     struct known *k = tx->reader != NULL ? known_place(tx->reader, t, key) : NULL;
     if (k == NULL || key.len == 0 || key.len > sizeof k->key) { /* an archive may have any */

@@ -21,29 +21,29 @@ enum {
 static void move_rows(struct tx *tx, uint64_t first, int64_t step_ms, int64_t earliest_ms)
 {
     struct buf value = BUF_INIT;
-    struct past_moment row;
+    struct mvcc_moment row;
     struct rd items;
-    past_write(tx); /* rows in memory cannot change */
-    for (uint64_t next = first; past_items_from(tx, next, &row, &items); next = row.first + 1) {
+    mvcc_write(tx); /* rows in memory cannot change */
+    for (uint64_t next = first; mvcc_items_from(tx, next, &row, &items); next = row.first + 1) {
         char key[8];
         row.ms = row.ms - step_ms > earliest_ms ? row.ms - step_ms : earliest_ms;
         buf_reset(&value);
-        past_journal_head(&value, &row);
+        mvcc_journal_head(&value, &row);
         buf_add_slice(&value, rd_raw(&items, rd_left(&items)));
         tables_must(buf_ok(&value) ? 0 : ENOMEM, "written (journal)");
-        tx_put(tx, T_JOURNAL, past_journal_key(key, row.first), buf_slice(&value));
+        tx_put(tx, T_JOURNAL, mvcc_journal_key(key, row.first), buf_slice(&value));
     }
     buf_fini(&value);
 }
 
-void past_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
+void mvcc_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
 {
-    struct past_pending *pending = &tx->t->past;
-    struct past_moment last;
+    struct mvcc_pending *pending = &tx->t->past;
+    struct mvcc_moment last;
     const bool was_behind = pending->clock_behind;
     const bool started = pending->number != 0;
     pending->clock_behind = false;
-    if ((started && pending->ms - now_ms < STEP_MIN_MS) || !past_moment_of(tx, UINT64_MAX, &last)) {
+    if ((started && pending->ms - now_ms < STEP_MIN_MS) || !mvcc_moment_of(tx, UINT64_MAX, &last)) {
         return;
     }
     const int64_t previous_ms = started ? pending->ms : last.ms;
@@ -52,11 +52,11 @@ void past_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
         return;
     }
     if (last.ms > now_ms) {
-        struct past_moment before_gap;
-        struct past_moment after_gap;
+        struct mvcc_moment before_gap;
+        struct mvcc_moment after_gap;
         struct rd items;
-        if (!past_moment_at(tx, now_ms, &before_gap) ||
-            !past_items_from(tx, before_gap.first + 1, &after_gap, &items) ||
+        if (!mvcc_moment_at(tx, now_ms, &before_gap) ||
+            !mvcc_items_from(tx, before_gap.first + 1, &after_gap, &items) ||
             after_gap.ms - before_gap.ms < previous_ms - now_ms - STEP_MIN_MS ||
             last.first - after_gap.first > CHANGES_MAX) {
             return;

@@ -5,7 +5,7 @@
 #include "registry/catalog/rows.h"
 #include "registry/storage/keys.h"
 
-enum past_way past_way(enum table t)
+enum mvcc_way mvcc_way(enum table t)
 {
     switch (t) {
         case T_NODES:
@@ -13,16 +13,16 @@ enum past_way past_way(enum table t)
         case T_CHECKS:
         case T_KV:
         case T_SESSIONS:
-            return PAST_RECORD;
+            return MVCC_RECORD;
         case T_BY_NAME:
         case T_BY_INSTANCE:
         case T_BY_SERVICE:
-            return PAST_INDEX;
+            return MVCC_INDEX;
         case T_SERVICE_INDEX:
-            return PAST_NAMES;
+            return MVCC_NAMES;
         case T_SESSION_BY_NODE:
         case T_ADDRESSES:
-            return PAST_LINK;
+            return MVCC_LINK;
         case T_NODE_IDS:
         case T_QUERIES:
         case T_QUERY_NAMES:
@@ -30,9 +30,9 @@ enum past_way past_way(enum table t)
         case T_ROUTE_ERRORS:
         case T_ACL:
         case T_ACL_KEYS:
-        case T_GRAVES:
-        case T_META: /* past_keeps() */
-            return PAST_PLAIN;
+        case T_RANGE_TOMBSTONES:
+        case T_META: /* mvcc_is_versioned() */
+            return MVCC_PLAIN;
         case T_INDEX:
         case T_BY_STATE:
         case T_TOMBS:
@@ -46,41 +46,41 @@ enum past_way past_way(enum table t)
         case T_MIRRORS:
         case T_ROUTE_TOMBS:
         case T_STAGE:
-        case T_NEWS:
-        case T_PAST:
+        case T_DEFERRED_INDEXES:
+        case T_VERSIONS:
         case T_JOURNAL:
         case TABLE_COUNT:
-            return PAST_NOT;
+            return MVCC_NOT;
     }
-    return PAST_NOT;
+    return MVCC_NOT;
 }
 
-bool past_keeps(enum table t, struct slice key)
+bool mvcc_is_versioned(enum table t, struct slice key)
 {
-    return past_way(t) != PAST_NOT && (t != T_META || slice_starts(key, SLICE_LIT("warming\0")));
+    return mvcc_way(t) != MVCC_NOT && (t != T_META || slice_starts(key, SLICE_LIT("warming\0")));
 }
 
-struct past_stamps past_stamps(enum table t, struct slice value)
+struct mvcc_stamps mvcc_stamps(enum table t, struct slice value)
 {
     struct reg_kv kv;
     if (t == T_KV) {
         stored_must(reg_kv_decode(value, &kv), "key");
-        return (struct past_stamps){kv.create_index, kv.modify_index};
+        return (struct mvcc_stamps){kv.create_index, kv.modify_index};
     }
     if (t == T_SERVICES) {
         struct reg_service s;
         stored_must(reg_service_decode(value, &s), "service");
-        return (struct past_stamps){s.create_index, s.modify_index};
+        return (struct mvcc_stamps){s.create_index, s.modify_index};
     }
     /* The other records end with the two; behind those of a check may be reg_check.since. */
     const size_t more = t == T_CHECKS && value.len > 0 && value.p[0] > 1 ? 4 + REG_SINCE_SIZE : 0;
     stored_must(value.len > 16 + more ? 0 : E_CORRUPT, "record");
     struct rd in = rd_of(slice_of(value.p + value.len - more - 16, 16));
     const uint64_t created = rd_u64(&in);
-    return (struct past_stamps){created, rd_u64(&in)};
+    return (struct mvcc_stamps){created, rd_u64(&in)};
 }
 
-enum table past_records_of(enum table index, struct slice key)
+enum table mvcc_records_of(enum table index, struct slice key)
 {
     switch (index) {
         case T_BY_NAME:
@@ -94,7 +94,7 @@ enum table past_records_of(enum table index, struct slice key)
     }
 }
 
-bool past_index_has(enum table index, struct slice key, struct slice record)
+bool mvcc_index_has(enum table index, struct slice key, struct slice record)
 {
     struct key k;
     if (index == T_BY_NAME) {

@@ -23,7 +23,7 @@ struct tail_row {
 
 /* Rows that are there never change. The rest is the writer's, and what readers need is under
  * tables.tail_lock. */
-struct past_tail {
+struct mvcc_tail {
     unsigned refs;
     unsigned n;
     uint32_t len;
@@ -32,7 +32,7 @@ struct past_tail {
     char bytes[TAIL_SIZE];
 };
 
-static void tail_unref(struct past_tail *tail)
+static void tail_unref(struct mvcc_tail *tail)
 {
     if (tail != NULL && --tail->refs == 0) {
         free(tail);
@@ -41,12 +41,12 @@ static void tail_unref(struct past_tail *tail)
 
 /* ---- readers ---- */
 
-int past_tail_begin(struct tx *tx)
+int mvcc_tail_begin(struct tx *tx)
 {
     struct tables *t = tx->t;
     pthread_mutex_lock(&t->tail_lock);
     const int rc = mdb_txn_renew(tx->txn);
-    struct past_tail *tail = t->tail;
+    struct mvcc_tail *tail = t->tail;
     if (rc == 0 && tail != NULL && (tail->until == 0 || mdb_txn_id(tx->txn) < tail->until)) {
         tail->refs++;
         tx->tail = tail;
@@ -56,7 +56,7 @@ int past_tail_begin(struct tx *tx)
     return rc;
 }
 
-void past_tail_end(struct tx *tx)
+void mvcc_tail_end(struct tx *tx)
 {
     if (tx->tail != NULL) {
         pthread_mutex_lock(&tx->t->tail_lock);
@@ -67,10 +67,10 @@ void past_tail_end(struct tx *tx)
 }
 
 /* Its rows that @tx sees. */
-static const struct past_tail *tail_of(struct tx *tx, unsigned *n)
+static const struct mvcc_tail *tail_of(struct tx *tx, unsigned *n)
 {
     if (tx->reader == NULL) {
-        const struct past_tail *own = tx->t->tail_over ? NULL : tx->t->tail;
+        const struct mvcc_tail *own = tx->t->tail_over ? NULL : tx->t->tail;
         *n = own != NULL ? own->n : 0;
         return own;
     }
@@ -83,7 +83,7 @@ static const struct past_tail *tail_of(struct tx *tx, unsigned *n)
 }
 
 /* How many of the first @n rows begin before @number. */
-static unsigned tail_before(const struct past_tail *tail, unsigned n, uint64_t number)
+static unsigned tail_before(const struct mvcc_tail *tail, unsigned n, uint64_t number)
 {
     unsigned from = 0;
     while (from < n) {
@@ -97,16 +97,16 @@ static unsigned tail_before(const struct past_tail *tail, unsigned n, uint64_t n
     return from;
 }
 
-static void tail_tell(const struct past_tail *tail, unsigned i, uint64_t *first, struct slice *row)
+static void tail_tell(const struct mvcc_tail *tail, unsigned i, uint64_t *first, struct slice *row)
 {
     *first = tail->rows[i].first;
     *row = slice_of(tail->bytes + tail->rows[i].at, tail->rows[i].len);
 }
 
-bool past_tail_last(struct tx *tx, uint64_t number, uint64_t *first, struct slice *row)
+bool mvcc_tail_last(struct tx *tx, uint64_t number, uint64_t *first, struct slice *row)
 {
     unsigned n;
-    const struct past_tail *tail = tail_of(tx, &n);
+    const struct mvcc_tail *tail = tail_of(tx, &n);
     n = n > 0 && number < UINT64_MAX ? tail_before(tail, n, number + 1) : n;
     if (n > 0) {
         tail_tell(tail, n - 1, first, row);
@@ -114,10 +114,10 @@ bool past_tail_last(struct tx *tx, uint64_t number, uint64_t *first, struct slic
     return n > 0;
 }
 
-bool past_tail_from(struct tx *tx, uint64_t number, uint64_t *first, struct slice *row)
+bool mvcc_tail_from(struct tx *tx, uint64_t number, uint64_t *first, struct slice *row)
 {
     unsigned n;
-    const struct past_tail *tail = tail_of(tx, &n);
+    const struct mvcc_tail *tail = tail_of(tx, &n);
     const unsigned i = n > 0 ? tail_before(tail, n, number) : 0;
     if (i < n) {
         tail_tell(tail, i, first, row);
@@ -127,9 +127,9 @@ bool past_tail_from(struct tx *tx, uint64_t number, uint64_t *first, struct slic
 
 /* ---- the writer ---- */
 
-static struct past_tail *tail_new(void)
+static struct mvcc_tail *tail_new(void)
 {
-    struct past_tail *tail = malloc(sizeof *tail);
+    struct mvcc_tail *tail = malloc(sizeof *tail);
     if (tail == NULL) {
         log_fatal("registry", "Out of memory for the history journal");
     }
@@ -140,10 +140,10 @@ static struct past_tail *tail_new(void)
     return tail;
 }
 
-bool past_tail_add(struct tx *tx, uint64_t first, struct slice row)
+bool mvcc_tail_add(struct tx *tx, uint64_t first, struct slice row)
 {
     struct tables *t = tx->t;
-    struct past_tail *tail = t->tail;
+    struct mvcc_tail *tail = t->tail;
     if (t->tail_over || t->follows || atomic_load(&t->copies) > 0 || row.len > TAIL_SIZE / 4 ||
         (tail != NULL && (tail->n == TAIL_ROWS || tail->len + row.len > TAIL_SIZE ||
                           tail->rows[tail->n - 1].first >= first))) {
@@ -181,9 +181,9 @@ static void tail_end(struct tx *tx)
     pthread_mutex_unlock(&t->tail_lock);
 }
 
-void past_tail_write(struct tx *tx)
+void mvcc_tail_write(struct tx *tx)
 {
-    const struct past_tail *tail = tx->t->tail_over ? NULL : tx->t->tail;
+    const struct mvcc_tail *tail = tx->t->tail_over ? NULL : tx->t->tail;
     if (tail == NULL) {
         return;
     }
@@ -192,27 +192,27 @@ void past_tail_write(struct tx *tx)
         uint64_t first;
         struct slice row;
         tail_tell(tail, i, &first, &row);
-        tx_append(tx, T_JOURNAL, past_journal_key(at, first), row);
+        tx_append(tx, T_JOURNAL, mvcc_journal_key(at, first), row);
     }
     tail_end(tx);
 }
 
-void past_tail_drop(struct tx *tx)
+void mvcc_tail_drop(struct tx *tx)
 {
     if (tx->t->tail != NULL && !tx->t->tail_over) {
         tail_end(tx);
     }
 }
 
-void past_tail_committed(struct tables *t)
+void mvcc_tail_committed(struct tables *t)
 {
     if (t->tail_over) {
-        past_tail_fini(t);
+        mvcc_tail_fini(t);
         t->tail_over = false;
     }
 }
 
-void past_tail_fini(struct tables *t)
+void mvcc_tail_fini(struct tables *t)
 {
     pthread_mutex_lock(&t->tail_lock);
     tail_unref(t->tail);

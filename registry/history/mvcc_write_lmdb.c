@@ -3,15 +3,16 @@
  *
  *     T_JOURNAL  BE u64 number of the first of some changes of an entry
  *                -> u8 version (1), i64 ms, u16 offset of the last change, items
- *     an item    u16 offset of the change, u8 table, u8 enum past_change, u16 + key;
+ *     an item    u16 offset of the change, u8 table, u8 enum mvcc_change, u16 + key;
  *                CHANGED_BY: u16 size before, u16 + what differs. Before the first item
- *                of a change may stand PAST_AUTHOR in the place of a table, with the author as key
- *     T_PAST     u8 table, key, BE u56 number -> u8 enum past_was, value
+ *                of a change may stand MVCC_AUTHOR in the place of a table, with the author as key
+ *     T_VERSIONS     u8 table, key, BE u56 number -> u8 enum mvcc_was, value
  *
  * The journal grows at its end, which costs little (mvcc_tail_lmdb.c). It tells what the previous
- * version of a record was, and that names the change before (mvcc_rows.h). T_PAST has what cannot
- * be found that way: rows that went, rows without such stamps, and some versions (whole_is_due()),
- * so that no way is long. The last ones can wait, and are written with the journal's end. */
+ * version of a record was, and that names the change before (mvcc_rows.h). T_VERSIONS has what
+ * cannot be found that way: rows that went, rows without such stamps, and some versions
+ * (whole_is_due()), so that no way is long. The last ones can wait, and are written with the
+ * journal's end. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +32,7 @@ enum {
 /* ---- noting ---- */
 
 /* A table of hashes with free places, 0. */
-static void seen_grow(struct past_pending *p)
+static void seen_grow(struct mvcc_pending *p)
 {
     const size_t cap = p->cap_seen == 0 ? SEEN_LEAST : p->cap_seen * 2;
     uint64_t *seen = calloc(cap, sizeof *seen);
@@ -51,7 +52,7 @@ static void seen_grow(struct past_pending *p)
 }
 
 /* False: the change has written this row before. */
-static bool seen_add(struct past_pending *p, enum table t, struct slice key)
+static bool seen_add(struct mvcc_pending *p, enum table t, struct slice key)
 {
     const uint64_t h = hash64(t + 1, key) | 1;
     if (p->n_seen * 2 >= p->cap_seen) {
@@ -75,18 +76,18 @@ struct noted {
 };
 #define NOTED_NONE UINT32_MAX
 
-void past_note(struct tx *tx,
-               enum table t,
-               struct slice key,
-               const struct slice *was,
-               const struct slice *now)
+void mvcc_before_write(struct tx *tx,
+                       enum table t,
+                       struct slice key,
+                       const struct slice *was,
+                       const struct slice *now)
 {
-    struct past_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->past;
     if (!seen_add(p, t, key)) {
         p->twice = true;
         return;
     }
-    if (past_way(t) == PAST_INDEX && was == NULL) {
+    if (mvcc_way(t) == MVCC_INDEX && was == NULL) {
         return;
     }
     const struct noted n = {t, (uint32_t)key.len, was != NULL ? (uint32_t)was->len : NOTED_NONE,
@@ -106,17 +107,17 @@ static void past_before_both(struct tx *tx,
                              struct slice key,
                              struct slice *was,
                              bool *none,
-                             char room[PAST_DIFF_MAX])
+                             char room[MVCC_DIFF_MAX])
 {
-    struct past_item item;
-    struct past_moment m;
+    struct mvcc_item item;
+    struct mvcc_moment m;
     struct rd items;
-    for (bool more = past_items(tx, tx->remembers, &m, &items);
-         more && past_items_next(&items, &item);) {
+    for (bool more = mvcc_items(tx, tx->remembers, &m, &items);
+         more && mvcc_items_next(&items, &item);) {
         if (m.first + item.later == tx->remembers && item.table == t && slice_eq(item.key, key)) {
             *none = item.change == CHANGE_CREATED;
             *was =
-                item.change == CHANGE_CHANGED_BY && !*none ? past_apply(&item, *was, room) : *was;
+                item.change == CHANGE_CHANGED_BY && !*none ? mvcc_apply(&item, *was, room) : *was;
             return;
         }
     }
@@ -124,15 +125,15 @@ static void past_before_both(struct tx *tx,
 
 static void past_put(struct tx *tx, enum table t, struct slice key, const struct slice *was)
 {
-    struct past_key k;
+    struct mvcc_key k;
     struct buf *b = &tx->t->past.value;
     struct slice there;
     struct slice before = was != NULL ? *was : slice_of(NULL, 0);
     bool none = was == NULL;
-    char room[PAST_DIFF_MAX];
-    past_key(&k, t, key, tx->remembers);
+    char room[MVCC_DIFF_MAX];
+    mvcc_key(&k, t, key, tx->remembers);
     if (tx->t->past.again) {
-        if (tx_get(tx, T_PAST, slice_of(k.p, k.len), &there)) {
+        if (tx_get(tx, T_VERSIONS, slice_of(k.p, k.len), &there)) {
             return; /* the first counts */
         }
         past_before_both(tx, t, key, &before, &none, room);
@@ -143,10 +144,10 @@ static void past_put(struct tx *tx, enum table t, struct slice key, const struct
     if (!buf_ok(b)) {
         log_fatal("registry", "Out of memory for a history row");
     }
-    tx_put(tx, T_PAST, slice_of(k.p, k.len), buf_slice(b));
+    tx_put(tx, T_VERSIONS, slice_of(k.p, k.len), buf_slice(b));
 }
 
-void past_item_put(struct buf *b, uint16_t later, uint8_t table, uint8_t change, struct slice key)
+void mvcc_item_put(struct buf *b, uint16_t later, uint8_t table, uint8_t change, struct slice key)
 {
     buf_put_u16(b, later);
     buf_put_u8(b, table);
@@ -155,42 +156,42 @@ void past_item_put(struct buf *b, uint16_t later, uint8_t table, uint8_t change,
     buf_add_slice(b, key);
 }
 
-static void item_put(struct past_pending *p, uint8_t table, struct slice key, uint8_t change)
+static void item_put(struct mvcc_pending *p, uint8_t table, struct slice key, uint8_t change)
 {
     p->last = (uint16_t)(p->number - p->first);
-    past_item_put(&p->items, p->last, table, change, key);
+    mvcc_item_put(&p->items, p->last, table, change, key);
 }
 
 /* Whose doing the change is, once. */
-static void author_put(struct past_pending *p)
+static void author_put(struct mvcc_pending *p)
 {
     if (p->by.len > 0) {
-        item_put(p, PAST_AUTHOR, p->by, 0);
+        item_put(p, MVCC_AUTHOR, p->by, 0);
         p->by = slice_of(NULL, 0);
     }
 }
 
-static void item_begin(struct past_pending *p,
+static void item_begin(struct mvcc_pending *p,
                        enum table t,
                        struct slice key,
-                       enum past_change change)
+                       enum mvcc_change change)
 {
     author_put(p);
     item_put(p, (uint8_t)t, key, (uint8_t)change);
 }
 
 /* An item that tells @was by what differs from @now. False: they are too large for that. */
-static bool item_diff(struct past_pending *p,
+static bool item_diff(struct mvcc_pending *p,
                       enum table t,
                       struct slice key,
                       struct slice was,
                       struct slice now)
 {
-    char out[PAST_DIFF_ROOM];
-    if (was.len > PAST_DIFF_MAX || now.len > PAST_DIFF_MAX) {
+    char out[MVCC_DIFF_ROOM];
+    if (was.len > MVCC_DIFF_MAX || now.len > MVCC_DIFF_MAX) {
         return false;
     }
-    const int n = past_diff(was, now, out, sizeof out);
+    const int n = mvcc_diff(was, now, out, sizeof out);
     if (n <= 0) {
         return false;
     }
@@ -206,14 +207,14 @@ static bool item_diff(struct past_pending *p,
 static bool whole_is_due(struct tx *tx, enum table t, struct slice key, uint64_t number)
 {
     return t == T_KV ? hash64_mix(number) % 64 == 0
-                     : past_whole_is_due(tx->t->counts, t, key, number, 12);
+                     : mvcc_full_version_is_due(tx->t->counts, t, key, number, 12);
 }
 
 /* The journal tells the version, too, until it is written. */
-static void keep_later(struct past_pending *p, enum table t, struct slice key, struct slice was)
+static void keep_later(struct mvcc_pending *p, enum table t, struct slice key, struct slice was)
 {
-    struct past_key k;
-    past_key(&k, t, key, p->number);
+    struct mvcc_key k;
+    mvcc_key(&k, t, key, p->number);
     buf_put_bytes(&p->later, slice_of(k.p, k.len));
     buf_put_u32(&p->later, (uint32_t)was.len + 1);
     buf_put_u8(&p->later, WAS_WHOLE);
@@ -229,9 +230,9 @@ static void store_record(struct tx *tx,
                          const struct slice *now,
                          bool few)
 {
-    struct past_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->past;
     const uint64_t n = tx->remembers;
-    const struct past_stamps s = now != NULL ? past_stamps(t, *now) : (struct past_stamps){0, 0};
+    const struct mvcc_stamps s = now != NULL ? mvcc_stamps(t, *now) : (struct mvcc_stamps){0, 0};
     if (was == NULL && s.created == n) {
         item_begin(p, t, key, CHANGE_CREATED);
         return;
@@ -257,22 +258,22 @@ static void store_row(struct tx *tx,
                       const struct slice *now,
                       bool few)
 {
-    const enum past_way way = past_way(t);
+    const enum mvcc_way way = mvcc_way(t);
     if ((now != NULL) == (was != NULL) &&
-        (now == NULL || way == PAST_NAMES || slice_eq(*now, *was))) {
+        (now == NULL || way == MVCC_NAMES || slice_eq(*now, *was))) {
         return;
     }
-    if (way == PAST_RECORD) {
+    if (way == MVCC_RECORD) {
         store_record(tx, t, key, was, now, few);
-    } else if (way != PAST_INDEX || now == NULL) {
+    } else if (way != MVCC_INDEX || now == NULL) {
         author_put(&tx->t->past);
         past_put(tx, t, key, was);
     }
 }
 
-void past_settle(struct tx *tx)
+void mvcc_settle(struct tx *tx)
 {
-    struct past_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->past;
     if (p->rows.len == 0) {
         return;
     }
@@ -299,23 +300,23 @@ void past_settle(struct tx *tx)
     p->n_seen = 0;
 }
 
-void past_journal_head(struct buf *b, const struct past_moment *row)
+void mvcc_journal_head(struct buf *b, const struct mvcc_moment *row)
 {
     buf_put_u8(b, JOURNAL_VERSION);
     buf_put_u64(b, (uint64_t)row->ms);
     buf_put_u16(b, (uint16_t)(row->last - row->first));
 }
 
-void past_write(struct tx *tx)
+void mvcc_write(struct tx *tx)
 {
-    struct past_pending *p = &tx->t->past;
-    past_tail_write(tx);
+    struct mvcc_pending *p = &tx->t->past;
+    mvcc_tail_write(tx);
     if (!buf_ok(&p->later)) {
         log_fatal("registry", "Out of memory for history rows");
     }
     for (struct rd in = rd_of(buf_slice(&p->later)); rd_left(&in) > 0;) {
         const struct slice key = rd_bytes(&in);
-        tx_put(tx, T_PAST, key, rd_bytes(&in));
+        tx_put(tx, T_VERSIONS, key, rd_bytes(&in));
     }
     buf_reset(&p->later);
 }
@@ -324,9 +325,9 @@ void past_write(struct tx *tx)
  * an entry that had no command. */
 static void journal_write(struct tx *tx, struct slice k, bool again)
 {
-    struct past_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->past;
     struct slice there;
-    past_write(tx);
+    mvcc_write(tx);
     if (again && tx_get(tx, T_JOURNAL, k, &there)) {
         buf_add(&p->value, there.p + JOURNAL_HEAD, there.len - JOURNAL_HEAD);
         tables_must(buf_ok(&p->value) ? 0 : ENOMEM, "written (journal)");
@@ -339,47 +340,47 @@ static void journal_write(struct tx *tx, struct slice k, bool again)
 /* The items become a row. */
 static void journal_put(struct tx *tx)
 {
-    struct past_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->past;
     char at[8];
     if (p->items.len == 0) {
         return;
     }
     buf_reset(&p->value);
-    past_journal_head(&p->value, &(struct past_moment){p->first, p->first + p->last, p->ms});
+    mvcc_journal_head(&p->value, &(struct mvcc_moment){p->first, p->first + p->last, p->ms});
     buf_add_slice(&p->value, buf_slice(&p->items));
     if (!buf_ok(&p->items) || !buf_ok(&p->value)) {
         log_fatal("registry", "Out of memory for the history journal");
     }
     const bool again = p->first <= p->put;
-    if (again || p->later.len > LATER_MAX || !past_tail_add(tx, p->first, buf_slice(&p->value))) {
-        journal_write(tx, past_journal_key(at, p->first), again);
+    if (again || p->later.len > LATER_MAX || !mvcc_tail_add(tx, p->first, buf_slice(&p->value))) {
+        journal_write(tx, mvcc_journal_key(at, p->first), again);
     }
     p->put = p->first;
     buf_reset(&p->items);
 }
 
-void tx_remembered(struct tx *tx)
+void tx_history_end(struct tx *tx)
 {
-    past_settle(tx);
+    mvcc_settle(tx);
     journal_put(tx);
 }
 
-void past_flush(struct tx *tx)
+void mvcc_flush(struct tx *tx)
 {
-    tx_remembered(tx);
-    past_write(tx);
+    tx_history_end(tx);
+    mvcc_write(tx);
     tx->t->past.first = tx->t->past.number;
 }
 
-void tx_remember(struct tx *tx, uint64_t number, int64_t ms, struct slice by)
+void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice by)
 {
-    struct past_pending *p = &tx->t->past;
-    struct past_moment last;
-    past_settle(tx);
+    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_moment last;
+    mvcc_settle(tx);
     if (p->items.len > JOURNAL_ROW) {
         journal_put(tx);
     }
-    if (p->number == 0 && past_moment_of(tx, UINT64_MAX, &last)) {
+    if (p->number == 0 && mvcc_moment_of(tx, UINT64_MAX, &last)) {
         p->ms = last.ms;
         p->put = last.first;
     }
@@ -390,7 +391,7 @@ void tx_remember(struct tx *tx, uint64_t number, int64_t ms, struct slice by)
     p->by = by;
 }
 
-void past_pending_fini(struct past_pending *p)
+void mvcc_pending_fini(struct mvcc_pending *p)
 {
     buf_fini(&p->rows);
     buf_fini(&p->items);
@@ -409,7 +410,7 @@ static bool forget_first(struct tx *tx, uint64_t upto)
     struct slice v;
     void *c = tx_cursor(tx, T_JOURNAL);
     const bool any = tx_seek(c, slice_of(NULL, 0), &k, &v);
-    const bool old = any && slice_cmp(k, past_journal_key(p, upto)) <= 0;
+    const bool old = any && slice_cmp(k, mvcc_journal_key(p, upto)) <= 0;
     if (old) {
         memcpy(p, k.p, sizeof p);
     }
@@ -417,31 +418,31 @@ static bool forget_first(struct tx *tx, uint64_t upto)
     return old && tx_del(tx, T_JOURNAL, slice_of(p, sizeof p));
 }
 
-bool past_forget(struct tx *tx, uint64_t upto, unsigned rows)
+bool mvcc_expire(struct tx *tx, uint64_t upto, unsigned rows)
 {
-    struct past_key *at = &tx->t->past.next;
+    struct mvcc_key *at = &tx->t->past.next;
     uint64_t first;
     struct slice k;
     struct slice v;
     if (tx->t->past.forgot == upto) {
         return true;
     }
-    if (past_tail_from(tx, 0, &first, &v) && first <= upto) {
-        past_write(tx);
+    if (mvcc_tail_from(tx, 0, &first, &v) && first <= upto) {
+        mvcc_write(tx);
     }
     unsigned i = 0;
     while (i < rows && forget_first(tx, upto)) {
         i++;
     }
-    void *c = tx_cursor(tx, T_PAST);
+    void *c = tx_cursor(tx, T_VERSIONS);
     bool more = tx_seek(c, slice_of(at->p, at->len), &k, &v);
     for (unsigned looked = 0; more && looked < rows; looked++) {
         memcpy(at->p, k.p, k.len);
         at->len = k.len;
-        if (past_number(k) <= upto) {
+        if (mvcc_number(k) <= upto) {
             tx_cursor_free(c);                                  /* it would not survive that */
-            (void)tx_del(tx, T_PAST, slice_of(at->p, at->len)); /* it was found */
-            c = tx_cursor(tx, T_PAST);
+            (void)tx_del(tx, T_VERSIONS, slice_of(at->p, at->len)); /* it was found */
+            c = tx_cursor(tx, T_VERSIONS);
             more = tx_seek(c, slice_of(at->p, at->len), &k, &v);
         } else {
             more = tx_next(c, &k, &v);

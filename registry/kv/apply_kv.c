@@ -5,10 +5,10 @@
  * every server forgets the same ones at the same entry. */
 #include <string.h>
 
+#include "registry/gc/collector.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
-#include "registry/gc/collector.h"
 #include "registry/routes/routes.h"
 
 enum {
@@ -29,9 +29,9 @@ bool kv_get_entry(struct tx *tx, struct slice key, struct reg_kv *out)
     if (!live_get(tx, T_KV, key_slice(&k), &v)) {
         return false;
     }
-    struct grave unused;
+    struct range_tombstone unused;
     stored_must(reg_kv_decode(v, out), "key");
-    return ended_view(tx, out, &unused);
+    return dead_session_view_key(tx, out, &unused);
 }
 
 bool kv_find_entry(struct reg *r, struct slice key, struct reg_kv *out)
@@ -51,7 +51,8 @@ static void put(struct reg *r, const struct reg_kv *e)
 {
     struct key k;
     key_kv(&k, e->key);
-    grave_open(r, T_KV, key_slice(&k)); /* if that writes there was no key, and @e is not of it */
+    range_tombstone_split(r, T_KV,
+                          key_slice(&k)); /* if that writes there was no key, and @e is not of it */
     buf_reset(&r->scratch);
     reg_kv_encode(&r->scratch, e);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");
@@ -204,7 +205,7 @@ static void take_out(struct reg *r,
 static void delete_one(struct reg *r, struct slice key)
 {
     struct reg_kv was;
-    ended_settle(r, key);
+    dead_session_settle_key(r, key);
     if (!kv_find_entry(r, key, &was)) {
         return;
     }
@@ -217,14 +218,14 @@ static void delete_one(struct reg *r, struct slice key)
 
 void kv_take_out(struct reg *r, struct slice key, uint64_t index, int64_t clock_ns)
 {
-    take_out(r, key, index, clock_ns, sweep_number(r));
+    take_out(r, key, index, clock_ns, gc_tombstone_seq_next(r));
 }
 
 void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_ns)
 {
     struct reg_kv e;
     stored_must(reg_kv_decode(record, &e), "key");
-    if (!ended_before(r, &e, index)) {
+    if (!dead_session_settle_deleted_key(r, &e, index)) {
         return;
     }
     if (e.session.len > 0) {
@@ -266,11 +267,11 @@ static void collect(struct reg *r, struct slice prefix, struct key *at, struct b
  * wake, as all are told that everything may have changed. */
 static void bury_tree(struct reg *r, struct slice prefix)
 {
-    if (grave_dig(r, T_KV, prefix)) {
+    if (range_tombstone_add(r, T_KV, prefix)) {
         index_bump(r, REG_W_KVS, none);
         r->all = true;
         if (slice_starts(prefix, routes) || slice_starts(routes, prefix)) {
-            routes_note_grave(r);
+            routes_note_range_delete(r);
         }
     }
 }
@@ -306,7 +307,7 @@ static unsigned weigh_tree(struct reg *r, struct slice prefix, unsigned max)
     struct slice v;
     unsigned n = 0;
     for (bool any = live_seek(&l, prefix, &k, &v); any && n < max; any = live_next(&l, &k, &v)) {
-        n += 1 + sweep_pages(v);
+        n += 1 + gc_overflow_pages(v);
     }
     live_end(&l);
     return n;
@@ -314,7 +315,7 @@ static unsigned weigh_tree(struct reg *r, struct slice prefix, unsigned max)
 
 static void delete_tree(struct reg *r, struct slice prefix)
 {
-    const unsigned max = sweep_count_max(r, COST_KEY_US);
+    const unsigned max = gc_inline_count_max(r, COST_KEY_US);
     const bool more = r->rules >= FEATURE_LAZY_DERIVED_DATA;
     if (max == UINT32_MAX || prefix.len > KV_PLAIN_MAX || (!more && slice_starts(prefix, routes))) {
         delete_each(r, prefix);
@@ -322,7 +323,7 @@ static void delete_tree(struct reg *r, struct slice prefix)
     }
     const unsigned n = more ? weigh_tree(r, prefix, max) : live_count(r->tx, T_KV, prefix, max);
     const unsigned dear = more ? count_routes(r, prefix, n, max) : 0;
-    if (sweep_allows(r, n + ROUTE_KEYS * dear, COST_KEY_US)) {
+    if (gc_allows_inline(r, n + ROUTE_KEYS * dear, COST_KEY_US)) {
         delete_each(r, prefix);
         return;
     }
@@ -335,7 +336,7 @@ static void delete_tree(struct reg *r, struct slice prefix)
 void kv_invalidate(struct reg *r, struct slice key, struct slice id, bool delete_it)
 {
     struct reg_kv e;
-    ended_settle(r, key);
+    dead_session_settle_key(r, key);
     if (!kv_find_entry(r, key, &e) || !slice_ieq(e.session, id)) {
         return;
     }
@@ -353,7 +354,7 @@ void apply_kv(struct reg *r, const struct reg_kv_op *c, struct reg_result *out)
 {
     struct reg_kv was;
     if (c->verb != REG_KV_DELETE_TREE) {
-        ended_settle(r, c->key);
+        dead_session_settle_key(r, c->key);
     }
     bool had = c->verb != REG_KV_DELETE_TREE && kv_find_entry(r, c->key, &was);
     switch ((enum reg_kv_verb)c->verb) {

@@ -157,7 +157,7 @@ static void link_check(struct reg *r, const struct reg_session *s, struct slice 
     struct key at;
     session_key(&at, s->id);
     session_check_key(&k, s->node, check_id, s->id);
-    grave_open(r, T_SESSION_BY_CHECK, key_slice(&k));
+    range_tombstone_split(r, T_SESSION_BY_CHECK, key_slice(&k));
     tx_put(r->tx, T_SESSION_BY_CHECK, key_slice(&k), key_slice(&at));
 }
 
@@ -257,7 +257,7 @@ void session_put(struct reg *r, const struct reg_session *s)
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");
     tx_put(r->tx, T_SESSIONS, key_slice(&at), buf_slice(&r->scratch));
     session_node_key(&k, s->node, s->id);
-    grave_open(r, T_SESSION_BY_NODE, key_slice(&k));
+    range_tombstone_split(r, T_SESSION_BY_NODE, key_slice(&k));
     tx_put(r->tx, T_SESSION_BY_NODE, key_slice(&k), key_slice(&at));
     each_check(r, s, link_check);
 }
@@ -314,7 +314,8 @@ static void create(struct reg *r, const struct reg_session *asked, struct reg_re
     struct reg_session s = *asked;
     s.node = session_initial_node(r, asked, &node);
     if (create_allowed(r, &s, out)) {
-        while (tx_lags(r->tx) && !ended_sweep(r, s.id)) { /* one with this id has ended just now */
+        while (tx_lags(r->tx) &&
+               !dead_session_collect(r, s.id)) { /* one with this id has ended just now */
         }
         s.create_index = r->state.index;
         s.modify_index = r->state.index;

@@ -41,9 +41,9 @@ static void get_tree(struct txn *t, struct slice prefix)
     bool more = live_seek(&l, key_slice(&from), &k, &v);
     while (more && buf_ok(&t->results) && t->goes_on(t)) {
         struct reg_kv e;
-        struct grave unused;
+        struct range_tombstone unused;
         stored_must(reg_kv_decode(v, &e), "key");
-        if (slice_starts(e.key, prefix) && ended_view(t->tx, &e, &unused)) {
+        if (slice_starts(e.key, prefix) && dead_session_view_key(t->tx, &e, &unused)) {
             add_result(t, &e, true);
         }
         more = live_next(&l, &k, &v);

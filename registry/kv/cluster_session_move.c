@@ -42,7 +42,7 @@ static bool collect_batch(struct reg *r, struct slice node, struct buf *ids)
     struct slice key;
     struct slice id;
     session_node_key(&prefix, node, none);
-    session_node_key(&start, node, place_get(r, PLACE_SESSIONS, node, &cursor));
+    session_node_key(&start, node, resume_cursor_get(r, RESUME_SESSIONS, node, &cursor));
 
     struct live rows = live_begin(r->tx, T_SESSION_BY_NODE, key_slice(&prefix));
     bool more = live_seek(&rows, key_slice(&start), &key, &id);
@@ -63,7 +63,7 @@ static bool collect_batch(struct reg *r, struct slice node, struct buf *ids)
     live_end(&rows);
 
     stored_must(buf_ok(ids) && buf_ok(&cursor) ? 0 : E_NOMEM, "list of sessions");
-    place_put(r, PLACE_SESSIONS, node, buf_slice(&cursor));
+    resume_cursor_put(r, RESUME_SESSIONS, node, buf_slice(&cursor));
     buf_fini(&cursor);
     return more;
 }
@@ -87,7 +87,7 @@ static bool move_batch(struct reg *r, struct slice from, struct reg_list to)
 /* Moves all movable sessions of @from to the nodes @to. */
 static void move_all(struct reg *r, struct slice from, struct reg_list to)
 {
-    place_put(r, PLACE_SESSIONS, from, none);
+    resume_cursor_put(r, RESUME_SESSIONS, from, none);
     while (move_batch(r, from, to)) { /* each batch advances the cursor */
     }
 }

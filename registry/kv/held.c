@@ -6,7 +6,7 @@
 void reg_held(struct reg_reader *rd, struct reg_iter *it)
 {
     const struct slice all = {NULL, 0};
-    if (reg_reads_past(rd)) {
+    if (reg_read_is_historical(rd)) {
         reg_kvs(rd, it, all, all);
     } else {
         scan_begin(rd, it, T_HELD, NULL, 0);

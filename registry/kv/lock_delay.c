@@ -54,7 +54,7 @@ bool lock_is_delayed(struct reg *r, struct slice key)
 {
     struct key k;
     int64_t until;
-    ended_settle(r, key);
+    dead_session_settle_key(r, key);
     key_kv(&k, key);
     return delayed_until(r, key_slice(&k), &until) && clock_is_before(r, until, LASTS_MAX_NS);
 }

@@ -11,11 +11,12 @@
 #include "registry/storage/scan.h"
 
 /* When the row of T_KV died, if it did: in @g, or with its session before. 0: it lives. */
-static uint64_t death_of(struct tx *tx, struct reg_kv *e, const struct grave *g)
+static uint64_t death_of(struct tx *tx, struct reg_kv *e, const struct range_tombstone *g)
 {
-    struct grave ended;
+    struct range_tombstone ended;
     const uint64_t index = g != NULL ? g->index : 0;
-    return !ended_view(tx, e, &ended) && (g == NULL || ended.index < index) ? ended.index : index;
+    return !dead_session_view_key(tx, e, &ended) && (g == NULL || ended.index < index) ? ended.index
+                                                                                       : index;
 }
 
 /* The index of the last deletion below @prefix among the keys whose rows are still there. @from:
@@ -24,18 +25,18 @@ static uint64_t dead_index(struct reg_reader *rd, struct slice prefix, const str
 {
     struct tx *tx = rd->tx;
     uint64_t max = 0;
-    struct grave g;
+    struct range_tombstone g;
     struct slice k;
     struct slice v;
-    const bool sessions = ended_any(tx);
+    const bool sessions = dead_session_any(tx);
     void *c = tx_cursor(tx, T_KV);
     bool more = tx_seek(c, key_slice(from), &k, &v);
-    while (more && slice_starts(k, key_slice(from)) && reader_row(rd)) {
+    while (more && slice_starts(k, key_slice(from)) && consumer_row(rd)) {
         struct reg_kv e;
         stored_must(reg_kv_decode(v, &e), "key");
         const bool below = slice_starts(e.key, prefix);
         const bool plain = below && e.session.len == 0;
-        const bool any = grave_next(tx, T_KV, k, &g);
+        const bool any = range_tombstone_next(tx, T_KV, k, &g);
         const bool buried = any && slice_cmp(key_slice(&g.from), k) <= 0;
         const uint64_t index = death_of(tx, &e, buried ? &g : NULL);
         max = below && index > max ? index : max;
@@ -118,18 +119,18 @@ static uint64_t index_now(struct reg_reader *rd, enum reg_watch_kind kind, struc
 uint64_t reg_index(struct reg_reader *rd, enum reg_watch_kind kind, struct slice name)
 {
     const uint64_t index = index_now(rd, kind, name);
-    const uint64_t at = tx_went_back(rd->tx);
+    const uint64_t at = tx_read_index(rd->tx);
     return at != 0 && at < index ? at : index; /* indexes are not kept as they were */
 }
 
 /* Names of services that have an instance. */
 static uint64_t count_services(struct tx *tx)
 {
-    struct grave g;
+    struct range_tombstone g;
     struct slice k;
     struct slice v;
     uint64_t n = 0;
-    if (!tx_lags(tx) || !grave_next(tx, T_SERVICES, slice_of(NULL, 0), &g)) {
+    if (!tx_lags(tx) || !range_tombstone_next(tx, T_SERVICES, slice_of(NULL, 0), &g)) {
         return tx_count(tx, T_SERVICE_INDEX);
     }
     void *c = tx_cursor(tx, T_SERVICE_INDEX);

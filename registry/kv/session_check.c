@@ -81,8 +81,8 @@ void sessions_buried(struct reg *r, struct slice node)
     stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "list of sessions");
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         struct reg_session s;
-        struct grave unused;
-        if (ended_find(r->tx, rd_bytes(&it), &s, &unused)) {
+        struct range_tombstone unused;
+        if (dead_session_find(r->tx, rd_bytes(&it), &s, &unused)) {
             session_ended(r, &s);
         }
     }

@@ -1,8 +1,8 @@
 /* A session ends in the command that ends it or its reason to live: in the same transaction its
  * rows go, and the keys that it holds are released or deleted, each with a lock delay. Where that
  * is too much for one log entry it is left for later ones (dead_session.h). */
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
 #include "registry/kv/kv_private.h"
 #include "registry/kv/session_parts.h"
 #include "registry/routes/routes.h"
@@ -81,13 +81,13 @@ static bool bury_session(struct reg *r, const struct reg_session *s)
 {
     struct key k;
     session_held_key(&k, s->id, none);
-    const unsigned max = sweep_count_max(r, COST_KEY_US);
+    const unsigned max = gc_inline_count_max(r, COST_KEY_US);
     if (max == UINT32_MAX ||
-        sweep_allows(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
+        gc_allows_inline(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
         return false;
     }
     if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
-        routes_note_grave(r);
+        routes_note_range_delete(r);
     } else {
         let_go(r, s, SLICE_LIT("routes/"));
     }
@@ -95,7 +95,7 @@ static bool bury_session(struct reg *r, const struct reg_session *s)
         index_bump(r, REG_W_KVS, none);
     }
     session_node_key(&k, s->node, s->id);
-    (void)grave_dig(r, T_SESSION_BY_NODE, key_slice(&k)); /* it is there */
+    (void)range_tombstone_add(r, T_SESSION_BY_NODE, key_slice(&k)); /* it is there */
     r->all = true;
     return true;
 }
@@ -190,12 +190,12 @@ static bool bury_rest(struct reg *r,
         return false;
     }
     if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
-        routes_note_grave(r);
+        routes_note_range_delete(r);
     } else {
         end_route_holders(r, t, prefix);
     }
     const bool hold = crowded || may_hold_keys(r, t, prefix);
-    if (grave_dig(r, t, key_slice(prefix))) {
+    if (range_tombstone_add(r, t, key_slice(prefix))) {
         if (hold) {
             index_bump(r, REG_W_KVS, none);
         }
@@ -204,7 +204,7 @@ static bool bury_rest(struct reg *r,
         r->all = true;
     }
     if (t == T_SESSION_BY_NODE) { /* so that its checks find them dead at once */
-        (void)grave_dig(r, T_SESSION_BY_CHECK, key_slice(prefix));
+        (void)range_tombstone_add(r, T_SESSION_BY_CHECK, key_slice(prefix));
     }
     if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
         sessions_buried(r, node);
@@ -220,9 +220,9 @@ static void end_under(struct reg *r, enum table t, struct key *prefix, struct sl
     key_separator(prefix);
     bool done = is_crowded(r, t, prefix) && bury_rest(r, t, prefix, node, true);
     while (!done && txn_goes_on(r, STEPS_DELETE) && session_first_under(r, t, prefix, id)) {
-        done = sweep_is_full(r) && bury_rest(r, t, prefix, node, false);
+        done = gc_inline_is_full(r) && bury_rest(r, t, prefix, node, false);
         if (!done) {
-            (void)sweep_allows(r, 1, COST_SESSION_US); /* it counts */
+            (void)gc_allows_inline(r, 1, COST_SESSION_US); /* it counts */
             session_end(r, slice_of(id, sizeof id));
         }
     }

@@ -2,9 +2,9 @@
  * them. route_merge.c does it. */
 #include "registry/routes/routes.h"
 
+#include "registry/gc/collector.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
-#include "registry/gc/collector.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes_private.h"
@@ -105,7 +105,7 @@ unsigned routes_settle_some(struct reg *r)
     return r->routes->pending.last > 0 ? settle(r) : 0;
 }
 
-void routes_note_grave(struct reg *r)
+void routes_note_range_delete(struct reg *r)
 {
     r->routes->routes_buried =
         r->rules >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */

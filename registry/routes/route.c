@@ -188,10 +188,10 @@ static bool route_is_left(struct tx *tx, const struct reg_route *r)
 {
     struct key k;
     struct reg_kv unused;
-    if (!tx_lags(tx) && tx_went_back(tx) == 0) {
+    if (!tx_lags(tx) && tx_read_index(tx) == 0) {
         return true;
     }
-    if (tx_went_back(tx) != 0 && !route_is_well_formed(r)) {
+    if (tx_read_index(tx) != 0 && !route_is_well_formed(r)) {
         return false;
     }
     if (r->source != ROUTE_KV) {

@@ -1,11 +1,11 @@
 /* All routes anew: for a file of a version that had none, after a restore, and when all servers
  * know what some did not (FEATURE_ROUTE_OPTIONS). Where that is much, later entries do it
- * (collector.h): T_META has a row that says how far they are. Until a service's turn comes it has the
- * routes from before the restore, as gateways could do nothing with none. */
+ * (collector.h): T_META has a row that says how far they are. Until a service's turn comes it has
+ * the routes from before the restore, as gateways could do nothing with none. */
 #include <string.h>
 
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes.h"
@@ -192,13 +192,13 @@ unsigned routes_sweep(struct reg *r)
 /* Is there time for all of it in this entry? */
 static bool anew_may(struct reg *r)
 {
-    const unsigned max = sweep_count_max(r, COST_SERVICE_US);
+    const unsigned max = gc_inline_count_max(r, COST_SERVICE_US);
     const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES);
     return r->rules < FEATURE_LAZY_DERIVED_DATA ||
-           sweep_allows(r,
-                        (rows < max ? (unsigned)rows : max) +
-                            live_count(r->tx, T_KV, SLICE_LIT("routes/"), max),
-                        COST_SERVICE_US);
+           gc_allows_inline(r,
+                            (rows < max ? (unsigned)rows : max) +
+                                live_count(r->tx, T_KV, SLICE_LIT("routes/"), max),
+                            COST_SERVICE_US);
 }
 
 void routes_rebuild(struct reg *r)

@@ -25,7 +25,7 @@ void routes_settle(struct reg *r);
 unsigned routes_settle_some(struct reg *r);
 /* Keys or instances that may have a say in routes are in a grave from now on. What they defined is
  * merged when they are swept; until then route.c shows no route of which nothing is left. */
-void routes_note_grave(struct reg *r);
+void routes_note_range_delete(struct reg *r);
 
 /* route_anew.c. Make all routes anew; deletions before are forgotten. The second: outside of apply,
  * for a file of a version that had none. */

@@ -18,8 +18,8 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/acl_orphans.h"
-#include "registry/history/history_writer.h"
 #include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
@@ -229,9 +229,9 @@ void restore_put_row(struct reg *r, enum table t, struct slice k, struct slice v
         case T_ROUTES:
         case T_ROUTE_ERRORS:
         case T_ROUTE_TOMBS:
-        case T_GRAVES:
-        case T_NEWS:
-        case T_PAST:
+        case T_RANGE_TOMBSTONES:
+        case T_DEFERRED_INDEXES:
+        case T_VERSIONS:
         case T_JOURNAL:
         case TABLE_COUNT:
             break; /* in no archive; the past: restore_put_past() */
@@ -277,14 +277,14 @@ static void restart_history(struct reg *r, const struct state_header *h, bool pa
     if (past) {
         restore_go_on(r, h);
     } else {
-        history_cut(r);
+        history_restart(r);
     }
 }
 
 void restore_drop_lag(struct reg *r)
 {
-    tx_clear(r->tx, T_GRAVES);
-    tx_clear(r->tx, T_NEWS);
+    tx_clear(r->tx, T_RANGE_TOMBSTONES);
+    tx_clear(r->tx, T_DEFERRED_INDEXES);
     acl_orphans_forget(r);
     prepareds_forget(r);
     routes_forget_place(r);
@@ -340,13 +340,13 @@ static void replace_tables(struct reg *r, const struct state_header *h, uint8_t 
             history_command(r, slice_of(NULL, 0));
         }
         restore_exchange(r, buf_slice(&r->snapshot->registered));
-        restore_record_table(r, T_GRAVES);
+        restore_record_table(r, T_RANGE_TOMBSTONES);
         restore_record_table(r, T_ROUTES);
         restore_record_table(r, T_ROUTE_ERRORS);
         return;
     }
     const bool past = history_size_max(r) != 0 && reg_snapshot_past(h) != 0 &&
-                      restore_replaces(T_PAST, options, true);
+                      restore_replaces(T_VERSIONS, options, true);
     for (int t = 0; t < TABLE_COUNT; t++) {
         if (restore_replaces((enum table)t, options, past)) {
             tx_aside_swap(r->tx, (enum table)t);

@@ -6,8 +6,8 @@
  * side. */
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/live.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/live.h"
 
 /* A walk through a table aside. */
 struct beside {

@@ -18,8 +18,8 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
-#include "registry/history/history_writer.h"
 #include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
 #include "registry/history/mvcc.h"
 #include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
@@ -188,7 +188,7 @@ static bool aside_put_pending(struct reg *r,
 static bool aside_put_row(struct reg *r,
                           const struct state_header *h,
                           uint8_t options,
-                          struct past_group *past,
+                          struct mvcc_group *past,
                           unsigned pos,
                           struct slice k,
                           struct slice v)
@@ -220,7 +220,7 @@ static bool aside_put_rows(struct reg *r,
                            uint64_t *n)
 {
     struct rd rd = rd_of(piece);
-    struct past_group past = {.since = 0};
+    struct mvcc_group past = {.since = 0};
     unsigned pos;
     struct slice k;
     struct slice v;
@@ -229,7 +229,7 @@ static bool aside_put_rows(struct reg *r,
            aside_put_row(r, h, options, &past, pos, k, v)) {
         ++*n;
     }
-    past_group_end(r->tx, &past);
+    mvcc_group_end(r->tx, &past);
     return rc == E_EOF;
 }
 
@@ -356,7 +356,8 @@ void restore_before_entry(struct reg *r, struct slice entry)
         struct state_header h;
         stored_must(state_header_decode(a.header, &h), "header of a restore");
         aside_open(r->tx, &h, a.number);
-        brings_history = reg_snapshot_past(&h) != 0 && restore_replaces(T_PAST, a.options, true);
+        brings_history =
+            reg_snapshot_past(&h) != 0 && restore_replaces(T_VERSIONS, a.options, true);
     }
     if (r->rules < FEATURE_RESTORE_MERGE) {
         owner_gather(r, aside, &r->snapshot->registered);
@@ -364,7 +365,7 @@ void restore_before_entry(struct reg *r, struct slice entry)
         restore_plan_exchange(r, a.options, &r->snapshot->registered);
     }
     if (history_size_max(r) != 0) { /* then the entry itself need not look at the journal */
-        tx_remember(r->tx, r->state.index, 0, slice_of(NULL, 0));
+        tx_history_begin(r->tx, r->state.index, 0, slice_of(NULL, 0));
     }
     reg_commit(r);
     if (aside) {
@@ -393,7 +394,7 @@ bool reg_tidy(struct reg *r, uint64_t budget_ns)
     assert(r->tx == NULL);
     const uint64_t until_ns = clock_mono_ns() + budget_ns;
     if (!r->snapshot->untidy) {
-        return history_tidy(r, until_ns);
+        return history_expire(r, until_ns);
     }
     turn_take(&r->turn);
     struct tx *tx = tx_write_begin(r->tables);

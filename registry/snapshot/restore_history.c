@@ -73,7 +73,8 @@ static void plan_table(struct tx *tx, enum table t, struct plan_cost *cost, stru
 
 void restore_plan_exchange(struct reg *r, uint8_t options, struct buf *plan)
 {
-    struct plan_cost cost = {.changed_rows = tx_count(r->tx, T_GRAVES) + tx_count(r->tx, T_ROUTES) +
+    struct plan_cost cost = {.changed_rows = tx_count(r->tx, T_RANGE_TOMBSTONES) +
+                                             tx_count(r->tx, T_ROUTES) +
                                              tx_count(r->tx, T_ROUTE_ERRORS)};
     buf_put_u8(plan, 1);
     for (int t = 0; t < TABLE_COUNT; t++) {

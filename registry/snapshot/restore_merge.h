@@ -15,7 +15,8 @@
 struct merge {
     struct reg *r;
     uint8_t options;    /* REG_RESTORE_* */
-    bool previous_lags; /* the previous state has range tombstones, which T_GRAVES still holds */
+    bool previous_lags; /* the previous state has range tombstones, which T_RANGE_TOMBSTONES still
+                           holds */
     struct buf servers; /* node names of the live servers, as buf_put_bytes() writes them */
 };
 

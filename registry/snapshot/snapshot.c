@@ -25,8 +25,8 @@ const struct slice restored_key = {"restored", 8};
 bool table_is_data(enum table t)
 {
     return t != T_META && t != T_STAGE && t != T_ADDRESSES && t != T_MIRRORS && t != T_ROUTES &&
-           t != T_ROUTE_ERRORS && t != T_ROUTE_TOMBS && t != T_GRAVES && t != T_NEWS &&
-           t != T_PAST && t != T_JOURNAL;
+           t != T_ROUTE_ERRORS && t != T_ROUTE_TOMBS && t != T_RANGE_TOMBSTONES &&
+           t != T_DEFERRED_INDEXES && t != T_VERSIONS && t != T_JOURNAL;
 }
 
 static void fill_header(const struct state *s, bool past, struct state_header *h)
@@ -339,11 +339,11 @@ static bool row_good(enum table t, struct slice key, struct slice value)
         case T_ROUTES:
         case T_ROUTE_ERRORS:
         case T_ROUTE_TOMBS:
-        case T_GRAVES:
-        case T_NEWS:
+        case T_RANGE_TOMBSTONES:
+        case T_DEFERRED_INDEXES:
         case TABLE_COUNT:
             return false;
-        case T_PAST:
+        case T_VERSIONS:
         case T_JOURNAL:
             return snapshot_past_good(t, key, value);
     }

@@ -16,7 +16,7 @@ enum { NUMBER_KEY = 8 };
 
 bool table_is_past(enum table t)
 {
-    return t == T_PAST || t == T_JOURNAL;
+    return t == T_VERSIONS || t == T_JOURNAL;
 }
 
 unsigned reg_snapshot_past(const struct state_header *h)
@@ -57,20 +57,22 @@ static bool row_stays(void *arg, enum table t, struct slice key, struct slice va
     struct slice v;
     struct reg_kv e;
     struct reg_session s;
-    struct grave g;
-    if (t == T_ROUTES || t == T_ROUTE_ERRORS || t == T_GRAVES) {
+    struct range_tombstone g;
+    if (t == T_ROUTES || t == T_ROUTE_ERRORS || t == T_RANGE_TOMBSTONES) {
         return false;
     }
     if (t == T_META || !tx_lags(w->tx)) {
-        return !(t == T_META && past_keeps(t, key)); /* who warms up is in no archive, either */
+        return !(t == T_META &&
+                 mvcc_is_versioned(t, key)); /* who warms up is in no archive, either */
     }
     if (t == T_ACL || t == T_ACL_KEYS || t == T_SERVICE_INDEX || !live_get(w->tx, t, key, &v)) {
         return false;
     }
-    return t != T_KV || (reg_kv_decode(value, &e) == 0 && !ended_find(w->tx, e.session, &s, &g));
+    return t != T_KV ||
+           (reg_kv_decode(value, &e) == 0 && !dead_session_find(w->tx, e.session, &s, &g));
 }
 
-static bool tell_version(void *arg, const struct past_version *v)
+static bool tell_version(void *arg, const struct mvcc_version *v)
 {
     struct telling *w = arg;
     char p[NUMBER_KEY];
@@ -109,22 +111,22 @@ void snapshot_each_past(struct tx *tx,
 {
     struct telling w = {.tx = tx, .each = each, .arg = arg, .pos = pos};
     int64_t ms;
-    struct past_reading r = {.end = s->index + 1,
-                             .stays = row_stays,
-                             .version = tell_version,
-                             .journal = tell_journal,
-                             .arg = &w};
+    struct mvcc_export r = {.end = s->index + 1,
+                            .stays = row_stays,
+                            .version = tell_version,
+                            .journal = tell_journal,
+                            .arg = &w};
     if (history_floor(tx, &r.floor, &ms)) {
-        past_read_versions(tx, &r);
+        mvcc_read_versions(tx, &r);
         tell_floor(&w, r.floor, ms);
-        w.over = w.over || !past_read_journal(tx, &r);
+        w.over = w.over || !mvcc_read_journal(tx, &r);
     }
     buf_fini(&w.value);
 }
 
 /* ---- what may come back ---- */
 
-static bool version_decode(struct slice value, struct past_version *v)
+static bool version_decode(struct slice value, struct mvcc_version *v)
 {
     struct rd in = rd_of(value);
     const uint8_t table = rd_u8(&in);
@@ -133,13 +135,13 @@ static bool version_decode(struct slice value, struct past_version *v)
     v->key = rd_bytes(&in);
     v->value = rd_raw(&in, rd_left(&in));
     v->table = table < TABLE_COUNT ? (enum table)table : TABLE_COUNT;
-    return rd_ok(&in) && v->key.len > 0 && past_keeps(v->table, v->key) &&
-           slice_eq(past_row_key(v->key), v->key) && (v->existed || v->value.len == 0);
+    return rd_ok(&in) && v->key.len > 0 && mvcc_is_versioned(v->table, v->key) &&
+           slice_eq(mvcc_row_key(v->key), v->key) && (v->existed || v->value.len == 0);
 }
 
 bool reg_snapshot_was(struct slice row, struct reg_snapshot_was *out)
 {
-    struct past_version v;
+    struct mvcc_version v;
     const bool was = version_decode(row, &v) && v.existed;
     *out = (struct reg_snapshot_was){was ? table_name(v.table) : NULL, v.value, v.number};
     return was;
@@ -176,7 +178,7 @@ static bool record_key(enum table t, struct slice value, struct key *k)
 }
 
 /* A record lies under its own key: readers go on from that. */
-static bool version_good(const struct past_version *v)
+static bool version_good(const struct mvcc_version *v)
 {
     struct key k;
     struct reg_route route;
@@ -190,7 +192,7 @@ static bool version_good(const struct past_version *v)
         case T_ACL:
             return reg_snapshot_check_row(table_name(v->table), v->key, v->value) == 0 &&
                    record_key(v->table, v->value, &k) &&
-                   slice_eq(past_row_key(key_slice(&k)), v->key);
+                   slice_eq(mvcc_row_key(key_slice(&k)), v->key);
         case T_META:
             return v->value.len == 8 + 8 + 1; /* warmup.c */
         case T_ADDRESSES:
@@ -199,8 +201,8 @@ static bool version_good(const struct past_version *v)
             return reg_route_decode(v->value, &route) == 0;
         case T_ROUTE_ERRORS:
             return reg_route_error_decode(v->value, &error) == 0;
-        case T_GRAVES:
-            return grave_good(v->key, v->value);
+        case T_RANGE_TOMBSTONES:
+            return range_tombstone_is_valid(v->key, v->value);
         default:
             return reg_snapshot_check_row(table_name(v->table), v->key, v->value) == 0;
     }
@@ -213,35 +215,36 @@ static bool floor_decode(struct slice key, struct slice value, uint64_t *index, 
     *index = rd_u64(&in);
     *ms = (int64_t)rd_u64(&in);
     return slice_eq(key, number_key(p, 0)) && rd_done(&in) && *index > 0 && *ms >= 0 &&
-           *ms <= PAST_MS_MAX;
+           *ms <= MVCC_MS_MAX;
 }
 
 bool snapshot_past_good(enum table t, struct slice key, struct slice value)
 {
-    struct past_version v;
+    struct mvcc_version v;
     uint64_t index;
     int64_t ms;
-    return t == T_PAST
-               ? version_decode(value, &v) && (!v.existed || version_good(&v))
-               : floor_decode(key, value, &index, &ms) || past_journal_good(key, value, INT64_MAX);
+    return t == T_VERSIONS ? version_decode(value, &v) && (!v.existed || version_good(&v))
+                           : floor_decode(key, value, &index, &ms) ||
+                                 mvcc_journal_is_valid(key, value, INT64_MAX);
 }
 
 /* ---- coming back ---- */
 
 void restore_put_past(struct reg *r,
-                      struct past_group *g,
+                      struct mvcc_group *g,
                       const struct state_header *h,
                       enum table t,
                       struct slice k,
                       struct slice v)
 {
-    struct past_version was;
+    struct mvcc_version was;
     uint64_t index;
     int64_t ms;
-    if (t == T_PAST && version_decode(v, &was) && was.number > 0 && was.number <= h->index + 1) {
-        past_put_version(r->tx, g, &was);
+    if (t == T_VERSIONS && version_decode(v, &was) && was.number > 0 &&
+        was.number <= h->index + 1) {
+        mvcc_put_version(r->tx, g, &was);
     } else if (t == T_JOURNAL &&
-               (floor_decode(k, v, &index, &ms) || past_journal_good(k, v, h->index))) {
+               (floor_decode(k, v, &index, &ms) || mvcc_journal_is_valid(k, v, h->index))) {
         tx_put(r->tx, T_JOURNAL, k, v);
     }
 }
@@ -264,8 +267,8 @@ static void restore_deny(struct reg *r, enum table t, uint64_t number)
     struct slice v;
     void *c = tx_cursor(r->tx, t);
     for (bool more = tx_seek(c, slice_of(NULL, 0), &k, &v); more; more = tx_next(c, &k, &v)) {
-        if (past_keeps(t, k)) {
-            past_deny(r->tx, t, k, number);
+        if (mvcc_is_versioned(t, k)) {
+            mvcc_mark_absent(r->tx, t, k, number);
         }
     }
     tx_cursor_free(c);
@@ -276,12 +279,12 @@ void restore_go_on(struct reg *r, const struct state_header *h)
     uint64_t index;
     int64_t ms;
     const bool known = restore_floor(r, h, &index, &ms);
-    past_begin_anew(r->tx, r->state.index, r->wall_ns / 1000000);
+    mvcc_restart(r->tx, r->state.index, r->wall_ns / 1000000);
     if (!known) {
-        history_cut(r);
+        history_restart(r);
         return;
     }
-    history_begins(r, index, ms);
+    history_restart_at(r, index, ms);
     restore_deny(r, T_META, h->index + 1);
     restore_deny(r, T_ROUTES, h->index + 1);
     restore_deny(r, T_ROUTE_ERRORS, h->index + 1);

@@ -26,9 +26,9 @@ void snapshot_each_past(struct tx *tx,
 bool snapshot_past_good(enum table t, struct slice key, struct slice value);
 
 /* Put a good row of an archive with the header @h into the tables aside. What it could not know of
- * is left out. @g: for all rows of a piece, which live until past_group_end(). */
+ * is left out. @g: for all rows of a piece, which live until mvcc_group_end(). */
 void restore_put_past(struct reg *r,
-                      struct past_group *g,
+                      struct mvcc_group *g,
                       const struct state_header *h,
                       enum table t,
                       struct slice k,

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "registry/gc/acl_orphans.h"
+#include "registry/gc/collector.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
-#include "registry/gc/collector.h"
 #include "registry/snapshot/snapshot_parts.h"
 
 struct rows {
@@ -46,12 +46,12 @@ struct dead {
 /* The earlier end counts: in a grave, or with its session. */
 static bool dead_is(const struct rows *r, struct dead *d, struct slice value)
 {
-    struct grave own;
-    struct grave ended;
+    struct range_tombstone own;
+    struct range_tombstone ended;
     stored_must(reg_kv_decode(value, &d->entry), "key");
-    const bool buried = grave_find(r->tx, T_KV, d->key, &own);
-    const bool went = !ended_view(r->tx, &d->entry, &ended);
-    const struct grave *g = went && (!buried || ended.index < own.index) ? &ended : &own;
+    const bool buried = range_tombstone_find(r->tx, T_KV, d->key, &own);
+    const bool went = !dead_session_view_key(r->tx, &d->entry, &ended);
+    const struct range_tombstone *g = went && (!buried || ended.index < own.index) ? &ended : &own;
     if (buried || went) {
         d->index = g->index;
         d->clock_ns = g->clock_ns;
@@ -169,7 +169,7 @@ static void rows_yield_order(struct rows *r)
     rows_deaths(r, &deaths);
     const uint64_t *index = (const uint64_t *)(const void *)deaths.p;
     const size_t n = deaths.len / sizeof *index;
-    r->number = sweep_next_number(r->tx);
+    r->number = gc_tombstone_seq_peek(r->tx);
     void *c = tx_cursor(r->tx, T_TOMB_ORDER);
     for (bool more = tx_seek(c, slice_of(NULL, 0), &k, &v); more; more = tx_next(c, &k, &v)) {
         for (; at < n && slice_cmp(kv_tomb_order_key(place, index[at], r->number), k) < 0; at++) {
@@ -190,10 +190,10 @@ static void rows_yield_order(struct rows *r)
 static void rows_yield_key(const struct rows *r, struct slice key, struct slice value)
 {
     struct reg_kv e;
-    struct grave unused;
+    struct range_tombstone unused;
     struct buf now = BUF_INIT;
     stored_must(reg_kv_decode(value, &e), "key");
-    (void)ended_view(r->tx, &e, &unused); /* it lives */
+    (void)dead_session_view_key(r->tx, &e, &unused); /* it lives */
     reg_kv_encode(&now, &e);
     rows_yield_buf(r, key, &now);
 }

@@ -24,7 +24,7 @@ uint64_t capacity_disk_needed(uint64_t state)
 void reg_capacity(struct reg_reader *rd, struct reg_capacity *out)
 {
     reg_read_begin(rd);
-    out->state = tx_size(rd->tx) - past_size(rd->tx);
+    out->state = tx_size(rd->tx) - mvcc_size(rd->tx);
     out->live = tx_count(rd->tx, T_CHECKS) + tx_count(rd->tx, T_SESSIONS);
     reg_read_end(rd);
     out->disk = capacity_disk(rd->reg);

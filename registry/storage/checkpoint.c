@@ -37,7 +37,7 @@ static int pin_new(struct reg *r, struct tx **out, struct checkpoint *c, struct 
     struct slice v;
     turn_take(&r->turn);
     struct tx *pin = NULL;
-    history_write(r);
+    history_flush(r);
     int rc = checkpoint_hold(r->tables, &pin, e);
     if (rc == 0) {
         rc = tables_root(pin, &c->root);

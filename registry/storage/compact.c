@@ -245,7 +245,7 @@ int compact(struct reg *r, struct errmsg *e)
     turn_take(&r->turn);
     bool begun = !snapshot_has_garbage(r) && tables_follow(r->tables);
     if (begun) {
-        history_write(r); /* from now on all is written at once */
+        history_flush(r); /* from now on all is written at once */
     }
     c.from = begun ? tables_ref(r->tables) : NULL;
     turn_give(&r->turn);

@@ -63,7 +63,7 @@ int reg_copy_begin(struct reg *r, struct reg_copy **out, uint64_t *raft_index, s
     turn_take(&r->turn);
     c->tables = reg_tables_ref(r); /* reg_install() may replace them meanwhile */
     tables_copy_begin(c->tables);
-    history_write(r);
+    history_flush(r);
     turn_give(&r->turn);
     if (pthread_create(&c->thread, NULL, copy_thread, c) != 0) {
         (void)close(c->out);

@@ -47,9 +47,10 @@ enum table {
     T_ACL,              /* kind, id -> record of registry/acl/acl_object.h */
     T_ACL_KEYS,         /* names, secrets and times of expiry -> ids; acl_object.c */
     T_STAGE,            /* what a restore under way has brought so far (apply_restore.c) */
-    T_GRAVES,           /* a table's letter, end of a range -> what of it is dead: range_tombstone.h */
-    T_NEWS,             /* node -> what its services are yet to show: deferred_index.h */
-    T_PAST,             /* table, key, number of a change -> what the row was before: mvcc.h */
+    T_RANGE_TOMBSTONES, /* a table's letter, end of a range -> what of it is dead: range_tombstone.h
+                         */
+    T_DEFERRED_INDEXES, /* node -> what its services are yet to show: deferred_index.h */
+    T_VERSIONS,         /* table, key, number of a change -> what the row was before: mvcc.h */
     T_JOURNAL,          /* BE u64 number of a change -> when it was, and what changed: mvcc.h */
     TABLE_COUNT
 };
@@ -145,7 +146,8 @@ uint64_t tables_written(struct tables *t);
 void tx_read_begin(struct tx *tx);
 void tx_read_end(struct tx *tx);
 
-/* Do rows lag behind what they mean (range_tombstone.h, deferred_index.h)? As long as it is not said, they do not. */
+/* Do rows lag behind what they mean (range_tombstone.h, deferred_index.h)? As long as it is not
+ * said, they do not. */
 void tx_set_lag(struct tx *tx, bool lags);
 bool tx_lags(const struct tx *tx);
 

@@ -37,7 +37,7 @@ static void aside_name(char name[NAME_SIZE], uint64_t number, enum table t)
 static int aside_dbi(struct tx *tx, const char *name, enum table t, unsigned flags, MDB_dbi *dbi)
 {
     const int rc = mdb_dbi_open(tx->txn, name, flags, dbi);
-    return rc == 0 && t == T_PAST ? mdb_set_compare(tx->txn, *dbi, past_compare) : rc;
+    return rc == 0 && t == T_VERSIONS ? mdb_set_compare(tx->txn, *dbi, mvcc_compare) : rc;
 }
 
 void tx_aside_open(struct tx *tx, enum table t, uint64_t number)
@@ -145,8 +145,8 @@ uint64_t tx_aside_size(struct tx *tx)
 
 /* ---- tidying up ---- */
 
-/* The name of a table aside that nobody needs; *@t: T_PAST if it is one of that. False: there is
- * none. */
+/* The name of a table aside that nobody needs; *@t: T_VERSIONS if it is one of that. False: there
+ * is none. */
 static bool find_left(struct tx *tx, uint64_t keep, char name[NAME_SIZE], enum table *t)
 {
     MDB_cursor *c = cursor_of_roots(tx);
@@ -160,8 +160,8 @@ static bool find_left(struct tx *tx, uint64_t keep, char name[NAME_SIZE], enum t
         memcpy(name, k.mv_data, k.mv_size);
         name[k.mv_size] = '\0';
         found = sscanf(name + sizeof PREFIX - 1, "%20" SCNu64, &number) == 1 && number != keep;
-        aside_name(past, number, T_PAST);
-        *t = strcmp(name, past) == 0 ? T_PAST : TABLE_COUNT;
+        aside_name(past, number, T_VERSIONS);
+        *t = strcmp(name, past) == 0 ? T_VERSIONS : TABLE_COUNT;
         rc = found ? 0 : mdb_cursor_get(c, &k, &v, MDB_NEXT);
     }
     mdb_cursor_close(c);

@@ -105,8 +105,8 @@ static int open_tables(struct tables *t, bool read_only)
             rc = 0;
         }
     }
-    if (rc == 0 && t->dbi[T_PAST] != 0) {
-        rc = mdb_set_compare(txn, t->dbi[T_PAST], past_compare);
+    if (rc == 0 && t->dbi[T_VERSIONS] != 0) {
+        rc = mdb_set_compare(txn, t->dbi[T_VERSIONS], mvcc_compare);
     }
     if (rc != 0) {
         mdb_txn_abort(txn);
@@ -208,8 +208,8 @@ void tables_unref(struct tables *t)
             mdb_env_close(t->env);
         }
         buf_fini(&t->noted);
-        past_pending_fini(&t->past);
-        past_tail_fini(t);
+        mvcc_pending_fini(&t->past);
+        mvcc_tail_fini(t);
         pthread_mutex_destroy(&t->tail_lock);
         pthread_mutex_destroy(&t->sync_lock);
         free(t);
@@ -257,7 +257,7 @@ static bool holds_sums(enum table t, struct slice key)
 void tx_write_commit(struct tx *tx)
 {
     struct tables *t = tx->t;
-    tx_remembered(tx);
+    tx_history_end(tx);
     if (!t->summed) {
         char row[SUMS_SIZE];
         MDB_val k = val_of(sums_key);
@@ -266,7 +266,7 @@ void tx_write_commit(struct tx *tx)
         t->summed = true;
     }
     tables_must(mdb_txn_commit(tx->txn), "written (commit)");
-    past_tail_committed(t);
+    mvcc_tail_committed(t);
     free(tx);
 }
 
@@ -299,9 +299,9 @@ struct tx *tx_read_new(struct tables *t)
     if (tx == NULL) {
         return NULL;
     }
-    *tx = (struct tx){.t = t, .reader = past_reader_new()};
+    *tx = (struct tx){.t = t, .reader = mvcc_reader_new()};
     if (tx->reader == NULL || mdb_txn_begin(t->env, NULL, MDB_RDONLY, &tx->txn) != 0) {
-        past_reader_free(tx->reader);
+        mvcc_reader_free(tx->reader);
         free(tx);
         return NULL;
     }
@@ -313,9 +313,9 @@ struct tx *tx_read_new(struct tables *t)
 void tx_read_free(struct tx *tx)
 {
     if (tx != NULL) {
-        tx_past_release(tx, NULL);
-        past_tail_end(tx);
-        past_reader_free(tx->reader);
+        tx_mvcc_release(tx, NULL);
+        mvcc_tail_end(tx);
+        mvcc_reader_free(tx->reader);
         mdb_txn_abort(tx->txn);
         tables_unref(tx->t); /* after its last transaction */
         free(tx);
@@ -344,15 +344,15 @@ struct tables *tx_tables(const struct tx *tx)
 
 void tx_read_begin(struct tx *tx)
 {
-    tables_must(past_tail_begin(tx), "read (renew)");
+    tables_must(mvcc_tail_begin(tx), "read (renew)");
 }
 
 void tx_read_end(struct tx *tx)
 {
     tx->at = 0;
-    tx_past_release(tx, NULL);
-    past_tail_end(tx);
-    past_reader_end(tx->reader);
+    tx_mvcc_release(tx, NULL);
+    mvcc_tail_end(tx);
+    mvcc_reader_end(tx->reader);
     mdb_txn_reset(tx->txn);
 }
 
@@ -362,7 +362,7 @@ bool tx_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
         return false;
     }
     if (tx->at != 0) {
-        return past_get(tx, t, key, value);
+        return mvcc_get(tx, t, key, value);
     }
     MDB_val k = val_of(key);
     MDB_val v;
@@ -397,7 +397,7 @@ static bool note_write(struct tx *tx, enum table in, struct slice key)
 /* Is it kept how a row of @t was that is about to change? */
 static bool past_is_kept(const struct tx *tx, enum table t, struct slice key)
 {
-    return tx->remembers != 0 && !tx->aside && past_keeps(t, key);
+    return tx->remembers != 0 && !tx->aside && mvcc_is_versioned(t, key);
 }
 
 void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
@@ -412,7 +412,7 @@ void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
     const bool exists = rc == MDB_KEYEXIST; /* nothing was written yet; @v is what is there */
     if (past_is_kept(tx, t, key)) {
         const struct slice was = slice_of_val(v);
-        past_note(tx, t, key, exists ? &was : NULL, &value);
+        mvcc_before_write(tx, t, key, exists ? &was : NULL, &value);
     }
     if (exists) {
         if (counts) {
@@ -447,7 +447,7 @@ bool tx_del(struct tx *tx, enum table t, struct slice key)
         sums_take(sums_of(tx, t), t, key, was);
     }
     if (past_is_kept(tx, t, key)) {
-        past_note(tx, t, key, &was, NULL);
+        mvcc_before_write(tx, t, key, &was, NULL);
     }
     MDB_val k = val_of(key);
     tables_must(mdb_del(tx->txn, dbi_of(tx, t), &k, NULL), "written (delete)");
@@ -536,10 +536,10 @@ uint64_t tx_size(struct tx *tx)
 }
 
 /* A cursor is one of LMDB's, or with its lowest bit set one of the past. */
-static struct past_cursor *past_of(void *cursor)
+static struct mvcc_cursor *past_of(void *cursor)
 {
     const uintptr_t p = (uintptr_t)cursor;
-    return (p & 1) != 0 ? (struct past_cursor *)(p - 1) : NULL;
+    return (p & 1) != 0 ? (struct mvcc_cursor *)(p - 1) : NULL;
 }
 
 void *tx_cursor(struct tx *tx, enum table t)
@@ -551,7 +551,7 @@ void *tx_cursor_in(struct tx *tx, enum table t, struct slice within)
 {
     MDB_cursor *c;
     if (tx->at != 0) {
-        return (char *)past_cursor(tx, t, within) + 1;
+        return (char *)mvcc_cursor(tx, t, within) + 1;
     }
     tables_must(mdb_cursor_open(tx->txn, dbi_of(tx, t), &c), "read (cursor)");
     return c;
@@ -559,9 +559,9 @@ void *tx_cursor_in(struct tx *tx, enum table t, struct slice within)
 
 void tx_cursor_free(void *cursor)
 {
-    struct past_cursor *past = past_of(cursor);
+    struct mvcc_cursor *past = past_of(cursor);
     if (past != NULL) {
-        past_cursor_free(past);
+        mvcc_cursor_free(past);
     } else if (cursor != NULL) {
         mdb_cursor_close(cursor);
     }
@@ -586,18 +586,18 @@ static bool cursor_get(void *cursor,
 
 bool tx_seek(void *cursor, struct slice key, struct slice *found, struct slice *value)
 {
-    struct past_cursor *past = past_of(cursor);
+    struct mvcc_cursor *past = past_of(cursor);
     if (past != NULL) {
-        return past_seek(past, key, found, value);
+        return mvcc_seek(past, key, found, value);
     }
     return cursor_get(cursor, val_of(key), key.len == 0 ? MDB_FIRST : MDB_SET_RANGE, found, value);
 }
 
 bool tx_next(void *cursor, struct slice *found, struct slice *value)
 {
-    struct past_cursor *past = past_of(cursor);
+    struct mvcc_cursor *past = past_of(cursor);
     if (past != NULL) {
-        return past_next(past, found, value);
+        return mvcc_next(past, found, value);
     }
     return cursor_get(cursor, (MDB_val){0, NULL}, MDB_NEXT, found, value);
 }
@@ -605,9 +605,9 @@ bool tx_next(void *cursor, struct slice *found, struct slice *value)
 bool tx_find(void *cursor, struct slice key, struct slice *value)
 {
     struct slice found;
-    struct past_cursor *past = past_of(cursor);
+    struct mvcc_cursor *past = past_of(cursor);
     if (past != NULL) {
-        return past_find(past, key, value);
+        return mvcc_find(past, key, value);
     }
     return cursor_get(cursor, val_of(key), MDB_SET_KEY, &found, value);
 }
@@ -628,7 +628,7 @@ bool tx_last(struct tx *tx,
 {
     MDB_cursor *c;
     if (tx->reader != NULL) {
-        return cursor_last(past_reader_cursor(tx, t, t), key, found, value);
+        return cursor_last(mvcc_reader_cursor(tx, t, t), key, found, value);
     }
     tables_must(mdb_cursor_open(tx->txn, tx->t->dbi[t], &c), "read (cursor)");
     const bool any = cursor_last(c, key, found, value);

@@ -9,14 +9,14 @@
 #include "registry/history/mvcc_full_version.h"
 #include "registry/storage/sums.h"
 
-/* A key of T_PAST, or none yet. */
-struct past_key {
+/* A key of T_VERSIONS, or none yet. */
+struct mvcc_key {
     size_t len;
     char p[511];
 };
 
 /* What the change under way has written: mvcc_write_lmdb.c. */
-struct past_pending {
+struct mvcc_pending {
     struct buf rows;         /* struct noted, key, the row as it was, and as it became by that */
     bool twice;              /* one of them was written again since */
     uint64_t *seen;          /* hashes of them */
@@ -24,13 +24,13 @@ struct past_pending {
     uint64_t number, first;  /* of the change; of the first one of the entry */
     uint16_t last;           /* how many changes behind that the last item is */
     int64_t ms;
-    bool clock_behind;       /* the last entry was dated well before `ms`: past_rewind() */
+    bool clock_behind;       /* the last entry was dated well before `ms`: mvcc_rewind() */
     bool again;              /* there may have been more with this number */
     struct slice by;         /* whose doing it is (author.h); borrowed. Empty: not to be told */
     struct buf items, value; /* of the entry, as they are stored */
-    struct buf later;        /* versions that are to be kept whole: past_write() */
+    struct buf later;        /* versions that are to be kept whole: mvcc_write() */
     uint64_t put;            /* the newest row of the journal begins with that */
-    struct past_key next;    /* where past_forget() goes on ... */
+    struct mvcc_key next;    /* where mvcc_expire() goes on ... */
     uint64_t forgot;         /* ... and up to which number all is forgotten */
 };
 
@@ -52,11 +52,11 @@ struct tables {
     size_t noted_last; /* where the newest begins */
     bool follows;
     bool lost;                             /* not all is noted */
-    struct past_pending past;              /* likewise */
-    struct past_count counts[PAST_COUNTS]; /* mvcc_full_version.h */
+    struct mvcc_pending past;              /* likewise */
+    struct mvcc_count counts[MVCC_COUNTS]; /* mvcc_full_version.h */
     /* mvcc_tail_lmdb.c */
     pthread_mutex_t tail_lock;
-    struct past_tail *tail; /* NULL: there is none */
+    struct mvcc_tail *tail; /* NULL: there is none */
     bool tail_over;         /* the writer's: with its transaction the tail ends */
     atomic_uint copies;     /* that are made of the file: it must be whole */
 };
@@ -68,11 +68,11 @@ struct tx {
     struct sums before; /* ... and the sums were these */
     bool aside;
     bool lags;
-    uint64_t remembers;             /* the writer's: tx_remember() */
-    uint64_t at;                    /* a reader's: tx_go_back() */
-    struct past_value *past_values; /* that were made for it */
-    struct past_reader *reader;     /* mvcc_reader_lmdb.c; NULL: the writer's */
-    struct past_tail *tail; /* a reader's: the journal's end when it began, or NULL; and ... */
+    uint64_t remembers;             /* the writer's: tx_history_begin() */
+    uint64_t at;                    /* a reader's: tx_read_at() */
+    struct mvcc_value *mvcc_values; /* that were made for it */
+    struct mvcc_reader *reader;     /* mvcc_reader_lmdb.c; NULL: the writer's */
+    struct mvcc_tail *tail; /* a reader's: the journal's end when it began, or NULL; and ... */
     unsigned tail_rows;     /* ... so much of that */
 };
 

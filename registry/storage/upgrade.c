@@ -8,7 +8,7 @@ bool reg_upgrade_due(const struct reg *r, uint8_t common, struct buf *cmd)
     const uint8_t current = reg_rules(r);
     const bool due = current != 0 && current < common;
     if (due) {
-        sweep_command_idle(cmd);
+        gc_command_noop(cmd);
     }
     return due;
 }

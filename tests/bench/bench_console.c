@@ -25,7 +25,7 @@ enum {
 #define HISTORY_MAX (UINT64_C(8) << 30)
 
 static struct rng rng;
-static struct pictures *pictures;
+static struct health_cache *pictures;
 static struct reg_reader *reader;
 
 static double cpu_ms(void)
@@ -105,20 +105,20 @@ static double look(uint64_t index, bool rough)
     if (index != 0 && reg_read_at(reader, index) != 0) {
         log_fatal("bench", "That is not remembered");
     }
-    const struct pictures_moment m = {.store = hold_store,
-                                      .rd = reader,
-                                      .ms = reg_time_of(reader, reg_read_index(reader)),
-                                      .rough = rough};
-    struct picture *p = pictures_get(pictures, &m, true);
+    const struct health_cache_moment m = {.store = hold_store,
+                                          .rd = reader,
+                                          .ms = reg_time_of(reader, reg_read_index(reader)),
+                                          .rough = rough};
+    struct health_snapshot *p = health_cache_get(pictures, &m, true);
     reg_read_end(reader);
     if (p == NULL || p->instances != INSTANCES) {
         log_fatal("bench", "The picture is not whole");
     }
     if (index == 0 && rough) {
-        printf("%.1f MB for %llu instances\n", (double)picture_size(p) / 1e6,
+        printf("%.1f MB for %llu instances\n", (double)health_snapshot_size(p) / 1e6,
                (unsigned long long)p->instances);
     }
-    picture_unref(p);
+    health_snapshot_unref(p);
     return cpu_ms() - start;
 }
 
@@ -140,7 +140,7 @@ int main(int argc, char **argv)
     rng_seed(&rng, 1);
     hold_history = HISTORY_MAX;
     hold_open(argc > 1 ? argv[1] : ".");
-    pictures = pictures_new();
+    pictures = health_cache_new();
     if (pictures == NULL || reg_reader_open(hold_store, NULL, NULL, &reader) != 0) {
         log_fatal("bench", "No memory");
     }
@@ -162,7 +162,7 @@ int main(int argc, char **argv)
     look_back(first, last, true, "an overview of any of these seconds");
     look_back(first, last, false, "... with since when each service is well");
     reg_reader_close(reader);
-    pictures_free(pictures);
+    health_cache_free(pictures);
     reg_close(hold_store, false);
     return 0;
 }

@@ -217,7 +217,7 @@ static void act_expire(void)
  * changed. */
 enum again { ONCE, WHILE_FALSE, WHILE_TRUE, WHILE_CHANGED };
 
-static const struct act {
+static const struct bulk {
     const char *name;
     void (*seed)(void);
     void (*act)(void);
@@ -268,7 +268,7 @@ static bool is_again(enum again again, const struct hold_took *t)
     return again == WHILE_CHANGED ? t->changed : again != ONCE && t->ok == (again == WHILE_TRUE);
 }
 
-static void measure(const struct act *a, const char *dir)
+static void measure(const struct bulk *a, const char *dir)
 {
     char path[4096];
     (void)snprintf(path, sizeof path, "%s/store-%d", dir, (int)(a - acts));

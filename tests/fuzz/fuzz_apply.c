@@ -42,7 +42,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     test_store_open(&s);
     s.old_rules = batch.rules == 0;
-    if (batch.rules >= 3) { /* what is left for later (registry/gc/collector.h) is all that can be */
+    if (batch.rules >=
+        3) { /* what is left for later (registry/gc/collector.h) is all that can be */
         s.reg->gc->at_once_max_us = s.reg->gc->few = 0;
         s.reg->gc->sweep_us = 1;
     }

@@ -270,11 +270,11 @@ static void read_all(struct plan *p)
     read_at(p, 0);
     reg_read_begin(store.rd);
     reg_history(store.rd, &h);
-    struct reg_story *s = reg_story_down(store.rd, UINT64_MAX);
-    while (told < MOMENTS && reg_story_next(s, &c)) {
+    struct reg_changelog *s = reg_changelog_backward(store.rd, UINT64_MAX);
+    while (told < MOMENTS && reg_changelog_next(s, &c)) {
         told++;
     }
-    reg_story_end(s);
+    reg_changelog_end(s);
     reg_read_end(store.rd);
     const uint64_t last = reg_published_index(store.reg);
     for (uint64_t i = 0; i < MOMENTS && h.from_index <= last; i++) {

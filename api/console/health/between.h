@@ -1,12 +1,13 @@
 /* What the trail says of two moments: which instances may be in another state at the one than at
  * the other, so that a picture of the one can be made from that of the other. */
-#ifndef API_CONSOLE_BETWEEN_H_
-#define API_CONSOLE_BETWEEN_H_
+#ifndef API_CONSOLE_HEALTH_BETWEEN_H_
+#define API_CONSOLE_HEALTH_BETWEEN_H_
 
 #include "api/console/health/trail.h"
 
 struct turn {
-    uint64_t of;   /* picture_id() of an instance, or picture_node() of a node or service */
+    uint64_t
+        of; /* health_instance_hash() of an instance, or health_name_hash() of a node or service */
     uint8_t worst; /* what the worst of those of its checks said then that have changed */
     bool moved;    /* of a service: an instance came or went; nothing else is known then */
 };

@@ -30,7 +30,7 @@ static void flaps_take(struct trail *t,
                        struct buf *out)
 {
     const uint64_t last = reg_read_index(rd);
-    const bool reaches = !reg_reads_past(rd) || trail_has(t, reg_index_at(rd, from_ms));
+    const bool reaches = !reg_read_is_historical(rd) || trail_has(t, reg_index_at(rd, from_ms));
     if (!reaches || !trail_lock_soon(t, store, from_ms)) {
         trail_read(rd, from_ms, out);
         return;

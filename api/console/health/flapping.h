@@ -1,6 +1,6 @@
 /* Instances that come and go: whose health changed more than four times in ten minutes. */
-#ifndef API_CONSOLE_FLAPS_H_
-#define API_CONSOLE_FLAPS_H_
+#ifndef API_CONSOLE_HEALTH_FLAPPING_H_
+#define API_CONSOLE_HEALTH_FLAPPING_H_
 
 #include <stdint.h>
 
@@ -9,8 +9,8 @@
 enum { FLAPS_MIN = 5 /* changes */, FLAPS_MS = 10 * 60 * 1000 };
 
 struct flap {
-    uint64_t service;  /* picture_node() of its name */
-    uint64_t instance; /* picture_id() */
+    uint64_t service;  /* health_name_hash() of its name */
+    uint64_t instance; /* health_instance_hash() */
     uint32_t changes;
     int64_t until_ms; /* then the fifth last change is ten minutes ago */
 };

@@ -12,18 +12,18 @@
 
 enum { PICTURES_PAST = 8, PICTURES_REST_MS = 60000 };
 
-struct pictures {
+struct health_cache {
     pthread_mutex_t lock, making;
     /* The newest of now, and those of the past that were made last. NULL: there is none. */
-    struct picture *kept[1 + PICTURES_PAST];
+    struct health_snapshot *kept[1 + PICTURES_PAST];
     unsigned next; /* of the past, to be replaced */
-    uint64_t asked_ms;
+    uint64_t request_time_ms;
     struct trail *trail;
 };
 
-struct pictures *pictures_new(void)
+struct health_cache *health_cache_new(void)
 {
-    struct pictures *ps = calloc(1, sizeof *ps);
+    struct health_cache *ps = calloc(1, sizeof *ps);
     struct trail *trail = trail_new();
     if (ps == NULL || trail == NULL) {
         free(ps);
@@ -36,15 +36,15 @@ struct pictures *pictures_new(void)
     return ps;
 }
 
-static void pictures_drop(struct pictures *ps)
+static void pictures_drop(struct health_cache *ps)
 {
     for (int i = 0; i <= PICTURES_PAST; i++) {
-        picture_unref(ps->kept[i]);
+        health_snapshot_unref(ps->kept[i]);
         ps->kept[i] = NULL;
     }
 }
 
-void pictures_free(struct pictures *ps)
+void health_cache_free(struct health_cache *ps)
 {
     if (ps != NULL) {
         pictures_drop(ps);
@@ -55,10 +55,10 @@ void pictures_free(struct pictures *ps)
     }
 }
 
-void pictures_tidy(struct pictures *ps, uint64_t now_ms)
+void health_cache_expire(struct health_cache *ps, uint64_t now_ms)
 {
     pthread_mutex_lock(&ps->lock);
-    const bool rests = now_ms > ps->asked_ms + PICTURES_REST_MS;
+    const bool rests = now_ms > ps->request_time_ms + PICTURES_REST_MS;
     if (rests) {
         pictures_drop(ps);
     }
@@ -68,7 +68,7 @@ void pictures_tidy(struct pictures *ps, uint64_t now_ms)
     }
 }
 
-struct trail *pictures_trail(struct pictures *ps)
+struct trail *health_cache_trail(struct health_cache *ps)
 {
     return ps == NULL ? NULL : ps->trail;
 }
@@ -89,92 +89,94 @@ static struct span span_of(struct reg_reader *rd)
     return s;
 }
 
-static uint64_t pictures_distance(const struct picture *p, uint64_t index)
+static uint64_t pictures_distance(const struct health_snapshot *p, uint64_t index)
 {
     return p->index > index ? p->index - index : index - p->index;
 }
 
 /* The picture of @s, or else *@near, the nearest; both to be unreferenced. */
-static struct picture *pictures_find(struct pictures *ps,
-                                     struct span s,
-                                     bool rough,
-                                     struct picture **near)
+static struct health_snapshot *pictures_find(struct health_cache *ps,
+                                             struct span s,
+                                             bool rough,
+                                             struct health_snapshot **near)
 {
-    struct picture *found = NULL;
+    struct health_snapshot *found = NULL;
     pthread_mutex_lock(&ps->lock);
-    ps->asked_ms = clock_mono_ms();
+    ps->request_time_ms = clock_mono_ms();
     for (int i = 0; found == NULL && i <= PICTURES_PAST; i++) {
-        struct picture *p = ps->kept[i];
+        struct health_snapshot *p = ps->kept[i];
         if (p == NULL || (p->rough && !rough)) {
             continue;
         }
         if (p->index >= s.first && p->index <= s.last) {
-            found = picture_ref(p);
+            found = health_snapshot_ref(p);
         } else if (near != NULL && (*near == NULL || pictures_distance(p, s.last) <
                                                          pictures_distance(*near, s.last))) {
-            picture_unref(*near);
-            *near = picture_ref(p);
+            health_snapshot_unref(*near);
+            *near = health_snapshot_ref(p);
         }
     }
     pthread_mutex_unlock(&ps->lock);
     return found;
 }
 
-static void pictures_keep(struct pictures *ps, struct picture *p, bool past)
+static void pictures_keep(struct health_cache *ps, struct health_snapshot *p, bool past)
 {
     pthread_mutex_lock(&ps->lock);
     const unsigned place = past ? 1 + ps->next : 0;
     ps->next = (ps->next + past) % PICTURES_PAST;
-    picture_unref(ps->kept[place]);
-    ps->kept[place] = picture_ref(p);
+    health_snapshot_unref(ps->kept[place]);
+    ps->kept[place] = health_snapshot_ref(p);
     pthread_mutex_unlock(&ps->lock);
 }
 
 /* From @near, which may be NULL. */
-static struct picture *pictures_make(struct pictures *ps,
-                                     const struct pictures_moment *m,
-                                     const struct picture *near)
+static struct health_snapshot *pictures_make(struct health_cache *ps,
+                                             const struct health_cache_moment *m,
+                                             const struct health_snapshot *near)
 {
     struct between b = {.at = NULL};
     const bool told =
         near != NULL && between_of(ps->trail, m->store, near->index, reg_read_index(m->rd), &b);
-    struct picture *p = picture_new(m->rd, near, told ? &b : NULL, m->rough);
+    struct health_snapshot *p = health_snapshot_new(m->rd, near, told ? &b : NULL, m->rough);
     between_free(&b);
     if (p != NULL) {
         p->flaps = flaps_of(ps->trail, m->store, m->rd, m->ms, &p->n_flaps);
-        pictures_keep(ps, p, reg_reads_past(m->rd));
+        pictures_keep(ps, p, reg_read_is_historical(m->rd));
     }
     return p;
 }
 
-struct picture *pictures_get(struct pictures *ps, const struct pictures_moment *m, bool may_wait)
+struct health_snapshot *health_cache_get(struct health_cache *ps,
+                                         const struct health_cache_moment *m,
+                                         bool may_wait)
 {
     if (ps == NULL) {
-        return picture_new(m->rd, NULL, NULL, false);
+        return health_snapshot_new(m->rd, NULL, NULL, false);
     }
     const struct span s = span_of(m->rd);
-    const bool rough = m->rough && reg_reads_past(m->rd); /* that of now is for all */
-    struct picture *p = pictures_find(ps, s, rough, NULL);
+    const bool rough = m->rough && reg_read_is_historical(m->rd); /* that of now is for all */
+    struct health_snapshot *p = pictures_find(ps, s, rough, NULL);
     if (p != NULL || !may_wait) {
         return p;
     }
-    struct picture *near = NULL;
+    struct health_snapshot *near = NULL;
     pthread_mutex_lock(&ps->making);
     p = pictures_find(ps, s, rough, &near);
     p = p != NULL ? p : pictures_make(ps, m, near);
     pthread_mutex_unlock(&ps->making);
-    picture_unref(near);
+    health_snapshot_unref(near);
     return p;
 }
 
-struct picture *pictures_get_of(struct pictures *ps,
-                                const struct pictures_moment *m,
-                                struct slice name)
+struct health_snapshot *health_cache_get_of(struct health_cache *ps,
+                                            const struct health_cache_moment *m,
+                                            struct slice name)
 {
-    struct picture *p = picture_new_of(m->rd, name);
+    struct health_snapshot *p = health_snapshot_new_of(m->rd, name);
     if (p != NULL && ps != NULL) {
         pthread_mutex_lock(&ps->lock);
-        ps->asked_ms = clock_mono_ms();
+        ps->request_time_ms = clock_mono_ms();
         pthread_mutex_unlock(&ps->lock);
         p->flaps = flaps_of(ps->trail, m->store, m->rd, m->ms, &p->n_flaps);
     }

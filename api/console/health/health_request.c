@@ -8,17 +8,17 @@
 
 /* r->user of these reads: the request may be looked at again, with another picture. */
 struct held {
-    struct picture *picture;
+    struct health_snapshot *picture;
 };
 
 static void asked_let_go(void *arg)
 {
     struct held *h = arg;
-    picture_unref(h->picture);
+    health_snapshot_unref(h->picture);
     h->picture = NULL;
 }
 
-static void hold(struct api_req *r, struct picture *p)
+static void hold(struct api_req *r, struct health_snapshot *p)
 {
     struct held *h = r->user;
     if (h == NULL) {
@@ -37,9 +37,9 @@ static void asked_depend(struct api_req *r, struct api_resource *res)
 }
 
 /* What came of it: @p, or that this takes a thread, or memory. */
-static const struct picture *asked_take(struct api_req *r,
-                                        struct api_resource *res,
-                                        struct picture *p)
+static const struct health_snapshot *asked_take(struct api_req *r,
+                                                struct api_resource *res,
+                                                struct health_snapshot *p)
 {
     hold(r, p);
     if (p == NULL && api_is_long_read(r)) {
@@ -50,50 +50,51 @@ static const struct picture *asked_take(struct api_req *r,
     return p;
 }
 
-static struct pictures_moment asked_moment(struct api_req *r)
+static struct health_cache_moment asked_moment(struct api_req *r)
 {
-    return (struct pictures_moment){.store = r->server->store, .rd = r->reader, .ms = asked_ms(r)};
+    return (struct health_cache_moment){
+        .store = r->server->store, .rd = r->reader, .ms = request_time_ms(r)};
 }
 
-const struct picture *asked_find(struct api_req *r, struct api_resource *res)
+const struct health_snapshot *health_request_find(struct api_req *r, struct api_resource *res)
 {
-    const struct pictures_moment m = asked_moment(r);
+    const struct health_cache_moment m = asked_moment(r);
     asked_depend(r, res);
-    return asked_take(r, res, pictures_get(r->server->pictures, &m, api_is_long_read(r)));
+    return asked_take(r, res, health_cache_get(r->server->pictures, &m, api_is_long_read(r)));
 }
 
-const struct picture *asked_find_rough(struct api_req *r, struct api_resource *res)
+const struct health_snapshot *health_request_find_rough(struct api_req *r, struct api_resource *res)
 {
-    struct pictures_moment m = asked_moment(r);
+    struct health_cache_moment m = asked_moment(r);
     m.rough = true;
     asked_depend(r, res);
-    return asked_take(r, res, pictures_get(r->server->pictures, &m, api_is_long_read(r)));
+    return asked_take(r, res, health_cache_get(r->server->pictures, &m, api_is_long_read(r)));
 }
 
-const struct picture *asked_find_service(struct api_req *r,
-                                         struct api_resource *res,
-                                         struct slice name)
+const struct health_snapshot *health_request_find_service(struct api_req *r,
+                                                          struct api_resource *res,
+                                                          struct slice name)
 {
-    const struct pictures_moment m = asked_moment(r);
-    if (!reg_reads_past(r->reader)) {
-        return asked_find(r, res);
+    const struct health_cache_moment m = asked_moment(r);
+    if (!reg_read_is_historical(r->reader)) {
+        return health_request_find(r, res);
     }
     asked_depend(r, res);
-    return asked_take(r, res,
-                      api_is_long_read(r) ? pictures_get_of(r->server->pictures, &m, name) : NULL);
+    return asked_take(
+        r, res, api_is_long_read(r) ? health_cache_get_of(r->server->pictures, &m, name) : NULL);
 }
 
-const struct picture *asked_picture(const struct api_req *r)
+const struct health_snapshot *health_request_snapshot(const struct api_req *r)
 {
     return ((const struct held *)r->user)->picture;
 }
 
-int64_t asked_ms(struct api_req *r)
+int64_t request_time_ms(struct api_req *r)
 {
     struct slice at;
     int64_t ms;
     const int64_t now_ms = clock_wall_ns() / 1000000;
-    if (!reg_reads_past(r->reader) || !api_param(r, "at", &at)) {
+    if (!reg_read_is_historical(r->reader) || !api_param(r, "at", &at)) {
         return now_ms;
     }
     if (api_moment(r, at, &ms)) {
@@ -102,7 +103,7 @@ int64_t asked_ms(struct api_req *r)
     return now_ms;
 }
 
-bool asked_time(const struct api_req *r, const char *name, int64_t *ms)
+bool request_time_param(const struct api_req *r, const char *name, int64_t *ms)
 {
     struct slice v;
     return !api_param(r, name, &v) || v.len == 0 || api_moment(r, v, ms);

@@ -32,7 +32,7 @@ static uint32_t picture_add_text(struct buf *b, struct slice s)
     return at;
 }
 
-static size_t service_text_size(const struct picture_service *s)
+static size_t service_text_size(const struct health_service *s)
 {
     return (size_t)(s->notes.p + s->notes.len - s->text); /* these come last */
 }
@@ -55,9 +55,9 @@ void service_maker_look(struct service_maker *m, struct reg_reader *rd, const st
 {
     struct reg_condition c;
     reg_condition(rd, s, &c);
-    const struct picture_instance i = {
-        .id = picture_id(s->node, s->id),
-        .node = picture_node(s->node),
+    const struct health_instance i = {
+        .id = health_instance_hash(s->node, s->id),
+        .node = health_name_hash(s->node),
         .index = c.index,
         .since_ms = c.since_ms,
         .text = place_texts(m, s->node, c.why),
@@ -70,23 +70,23 @@ void service_maker_look(struct service_maker *m, struct reg_reader *rd, const st
     buf_add(&m->instances, &i, sizeof i);
 }
 
-void service_maker_take(struct service_maker *m, const struct picture_service *from)
+void service_maker_take(struct service_maker *m, const struct health_service *from)
 {
     buf_add(&m->text, from->text, service_text_size(from));
     m->last = from->n > 0 ? from->instances[0].text : 0;
     m->has_last = from->n > 0;
 }
 
-void service_maker_keep(struct service_maker *m, const struct picture_instance *i)
+void service_maker_keep(struct service_maker *m, const struct health_instance *i)
 {
     buf_add(&m->instances, i, sizeof *i);
 }
 
-struct picture_service *service_maker_end(struct service_maker *m,
-                                          struct slice key,
-                                          const struct reg_service *first)
+struct health_service *service_maker_end(struct service_maker *m,
+                                         struct slice key,
+                                         const struct reg_service *first)
 {
-    struct picture_service *s = calloc(1, sizeof *s);
+    struct health_service *s = calloc(1, sizeof *s);
     const struct slice none = {NULL, 0};
     struct slice part[4] = {key, first->name, none, none};
     (void)reg_map_get(first->meta, "owner", &part[2]); /* else it stays empty, as does the next */
@@ -104,7 +104,7 @@ struct picture_service *service_maker_end(struct service_maker *m,
     size_t bytes;
     s->refs = 1;
     s->text = buf_take(&m->text, &bytes);
-    s->instances = (struct picture_instance *)(void *)buf_take(&m->instances, &bytes);
+    s->instances = (struct health_instance *)(void *)buf_take(&m->instances, &bytes);
     s->n = (uint32_t)(bytes / sizeof *s->instances);
     struct slice *const to[4] = {&s->key, &s->name, &s->owner, &s->notes};
     for (int i = 0; i < 4; i++) {
@@ -114,13 +114,13 @@ struct picture_service *service_maker_end(struct service_maker *m,
     return s;
 }
 
-struct picture_service *picture_service_new(struct reg_reader *rd, struct slice key, bool *ok)
+struct health_service *health_service_new(struct reg_reader *rd, struct slice key, bool *ok)
 {
     struct service_maker m = SERVICE_MAKER_INIT;
     struct reg_iter it;
     struct reg_service first;
     struct reg_service s;
-    struct picture_service *made = NULL;
+    struct health_service *made = NULL;
     reg_instances_keyed(rd, &it, key);
     const bool any = reg_instances_next(&it, &first);
     if (any) {
@@ -135,17 +135,17 @@ struct picture_service *picture_service_new(struct reg_reader *rd, struct slice 
     return made;
 }
 
-bool picture_service_is_spent(const struct picture_service *s)
+bool health_service_is_spent(const struct health_service *s)
 {
     return service_text_size(s) > 4096 + s->n * (size_t)TEXT_SPENT;
 }
 
-size_t picture_service_size(const struct picture_service *s)
+size_t health_service_size(const struct health_service *s)
 {
     return sizeof *s + s->n * sizeof *s->instances + service_text_size(s);
 }
 
-void picture_service_unref(struct picture_service *s)
+void health_service_unref(struct health_service *s)
 {
     if (atomic_fetch_sub(&s->refs, 1) == 1) {
         free(s->instances);
@@ -164,27 +164,27 @@ static uint64_t hash_folded(uint64_t h, struct slice name)
     return h;
 }
 
-uint64_t picture_node(struct slice name)
+uint64_t health_name_hash(struct slice name)
 {
     return hash64_mix(hash_folded(HASH64_INIT, name));
 }
 
-uint64_t picture_id(struct slice node, struct slice id)
+uint64_t health_instance_hash(struct slice node, struct slice id)
 {
-    return hash64(picture_node(node), id);
+    return hash64(health_name_hash(node), id);
 }
 
-struct slice picture_node_name(const struct picture_service *s, const struct picture_instance *i)
+struct slice health_instance_node(const struct health_service *s, const struct health_instance *i)
 {
     return picture_text_at(s->text, i->text);
 }
 
-struct slice picture_why(const struct picture_service *s, const struct picture_instance *i)
+struct slice health_instance_reason(const struct health_service *s, const struct health_instance *i)
 {
     return picture_text_at(s->text, picture_text_behind(s->text, i->text));
 }
 
-struct slice picture_instance_id(const struct picture_service *s, const struct picture_instance *i)
+struct slice health_instance_id(const struct health_service *s, const struct health_instance *i)
 {
     return picture_text_at(s->text, i->name);
 }

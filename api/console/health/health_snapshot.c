@@ -13,7 +13,7 @@
 
 /* Walks through the services of another picture beside those of the store. */
 struct neighbour {
-    const struct picture *p; /* NULL: there is none of use */
+    const struct health_snapshot *p; /* NULL: there is none of use */
     uint32_t at;
     uint64_t same; /* what has not changed since this index is the same in both */
     const struct between *between;
@@ -21,7 +21,7 @@ struct neighbour {
 };
 
 static struct neighbour neighbour_of(struct reg_reader *rd,
-                                     const struct picture *near,
+                                     const struct health_snapshot *near,
                                      const struct between *between,
                                      bool rough)
 {
@@ -33,11 +33,11 @@ static struct neighbour neighbour_of(struct reg_reader *rd,
     return (struct neighbour){.p = near,
                               .same = near->index < now ? near->index : now,
                               .between = between,
-                              .rough = rough && reg_reads_past(rd)};
+                              .rough = rough && reg_read_is_historical(rd)};
 }
 
 /* The service @key there; NULL: it has none. Keys rise from call to call. */
-static struct picture_service *neighbour_find(struct neighbour *n, struct slice key)
+static struct health_service *neighbour_find(struct neighbour *n, struct slice key)
 {
     int order = -1;
     while (n->p != NULL && n->at < n->p->n &&
@@ -54,8 +54,8 @@ static bool passes(const struct turn *t)
 
 /* Is it enough to copy @x? *@c is the copy. */
 static bool follow_is_known(const struct neighbour *n,
-                            const struct picture_instance *x,
-                            struct picture_instance *c)
+                            const struct health_instance *x,
+                            struct health_instance *c)
 {
     const struct turn *own = between_find(n->between, x->id);
     const struct turn *node = between_find(n->between, x->node);
@@ -74,26 +74,26 @@ static bool follow_is_known(const struct neighbour *n,
 static void follow_instance(struct service_maker *m,
                             struct reg_reader *rd,
                             const struct neighbour *n,
-                            const struct picture_service *was,
-                            const struct picture_instance *x)
+                            const struct health_service *was,
+                            const struct health_instance *x)
 {
-    struct picture_instance copy;
+    struct health_instance copy;
     struct reg_service s;
     if (follow_is_known(n, x, &copy)) {
         service_maker_keep(m, &copy);
-    } else if (reg_service_find(rd, picture_node_name(was, x), picture_instance_id(was, x), &s)) {
+    } else if (reg_service_find(rd, health_instance_node(was, x), health_instance_id(was, x), &s)) {
         service_maker_look(m, rd, &s);
     }
 }
 
 /* The service that was @was in the other picture, and has the same instances. */
-static struct picture_service *follow(struct reg_reader *rd,
-                                      const struct neighbour *n,
-                                      const struct picture_service *was,
-                                      bool *ok)
+static struct health_service *follow(struct reg_reader *rd,
+                                     const struct neighbour *n,
+                                     const struct health_service *was,
+                                     bool *ok)
 {
     struct service_maker m = SERVICE_MAKER_INIT;
-    struct picture_service *made = NULL;
+    struct health_service *made = NULL;
     struct reg_iter it;
     struct reg_service first;
     reg_instances_keyed(rd, &it, was->key);
@@ -111,24 +111,24 @@ static struct picture_service *follow(struct reg_reader *rd,
 }
 
 /* With a reference. NULL with *@ok: there is none; else without memory. */
-static struct picture_service *picture_service_at(struct reg_reader *rd,
-                                                  struct neighbour *n,
-                                                  const struct reg_service_name *name,
-                                                  bool *ok)
+static struct health_service *picture_service_at(struct reg_reader *rd,
+                                                 struct neighbour *n,
+                                                 const struct reg_service_name *name,
+                                                 bool *ok)
 {
-    struct picture_service *was = neighbour_find(n, name->key);
+    struct health_service *was = neighbour_find(n, name->key);
     if (was != NULL && name->changed <= n->same) {
         (void)atomic_fetch_add(&was->refs, 1); /* what it was does not matter */
         return was;
     }
     const struct turn *t = was == NULL || n->between == NULL
                                ? NULL
-                               : between_find(n->between, picture_node(was->name));
+                               : between_find(n->between, health_name_hash(was->name));
     if (was != NULL && n->between != NULL && (t == NULL || !t->moved) &&
-        !picture_service_is_spent(was)) {
+        !health_service_is_spent(was)) {
         return follow(rd, n, was, ok);
     }
-    return picture_service_new(rd, name->key, ok);
+    return health_service_new(rd, name->key, ok);
 }
 
 /* Gather in @list, an array of pointers. False: no memory. */
@@ -139,11 +139,11 @@ static bool picture_gather(struct reg_reader *rd, struct neighbour *near, struct
     bool ok = true;
     reg_service_names(rd, &it);
     while (ok && reg_service_names_next(&it, &name)) {
-        struct picture_service *s = picture_service_at(rd, near, &name, &ok);
+        struct health_service *s = picture_service_at(rd, near, &name, &ok);
         if (s != NULL) {
             buf_add(list, &s, sizeof s);
             if (!buf_ok(list)) {
-                picture_service_unref(s);
+                health_service_unref(s);
                 ok = false;
             }
         }
@@ -153,13 +153,13 @@ static bool picture_gather(struct reg_reader *rd, struct neighbour *near, struct
 }
 
 /* With the references in @list. */
-static struct picture *picture_of(const struct buf *list, uint64_t index)
+static struct health_snapshot *picture_of(const struct buf *list, uint64_t index)
 {
-    struct picture *p = malloc(sizeof *p + list->len);
+    struct health_snapshot *p = malloc(sizeof *p + list->len);
     if (p == NULL) {
         return NULL;
     }
-    *p = (struct picture){
+    *p = (struct health_snapshot){
         .refs = 1, .index = index, .n = (uint32_t)(list->len / sizeof p->services[0])};
     if (p->n > 0) {
         memcpy(p->services, list->p, list->len);
@@ -170,59 +170,59 @@ static struct picture *picture_of(const struct buf *list, uint64_t index)
     return p;
 }
 
-struct picture *picture_new(struct reg_reader *rd,
-                            const struct picture *near,
-                            const struct between *between,
-                            bool rough)
+struct health_snapshot *health_snapshot_new(struct reg_reader *rd,
+                                            const struct health_snapshot *near,
+                                            const struct between *between,
+                                            bool rough)
 {
     struct buf list = BUF_INIT;
     struct neighbour n = neighbour_of(rd, near, between, rough);
     const struct acl *as = reg_read_as(rd, NULL);
     const bool whole = picture_gather(rd, &n, &list);
     (void)reg_read_as(rd, as);
-    struct picture *p = whole ? picture_of(&list, reg_read_index(rd)) : NULL;
+    struct health_snapshot *p = whole ? picture_of(&list, reg_read_index(rd)) : NULL;
     if (p != NULL) {
         p->rough = n.p != NULL && (near->rough || (between != NULL && n.rough));
     }
     for (size_t i = 0; p == NULL && i < list.len / sizeof p->services[0]; i++) {
-        picture_service_unref(((struct picture_service **)(void *)list.p)[i]);
+        health_service_unref(((struct health_service **)(void *)list.p)[i]);
     }
     buf_fini(&list);
     return p;
 }
 
-struct picture *picture_new_of(struct reg_reader *rd, struct slice name)
+struct health_snapshot *health_snapshot_new_of(struct reg_reader *rd, struct slice name)
 {
     struct buf list = BUF_INIT;
     struct reg_service_key room;
     bool ok;
     const struct acl *as = reg_read_as(rd, NULL);
-    struct picture_service *s = picture_service_new(rd, reg_service_key(&room, name), &ok);
+    struct health_service *s = health_service_new(rd, reg_service_key(&room, name), &ok);
     (void)reg_read_as(rd, as);
     if (s != NULL) {
         buf_add(&list, &s, sizeof s);
     }
-    struct picture *p = ok && buf_ok(&list) ? picture_of(&list, reg_read_index(rd)) : NULL;
+    struct health_snapshot *p = ok && buf_ok(&list) ? picture_of(&list, reg_read_index(rd)) : NULL;
     if (p == NULL && s != NULL) {
-        picture_service_unref(s);
+        health_service_unref(s);
     }
     buf_fini(&list);
     return p;
 }
 
-struct picture *picture_ref(struct picture *p)
+struct health_snapshot *health_snapshot_ref(struct health_snapshot *p)
 {
     (void)atomic_fetch_add(&p->refs, 1); /* what it was does not matter */
     return p;
 }
 
-void picture_unref(struct picture *p)
+void health_snapshot_unref(struct health_snapshot *p)
 {
     if (p == NULL || atomic_fetch_sub(&p->refs, 1) != 1) {
         return;
     }
     for (uint32_t i = 0; i < p->n; i++) {
-        picture_service_unref(p->services[i]);
+        health_service_unref(p->services[i]);
     }
     free(p->flaps);
     free(p);
@@ -230,23 +230,24 @@ void picture_unref(struct picture *p)
 
 static int picture_by_key(const void *key, const void *service)
 {
-    return slice_cmp(*(const struct slice *)key, (*(struct picture_service *const *)service)->key);
+    return slice_cmp(*(const struct slice *)key, (*(struct health_service *const *)service)->key);
 }
 
-const struct picture_service *picture_find(const struct picture *p, struct slice name)
+const struct health_service *health_snapshot_find(const struct health_snapshot *p,
+                                                  struct slice name)
 {
     struct reg_service_key room;
     const struct slice key = reg_service_key(&room, name);
-    struct picture_service *const *found =
+    struct health_service *const *found =
         bsearch(&key, p->services, p->n, sizeof p->services[0], picture_by_key);
     return found == NULL ? NULL : *found;
 }
 
-size_t picture_size(const struct picture *p)
+size_t health_snapshot_size(const struct health_snapshot *p)
 {
     size_t bytes = sizeof *p;
     for (uint32_t i = 0; i < p->n; i++) {
-        bytes += sizeof p->services[i] + picture_service_size(p->services[i]);
+        bytes += sizeof p->services[i] + health_service_size(p->services[i]);
     }
     return bytes;
 }

@@ -20,17 +20,17 @@ struct tape {
 static bool tape_of(struct api_req *r, struct tape *t)
 {
     const struct slice parts = listing_param(r, "n");
-    t->q.to_ms = asked_ms(r);
+    t->q.to_ms = request_time_ms(r);
     t->n = TAPE_PARTS;
     t->q.service = listing_param(r, "service");
-    bool good = asked_time(r, "to", &t->q.to_ms);
+    bool good = request_time_param(r, "to", &t->q.to_ms);
     t->q.from_ms = t->q.to_ms - TAPE_HOURS * INT64_C(3600000);
-    good = good && asked_time(r, "from", &t->q.from_ms);
+    good = good && request_time_param(r, "from", &t->q.from_ms);
     return good && (parts.len == 0 || handler_uint(parts, &t->n)) && t->n > 0 &&
            t->n <= TAPE_PARTS_MAX && t->q.from_ms < t->q.to_ms;
 }
 
-void console_tape_find(struct api_req *r, struct api_resource *res)
+void console_histogram_find(struct api_req *r, struct api_resource *res)
 {
     struct tape t;
     if (!tape_of(r, &t)) {
@@ -40,7 +40,7 @@ void console_tape_find(struct api_req *r, struct api_resource *res)
             "must be before ?to, and ?n must be a number up to 2000";
         return;
     }
-    (void)asked_find_rough(r, res); /* @res says what it needs */
+    (void)health_request_find_rough(r, res); /* @res says what it needs */
     res->is_long = true;            /* the trail */
     res->keep_ms = 5000;            /* it moves with time */
 }
@@ -105,7 +105,7 @@ static void put_parts(struct json *j, const char *key, const uint32_t *counts, u
     json_arr_end(j);
 }
 
-void console_tape_render(struct api_req *r, struct buf *out)
+void console_histogram_render(struct api_req *r, struct buf *out)
 {
     struct tape t;
     struct buf *spells = api_buf(r);

@@ -7,7 +7,7 @@
 #include "api/console/health/spells.h"
 #include "api/console/health/trail.h"
 
-static void add_present_life(struct buf *to, uint64_t service, const struct picture_instance *x)
+static void add_present_life(struct buf *to, uint64_t service, const struct health_instance *x)
 {
     const struct trail_change c = {
         .index = UINT64_MAX, .instance = x->id, .node = x->node, .service = service};
@@ -52,7 +52,7 @@ static void live_through(const struct trail_change *x,
     }
 }
 
-void spells_inherit(const struct picture *p,
+void spells_inherit(const struct health_snapshot *p,
                     const struct trail_change *changes,
                     size_t n,
                     const struct spell_query *q,
@@ -60,9 +60,9 @@ void spells_inherit(const struct picture *p,
                     struct buf *out)
 {
     struct buf list = BUF_INIT;
-    const uint64_t service = picture_node(q->service);
+    const uint64_t service = health_name_hash(q->service);
     for (uint32_t i = 0; i < p->n; i++) {
-        const uint64_t name = picture_node(p->services[i]->name);
+        const uint64_t name = health_name_hash(p->services[i]->name);
         for (uint32_t k = 0; k < p->services[i]->n; k++) {
             add_present_life(&list, name, &p->services[i]->instances[k]);
         }

@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
+#include "api/console/consumers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/health_service.h"
-#include "api/console/consumers.h"
 #include "registry/history/history.h"
 #include "registry/routes/route.h"
 
@@ -23,8 +23,8 @@ struct service_contact service_contact_of(struct api_req *r, const struct view *
         return (struct service_contact){.owner = v->s->owner, .notes = v->s->notes};
     }
     /* The picture's values may be those of a hidden instance. Both fields are optional. */
-    if (reg_service_find(r->reader, picture_node_name(v->s, v->first),
-                         picture_instance_id(v->s, v->first), &s)) {
+    if (reg_service_find(r->reader, health_instance_node(v->s, v->first),
+                         health_instance_id(v->s, v->first), &s)) {
         (void)reg_map_get(s.meta, "owner", &contact.owner);
         (void)reg_map_get(s.meta, "notes", &contact.notes);
     }
@@ -43,11 +43,11 @@ static bool service_shows(const struct api_req *r, const struct view *v, uint64_
 }
 
 uint32_t service_flaps(const struct api_req *r,
-                       const struct picture *p,
+                       const struct health_snapshot *p,
                        const struct view *v,
                        int64_t now_ms)
 {
-    const uint64_t name = p->n_flaps > 0 ? picture_node(v->s->name) : 0;
+    const uint64_t name = p->n_flaps > 0 ? health_name_hash(v->s->name) : 0;
     uint32_t most = 0;
     for (uint32_t i = 0; i < p->n_flaps; i++) {
         const struct flap *f = &p->flaps[i];
@@ -59,7 +59,10 @@ uint32_t service_flaps(const struct api_req *r,
     return most;
 }
 
-bool service_needs(struct api_req *r, const struct picture *p, const struct view *v, int64_t now_ms)
+bool service_is_unhealthy(struct api_req *r,
+                          const struct health_snapshot *p,
+                          const struct view *v,
+                          int64_t now_ms)
 {
     const uint32_t failing = v->count[REG_IS_CRITICAL] + v->count[REG_IS_AWAY];
     if (v->count[REG_IS_WARNING] > 0 || (failing > 0 && v->healthy == 0) ||
@@ -90,16 +93,16 @@ static bool service_fails(const struct view *v)
     return v->state == REG_IS_CRITICAL || v->state == REG_IS_AWAY;
 }
 
-const struct picture_service *service_cause(struct api_req *r,
-                                            const struct picture *p,
-                                            const struct view *v)
+const struct health_service *service_cause(struct api_req *r,
+                                           const struct health_snapshot *p,
+                                           const struct view *v)
 {
-    const struct reader_row *reads;
-    const unsigned n = service_fails(v) ? readers_read_by(r, v->s->name, &reads) : 0;
-    const struct picture_service *cause = NULL;
+    const struct consumer_row *reads;
+    const unsigned n = service_fails(v) ? dependencies_of(r, v->s->name, &reads) : 0;
+    const struct health_service *cause = NULL;
     uint64_t first = v->by->index;
     for (unsigned i = 0; i < n; i++) {
-        const struct picture_service *s = picture_find(p, reads[i].name);
+        const struct health_service *s = health_snapshot_find(p, reads[i].name);
         struct view other;
         if (s != NULL && view_of(&other, s, r->acl) && service_fails(&other) &&
             other.by->index < first) {
@@ -117,11 +120,11 @@ static int64_t since_exactly(struct api_req *r, const struct view *v)
     struct view exact;
     const struct acl *as =
         reg_read_as(r->reader, NULL); /* the view leaves out what is not theirs */
-    struct picture_service *s = picture_service_new(r->reader, v->s->key, &ok);
+    struct health_service *s = health_service_new(r->reader, v->s->key, &ok);
     (void)reg_read_as(r->reader, as);
     const int64_t ms = s != NULL && view_of(&exact, s, r->acl) ? service_since(r, &exact) : 0;
     if (s != NULL) {
-        picture_service_unref(s);
+        health_service_unref(s);
     }
     return ms;
 }
@@ -129,7 +132,7 @@ static int64_t since_exactly(struct api_req *r, const struct view *v)
 enum { SERVICE_READERS_NAMED = 3, SERVICE_READERS_COMPARED = 16 };
 
 /* One that reads by HTTP and by DNS has two rows. Of very many some may count twice. */
-static bool is_named_before(const struct reader_row *rows, unsigned at)
+static bool is_named_before(const struct consumer_row *rows, unsigned at)
 {
     const unsigned from = at > SERVICE_READERS_COMPARED ? at - SERVICE_READERS_COMPARED : 0;
     for (unsigned i = from; i < at; i++) {
@@ -140,7 +143,7 @@ static bool is_named_before(const struct reader_row *rows, unsigned at)
     return false;
 }
 
-static unsigned readers_count(const struct reader_row *rows, unsigned n)
+static unsigned readers_count(const struct consumer_row *rows, unsigned n)
 {
     unsigned readers = 0;
     for (unsigned i = 0; i < n; i++) {
@@ -149,7 +152,7 @@ static unsigned readers_count(const struct reader_row *rows, unsigned n)
     return readers;
 }
 
-static int64_t last_read(const struct reader_row *rows, unsigned n)
+static int64_t last_read(const struct consumer_row *rows, unsigned n)
 {
     int64_t last_ms = 0;
     for (unsigned i = 0; i < n; i++) {
@@ -158,18 +161,18 @@ static int64_t last_read(const struct reader_row *rows, unsigned n)
     return last_ms;
 }
 
-unsigned service_readers(struct api_req *r, const struct view *v, int64_t *last_ms)
+unsigned service_consumers(struct api_req *r, const struct view *v, int64_t *last_ms)
 {
-    const struct reader_row *rows;
-    const unsigned n = readers_of(r, v->s->name, &rows);
+    const struct consumer_row *rows;
+    const unsigned n = consumers_of(r, v->s->name, &rows);
     *last_ms = last_read(rows, n);
     return readers_count(rows, n);
 }
 
 static void put_readers(struct api_req *r, struct json *j, const struct view *v)
 {
-    const struct reader_row *rows;
-    const unsigned n = readers_of(r, v->s->name, &rows);
+    const struct consumer_row *rows;
+    const unsigned n = consumers_of(r, v->s->name, &rows);
     unsigned named = 0;
     json_put_u64(j, "Readers", readers_count(rows, n));
     json_key(j, "ReaderNames");
@@ -184,7 +187,7 @@ static void put_readers(struct api_req *r, struct json *j, const struct view *v)
     json_put_ms(j, "LastRead", last_read(rows, n));
 }
 
-static void put_cause(struct json *j, const struct picture_service *cause)
+static void put_cause(struct json *j, const struct health_service *cause)
 {
     json_key(j, "Cause");
     if (cause == NULL) {
@@ -210,12 +213,12 @@ static void put_why(struct json *j, const struct view *v, uint32_t flaps)
 
 void service_members(struct api_req *r,
                      struct json *j,
-                     const struct picture *p,
+                     const struct health_snapshot *p,
                      const struct view *v,
                      uint32_t marks)
 {
     char text[VIEW_MARKS_MAX];
-    const uint32_t flaps = service_flaps(r, p, v, asked_ms(r));
+    const uint32_t flaps = service_flaps(r, p, v, request_time_ms(r));
     json_put_str(j, "Service", v->s->name);
     json_put_cstr(
         j, "State",

@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#include "api/console/health/health_request.h"
 #include "api/console/health/health_cache.h"
+#include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
@@ -60,7 +60,7 @@ static bool spells_changes(struct api_req *r,
                            int64_t *known_ms)
 {
     const uint64_t last = reg_read_index(r->reader);
-    struct trail *trail = pictures_trail(r->server->pictures);
+    struct trail *trail = health_cache_trail(r->server->pictures);
     if (trail == NULL || !trail_lock(trail, r->server->store, q->from_ms)) {
         return false;
     }
@@ -87,12 +87,13 @@ static void take_present(struct reg_reader *rd, struct buf *out)
         reg_state_checks(rd, &it, slice_str(states[i]));
         while (reg_checks_next(&it, &c)) {
             const bool bound = c.service_id.len > 0;
-            const struct trail_change x = {.ms = reg_since_of(&c).ms,
-                                           .check = trail_check_id(&c),
-                                           .instance = bound ? picture_id(c.node, c.service_id) : 0,
-                                           .node = picture_node(c.node),
-                                           .service = bound ? picture_node(c.service_name) : 0,
-                                           .to = (uint8_t)reg_state_of_check(&c)};
+            const struct trail_change x = {
+                .ms = reg_since_of(&c).ms,
+                .check = trail_check_id(&c),
+                .instance = bound ? health_instance_hash(c.node, c.service_id) : 0,
+                .node = health_name_hash(c.node),
+                .service = bound ? health_name_hash(c.service_name) : 0,
+                .to = (uint8_t)reg_state_of_check(&c)};
             buf_add(out, &x, sizeof x);
         }
         reg_iter_end(&it);
@@ -121,13 +122,13 @@ static int by_number(const void *a, const void *b)
 /* Collect the sorted hashes of all visible instances and of their service names. */
 static void take_seen(struct api_req *r, struct buf *out)
 {
-    const struct picture *p = asked_picture(r);
+    const struct health_snapshot *p = health_request_snapshot(r);
     for (uint32_t i = 0; i < p->n; i++) {
-        const struct picture_service *s = p->services[i];
-        const uint64_t name = picture_node(s->name);
+        const struct health_service *s = p->services[i];
+        const uint64_t name = health_name_hash(s->name);
         const size_t before = out->len;
         for (uint32_t k = 0; k < s->n; k++) {
-            const struct picture_instance *x = &s->instances[k];
+            const struct health_instance *x = &s->instances[k];
             if (view_includes(r->acl, s, x)) {
                 buf_add(out, &x->id, sizeof x->id);
             }
@@ -162,7 +163,7 @@ bool spells_of(struct api_req *r, const struct spell_query *q, struct buf *out)
 {
     struct buf *changes = api_buf(r);
     struct buf *nodes = api_buf(r); /* spells of nodes */
-    const uint64_t service = picture_node(q->service);
+    const uint64_t service = health_name_hash(q->service);
     int64_t known_ms;
     if (!spells_changes(r, q, changes, &known_ms)) {
         return false;
@@ -185,7 +186,7 @@ bool spells_of(struct api_req *r, const struct spell_query *q, struct buf *out)
     }
     if (nodes->len > 0) {
         qsort(nodes->p, nodes->len / sizeof(struct spell), sizeof(struct spell), spell_order);
-        spells_inherit(asked_picture(r), c, n, q, nodes, out);
+        spells_inherit(health_request_snapshot(r), c, n, q, nodes, out);
     }
     if (r->acl != NULL) {
         keep_seen(r, out);

@@ -2,15 +2,15 @@
  * now.
  *
  * Only on the thread of a long read. */
-#ifndef API_CONSOLE_SPELLS_H_
-#define API_CONSOLE_SPELLS_H_
+#ifndef API_CONSOLE_HEALTH_SPELLS_H_
+#define API_CONSOLE_HEALTH_SPELLS_H_
 
 #include "api/http/endpoint.h"
 #include "registry/catalog/condition.h"
 
 struct spell {
-    uint64_t of; /* picture_id() of the instance */
-    uint64_t service; /* picture_node() of the name that the instance had at the time */
+    uint64_t of;      /* health_instance_hash() of the instance */
+    uint64_t service; /* health_name_hash() of the name that the instance had at the time */
     int64_t from_ms, to_ms;
     enum reg_state state; /* critical, away or warning, by one of its checks */
 };
@@ -25,12 +25,12 @@ struct spell_query {
  * False: there is no memory, or no reader. */
 bool spells_of(struct api_req *r, const struct spell_query *q, struct buf *out);
 
-/* lives.c. Append what the nodes went through, @nodes (sorted; `of` is picture_node()), as spells
- * of each instance that was on them then. @changes are @n of the trail, of which it takes those
- * that say who came and went. */
-struct picture;
+/* lives.c. Append what the nodes went through, @nodes (sorted; `of` is health_name_hash()), as
+ * spells of each instance that was on them then. @changes are @n of the trail, of which it takes
+ * those that say who came and went. */
+struct health_snapshot;
 struct trail_change;
-void spells_inherit(const struct picture *p,
+void spells_inherit(const struct health_snapshot *p,
                     const struct trail_change *changes,
                     size_t n,
                     const struct spell_query *q,

@@ -11,7 +11,7 @@
 
 enum { LANE_CHECKS_MAX = 16 /* of an instance, that have changed */ };
 
-struct lanes {
+struct timelines {
     const struct trail_change *at; /* by check, then index */
     size_t n;
     int64_t from_ms;
@@ -25,16 +25,16 @@ static int lane_order(const void *a, const void *b)
                                 : (x->index > y->index) - (x->index < y->index);
 }
 
-const struct lanes *lanes_of(struct api_req *r,
-                             int64_t from_ms,
-                             struct slice service,
-                             struct slice node)
+const struct timelines *timelines_of(struct api_req *r,
+                                     int64_t from_ms,
+                                     struct slice service,
+                                     struct slice node)
 {
-    struct trail *trail = pictures_trail(r->server->pictures);
+    struct trail *trail = health_cache_trail(r->server->pictures);
     struct buf *list = api_buf(r);
     const uint64_t last = reg_read_index(r->reader);
-    const uint64_t of_service = picture_node(service);
-    const uint64_t of_node = picture_node(node);
+    const uint64_t of_service = health_name_hash(service);
+    const uint64_t of_node = health_name_hash(node);
     if (trail == NULL || !trail_lock(trail, r->server->store, from_ms)) {
         return NULL;
     }
@@ -46,7 +46,7 @@ const struct lanes *lanes_of(struct api_req *r,
             buf_add(list, c, sizeof *c);
         }
     }
-    struct lanes *l = api_alloc(r, sizeof *l);
+    struct timelines *l = api_alloc(r, sizeof *l);
     l->from_ms = from_ms > trail_begin_ms(trail) ? from_ms : trail_begin_ms(trail);
     trail_unlock(trail);
     l->n = buf_ok(list) ? list->len / sizeof *l->at : 0;
@@ -72,7 +72,7 @@ struct lane_checks {
 };
 
 /* The changes of the check @check: the first, or NULL, and how many. */
-static size_t lane_find(const struct lanes *l, uint64_t check, const struct trail_change **out)
+static size_t lane_find(const struct timelines *l, uint64_t check, const struct trail_change **out)
 {
     size_t low = 0;
     for (size_t high = l->n; low < high;) {
@@ -91,7 +91,7 @@ static size_t lane_find(const struct lanes *l, uint64_t check, const struct trai
     return n;
 }
 
-static void lane_take(struct lane_checks *c, const struct lanes *l, struct reg_iter *it)
+static void lane_take(struct lane_checks *c, const struct timelines *l, struct reg_iter *it)
 {
     struct reg_check k;
     while (reg_checks_next(it, &k)) {
@@ -138,7 +138,7 @@ struct lane_turn {
 };
 
 /* The last turns, oldest first; returns how many. */
-static unsigned lane_turns(struct lane_checks *c, struct lane_turn out[LANE_STEPS_MAX])
+static unsigned lane_turns(struct lane_checks *c, struct lane_turn out[TIMELINE_STEPS_MAX])
 {
     unsigned n = 1;
     out[0] = (struct lane_turn){NULL, lane_worst(c)};
@@ -147,8 +147,8 @@ static unsigned lane_turns(struct lane_checks *c, struct lane_turn out[LANE_STEP
         if (state == out[n - 1].state) {
             continue;
         }
-        if (n == LANE_STEPS_MAX) {
-            memmove(out, out + 1, (LANE_STEPS_MAX - 1) * sizeof *out);
+        if (n == TIMELINE_STEPS_MAX) {
+            memmove(out, out + 1, (TIMELINE_STEPS_MAX - 1) * sizeof *out);
             n--;
         }
         out[n++] = (struct lane_turn){x, state};
@@ -176,26 +176,26 @@ static void put_turn(struct json *j,
 static void put_told(struct api_req *r, struct json *j, const struct lane_turn *t)
 {
     struct reg_change c;
-    struct reg_story *s = reg_story_up(r->reader, t->by->index - 1);
+    struct reg_changelog *s = reg_changelog_forward(r->reader, t->by->index - 1);
     bool found = false;
-    while (!found && reg_story_next(s, &c) && c.index == t->by->index) {
+    while (!found && reg_changelog_next(s, &c) && c.index == t->by->index) {
         const struct reg_check *k = c.exists ? &c.after.check : &c.before.check;
         found = c.kind == REG_KIND_CHECK && trail_check_id(k) == t->by->check;
     }
     const struct slice none = {NULL, 0};
     put_turn(j, t->by->ms, t->state, found && c.exists ? reg_check_line(&c.after.check) : none,
-             found ? who_did(r, &c.by) : none);
-    reg_story_end(s);
+             found ? author_name(r, &c.by) : none);
+    reg_changelog_end(s);
 }
 
-void lane_write(struct api_req *r,
-                const struct lanes *l,
-                const struct reg_service *s,
-                const struct reg_condition *now,
-                struct json *j)
+void timeline_write(struct api_req *r,
+                    const struct timelines *l,
+                    const struct reg_service *s,
+                    const struct reg_condition *now,
+                    struct json *j)
 {
     struct lane_checks c = {.n = 0};
-    struct lane_turn turns[LANE_STEPS_MAX];
+    struct lane_turn turns[TIMELINE_STEPS_MAX];
     struct reg_iter it;
     const struct slice none = {NULL, 0};
     unsigned n = 1;

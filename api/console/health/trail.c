@@ -102,7 +102,7 @@ uint64_t trail_begin_index(const struct trail *t)
 
 uint64_t trail_check_id(const struct reg_check *c)
 {
-    return picture_id(c->node, c->check_id) + picture_node(c->service_name);
+    return health_instance_hash(c->node, c->check_id) + health_name_hash(c->service_name);
 }
 
 static void trail_add_transition(struct buf *to,
@@ -112,15 +112,16 @@ static void trail_add_transition(struct buf *to,
                                  enum reg_state now)
 {
     const bool bound = k->service_id.len > 0;
-    const struct trail_change x = {.index = c->index,
-                                   .ms = c->ms,
-                                   .check = trail_check_id(k),
-                                   .instance = bound ? picture_id(k->node, k->service_id) : 0,
-                                   .node = picture_node(k->node),
-                                   .service = bound ? picture_node(k->service_name) : 0,
-                                   .kind = TRAIL_CHECK,
-                                   .from = (uint8_t)from,
-                                   .to = (uint8_t)now};
+    const struct trail_change x = {
+        .index = c->index,
+        .ms = c->ms,
+        .check = trail_check_id(k),
+        .instance = bound ? health_instance_hash(k->node, k->service_id) : 0,
+        .node = health_name_hash(k->node),
+        .service = bound ? health_name_hash(k->service_name) : 0,
+        .kind = TRAIL_CHECK,
+        .from = (uint8_t)from,
+        .to = (uint8_t)now};
     buf_add(to, &x, sizeof x);
 }
 
@@ -151,9 +152,9 @@ static void trail_add_life(struct buf *to,
 {
     const struct trail_change x = {.index = c->index,
                                    .ms = c->ms,
-                                   .instance = picture_id(s->node, s->id),
-                                   .node = picture_node(s->node),
-                                   .service = picture_node(s->name),
+                                   .instance = health_instance_hash(s->node, s->id),
+                                   .node = health_name_hash(s->node),
+                                   .service = health_name_hash(s->name),
                                    .kind = (uint8_t)kind};
     buf_add(to, &x, sizeof x);
 }
@@ -187,11 +188,11 @@ static void trail_add(struct buf *to, const struct reg_change *c)
 static void trail_go_on(struct trail *t, struct reg_reader *rd)
 {
     struct reg_change c;
-    struct reg_story *s = reg_story_up(rd, t->top);
-    while (reg_story_next(s, &c)) {
+    struct reg_changelog *s = reg_changelog_forward(rd, t->top);
+    while (reg_changelog_next(s, &c)) {
         trail_add(&t->since, &c);
     }
-    reg_story_end(s);
+    reg_changelog_end(s);
     t->top = reg_read_index(rd);
 }
 
@@ -231,10 +232,10 @@ static void trail_go_back(struct trail *t,
                           size_t most)
 {
     struct reg_change c;
-    struct reg_story *s = reg_story_down(rd, t->bottom);
+    struct reg_changelog *s = reg_changelog_backward(rd, t->bottom);
     uint64_t last = t->bottom; /* that was read */
     int64_t last_ms = t->bottom_ms;
-    bool more = reg_story_next(s, &c);
+    bool more = reg_changelog_next(s, &c);
     for (size_t n = 0; more && c.index > index && (n < most || c.index == last); n++) {
         if (c.index != last && trail_count(t) >= TRAIL_MAX) {
             break; /* one row can add two changes */
@@ -242,12 +243,12 @@ static void trail_go_back(struct trail *t,
         last = c.index;
         last_ms = c.ms;
         trail_add(&t->before, &c);
-        more = reg_story_next(s, &c);
+        more = reg_changelog_next(s, &c);
     }
     const bool whole = !more || c.index <= index;
     t->bottom = whole ? index : last - 1;
     t->bottom_ms = whole ? ms : last_ms;
-    reg_story_end(s);
+    reg_changelog_end(s);
 }
 
 static void trail_reach(struct trail *t, struct reg_reader *rd, const struct trail_goal *g)
@@ -333,11 +334,11 @@ bool trail_is_near(struct trail *t, const struct reg *store, uint64_t index)
 void trail_read(struct reg_reader *rd, int64_t from_ms, struct buf *out)
 {
     struct reg_change c;
-    struct reg_story *s = reg_story_down(rd, reg_read_index(rd));
-    for (unsigned i = 0; i < TRAIL_SOME && reg_story_next(s, &c) && c.ms >= from_ms; i++) {
+    struct reg_changelog *s = reg_changelog_backward(rd, reg_read_index(rd));
+    for (unsigned i = 0; i < TRAIL_SOME && reg_changelog_next(s, &c) && c.ms >= from_ms; i++) {
         trail_add(out, &c);
     }
-    reg_story_end(s);
+    reg_changelog_end(s);
 }
 
 void trail_unlock(struct trail *t)

@@ -1,14 +1,14 @@
 /* The trail: when checks changed their status, and when they and instances came and went, from now
  * back to where somebody has looked.
  *
- * The registry remembers every change (registry/history/changelog.h); here is what matters of them to who looks
- * at the health of all instances over hours, in some bytes each. It is read once, and then goes on
- * with what happens. A check that is not there counts as passing.
+ * The registry remembers every change (registry/history/changelog.h); here is what matters of them
+ * to who looks at the health of all instances over hours, in some bytes each. It is read once, and
+ * then goes on with what happens. A check that is not there counts as passing.
  *
  * Whoever has it locked reads it; that takes some ms, or when it has to reach further back longer:
  * so only on the thread of a long read. */
-#ifndef API_CONSOLE_TRAIL_H_
-#define API_CONSOLE_TRAIL_H_
+#ifndef API_CONSOLE_HEALTH_TRAIL_H_
+#define API_CONSOLE_HEALTH_TRAIL_H_
 
 #include "registry/store.h"
 
@@ -20,9 +20,10 @@ struct trail_change {
     uint64_t index;
     int64_t ms;
     uint64_t check;    /* trail_check_id(); 0 where an instance came or went */
-    uint64_t instance; /* picture_id(); 0: it is a check of the node, and counts for all on it */
-    uint64_t node;     /* picture_node() */
-    uint64_t service;  /* picture_node() of its name; 0: none */
+    uint64_t instance; /* health_instance_hash(); 0: it is a check of the node, and counts for all
+                          on it */
+    uint64_t node;     /* health_name_hash() */
+    uint64_t service;  /* health_name_hash() of its name; 0: none */
     uint8_t kind;      /* enum trail_kind */
     uint8_t from, to;  /* of a check: enum reg_state; the same where one that passes came or went */
 };

@@ -9,14 +9,14 @@ enum { NEEDS_MARKS = 64 };
 
 struct need {
     const struct view *v;
-    const struct picture_service *cause;
+    const struct health_service *cause;
     bool written;
 };
 
 struct needs {
     struct api_req *r;
-    const struct picture *p;
-    struct need at[NEEDS_MAX];
+    const struct health_snapshot *p;
+    struct need at[UNHEALTHY_MAX];
     uint32_t n;
 };
 
@@ -42,7 +42,7 @@ static void write_need(struct needs *s, struct need *x, struct json *j)
 /* Write the @first, and behind it what it caused, and what that caused in turn. */
 static void write_tree(struct needs *s, struct need *first, struct json *j)
 {
-    struct need *open[NEEDS_MAX]; /* written; what hangs on them may not be */
+    struct need *open[UNHEALTHY_MAX]; /* written; what hangs on them may not be */
     uint32_t n = 1;
     open[0] = first;
     write_need(s, first, j);
@@ -61,19 +61,19 @@ static void write_tree(struct needs *s, struct need *first, struct json *j)
     }
 }
 
-uint32_t needs_write(struct api_req *r,
-                     struct json *j,
-                     const struct picture *p,
-                     const struct view *all,
-                     uint32_t n)
+uint32_t unhealthy_write(struct api_req *r,
+                         struct json *j,
+                         const struct health_snapshot *p,
+                         const struct view *all,
+                         uint32_t n)
 {
-    const int64_t now_ms = asked_ms(r);
+    const int64_t now_ms = request_time_ms(r);
     struct needs s = {.r = r, .p = p};
     uint32_t count = 0;
     for (uint32_t i = 0; i < n; i++) {
-        const bool needed = service_needs(r, p, &all[i], now_ms);
+        const bool needed = service_is_unhealthy(r, p, &all[i], now_ms);
         count += needed ? 1 : 0;
-        if (needed && s.n < NEEDS_MAX) {
+        if (needed && s.n < UNHEALTHY_MAX) {
             s.at[s.n++] = (struct need){.v = &all[i], .cause = service_cause(r, p, &all[i])};
         }
     }

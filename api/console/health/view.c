@@ -18,16 +18,16 @@ int view_rank(enum reg_state s)
     return rank;
 }
 
-static bool is_earlier(const struct picture_instance *a, const struct picture_instance *b)
+static bool is_earlier(const struct health_instance *a, const struct health_instance *b)
 {
     return a->state == REG_IS_PASSING ? a->index > b->index : a->index < b->index;
 }
 
 bool view_includes(const struct acl *acl,
-                   const struct picture_service *s,
-                   const struct picture_instance *x)
+                   const struct health_service *s,
+                   const struct health_instance *x)
 {
-    return acl == NULL || reg_instance_is_visible(acl, s->name, picture_node_name(s, x));
+    return acl == NULL || reg_instance_is_visible(acl, s->name, health_instance_node(s, x));
 }
 
 struct slice view_why(const struct view *v)
@@ -35,17 +35,17 @@ struct slice view_why(const struct view *v)
     if (v->filtered && v->by->inherited) {
         return SLICE_LIT("a check of the service that previously had this ID is not passing");
     }
-    return picture_why(v->s, v->by);
+    return health_instance_reason(v->s, v->by);
 }
 
-bool view_of(struct view *v, const struct picture_service *s, const struct acl *acl)
+bool view_of(struct view *v, const struct health_service *s, const struct acl *acl)
 {
-    const struct picture_instance *first[REG_STATES] = {NULL};
-    const struct picture_instance *before = NULL;
+    const struct health_instance *first[REG_STATES] = {NULL};
+    const struct health_instance *before = NULL;
     bool seen = true;
     *v = (struct view){.s = s, .filtered = acl != NULL};
     for (uint32_t i = 0; i < s->n; i++) {
-        const struct picture_instance *x = &s->instances[i];
+        const struct health_instance *x = &s->instances[i];
         if (acl != NULL && (before == NULL || before->node != x->node)) {
             seen = view_includes(acl, s, x);
         }
@@ -87,7 +87,7 @@ static int by_trouble(const void *a, const void *b)
                            : slice_cmp(x->s->key, y->s->key);
 }
 
-struct view *view_all(const struct picture *p, const struct acl *acl, uint32_t *n)
+struct view *view_all(const struct health_snapshot *p, const struct acl *acl, uint32_t *n)
 {
     struct view *all = p->n == 0 ? NULL : calloc(p->n, sizeof *all);
     *n = 0;
@@ -100,7 +100,7 @@ struct view *view_all(const struct picture *p, const struct acl *acl, uint32_t *
     return all;
 }
 
-bool view_all_is_long(const struct picture *p, const struct acl *acl)
+bool view_all_is_long(const struct health_snapshot *p, const struct acl *acl)
 {
     return p->n > VIEW_QUICK_MAX || (acl != NULL && p->instances > VIEW_QUICK_MAX);
 }

@@ -254,9 +254,9 @@ static void a_large_deletion_ends_while_nobody_writes(void **state)
     list_init(&got);
     (void)queue_wait(&s.replies, &got);
     assert_int_equal(p.status, 0);
-    assert_true(reg_sweep_due(s.store, &unused)); /* 5,000 are more than one entry does */
+    assert_true(reg_gc_due(s.store, &unused)); /* 5,000 are more than one entry does */
     const uint64_t end = clock_mono_ns() + 30000000000U;
-    while (reg_sweep_due(s.store, &unused)) {
+    while (reg_gc_due(s.store, &unused)) {
         assert_true(clock_mono_ns() < end);
         buf_reset(&unused);
         (void)sched_yield();

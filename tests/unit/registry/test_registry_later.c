@@ -1,5 +1,5 @@
-/* registry/: what follows from rows that are left for later entries (collector.h), and is not the same
- * at once: routes, and checks of type "session". test_registry_gc has all that is. */
+/* registry/: what follows from rows that are left for later entries (collector.h), and is not the
+ * same at once: routes, and checks of type "session". test_registry_gc has all that is. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -45,7 +45,7 @@ static void apply(struct buf *cmd)
 static void sweep_out(void)
 {
     struct buf cmd = BUF_INIT;
-    for (unsigned i = 0; reg_sweep_due(S.reg, &cmd); i++) {
+    for (unsigned i = 0; reg_gc_due(S.reg, &cmd); i++) {
         assert_true(i < 10000);
         (void)test_store_apply(&S, &cmd, 0);
     }

@@ -99,7 +99,7 @@ static void delete_keys(struct test_store *s)
                    &(struct reg_kv_op){.verb = REG_KV_DELETE_TREE, .key = SLICE_LIT("routes/")});
     assert_true(test_store_apply(s, &cmd, 0).ok);
     assert_true(state_lags(&s->reg->state));
-    for (unsigned i = 0; i < 20 && reg_sweep_due(s->reg, &cmd); i++) { /* not to the end */
+    for (unsigned i = 0; i < 20 && reg_gc_due(s->reg, &cmd); i++) { /* not to the end */
         (void)test_store_apply(s, &cmd, 0);
     }
     buf_fini(&cmd);

@@ -20,7 +20,7 @@ static int setup(void **state)
     test_api_init(&t);
     t.known_leader = true;
     t.open[0] = t.open[1] = true;
-    t.server.pictures = pictures_new();
+    t.server.pictures = health_cache_new();
     assert_non_null(t.server.pictures);
     test_api_start(&t);
     (void)test_node(&t.store, "n1", "10.0.0.1");
@@ -35,7 +35,7 @@ static int teardown(void **state)
 {
     (void)state;
     test_api_stop(&t);
-    pictures_free(t.server.pictures);
+    health_cache_free(t.server.pictures);
     return 0;
 }
 

@@ -24,8 +24,8 @@ static void test_match(void **state)
     const struct slice texts[] = {SLICE_LIT("Ledger-DB"), SLICE_LIT("10.0.0.7")};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct words w;
-        words_take(&w, slice_str(cases[i].q));
-        if (words_match(&w, texts, 2) != cases[i].matches) {
+        search_terms_parse(&w, slice_str(cases[i].q));
+        if (search_terms_match(&w, texts, 2) != cases[i].matches) {
             fail_msg("\"%s\"", cases[i].q);
         }
     }
@@ -39,7 +39,7 @@ static void test_bound(void **state)
     for (size_t i = 0; i < sizeof many; i++) {
         many[i] = i % 2 == 0 ? 'a' : ' ';
     }
-    words_take(&w, slice_of(many, sizeof many));
+    search_terms_parse(&w, slice_of(many, sizeof many));
     assert_int_equal(w.n, WORDS_MAX);
 }
 

@@ -11,8 +11,8 @@
 
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
-#include "registry/gc/gc_private.h"
 #include "registry/gc/collector.h"
+#include "registry/gc/gc_private.h"
 #include "registry/state.h"
 #include "tests/support/store.h"
 
@@ -43,7 +43,7 @@ static void apply_entry(struct buf *cmd, uint16_t steps)
 static void idle_entry(uint16_t steps)
 {
     struct buf cmd = BUF_INIT;
-    sweep_command_idle(&cmd);
+    gc_command_noop(&cmd);
     apply_entry(&cmd, steps);
 }
 
@@ -246,7 +246,7 @@ static void test_a_host_is_not_a_registrar(void **state)
 static void test_instances_of_a_lazily_deleted_node_are_recorded(void **state)
 {
     (void)state;
-    enum { INSTANCES = 2 * SWEEP_FEW };
+    enum { INSTANCES = 2 * GC_INLINE_ROWS_MIN };
     for (unsigned i = 0; i < INSTANCES; i++) {
         register_instance(numbered(i), HOST, REG_REG_OWN_IDS);
     }

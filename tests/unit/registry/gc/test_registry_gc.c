@@ -19,8 +19,8 @@
 #include "registry/acl/acl_object.h"
 #include "registry/gc/gc_private.h"
 #include "registry/gc/range_tombstone.h"
-#include "registry/history/history.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history.h"
 #include "registry/prepared/prepared.h"
 #include "registry/reader.h"
 #include "registry/routes/route.h"
@@ -339,9 +339,9 @@ static void complain(const char *what)
 
 static bool are_checks_left(void)
 {
-    struct grave g;
+    struct range_tombstone g;
     reg_read_begin(lazy.s.rd);
-    const bool left = grave_next(lazy.s.rd->tx, T_BY_INSTANCE, slice_of(NULL, 0), &g);
+    const bool left = range_tombstone_next(lazy.s.rd->tx, T_BY_INSTANCE, slice_of(NULL, 0), &g);
     reg_read_end(lazy.s.rd);
     return left;
 }
@@ -686,7 +686,7 @@ static void sweep_out(bool older)
 {
     struct buf cmd = BUF_INIT;
     lazy.rules = older ? 2 + seed % 2 : FEATURE_VERSION;
-    for (unsigned i = 0; reg_sweep_due(lazy.s.reg, &cmd); i++) {
+    for (unsigned i = 0; reg_gc_due(lazy.s.reg, &cmd); i++) {
         assert_true(i < (older ? 1 : 10000));
         apply_both(&cmd, 1, 0);
         compare("sweeping");
@@ -833,24 +833,24 @@ static void hear_stories(struct side *d, uint64_t at)
     struct slice v;
     reg_read_begin(rd);
     if (at == 0 || reg_read_at(rd, at) == 0) {
-        struct reg_story *s = reg_story_down(rd, UINT64_MAX);
-        while (reg_story_next(s, &c)) {
-            reg_story_before(s);
+        struct reg_changelog *s = reg_changelog_backward(rd, UINT64_MAX);
+        while (reg_changelog_next(s, &c)) {
+            reg_changelog_read_before(s);
             (void)reg_node_find(rd, name_of("n", 1), &c.before.node); /* whether there was one */
         }
-        reg_story_end(s);
-        s = reg_story_up(rd, 0);
-        while (reg_story_next(s, &c)) {
+        reg_changelog_end(s);
+        s = reg_changelog_forward(rd, 0);
+        while (reg_changelog_next(s, &c)) {
         }
-        reg_story_end(s);
+        reg_changelog_end(s);
         for (unsigned i = 0; i < KEYS; i++) {
             char key[600];
             name_key(key, sizeof key, i);
             v = slice_str(key);
-            s = reg_story_of(rd, REG_KIND_KV, v, slice_of(NULL, 0));
-            while (reg_story_next(s, &c)) {
+            s = reg_changelog_of(rd, REG_KIND_KV, v, slice_of(NULL, 0));
+            while (reg_changelog_next(s, &c)) {
             }
-            reg_story_end(s);
+            reg_changelog_end(s);
         }
     }
     reg_read_end(rd);
@@ -1020,7 +1020,7 @@ static void make_rule(unsigned n, struct slice method)
 static void sweep_tokens(void)
 {
     struct buf cmd = BUF_INIT;
-    for (unsigned i = 0; reg_sweep_due(lazy.s.reg, &cmd); i++) {
+    for (unsigned i = 0; reg_gc_due(lazy.s.reg, &cmd); i++) {
         assert_true(i < 100);
         apply_both(&cmd, 1, 0);
         compare_tokens("sweeping");

@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/history/history.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history.h"
 #include "tests/support/store.h"
 
 enum { CHANGES = 600, KEYS = 7 };
@@ -98,21 +98,21 @@ static void all_changes_are_told_up_and_down(void **state)
     (void)state;
     make_history();
     reg_read_begin(S.rd);
-    struct reg_story *s = reg_story_up(S.rd, 0);
+    struct reg_changelog *s = reg_changelog_forward(S.rd, 0);
     for (unsigned i = 0; i < n_log; i++) {
-        assert_true(reg_story_next(s, &c));
+        assert_true(reg_changelog_next(s, &c));
         assert_told(&c, &log_of[i]);
     }
-    assert_false(reg_story_next(s, &c));
-    reg_story_end(s);
+    assert_false(reg_changelog_next(s, &c));
+    reg_changelog_end(s);
     const unsigned from = n_log / 2;
-    s = reg_story_down(S.rd, log_of[from].index);
+    s = reg_changelog_backward(S.rd, log_of[from].index);
     for (unsigned i = from + 1; i-- > 0;) {
-        assert_true(reg_story_next(s, &c));
+        assert_true(reg_changelog_next(s, &c));
         assert_told(&c, &log_of[i]);
     }
-    assert_false(reg_story_next(s, &c));
-    reg_story_end(s);
+    assert_false(reg_changelog_next(s, &c));
+    reg_changelog_end(s);
     reg_read_end(S.rd);
     test_store_close(&S);
 }
@@ -128,16 +128,16 @@ static void a_key_tells_its_own_story(void **state)
         const uint64_t at = past ? log_of[n_log / 3].index : UINT64_MAX;
         assert_true(!past || reg_read_at(S.rd, at) == 0);
         for (unsigned key = 0; key < KEYS; key++) {
-            struct reg_story *s =
-                reg_story_of(S.rd, REG_KIND_KV, key_name_of(key, name), slice_of(NULL, 0));
+            struct reg_changelog *s =
+                reg_changelog_of(S.rd, REG_KIND_KV, key_name_of(key, name), slice_of(NULL, 0));
             for (unsigned i = n_log; i-- > 0;) {
                 if (log_of[i].key == key && log_of[i].index <= at) {
-                    assert_true(reg_story_next(s, &c));
+                    assert_true(reg_changelog_next(s, &c));
                     assert_told(&c, &log_of[i]);
                 }
             }
-            assert_false(reg_story_next(s, &c));
-            reg_story_end(s);
+            assert_false(reg_changelog_next(s, &c));
+            reg_changelog_end(s);
         }
     }
     reg_read_end(S.rd);
@@ -190,10 +190,10 @@ static void a_reader_goes_from_moment_to_moment(void **state)
             for (unsigned look = 0; look < LOOKS; look++) {
                 const unsigned key = (unsigned)rng_below(&rng, KEYS);
                 assert_key_was(key, value_after(key, last));
-                struct reg_story *s =
-                    reg_story_of(S.rd, REG_KIND_KV, key_name_of(key, name), slice_of(NULL, 0));
-                (void)reg_story_next(s, &c); /* there may have been no change */
-                reg_story_end(s);
+                struct reg_changelog *s =
+                    reg_changelog_of(S.rd, REG_KIND_KV, key_name_of(key, name), slice_of(NULL, 0));
+                (void)reg_changelog_next(s, &c); /* there may have been no change */
+                reg_changelog_end(s);
                 assert_key_was(key, value_after(key, last));
             }
         } while (last > 0);

@@ -36,10 +36,10 @@ static size_t edit(struct rng *rng, char *p, size_t len, size_t max)
 
 static void an_older_version_is_made_of_the_newer(void **state)
 {
-    static char was[PAST_DIFF_MAX];
-    static char now[PAST_DIFF_MAX];
-    static char diff[PAST_DIFF_ROOM];
-    static char again[PAST_DIFF_MAX];
+    static char was[MVCC_DIFF_MAX];
+    static char now[MVCC_DIFF_MAX];
+    static char diff[MVCC_DIFF_ROOM];
+    static char again[MVCC_DIFF_MAX];
     struct rng rng;
     (void)state;
     rng_seed(&rng, 5);
@@ -51,10 +51,10 @@ static void an_older_version_is_made_of_the_newer(void **state)
         for (uint64_t n = rng_below(&rng, 4); n > 0; n--) {
             len = edit(&rng, now, len, sizeof now);
         }
-        const int n = past_diff(slice_of(was, was_len), slice_of(now, len), diff, (int)sizeof diff);
+        const int n = mvcc_diff(slice_of(was, was_len), slice_of(now, len), diff, (int)sizeof diff);
         assert_true(n > 0 && n <= (int)sizeof diff);
         const struct slice got =
-            past_undiff(slice_of(diff, (size_t)n), slice_of(now, len), again, (int)sizeof again);
+            mvcc_undiff(slice_of(diff, (size_t)n), slice_of(now, len), again, (int)sizeof again);
         assert_non_null(got.p);
         assert_true(slice_eq(got, slice_of(was, was_len)));
     }

@@ -13,13 +13,13 @@
 
 enum { EVERY = 10 };
 
-static struct past_count counts[PAST_COUNTS];
+static struct mvcc_count counts[MVCC_COUNTS];
 
 static bool change(unsigned record, uint64_t number)
 {
     char key[16];
     const int len = snprintf(key, sizeof key, "r%u", record);
-    return past_whole_is_due(counts, 1, slice_of(key, (size_t)len), number, EVERY);
+    return mvcc_full_version_is_due(counts, 1, slice_of(key, (size_t)len), number, EVERY);
 }
 
 static void a_record_is_whole_in_turn(void **state)
@@ -38,7 +38,7 @@ static void a_record_is_whole_in_turn(void **state)
 /* More records than places. */
 static void those_without_a_place_are_whole_as_often(void **state)
 {
-    enum { RECORDS = 3 * PAST_COUNTS, CHANGES = 30, LONG = 25 * EVERY };
+    enum { RECORDS = 3 * MVCC_COUNTS, CHANGES = 30, LONG = 25 * EVERY };
     static uint16_t since[RECORDS];
     struct rng rng;
     unsigned whole = 0;

@@ -376,7 +376,7 @@ static void what_all_servers_know_at_last_is_read_again(void **state)
     S.old_rules = false;
     test_put(&S, "any", "1");
     struct buf cmd = BUF_INIT;
-    while (reg_sweep_due(S.reg, &cmd)) {
+    while (reg_gc_due(S.reg, &cmd)) {
         test_store_apply(&S, &cmd, 0);
     }
     buf_fini(&cmd);
