@@ -45,7 +45,11 @@ enum {
     FEATURE_CLOCK_FILTER = 8,         /* jumps of the leader's wall clock are filtered */
     FEATURE_AUTHORIZED_INDEX = 8,     /* a registration carries the index of its authorization */
 
-    FEATURE_VERSION = 8 /* of this program: the highest value above */
+    FEATURE_CLUSTER_EVENTS = 9, /* history records leader changes, lost quorums and restores */
+    FEATURE_ERASING_PURGE = 9,  /* a purge marks versions, and erases them from the data files */
+    FEATURE_MERGED_LOOKUPS = 9, /* servers request each other's lookup statistics */
+
+    FEATURE_VERSION = 9 /* of this program: the highest value above */
 };
 
 #endif
