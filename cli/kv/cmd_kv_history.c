@@ -1,4 +1,4 @@
-/* kv history, undo, purge: what keys were. */
+/* The commands `kv history` and `kv undo`. */
 #include <stdio.h>
 #include <string.h>
 
@@ -222,47 +222,4 @@ const struct cli_command cli_kv_undo = {
     .values_size = sizeof(struct kv_undo_values),
     .http = true,
     .run = kv_undo_run,
-};
-
-/* ---- purge ---- */
-
-static int kv_purge_run(struct cli_call *call)
-{
-    static const char *const steps[] = {"/v1/kv/", "/v1/x/kv-history/"};
-    struct buf out = BUF_INIT;
-    if (call->n_args != 1 || past_key_of(call->args[0])[0] == '\0') {
-        return cli_misuse(call, "Error! Missing KEY argument");
-    }
-    const char *key = past_key_of(call->args[0]);
-    for (size_t i = 0; i < 2; i++) {
-        struct buf path = BUF_INIT;
-        struct http_answer a;
-        struct errmsg e;
-        (void)past_path(&path, steps[i], key);
-        const int rc =
-            http_call_ok(&call->client, "DELETE", past_path_end(&path), slice_str(""), &a, &e);
-        buf_fini(&path);
-        if (rc != 0) {
-            return cli_error("Error! Failed purging %s: %s", key, e.text);
-        }
-        buf_fini(&a.body);
-    }
-    buf_printf(&out, "Success! Purged key and its history: %s\n", key);
-    const int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
-}
-
-const struct cli_command cli_kv_purge = {
-    .name = "kv purge",
-    .args = "[options] KEY",
-    .synopsis = "Delete a key and erase its values from the history",
-    .help =
-        "Deletes a key and erases all of its values from the history. Use it to remove a secret "
-        "that was stored by mistake. The history keeps the time and author of each change.\n\n"
-        "The values remain in snapshots that were saved earlier, and in each server's Raft log "
-        "until the log is compacted.",
-    .example = "rollcall kv purge app/password",
-    .http = true,
-    .run = kv_purge_run,
 };
