@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/history/history_private.h"
+#include "registry/history/history_purge.h"
 #include "registry/history/mvcc.h"
 #include "registry/history/mvcc_rewind.h"
 #include "registry/passing.h"
@@ -246,6 +247,7 @@ static void erase_value(struct slice was, struct buf *out)
     struct reg_kv kv;
     stored_must(reg_kv_decode(was, &kv), "key");
     kv.value = slice_of(NULL, 0);
+    kv.lock_index = REG_PURGED_LOCK_INDEX;
     reg_kv_encode(out, &kv);
 }
 
