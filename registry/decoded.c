@@ -53,6 +53,8 @@ int reg_decode(struct reg_decoded *d, uint8_t type, struct slice body)
             return reg_rehome_decode(body, &d->rehome);
         case REG_CMD_HISTORY:
             return reg_history_op_decode(body, &d->history);
+        case REG_CMD_ELECTION:
+            return reg_election_decode(body, &d->election);
         case REG_CMD_SUPERSEDE:
             return reg_supersede_decode(body, &d->supersede);
         case REG_CMD_AUTOPILOT:

@@ -13,6 +13,7 @@
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
+#include "registry/cluster_event.h"
 #include "registry/event.h"
 #include "registry/history/history.h"
 #include "registry/prepared/prepared.h"
@@ -38,6 +39,7 @@ struct reg_decoded {
         struct state_claim claim;
         struct reg_acl_op acl;
         struct reg_history_op history;
+        struct reg_election election;
         struct reg_restore restore;
     };
     union { /* what @reg and @txn point to: too large for a stack */

@@ -18,6 +18,7 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/uptime.h"
 #include "registry/catalog/warmup.h"
+#include "registry/cluster_event.h"
 #include "registry/gc/collector.h"
 #include "registry/gc/gc_state.h"
 #include "registry/history/history_state.h"
@@ -170,7 +171,10 @@ uint64_t reg_published_index(const struct reg *r)
     return atomic_load(&r->published);
 }
 
-static void apply_decoded(struct reg *r, const struct reg_decoded *c, struct reg_result *out)
+static void apply_decoded(struct reg *r,
+                          const struct reg_decoded *c,
+                          uint64_t raft_term,
+                          struct reg_result *out)
 {
     switch ((enum reg_command_type)c->type) {
         case REG_CMD_REGISTER:
@@ -219,6 +223,10 @@ static void apply_decoded(struct reg *r, const struct reg_decoded *c, struct reg
             break;
         case REG_CMD_HISTORY:
             apply_history(r, &c->history, out);
+            cluster_events_expire(r);
+            break;
+        case REG_CMD_ELECTION:
+            apply_election(r, &c->election, raft_term);
             break;
         case REG_CMD_MOVE:
             apply_move(r, &c->move, out);
@@ -233,14 +241,18 @@ static void apply_decoded(struct reg *r, const struct reg_decoded *c, struct reg
 }
 
 /* One command. A body that does not decode is E_CORRUPT: the caller ends the process. */
-static int apply_command(struct reg *r, uint8_t type, struct slice body, struct reg_result *out)
+static int apply_command(struct reg *r,
+                         uint8_t type,
+                         struct slice body,
+                         uint64_t raft_term,
+                         struct reg_result *out)
 {
     int rc = reg_decode(&r->decoded, type, body);
     const char *lacks = rc == 0 ? reg_decoded_lacks(&r->decoded) : NULL;
     if (lacks != NULL) {
         result_fail(out, E_INVAL, "cannot store %s", lacks);
     } else if (rc == 0) {
-        apply_decoded(r, &r->decoded, out);
+        apply_decoded(r, &r->decoded, raft_term, out);
     }
     return rc;
 }
@@ -311,9 +323,12 @@ void reg_apply(struct reg *r,
         out->payload = NULL;
         out->payload_len = 0;
         uint64_t touches = r->touches;
-        rc = apply_command(r, type, body, out);
+        rc = apply_command(r, type, body, raft_term, out);
         sessions_settle(r);
         out->changed = r->touches != touches;
+        if (type == REG_CMD_RESTORE_END && out->changed) {
+            cluster_events_add_restore(r, batch.by);
+        }
         state_hash_command(&r->state.hash, type, out);
         if (out == &unwanted) {
             free(unwanted.payload);
