@@ -171,7 +171,7 @@ static struct live live_of(const struct reg_iter *it)
                          .table = (enum table)it->table,
                          .within = slice_of(it->prefix, it->prefix_len),
                          .cursor = it->cursor,
-                         .goes_on = on_passed,
+                         .on_skip = on_passed,
                          .arg = it->rd};
 }
 

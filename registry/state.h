@@ -245,15 +245,6 @@ void sessions_settle(struct reg *r);
  * @index, and a check that has changed since knows better. */
 void sessions_buried(struct reg *r, struct slice node);
 void session_swept(struct reg *r, const struct reg_session *s, uint64_t index);
-/* prepared_orphans.c: at the end of an entry in which sessions ended: delete the queries that are
- * bound to one that does not exist. */
-void prepareds_settle(struct reg *r);
-/* What of that was left for later: some of it, returns how many were looked at, 0: there is
- * nothing; forget that there may be some. */
-unsigned prepared_orphans_collect(struct reg *r);
-void prepareds_forget(struct reg *r);
-/* Is the stored query bound to a session that is no more? */
-bool prepared_went(struct tx *tx, struct slice record);
 /* prepared.c: the query @id, which is not in the map, goes, if there is one; nobody is told. */
 void prepared_take(struct reg *r, struct slice id);
 /* False when there is none, or @id is not well-formed. */

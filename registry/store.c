@@ -21,6 +21,7 @@
 #include "registry/cluster_event.h"
 #include "registry/gc/collector.h"
 #include "registry/gc/gc_state.h"
+#include "registry/gc/orphans.h"
 #include "registry/history/history_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/kv/kv_state.h"
@@ -274,7 +275,7 @@ static void settle(struct reg *r)
         gc_step(r);
         sessions_settle(r);
     }
-    prepareds_settle(r);
+    prepared_orphans_start(r);
     catalog_settle(r);
     warmup_settle(r);
     if (r->rules < FEATURE_LAZY_DERIVED_DATA) {

@@ -8,7 +8,7 @@
 #include <stddef.h>
 
 #include "registry/acl/acl_rows.h"
-#include "registry/gc/acl_orphans.h"
+#include "registry/gc/orphans.h"
 #include "registry/reader.h"
 #include "registry/storage/scan.h"
 

@@ -18,7 +18,7 @@ bool acl_get_name(struct tx *tx, enum reg_acl_kind kind, struct slice name, stru
 /* Store @a, which is not in the map, with the rows that lead to it (apply_acl.c). */
 void acl_put(struct reg *r, const struct reg_acl *a);
 
-/* Remove the rows of the object, found or not (acl_orphans.h); announce nothing. */
+/* Remove the rows of the object, found or not (orphans.h); announce nothing. */
 void acl_take(struct reg *r, enum reg_acl_kind kind, struct slice id);
 
 #endif

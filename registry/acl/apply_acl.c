@@ -1,9 +1,9 @@
 /* Changes of the ACLs. What must be unique is looked at here, where nobody can come in between;
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
 #include "registry/acl/acl_rows.h"
-#include "registry/gc/acl_orphans.h"
 #include "registry/gc/collector.h"
 #include "registry/gc/live.h"
+#include "registry/gc/orphans.h"
 #include "registry/passing.h"
 
 enum { REAPED_MAX = REG_BATCH_COMMANDS_MAX }; /* tokens that expired: as many as an entry brings */
@@ -274,7 +274,7 @@ static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice me
         drop_of_method(r, kind, method);
         return;
     }
-    acl_orphans_note(r, kind);
+    acl_orphans_start(r, kind);
     index_bump(r, reg_acl_watch(kind), none);
     r->all = true;
 }

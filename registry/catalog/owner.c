@@ -210,7 +210,7 @@ static bool part_check(void *arg, const struct reg_check *c)
 }
 
 /* Delete the next services, or checks. False: there are no more. */
-static bool delete_part(struct reg *r, struct slice node, enum place at)
+static bool delete_part(struct reg *r, struct slice node, enum resume_kind at)
 {
     struct part p = {.ids = BUF_INIT, .last = BUF_INIT};
     struct buf place = BUF_INIT;

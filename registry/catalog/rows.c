@@ -210,7 +210,7 @@ static bool any_under(struct reg *r, enum table t, struct slice name)
     key_separator(&k);
     struct live l = live_begin(r->tx, t, key_slice(&k));
     if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
-        l.goes_on = pass_over;
+        l.on_skip = pass_over;
         l.arg = &left;
     }
     const bool any = live_seek(&l, l.within, &key, &v);

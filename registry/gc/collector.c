@@ -1,57 +1,59 @@
-/* Graves first, by table, then news, when none of a node's services is dead any more. Before a row
- * goes, what is derived from it is written as the command would have done it, with the command's
- * index and time: tombstones of keys, the indexes of services. */
+/* Collects range tombstones first, table by table. Deferred index updates follow when no service is
+ * dead any more, and then orphans and routes. Before a row is removed, its derived data is written
+ * with the index and time of the deleting command: tombstones of keys, and indexes of services. */
 #include "registry/gc/collector.h"
 
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/acl_orphans.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/gc_private.h"
+#include "registry/gc/orphans.h"
 #include "registry/routes/routes.h"
 
-enum { NAMES_AT_ONCE = 64, LOOKS_A_US = 16 };
+enum { SERVICES_PER_BATCH = 64, COUNTED_ROWS_PER_US = 16 };
 
-/* The rows of this cost for which there is time in the entry. */
-static unsigned sweep_room(const struct reg *r, enum gc_cost each)
+/* Return the number of rows of this cost that the entry may still process immediately. */
+static unsigned inline_rows_left(const struct reg *r, enum gc_cost row_cost_us)
 {
-    return r->gc->at_once_us < r->gc->at_once_max_us
-               ? (r->gc->at_once_max_us - r->gc->at_once_us) / (uint32_t)each
+    return r->gc->inline_us < r->gc->inline_max_us
+               ? (r->gc->inline_max_us - r->gc->inline_us) / (uint32_t)row_cost_us
                : 0;
 }
 
-unsigned gc_inline_count_max(const struct reg *r, enum gc_cost each)
+unsigned gc_inline_count_max(const struct reg *r, enum gc_cost row_cost_us)
 {
-    const unsigned room = sweep_room(r, each);
-    return r->rules < FEATURE_LAZY_DELETE ? UINT32_MAX
-                                          : (room > r->gc->few ? room : r->gc->few) + 1;
+    const unsigned left = inline_rows_left(r, row_cost_us);
+    return r->rules < FEATURE_LAZY_DELETE
+               ? UINT32_MAX
+               : (left > r->gc->inline_rows_min ? left : r->gc->inline_rows_min) + 1;
 }
 
 bool gc_inline_is_full(const struct reg *r)
 {
-    return r->rules >= FEATURE_LAZY_DELETE && r->gc->at_once_us >= r->gc->at_once_max_us;
+    return r->rules >= FEATURE_LAZY_DELETE && r->gc->inline_us >= r->gc->inline_max_us;
 }
 
-bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost each)
+bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost row_cost_us)
 {
-    if (r->rules >= FEATURE_LAZY_DELETE && n > r->gc->few && n > sweep_room(r, each)) {
-        r->gc->at_once_us += n / LOOKS_A_US; /* they were counted */
+    if (r->rules >= FEATURE_LAZY_DELETE && n > r->gc->inline_rows_min &&
+        n > inline_rows_left(r, row_cost_us)) {
+        r->gc->inline_us += n / COUNTED_ROWS_PER_US; /* the caller has counted the rows */
         return false;
     }
-    r->gc->at_once_us += n * (uint32_t)each;
+    r->gc->inline_us += n * (uint32_t)row_cost_us;
     return true;
 }
 
-static const struct slice number_key = {"swept", 5};
+static const struct slice tombstone_seq_key = {"swept", 5};
 
-/* Those of the command itself count from 0, r->tomb_seq. */
+/* The highest bit separates these numbers from a command's own, which are in r->tomb_seq. */
 uint32_t gc_tombstone_seq_peek(struct tx *tx)
 {
     struct slice v;
     uint32_t n = 0;
-    if (tx_get(tx, T_META, number_key, &v)) {
+    if (tx_get(tx, T_META, tombstone_seq_key, &v)) {
         struct rd in = rd_of(v);
         n = rd_u32(&in);
         stored_must(rd_done(&in) ? 0 : E_CORRUPT, "number of a tombstone");
@@ -65,29 +67,45 @@ uint32_t gc_tombstone_seq_next(struct reg *r)
     buf_reset(&r->scratch);
     buf_put_u32(&r->scratch, n + 1);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "number of a tombstone");
-    tx_put(r->tx, T_META, number_key, buf_slice(&r->scratch));
+    tx_put(r->tx, T_META, tombstone_seq_key, buf_slice(&r->scratch));
     return n;
 }
 
-/* ---- rows ---- */
+/* ---- Range tombstones ---- */
 
-/* Readers saw at least the index @told for @name, for a row that may be the last: the index has to
- * say so without it. */
-static void sweep_index(struct reg *r, enum reg_watch_kind kind, struct slice name, uint64_t told)
+/* Return whether the service @name still has an instance (REG_W_SERVICE) or a check. */
+static bool service_exists(struct reg *r, enum reg_watch_kind kind, struct slice name)
+{
+    return kind == REG_W_SERVICE ? rows_any_instance(r, name) : rows_any_bound_check(r, name);
+}
+
+/* Store at least the index @observed for the service @name. Readers derived that index from a row
+ * that is being removed. */
+static void persist_index(struct reg *r,
+                          enum reg_watch_kind kind,
+                          struct slice name,
+                          uint64_t observed)
 {
     const uint64_t stored = index_stored(r->tx, kind, name);
-    const uint64_t was = told > stored ? told : stored;
-    const bool lives =
-        kind == REG_W_SERVICE ? rows_any_instance(r, name) : rows_any_bound_check(r, name);
-    if (!lives && was > r->state.gone[kind]) {
-        r->state.gone[kind] = was; /* an index never goes back */
+    const uint64_t index = observed > stored ? observed : stored;
+    const bool exists = service_exists(r, kind, name);
+    if (!exists && index > r->state.gone[kind]) {
+        r->state.gone[kind] = index; /* an index never decreases */
     }
-    if (!lives || was > stored) {
-        index_store(r, kind, name, lives ? was : 0);
+    if (!exists || index > stored) {
+        index_store(r, kind, name, exists ? index : 0);
     }
 }
 
-static void sweep_service(struct reg *r, struct slice record)
+/* Copy the value of an existing row to the empty buffer @b. */
+static struct slice copy_row(struct reg *r, enum table t, struct slice key, struct buf *b)
+{
+    struct slice v;
+    stored_must(tx_get(r->tx, t, key, &v) ? 0 : E_CORRUPT, "lazily deleted row");
+    return gc_copy(b, v);
+}
+
+static void collect_service(struct reg *r, struct slice record)
 {
     struct reg_service s;
     struct deferred_index n;
@@ -95,16 +113,15 @@ static void sweep_service(struct reg *r, struct slice record)
     deferred_index_find(r->tx, s.node, &n);
     owner_forget_service(r, &s);
     departed_note(r, &s);
-    if (r->gc->sweeps_more) {
+    if (r->gc->defers_derived_data) {
         routes_note_service(r, &s, NULL);
     }
     rows_take_service(r, &s);
-    sweep_index(r, REG_W_SERVICE, s.name, n.services);
+    persist_index(r, REG_W_SERVICE, s.name, n.services);
 }
 
-/* A check may be the last on its node that tells of a service: the instance has another name now.
- */
-static void sweep_check(struct reg *r, struct slice record)
+/* If its instance index renamed, a check can be the node's last row that names the old service. */
+static void collect_check(struct reg *r, struct slice record)
 {
     struct reg_check c;
     struct deferred_index n;
@@ -112,79 +129,75 @@ static void sweep_check(struct reg *r, struct slice record)
     rows_drop_check(r, &c);
     if (c.service_id.len > 0) {
         deferred_index_find(r->tx, c.node, &n);
-        sweep_index(r, REG_W_SERVICE, c.service_name, n.checks);
-        sweep_index(r, REG_W_SERVICE_CHECKS, c.service_name, n.checks);
+        persist_index(r, REG_W_SERVICE, c.service_name, n.checks);
+        persist_index(r, REG_W_SERVICE_CHECKS, c.service_name, n.checks);
     }
 }
 
-/* A check of a service has gone with an instance at @index. Only a service that the instance was
- * called before does not know yet. */
-static void sweep_tell(struct reg *r, enum reg_watch_kind kind, struct slice name, uint64_t index)
+/* Account for a check of the service @name that index deleted with its instance at @index. The
+ * command has notified the instance's service, but not a service whose name it had earlier. */
+static void notify_service(struct reg *r,
+                           enum reg_watch_kind kind,
+                           struct slice name,
+                           uint64_t index)
 {
-    const bool lives =
-        kind == REG_W_SERVICE ? rows_any_instance(r, name) : rows_any_bound_check(r, name);
-    if (lives && index_stored(r->tx, kind, name) < index) {
+    const bool exists = service_exists(r, kind, name);
+    if (exists && index_stored(r->tx, kind, name) < index) {
         index_bump(r, kind, name);
-    } else if (!lives) {
-        sweep_index(r, kind, name, index);
+    } else if (!exists) {
+        persist_index(r, kind, name, index);
     }
 }
 
-/* The catalog takes any text for a status: as catalog_announce_status(). */
-static void sweep_status(struct reg *r, struct slice status)
+/* Drop the index of a custom status that no check has, like catalog_announce_status(). */
+static void drop_unused_status(struct reg *r, struct slice status)
 {
     uint64_t *gone = &r->state.gone[REG_W_STATE_CHECKS];
     if (reg_status_of(status) == REG_STATUS_OTHER && !rows_any_in_state(r, status)) {
-        const uint64_t was = index_stored(r->tx, REG_W_STATE_CHECKS, status);
-        *gone = was > *gone ? was : *gone;
+        const uint64_t index = index_stored(r->tx, REG_W_STATE_CHECKS, status);
+        *gone = index > *gone ? index : *gone;
         index_store(r, REG_W_STATE_CHECKS, status, 0);
     }
 }
 
-/* The check at @key went with its instance. Sessions that hang on it may still be there, if there
- * were very many such checks. */
-static void sweep_instance_check(struct reg *r, struct slice key, uint64_t index)
+/* Collect the check at @key, which index deleted with its instance. Sessions can still depend on
+ * it, if the instance had too many checks with sessions. */
+static void collect_instance_check(struct reg *r, struct slice key, uint64_t index)
 {
-    struct slice v;
     struct reg_check c;
     struct deferred_index n;
     struct buf record = BUF_INIT;
-    stored_must(tx_get(r->tx, T_CHECKS, key, &v) ? 0 : E_CORRUPT, "index of checks");
-    buf_add_slice(&record, v);
-    stored_must(buf_ok(&record) ? reg_check_decode(buf_slice(&record), &c) : E_NOMEM, "check");
+    stored_must(reg_check_decode(copy_row(r, T_CHECKS, key, &record), &c), "check");
     deferred_index_find(r->tx, c.node, &n);
-    const uint64_t told = n.checks > index ? n.checks : index;
+    const uint64_t observed = n.checks > index ? n.checks : index;
     rows_drop_check(r, &c);
-    sweep_tell(r, REG_W_SERVICE, c.service_name, told);
-    sweep_tell(r, REG_W_SERVICE_CHECKS, c.service_name, told);
-    sweep_status(r, c.status);
+    notify_service(r, REG_W_SERVICE, c.service_name, observed);
+    notify_service(r, REG_W_SERVICE_CHECKS, c.service_name, observed);
+    drop_unused_status(r, c.status);
     sessions_end_of_check(r, c.node, c.check_id);
     buf_fini(&record);
 }
 
-void gc_collect_row(struct reg *r, const struct range_tombstone *g, struct slice key)
+void gc_collect_row(struct reg *r, const struct range_tombstone *range, struct slice key)
 {
-    struct slice v;
-    struct buf record = BUF_INIT; /* copied, because writing moves the map */
-    stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "range tombstone");
-    buf_add_slice(&record, v);
-    stored_must(buf_ok(&record) ? 0 : E_NOMEM, "record");
-    switch (g->table) {
+    struct buf record = BUF_INIT;
+    const struct slice value = copy_row(r, range->table, key, &record);
+    switch (range->table) {
         case T_KV:
-            kv_sweep(r, buf_slice(&record), g->index, g->clock_ns);
+            kv_sweep(r, value, range->index, range->clock_ns);
             break;
         case T_SERVICES:
-            sweep_service(r, buf_slice(&record));
+            collect_service(r, value);
             break;
         case T_CHECKS:
-            sweep_check(r, buf_slice(&record));
+            collect_check(r, value);
             break;
         case T_BY_INSTANCE:
-            sweep_instance_check(r, buf_slice(&record), g->index);
+            collect_instance_check(r, value, range->index);
             break;
         case T_SESSION_BY_CHECK:
         case T_SESSION_BY_NODE:
-            while (!dead_session_collect(r, buf_slice(&record))) {
+            while (!dead_session_collect(r, value)) {
             }
             break;
         default:
@@ -193,49 +206,48 @@ void gc_collect_row(struct reg *r, const struct range_tombstone *g, struct slice
     buf_fini(&record);
 }
 
-/* Some of the keys that it held, or all and the session. */
-static unsigned sweep_session(struct reg *r, const struct range_tombstone *g, struct slice key)
+/* Collect one batch of the keys of the dead session at @key. Return the cost. */
+static unsigned collect_session(struct reg *r,
+                                const struct range_tombstone *range,
+                                struct slice key)
 {
-    struct slice v;
     struct buf id = BUF_INIT;
-    stored_must(tx_get(r->tx, g->table, key, &v) ? 0 : E_CORRUPT, "range tombstone");
-    buf_add_slice(&id, v);
-    stored_must(buf_ok(&id) ? 0 : E_NOMEM, "record");
-    const bool done = dead_session_collect(r, buf_slice(&id));
+    const bool done = dead_session_collect(r, copy_row(r, range->table, key, &id));
     buf_fini(&id);
     return done ? COST_SESSION_US + COST_KEY_US : DEAD_SESSION_KEYS_MAX * 2 * COST_KEY_US;
 }
 
-static enum gc_cost sweep_cost_of(enum table t)
+static enum gc_cost row_cost(enum table t)
 {
     return t == T_KV                               ? COST_KEY_US
            : t == T_SERVICES || t == T_BY_INSTANCE ? COST_SERVICE_US
                                                    : COST_CHECK_US;
 }
 
-/* The first row in @g, if any is left, and its pages. */
-static bool sweep_find(struct tx *tx,
-                       const struct range_tombstone *g,
-                       struct key *at,
-                       unsigned *pages)
+/* Collect the first row of @range, or remove the tombstone if it is empty. Return the cost. */
+static unsigned collect_range(struct reg *r, const struct range_tombstone *range)
 {
+    struct key first;
     struct slice k;
     struct slice v;
-    void *c = tx_cursor(tx, g->table);
-    const bool any = tx_seek(c, key_slice(&g->from), &k, &v) && slice_cmp(k, key_slice(&g->to)) < 0;
-    if (any) {
-        at->len = k.len;
-        memcpy(at->p, k.p, k.len);
-        *pages = gc_overflow_pages(v);
+    if (!gc_first_row(r->tx, range->table, key_slice(&range->from), &k, &v) ||
+        slice_cmp(k, key_slice(&range->to)) >= 0) {
+        range_tombstone_remove(r, range);
+        return COST_NAME_US;
     }
-    tx_cursor_free(c);
-    return any;
+    gc_key_copy(&first, k);
+    if (range->table == T_SESSION_BY_NODE || range->table == T_SESSION_BY_CHECK) {
+        return collect_session(r, range, key_slice(&first));
+    }
+    const unsigned pages = r->gc->defers_derived_data ? gc_overflow_pages(v) : 0;
+    gc_collect_row(r, range, key_slice(&first));
+    return row_cost(range->table) + pages * COST_KEY_US;
 }
 
-/* ---- news ---- */
+/* ---- Deferred index updates ---- */
 
-/* The names of the next services on the node of @n; @n->done moves on. */
-static unsigned sweep_names(struct reg *r, struct deferred_index *n, struct buf *names)
+/* List the next batch of service names on the node of @n, and advance its resume key. */
+static unsigned list_services(struct reg *r, struct deferred_index *n, struct buf *names)
 {
     struct key from = n->node;
     struct slice k;
@@ -244,14 +256,12 @@ static unsigned sweep_names(struct reg *r, struct deferred_index *n, struct buf 
     unsigned count = 0;
     key_separator(&from);
     void *c = tx_cursor(r->tx, T_SERVICES);
-    bool more = tx_seek(c, key_slice(n->done.len > 0 ? &n->done : &from), &k, &v);
-    for (; more && slice_starts(k, key_slice(&from)) && count < NAMES_AT_ONCE;
+    bool more = tx_seek(c, key_slice(n->resume.len > 0 ? &n->resume : &from), &k, &v);
+    for (; more && slice_starts(k, key_slice(&from)) && count < SERVICES_PER_BATCH;
          more = tx_next(c, &k, &v)) {
         stored_must(reg_service_decode(v, &s), "service");
         buf_put_bytes(names, s.name);
-        n->done.len = k.len;
-        memcpy(n->done.p, k.p, k.len);
-        n->done.p[n->done.len++] = '\0'; /* behind this one */
+        gc_key_successor(&n->resume, k);
         count++;
     }
     tx_cursor_free(c);
@@ -259,14 +269,14 @@ static unsigned sweep_names(struct reg *r, struct deferred_index *n, struct buf 
     return count;
 }
 
-static unsigned sweep_news(struct reg *r, struct deferred_index *n)
+static unsigned apply_deferred_index(struct reg *r, struct deferred_index *n)
 {
     struct buf names = BUF_INIT;
-    const unsigned count = sweep_names(r, n, &names);
+    const unsigned count = list_services(r, n, &names);
     for (struct rd it = rd_of(buf_slice(&names)); rd_left(&it) > 0;) {
-        sweep_index(r, REG_W_SERVICE, rd_bytes(&it), n->services);
+        persist_index(r, REG_W_SERVICE, rd_bytes(&it), n->services);
     }
-    if (count == NAMES_AT_ONCE) {
+    if (count == SERVICES_PER_BATCH) {
         deferred_index_store(r, n);
     } else {
         deferred_index_remove(r, n);
@@ -275,28 +285,18 @@ static unsigned sweep_news(struct reg *r, struct deferred_index *n)
     return (count + 1) * COST_NAME_US;
 }
 
-/* ---- turns ---- */
+/* ---- Scheduling ---- */
 
-/* The next thing that is left; returns its cost. */
-static unsigned sweep_next(struct reg *r)
+/* Do the next unit of pending work, and return its cost. */
+static unsigned collect_next(struct reg *r)
 {
-    struct range_tombstone g;
+    struct range_tombstone range;
     struct deferred_index n;
-    struct key at;
-    unsigned pages = 0;
-    if (range_tombstone_first(r->tx, &g)) {
-        if (!sweep_find(r->tx, &g, &at, &pages)) {
-            range_tombstone_remove(r, &g);
-            return COST_NAME_US;
-        }
-        if (g.table == T_SESSION_BY_NODE || g.table == T_SESSION_BY_CHECK) {
-            return sweep_session(r, &g, key_slice(&at));
-        }
-        gc_collect_row(r, &g, key_slice(&at));
-        return sweep_cost_of(g.table) + (r->gc->sweeps_more ? pages * COST_KEY_US : 0);
+    if (range_tombstone_first(r->tx, &range)) {
+        return collect_range(r, &range);
     }
     if (deferred_index_first(r->tx, &n)) {
-        return sweep_news(r, &n);
+        return apply_deferred_index(r, &n);
     }
     const unsigned tokens = acl_orphans_collect(r);
     if (tokens > 0) {
@@ -316,26 +316,26 @@ static unsigned sweep_next(struct reg *r)
 
 void gc_step(struct reg *r)
 {
-    for (unsigned done = 0; done < r->gc->sweep_us && tx_lags(r->tx);) {
-        done += sweep_next(r);
-        done += r->gc->sweeps_more ? routes_settle_some(r) : 0;
+    for (unsigned done = 0; done < r->gc->step_us && tx_lags(r->tx);) {
+        done += collect_next(r);
+        done += r->gc->defers_derived_data ? routes_settle_some(r) : 0;
     }
 }
 
 void gc_entry_begin(struct reg *r)
 {
     const uint8_t before = tx_lags(r->tx) ? rules_stored(r->tx) : 0;
-    const bool all = r->rules < FEATURE_LAZY_DELETE || r->rules < before;
-    r->gc->at_once_us = 0;
-    r->gc->sweeps_more =
+    const bool finish_now = r->rules < FEATURE_LAZY_DELETE || r->rules < before;
+    r->gc->inline_us = 0;
+    r->gc->defers_derived_data =
         r->rules >= FEATURE_LAZY_DERIVED_DATA || before >= FEATURE_LAZY_DERIVED_DATA;
     r->gc->lagged = tx_lags(r->tx);
-    while (all && tx_lags(r->tx)) {
-        (void)sweep_next(r); /* whatever it cost */
+    while (finish_now && tx_lags(r->tx)) {
+        (void)collect_next(r); /* the cost has no limit here */
     }
 }
 
-/* A claim about no state: every version takes it, and compares nothing. */
+/* This is a state hash for no entry. Every version accepts it and compares nothing. */
 void gc_command_noop(struct buf *cmd)
 {
     const size_t at = reg_command_begin(cmd, REG_CMD_STATE_HASH);

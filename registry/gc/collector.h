@@ -1,19 +1,19 @@
-/* Sweeping: what commands left for later is done, some of it in each log entry. For registry/ only.
+/* Garbage collection: each log entry completes some of the work that earlier commands deferred.
+ * Only registry/ may use this header.
  *
- * Nobody can tell when: readers see the same before and after (live.h, index_get()). How much an
- * entry does follows from the state alone, so all servers do the same in the same entry. */
+ * Readers see the same data before and after a row is collected (live.h, index_get()). The amount
+ * of work depends only on the state, so all servers collect the same rows in the same entry. */
 #ifndef REGISTRY_GC_COLLECTOR_H_
 #define REGISTRY_GC_COLLECTOR_H_
 
 #include "registry/gc/range_tombstone.h"
 
-/* What one entry may do at once of what a command asks, and what it sweeps, in microseconds as the
- * rows of the kind take on a slow machine. What is more than that is left for later entries. All
- * servers must go by the same numbers: others need another FEATURE_VERSION. */
+/* Budgets and costs are estimated microseconds on a slow machine. All servers must use the same
+ * values, so changing one requires a new feature version. */
 enum {
-    GC_INLINE_US = 6000,
-    GC_STEP_US = 3000,
-    GC_INLINE_ROWS_MIN = 4 /* rows, for which it never pays */
+    GC_INLINE_US = 6000,   /* the work that the commands of one entry do immediately */
+    GC_STEP_US = 3000,     /* the garbage collection of one entry */
+    GC_INLINE_ROWS_MIN = 4 /* this many rows are never deferred */
 };
 enum gc_cost {
     COST_NAME_US = 2,
@@ -23,34 +23,36 @@ enum gc_cost {
     COST_SERVICE_US = 16
 };
 
-/* A long value lies in pages of its own, each of which costs as much as a key without: so many. */
+/* Return the number of overflow pages of @value. Freeing one costs as much as deleting a key. */
 static inline unsigned gc_overflow_pages(struct slice value)
 {
     enum { LONG = 2000, PAGE = 4096 };
     return value.len < LONG ? 0 : (unsigned)(value.len / PAGE + 1);
 }
 
-/* May a command do its work on @n rows of this cost at once? If so it counts. Always, while there
- * is a server that cannot sweep. */
-bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost each);
-/* How many rows to count at most before gc_allows_inline() is asked; UINT32_MAX: it always does. */
-unsigned gc_inline_count_max(const struct reg *r, enum gc_cost each);
-/* Has this entry done enough at once? */
+/* Return whether a command may process @n rows immediately, and if so charge them to the entry.
+ * Always true before FEATURE_LAZY_DELETE. */
+bool gc_allows_inline(struct reg *r, unsigned n, enum gc_cost row_cost_us);
+/* Return the number of rows at which a caller can stop counting for gc_allows_inline(), or
+ * UINT32_MAX if any number is allowed. */
+unsigned gc_inline_count_max(const struct reg *r, enum gc_cost row_cost_us);
+/* Return whether the entry has used its budget for immediate work. */
 bool gc_inline_is_full(const struct reg *r);
 
-/* An entry begins. If there is a server that cannot sweep, or not as much as those before could,
- * all is done now, whatever it takes. */
+/* Start an entry. If its feature version lacks lazy deletion, or is lower than the version that
+ * deferred the pending work, complete all of that work now. */
 void gc_entry_begin(struct reg *r);
-/* At the end of an entry: the next rows. */
+/* Collect garbage for GC_STEP_US. Call it at the end of an entry. */
 void gc_step(struct reg *r);
-/* The row @key, which lay in @g, goes for good. */
-void gc_collect_row(struct reg *r, const struct range_tombstone *g, struct slice key);
-/* Tells apart the tombstones of one command that are written later. */
+/* Remove the row @key, which @range covered. */
+void gc_collect_row(struct reg *r, const struct range_tombstone *range, struct slice key);
+/* Allocate a sequence number, which distinguishes the key tombstones that are written later for one
+ * command. */
 uint32_t gc_tombstone_seq_next(struct reg *r);
-/* The next one, any transaction. */
+/* Return the next sequence number without allocating it. It works in any transaction. */
 uint32_t gc_tombstone_seq_peek(struct tx *tx);
 
-/* A command that changes nothing, for an entry that only lets the state go on. */
+/* Append a command without effect, for an entry whose only purpose is to do deferred work. */
 void gc_command_noop(struct buf *cmd);
 
 #endif

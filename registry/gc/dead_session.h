@@ -1,38 +1,39 @@
-/* Sessions that ended with very many keys, or with very many others. Header for registry/ only.
+/* Sessions that are invalidated but not yet collected. Only registry/ may use this header.
  *
- * They lie in graves (range_tombstone.h): a session is dead when its row under its node does, or
- * one under a check that it hangs on. Each key still names its dead session. Readers see what
- * became of it then: released, or deleted. Before a command changes it dead_session_settle_key()
- * writes that, with its lock delay; collector.c does the rest. */
+ * A session is invalidated lazily if it holds many keys, or if many sessions are invalidated at
+ * once. It is dead if a range tombstone covers its row in T_SESSION_BY_NODE, or one of its rows in
+ * T_SESSION_BY_CHECK. Its keys still name it, but readers see them as released or deleted. To
+ * *settle* a key is to store that result, together with the lock delay. */
 #ifndef REGISTRY_GC_DEAD_SESSION_H_
 #define REGISTRY_GC_DEAD_SESSION_H_
 
 #include "registry/gc/range_tombstone.h"
 
-/* Is @s, a record that was found, dead? @out: the grave in which it has lain longest. */
-bool dead_session_is(struct tx *tx, const struct reg_session *s, struct range_tombstone *out);
-/* The stored @e as it is now. False: it went with its session, which lies in @g. */
-bool dead_session_view_key(struct tx *tx, struct reg_kv *e, struct range_tombstone *g);
+enum { DEAD_SESSION_KEYS_MAX = 16 }; /* keys that one dead_session_collect() settles */
 
-/* The session @id, if it is dead and its row still there. */
+/* Return whether the stored session @s is dead. If so, @out is its earliest tombstone. */
+bool dead_session_is(struct tx *tx, const struct reg_session *s, struct range_tombstone *out);
+/* Find the session @id if it is dead and still stored. */
 bool dead_session_find(struct tx *tx,
                        struct slice id,
                        struct reg_session *s,
                        struct range_tombstone *out);
-
-/* Are there dead sessions? */
+/* Change the stored key @e to the key that readers see. Return false if the key was deleted with
+ * its session; @range is then the session's tombstone. */
+bool dead_session_view_key(struct tx *tx, struct reg_kv *e, struct range_tombstone *range);
+/* Return whether any session is dead. */
 bool dead_session_any(struct tx *tx);
-/* How many keys went with their sessions, and lie in no grave of their own? */
+/* Count the keys that were deleted with their session, and that no tombstone of T_KV covers. */
 uint64_t dead_session_count_keys(struct tx *tx);
 
-/* Write what became of @key, which is not in the map. */
+/* Settle @key if a dead session holds it. Call it before changing the key. @key must not point into
+ * a table. */
 void dead_session_settle_key(struct reg *r, struct slice key);
-/* The same for @e, which was deleted by the command @index: it may have been locked before. False:
- * then it was gone already. */
+/* Settle the key @e, which the command @index deleted, if its session was dead by then. Return
+ * false if the session's invalidation had already deleted the key. */
 bool dead_session_settle_deleted_key(struct reg *r, struct reg_kv *e, uint64_t index);
-enum { DEAD_SESSION_KEYS_MAX = 16 };
-/* See to some keys, so many, of the dead session @id, and if those were all to the session. False:
- * there are more. */
+/* Settle one batch of the keys of the dead session @id. After the last batch, remove the session
+ * and return true. */
 bool dead_session_collect(struct reg *r, struct slice id);
 
 #endif

@@ -1,33 +1,32 @@
-/* News of a node: a change of it that its services are yet to show. Header for registry/ only.
+/* Deferred index updates for nodes with many services. Only registry/ may use this header.
  *
- * A node's change moves the index of each service on it, of which there may be 100,000. So only the
- * node's name is stored, with the index. A look-up of a service's index takes it into account, and
- * later entries write it to the services (collector.h). A node that is deregistered with many
- * services leaves news, too: the services still lie under its name, in their grave. */
+ * A change of a node raises the blocking-query index of each service on it, and there can be
+ * 100,000. The command therefore stores only the node and the index. Lookups of a service's index
+ * include these updates until garbage collection has written them to the services. Deregistering a
+ * large node also creates an update, because its dead services stay stored under its name. */
 #ifndef REGISTRY_GC_DEFERRED_INDEX_H_
 #define REGISTRY_GC_DEFERRED_INDEX_H_
 
 #include "registry/state.h"
 
 struct deferred_index {
-    struct key node;   /* as in T_NODES */
-    uint64_t services; /* the index that its services have at least */
-    uint64_t checks;   /* ... that the checks of each service on it have; 0: as they are */
-    struct key done;   /* services up to this one show it; empty: none does */
+    struct key node;   /* its key in T_NODES */
+    uint64_t services; /* the minimum index of the services on the node */
+    uint64_t checks;   /* the minimum index of those services' checks, or 0 */
+    struct key resume; /* the key in T_SERVICES at which the update continues; empty at first */
 };
 
-/* All services of @node have changed, and with @checks the checks that are bound to them. */
+/* Record that the current command changed all services on @node, and with @checks their checks. */
 void deferred_index_add(struct reg *r, struct slice node, bool checks);
-/* The index that news give to a service: REG_W_SERVICE, REG_W_SERVICE_CHECKS. 0: none. @service is
- * its name with the separator, as rows about it begin. */
+/* Return the highest pending index for a service, or 0. @kind is REG_W_SERVICE or
+ * REG_W_SERVICE_CHECKS. @service is the name as a key prefix, with its separator. */
 uint64_t deferred_index_of(struct tx *tx, enum reg_watch_kind kind, struct slice service);
-
-/* Those of @node; zeros if there are none. */
+/* Get the update for @node. Its indexes are 0 if there is none. */
 void deferred_index_find(struct tx *tx, struct slice node, struct deferred_index *out);
 
-/* For collector.c: the first there are; store how far they got; forget them. */
+/* For the collector: get the first update, store its progress, and remove it when it is done. */
 bool deferred_index_first(struct tx *tx, struct deferred_index *out);
-void deferred_index_store(struct reg *r, const struct deferred_index *n);
-void deferred_index_remove(struct reg *r, const struct deferred_index *n);
+void deferred_index_store(struct reg *r, const struct deferred_index *update);
+void deferred_index_remove(struct reg *r, const struct deferred_index *update);
 
 #endif

@@ -12,9 +12,9 @@ struct gc_state *gc_state_new(void)
     if (s == NULL) {
         return NULL;
     }
-    s->at_once_max_us = GC_INLINE_US;
-    s->few = GC_INLINE_ROWS_MIN;
-    s->sweep_us = GC_STEP_US;
+    s->inline_max_us = GC_INLINE_US;
+    s->inline_rows_min = GC_INLINE_ROWS_MIN;
+    s->step_us = GC_STEP_US;
     return s;
 }
 
@@ -40,5 +40,5 @@ void gc_publish_lag(struct reg *r, bool lags)
 
 bool gc_defers_derived_data(const struct reg *r)
 {
-    return r->gc->sweeps_more;
+    return r->gc->defers_derived_data;
 }

@@ -1,7 +1,6 @@
-/* A node is deregistered with so many services and checks, or an instance with so many checks, that
- * other writes cannot wait for all of them: they go to graves (range_tombstone.h). What is
- * announced is what deleting them one by one announces, or more: that everything may have changed,
- * the list of services among it. */
+/* Deletes a node with many services and checks, or the many checks of an instance, with range
+ * tombstones. Watchers get at least the notifications that deleting each row would send: every
+ * watch key is touched, including the list of services. */
 #include <string.h>
 
 #include "registry/catalog/rows.h"
@@ -13,28 +12,29 @@
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
 
-enum { SERVICES_MAX = 4000, SESSIONS_LOOKED_AT = 500 };
+enum { SERVICES_MAX = 4000, SESSION_CHECKS_MAX = 500 };
 
 static const struct slice none = {NULL, 0};
 
-/* The prefix of all rows of @node. */
-static void bury_key(struct key *k, struct slice node)
+/* Build the prefix of all keys of @node. */
+static void node_prefix(struct key *k, struct slice node)
 {
     key_reset(k);
     key_name(k, node);
     key_separator(k);
 }
 
-/* Does something live of @node in @t, below the name @first? @end: what comes behind that name. */
-static bool bury_concerns(struct reg *r,
-                          enum table t,
-                          struct slice first,
-                          struct slice node,
-                          struct key *end)
+/* Return whether the index @t has a live row for @name on @node. Set @end to the key after all rows
+ * for @name. */
+static bool index_has_node(struct reg *r,
+                           enum table t,
+                           struct slice name,
+                           struct slice node,
+                           struct key *end)
 {
     struct key k;
     key_reset(&k);
-    key_name(&k, first);
+    key_name(&k, name);
     *end = k;
     end->p[end->len++] = '\x01'; /* the separator is 0 */
     key_name(&k, node);
@@ -42,9 +42,9 @@ static bool bury_concerns(struct reg *r,
     return live_any(r->tx, t, key_slice(&k));
 }
 
-/* The statuses that checks of the node have. Status is the first part of a key of T_BY_STATE, which
- * is skipped as a whole. */
-static void bury_statuses(struct reg *r, struct slice node, struct buf *out)
+/* List the distinct statuses of the node's checks. The keys of T_BY_STATE start with the status, so
+ * each status needs one seek. */
+static void list_statuses(struct reg *r, struct slice node, struct buf *out)
 {
     struct key at = {.len = 0};
     struct slice k;
@@ -55,7 +55,7 @@ static void bury_statuses(struct reg *r, struct slice node, struct buf *out)
     while (live_seek(&l, key_slice(&at), &k, &v)) {
         stored_must(tx_get(r->tx, T_CHECKS, v, &record) ? 0 : E_CORRUPT, "index of checks");
         stored_must(reg_check_decode(record, &c), "check");
-        if (bury_concerns(r, T_BY_STATE, c.status, node, &at)) {
+        if (index_has_node(r, T_BY_STATE, c.status, node, &at)) {
             buf_put_bytes(out, c.status);
         }
     }
@@ -63,12 +63,12 @@ static void bury_statuses(struct reg *r, struct slice node, struct buf *out)
     stored_must(buf_ok(out) ? 0 : E_NOMEM, "list of statuses");
 }
 
-static void bury_checks(struct reg *r, struct slice node)
+static void delete_node_checks(struct reg *r, struct slice node)
 {
     struct buf statuses = BUF_INIT;
     struct key k;
-    bury_statuses(r, node, &statuses);
-    bury_key(&k, node);
+    list_statuses(r, node, &statuses);
+    node_prefix(&k, node);
     if (range_tombstone_add(r, T_CHECKS, key_slice(&k))) {
         index_bump(r, REG_W_CHECKS, none);
         r->state.gone[REG_W_SERVICE_CHECKS] = r->state.index;
@@ -79,36 +79,36 @@ static void bury_checks(struct reg *r, struct slice node)
     buf_fini(&statuses);
 }
 
-static struct slice bury_route_service(enum table t, struct slice value)
+static struct slice route_service_of(enum table t, struct slice value)
 {
     struct reg_route route;
     if (t == T_ROUTES) {
         stored_must(reg_route_decode(value, &route), "route");
         return route.service;
     }
-    struct rd in = rd_of(value); /* route_merge.c */
+    struct rd in = rd_of(value); /* an error row of route_merge.c */
     return rd_bytes(&in);
 }
 
-/* Services with an instance on @node whose routes, or errors of them, are in @t. */
-static void bury_routes_in(struct reg *r, enum table t, struct slice node)
+/* Schedule a merge for each service that has an instance on @node, and routes or errors in @t. */
+static void merge_routes_in(struct reg *r, enum table t, struct slice node)
 {
     struct key at = {.len = 0};
     struct slice k;
     struct slice v;
     void *cursor = tx_cursor(r->tx, t);
     while (tx_seek(cursor, key_slice(&at), &k, &v)) {
-        const struct slice service = bury_route_service(t, v);
-        if (bury_concerns(r, T_BY_NAME, service, node, &at)) {
+        const struct slice service = route_service_of(t, v);
+        if (index_has_node(r, T_BY_NAME, service, node, &at)) {
             names_note(routes_pending(r), service);
         }
     }
     tx_cursor_free(cursor);
 }
 
-/* Before FEATURE_LAZY_DERIVED_DATA routes are merged at the end of the entry, without what the node
- * published. Either all services on it are looked at, or all that have routes: what is less. */
-static void bury_routes(struct reg *r, struct slice node)
+/* Schedule a merge of the routes that the node published. Before FEATURE_LAZY_DERIVED_DATA, this
+ * happens at the end of the entry. Scan the node's services or all routes, whichever are fewer. */
+static void merge_node_routes(struct reg *r, struct slice node)
 {
     struct key k;
     struct slice at;
@@ -116,10 +116,10 @@ static void bury_routes(struct reg *r, struct slice node)
     struct reg_service s;
     const uint64_t routes = tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS);
     const unsigned max = routes < SERVICES_MAX ? (unsigned)routes : SERVICES_MAX;
-    bury_key(&k, node);
+    node_prefix(&k, node);
     if (live_count(r->tx, T_SERVICES, key_slice(&k), max + 1) > max) {
-        bury_routes_in(r, T_ROUTES, node);
-        bury_routes_in(r, T_ROUTE_ERRORS, node);
+        merge_routes_in(r, T_ROUTES, node);
+        merge_routes_in(r, T_ROUTE_ERRORS, node);
         return;
     }
     struct live l = live_begin(r->tx, T_SERVICES, key_slice(&k));
@@ -130,13 +130,13 @@ static void bury_routes(struct reg *r, struct slice node)
     live_end(&l);
 }
 
-static void bury_services(struct reg *r, struct slice node)
+static void delete_node_services(struct reg *r, struct slice node)
 {
     struct key k;
     if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
-        bury_routes(r, node);
+        merge_node_routes(r, node);
     }
-    bury_key(&k, node);
+    node_prefix(&k, node);
     if (range_tombstone_add(r, T_SERVICES, key_slice(&k))) {
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
@@ -151,28 +151,27 @@ bool lazy_delete_node(struct reg *r, struct slice node)
 {
     struct key k;
     const unsigned max = gc_inline_count_max(r, COST_CHECK_US);
-    bury_key(&k, node);
+    node_prefix(&k, node);
     if (max == UINT32_MAX) {
         return false;
     }
-    /* A service counts twice: it takes as much longer. */
+    /* Deleting a service costs twice as much as deleting a check. */
     const unsigned services = live_count(r->tx, T_SERVICES, key_slice(&k), max);
     const unsigned checks = live_count(r->tx, T_CHECKS, key_slice(&k), max);
     if (gc_allows_inline(r, 2 * services + checks, COST_CHECK_US)) {
         return false;
     }
-    bury_checks(r, node);
-    bury_services(r, node);
+    delete_node_checks(r, node);
+    delete_node_services(r, node);
     deferred_index_add(r, node, true);
     r->all = true;
     return true;
 }
 
-/* ---- the checks of an instance ---- */
+/* ---- The checks of an instance ---- */
 
-/* The length of the first two parts of @k, which has three: a key of T_CHECKS in one of
- * T_SESSION_BY_CHECK. */
-static size_t bury_check_part(struct slice k)
+/* Return the length of the key of T_CHECKS with which a key of T_SESSION_BY_CHECK starts. */
+static size_t check_key_length(struct slice k)
 {
     size_t n = 0;
     for (unsigned parts = 0; n < k.len && parts < 2; n++) {
@@ -181,20 +180,21 @@ static size_t bury_check_part(struct slice k)
     return n - 1;
 }
 
-/* The ids of those checks of @s on which sessions hang. Of very many checks with sessions on the
- * node some are looked at; the sessions of the others end when their check is swept. */
-static void bury_linked(struct reg *r, const struct reg_service *s, struct buf *ids)
+/* List the IDs of the checks of @s on which sessions depend. At most SESSION_CHECKS_MAX checks of
+ * the node are examined. The sessions of the others are invalidated when their check is collected.
+ */
+static void list_checks_with_sessions(struct reg *r, const struct reg_service *s, struct buf *ids)
 {
     struct key prefix;
     struct key at;
     struct slice k;
     struct slice v;
     struct reg_check c;
-    bury_key(&prefix, s->node);
+    node_prefix(&prefix, s->node);
     at = prefix;
     struct live l = live_begin(r->tx, T_SESSION_BY_CHECK, key_slice(&prefix));
-    for (unsigned n = 0; n < SESSIONS_LOOKED_AT && live_seek(&l, key_slice(&at), &k, &v); n++) {
-        at.len = bury_check_part(k);
+    for (unsigned n = 0; n < SESSION_CHECKS_MAX && live_seek(&l, key_slice(&at), &k, &v); n++) {
+        at.len = check_key_length(k);
         memcpy(at.p, k.p, at.len);
         if (live_get(r->tx, T_CHECKS, key_slice(&at), &v)) {
             stored_must(reg_check_decode(v, &c), "check");
@@ -202,16 +202,16 @@ static void bury_linked(struct reg *r, const struct reg_service *s, struct buf *
                 buf_put_bytes(ids, c.check_id);
             }
         }
-        at.p[at.len++] = '\x01'; /* behind all of this check: the separator is 0 */
+        at.p[at.len++] = '\x01'; /* skips this check's rows; the separator is 0 */
     }
     live_end(&l);
     stored_must(buf_ok(ids) ? 0 : E_NOMEM, "list of checks");
 }
 
-static void bury_instance_sessions(struct reg *r, const struct reg_service *s)
+static void invalidate_sessions(struct reg *r, const struct reg_service *s)
 {
     struct buf ids = BUF_INIT;
-    bury_linked(r, s, &ids);
+    list_checks_with_sessions(r, s, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         sessions_end_of_check(r, s->node, rd_bytes(&it));
     }
@@ -231,9 +231,9 @@ bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
         gc_allows_inline(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
         return false;
     }
-    bury_instance_sessions(r, s);
-    bury_statuses(r, s->node, &statuses);
-    (void)range_tombstone_add(r, T_BY_INSTANCE, key_slice(&k)); /* they were counted */
+    invalidate_sessions(r, s);
+    list_statuses(r, s->node, &statuses);
+    (void)range_tombstone_add(r, T_BY_INSTANCE, key_slice(&k)); /* the count above found rows */
     index_bump(r, REG_W_CHECKS, none);
     index_bump(r, REG_W_NODE_CHECKS, s->node);
     for (struct rd it = rd_of(buf_slice(&statuses)); rd_left(&it) > 0;) {

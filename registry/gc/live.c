@@ -1,6 +1,5 @@
-/* A grave is a range, so a walk passes it in one step. A row of an index table is dead when the
- * record is to which it leads. In most of them the record's key is the end of the row's own, so
- * there the dead lie side by side as well:
+/* Hides dead rows. A cursor skips a range tombstone with one seek. The key of a secondary index
+ * usually ends with the key of its record, so the dead rows of an index are also adjacent:
  *
  *     T_SERVICES   n1 a, n1 b          dead: [n1, n2)
  *     T_BY_NAME    web n1 a, web n1 b  dead: [web n1, web n2) */
@@ -10,10 +9,11 @@
 
 #include "registry/catalog/rows.h"
 #include "registry/gc/dead_session.h"
+#include "registry/gc/orphans.h"
 
-/* Where the rows of @t lead to; @t itself if they are records. TABLE_COUNT: nothing of it is ever
- * dead. */
-static enum table live_records_of(enum table t, struct slice key)
+/* Return the table of the record that a row of @t refers to, or @t itself for a record. Return
+ * TABLE_COUNT if no tombstone can cover that record. */
+static enum table record_table_of(enum table t, struct slice key)
 {
     switch (t) {
         case T_KV:
@@ -39,20 +39,20 @@ static bool ends_with(struct slice s, struct slice end)
     return s.len >= end.len && memcmp(s.p + s.len - end.len, end.p, end.len) == 0;
 }
 
-/* Is the session dead that is, or to which leads, this row? */
-static bool live_session_ended(struct tx *tx, enum table t, struct slice value)
+/* Return whether the session in @value, or the session that an index row refers to, is dead. */
+static bool session_is_dead(struct tx *tx, enum table t, struct slice value)
 {
     struct reg_session s;
-    struct range_tombstone g;
+    struct range_tombstone range;
     struct slice v = value;
     if (t != T_SESSIONS) {
         stored_must(tx_get(tx, T_SESSIONS, value, &v) ? 0 : E_CORRUPT, "index of sessions");
     }
     stored_must(reg_session_decode(v, &s), "session");
-    return dead_session_is(tx, &s, &g);
+    return dead_session_is(tx, &s, &range);
 }
 
-static bool live_went_with_session(struct tx *tx, struct slice value)
+static bool key_is_deleted_by_session(struct tx *tx, struct slice value)
 {
     struct reg_kv e;
     struct range_tombstone unused;
@@ -60,78 +60,78 @@ static bool live_went_with_session(struct tx *tx, struct slice value)
     return !dead_session_view_key(tx, &e, &unused);
 }
 
-/* Likewise, of a prepared query. */
-static bool live_query_went(struct tx *tx, enum table t, struct slice value)
+static bool query_is_dead(struct tx *tx, enum table t, struct slice value)
 {
     struct key k;
     struct slice v = value;
     key_reset(&k);
     key_name(&k, value);
     if (t == T_QUERY_NAMES && !tx_get(tx, T_QUERIES, key_slice(&k), &v)) {
-        return false; /* an archive may have brought such a name */
+        return false; /* a snapshot can contain a name without a query */
     }
-    return prepared_went(tx, v);
+    return prepared_is_orphan(tx, v);
 }
 
-/* Did the check go with its instance? @key is the check's own. */
-static bool live_went_with_instance(struct tx *tx, struct slice key)
+/* Return whether the check with @key in T_CHECKS was deleted together with its instance. */
+static bool check_is_deleted_by_instance(struct tx *tx, struct slice key)
 {
-    struct range_tombstone g;
+    struct range_tombstone range;
     struct slice v;
     struct reg_check c;
     struct key k;
-    if (!range_tombstone_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &g)) {
+    if (!range_tombstone_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &range)) {
         return false;
     }
     stored_must(tx_get(tx, T_CHECKS, key, &v) ? 0 : E_CORRUPT, "index of checks");
     stored_must(reg_check_decode(v, &c), "check");
     rows_instance_key(&k, &c);
-    return range_tombstone_find(tx, T_BY_INSTANCE, key_slice(&k), &g);
+    return range_tombstone_find(tx, T_BY_INSTANCE, key_slice(&k), &range);
 }
 
-/* Is the row dead? Then the living are to be looked for from @on on; if that is empty, from the
- * next row on. */
-static bool live_is_dead(struct tx *tx,
-                         enum table t,
-                         struct slice key,
-                         struct slice value,
-                         struct key *on)
+/* Return whether a row is dead. If so, @resume is the key after a run of dead rows, or empty if the
+ * next row can be live. */
+static bool row_is_dead(struct tx *tx,
+                        enum table t,
+                        struct slice key,
+                        struct slice value,
+                        struct key *resume)
 {
-    struct range_tombstone g;
-    const enum table records = live_records_of(t, key);
+    struct range_tombstone range;
+    const enum table records = record_table_of(t, key);
     const struct slice record = records == t ? key : value;
-    on->len = 0;
+    resume->len = 0;
     if (t == T_QUERIES || t == T_QUERY_NAMES) {
-        return live_query_went(tx, t, value);
+        return query_is_dead(tx, t, value);
     }
     if (t == T_SESSIONS || t == T_SESSION_BY_NODE || t == T_SESSION_BY_CHECK) {
-        const bool own = t != T_SESSIONS && range_tombstone_find(tx, t, key, &g);
+        const bool own = t != T_SESSIONS && range_tombstone_find(tx, t, key, &range);
         if (own) {
-            *on = g.to;
+            *resume = range.to;
         }
-        return own || live_session_ended(tx, t, value);
+        return own || session_is_dead(tx, t, value);
     }
-    if (t == T_BY_INSTANCE && range_tombstone_find(tx, t, key, &g)) {
-        *on = g.to;
+    if (t == T_BY_INSTANCE && range_tombstone_find(tx, t, key, &range)) {
+        *resume = range.to;
         return true;
     }
-    if (records == TABLE_COUNT || !range_tombstone_find(tx, records, record, &g)) {
-        return (t == T_KV && live_went_with_session(tx, value)) ||
-               (records == T_CHECKS && t != T_BY_INSTANCE && live_went_with_instance(tx, record));
+    if (records == TABLE_COUNT || !range_tombstone_find(tx, records, record, &range)) {
+        return (t == T_KV && key_is_deleted_by_session(tx, value)) ||
+               (records == T_CHECKS && t != T_BY_INSTANCE &&
+                check_is_deleted_by_instance(tx, record));
     }
     const size_t before = ends_with(key, record) ? key.len - record.len : SIZE_MAX;
-    if (before <= sizeof on->p - g.to.len) {
-        memcpy(on->p, key.p, before);
-        memcpy(on->p + before, g.to.p, g.to.len);
-        on->len = before + g.to.len;
+    if (before <= sizeof resume->p - range.to.len) {
+        memcpy(resume->p, key.p, before);
+        memcpy(resume->p + before, range.to.p, range.to.len);
+        resume->len = before + range.to.len;
     }
     return true;
 }
 
 bool live_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
-    struct key on;
-    return tx_get(tx, t, key, value) && !(tx_lags(tx) && live_is_dead(tx, t, key, *value, &on));
+    struct key resume;
+    return tx_get(tx, t, key, value) && !(tx_lags(tx) && row_is_dead(tx, t, key, *value, &resume));
 }
 
 struct live live_begin(struct tx *tx, enum table t, struct slice within)
@@ -146,18 +146,21 @@ void live_end(struct live *l)
     l->cursor = NULL;
 }
 
-/* The cursor is at a row if @more: go on to the first that lives, if it is within the bounds. */
-static bool live_skip(const struct live *l, bool more, struct slice *found, struct slice *value)
+/* Advance the cursor to the first live row within the prefix. @more is false at the end. */
+static bool skip_dead_rows(const struct live *l,
+                           bool more,
+                           struct slice *found,
+                           struct slice *value)
 {
-    struct key on;
+    struct key resume;
     while (more && slice_starts(*found, l->within)) {
-        if (!tx_lags(l->tx) || !live_is_dead(l->tx, l->table, *found, *value, &on)) {
+        if (!tx_lags(l->tx) || !row_is_dead(l->tx, l->table, *found, *value, &resume)) {
             return true;
         }
-        if (on.len > 0) {
-            more = tx_seek(l->cursor, key_slice(&on), found, value);
+        if (resume.len > 0) {
+            more = tx_seek(l->cursor, key_slice(&resume), found, value);
         } else {
-            more = (l->goes_on == NULL || l->goes_on(l->arg)) && tx_next(l->cursor, found, value);
+            more = (l->on_skip == NULL || l->on_skip(l->arg)) && tx_next(l->cursor, found, value);
         }
     }
     return false;
@@ -165,12 +168,12 @@ static bool live_skip(const struct live *l, bool more, struct slice *found, stru
 
 bool live_seek(const struct live *l, struct slice key, struct slice *found, struct slice *value)
 {
-    return live_skip(l, tx_seek(l->cursor, key, found, value), found, value);
+    return skip_dead_rows(l, tx_seek(l->cursor, key, found, value), found, value);
 }
 
 bool live_next(const struct live *l, struct slice *found, struct slice *value)
 {
-    return live_skip(l, tx_next(l->cursor, found, value), found, value);
+    return skip_dead_rows(l, tx_next(l->cursor, found, value), found, value);
 }
 
 bool live_any(struct tx *tx, enum table t, struct slice prefix)
@@ -191,20 +194,21 @@ unsigned live_count(struct tx *tx, enum table t, struct slice prefix, unsigned m
     return n;
 }
 
-/* The checks that went with their instances, and lie in no grave of their own. */
-static uint64_t live_count_instance_checks(struct tx *tx)
+/* Count the rows of @t that tombstones of @t cover. For T_BY_INSTANCE, omit the checks that a
+ * tombstone of T_CHECKS also covers. */
+static uint64_t count_covered_rows(struct tx *tx, enum table t)
 {
-    struct range_tombstone g;
-    struct range_tombstone own;
+    struct range_tombstone range;
+    struct range_tombstone other;
     struct slice k;
     struct slice v;
     uint64_t n = 0;
-    for (bool any = range_tombstone_next(tx, T_BY_INSTANCE, slice_of(NULL, 0), &g); any;
-         any = range_tombstone_next(tx, T_BY_INSTANCE, key_slice(&g.to), &g)) {
-        void *c = tx_cursor(tx, T_BY_INSTANCE);
-        for (bool more = tx_seek(c, key_slice(&g.from), &k, &v);
-             more && slice_cmp(k, key_slice(&g.to)) < 0; more = tx_next(c, &k, &v)) {
-            n += range_tombstone_find(tx, T_CHECKS, v, &own) ? 0 : 1;
+    for (bool any = range_tombstone_next(tx, t, slice_of(NULL, 0), &range); any;
+         any = range_tombstone_next(tx, t, key_slice(&range.to), &range)) {
+        void *c = tx_cursor(tx, t);
+        for (bool more = tx_seek(c, key_slice(&range.from), &k, &v);
+             more && slice_cmp(k, key_slice(&range.to)) < 0; more = tx_next(c, &k, &v)) {
+            n += t == T_BY_INSTANCE && range_tombstone_find(tx, T_CHECKS, v, &other) ? 0 : 1;
         }
         tx_cursor_free(c);
     }
@@ -213,23 +217,11 @@ static uint64_t live_count_instance_checks(struct tx *tx)
 
 uint64_t live_total(struct tx *tx, enum table t)
 {
-    uint64_t n = tx_count(tx, t);
-    struct range_tombstone g;
-    struct slice k;
-    struct slice v;
     if (!tx_lags(tx)) {
-        return n;
+        return tx_count(tx, t);
     }
-    for (bool any = range_tombstone_next(tx, t, slice_of(NULL, 0), &g); any;
-         any = range_tombstone_next(tx, t, key_slice(&g.to), &g)) {
-        void *c = tx_cursor(tx, t);
-        for (bool more = tx_seek(c, key_slice(&g.from), &k, &v);
-             more && slice_cmp(k, key_slice(&g.to)) < 0; more = tx_next(c, &k, &v)) {
-            n--;
-        }
-        tx_cursor_free(c);
-    }
+    const uint64_t n = tx_count(tx, t) - count_covered_rows(tx, t);
     return t == T_KV       ? n - dead_session_count_keys(tx)
-           : t == T_CHECKS ? n - live_count_instance_checks(tx)
+           : t == T_CHECKS ? n - count_covered_rows(tx, T_BY_INSTANCE)
                            : n;
 }

@@ -1,38 +1,40 @@
-/* Reading the rows that live: as the functions of tables.h, without what lies in a grave
- * (range_tombstone.h). Header for registry/ only.
+/* Reads tables like tables.h, but omits dead rows (range_tombstone.h). Only registry/ may use this
+ * header.
  *
- * Every look at the tables that have graves, or index one that has, goes through these: T_KV,
- * T_SERVICES, T_CHECKS, T_SESSIONS, T_SESSION_BY_NODE, T_BY_*, T_ADDRESSES, T_MIRRORS and
- * T_QUERIES, whose rows die with their session. Where
- * nothing is dead they cost a test. Any transaction. */
+ * Use these functions for every read of T_KV, T_SERVICES, T_CHECKS, T_SESSIONS, T_SESSION_BY_NODE,
+ * T_BY_*, T_ADDRESSES, T_MIRRORS and T_QUERIES. They work in any transaction. While no row is dead,
+ * they add one test to each read. */
 #ifndef REGISTRY_GC_LIVE_H_
 #define REGISTRY_GC_LIVE_H_
 
 #include "registry/storage/tables.h"
 
+/* Look up @key of @t. Return false if the row is missing or dead. */
 bool live_get(struct tx *tx, enum table t, struct slice key, struct slice *value);
 
-/* A walk through the rows of @table whose keys begin with @within, which is borrowed. As with any
- * cursor, the writer may not write to the table meanwhile. */
+/* A cursor over the live rows of a table. The writer must not change the table while it is open. */
 struct live {
     struct tx *tx;
     enum table table;
-    struct slice within; /* empty: all */
+    struct slice within; /* the prefix of the keys; borrowed, and empty for all rows */
     void *cursor;
-    /* Asked for each row that is passed over by itself: false ends the walk. May be NULL. */
-    bool (*goes_on)(void *arg);
+    /* Called for each dead row that must be skipped individually. Returning false ends the
+     * iteration. May be NULL. */
+    bool (*on_skip)(void *arg);
     void *arg;
 };
+/* Open a cursor, which live_end() closes. */
 struct live live_begin(struct tx *tx, enum table t, struct slice within);
 void live_end(struct live *l);
-/* The first at or behind @key; then one after another. False at the end. */
+/* Move to the first row at or after @key, or to the next row. Return false at the end. */
 bool live_seek(const struct live *l, struct slice key, struct slice *found, struct slice *value);
 bool live_next(const struct live *l, struct slice *found, struct slice *value);
 
+/* Return whether a live row of @t starts with @prefix. */
 bool live_any(struct tx *tx, enum table t, struct slice prefix);
-/* How many rows of @t begin with @prefix? At most @max are counted. */
+/* Count the live rows of @t that start with @prefix, up to @max. */
 unsigned live_count(struct tx *tx, enum table t, struct slice prefix, unsigned max);
-/* All rows of T_KV, T_SERVICES or T_CHECKS. The dead are counted one by one. */
+/* Count the live rows of T_KV, T_SERVICES or T_CHECKS. The cost grows with the dead rows. */
 uint64_t live_total(struct tx *tx, enum table t);
 
 #endif

@@ -1,70 +1,46 @@
-/* A row of T_RANGE_TOMBSTONES: the table's letter and the end of the range -> u64 index, i64 clock,
- * the range's first key. As the end is the key, the first row behind a key tells whether that is
- * dead.
- */
+/* Stores range tombstones in T_RANGE_TOMBSTONES.
+ *
+ * The key of a row is the table's letter and the end of the range. The value is the u64 index, the
+ * i64 log clock and the start of the range. Ranges do not overlap, so one seek finds the only
+ * tombstone that can cover a key. */
 #include "registry/gc/range_tombstone.h"
 
-#include <string.h>
-
 #include "registry/gc/collector.h"
+#include "registry/gc/gc_private.h"
 
-static const struct {
-    enum table table;
-    char letter;
-} grave_tables[] = {/* in the order of the letters, and so of sweeping */
-                    {T_CHECKS, 'c'},   {T_BY_INSTANCE, 'i'},      {T_KV, 'k'},
-                    {T_SERVICES, 's'}, {T_SESSION_BY_CHECK, 'x'}, {T_SESSION_BY_NODE, 'y'}};
+/* Garbage collection processes the tables in the order of their letters. */
+static const char table_letters[TABLE_COUNT] = {
+    [T_CHECKS] = 'c',   [T_BY_INSTANCE] = 'i',      [T_KV] = 'k',
+    [T_SERVICES] = 's', [T_SESSION_BY_CHECK] = 'x', [T_SESSION_BY_NODE] = 'y'};
 
-static char grave_letter(enum table t)
+/* Return the table of a tombstone's key, or TABLE_COUNT if the key is malformed. */
+static enum table table_of(struct slice key)
 {
-    for (size_t i = 0; i < sizeof grave_tables / sizeof grave_tables[0]; i++) {
-        if (grave_tables[i].table == t) {
-            return grave_tables[i].letter;
-        }
-    }
-    return '\0';
+    const char *letter =
+        key.len > 0 && key.p[0] != '\0' ? memchr(table_letters, key.p[0], TABLE_COUNT) : NULL;
+    return letter != NULL ? (enum table)(letter - table_letters) : TABLE_COUNT;
 }
 
-static void grave_copy(struct key *k, struct slice s)
-{
-    stored_must(s.len <= sizeof k->p ? 0 : E_CORRUPT, "range tombstone");
-    k->len = s.len;
-    if (s.len > 0) {
-        memcpy(k->p, s.p, s.len);
-    }
-}
-
-/* The key of the row whose range ends at @to; or with @behind, the least one of those that end
- * behind it. */
-static void grave_row_key(struct key *k, enum table t, struct slice to, bool behind)
+/* Build the key of the tombstone that ends at @to. One more byte always fits. */
+static void tombstone_key(struct key *k, enum table t, struct slice to)
 {
     stored_must(to.len + 2 <= sizeof k->p ? 0 : E_CORRUPT, "range tombstone");
-    k->len = 0;
-    k->p[k->len++] = grave_letter(t);
+    k->p[0] = table_letters[t];
+    k->len = 1 + to.len;
     if (to.len > 0) {
-        memcpy(k->p + k->len, to.p, to.len);
-        k->len += to.len;
-    }
-    if (behind) {
-        k->p[k->len++] = '\0';
+        memcpy(k->p + 1, to.p, to.len);
     }
 }
 
-static void grave_decode(struct slice key, struct slice value, struct range_tombstone *g)
+static void tombstone_decode(struct slice key, struct slice value, struct range_tombstone *out)
 {
     struct rd in = rd_of(value);
-    g->index = rd_u64(&in);
-    g->clock_ns = (int64_t)rd_u64(&in);
-    grave_copy(&g->from, rd_bytes(&in));
-    stored_must(rd_done(&in) && key.len > 0 ? 0 : E_CORRUPT, "range tombstone");
-    grave_copy(&g->to, slice_of(key.p + 1, key.len - 1));
-    for (size_t i = 0; i < sizeof grave_tables / sizeof grave_tables[0]; i++) {
-        if (grave_tables[i].letter == key.p[0]) {
-            g->table = grave_tables[i].table;
-            return;
-        }
-    }
-    stored_must(E_CORRUPT, "range tombstone");
+    out->table = table_of(key);
+    out->index = rd_u64(&in);
+    out->clock_ns = (int64_t)rd_u64(&in);
+    gc_key_copy(&out->from, rd_bytes(&in));
+    stored_must(rd_done(&in) && out->table != TABLE_COUNT ? 0 : E_CORRUPT, "range tombstone");
+    gc_key_copy(&out->to, slice_of(key.p + 1, key.len - 1));
 }
 
 bool range_tombstone_is_valid(struct slice key, struct slice value)
@@ -73,26 +49,23 @@ bool range_tombstone_is_valid(struct slice key, struct slice value)
     (void)rd_u64(&in);
     (void)rd_u64(&in);
     const struct slice from = rd_bytes(&in);
-    bool known = false;
-    for (size_t i = 0; key.len > 0 && i < sizeof grave_tables / sizeof grave_tables[0]; i++) {
-        known = known || grave_tables[i].letter == key.p[0];
-    }
-    return known && rd_done(&in) && from.len <= KEY_SIZE && key.len + 1 <= KEY_SIZE;
+    return table_of(key) != TABLE_COUNT && rd_done(&in) && from.len <= KEY_SIZE &&
+           key.len + 1 <= KEY_SIZE;
 }
 
 void range_tombstone_end(struct key *to, struct slice prefix)
 {
-    enum { LAST = KV_PLAIN_MAX + 40 }; /* behind every key, as none is longer and all 0xff */
+    enum { BEYOND_KEY_MAX = KV_PLAIN_MAX + 40 }; /* no key is this long and all 0xff */
     size_t n = prefix.len;
     while (n > 0 && (unsigned char)prefix.p[n - 1] == 0xff) {
         n--;
     }
     if (n == 0) {
-        to->len = LAST;
-        memset(to->p, 0xff, LAST);
+        to->len = BEYOND_KEY_MAX;
+        memset(to->p, 0xff, BEYOND_KEY_MAX);
         return;
     }
-    grave_copy(to, slice_of(prefix.p, n));
+    gc_key_copy(to, slice_of(prefix.p, n));
     to->p[n - 1]++;
 }
 
@@ -104,14 +77,13 @@ bool range_tombstone_next(struct tx *tx,
     struct key from;
     struct slice k;
     struct slice v;
-    grave_row_key(&from, t, key, true);
-    void *c = tx_cursor(tx, T_RANGE_TOMBSTONES);
-    bool found = tx_seek(c, key_slice(&from), &k, &v) && k.p[0] == from.p[0];
-    if (found) {
-        grave_decode(k, v, out);
+    tombstone_key(&from, t, key);
+    from.p[from.len++] = '\0'; /* a range that ends at @key does not cover it */
+    if (!gc_first_row(tx, T_RANGE_TOMBSTONES, key_slice(&from), &k, &v) || k.p[0] != from.p[0]) {
+        return false;
     }
-    tx_cursor_free(c);
-    return found;
+    tombstone_decode(k, v, out);
+    return true;
 }
 
 bool range_tombstone_find(struct tx *tx,
@@ -126,88 +98,80 @@ bool range_tombstone_first(struct tx *tx, struct range_tombstone *out)
 {
     struct slice k;
     struct slice v;
-    void *c = tx_cursor(tx, T_RANGE_TOMBSTONES);
-    bool found = tx_seek(c, slice_of(NULL, 0), &k, &v);
-    if (found) {
-        grave_decode(k, v, out);
-    }
-    tx_cursor_free(c);
-    return found;
-}
-
-/* Does a row of @t lie in [@from, @to)? */
-static bool grave_any(struct tx *tx, enum table t, struct slice from, struct slice to)
-{
-    struct slice k;
-    struct slice v;
-    void *c = tx_cursor(tx, t);
-    bool any = tx_seek(c, from, &k, &v) && slice_cmp(k, to) < 0;
-    tx_cursor_free(c);
-    return any;
-}
-
-/* Store @g for [@from, @to), if there is anything in it. */
-static bool grave_put(struct reg *r,
-                      const struct range_tombstone *g,
-                      struct slice from,
-                      struct slice to)
-{
-    struct key k;
-    struct buf row = BUF_INIT;
-    if (slice_cmp(from, to) >= 0 || !grave_any(r->tx, g->table, from, to)) {
+    if (!gc_first_row(tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0), &k, &v)) {
         return false;
     }
-    buf_put_u64(&row, g->index);
-    buf_put_u64(&row, (uint64_t)g->clock_ns);
+    tombstone_decode(k, v, out);
+    return true;
+}
+
+/* Store a tombstone for [@from, @to) with the table, index and time of @range. Return false, and
+ * store nothing, if those keys have no row. */
+static bool tombstone_put(struct reg *r,
+                          const struct range_tombstone *range,
+                          struct slice from,
+                          struct slice to)
+{
+    struct key k;
+    struct slice first;
+    struct slice v;
+    struct buf row = BUF_INIT;
+    if (slice_cmp(from, to) >= 0 || !gc_first_row(r->tx, range->table, from, &first, &v) ||
+        slice_cmp(first, to) >= 0) {
+        return false;
+    }
+    buf_put_u64(&row, range->index);
+    buf_put_u64(&row, (uint64_t)range->clock_ns);
     buf_put_bytes(&row, from);
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "range tombstone");
-    grave_row_key(&k, g->table, to, false);
+    tombstone_key(&k, range->table, to);
     tx_put(r->tx, T_RANGE_TOMBSTONES, key_slice(&k), buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
     return true;
 }
 
-/* What is dead already stays as it is: only the rows between are new. */
+/* Existing tombstones keep their index, so the new ones cover only the gaps between them. */
 bool range_tombstone_add(struct reg *r, enum table t, struct slice prefix)
 {
-    struct range_tombstone g = {.table = t, .index = r->state.index, .clock_ns = r->clock_ns};
-    struct range_tombstone old;
-    struct key at;
-    bool any = false;
-    grave_copy(&at, prefix);
-    range_tombstone_end(&g.to, prefix);
-    while (slice_cmp(key_slice(&at), key_slice(&g.to)) < 0) {
-        const bool more = tx_lags(r->tx) && range_tombstone_next(r->tx, t, key_slice(&at), &old) &&
-                          slice_cmp(key_slice(&old.from), key_slice(&g.to)) < 0;
-        any = grave_put(r, &g, key_slice(&at), key_slice(more ? &old.from : &g.to)) || any;
-        at = more ? old.to : g.to;
+    struct range_tombstone range = {.table = t, .index = r->state.index, .clock_ns = r->clock_ns};
+    struct range_tombstone older;
+    struct key gap;
+    bool added = false;
+    gc_key_copy(&gap, prefix);
+    range_tombstone_end(&range.to, prefix);
+    while (slice_cmp(key_slice(&gap), key_slice(&range.to)) < 0) {
+        const bool overlaps = tx_lags(r->tx) &&
+                              range_tombstone_next(r->tx, t, key_slice(&gap), &older) &&
+                              slice_cmp(key_slice(&older.from), key_slice(&range.to)) < 0;
+        const struct key *gap_end = overlaps ? &older.from : &range.to;
+        added = tombstone_put(r, &range, key_slice(&gap), key_slice(gap_end)) || added;
+        gap = overlaps ? older.to : range.to;
     }
-    return any;
+    return added;
 }
 
-void range_tombstone_remove(struct reg *r, const struct range_tombstone *g)
+void range_tombstone_remove(struct reg *r, const struct range_tombstone *range)
 {
     struct key k;
-    grave_row_key(&k, g->table, key_slice(&g->to), false);
-    (void)tx_del(r->tx, T_RANGE_TOMBSTONES, key_slice(&k)); /* it was found */
+    tombstone_key(&k, range->table, key_slice(&range->to));
+    (void)tx_del(r->tx, T_RANGE_TOMBSTONES, key_slice(&k)); /* the caller found it */
 }
 
 void range_tombstone_split(struct reg *r, enum table t, struct slice key)
 {
-    struct range_tombstone g;
-    struct key at;
+    struct range_tombstone range;
+    struct key next;
     struct slice v;
-    if (!tx_lags(r->tx) || !range_tombstone_find(r->tx, t, key, &g)) {
+    if (!tx_lags(r->tx) || !range_tombstone_find(r->tx, t, key, &range)) {
         return;
     }
-    grave_copy(&at, key);
-    range_tombstone_remove(r, &g);
-    (void)grave_put(r, &g, key_slice(&g.from), key_slice(&at)); /* there may be nothing in it */
-    at.p[at.len++] = '\0';
-    (void)grave_put(r, &g, key_slice(&at), key_slice(&g.to)); /* likewise */
-    at.len--;
-    if (tx_get(r->tx, t, key_slice(&at), &v)) {
-        gc_collect_row(r, &g, key_slice(&at));
+    gc_key_successor(&next, key);
+    key = slice_of(next.p, key.len); /* the argument can point into a table */
+    range_tombstone_remove(r, &range);
+    (void)tombstone_put(r, &range, key_slice(&range.from), key); /* either part can be empty */
+    (void)tombstone_put(r, &range, key_slice(&next), key_slice(&range.to));
+    if (tx_get(r->tx, t, key, &v)) {
+        gc_collect_row(r, &range, key);
     }
 }

@@ -1,18 +1,17 @@
-/* Graves: rows that are deleted, and still lie in their tables. Header for registry/ only.
+/* Range tombstones mark rows that are deleted but still stored. Only registry/ may use this header.
  *
- * All writes wait for the log entry that is being applied, so no command may delete 100,000 rows.
- * It marks the range of keys in which they lie, in one row, and from then on they are dead: readers
- * that go through live.h do not find them, nor do other commands. Later entries take them out, some
- * at a time (collector.h).
+ * All writes wait for the log entry that is being applied, so a command must not remove 100,000
+ * rows. It stores one tombstone for their range of keys instead. The rows are then *dead*: readers
+ * and later commands do not find them (live.h), and later entries remove them (collector.h).
  *
- * Before a row is written into such a range range_tombstone_split() is called: what lay there goes
- * at once, and the range ends there and begins anew behind it. So a grave says nothing of a row but
- * where it lies, and holds within one command, too.
+ * A tombstone describes a row only by its position, so it also applies within the command that
+ * created it. Call range_tombstone_split() before writing a row that a tombstone may cover.
  *
- * Only T_KV, T_SERVICES, T_CHECKS, T_BY_INSTANCE and T_SESSION_BY_* (dead_session.h) have graves;
- * rows of the tables that index these are as dead as what they lead to. The checks of an instance
- * do not lie side by side in T_CHECKS, but in T_BY_INSTANCE: where their rows there are dead, so
- * are they. There are none as a rule: tx_lags() is what that costs. */
+ * Only T_KV, T_SERVICES, T_CHECKS, T_BY_INSTANCE and T_SESSION_BY_* (dead_session.h) have
+ * tombstones. A row of a secondary index is dead if its record is dead. An instance's checks are
+ * adjacent only in T_BY_INSTANCE, so a check is also dead if its row in that index is dead.
+ *
+ * Normally no tombstone exists, and callers test tx_lags() first. */
 #ifndef REGISTRY_GC_RANGE_TOMBSTONE_H_
 #define REGISTRY_GC_RANGE_TOMBSTONE_H_
 
@@ -20,36 +19,36 @@
 
 struct range_tombstone {
     enum table table;
-    struct key from; /* the first key that is dead ... */
-    struct key to;   /* ... and the first behind it that is not */
-    uint64_t index;  /* of the command that deleted them */
-    int64_t clock_ns;
+    struct key from;  /* inclusive */
+    struct key to;    /* exclusive */
+    uint64_t index;   /* of the command that deleted the rows */
+    int64_t clock_ns; /* the log clock at that command */
 };
 
-/* Is it a row of T_RANGE_TOMBSTONES? */
+/* Return whether @key and @value are a well-formed row of T_RANGE_TOMBSTONES. */
 bool range_tombstone_is_valid(struct slice key, struct slice value);
-
-/* The first key behind all that begin with @prefix. */
+/* Set @to to the smallest key that sorts after all keys that start with @prefix. */
 void range_tombstone_end(struct key *to, struct slice prefix);
 
-/* The grave in which @key of @t lies, if it does. Any transaction. */
+/* Find the tombstone that covers @key of @t. The three lookups work in any transaction. */
 bool range_tombstone_find(struct tx *tx,
                           enum table t,
                           struct slice key,
                           struct range_tombstone *out);
-/* The first grave of @t that ends behind @key. */
+/* Find the first tombstone of @t that ends after @key. */
 bool range_tombstone_next(struct tx *tx,
                           enum table t,
                           struct slice key,
                           struct range_tombstone *out);
-/* The first of all, in the order in which they are emptied. */
+/* Find the tombstone that garbage collection processes next. */
 bool range_tombstone_first(struct tx *tx, struct range_tombstone *out);
 
-/* What lives of @t below @prefix is dead from this command on. False: nothing did. */
+/* Mark the live rows of @t that start with @prefix as deleted by the current command. Return false
+ * if there are none. */
 bool range_tombstone_add(struct reg *r, enum table t, struct slice prefix);
-/* @key of @t is about to be written. */
+/* Exclude @key of @t from its tombstone, if it has one, and collect the dead row at that key. */
 void range_tombstone_split(struct reg *r, enum table t, struct slice key);
-/* It holds no row any more. */
-void range_tombstone_remove(struct reg *r, const struct range_tombstone *g);
+/* Delete the stored tombstone @range. */
+void range_tombstone_remove(struct reg *r, const struct range_tombstone *range);
 
 #endif

@@ -1,29 +1,33 @@
-/* How far a command came among the instances of a node, for the next one of its kind: what very
- * many rows need and cannot be marked (collector.h) is done by several commands. Header for
- * registry/ only.
+/* Resume cursors for operations that need several commands. Only registry/ may use this header.
  *
- * It only saves looks: whoever needs all of them looks again in the end. Before
- * FEATURE_LAZY_DERIVED_DATA there is none, and each command does all. */
+ * A tombstone cannot describe rows that move, or that are interleaved with rows that stay. Each
+ * command then processes some of a node's rows, and stores its position for the next one. The
+ * cursor only avoids repeated scans: an operation that must reach every row scans again at its end.
+ * Before FEATURE_LAZY_DERIVED_DATA no cursor is stored, and one command processes all rows. */
 #ifndef REGISTRY_GC_RESUME_CURSOR_H_
 #define REGISTRY_GC_RESUME_CURSOR_H_
 
 #include "registry/state.h"
 
-enum place {
-    RESUME_RENAME,        /* a server with another name takes its instances along ... */
-    RESUME_RENAME_TARGET, /* ... to this node */
+enum resume_kind {
+    RESUME_RENAME,        /* moving the instances of a renamed server */
+    RESUME_RENAME_TARGET, /* the new node name of that server */
     RESUME_REHOME,        /* REG_CMD_REHOME */
-    RESUME_SERVICES,      /* owner_delete(): services, then checks */
-    RESUME_CHECKS,
-    RESUME_SESSIONS, /* cluster_session_move.c: the next session to examine */
-    PLACES
+    RESUME_SERVICES,      /* owner_delete() of services */
+    RESUME_CHECKS,        /* owner_delete() of checks */
+    RESUME_SESSIONS,      /* cluster_session_move.c: the next session to examine */
+    RESUME_KINDS
 };
 
-/* The id that was looked at last, or the name, copied to @id; empty: there is none. */
-struct slice resume_cursor_get(struct reg *r, enum place p, struct slice node, struct buf *id);
-/* @id is empty: there is no next command. */
-void resume_cursor_put(struct reg *r, enum place p, struct slice node, struct slice id);
-/* The node goes. */
+/* Copy the stored ID or name to the empty buffer @id, and return it. It is empty without a cursor.
+ */
+struct slice resume_cursor_get(struct reg *r,
+                               enum resume_kind kind,
+                               struct slice node,
+                               struct buf *id);
+/* Store @id as the cursor. An empty @id removes the cursor. */
+void resume_cursor_put(struct reg *r, enum resume_kind kind, struct slice node, struct slice id);
+/* Remove all cursors of @node. */
 void resume_cursor_clear(struct reg *r, struct slice node);
 
 #endif

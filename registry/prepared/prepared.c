@@ -4,6 +4,7 @@
 
 #include "base/rand.h"
 #include "registry/gc/live.h"
+#include "registry/gc/orphans.h"
 #include "registry/reader.h"
 #include "registry/storage/scan.h"
 
@@ -166,7 +167,7 @@ bool reg_prepareds_next(struct reg_iter *it, struct reg_prepared *out)
     struct slice v;
     while (scan_next(it, &v)) {
         stored_must(reg_prepared_decode(v, out), "prepared query");
-        if (tx_lags(it->rd->tx) && prepared_went(it->rd->tx, v)) {
+        if (tx_lags(it->rd->tx) && prepared_is_orphan(it->rd->tx, v)) {
             continue;
         }
         if (reg_prepared_shows(it->rd->as, out)) {

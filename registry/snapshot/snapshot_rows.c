@@ -3,10 +3,10 @@
  * others, and the indexes of services are those that readers see. Keys go up within a table. */
 #include <stdlib.h>
 
-#include "registry/gc/acl_orphans.h"
 #include "registry/gc/collector.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
+#include "registry/gc/orphans.h"
 #include "registry/snapshot/snapshot_parts.h"
 
 struct rows {

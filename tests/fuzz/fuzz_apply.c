@@ -44,8 +44,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     s.old_rules = batch.rules == 0;
     if (batch.rules >=
         3) { /* what is left for later (registry/gc/collector.h) is all that can be */
-        s.reg->gc->at_once_max_us = s.reg->gc->few = 0;
-        s.reg->gc->sweep_us = 1;
+        s.reg->gc->inline_max_us = s.reg->gc->inline_rows_min = 0;
+        s.reg->gc->step_us = 1;
     }
     while (next(&batch, &command)) {
         if (reg_command_vet(room, command, &e) == 0) {

@@ -22,8 +22,8 @@ static int setup(void **state)
 {
     (void)state;
     test_store_open(&S);
-    S.reg->gc->at_once_max_us = S.reg->gc->few = 0;
-    S.reg->gc->sweep_us = 1;
+    S.reg->gc->inline_max_us = S.reg->gc->inline_rows_min = 0;
+    S.reg->gc->step_us = 1;
     (void)test_node(&S, "n", "10.0.0.1");
     return 0;
 }

@@ -112,8 +112,8 @@ static void readers_see_all_or_nothing_of_what_is_swept(void **state)
     struct looker lookers[READERS];
     atomic_bool stop = false;
     test_store_open(&s);
-    s.reg->gc->at_once_max_us = s.reg->gc->few = 0;
-    s.reg->gc->sweep_us = 10;
+    s.reg->gc->inline_max_us = s.reg->gc->inline_rows_min = 0;
+    s.reg->gc->step_us = 10;
     for (unsigned i = 0; i < READERS; i++) {
         lookers[i] = (struct looker){.reg = s.reg, .stop = &stop};
         assert_int_equal(pthread_create(&lookers[i].thread, NULL, look, &lookers[i]), 0);

@@ -250,7 +250,7 @@ static void test_instances_of_a_lazily_deleted_node_are_recorded(void **state)
     for (unsigned i = 0; i < INSTANCES; i++) {
         register_instance(numbered(i), HOST, REG_REG_OWN_IDS);
     }
-    store.reg->gc->at_once_max_us = 0;
+    store.reg->gc->inline_max_us = 0;
     deregister("");
     for (unsigned i = 0; i < INSTANCES; i++) {
         assert_true(recorded(numbered(i)));

@@ -667,8 +667,8 @@ static void move_by_archive(struct side *d)
     d->s = (struct test_store){.history_bytes = d->s.history_bytes};
     test_store_open(&d->s);
     if (d == &lazy) {
-        d->s.reg->gc->at_once_max_us = d->s.reg->gc->few = 0;
-        d->s.reg->gc->sweep_us = 1;
+        d->s.reg->gc->inline_max_us = d->s.reg->gc->inline_rows_min = 0;
+        d->s.reg->gc->step_us = 1;
     }
     live_otherwise(d);
     restore_step(d, REG_CMD_RESTORE_BEGIN, a.n, buf_slice(&a.header));
@@ -701,9 +701,9 @@ static void play(struct rng *rng)
     for (step_now = 0; step_now < STEPS; step_now++) {
         static const uint32_t at_once[] = {0, 0, 10, 6000};
         static const uint32_t sweeps[] = {1, 1, 10, 40};
-        lazy.s.reg->gc->at_once_max_us = at_once[rng_below(rng, 4)];
-        lazy.s.reg->gc->few = 0;
-        lazy.s.reg->gc->sweep_us = sweeps[rng_below(rng, 4)];
+        lazy.s.reg->gc->inline_max_us = at_once[rng_below(rng, 4)];
+        lazy.s.reg->gc->inline_rows_min = 0;
+        lazy.s.reg->gc->step_us = sweeps[rng_below(rng, 4)];
         const unsigned n = rng_below(rng, 4) == 0 ? 3 : 1;
         for (unsigned i = 0; i < n; i++) {
             command_random(rng, &cmd, n == 1);
@@ -759,8 +759,8 @@ static void the_past_is_as_it_was(void **state)
         rng_seed(&rng, seed);
         lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
-        lazy.s.reg->gc->at_once_max_us = lazy.s.reg->gc->few = seed % 2 == 0 ? 0 : 6000;
-        lazy.s.reg->gc->sweep_us = 1;
+        lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = seed % 2 == 0 ? 0 : 6000;
+        lazy.s.reg->gc->step_us = 1;
         for (step_now = 0; step_now < STEPS; step_now++) {
             command_random(&rng, &cmd, true);
             (void)apply_to(&lazy, buf_slice(&cmd), 1, 0);
@@ -801,8 +801,8 @@ static void the_past_moves_with_an_archive(void **state)
         rng_seed(&rng, seed);
         lazy = (struct side){.rules = FEATURE_VERSION, .s.history_bytes = 1 << 30};
         test_store_open(&lazy.s);
-        lazy.s.reg->gc->at_once_max_us = lazy.s.reg->gc->few = seed % 2 == 0 ? 0 : 6000;
-        lazy.s.reg->gc->sweep_us = 1;
+        lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = seed % 2 == 0 ? 0 : 6000;
+        lazy.s.reg->gc->step_us = 1;
         for (step_now = 0; step_now < STEPS; step_now++) {
             go_on(&rng);
             if (rng_below(&rng, 50) == 0) {
@@ -1037,8 +1037,8 @@ static void tokens_and_rules_go_with_their_method_at_once(void **state)
     plain = (struct side){.rules = 2};
     test_store_open(&lazy.s);
     test_store_open(&plain.s);
-    lazy.s.reg->gc->at_once_max_us = lazy.s.reg->gc->few = 0;
-    lazy.s.reg->gc->sweep_us = 1;
+    lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = 0;
+    lazy.s.reg->gc->step_us = 1;
     acl_both(REG_ACL_CREATE, &method);
     acl_both(REG_ACL_CREATE, &other);
     for (unsigned i = 0; i < TOKENS; i++) {
@@ -1057,7 +1057,7 @@ static void tokens_and_rules_go_with_their_method_at_once(void **state)
     move_by_archive(&lazy);
     move_by_archive(&plain);
     compare_tokens("from an archive");
-    lazy.s.reg->gc->at_once_max_us = lazy.s.reg->gc->few = 0;
+    lazy.s.reg->gc->inline_max_us = lazy.s.reg->gc->inline_rows_min = 0;
     acl_both(REG_ACL_DELETE, &other);
     sweep_tokens();
     test_store_close(&lazy.s);
