@@ -5,6 +5,8 @@
  * tombstone that can cover a key. */
 #include "registry/gc/range_tombstone.h"
 
+#include <assert.h>
+
 #include "registry/gc/collector.h"
 #include "registry/gc/gc_private.h"
 
@@ -24,6 +26,7 @@ static enum table table_of(struct slice key)
 /* Build the key of the tombstone that ends at @to. One more byte always fits. */
 static void tombstone_key(struct key *k, enum table t, struct slice to)
 {
+    assert(t < TABLE_COUNT);
     stored_must(to.len + 2 <= sizeof k->p ? 0 : E_CORRUPT, "range tombstone");
     k->p[0] = table_letters[t];
     k->len = 1 + to.len;
@@ -32,7 +35,7 @@ static void tombstone_key(struct key *k, enum table t, struct slice to)
     }
 }
 
-static void tombstone_decode(struct slice key, struct slice value, struct range_tombstone *out)
+void range_tombstone_decode(struct slice key, struct slice value, struct range_tombstone *out)
 {
     struct rd in = rd_of(value);
     out->table = table_of(key);
@@ -82,7 +85,7 @@ bool range_tombstone_next(struct tx *tx,
     if (!gc_first_row(tx, T_RANGE_TOMBSTONES, key_slice(&from), &k, &v) || k.p[0] != from.p[0]) {
         return false;
     }
-    tombstone_decode(k, v, out);
+    range_tombstone_decode(k, v, out);
     return true;
 }
 
@@ -101,7 +104,7 @@ bool range_tombstone_first(struct tx *tx, struct range_tombstone *out)
     if (!gc_first_row(tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0), &k, &v)) {
         return false;
     }
-    tombstone_decode(k, v, out);
+    range_tombstone_decode(k, v, out);
     return true;
 }
 

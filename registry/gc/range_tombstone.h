@@ -27,6 +27,8 @@ struct range_tombstone {
 
 /* Return whether @key and @value are a well-formed row of T_RANGE_TOMBSTONES. */
 bool range_tombstone_is_valid(struct slice key, struct slice value);
+/* Decode such a row. A malformed row stops the process. */
+void range_tombstone_decode(struct slice key, struct slice value, struct range_tombstone *out);
 /* Set @to to the smallest key that sorts after all keys that start with @prefix. */
 void range_tombstone_end(struct key *to, struct slice prefix);
 
