@@ -2,8 +2,8 @@
  *
  * An undo stores the note "undo", or "undo: TEXT" if the request has the note TEXT. A note needs no
  * new field in the log or in history, and servers of earlier releases show it too. */
-#ifndef API_HTTP_UNDO_NOTE_H_
-#define API_HTTP_UNDO_NOTE_H_
+#ifndef API_ENDPOINTS_UNDO_NOTE_H_
+#define API_ENDPOINTS_UNDO_NOTE_H_
 
 #include "base/buf.h"
 
