@@ -14,6 +14,10 @@ void gateways_render(struct api_req *r, struct buf *out);
 /* GET x/access */
 void access_find(struct api_req *r, struct api_resource *res);
 void access_render(struct api_req *r, struct buf *out);
+/* GET and PUT x/permissions */
+void permissions_find(struct api_req *r, struct api_resource *res);
+void permissions_render(struct api_req *r, struct buf *out);
+void permissions_put(struct api_req *r);
 /* GET x/complete */
 void complete_find(struct api_req *r, struct api_resource *res);
 void complete_render(struct api_req *r, struct buf *out);
