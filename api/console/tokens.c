@@ -1,137 +1,138 @@
-/* x/list/tokens and x/list/policies, for who may read ACLs. No secret is in them. */
+/* The lists x/list/tokens and x/list/policies. Both need acl:read and contain no secrets.
+ *
+ * The policies, roles and identities of a token come from the authorizer (acl_grant_sources()). */
+#include <stdlib.h>
+
 #include "api/console/listings.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
 #include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/history/history.h"
 
 static const struct slice none = {NULL, 0};
 
-static void acls_find(struct api_req *r, struct api_resource *res, enum reg_watch_kind kind)
+static void acl_list_find(struct api_req *r, struct api_resource *res)
 {
-    handler_resource(r, res, kind, none);
+    handler_depend(r, res, REG_W_ACL_TOKENS, none);
+    handler_depend(r, res, REG_W_ACL_POLICIES, none);
+    handler_depend(r, res, REG_W_ACL_ROLES, none);
+    res->private_body = true; /* a token expires without a change of the index */
     if (!acl_mode(r->reader, r->server->acl).on) {
         res->status = 401;
         res->error = "ACL support disabled";
     } else {
-        (void)api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ)); /* @res says so */
+        (void)api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ)); /* sets @res */
     }
 }
 
-/* The name of a policy or role; empty: there is none. */
-static struct slice token_name_of(struct reg_reader *rd, enum reg_acl_kind kind, struct slice id)
+/* The sources of one token. The array is in @memory, and is replaced by the next load. */
+struct sources {
+    struct buf *memory;
+    const struct acl_source *begin, *end;
+};
+
+static void load_sources(struct api_req *r, const struct reg_acl *token, struct sources *s)
 {
-    struct reg_acl a;
-    const struct acl_builtin_policy *p = kind == REG_ACL_POLICY ? acl_builtin_policy(id) : NULL;
-    return p != NULL ? slice_str(p->name) : reg_acl_find(rd, kind, id, &a) ? a.name : none;
+    buf_reset(s->memory);
+    /* Only the parsing of rules can fail. */
+    (void)acl_grant_sources(r->reader, token, handler_datacenter(r), NULL, s->memory, NULL);
+    s->begin = (const void *)s->memory->p;
+    s->end = s->begin == NULL ? NULL : s->begin + s->memory->len / sizeof *s->begin;
+}
+
+/* Advances to the next token that has not expired, and loads its sources. */
+static bool next_token(struct api_req *r, struct reg_iter *it, struct reg_acl *t, struct sources *s)
+{
+    while (reg_acls_next(it, t)) {
+        if (t->expires_ns == 0 || t->expires_ns > clock_wall_ns()) {
+            load_sources(r, t, s);
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- tokens ---- */
 
 struct token_row {
     struct reg_acl token;
-    struct slice may;
-    int64_t used_s; /* 0: not since this server has started, or that is not known */
+    struct slice description, summary;
+    int64_t used_s; /* 0 if no use is known since this server started */
 };
 
-static void tokens_find(struct api_req *r, struct api_resource *res)
+/* Returns a text such as "on-call, role billing, service web", which lives as long as @r. */
+static struct slice summarize(struct api_req *r, const struct sources *sources, struct buf *text)
 {
-    acls_find(r, res, REG_W_ACL_TOKENS);
-    handler_watch(res, REG_W_ACL_POLICIES, none);
-    handler_watch(res, REG_W_ACL_ROLES, none);
-    res->private_body = true; /* what has expired is not shown, and nothing tells of that */
-}
-
-static void token_add_part(struct buf *b, const char *what, struct slice name)
-{
-    if (name.len > 0) {
-        buf_add_str(b, b->len > 0 ? ", " : "");
-        buf_add_str(b, what);
-        buf_add_slice(b, name);
-    }
-}
-
-/* Every @step-th of @l, after @what. */
-static void token_add_parts(struct buf *b, const char *what, struct reg_list l, unsigned step)
-{
-    struct rd it = reg_list_iter(l);
-    struct slice s;
-    for (unsigned i = 0; reg_list_next(&it, &s); i++) {
-        if (i % step == 0) {
-            token_add_part(b, what, s);
+    static const char *const labels[] = {"", "role ", "service ", "node ", ""};
+    buf_reset(text);
+    for (const struct acl_source *s = sources->begin; s != sources->end; s++) {
+        if (s->role.len > 0) {
+            continue;
+        }
+        buf_printf(text, "%s%s", text->len > 0 ? ", " : "", labels[s->kind]);
+        buf_add_slice(text, s->name);
+        buf_add_str(text, s->argument.len > 0 ? " " : "");
+        buf_add_slice(text, s->argument);
+        if (!s->applies) {
+            buf_printf(text, " (not in %s)", r->server->datacenter);
         }
     }
-}
-
-/* What it acts by: "on-call, role money, service web". */
-static struct slice token_may(struct api_req *r, const struct reg_acl *a, struct buf *room)
-{
-    struct rd it = reg_list_iter(a->policies);
-    struct slice id;
-    buf_reset(room);
-    while (reg_list_next(&it, &id)) {
-        token_add_part(room, "", token_name_of(r->reader, REG_ACL_POLICY, id));
-    }
-    it = reg_list_iter(a->roles);
-    while (reg_list_next(&it, &id)) {
-        token_add_part(room, "role ", token_name_of(r->reader, REG_ACL_ROLE, id));
-    }
-    token_add_parts(room, "service ", a->services, 2);
-    token_add_parts(room, "node ", a->nodes, 2);
-    token_add_parts(room, "", a->templates, 3);
-    return api_copy(r, buf_slice(room));
-}
-
-static struct slice description_of(const struct reg_acl *a)
-{
-    return a->description.len > 0 ? a->description : a->name;
+    return api_copy(r, buf_slice(text));
 }
 
 static void tokens_each(struct api_req *r, struct listing *l)
 {
-    const int64_t now_ns = clock_wall_ns();
-    struct buf *room = api_buf(r);
-    struct reg_iter it;
+    const struct slice policy = listing_param(r, "policy");
+    struct sources sources = {.memory = api_buf(r)};
+    struct buf *text = api_buf(r);
     struct token_row row;
+    struct reg_iter it;
     reg_acls(r->reader, &it, REG_ACL_TOKEN);
-    while (reg_acls_next(&it, &row.token)) {
-        const struct reg_acl *a = &row.token;
-        if (a->expires_ns != 0 && a->expires_ns <= now_ns) {
+    while (next_token(r, &it, &row.token, &sources)) {
+        const struct reg_acl *t = &row.token;
+        bool selected = policy.len == 0;
+        for (const struct acl_source *s = sources.begin; !selected && s != sources.end; s++) {
+            selected = s->kind == ACL_SOURCE_POLICY && slice_ieq(s->name, policy);
+        }
+        if (!selected) {
             continue;
         }
-        row.may = token_may(r, a, room);
+        row.description = t->description.len > 0 ? t->description : t->name;
+        row.summary = summarize(r, &sources, text);
         row.used_s =
-            reg_read_is_historical(r->reader) ? 0 : acl_used_last(r->server->acl->used, a->id);
-        const struct listing_cell cells[] = {{.text = description_of(a)}, {.text = a->id},
-                                             {.text = row.may},           {.number = a->expires_ns},
-                                             {.number = a->created_ns},   {.number = row.used_s},
-                                             {.text = a->method}};
+            reg_read_is_historical(r->reader) ? 0 : acl_used_last(r->server->acl->used, t->id);
+        const struct listing_cell cells[] = {{.text = row.description}, {.text = t->id},
+                                             {.text = row.summary},     {.number = t->expires_ns},
+                                             {.number = t->created_ns}, {.number = row.used_s},
+                                             {.text = t->method}};
         listing_add(l, cells, &row);
     }
     reg_iter_end(&it);
 }
 
-static void tokens_write(struct api_req *r, const void *at, struct json *j)
+static void tokens_write(struct api_req *r, const void *data, struct json *j)
 {
-    const struct token_row *row = at;
-    const struct reg_acl *a = &row->token;
-    struct rd it = reg_list_iter(a->policies);
-    struct slice id;
+    const struct token_row *row = data;
+    struct sources sources = {.memory = api_buf(r)};
+    load_sources(r, &row->token, &sources);
     json_obj(j);
-    json_put_str(j, "AccessorID", a->id);
-    json_put_str(j, "Description", description_of(a));
-    json_put_str(j, "May", row->may);
+    json_put_str(j, "AccessorID", row->token.id);
+    json_put_str(j, "Description", row->description);
+    json_put_str(j, "May", row->summary);
     json_key(j, "Policies");
     json_arr(j);
-    while (reg_list_next(&it, &id)) {
-        json_str(j, token_name_of(r->reader, REG_ACL_POLICY, id));
+    for (const struct acl_source *s = sources.begin; s != sources.end; s++) {
+        if (s->kind == ACL_SOURCE_POLICY && s->role.len == 0) {
+            json_str(j, s->name);
+        }
     }
     json_arr_end(j);
-    json_put_str(j, "AuthMethod", a->method);
-    json_put_bool(j, "Local", a->local);
-    json_put_ms(j, "Expires", a->expires_ns / 1000000);
-    json_put_ms(j, "Created", a->created_ns / 1000000);
+    json_put_str(j, "AuthMethod", row->token.method);
+    json_put_bool(j, "Local", row->token.local);
+    json_put_ms(j, "Expires", row->token.expires_ns / 1000000);
+    json_put_ms(j, "Created", row->token.created_ns / 1000000);
     json_put_ms(j, "LastUsed", row->used_s * 1000);
     json_obj_end(j);
 }
@@ -147,7 +148,7 @@ const struct listing_kind listing_tokens = {
                 {"AuthMethod", false}},
     .sort = "Description",
     .row_size = sizeof(struct token_row),
-    .find = tokens_find,
+    .find = acl_list_find,
     .each = tokens_each,
     .write = tokens_write,
 };
@@ -156,44 +157,29 @@ const struct listing_kind listing_tokens = {
 
 struct policy_row {
     struct slice id, name, description, rules;
-    int64_t tokens; /* that have it, not by a role */
+    int64_t tokens;      /* tokens that have the policy, directly or through a role */
+    unsigned last_token; /* the number of the token that was counted last */
 };
 
-static void policies_find(struct api_req *r, struct api_resource *res)
+static int compare_policies(const void *a, const void *b)
 {
-    acls_find(r, res, REG_W_ACL_POLICIES);
-    handler_depend(r, res, REG_W_ACL_TOKENS, none);
+    return slice_cmp(((const struct policy_row *)a)->name, ((const struct policy_row *)b)->name);
 }
 
-static void gather_policies(struct reg_reader *rd, struct buf *out)
+/* Counts the tokens of @rows, which are sorted by name. */
+static void count_tokens(struct api_req *r, struct policy_row *rows, size_t n)
 {
+    struct sources sources = {.memory = api_buf(r)};
+    struct reg_acl token;
     struct reg_iter it;
-    struct reg_acl a;
-    for (int i = 0; i < ACL_BUILTIN_POLICIES; i++) {
-        const struct acl_builtin_policy *p = &acl_builtin_policies[i];
-        const struct policy_row row = {slice_str(p->id), slice_str(p->name),
-                                       slice_str(p->description), slice_str(p->rules), 0};
-        buf_add(out, &row, sizeof row);
-    }
-    reg_acls(rd, &it, REG_ACL_POLICY);
-    while (reg_acls_next(&it, &a)) {
-        const struct policy_row row = {a.id, a.name, a.description, a.rules, 0};
-        buf_add(out, &row, sizeof row);
-    }
-    reg_iter_end(&it);
-}
-
-static void count_tokens(struct reg_reader *rd, struct policy_row *rows, size_t n)
-{
-    struct reg_iter it;
-    struct reg_acl a;
-    reg_acls(rd, &it, REG_ACL_TOKEN);
-    while (reg_acls_next(&it, &a)) {
-        struct rd ids = reg_list_iter(a.policies);
-        struct slice id;
-        while (reg_list_next(&ids, &id)) {
-            for (size_t i = 0; i < n; i++) {
-                rows[i].tokens += slice_ieq(rows[i].id, id) ? 1 : 0;
+    reg_acls(r->reader, &it, REG_ACL_TOKEN);
+    for (unsigned number = 1; next_token(r, &it, &token, &sources); number++) {
+        for (const struct acl_source *s = sources.begin; s != sources.end; s++) {
+            const struct policy_row key = {.name = s->name};
+            struct policy_row *row = bsearch(&key, rows, n, sizeof key, compare_policies);
+            if (s->kind == ACL_SOURCE_POLICY && row != NULL && row->last_token != number) {
+                row->last_token = number;
+                row->tokens++;
             }
         }
     }
@@ -203,10 +189,30 @@ static void count_tokens(struct reg_reader *rd, struct policy_row *rows, size_t 
 static void policies_each(struct api_req *r, struct listing *l)
 {
     struct buf *list = api_buf(r);
-    gather_policies(r->reader, list);
-    struct policy_row *rows = (struct policy_row *)(void *)list->p;
-    const size_t n = buf_ok(list) ? list->len / sizeof *rows : 0;
-    count_tokens(r->reader, rows, n);
+    struct reg_acl stored;
+    struct reg_iter it;
+    for (int i = 0; i < ACL_BUILTIN_POLICIES; i++) {
+        const struct acl_builtin_policy *p = &acl_builtin_policies[i];
+        const struct policy_row row = {.id = slice_str(p->id),
+                                       .name = slice_str(p->name),
+                                       .description = slice_str(p->description),
+                                       .rules = slice_str(p->rules)};
+        buf_add(list, &row, sizeof row);
+    }
+    reg_acls(r->reader, &it, REG_ACL_POLICY);
+    while (reg_acls_next(&it, &stored)) {
+        const struct policy_row row = {stored.id,    stored.name, stored.description,
+                                       stored.rules, 0,           0};
+        buf_add(list, &row, sizeof row);
+    }
+    reg_iter_end(&it);
+    if (!buf_ok(list)) {
+        return;
+    }
+    struct policy_row *rows = (void *)list->p;
+    const size_t n = list->len / sizeof *rows;
+    qsort(rows, n, sizeof *rows, compare_policies);
+    count_tokens(r, rows, n);
     for (size_t i = 0; i < n; i++) {
         const struct listing_cell cells[] = {{.text = rows[i].name},
                                              {.text = rows[i].description},
@@ -216,9 +222,9 @@ static void policies_each(struct api_req *r, struct listing *l)
     }
 }
 
-static void policies_write(struct api_req *r, const void *at, struct json *j)
+static void policies_write(struct api_req *r, const void *data, struct json *j)
 {
-    const struct policy_row *row = at;
+    const struct policy_row *row = data;
     (void)r;
     json_obj(j);
     json_put_str(j, "ID", row->id);
@@ -234,7 +240,7 @@ const struct listing_kind listing_policies = {
     .columns = {{"Name", false}, {"Description", false}, {"", false}, {"Tokens", true}},
     .sort = "Name",
     .row_size = sizeof(struct policy_row),
-    .find = policies_find,
+    .find = acl_list_find,
     .each = policies_each,
     .write = policies_write,
 };

@@ -230,6 +230,26 @@ void handler_resource(struct api_req *r,
     }
 }
 
+bool handler_params_ok(struct api_resource *res, const char *error)
+{
+    if (error != NULL) {
+        res->status = 400;
+        res->error = error;
+    }
+    return error == NULL;
+}
+
+const char *handler_limit(const struct api_req *r, uint64_t fallback, uint64_t max, uint64_t *out)
+{
+    struct slice text;
+    *out = fallback;
+    if (api_param(r, "limit", &text) && text.len > 0 && !handler_uint(text, out)) {
+        return "Invalid value for ?limit: must be a number";
+    }
+    *out = *out < max ? *out : max;
+    return NULL;
+}
+
 void handler_service_resource(struct api_req *r, struct api_resource *res)
 {
     struct reg_iter it;

@@ -121,6 +121,11 @@ struct json;
 /* For a read: what Consul puts into some bodies too (QueryMeta), as members of the open object. */
 void handler_query_meta(struct api_req *r, struct json *j, uint64_t index);
 
+/* For find: returns true if @error is NULL. Otherwise sets @res to status 400 with that text. */
+bool handler_params_ok(struct api_resource *res, const char *error);
+/* Sets @out to ?limit, at most @max, or to @fallback without it. Returns an error text or NULL. */
+const char *handler_limit(const struct api_req *r, uint64_t fallback, uint64_t max, uint64_t *out);
+
 /* Go's strconv.ParseUint(s, 10, 64): false for all but digits. */
 bool handler_uint(struct slice s, uint64_t *out);
 

@@ -347,6 +347,45 @@ bool acl_rules_decide(const struct acl_rules *rules,
                      acl_rules_decide(rules, ACL_OPERATOR, name, out));
 }
 
+static int rule_cmp_precedence(const void *a, const void *b)
+{
+    const struct acl_rule *x = a;
+    const struct acl_rule *y = b;
+    if (x->resource != y->resource) {
+        return x->resource < y->resource ? -1 : 1;
+    }
+    if (!slice_eq(x->name, y->name)) {
+        return slice_cmp(x->name, y->name);
+    }
+    if (x->prefix != y->prefix) {
+        return x->prefix ? -1 : 1;
+    }
+    if (x->access != y->access) {
+        return merge((uint8_t)x->access, (uint8_t)y->access) == x->access ? -1 : 1;
+    }
+    return (x->at > y->at) - (x->at < y->at);
+}
+
+void acl_rules_sorted(const struct acl_rules *rules, struct acl_rule *out)
+{
+    struct rd r = rd_of(buf_slice(&rules->rows));
+    for (unsigned i = 0; i < rules->n; i++) {
+        out[i].resource = (enum acl_resource)rd_u8(&r);
+        out[i].prefix = rd_u8(&r) != 0;
+        out[i].access = (enum acl_access)rd_u8(&r);
+        out[i].name = rd_bytes(&r);
+        out[i].at = i;
+    }
+    if (rules->n > 1) {
+        qsort(out, rules->n, sizeof *out, rule_cmp_precedence);
+    }
+    for (unsigned i = 0; i < rules->n; i++) {
+        out[i].effective = i == 0 || out[i].resource != out[i - 1].resource ||
+                           out[i].prefix != out[i - 1].prefix ||
+                           !slice_eq(out[i].name, out[i - 1].name);
+    }
+}
+
 bool acl_check_tree(const struct acl *a, struct slice prefix)
 {
     enum acl_access have = rule_for(a, ACL_KEY, prefix, true);
@@ -369,6 +408,18 @@ bool acl_check_any(const struct acl *a, enum acl_resource resource, enum acl_acc
     bool may = rest == ACL_UNSET ? a->allow : grants((uint8_t)rest, need);
     for (uint32_t i = a->first[resource]; !may && i < a->first[resource + 1]; i++) {
         may = grants(a->entries[i].exact, need) || grants(a->entries[i].prefix, need);
+    }
+    return may;
+}
+
+bool acl_check_all(const struct acl *a, enum acl_resource resource, enum acl_access need)
+{
+    enum acl_access rest = rule_for(a, resource, slice_of(NULL, 0), true);
+    bool may = rest == ACL_UNSET ? a->allow : grants((uint8_t)rest, need);
+    for (uint32_t i = a->first[resource]; may && i < a->first[resource + 1]; i++) {
+        const struct entry *e = &a->entries[i];
+        may = (e->exact == ACL_UNSET || grants(e->exact, need)) &&
+              (e->prefix == ACL_UNSET || grants(e->prefix, need));
     }
     return may;
 }

@@ -70,12 +70,16 @@ struct acl_rule {
     enum acl_access access;
     struct slice name; /* borrowed from the rules; in lower case if case does not matter */
     unsigned at;       /* its place among them; of several that say the same the first */
+    bool effective;    /* set by acl_rules_sorted() */
 };
 /* False: no rule speaks of it, so the default decides. Takes as long as there are rules. */
 bool acl_rules_decide(const struct acl_rules *rules,
                       enum acl_resource resource,
                       struct slice name,
                       struct acl_rule *out);
+/* Writes the @rules->n rules to @out, sorted by resource, name and prefix. Among rules that are
+ * equal in these three, only the first is effective. @rules must not have failed. */
+void acl_rules_sorted(const struct acl_rules *rules, struct acl_rule *out);
 
 struct acl;
 
@@ -95,6 +99,9 @@ bool acl_check_tree(const struct acl *a, struct slice prefix);
 
 /* Is there any name at all for which acl_check() says yes? For resources with names. */
 bool acl_check_any(const struct acl *a, enum acl_resource resource, enum acl_access need);
+
+/* Return true if acl_check() allows every name. For resources with names. */
+bool acl_check_all(const struct acl *a, enum acl_resource resource, enum acl_access need);
 
 /* The same for whoever may be without rules: NULL may do everything, since ACLs are off. */
 static inline bool acl_may(const struct acl *a,

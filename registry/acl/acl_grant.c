@@ -11,11 +11,24 @@
 struct grant {
     struct reg_reader *rd;
     struct slice datacenter;
-    struct acl_rules *rules;
-    struct buf *sources; /* may be NULL */
+    struct acl_rules *rules; /* may be NULL */
+    struct buf *sources;     /* may be NULL */
+    struct slice role;       /* the role whose sources are being added */
     struct errmsg *e;
     int rc;
 };
+
+bool acl_next_datacenter(struct slice *list, struct slice *datacenter)
+{
+    if (list->len == 0) {
+        return false;
+    }
+    const char *comma = memchr(list->p, ',', list->len);
+    *datacenter = slice_of(list->p, comma == NULL ? list->len : (size_t)(comma - list->p));
+    *list = slice_of(comma == NULL ? NULL : comma + 1,
+                     comma == NULL ? 0 : list->len - datacenter->len - 1);
+    return true;
+}
 
 bool acl_is_for(struct slice datacenters, struct slice datacenter)
 {
@@ -36,13 +49,19 @@ bool acl_is_for(struct slice datacenters, struct slice datacenter)
 static void add_text(struct grant *g, struct slice text, struct slice name)
 {
     struct errmsg why;
-    int rc = g->rc == 0 ? acl_rules_parse(text, g->rules, &why) : 0;
+    int rc = g->rc == 0 && g->rules != NULL ? acl_rules_parse(text, g->rules, &why) : 0;
     if (rc != 0) {
         g->rc = err_set(g->e, rc == E_NOMEM ? rc : E_CORRUPT, "policy \"%.*s\": %.300s",
                         name.len > 128 ? 128 : (int)name.len, name.p, why.text);
     }
+}
+
+/* Records @source as the origin of the rules that were added since the previous source. */
+static void add_source(struct grant *g, struct acl_source source)
+{
     if (g->sources != NULL) {
-        const struct acl_source source = {name, g->rules->n};
+        source.role = g->role;
+        source.end = g->rules != NULL ? g->rules->n : 0;
         buf_add(g->sources, &source, sizeof source);
     }
 }
@@ -69,55 +88,64 @@ static void add_policies(struct grant *g, struct reg_list ids)
         struct reg_acl p;
         const struct acl_builtin_policy *builtin = acl_builtin_policy(id);
         if (builtin != NULL) {
-            add_text(g, slice_str(builtin->rules), slice_str(builtin->name));
-        } else if (reg_acl_find(g->rd, REG_ACL_POLICY, id, &p) &&
-                   list_has(p.datacenters, g->datacenter)) {
+            p = (struct reg_acl){.name = slice_str(builtin->name),
+                                 .rules = slice_str(builtin->rules)};
+        } else if (!reg_acl_find(g->rd, REG_ACL_POLICY, id, &p)) {
+            continue;
+        }
+        const bool applies = list_has(p.datacenters, g->datacenter);
+        if (applies) {
             add_text(g, p.rules, p.name);
         }
+        add_source(g, (struct acl_source){.kind = ACL_SOURCE_POLICY,
+                                          .name = p.name,
+                                          .policy = p.name,
+                                          .datacenter_list = p.datacenters,
+                                          .applies = applies});
     }
 }
 
-static void add_template(struct grant *g, struct slice template, struct slice name)
+/* Adds the template @source.policy for @name, unless it is unknown to this version or limited to
+ * other datacenters. */
+static void add_template(struct grant *g, struct acl_source source, struct slice name)
 {
-    const struct acl_template *t = acl_template(template);
-    if (t == NULL || !acl_template_takes(t, name)) {
-        return; /* of another version */
+    const struct acl_template *t = acl_template(source.policy);
+    source.applies =
+        t != NULL && acl_template_takes(t, name) && acl_is_for(source.datacenters, g->datacenter);
+    if (source.applies && g->rules != NULL) {
+        struct buf text = BUF_INIT;
+        acl_template_render(t, name, &text);
+        if (buf_ok(&text)) {
+            add_text(g, buf_slice(&text), source.policy);
+        } else {
+            g->rc = err_set(g->e, E_NOMEM, "%s", err_text(E_NOMEM));
+        }
+        buf_fini(&text);
     }
-    struct buf text = BUF_INIT;
-    acl_template_render(t, name, &text);
-    if (buf_ok(&text)) {
-        add_text(g, buf_slice(&text), template);
-    } else {
-        g->rc = err_set(g->e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    buf_fini(&text);
+    add_source(g, source);
 }
 
 /* What tokens and roles have in common. */
 static void add_links(struct grant *g, const struct reg_acl *a)
 {
-    struct slice name;
-    struct slice datacenters;
-    struct slice template;
     add_policies(g, a->policies);
+    struct acl_source s = {.kind = ACL_SOURCE_SERVICE_IDENTITY,
+                           .policy = SLICE_LIT("builtin/service")};
     struct rd it = reg_list_iter(a->services);
-    while (reg_list_next(&it, &name) && reg_list_next(&it, &datacenters)) {
-        if (acl_is_for(datacenters, g->datacenter)) {
-            add_template(g, SLICE_LIT("builtin/service"), name);
-        }
+    while (reg_list_next(&it, &s.name) && reg_list_next(&it, &s.datacenters)) {
+        add_template(g, s, s.name);
     }
+    s = (struct acl_source){.kind = ACL_SOURCE_NODE_IDENTITY, .policy = SLICE_LIT("builtin/node")};
     it = reg_list_iter(a->nodes);
-    while (reg_list_next(&it, &name) && reg_list_next(&it, &datacenters)) {
-        if (acl_is_for(datacenters, g->datacenter)) {
-            add_template(g, SLICE_LIT("builtin/node"), name);
-        }
+    while (reg_list_next(&it, &s.name) && reg_list_next(&it, &s.datacenters)) {
+        add_template(g, s, s.name);
     }
+    s = (struct acl_source){.kind = ACL_SOURCE_TEMPLATE};
     it = reg_list_iter(a->templates);
-    while (reg_list_next(&it, &template) && reg_list_next(&it, &name) &&
-           reg_list_next(&it, &datacenters)) {
-        if (acl_is_for(datacenters, g->datacenter)) {
-            add_template(g, template, name);
-        }
+    while (reg_list_next(&it, &s.name) && reg_list_next(&it, &s.argument) &&
+           reg_list_next(&it, &s.datacenters)) {
+        s.policy = s.name;
+        add_template(g, s, s.argument);
     }
 }
 
@@ -145,6 +173,10 @@ int acl_grant_sources(struct reg_reader *rd,
     add_links(&g, token);
     while (reg_list_next(&it, &id)) {
         if (reg_acl_find(rd, REG_ACL_ROLE, id, &role)) {
+            g.role = slice_of(NULL, 0);
+            add_source(&g, (struct acl_source){
+                               .kind = ACL_SOURCE_ROLE, .name = role.name, .applies = true});
+            g.role = role.name;
             add_links(&g, &role);
         }
     }

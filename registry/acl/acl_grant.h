@@ -14,12 +14,31 @@ int acl_grant(struct reg_reader *rd,
               struct slice datacenter,
               struct acl_rules *rules,
               struct errmsg *e);
-/* The same, and which policy brought which rules: appends a struct acl_source to @sources for each
- * one, in their order. */
-struct acl_source {
-    struct slice policy; /* its name, or that of the template; lives until the bracket ends */
-    unsigned end;        /* the place behind its last rule */
+
+enum acl_source_kind {
+    ACL_SOURCE_POLICY,
+    ACL_SOURCE_ROLE, /* has no rules itself; the sources of the role follow */
+    ACL_SOURCE_SERVICE_IDENTITY,
+    ACL_SOURCE_NODE_IDENTITY,
+    ACL_SOURCE_TEMPLATE
 };
+
+/* One policy, role, identity or templated policy of a token. Slices are valid until reg_read_end().
+ */
+struct acl_source {
+    enum acl_source_kind kind;
+    struct slice name;               /* of the policy, role, service, node or template */
+    struct slice policy;             /* name of the policy or template that supplies the rules */
+    struct slice argument;           /* the Name variable of a templated policy */
+    struct slice role;               /* the role that contains the source, or empty */
+    struct reg_list datacenter_list; /* limits a policy */
+    struct slice datacenters;        /* limits the other kinds; separated by commas */
+    bool applies;                    /* false for other datacenters, and for an unknown template */
+    unsigned end;                    /* the position after its last rule */
+};
+
+/* Works like acl_grant(), and appends a struct acl_source to @sources for each source, in the order
+ * of the rules. @token may also be a role. If @rules is NULL, no policy is parsed. */
 int acl_grant_sources(struct reg_reader *rd,
                       const struct reg_acl *token,
                       struct slice datacenter,
@@ -39,5 +58,7 @@ const struct acl *acl_of_accessor(struct reg_reader *rd,
 
 /* Is @datacenter in the list of names with commas between them? An empty list is for all. */
 bool acl_is_for(struct slice datacenters, struct slice datacenter);
+/* Removes the first name from such a list. Returns false if the list is empty. */
+bool acl_next_datacenter(struct slice *list, struct slice *datacenter);
 
 #endif

@@ -240,3 +240,20 @@ int acl_rules_check(struct slice text, struct errmsg *e)
     acl_rules_fini(&rules);
     return rc;
 }
+
+void acl_rule_format(const struct acl_rule *rule, struct buf *out)
+{
+    buf_printf(out, "%s%s", acl_resource_name(rule->resource), rule->prefix ? "_prefix" : "");
+    if (rule->resource < ACL_NAMED) {
+        buf_printf(out, " = \"%s\"", acl_access_name(rule->access));
+        return;
+    }
+    buf_add_str(out, " \"");
+    for (size_t i = 0; i < rule->name.len; i++) {
+        if (rule->name.p[i] == '"' || rule->name.p[i] == '\\') {
+            buf_add_char(out, '\\');
+        }
+        buf_add_char(out, rule->name.p[i]);
+    }
+    buf_printf(out, "\" { policy = \"%s\" }", acl_access_name(rule->access));
+}
