@@ -33,8 +33,11 @@
 #include "base/owner.h"
 #include "base/rand.h"
 #include "raft/contact.h"
+#include "raft/election_watch.h"
+#include "raft/erasure.h"
 #include "raft/guard/guard.h"
 #include "raft/log/io_uv.h"
+#include "raft/lookup_merge.h"
 #include "raft/machine.h"
 #include "raft/membership/forming.h"
 #include "raft/net/peers_uv.h"
@@ -72,7 +75,8 @@ enum core_call {
     CALL_REPORT,      /* as CALL_TTL, then accessor, address and server of who reports it */
     CALL_PROBE = 16,  /* query => result, both as in healthcheck/remote.h */
     CALL_RELAY = 20,  /* u64 raft id, u8 kind, u32 timeout in ms, body => that server's response */
-    CALL_PEER         /* u64 raft id => u32 ms since it was heard, bytes hello, status */
+    CALL_PEER,        /* u64 raft id => u32 ms since it was heard, bytes hello, status */
+    CALL_LOOKUPS = 24 /* => report, as in registry/lookups/lookup_report.h */
 };
 
 /* The entry in flight, which is proposed and not applied yet: at most one (L1, C1). */
@@ -101,6 +105,8 @@ struct propose {
     bool hash_busy;
     struct reg_proposal sweep; /* so that rows are swept while nobody writes */
     bool sweep_busy;
+    struct election_watch elections;
+    struct reg_proposal election_report;
     struct passing passing;
     uint64_t entries; /* proposed since start */
     uint64_t commands;
@@ -292,10 +298,12 @@ struct repl {
     struct vetting vetting;
     struct freshness freshness;
     struct disk disk;
+    struct erasure erasure;
     struct certificates certificates;
     struct reads reads;
     struct renews renews;
     struct remote_probes remote_probes;
+    struct lookup_merge lookups;
     struct ping ping;
     struct relay relay;
     struct members members;

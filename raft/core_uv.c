@@ -143,7 +143,7 @@ static void core_stop_when_quiet(struct repl *repl)
 {
     bool quiet = !repl->propose.flight.busy && !repl->guard.barrier_busy && repl->io.puts == 0 &&
                  repl->guard.follower_appends == 0 && !repl->install.placing &&
-                 !repl->install.keeping && !repl->members.changing;
+                 !repl->install.keeping && !repl->members.changing && !repl->erasure.job_busy;
     if (repl->closed || !quiet) {
         return; /* a leader without a majority steps down soon, which ends its entry */
     }
@@ -160,6 +160,7 @@ static void core_step_stopping(struct repl *repl)
     admin_refuse(repl, E_CANCELED);
     renew_step(repl);
     remote_probes_step(repl);
+    lookup_merge_step(repl);
     install_step(repl);
     core_stop_when_quiet(repl);
 }
@@ -185,6 +186,7 @@ void core_step(struct repl *repl)
         relay_step(repl);
         renew_step(repl);
         remote_probes_step(repl);
+        lookup_merge_step(repl);
         members_step(repl);
         if (core_leads(repl) && repl->peers != NULL && !repl->propose.flight.busy) {
             guard_tell_commit(&repl->guard, core_term_of, repl);
@@ -303,6 +305,9 @@ void core_on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t kind
             return;
         case CALL_PROBE:
             remote_probes_call(repl, call, body);
+            return;
+        case CALL_LOOKUPS:
+            lookup_merge_call(repl, call);
             return;
         case CALL_RELAY:
             relay_call(repl, call, body);

@@ -288,12 +288,14 @@ static struct repl *repl_new(const struct repl_options *options)
         .submit = reads_submit,
         .freshness = freshness_read,
     };
-    repl->cluster = (struct reg_cluster){.view = view_cluster, .submit = admin_submit};
+    repl->cluster = (struct reg_cluster){
+        .view = view_cluster, .submit = admin_submit, .merge_lookups = lookup_merge_submit};
     repl->prober.submit = renew_submit;
     propose_init(repl);
     reads_init(repl);
     renew_init(repl);
     remote_probes_init(repl);
+    lookup_merge_init(repl);
     members_init(repl);
     install_init(repl);
     atomic_init(&repl->stopping, false);
@@ -317,6 +319,7 @@ static void repl_free(struct repl *repl)
     reads_fini(repl);
     renew_fini(repl);
     remote_probes_fini(repl);
+    lookup_merge_fini(repl);
     members_fini(repl);
     pthread_mutex_destroy(&repl->lock);
     pthread_cond_destroy(&repl->changed);
@@ -583,6 +586,7 @@ void repl_stop(struct repl *repl)
     queue_close(&repl->reads.in);
     queue_close(&repl->renews.in);
     queue_close(&repl->remote_probes.in);
+    queue_close(&repl->lookups.in);
     queue_close(&repl->members.in);
     atomic_store(&repl->stopping, true);
     core_wake(repl);

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "registry/erasure_status.h"
 #include "registry/port.h"
 
 enum { REG_SERVERS_MAX = 64, REG_WHY = 256 };
@@ -29,6 +30,7 @@ struct reg_server {
     char address[128];  /* "host:port" of its port 8300 */
     uint16_t port;      /* 8300 */
     uint16_t serf_port; /* what the members list shows */
+    uint16_t http_port; /* 0: HTTP is disabled */
     char datacenter[64];
     char version[32]; /* Consul version it speaks for */
     uint32_t expect;  /* bootstrap_expect */
@@ -51,6 +53,7 @@ struct reg_server {
     bool has_leader;  /* it last reported that it knows a leader */
     bool indirect;    /* this server cannot reach it, but the leader can */
     bool refuses;     /* it has refused a connection since it was last heard: it is not running */
+    struct reg_erasure_status erasure;
 };
 
 struct reg_cluster_view {
@@ -73,6 +76,12 @@ struct reg_cluster_view {
  * after it? */
 bool reg_server_replaced(const struct reg_cluster_view *v, const struct reg_server *x);
 
+/* Return the state of erasing the purge at registry index @index from the files of @server. */
+enum reg_erasure_state reg_server_erasure(const struct reg_server *server, uint64_t index);
+/* Return whether the erasure of a purge must wait for @server. It does not wait for a server that
+ * has left the cluster or was replaced. */
+bool reg_server_must_erase(const struct reg_cluster_view *view, const struct reg_server *server);
+
 enum reg_cluster_op {
     REG_CLUSTER_JOIN = 1,       /* @target: an address; reach the server there */
     REG_CLUSTER_FORCE_LEAVE,    /* @target: a node name; a dead server has left for good. @prune: it
@@ -80,6 +89,7 @@ enum reg_cluster_op {
     REG_CLUSTER_REMOVE_ID,      /* @target: a node id; out of the Raft configuration */
     REG_CLUSTER_REMOVE_ADDRESS, /* @target: "host:port"; the same */
     REG_CLUSTER_TRANSFER,       /* @target: a node id, or "" for any: it is to lead */
+    REG_CLUSTER_AWAIT_ERASURE,  /* @index: a purge; wait until no server is still erasing it */
     REG_CLUSTER_KEYRING         /* @keyring: what the join secrets of all servers are to be */
 };
 
@@ -112,6 +122,7 @@ struct reg_cluster_req {
     enum reg_cluster_op op;
     struct slice target;
     bool prune;
+    uint64_t index;
     struct reg_keyring *keyring;
     /* Answer. 0; E_NOTFOUND: no such server; E_NOTLEADER: no leader in time; E_CONN: JOIN reached
      * nobody; E_INVAL, E_BUSY (another change is under way), E_TIMEOUT, E_UNKNOWN. KEYRING: 0, what
@@ -127,6 +138,9 @@ struct reg_cluster {
     void (*view)(struct reg_cluster *self, struct reg_cluster_view *out);
     /* Any thread. 0: accepted; E_FULL, E_CANCELED. */
     int (*submit)(struct reg_cluster *self, struct reg_cluster_req *req);
+    /* Merges the lookup statistics of all reachable servers (demand_merge()), then sends @reply.
+     * Any thread. Returns 0, E_FULL or E_CANCELED. May be NULL in tests. */
+    int (*merge_lookups)(struct reg_cluster *self, struct reg_reply *reply);
 };
 
 #endif

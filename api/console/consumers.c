@@ -1,122 +1,143 @@
-/* What was counted (registry/lookups/demand.h), as the caller may see it. */
+/* Applies the caller's ACL filters to the merged lookup statistics (registry/lookups/demand.h). */
 #include "api/console/consumers.h"
 
 #include "registry/history/history.h"
 #include "registry/routes/route.h"
 
-/* Is this name of a client for the caller? Else its address is. */
-static bool readers_tells_name(const struct api_req *r, const struct demand_row *row)
+static void release_view(void *arg)
 {
-    const struct slice name = slice_str(row->name);
-    switch ((enum demand_asker)row->by) {
-        case DEMAND_BY_SERVICE:
-            return acl_may(r->acl, ACL_SERVICE, name, ACL_READ);
-        case DEMAND_BY_TOKEN:
-            return acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_READ);
-        case DEMAND_BY_NODE:
-            return acl_may(r->acl, ACL_NODE, name, ACL_READ);
-        case DEMAND_BY_ADDRESS:
-            break;
-    }
-    return true;
+    struct api_req *r = arg;
+    demand_view_unref(r->lookups);
+    r->lookups = NULL;
 }
 
-static void readers_add(struct buf *b,
-                        const struct demand_row *row,
-                        struct slice name,
-                        bool service)
+/* Returns the statistics, or NULL if there are none. A request uses one view, so that its scope
+ * describes all of its rows and their names stay valid. */
+static const struct demand_view *lookups_of(struct api_req *r)
+{
+    if (r->lookups == NULL && !reg_read_is_historical(r->reader)) {
+        r->lookups = demand_view(r->server->store);
+        api_at_end(r, release_view, r);
+    }
+    return reg_read_is_historical(r->reader) ? NULL : r->lookups;
+}
+
+static bool name_is_visible(const struct api_req *r, const struct demand_row *row)
+{
+    static const enum acl_resource resources[] = {[DEMAND_BY_SERVICE] = ACL_SERVICE,
+                                                  [DEMAND_BY_TOKEN] = ACL_ACL,
+                                                  [DEMAND_BY_NODE] = ACL_NODE};
+    return row->by == DEMAND_BY_ADDRESS ||
+           acl_may(r->acl, resources[row->by], slice_str(row->name), ACL_READ);
+}
+
+static void add_row(struct buf *rows, const struct demand_row *row, struct slice name, bool service)
 {
     const struct consumer_row out = {.name = name,
                                      .is_service = service,
                                      .how = demand_way_names[row->way],
                                      .per_minute = row->per_minute,
                                      .last_ms = row->last_s * 1000};
-    buf_add(b, &out, sizeof out);
+    buf_add(rows, &out, sizeof out);
 }
 
-static unsigned readers_taken(const struct buf *b, const struct consumer_row **out)
+static unsigned finish_rows(const struct buf *rows, const struct consumer_row **out)
 {
-    *out = (const struct consumer_row *)(const void *)b->p;
-    return buf_ok(b) ? (unsigned)(b->len / sizeof **out) : 0;
+    *out = (const void *)rows->p;
+    return buf_ok(rows) ? (unsigned)(rows->len / sizeof **out) : 0;
 }
 
-/* The clients that have read @subject. */
-static void readers_gather(struct api_req *r,
-                           const struct demand_view *v,
-                           uint64_t subject,
-                           struct buf *to)
+static void add_consumers(struct api_req *r, uint64_t subject, struct buf *rows)
 {
+    const struct demand_view *view = lookups_of(r);
     const struct demand_row *row;
-    const size_t n = demand_find(v, subject, &row);
+    const size_t n = view == NULL ? 0 : demand_find(view, subject, &row);
     for (size_t i = 0; i < n && i < CONSUMERS_SHOWN_MAX; i++) {
-        const bool told = readers_tells_name(r, &row[i]);
-        struct slice name = slice_str(row[i].name);
-        if (!told) {
+        if (name_is_visible(r, &row[i])) {
+            add_row(rows, &row[i], slice_str(row[i].name), row[i].by == DEMAND_BY_SERVICE);
+        } else {
             struct buf *address = api_buf(r);
             demand_add_address(address, row[i].address);
-            name = buf_slice(address);
-        }
-        readers_add(to, &row[i], name, told && row[i].by == DEMAND_BY_SERVICE);
-    }
-}
-
-/* Has @service any route? Then gateways read it with all others. */
-static bool readers_has_routes(struct api_req *r, struct slice service)
-{
-    struct reg_iter it;
-    struct reg_route any;
-    reg_routes(r->reader, &it, service);
-    const bool found = reg_routes_next(&it, &any);
-    reg_iter_end(&it);
-    return found;
-}
-
-static unsigned readers_of_subject(struct api_req *r,
-                                   enum demand_kind kind,
-                                   struct slice name,
-                                   const struct consumer_row **out)
-{
-    const enum acl_resource resource = kind == DEMAND_KEYS ? ACL_KEY : ACL_SERVICE;
-    struct buf *rows = api_buf(r);
-    struct demand_view *v =
-        reg_read_is_historical(r->reader) ? NULL : demand_view(r->server->store);
-    if (v != NULL && acl_may(r->acl, resource, name, ACL_READ)) {
-        readers_gather(r, v, demand_subject(kind, name), rows);
-        if (kind == DEMAND_SERVICE && readers_has_routes(r, name)) {
-            readers_gather(r, v, demand_subject(DEMAND_ROUTES, name), rows);
+            add_row(rows, &row[i], buf_slice(address), false);
         }
     }
-    demand_view_unref(v);
-    return readers_taken(rows, out);
 }
 
 unsigned consumers_of(struct api_req *r, struct slice service, const struct consumer_row **out)
 {
-    return readers_of_subject(r, DEMAND_SERVICE, service, out);
+    struct buf *rows = api_buf(r);
+    struct reg_route route;
+    struct reg_iter it;
+    if (acl_may(r->acl, ACL_SERVICE, service, ACL_READ)) {
+        add_consumers(r, demand_subject(DEMAND_SERVICE, service), rows);
+        reg_routes(r->reader, &it, service);
+        if (reg_routes_next(&it, &route)) { /* a gateway reads the routes of all services */
+            add_consumers(r, demand_subject(DEMAND_ROUTES, service), rows);
+        }
+        reg_iter_end(&it);
+    }
+    return finish_rows(rows, out);
 }
 
 unsigned consumers_of_key(struct api_req *r, struct slice key, const struct consumer_row **out)
 {
-    return readers_of_subject(r, DEMAND_KEYS, key, out);
+    struct buf *rows = api_buf(r);
+    if (acl_may(r->acl, ACL_KEY, key, ACL_READ)) {
+        add_consumers(r, demand_subject(DEMAND_KEYS, key), rows);
+    }
+    return finish_rows(rows, out);
 }
 
-unsigned dependencies_of(struct api_req *r, struct slice reader, const struct consumer_row **out)
+unsigned dependencies_of(struct api_req *r, struct slice service, const struct consumer_row **out)
 {
+    const struct demand_view *view = lookups_of(r);
     struct buf *rows = api_buf(r);
-    struct demand_view *v =
-        reg_read_is_historical(r->reader) ? NULL : demand_view(r->server->store);
-    const uint32_t *place;
+    const uint32_t *positions;
     size_t n = 0;
-    if (v != NULL && acl_may(r->acl, ACL_SERVICE, reader, ACL_READ)) {
-        n = demand_find_asker(v, demand_subject(DEMAND_SERVICE, reader), &place);
+    if (view != NULL && acl_may(r->acl, ACL_SERVICE, service, ACL_READ)) {
+        n = demand_find_asker(view, demand_subject(DEMAND_SERVICE, service), &positions);
     }
     for (size_t i = 0; i < n && i < CONSUMERS_SHOWN_MAX; i++) {
-        const struct demand_row *row = &v->rows[place[i]];
+        const struct demand_row *row = &view->rows[positions[i]];
         if (row->by == DEMAND_BY_SERVICE && row->service != NULL &&
             acl_may(r->acl, ACL_SERVICE, slice_str(row->service), ACL_READ)) {
-            readers_add(rows, row, slice_str(row->service), true);
+            add_row(rows, row, slice_str(row->service), true);
         }
     }
-    demand_view_unref(v);
-    return readers_taken(rows, out);
+    return finish_rows(rows, out);
+}
+
+/* Writes the names of the included or the missing servers. As in agent/members, a name needs
+ * node:read. Returns the number of such servers, with the hidden ones. */
+static unsigned put_servers(struct api_req *r, struct json *j, const char *key, bool included)
+{
+    const struct demand_view *view = lookups_of(r);
+    unsigned n = 0;
+    json_key(j, key);
+    json_arr(j);
+    for (unsigned i = 0; view != NULL && i <= view->n_servers; i++) {
+        const char *name = i == 0 ? r->server->node : view->servers[i - 1].name;
+        if (included == (i == 0 || view->servers[i - 1].included)) {
+            n++;
+            if (acl_may(r->acl, ACL_NODE, slice_str(name), ACL_READ)) {
+                json_cstr(j, name);
+            }
+        }
+    }
+    json_arr_end(j);
+    return n;
+}
+
+void consumers_put_scope(struct api_req *r, struct json *j)
+{
+    const struct demand_view *view = lookups_of(r);
+    json_key(j, "Lookups");
+    json_obj(j);
+    json_put_bool(j, "Available", view != NULL);
+    (void)put_servers(r, j, "Servers", true);
+    const unsigned missing = put_servers(r, j, "Missing", false);
+    json_put_bool(j, "Complete", view != NULL && view->merged && missing == 0 && !view->truncated);
+    json_put_bool(j, "Truncated", view != NULL && view->truncated);
+    json_put_ms(j, "Updated", view != NULL ? view->updated_s * 1000 : 0);
+    json_obj_end(j);
 }

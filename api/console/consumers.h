@@ -1,33 +1,36 @@
-/* For api/console/ only: who reads which service, and how often, as this server has seen it since
- * it started. Other servers have their own view.
+/* The consumers and dependencies of services, from the lookup statistics of all reachable servers.
  *
- * Readers have the name that tells people most: of the service whose instance has the client's
- * address; else of the client's token, for those who may read ACLs; else the address. What the
- * caller may not see is left out. Nothing is known of the past: there all is empty.
+ * A consumer is named as registry/lookups/demand.h describes. If the caller cannot read that name,
+ * the consumer's address is shown. Services that the caller cannot read are omitted. Historical
+ * views have no lookup data.
  *
- * May be asked for many services in one answer: each question is a search in a sorted list. What it
- * yields lives as long as the request. In a bracket of its reader. Any thread that the request is
- * answered on. */
+ * A read needs the endpoint flag API_LOOKUPS, and a call needs api_await_lookups(). Each query is a
+ * binary search, so a response can make one for every service. Results live as long as the request.
+ * Call these functions inside a read transaction, on the thread that renders the response. */
 #ifndef API_CONSOLE_CONSUMERS_H_
 #define API_CONSOLE_CONSUMERS_H_
 
 #include "api/http/endpoint.h"
+#include "base/text/json.h"
 
-enum { CONSUMERS_SHOWN_MAX = 1000 }; /* of one service; those who read most */
+enum { CONSUMERS_SHOWN_MAX = 1000 }; /* for one service; the most frequent ones */
 
 struct consumer_row {
-    struct slice name; /* of the reader; for dependencies_of() of the service that is read */
-    bool is_service;   /* it is the name of a service */
+    struct slice name; /* of the consumer, or of the dependency */
+    bool is_service;   /* @name is a service name */
     const char *how;   /* "http", "dns" or "gateway" */
-    double per_minute; /* over the last minutes */
+    double per_minute; /* averaged over the last 5 to 10 minutes */
     int64_t last_ms;   /* Unix time */
 };
 
-/* Those who read @service, the most frequent first. Returns how many. */
+/* Sets @out to the consumers of @service, the most frequent first, and returns their number. */
 unsigned consumers_of(struct api_req *r, struct slice service, const struct consumer_row **out);
-/* Those who read @key, or others up to its last "/", likewise. */
+/* Does the same for the clients that read @key, or other keys with its prefix up to the last "/".
+ */
 unsigned consumers_of_key(struct api_req *r, struct slice key, const struct consumer_row **out);
-/* The services that the service @reader reads, likewise. */
-unsigned dependencies_of(struct api_req *r, struct slice reader, const struct consumer_row **out);
+/* Does the same for the services that @service looks up. */
+unsigned dependencies_of(struct api_req *r, struct slice service, const struct consumer_row **out);
+/* Writes the member "Lookups", which states the servers that the results above cover. */
+void consumers_put_scope(struct api_req *r, struct json *j);
 
 #endif

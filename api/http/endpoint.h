@@ -195,7 +195,10 @@ struct api_req {
     int status;            /* api_reply_render(): what @render makes of it; 0 = 200 */
     const char *type; /* ... and the content type; NULL = application/json, indented if asked */
     unsigned looks;   /* cluster_owned.c: how often an id was looked for once more */
+    struct demand_view *lookups; /* api/console/consumers.c: the statistics that this request shows */
     bool of_another;  /* ... what was found last is another host's, in a store that may be behind */
+    struct slice note; /* if not empty, history records it in place of ?note= */
+    const char *error_prefix; /* if not NULL, the text of api_reply_error() starts with it */
 };
 
 /* ---- for every handler ---- */
@@ -408,6 +411,9 @@ void api_try_fresh(struct api_req *r, api_call_fn then);
 /* The same for a call that only reads, as fresh as its parameters ask for (?stale, ?consistent,
  * ?max_stale); what they say wrong is answered 400. api_consistency() tells what came of it. */
 void api_await_read(struct api_req *r, api_call_fn then);
+/* Runs @then after the lookup statistics of all reachable servers are merged. It does not run if
+ * the client disconnects, or if too many requests wait (503). */
+void api_await_lookups(struct api_req *r, api_call_fn then);
 /* Run @then, now or later, when @bytes are reserved for the result of a write. The reservation
  * lasts until the request ends. If too many requests wait, the server returns 503. */
 void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then);
@@ -563,6 +569,7 @@ enum api_endpoint_flags {
      * its own (lists_by_host). */
     API_BY_HOST = 524288,
     API_HEARTBEAT = 1048576, /* needs contact with a leader: heartbeat.h */
+    API_LOOKUPS = 2097152,   /* a read that shows consumers: api/http/read/read_lookups.h */
     API_SHORT_BODY = 65536 /* at most 512 KiB, as Consul's agents take for what is registered */
 };
 
@@ -594,6 +601,9 @@ struct api_endpoint {
     api_render_fn render;
     api_call_fn get; /* ... or as a call */
     api_call_fn put, post, del;
+    /* The query parameters of these three, such as "dry-run to=" (write_params.h). NULL: unknown
+     * parameters are ignored, as in Consul. */
+    const char *write_params;
     /* The methods at this tail, where that matters; such an endpoint answers OPTIONS with {}, and
      * its 405 does not offer OPTIONS. */
     unsigned (*methods)(const struct api_req *r);

@@ -13,6 +13,7 @@
 #include "api/http/conn/exchange.h"
 #include "api/http/conn/overdue.h"
 #include "api/http/request.h"
+#include "api/http/request_author.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/metrics.h"
@@ -50,8 +51,10 @@ void api_reply_error(struct api_req *r, int status, const char *fmt, ...)
 {
     char text[2048]; /* longer texts are cut: they quote what the client sent */
     va_list args;
+    (void)snprintf(text, sizeof text, "%s", r->error_prefix != NULL ? r->error_prefix : "");
+    const size_t used = strlen(text);
     va_start(args, fmt);
-    (void)vsnprintf(text, sizeof text, fmt, args);
+    (void)vsnprintf(text + used, sizeof text - used, fmt, args);
     va_end(args);
     request_finish(request_of(r), request_answer_text(status, text), false);
 }
@@ -165,6 +168,13 @@ static struct reg_author author(const struct request *r, char address[ACCESS_TEX
         .server = slice_str(r->loop->server->node)};
 }
 
+struct reg_author api_author(struct api_req *r)
+{
+    struct reg_author by = author(request_of(r), api_alloc(r, ACCESS_TEXT));
+    (void)api_param(r, "note", &by.note); /* there may be none */
+    return by;
+}
+
 /* History tells who sent the command, and with ?note= why. A server that cannot read that may lead
  * this cluster. */
 static void sign(struct request *r, struct buf *cmd)
@@ -174,7 +184,10 @@ static void sign(struct request *r, struct buf *cmd)
         return;
     }
     struct reg_author by = author(r, address);
-    (void)api_param(&r->pub, "note", &by.note); /* there may be none */
+    by.note = r->pub.note;
+    if (by.note.len == 0) {
+        (void)api_param(&r->pub, "note", &by.note); /* there may be none */
+    }
     reg_command_sign(cmd, &by);
 }
 

@@ -66,6 +66,7 @@ struct request {
     void (*probed)(struct api_req *r, struct reg_probe_req *q);
     struct reg_cluster_req cluster;
     void (*clustered)(struct api_req *r, const struct reg_cluster_req *q);
+    void (*merged)(struct request *r); /* continues a read after read_lookups_wait() */
     struct trace trace;            /* what the log says of a change */
     struct audit_changes changes;  /* what the audit trail says of it */
     struct read_options read;      /* of a read */

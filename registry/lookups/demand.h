@@ -2,7 +2,7 @@
  *
  * Each reading thread counts by itself, in a table that belongs to its reader, and waits for
  * nobody: what it could not note at once is not counted. The tables are joined when somebody asks.
- * All is in memory, of this server alone, since its start.
+ * All is in memory, since the start of this server. demand_merge() adds the other servers' counts.
  *
  * A *pair* is one client, by address and token, and one *subject*. It takes 64 bytes, and a thread
  * has DEMAND_PAIRS_MAX at most: then that goes which was read the longest time ago, unless that was
@@ -52,7 +52,7 @@ uint64_t demand_learn(struct reg_reader *rd, struct slice name);
 
 enum demand_asker { DEMAND_BY_SERVICE, DEMAND_BY_TOKEN, DEMAND_BY_NODE, DEMAND_BY_ADDRESS };
 
-/* All pairs of clients with one name, on all threads. Names live as long as the store. */
+/* All pairs of clients with one name, on all threads. Names live as long as their view. */
 struct demand_row {
     uint64_t subject;
     uint64_t asker;                        /* demand_subject() of its name as that of a service */
@@ -68,15 +68,35 @@ struct demand_row {
 /* Append it as text. */
 void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRESS]);
 
-/* What was so within the last second: immutable. */
+/* Another server in a merge. */
+struct demand_server {
+    char name[128];
+    struct buf report; /* lookup_report.h; empty if the server did not respond */
+    bool included;     /* set by demand_merge() if the report is valid */
+};
+
+/* The statistics at one time: immutable. */
 struct demand_view {
     atomic_uint refs;
-    uint64_t made_ms;
+    uint64_t made_ms;  /* monotonic */
+    int64_t updated_s; /* the same in Unix time */
+    bool merged;       /* created by demand_merge(); otherwise it covers only this server */
+    bool truncated;    /* a report omits its oldest rows */
+    unsigned n_servers;
+    struct demand_server *servers;
     size_t n;
     struct demand_row *rows; /* by subject, then the most frequent first */
     uint32_t *by_asker;      /* places in @rows: by asker, likewise */
 };
-/* Any thread. NULL without memory. */
+/* Writes the report of this server's own lookups to the empty buffer @out. Any thread. */
+void demand_report(struct reg *r, struct buf *out);
+/* Replaces the view with one of this server's lookups and the reports of @servers. Takes over the
+ * reports. Without memory, the previous view stays. Any thread. */
+void demand_merge(struct reg *r, struct demand_server *servers, unsigned n);
+/* Returns true if the view was merged within the last second. Any thread. */
+bool demand_is_merged(struct reg *r);
+/* Returns a reference to the last merged view. Before the first merge, it returns a view of this
+ * server that is at most a second old. Any thread. NULL without memory. */
 struct demand_view *demand_view(struct reg *r);
 void demand_view_unref(struct demand_view *v); /* NULL is fine */
 /* The first of @v's rows about @subject, or NULL, and how many there are. */

@@ -1,10 +1,11 @@
 /* Joining: copy the pairs of all threads, put those of one name together, sort them both ways. It
- * is done at most once a second, while somebody asks. */
+ * is done when a request needs it. The rows of other servers are joined like those of threads. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "registry/lookups/demand_parts.h"
+#include "registry/lookups/lookup_report.h"
 #include "registry/state.h"
 
 enum { VIEW_MS = 1000 };
@@ -141,43 +142,103 @@ static bool view_index(struct demand_view *v)
     return true;
 }
 
+/* Appends the rows of all threads. */
+static void view_take_all(struct demand *d, int64_t now_s, struct buf *rows)
+{
+    pthread_mutex_lock(&d->lock);
+    for (struct list *l = d->tables.next; l != &d->tables; l = l->next) {
+        view_take(d, container_of(l, struct demand_table, link), now_s, rows);
+    }
+    pthread_mutex_unlock(&d->lock);
+}
+
+/* Moves the reports of @servers into @v, and appends their rows. */
+static void view_take_reports(struct demand_view *v,
+                              struct demand_server *servers,
+                              unsigned n,
+                              struct buf *rows)
+{
+    v->servers = calloc(n + 1, sizeof *v->servers);
+    rows->failed = rows->failed || v->servers == NULL;
+    for (; v->servers != NULL && v->n_servers < n; v->n_servers++) {
+        struct demand_server *server = &v->servers[v->n_servers];
+        bool truncated = false;
+        *server = servers[v->n_servers];
+        servers[v->n_servers].report = (struct buf)BUF_INIT;
+        server->included = lookup_report_decode(buf_slice(&server->report), rows, &truncated) == 0;
+        v->truncated = v->truncated || truncated;
+    }
+}
+
 /* NULL without memory. */
-static struct demand_view *view_make(struct demand *d)
+static struct demand_view *view_make(struct demand *d, struct demand_server *servers, unsigned n)
 {
     struct buf rows = BUF_INIT;
     struct demand_view *v = calloc(1, sizeof *v);
-    const int64_t now_s = clock_wall_ns() / 1000000000;
-    pthread_mutex_lock(&d->lock);
-    for (struct list *l = d->tables.next; l != &d->tables; l = l->next) {
-        view_take(d, container_of(l, struct demand_table, link), now_s, &rows);
-    }
-    pthread_mutex_unlock(&d->lock);
-    if (v == NULL || !buf_ok(&rows)) {
-        free(v);
-        buf_fini(&rows);
+    if (v == NULL) {
         return NULL;
     }
     atomic_init(&v->refs, 1);
     v->made_ms = clock_mono_ms();
+    v->updated_s = clock_wall_ns() / 1000000000;
+    view_take_all(d, v->updated_s, &rows);
+    view_take_reports(v, servers, n, &rows);
     v->rows = (struct demand_row *)(void *)rows.p; /* now the view's */
     v->n = view_join(v->rows, rows.len / sizeof *v->rows);
     if (v->n > 0) {
         qsort(v->rows, v->n, sizeof *v->rows, view_by_rate);
     }
-    if (!view_index(v)) {
+    if (!buf_ok(&rows) || !view_index(v)) {
         demand_view_unref(v);
         return NULL;
     }
     return v;
 }
 
+void demand_report(struct reg *r, struct buf *out)
+{
+    struct buf list = BUF_INIT;
+    view_take_all(r->demand, clock_wall_ns() / 1000000000, &list);
+    struct demand_row *rows = (struct demand_row *)(void *)list.p;
+    lookup_report_encode(rows, view_join(rows, list.len / sizeof *rows), out);
+    out->failed = out->failed || !buf_ok(&list);
+    buf_fini(&list);
+}
+
+void demand_merge(struct reg *r, struct demand_server *servers, unsigned n)
+{
+    struct demand *d = r->demand;
+    struct demand_view *v = view_make(d, servers, n);
+    for (unsigned i = 0; i < n; i++) {
+        buf_fini(&servers[i].report); /* empty, unless memory ran out */
+    }
+    if (v != NULL) {
+        v->merged = true;
+        pthread_mutex_lock(&d->view_lock);
+        struct demand_view *previous = d->view;
+        d->view = v;
+        pthread_mutex_unlock(&d->view_lock);
+        demand_view_unref(previous);
+    }
+}
+
+bool demand_is_merged(struct reg *r)
+{
+    struct demand *d = r->demand;
+    pthread_mutex_lock(&d->view_lock);
+    const bool current =
+        d->view != NULL && d->view->merged && clock_mono_ms() - d->view->made_ms <= VIEW_MS;
+    pthread_mutex_unlock(&d->view_lock);
+    return current;
+}
+
 struct demand_view *demand_view(struct reg *r)
 {
     struct demand *d = r->demand;
     pthread_mutex_lock(&d->view_lock);
-    if (d->view == NULL || clock_mono_ms() - d->view->made_ms > VIEW_MS) {
+    if (d->view == NULL || (!d->view->merged && clock_mono_ms() - d->view->made_ms > VIEW_MS)) {
         demand_view_unref(d->view);
-        d->view = view_make(d);
+        d->view = view_make(d, NULL, 0);
     }
     struct demand_view *v = d->view;
     if (v != NULL) {
@@ -190,6 +251,10 @@ struct demand_view *demand_view(struct reg *r)
 void demand_view_unref(struct demand_view *v)
 {
     if (v != NULL && atomic_fetch_sub(&v->refs, 1) == 1) {
+        for (unsigned i = 0; i < v->n_servers; i++) {
+            buf_fini(&v->servers[i].report);
+        }
+        free(v->servers);
         free(v->rows);
         free(v->by_asker);
         free(v);

@@ -18,6 +18,7 @@
 #include "api/http/conn/exchange.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read_demand.h"
+#include "api/http/read/read_lookups.h"
 #include "api/http/target.h"
 #include "base/err.h"
 #include "base/log/log.h"
@@ -322,16 +323,9 @@ static bool read_tries_barrier(struct request *r)
            read_barrier_wait(r, false, on_read_barrier_tried) == 0;
 }
 
-void read_run(struct request *r)
+static void read_pass_barrier(struct request *r)
 {
-    struct read_options *o = &r->read;
-    const char *error = read_options_parse(r, o);
-    if (error != NULL) {
-        request_finish(r, request_answer_text(400, error), false);
-        return;
-    }
-    read_settle_level(r->loop, o);
-    read_count(r);
+    const struct read_options *o = &r->read;
     if (read_tries_barrier(r)) {
         return;
     }
@@ -343,5 +337,20 @@ void read_run(struct request *r)
     int rv = read_barrier_wait(r, o->consistent, on_read_barrier);
     if (rv != 0) {
         read_barrier_refuse(r, rv);
+    }
+}
+
+void read_run(struct request *r)
+{
+    struct read_options *o = &r->read;
+    const char *error = read_options_parse(r, o);
+    if (error != NULL) {
+        request_finish(r, request_answer_text(400, error), false);
+        return;
+    }
+    read_settle_level(r->loop, o);
+    read_count(r);
+    if (!read_lookups_wait(r, read_pass_barrier)) {
+        read_pass_barrier(r);
     }
 }
