@@ -1,133 +1,115 @@
-/* Versions are looked at kind by kind, tokens last, as logins may have made many of them. The
- * newest are kept: twice as many as are told, of which the older half goes whenever there are too
- * many. */
+/* ACL objects have no stamps, so T_VERSIONS holds all their changes. The iterator scans the
+ * versions of each kind and keeps the newest. Whenever its array is full, it drops the older half.
+ */
 #include "registry/history/acl_changelog.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "base/log/log.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/history/changelog.h"
-#include "registry/history/history.h"
 #include "registry/history/mvcc.h"
 #include "registry/reader.h"
-#include "registry/storage/keys.h"
 
-enum { VERSIONS_MAX = 200000 /* of a kind, that are looked at */ };
+enum { SCANNED_MAX = 200000 /* versions of each kind; logins can create many tokens */ };
 
-struct acl_change {
+struct acl_version {
     uint64_t number;
     struct key key;
 };
 
 struct reg_acl_changelog {
     struct reg_reader *rd;
-    uint64_t last;          /* no change behind it */
-    enum reg_acl_kind kind; /* that is looked at */
-    unsigned looked;
-    unsigned n, told;
-    struct acl_change changes[2 * REG_ACL_CHANGELOG_MAX];
+    enum reg_acl_kind kind; /* the kind that is being scanned */
+    unsigned scanned;
+    unsigned count, next;
+    struct acl_version versions[2 * REG_ACL_CHANGELOG_MAX];
 };
 
-static int acl_newest_first(const void *a, const void *b)
+static int compare_newest_first(const void *a, const void *b)
 {
-    const struct acl_change *x = a;
-    const struct acl_change *y = b;
+    const struct acl_version *x = a;
+    const struct acl_version *y = b;
     return (x->number < y->number) - (x->number > y->number);
 }
 
-static void acl_story_sort(struct reg_acl_changelog *s)
+static void keep_newest(struct reg_acl_changelog *log)
 {
-    qsort(s->changes, s->n, sizeof *s->changes, acl_newest_first);
-    s->n = s->n < REG_ACL_CHANGELOG_MAX ? s->n : REG_ACL_CHANGELOG_MAX;
+    qsort(log->versions, log->count, sizeof *log->versions, compare_newest_first);
+    log->count = MIN(log->count, REG_ACL_CHANGELOG_MAX);
 }
 
-/* Tokens that were made do not count, nor do those of logins. */
-static bool acl_story_wants(enum reg_acl_kind kind, struct slice was)
+static bool add_version(void *arg, struct slice key, uint64_t number, struct slice before)
 {
-    struct reg_acl a;
-    return kind != REG_ACL_TOKEN ||
-           (was.len > 0 && reg_acl_decode(was, &a) == 0 && a.method.len == 0);
-}
-
-static bool acl_story_add(void *arg, struct slice key, uint64_t number, struct slice was)
-{
-    struct reg_acl_changelog *s = arg;
-    struct acl_change *c = &s->changes[s->n];
-    if (number <= s->last && key.len <= sizeof c->key.p && acl_story_wants(s->kind, was)) {
-        c->number = number;
-        key_reset(&c->key);
-        memcpy(c->key.p, key.p, key.len);
-        c->key.len = key.len;
-        s->n++;
+    struct reg_acl_changelog *log = arg;
+    struct reg_acl token;
+    const bool wanted =
+        log->kind != REG_ACL_TOKEN ||
+        (before.len > 0 && reg_acl_decode(before, &token) == 0 && token.method.len == 0);
+    if (wanted && number <= log->rd->state.index) {
+        struct acl_version *version = &log->versions[log->count++];
+        version->number = number;
+        version->key.len = key.len;
+        memcpy(version->key.p, key.p, key.len);
     }
-    if (s->n == 2 * REG_ACL_CHANGELOG_MAX) {
-        acl_story_sort(s);
+    if (log->count == 2 * REG_ACL_CHANGELOG_MAX) {
+        keep_newest(log);
     }
-    return ++s->looked < VERSIONS_MAX;
+    return ++log->scanned < SCANNED_MAX;
 }
 
 struct reg_acl_changelog *reg_acl_changelog(struct reg_reader *rd)
 {
-    struct reg_history h;
-    struct reg_acl_changelog *s = calloc(1, sizeof *s);
-    if (s == NULL) {
-        log_fatal("registry", "Out of memory for the ACL change log");
-    }
-    s->rd = rd;
-    s->last = rd->state.index;
-    reg_history(rd, &h);
-    for (int kind = REG_ACL_BINDING; h.from_index != 0 && kind >= REG_ACL_TOKEN; kind--) {
+    struct reg_history history;
+    struct reg_acl_changelog *log = calloc(1, sizeof *log);
+    mvcc_require_memory(log != NULL);
+    log->rd = rd;
+    reg_history(rd, &history);
+    for (int kind = REG_ACL_BINDING; history.from_index != 0 && kind >= REG_ACL_TOKEN; kind--) {
         struct key prefix;
-        s->kind = (enum reg_acl_kind)kind;
-        s->looked = 0;
-        acl_kind_key(&prefix, s->kind);
-        mvcc_versions(rd->tx, T_ACL, key_slice(&prefix), acl_story_add, s);
+        log->kind = (enum reg_acl_kind)kind;
+        log->scanned = 0;
+        acl_kind_key(&prefix, log->kind);
+        mvcc_versions(rd->tx, T_ACL, key_slice(&prefix), history.from_index, add_version, log);
     }
-    acl_story_sort(s);
-    while (s->n > 0 && s->changes[s->n - 1].number <= h.from_index) {
-        s->n--; /* forgotten, but not gone yet */
-    }
-    return s;
+    keep_newest(log);
+    return log;
 }
 
-static bool acl_story_row(struct reg_acl_changelog *s,
-                          const struct acl_change *c,
-                          uint64_t number,
-                          struct reg_acl *out)
+static bool read_object(struct tx *tx, const struct key *key, uint64_t number, struct reg_acl *out)
 {
-    struct slice v;
-    const uint64_t at = tx_read_index(s->rd->tx);
-    tx_read_at(s->rd->tx, number);
-    const bool exists = tx_get(s->rd->tx, T_ACL, key_slice(&c->key), &v);
-    tx_read_at(s->rd->tx, at);
-    stored_must(exists ? reg_acl_decode(v, out) : 0, "ACL object");
+    struct slice value;
+    const uint64_t position = tx_read_index(tx);
+    tx_read_at(tx, number);
+    const bool exists = tx_get(tx, T_ACL, key_slice(key), &value);
+    tx_read_at(tx, position);
+    stored_must(exists ? reg_acl_decode(value, out) : 0, "ACL object");
     return exists;
 }
 
-uint64_t reg_acl_changelog_peek(const struct reg_acl_changelog *s)
+uint64_t reg_acl_changelog_peek(const struct reg_acl_changelog *log)
 {
-    return s->told < s->n ? s->changes[s->told].number : 0;
+    return log->next < log->count ? log->versions[log->next].number : 0;
 }
 
-bool reg_acl_changelog_next(struct reg_acl_changelog *s, struct reg_acl_change *out)
+bool reg_acl_changelog_next(struct reg_acl_changelog *log, struct reg_acl_change *out)
 {
-    while (s->told < s->n) {
-        const struct acl_change *c = &s->changes[s->told++];
-        out->index = c->number;
-        out->existed = acl_story_row(s, c, c->number - 1, &out->before);
-        out->exists = acl_story_row(s, c, c->number, &out->after);
+    while (log->next < log->count) {
+        const struct acl_version *version = &log->versions[log->next++];
+        out->index = version->number;
+        out->existed = read_object(log->rd->tx, &version->key, out->index - 1, &out->before);
+        out->exists = read_object(log->rd->tx, &version->key, out->index, &out->after);
         if (out->existed || out->exists) {
-            out->ms = reg_time_of(s->rd, c->number);
-            out->by = reg_author_of(s->rd, c->number);
+            out->ms = reg_time_of(log->rd, out->index);
+            out->by = reg_author_of(log->rd, out->index);
             return true;
         }
     }
     return false;
 }
 
-void reg_acl_changelog_end(struct reg_acl_changelog *s)
+void reg_acl_changelog_end(struct reg_acl_changelog *log)
 {
-    free(s);
+    free(log);
 }

@@ -1,80 +1,202 @@
-/* History tells which rows a change wrote. What they were before and after it is found by looking
- * at them as of the change before, and of this one. */
+/* The change log's iterator. It repeats three steps:
+ *
+ *  1. Find the next index at which a selected row may have changed. The sources are the index of
+ *     the change log, the unindexed end of the journal, and the lazy deletes.
+ *  2. List the candidate rows: those in the journal at that index, and those in new tombstones.
+ *  3. Read each candidate as clients saw it before and after that index, and report differences.
+ *
+ * Garbage collection changes nothing that clients see, so the last step omits it. */
 #include "registry/history/changelog.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-#include "base/log/log.h"
 #include "registry/acl/visibility.h"
-#include "registry/gc/range_tombstone.h"
-#include "registry/history/mvcc.h"
+#include "registry/catalog/condition.h"
+#include "registry/gc/dead_session.h"
+#include "registry/gc/live.h"
+#include "registry/history/changelog_private.h"
 #include "registry/history/mvcc_rows.h"
 #include "registry/reader.h"
-#include "registry/storage/keys.h"
+
+enum { KEY_KINDS = 1 << REG_KIND_KV, CATALOG_KINDS = KEY_KINDS - 1 };
+
+static const struct slice none = {NULL, 0};
+
+static const enum table kind_tables[] = {[REG_KIND_NODE] = T_NODES,
+                                         [REG_KIND_SERVICE] = T_SERVICES,
+                                         [REG_KIND_CHECK] = T_CHECKS,
+                                         [REG_KIND_KV] = T_KV};
+
+struct candidate {
+    enum reg_kind kind;
+    struct slice key; /* in reg_changelog.keys */
+};
+
+/* A position in one subject of the index. */
+struct source {
+    uint32_t subject;
+    uint64_t next; /* 0 at the end */
+};
 
 struct reg_changelog {
     struct reg_reader *rd;
-    uint64_t at;            /* where the reader is: tx_read_index() */
-    bool lags;              /* tx_lags(), there */
-    uint64_t told;          /* the change that was told last */
-    unsigned kinds;         /* reg_changelog_filter_kinds() */
-    struct slice prefix;    /* reg_changelog_filter_prefix() */
-    uint64_t last;          /* the last change that is told ... */
-    uint64_t floor;         /* ... and the last that is not */
-    const void *mark;       /* what the reader had found before */
-    struct mvcc_walk *walk; /* through all; NULL: of one row, by the next three */
-    enum reg_kind kind;
-    struct key key;
-    uint64_t next; /* changes up to here are yet to be told */
+    uint64_t reader_index; /* the reader's position, flag and allocations at the start */
+    bool reader_lags;
+    const void *mark;
+    bool backward;
+    uint64_t first, last; /* the indexes that remain */
+
+    unsigned kinds;
+    enum { SCOPE_ALL, SCOPE_NODE, SCOPE_PREFIX, SCOPE_ROW } scope;
+    struct row_filter rows;
+    enum reg_kind row_kind;
+    struct slice prefix;
+    struct key service; /* no filter if it has no parts */
+    bool with_nodes, transitions_only;
+
+    bool started;
+    uint64_t indexed_until;
+    struct tombstone_events tombstones;
+    VECTOR(struct source) sources;
+    VECTOR(uint64_t) row_indexes; /* SCOPE_ROW, forward: the remaining changes, newest first */
+
+    uint64_t index; /* the current change */
+    struct mvcc_command command;
+    VECTOR(struct candidate) candidates; /* the remaining rows; the next one is last */
+    struct buf keys;
 };
 
-static const enum table story_tables[] = {[REG_KIND_NODE] = T_NODES,
-                                          [REG_KIND_SERVICE] = T_SERVICES,
-                                          [REG_KIND_CHECK] = T_CHECKS,
-                                          [REG_KIND_KV] = T_KV};
+/* ---- Records ---- */
 
-static bool story_kind(enum table t, enum reg_kind *out)
+bool changelog_kind_of(enum table table, enum reg_kind *out)
 {
-    for (unsigned k = 0; k < sizeof story_tables / sizeof story_tables[0]; k++) {
-        if (story_tables[k] == t) {
-            *out = (enum reg_kind)k;
-            return true;
-        }
+    for (*out = REG_KIND_NODE; *out < REG_KIND_KV && kind_tables[*out] != table;) {
+        ++*out;
     }
-    return false;
+    return kind_tables[*out] == table;
 }
 
-static struct reg_changelog *story_new(struct reg_reader *rd)
+struct slice changelog_first_part(struct slice key)
 {
-    struct reg_history h;
-    struct reg_changelog *s = calloc(1, sizeof *s);
-    if (s == NULL) {
-        log_fatal("registry", "Out of memory for the change log");
+    const char *end = key.len > 0 ? memchr(key.p, '\0', key.len) : NULL;
+    return end != NULL ? slice_of(key.p, (size_t)(end - key.p)) : key;
+}
+
+struct slice changelog_service_of(enum reg_kind kind, const struct reg_record *record)
+{
+    if (kind == REG_KIND_CHECK && record->check.service_id.len > 0) {
+        return record->check.service_name;
     }
-    reg_history(rd, &h);
-    s->rd = rd;
-    s->at = tx_read_index(rd->tx);
-    s->lags = tx_lags(rd->tx);
-    s->kinds = ~0U;
-    s->last = rd->state.index;
-    s->floor = h.from_index != 0 ? h.from_index : UINT64_MAX;
-    s->mark = tx_mvcc_mark(rd->tx);
-    return s;
+    return kind == REG_KIND_SERVICE ? record->service.name : none;
+}
+
+static bool read_record(struct tx *tx,
+                        enum reg_kind kind,
+                        struct slice key,
+                        struct slice *value,
+                        struct reg_record *out)
+{
+    if (!live_get(tx, kind_tables[kind], key, value)) {
+        return false;
+    }
+    stored_must(kind == REG_KIND_NODE      ? reg_node_decode(*value, &out->node)
+                : kind == REG_KIND_SERVICE ? reg_service_decode(*value, &out->service)
+                : kind == REG_KIND_CHECK   ? reg_check_decode(*value, &out->check)
+                                           : reg_kv_decode(*value, &out->kv),
+                "record");
+    struct range_tombstone tombstone;
+    return kind != REG_KIND_KV || dead_session_view_key(tx, &out->kv, &tombstone);
+}
+
+bool changelog_read_row(struct tx *tx,
+                        enum reg_kind kind,
+                        struct slice key,
+                        uint64_t index,
+                        bool lazy_before,
+                        bool lazy_after,
+                        struct reg_change *out)
+{
+    struct slice before;
+    struct slice after;
+    const bool lags = tx_lags(tx);
+    out->kind = kind;
+    tx_read_at(tx, index);
+    tx_set_lag(tx, lazy_after);
+    out->exists = read_record(tx, kind, key, &after, &out->after);
+    tx_read_at(tx, index - 1);
+    tx_set_lag(tx, lazy_before);
+    out->existed = read_record(tx, kind, key, &before, &out->before);
+    tx_set_lag(tx, lags);
+    if (!out->existed || !out->exists) {
+        return out->existed != out->exists;
+    }
+    if (kind != REG_KIND_KV) {
+        return !slice_eq(before, after);
+    }
+    /* If a dead session held the key, the record already shows the release that is stored later. */
+    const uint64_t modified = out->before.kv.modify_index;
+    return modified != out->after.kv.modify_index ||
+           (!slice_eq(before, after) && modified == mvcc_stamps(T_KV, before).modified);
+}
+
+bool changelog_is_transition(const struct reg_change *change)
+{
+    const struct reg_record *before = &change->before;
+    const struct reg_record *after = &change->after;
+    if (!change->existed || !change->exists) {
+        return change->existed != change->exists;
+    }
+    /* The index ignores tombstones, so a new creation index is its only sign of a new record. */
+    if (change->kind == REG_KIND_SERVICE) {
+        return before->service.create_index != after->service.create_index ||
+               !slice_ieq(before->service.name, after->service.name);
+    }
+    return change->kind == REG_KIND_CHECK &&
+           (before->check.create_index != after->check.create_index ||
+            !slice_eq(before->check.status, after->check.status) ||
+            reg_state_of_check(&before->check) != reg_state_of_check(&after->check) ||
+            !slice_eq(before->check.service_id, after->check.service_id) ||
+            !slice_ieq(before->check.service_name, after->check.service_name));
+}
+
+static struct reg_author decode_author(struct slice encoded)
+{
+    struct reg_author author = {.note = none};
+    stored_must(encoded.len == 0 ? 0 : reg_author_decode(encoded, &author), "author");
+    return author;
+}
+
+struct reg_author reg_author_of(struct reg_reader *rd, uint64_t index)
+{
+    return decode_author(mvcc_read_command(rd->tx, index, NULL, NULL).author);
+}
+
+/* ---- Iterators and their filters ---- */
+
+static struct reg_changelog *changelog_new(struct reg_reader *rd, uint64_t after, uint64_t last)
+{
+    struct reg_history history;
+    struct reg_changelog *log = calloc(1, sizeof *log);
+    mvcc_require_memory(log != NULL);
+    reg_history(rd, &history);
+    log->rd = rd;
+    log->reader_index = tx_read_index(rd->tx);
+    log->reader_lags = tx_lags(rd->tx);
+    log->mark = tx_mvcc_mark(rd->tx);
+    log->last = history.from_index != 0 ? MIN(last, rd->state.index) : 0;
+    log->first = MIN(MAX(after, history.from_index), log->last) + 1;
+    log->kinds = log->rows.kinds = CATALOG_KINDS | KEY_KINDS;
+    return log;
 }
 
 struct reg_changelog *reg_changelog_forward(struct reg_reader *rd, uint64_t index)
 {
-    struct reg_changelog *s = story_new(rd);
-    s->walk = mvcc_walk_new(rd->tx, index > s->floor ? index : s->floor, false);
-    return s;
+    return changelog_new(rd, index, UINT64_MAX);
 }
 
 struct reg_changelog *reg_changelog_backward(struct reg_reader *rd, uint64_t index)
 {
-    struct reg_changelog *s = story_new(rd);
-    s->walk = mvcc_walk_new(rd->tx, index < s->last ? index : s->last, true);
-    return s;
+    struct reg_changelog *log = changelog_new(rd, 0, index);
+    log->backward = true;
+    return log;
 }
 
 struct reg_changelog *reg_changelog_of(struct reg_reader *rd,
@@ -82,252 +204,472 @@ struct reg_changelog *reg_changelog_of(struct reg_reader *rd,
                                        struct slice node_or_key,
                                        struct slice id)
 {
-    struct reg_changelog *s = story_new(rd);
-    s->kind = kind;
-    s->next = s->last;
-    key_reset(&s->key);
-    if (kind == REG_KIND_KV) {
-        key_kv(&s->key, node_or_key);
-    } else {
-        key_name(&s->key, node_or_key);
+    struct reg_changelog *log = reg_changelog_backward(rd, UINT64_MAX);
+    reg_changelog_filter_row(log, kind, node_or_key, id);
+    return log;
+}
+
+void reg_changelog_filter_kinds(struct reg_changelog *log, unsigned kinds)
+{
+    log->kinds = kinds;
+}
+
+void reg_changelog_filter_service(struct reg_changelog *log, struct slice name, bool with_nodes)
+{
+    key_reset(&log->service);
+    key_name(&log->service, name);
+    log->with_nodes = with_nodes;
+    log->rows.kinds &= CATALOG_KINDS;
+}
+
+void reg_changelog_filter_transitions(struct reg_changelog *log)
+{
+    log->transitions_only = true;
+    log->rows.kinds &= CATALOG_KINDS;
+}
+
+/* Select the rows of @kinds from rows.from up to that key followed by @end. */
+static void bound_rows(struct reg_changelog *log, unsigned kinds, char end)
+{
+    log->rows.kinds &= kinds;
+    log->rows.bounded = kinds;
+    log->rows.to = log->rows.from;
+    log->rows.to.p[log->rows.to.len++] = end;
+}
+
+void reg_changelog_filter_node(struct reg_changelog *log, struct slice name)
+{
+    log->scope = SCOPE_NODE;
+    key_name(&log->rows.from, name);
+    bound_rows(log, CATALOG_KINDS, '\1'); /* The separator is 0. */
+}
+
+void reg_changelog_filter_prefix(struct reg_changelog *log, struct slice prefix)
+{
+    if (prefix.len > 0) {
+        log->scope = SCOPE_PREFIX;
+        log->prefix = prefix;
+        log->rows.bounded = KEY_KINDS;
+        key_kv(&log->rows.from, slice_of(prefix.p, MIN(prefix.len, KV_PLAIN_MAX)));
+        range_tombstone_end(&log->rows.to, key_slice(&log->rows.from));
     }
+}
+
+void reg_changelog_filter_row(struct reg_changelog *log,
+                              enum reg_kind kind,
+                              struct slice node_or_key,
+                              struct slice id)
+{
+    log->scope = SCOPE_ROW;
+    log->row_kind = kind;
+    (kind == REG_KIND_KV ? key_kv : key_name)(&log->rows.from, node_or_key);
     if (kind == REG_KIND_SERVICE || kind == REG_KIND_CHECK) {
-        key_id(&s->key, id);
+        key_id(&log->rows.from, id);
     }
-    return s;
+    bound_rows(log, 1U << kind, '\0');
 }
 
-void reg_changelog_filter_kinds(struct reg_changelog *s, unsigned kinds)
+static void move_reader(struct reg_changelog *log, uint64_t index)
 {
-    s->kinds = kinds;
+    tx_read_at(log->rd->tx, index);
+    tx_set_lag(log->rd->tx, log->reader_lags || tombstone_events_pending(&log->tombstones, index));
 }
 
-void reg_changelog_filter_prefix(struct reg_changelog *s, struct slice prefix)
+static void restore_reader(struct reg_changelog *log)
 {
-    s->prefix = prefix;
+    tx_read_at(log->rd->tx, log->reader_index);
+    tx_set_lag(log->rd->tx, log->reader_lags);
 }
 
-static void story_look_at(struct reg_changelog *s, uint64_t number)
+void reg_changelog_read_before(struct reg_changelog *log)
 {
-    tx_read_at(s->rd->tx, number);
-    tx_set_lag(s->rd->tx, s->lags || tx_any(s->rd->tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0)));
+    move_reader(log, log->index - 1);
 }
 
-static void story_return(struct reg_changelog *s)
+void reg_changelog_read_after(struct reg_changelog *log)
 {
-    tx_read_at(s->rd->tx, s->at);
-    tx_set_lag(s->rd->tx, s->lags);
+    move_reader(log, log->index);
 }
 
-void reg_changelog_read_before(struct reg_changelog *s)
+void reg_changelog_skip(struct reg_changelog *log)
 {
-    story_look_at(s, s->told - 1);
+    log->candidates.len = 0;
 }
 
-void reg_changelog_read_after(struct reg_changelog *s)
+void reg_changelog_end(struct reg_changelog *log)
 {
-    story_look_at(s, s->told);
-}
-
-void reg_changelog_end(struct reg_changelog *s)
-{
-    story_return(s);
-    tx_mvcc_release(s->rd->tx, s->mark);
-    if (s->walk != NULL) {
-        mvcc_walk_free(s->walk);
-    }
-    free(s);
+    restore_reader(log);
+    tx_mvcc_release(log->rd->tx, log->mark);
+    tombstone_events_fini(&log->tombstones);
+    vector_fini(&log->sources);
+    vector_fini(&log->row_indexes);
+    vector_fini(&log->candidates);
+    buf_fini(&log->keys);
+    free(log);
 }
 
 bool reg_changelog_lag(const struct reg_reader *rd)
 {
-    return state_lags(&rd->state);
-}
-
-/* ---- rows at a time ---- */
-
-static void record_decode(enum reg_kind kind, struct slice v, struct reg_record *out)
-{
-    switch (kind) {
-        case REG_KIND_NODE:
-            stored_must(reg_node_decode(v, &out->node), "node");
-            break;
-        case REG_KIND_SERVICE:
-            stored_must(reg_service_decode(v, &out->service), "service");
-            break;
-        case REG_KIND_CHECK:
-            stored_must(reg_check_decode(v, &out->check), "check");
-            break;
-        case REG_KIND_KV:
-            stored_must(reg_kv_decode(v, &out->kv), "key");
-            break;
-    }
-}
-
-/* The row as it was after the change @number. */
-static bool story_row(struct reg_changelog *s,
-                      enum reg_kind kind,
-                      struct slice key,
-                      uint64_t number,
-                      struct slice *value)
-{
-    tx_read_at(s->rd->tx, number);
-    const bool exists = tx_get(s->rd->tx, story_tables[kind], key, value);
-    tx_read_at(s->rd->tx, s->at);
-    return exists;
-}
-
-static bool record_is_visible(const struct acl *acl, enum reg_kind kind, const struct reg_record *x)
-{
-    switch (kind) {
-        case REG_KIND_NODE:
-            return acl_may(acl, ACL_NODE, x->node.name, ACL_READ);
-        case REG_KIND_SERVICE:
-            return reg_instance_is_visible(acl, x->service.name, x->service.node);
-        case REG_KIND_CHECK:
-            return reg_check_is_visible(acl, &x->check);
-        case REG_KIND_KV:
-            return acl_may(acl, ACL_KEY, x->kv.key, ACL_READ);
-    }
+    (void)rd;
     return false;
 }
 
-/* Erase one side of a change if the reader cannot see it. An ID can be reused by another service,
- * so one side can be visible while the other is not. */
-static void filter_side(struct reg_reader *rd,
-                        enum reg_kind kind,
-                        bool *exists,
-                        struct reg_record *record)
+/* ---- Step 1: the next index ---- */
+
+/* Write to @out the key or prefix "service, @rest" of T_BY_NAME and T_BY_SERVICE. */
+static struct slice service_key(const struct reg_changelog *log, struct slice rest, struct key *out)
 {
-    if (*exists && !record_is_visible(rd->as, kind, record)) {
-        *exists = false;
-        memset(record, 0, sizeof *record);
-        reg_read_hide(rd);
+    *out = log->service;
+    key_separator(out);
+    rest.len = MIN(rest.len, sizeof out->p - 1 - out->len); /* A snapshot can contain any key. */
+    if (rest.len > 0) {
+        memcpy(out->p + out->len, rest.p, rest.len);
+    }
+    out->len += rest.len;
+    return key_slice(out);
+}
+
+static uint64_t position(const struct reg_changelog *log)
+{
+    return log->backward ? log->last : log->first;
+}
+
+static void add_source(struct reg_changelog *log, uint32_t subject)
+{
+    if (log->sources.len == 0 || log->sources.items[log->sources.len - 1].subject != subject) {
+        const struct source source = {
+            subject, changelog_index_seek(log->rd->tx, subject, position(log), log->backward)};
+        mvcc_require_memory(vector_push(&log->sources, &source));
     }
 }
 
-/* Rows that went with many others were dead before they went: by whose hand? */
-static struct slice story_burier(struct reg_changelog *s,
-                                 enum reg_kind kind,
-                                 struct slice key,
-                                 uint64_t number)
+/* Add the node of @key, a row or version of T_BY_NAME, as a source. */
+static bool add_node_source(void *arg, struct slice key, uint64_t number, struct slice value)
 {
-    struct range_tombstone g;
-    story_look_at(s, number - 1);
-    const bool buried = range_tombstone_find(s->rd->tx, story_tables[kind], key, &g);
-    story_return(s);
-    return buried ? mvcc_author(s->rd->tx, g.index) : slice_of(NULL, 0);
+    struct reg_changelog *log = arg;
+    (void)number;
+    (void)value;
+    key = changelog_first_part(slice_from(key, log->service.len + 1));
+    add_source(log, changelog_subject(SUBJECT_NODE, key));
+    return true;
 }
 
-static struct reg_author story_author(struct slice by)
+static void add_node_sources(struct reg_changelog *log)
 {
-    struct reg_author out = {.note = {NULL, 0}};
-    stored_must(by.len == 0 ? 0 : reg_author_decode(by, &out), "author");
-    return out;
+    struct key storage;
+    const struct slice prefix = service_key(log, none, &storage);
+    struct slice key;
+    struct slice value;
+    mvcc_versions(log->rd->tx, T_BY_NAME, prefix, log->first - 1, add_node_source, log);
+    tx_read_at(log->rd->tx, 0);
+    void *cursor = tx_cursor(log->rd->tx, T_BY_NAME);
+    for (bool more = tx_seek(cursor, prefix, &key, &value); more && slice_starts(key, prefix);
+         more = tx_next(cursor, &key, &value)) {
+        add_node_source(log, key, 0, value);
+    }
+    tx_cursor_free(cursor);
 }
 
-/* What the change @number did with the row. False: nothing that may be told. */
-static bool story_tell(struct reg_changelog *s,
-                       enum reg_kind kind,
-                       struct slice key,
-                       uint64_t number,
-                       struct slice by,
-                       struct reg_change *out)
+/* Choose the most specific subjects that together cover the filters. */
+static void add_sources(struct reg_changelog *log)
 {
-    struct slice v;
-    out->index = s->told = number;
-    out->kind = kind;
-    out->existed = story_row(s, kind, key, number - 1, &v);
-    if (out->existed) {
-        record_decode(kind, v, &out->before);
+    const unsigned kinds = log->kinds & log->rows.kinds;
+    if (log->service.parts > 0) {
+        add_source(log, changelog_subject(SUBJECT_SERVICE, key_slice(&log->service)));
+        if (log->with_nodes) {
+            add_node_sources(log);
+        }
+        return;
     }
-    out->exists = story_row(s, kind, key, number, &v);
-    if (out->exists) {
-        record_decode(kind, v, &out->after);
+    if (log->scope == SCOPE_NODE) {
+        add_source(log, changelog_subject(SUBJECT_NODE, key_slice(&log->rows.from)));
+        add_source(log, changelog_subject(SUBJECT_NODE_BOUND, key_slice(&log->rows.from)));
+        return;
     }
-    if (by.len == 0 && out->existed && !out->exists) {
-        by = story_burier(s, kind, key, number);
+    for (unsigned kind = REG_KIND_NODE; kind < REG_KIND_KV; kind++) {
+        const bool transitions = log->transitions_only && (kinds >> REG_KIND_CHECK & 1) != 0;
+        if ((kinds >> kind & 1) != 0) {
+            add_source(log, changelog_subject(transitions ? SUBJECT_TRANSITION : kind, none));
+        }
     }
-    out->by = story_author(by);
-    filter_side(s->rd, kind, &out->existed, &out->before);
-    filter_side(s->rd, kind, &out->exists, &out->after);
-    return out->existed || out->exists;
+    if ((kinds & KEY_KINDS) != 0) {
+        add_source(log, changelog_prefix_subject(log->prefix));
+    }
+    if ((log->kinds & REG_CHANGELOG_NOTED) != 0) {
+        add_source(log, changelog_subject(SUBJECT_NOTED, none));
+    }
 }
 
-static bool story_wants(const struct reg_changelog *s,
-                        enum reg_kind kind,
-                        struct slice key,
-                        struct slice by)
+/* Return the last change up to @index that wrote the selected row, or 0. A record names its last
+ * change, so one row needs no index. Deletions and restores leave a version instead. */
+static uint64_t last_row_write(struct reg_changelog *log, uint64_t index)
 {
-    struct reg_author author;
-    if (kind == REG_KIND_KV && !slice_starts(key, s->prefix)) {
+    struct tx *tx = log->rd->tx;
+    const enum table table = kind_tables[log->row_kind];
+    const struct slice key = key_slice(&log->rows.from);
+    struct slice value;
+    tx_read_at(tx, index);
+    const uint64_t modified =
+        tx_get(tx, table, key, &value) ? mvcc_stamps(table, value).modified : 0;
+    const uint64_t versioned = mvcc_last_version(tx, table, key, index);
+    tx_mvcc_release(tx, log->mark);
+    return modified <= index ? MAX(modified, versioned) : versioned;
+}
+
+static void start(struct reg_changelog *log)
+{
+    log->started = true;
+    tombstone_events_load(&log->tombstones, log->rd->tx, log->first - 1);
+    if (log->scope != SCOPE_ROW) {
+        log->indexed_until = changelog_indexed_until(log->rd->tx);
+        add_sources(log);
+    } else if (!log->backward) {
+        for (uint64_t index = last_row_write(log, log->last); index >= log->first;
+             index = last_row_write(log, index - 1)) {
+            mvcc_require_memory(vector_push(&log->row_indexes, &index));
+        }
+    }
+}
+
+/* Return the index that the iterator reaches first. 0 stands for none. */
+static uint64_t nearer(const struct reg_changelog *log, uint64_t a, uint64_t b)
+{
+    return log->backward || a == 0 || b == 0 ? MAX(a, b) : MIN(a, b);
+}
+
+/* Return the next index at which a command may have written a selected row, or 0. */
+static uint64_t next_write(struct reg_changelog *log)
+{
+    struct tx *tx = log->rd->tx;
+    const uint64_t from = position(log);
+    if (log->scope == SCOPE_ROW && log->backward) {
+        return last_row_write(log, from);
+    }
+    if (log->scope == SCOPE_ROW) {
+        size_t *len = &log->row_indexes.len;
+        *len -= *len > 0 && log->row_indexes.items[*len - 1] < from;
+        return *len > 0 ? log->row_indexes.items[*len - 1] : 0;
+    }
+    uint64_t next = 0;
+    for (size_t i = 0; i < log->sources.len; i++) {
+        struct source *source = &log->sources.items[i];
+        if (source->next != 0 && (log->backward ? source->next > from : source->next < from)) {
+            source->next = changelog_index_seek(tx, source->subject, from, log->backward);
+        }
+        next = nearer(log, next, source->next);
+    }
+    if (log->backward ? from > log->indexed_until : next == 0) {
+        const uint64_t unindexed =
+            mvcc_journal_seek(tx, MAX(from, log->indexed_until + 1), log->backward);
+        next = nearer(log, next, unindexed);
+    }
+    return next;
+}
+
+/* ---- Step 2: the candidate rows ---- */
+
+/* Return whether the row @key can pass the service filter. This needs no version of the record,
+ * which would cost more than all other work for the changes of other services. */
+static bool may_concern_service(struct reg_changelog *log, enum reg_kind kind, struct slice key)
+{
+    struct tx *tx = log->rd->tx;
+    struct key storage;
+    const struct slice node = changelog_first_part(key);
+    const enum table table = kind == REG_KIND_CHECK ? T_BY_SERVICE : T_BY_NAME;
+    if (kind != REG_KIND_NODE && mvcc_ever_existed(tx, table, service_key(log, key, &storage))) {
+        return true;
+    }
+    if (!log->with_nodes || kind != REG_KIND_CHECK) {
+        return log->with_nodes && kind == REG_KIND_NODE;
+    }
+    /* In T_BY_INSTANCE, a node check has an empty service ID between the node and the check ID. */
+    storage.len = MIN(key.len + 1, sizeof storage.p);
+    memcpy(storage.p + 1, key.p, storage.len - 1);
+    memcpy(storage.p, node.p, MIN(node.len, storage.len - 1));
+    storage.p[MIN(node.len, storage.len - 1)] = '\0';
+    return mvcc_ever_existed(tx, T_BY_INSTANCE, key_slice(&storage));
+}
+
+static void add_candidate(void *arg, enum table table, struct slice key)
+{
+    struct reg_changelog *log = arg;
+    const struct row_filter *rows = &log->rows;
+    struct candidate row = {.key = key};
+    if (!changelog_kind_of(table, &row.kind) || (rows->kinds >> row.kind & 1) == 0) {
+        return;
+    }
+    const bool in_range =
+        (rows->bounded >> row.kind & 1) == 0 ||
+        (slice_cmp(key, key_slice(&rows->from)) >= 0 && slice_cmp(key, key_slice(&rows->to)) < 0);
+    if (in_range && (log->service.parts == 0 || may_concern_service(log, row.kind, key))) {
+        buf_add_slice(&log->keys, key);
+        mvcc_require_memory(buf_ok(&log->keys) && vector_push(&log->candidates, &row));
+    }
+}
+
+static int compare_ascending(const void *a, const void *b)
+{
+    const struct candidate *x = a;
+    const struct candidate *y = b;
+    return x->kind != y->kind ? (int)x->kind - (int)y->kind : slice_cmp(x->key, y->key);
+}
+
+static int compare_descending(const void *a, const void *b)
+{
+    return compare_ascending(b, a);
+}
+
+/* Advance to the next index and list its candidates. Returns false at the end. */
+static bool next_index(struct reg_changelog *log)
+{
+    struct tx *tx = log->rd->tx;
+    if (log->first > log->last) {
         return false;
     }
-    return (s->kinds >> kind & 1) != 0 ||
-           ((s->kinds & REG_CHANGELOG_NOTED) != 0 && by.len > 0 &&
-            reg_author_decode(by, &author) == 0 && author.note.len > 0);
+    if (!log->started) {
+        start(log);
+    }
+    const uint64_t written = next_write(log);
+    const uint64_t lazy = tombstone_events_seek(&log->tombstones, position(log), log->backward);
+    const uint64_t index = nearer(log, written, lazy);
+    if (index < log->first || index > log->last) {
+        log->last = 0;
+        return false;
+    }
+    log->index = index;
+    buf_reset(&log->keys);
+    *(log->backward ? &log->last : &log->first) = log->backward ? index - 1 : index + 1;
+    log->command =
+        mvcc_read_command(tx, index, log->scope != SCOPE_ROW ? add_candidate : NULL, log);
+    if (log->scope == SCOPE_ROW && index == written) {
+        add_candidate(log, kind_tables[log->row_kind], key_slice(&log->rows.from));
+    }
+    if (index == lazy) {
+        struct row_filter rows = log->rows;
+        rows.kinds &= (log->kinds & REG_CHANGELOG_NOTED) != 0 ? ~0U : log->kinds;
+        tombstone_events_expand(&log->tombstones, tx, index, &rows, add_candidate, log);
+    }
+    struct rd keys = rd_of(buf_slice(&log->keys));
+    for (size_t i = 0; i < log->candidates.len; i++) {
+        log->candidates.items[i].key = rd_raw(&keys, log->candidates.items[i].key.len);
+    }
+    if (log->candidates.len > 1) {
+        qsort(log->candidates.items, log->candidates.len, sizeof(struct candidate),
+              log->backward ? compare_ascending : compare_descending);
+    }
+    return true;
 }
 
-static bool walk_next(struct reg_changelog *s, struct reg_change *out)
+/* ---- Step 3: the change of one row ---- */
+
+/* Return whether the state of the row @key after the change @index passes the service filter. */
+static bool concerns_service(struct reg_changelog *log,
+                             const struct candidate *row,
+                             const struct reg_record *record,
+                             uint64_t index)
 {
-    struct mvcc_event e;
-    enum reg_kind kind;
-    while (mvcc_walk_next(s->walk, &e) && e.number > s->floor && e.number <= s->last) {
-        tx_mvcc_release(s->rd->tx, s->mark);
-        if (story_kind(e.table, &kind) && story_wants(s, kind, e.key, e.by) &&
-            story_tell(s, kind, e.key, e.number, e.by, out)) {
-            out->ms = e.ms;
-            return true;
-        }
+    struct key key = {.len = 0};
+    const struct slice service = changelog_service_of(row->kind, record);
+    if (service.len > 0) {
+        key_name(&key, service);
+        return slice_eq(key_slice(&key), key_slice(&log->service));
+    }
+    service_key(log, changelog_first_part(row->key), &key);
+    key_separator(&key);
+    move_reader(log, index);
+    return log->with_nodes && live_any(log->rd->tx, T_BY_NAME, key_slice(&key));
+}
+
+static bool passes_filters(struct reg_changelog *log,
+                           const struct candidate *row,
+                           const struct reg_change *c)
+{
+    if (!c->existed && !c->exists) {
+        return false;
+    }
+    if (c->kind == REG_KIND_KV) {
+        return slice_starts(c->exists ? c->after.kv.key : c->before.kv.key, log->prefix);
+    }
+    return (!log->transitions_only || changelog_is_transition(c)) &&
+           (log->service.parts == 0 ||
+            (c->exists && concerns_service(log, row, &c->after, c->index)) ||
+            (c->existed && concerns_service(log, row, &c->before, c->index - 1)));
+}
+
+static bool is_visible(const struct acl *acl, enum reg_kind kind, const struct reg_record *record)
+{
+    switch (kind) {
+        case REG_KIND_NODE:
+            return acl_may(acl, ACL_NODE, record->node.name, ACL_READ);
+        case REG_KIND_SERVICE:
+            return reg_instance_is_visible(acl, record->service.name, record->service.node);
+        case REG_KIND_CHECK:
+            return reg_check_is_visible(acl, &record->check);
+        case REG_KIND_KV:
+            return acl_may(acl, ACL_KEY, record->kv.key, ACL_READ);
     }
     return false;
 }
 
-static bool row_next(struct reg_changelog *s, struct reg_change *out)
+/* Erase one state of a change if the reader cannot see it, and return whether it did. An ID can be
+ * reused by another service, so one state can be visible while the other is not. */
+static bool hide(struct reg_reader *rd, enum reg_kind kind, bool *exists, struct reg_record *record)
 {
-    const enum table t = story_tables[s->kind];
-    struct slice v;
-    struct mvcc_moment m;
-    while (s->next > s->floor) {
-        tx_mvcc_release(s->rd->tx, s->mark);
-        const uint64_t number = story_row(s, s->kind, key_slice(&s->key), s->next, &v)
-                                    ? mvcc_stamps(t, v).modified
-                                    : mvcc_deleted_at(s->rd->tx, t, key_slice(&s->key), s->next);
-        if (number <= s->floor || number > s->next) {
-            return false;
-        }
-        s->next = number - 1;
-        if (story_tell(s, s->kind, key_slice(&s->key), number, mvcc_author(s->rd->tx, number),
-                       out)) {
-            out->ms = mvcc_moment_of(s->rd->tx, number, &m) ? m.ms : 0;
-            return true;
+    if (!*exists || is_visible(rd->as, kind, record)) {
+        return false;
+    }
+    *exists = false;
+    memset(record, 0, sizeof *record);
+    reg_read_hide(rd);
+    return true;
+}
+
+/* Read the change of @row at the current index. Returns false if there is nothing to report. */
+static bool read_change(struct reg_changelog *log,
+                        const struct candidate *row,
+                        struct reg_change *out)
+{
+    out->index = log->index;
+    out->ms = log->command.ms;
+    out->by = decode_author(log->command.author);
+    const bool wanted = (log->kinds >> row->kind & 1) != 0 ||
+                        ((log->kinds & REG_CHANGELOG_NOTED) != 0 && out->by.note.len > 0);
+    if (!wanted ||
+        !changelog_read_row(log->rd->tx, row->kind, row->key, log->index,
+                            tombstone_events_pending(&log->tombstones, log->index - 1),
+                            tombstone_events_pending(&log->tombstones, log->index), out) ||
+        !passes_filters(log, row, out)) {
+        return false;
+    }
+    const bool hid_before = hide(log->rd, row->kind, &out->existed, &out->before);
+    const bool hid_after = hide(log->rd, row->kind, &out->exists, &out->after);
+    return (!hid_before && !hid_after) || passes_filters(log, row, out);
+}
+
+bool reg_changelog_next(struct reg_changelog *log, struct reg_change *out)
+{
+    bool found = false;
+    while (!found && (log->candidates.len > 0 || next_index(log))) {
+        tx_mvcc_release(log->rd->tx, log->mark);
+        if (log->candidates.len > 0) {
+            const struct candidate *row = &log->candidates.items[--log->candidates.len];
+            const bool repeated = log->candidates.len > 0 && compare_ascending(row, row - 1) == 0;
+            found = !repeated && read_change(log, row, out);
         }
     }
-    return false;
+    restore_reader(log);
+    return found;
 }
 
-bool reg_changelog_next(struct reg_changelog *s, struct reg_change *out)
+bool reg_check_since(struct reg_reader *rd, const struct reg_check *check, struct reg_change *out)
 {
-    story_return(s);
-    tx_mvcc_release(s->rd->tx, s->mark);
-    return s->walk != NULL ? walk_next(s, out) : row_next(s, out);
-}
-
-/* What is found for it lives on, as the story does not give it back. */
-bool reg_check_since(struct reg_reader *rd, const struct reg_check *c, struct reg_change *out)
-{
-    const struct reg_since since = reg_since_of(c);
-    struct reg_changelog *s = reg_changelog_of(rd, REG_KIND_CHECK, c->node, c->check_id);
-    const bool known = since.index > s->floor && since.index <= s->last &&
-                       story_tell(s, REG_KIND_CHECK, key_slice(&s->key), since.index,
-                                  mvcc_author(rd->tx, since.index), out);
+    const struct reg_since since = reg_since_of(check);
+    struct reg_changelog *log = changelog_new(rd, since.index - 1, since.index);
+    reg_changelog_filter_row(log, REG_KIND_CHECK, check->node, check->check_id);
+    const bool found = reg_changelog_next(log, out);
+    log->mark = tx_mvcc_mark(rd->tx); /* This keeps the records of @out. */
+    reg_changelog_end(log);
     out->index = since.index;
     out->ms = since.ms;
-    free(s);
-    return known;
-}
-
-struct reg_author reg_author_of(struct reg_reader *rd, uint64_t index)
-{
-    return story_author(mvcc_author(rd->tx, index));
+    return found;
 }

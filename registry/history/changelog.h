@@ -1,9 +1,10 @@
-/* The story of what is registered: each change of a node, an instance, a check or a key, with what
- * was before, what came of it, and whose doing it was.
+/* The change log: every change of a node, instance, check or key, with the record before and after
+ * the change, and its author.
  *
- * It is read between reg_read_begin() and reg_read_end(), up to the moment that the reader is at
- * (history.h), as far back as history goes. A record that the caller cannot see (reg_read_as()) is
- * reported as absent, separately for the state before and the state after the change. */
+ * An iterator covers the retained history up to the reader's index (history.h). A lazy delete is
+ * reported at the index of its command, and garbage collection is not reported. The changes of one
+ * index are sorted by kind, then by key. A record that the caller cannot see (reg_read_as()) is
+ * reported as absent, separately for the states before and after the change. */
 #ifndef REGISTRY_HISTORY_CHANGELOG_H_
 #define REGISTRY_HISTORY_CHANGELOG_H_
 
@@ -18,7 +19,7 @@ struct reg_record {
         struct reg_node node;
         struct reg_service service;
         struct reg_check check;
-        struct reg_kv kv;
+        struct reg_kv kv; /* reg_kv_is_purged() identifies an erased value */
     };
 };
 
@@ -27,47 +28,63 @@ struct reg_change {
     int64_t ms; /* Unix time */
     struct reg_author by;
     enum reg_kind kind;
-    bool existed, exists; /* before, after; not both are false */
+    bool existed, exists; /* before and after the change; at least one is true */
     struct reg_record before, after;
 };
 
-/* In progress; from malloc(). Any number may be at once, each ended by reg_changelog_end() within
- * the bracket. What reg_changelog_next() yields, and what the reader looked up since, lives until
- * the next call of it, or reg_changelog_end(). */
+/* An iterator. Free it with reg_changelog_end() before reg_read_end(). */
 struct reg_changelog;
 
-/* All changes: those behind @index, oldest first; or from @index down, newest first. */
+/* Iterate over the changes after @index, oldest first. */
 struct reg_changelog *reg_changelog_forward(struct reg_reader *rd, uint64_t index);
+/* Iterate over the changes up to and including @index, newest first. */
 struct reg_changelog *reg_changelog_backward(struct reg_reader *rd, uint64_t index);
-/* Only those of these kinds, 1 << enum reg_kind each; the others cost little then. NOTED: any that
- * came with a note. */
-enum { REG_CHANGELOG_NOTED = 1 << 8 };
-void reg_changelog_filter_kinds(struct reg_changelog *s, unsigned kinds);
-/* Of keys only those that begin with @prefix, of at most 440 bytes; borrowed. */
-void reg_changelog_filter_prefix(struct reg_changelog *s, struct slice prefix);
-/* Those of one thing, newest first, also of earlier ones by that name: a node (@id is empty), an
- * instance or check of a node, or a key. */
+/* Iterate over the changes of one record, newest first. See reg_changelog_filter_row(). */
 struct reg_changelog *reg_changelog_of(struct reg_reader *rd,
                                        enum reg_kind kind,
                                        struct slice node_or_key,
                                        struct slice id);
-bool reg_changelog_next(struct reg_changelog *s, struct reg_change *out);
-/* Until the next call of reg_changelog_next(), or reg_changelog_end(), the reader shows what was
- * before the change that was told last; or after it. */
-void reg_changelog_read_before(struct reg_changelog *s);
-void reg_changelog_read_after(struct reg_changelog *s);
-void reg_changelog_end(struct reg_changelog *s);
-/* Has somebody deleted many rows at once, some of which are still to go? A story tells of each when
- * it goes, with changes to come that touch no watch key. */
+void reg_changelog_end(struct reg_changelog *log);
+
+/* Set filters before the first reg_changelog_next(). A change must pass all of them, and only one
+ * of the node, prefix and row filters can be set. Slices are borrowed until reg_changelog_end(). */
+
+/* Select kinds: 1 << enum reg_kind for each. REG_CHANGELOG_NOTED adds all changes with a note. */
+enum { REG_CHANGELOG_NOTED = 1 << 8 };
+void reg_changelog_filter_kinds(struct reg_changelog *log, unsigned kinds);
+/* Select the instances of a service and their checks. @with_nodes adds the records and node checks
+ * of the nodes that had such an instance directly before or after the change. */
+void reg_changelog_filter_service(struct reg_changelog *log, struct slice name, bool with_nodes);
+/* Select a node, its instances and all its checks. */
+void reg_changelog_filter_node(struct reg_changelog *log, struct slice name);
+/* Omit the keys that do not start with @prefix. Other kinds are not affected. */
+void reg_changelog_filter_prefix(struct reg_changelog *log, struct slice prefix);
+/* Select a key or a node (@id is empty), or an instance or check of a node. This includes earlier
+ * records with the same name. */
+void reg_changelog_filter_row(struct reg_changelog *log,
+                              enum reg_kind kind,
+                              struct slice node_or_key,
+                              struct slice id);
+/* Select the creations and deletions of nodes, instances and checks, the status changes of checks,
+ * and the changes that assign an instance or check to another service. */
+void reg_changelog_filter_transitions(struct reg_changelog *log);
+
+/* Return the next change in @out, or false at the end. The change, and all that the reader has
+ * looked up since the iterator was created, stay valid until the next call or the iterator ends. */
+bool reg_changelog_next(struct reg_changelog *log, struct reg_change *out);
+/* Skip the remaining changes that have the index of the current change. */
+void reg_changelog_skip(struct reg_changelog *log);
+/* Move the reader to the state before or after the current change, until the next call of
+ * reg_changelog_next() or reg_changelog_end(). */
+void reg_changelog_read_before(struct reg_changelog *log);
+void reg_changelog_read_after(struct reg_changelog *log);
+/* Return false. The change log is always complete. */
 bool reg_changelog_lag(const struct reg_reader *rd);
 
-/* The change by which @c, which is there now, came to its status. False: that is not remembered,
- * and only its index and time are told, if they are known (reg_since_of()). It lives as long as @c.
- */
-bool reg_check_since(struct reg_reader *rd, const struct reg_check *c, struct reg_change *out);
-
-/* Who made the change @index; all is empty if nobody did, or it is not remembered. It lives until
- * the next call, or as long as the bracket. */
+/* Find the change that gave @check its status. @out stays valid as long as @check. Returns false if
+ * the change is not retained; @out then has only its index and time, if known (reg_since_of()). */
+bool reg_check_since(struct reg_reader *rd, const struct reg_check *check, struct reg_change *out);
+/* Return the author of the change @index. It is empty if there is none or it is not retained. */
 struct reg_author reg_author_of(struct reg_reader *rd, uint64_t index);
 
 #endif

@@ -1,77 +1,81 @@
-/* The past: rows as they were. Header for registry/ only.
+/* Row versions. Header for registry/ only; history.h decides how long they are retained.
  *
- * While the writer's transaction has a number (tx_history_begin()), each row that it changes is
- * kept as it was before, with that number. A reader's transaction that has gone back to a number
- * (tx_read_at()) sees each row as it was after the change with that number, through the same
- * functions as always; so whoever reads the tables reads the past as well.
+ * Each change has a number, the registry index. The writer keeps the previous version of every row
+ * that a numbered change writes. A reader that moves to a number sees each row as it was after that
+ * change, through the functions of tables.h, so every query also works on history.
  *
- * Only what somebody asks for is kept (mvcc_rows.h): indexes of changes, tombstones and the like
- * are those of now. T_BY_STATE is not kept either, as each result of a check would cost three rows
- * instead of one: reg_state_checks() looks at the checks themselves.
- *
- * Here is how it is stored; history.h says for how long. */
+ * Only the tables that queries need are versioned (mvcc_rows.h); the others show their current
+ * rows. T_BY_STATE is one of those, because it would triple the cost of a check result.
+ * reg_state_checks() reads the checks instead. */
 #ifndef REGISTRY_HISTORY_MVCC_H_
 #define REGISTRY_HISTORY_MVCC_H_
 
 #include "registry/storage/tables.h"
 
-/* The writer: rows that are changed from now on are kept as they were before the change @number, at
- * @ms in Unix time; 0: they are not. Neither ever goes down. @by: whose doing it is (author.h), or
- * empty; borrowed until the next call, or tx_history_end(). */
+#define MVCC_NUMBER_MAX ((UINT64_MAX >> 8) - 1) /* keys have 7 bytes for a number */
+
+/* Start the change @number at the Unix time @ms; neither decreases. 0 disables versioning. @by is
+ * the encoded author (author.h) or empty, and is borrowed until the next call or the entry ends. */
 void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice by);
-/* The entry is over. */
+/* End the log entry. */
 void tx_history_end(struct tx *tx);
-/* The newest part of it is in memory. Write that, for whoever reads the file and not the tables. */
+/* Write the history that is only in memory, so that the data file is complete. */
 void mvcc_write(struct tx *tx);
-/* A reader: until tx_read_end() show what was after the change @number; 0: what is. */
+/* Examine about @rows rows, continuing from the previous call, and delete the versions that ended
+ * at or before the change @upto. Returns true when none is left. */
+bool mvcc_expire(struct tx *tx, uint64_t upto, unsigned rows);
+/* Return the size of the history in bytes, including the change log's index. */
+uint64_t mvcc_size(struct tx *tx);
+
+/* Show the state after the change @number until tx_read_end(). 0 selects the current state. */
 void tx_read_at(struct tx *tx, uint64_t number);
 uint64_t tx_read_index(const struct tx *tx);
+/* Reconstructed rows are allocated, and stay valid until tx_read_end(). tx_mvcc_release() frees
+ * those that were allocated since tx_mvcc_mark() returned @mark. */
+const void *tx_mvcc_mark(const struct tx *tx);
+void tx_mvcc_release(struct tx *tx, const void *mark);
+/* Exit the process unless @ok, the result of an allocation. */
+void mvcc_require_memory(bool ok);
 
-/* The changes of an entry that are kept, and when they were. */
+/* The numbers and the time of a journal row, which holds changes of one log entry. */
 struct mvcc_moment {
     uint64_t first, last;
     int64_t ms;
 };
-/* Those of the last entry that begins with @number or before, that was not later than @ms; false:
- * there are none. */
+/* Find the last journal row that starts at or before @number, or that is not later than @ms. */
 bool mvcc_moment_of(struct tx *tx, uint64_t number, struct mvcc_moment *out);
 bool mvcc_moment_at(struct tx *tx, int64_t ms, struct mvcc_moment *out);
+/* Return the nearest number in the journal from @number on in the given direction, or 0. */
+uint64_t mvcc_journal_seek(struct tx *tx, uint64_t number, bool backward);
 
-/* A row of a record that a change wrote, as the journal tells it. */
-struct mvcc_event {
-    uint64_t number;
+struct mvcc_command {
     int64_t ms;
-    enum table table;
-    struct slice key;
-    struct slice by; /* whose doing it was: author.h */
+    struct slice author; /* encoded (author.h), or empty */
 };
-/* Those of the changes behind @number, oldest first; or from it down, newest first. From malloc().
- */
-struct mvcc_walk;
-struct mvcc_walk *mvcc_walk_new(struct tx *tx, uint64_t number, bool down);
-bool mvcc_walk_next(struct mvcc_walk *w, struct mvcc_event *out);
-void mvcc_walk_free(struct mvcc_walk *w);
+typedef void (*mvcc_row_fn)(void *arg, enum table table, struct slice key);
+/* Return the time and author of the change @number. Unless @each is NULL, call it for the records
+ * that the change wrote. */
+struct mvcc_command mvcc_read_command(struct tx *tx, uint64_t number, mvcc_row_fn each, void *arg);
 
-/* Whose doing the change @number was; empty: the cluster's, or it is not kept. */
-struct slice mvcc_author(struct tx *tx, uint64_t number);
-/* A row that is not there after the change @number: by which one it went; 0: by none that is kept.
- */
+/* Return the last change up to @number that stored a version of the row in T_VERSIONS, or 0. */
+uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64_t number);
+/* The same, but ignore versions that say that the row did not exist. If the row is absent after
+ * the change @number, the result is its deletion. */
 uint64_t mvcc_deleted_at(struct tx *tx, enum table t, struct slice key, uint64_t number);
+/* Return whether the row exists now or has a version in T_VERSIONS. */
+bool mvcc_ever_existed(struct tx *tx, enum table t, struct slice key);
 
-/* Of a table without stamps (mvcc_rows.h) that is the whole story: each change of the rows whose
- * key begins with @prefix, sorted by key and number, with what the row was before it; empty: it was
- * not there. @each returns whether to go on; what it gets is borrowed until then. */
-typedef bool (*mvcc_version_fn)(void *arg, struct slice key, uint64_t number, struct slice was);
+/* Call @each for the versions in T_VERSIONS that a change after @after ended, of the rows that
+ * start with @prefix, sorted by key and number. For a table without stamps (mvcc_rows.h) these are
+ * all changes. @value is borrowed, and empty if the row did not exist. @each returns false to stop.
+ */
+typedef bool (*mvcc_version_fn)(void *arg, struct slice key, uint64_t number, struct slice value);
 void mvcc_versions(struct tx *tx,
                    enum table t,
                    struct slice prefix,
+                   uint64_t after,
                    mvcc_version_fn each,
                    void *arg);
-
-/* What a reader finds in the past may have been made for it, and lives until tx_read_end(); or
- * until what was made since @mark is given back. */
-const void *tx_mvcc_mark(const struct tx *tx);
-void tx_mvcc_release(struct tx *tx, const void *mark);
 
 /* The writer: erase what the row @key said before the change @number, in so many versions: @erase
  * writes what is to be kept of each. That it was there, and when it changed, stays. */
@@ -91,11 +95,5 @@ void mvcc_purge_plain(struct tx *tx,
                       mvcc_erase_fn erase);
 /* Return the @from that continues after mvcc_purge_plain(@from), or 0 if no version is left. */
 uint64_t mvcc_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from);
-
-/* The writer: look at some @rows of what is kept, from where the last call ended, and forget what
- * ended at @upto or before. True: all of that is forgotten. */
-bool mvcc_expire(struct tx *tx, uint64_t upto, unsigned rows);
-/* Bytes that the past takes. */
-uint64_t mvcc_size(struct tx *tx);
 
 #endif

@@ -1,4 +1,5 @@
-/* Reading the journal: what changed, and when. */
+/* Reads the journal, which lists the rows that each change wrote. mvcc_write_lmdb.c describes the
+ * format. The newest rows are in the tail, and all others in T_JOURNAL. */
 #include "registry/history/mvcc_lmdb.h"
 
 struct slice mvcc_journal_key(char p[8], uint64_t number)
@@ -9,59 +10,55 @@ struct slice mvcc_journal_key(char p[8], uint64_t number)
     return slice_of(p, 8);
 }
 
-static uint64_t journal_number(struct slice key)
+/* Find the nearest row of T_JOURNAL from @number on in the given direction. */
+static bool find_stored(struct tx *tx,
+                        uint64_t number,
+                        bool backward,
+                        uint64_t *first,
+                        struct slice *value)
 {
+    char storage[8];
+    struct slice key = mvcc_journal_key(storage, number);
+    MDB_cursor *cursor = mvcc_cursor_get(tx, T_JOURNAL, T_JOURNAL);
+    const bool found =
+        backward ? tables_seek_last(cursor, key, &key, value) : tx_seek(cursor, key, &key, value);
+    mvcc_cursor_put(tx, cursor);
     struct rd in = rd_of(key);
-    const uint64_t number = __builtin_bswap64(rd_u64(&in));
+    *first = __builtin_bswap64(rd_u64(&in));
     tables_must(rd_done(&in) ? 0 : MDB_CORRUPTED, "read (journal)");
-    return number;
+    return found;
 }
 
-static void journal_decode(uint64_t first,
-                           struct slice value,
-                           struct mvcc_moment *row,
-                           struct rd *items)
+static bool decode_row(uint64_t first,
+                       struct slice value,
+                       struct mvcc_moment *row,
+                       struct rd *items)
 {
     *items = rd_of(value);
     const uint8_t version = rd_u8(items);
     row->first = first;
     row->ms = (int64_t)rd_u64(items);
-    row->last = row->first + rd_u16(items);
+    row->last = first + rd_u16(items);
     tables_must(version == JOURNAL_VERSION && rd_ok(items) ? 0 : MDB_CORRUPTED, "read (journal)");
+    return true;
 }
 
 bool mvcc_items(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
 {
-    char p[8];
     uint64_t first;
-    struct slice k;
-    struct slice v;
-    if (!mvcc_tail_last(tx, number, &first, &v)) {
-        if (!tx_last(tx, T_JOURNAL, mvcc_journal_key(p, number), &k, &v)) {
-            return false;
-        }
-        first = journal_number(k);
-    }
-    journal_decode(first, v, row, items);
-    return true;
+    struct slice value;
+    return (mvcc_tail_find(tx, number, true, &first, &value) ||
+            find_stored(tx, number, true, &first, &value)) &&
+           decode_row(first, value, row, items);
 }
 
 bool mvcc_items_from(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
 {
-    char p[8];
     uint64_t first;
-    struct slice k;
-    struct slice v;
-    void *c = tx_cursor(tx, T_JOURNAL);
-    const bool written = tx_seek(c, mvcc_journal_key(p, number), &k, &v);
-    tx_cursor_free(c);
-    if (written) {
-        first = journal_number(k);
-    } else if (!mvcc_tail_from(tx, number, &first, &v)) {
-        return false;
-    }
-    journal_decode(first, v, row, items);
-    return true;
+    struct slice value;
+    return (find_stored(tx, number, false, &first, &value) ||
+            mvcc_tail_find(tx, number, false, &first, &value)) &&
+           decode_row(first, value, row, items);
 }
 
 bool mvcc_items_next(struct rd *items, struct mvcc_item *out)
@@ -79,11 +76,11 @@ bool mvcc_items_next(struct rd *items, struct mvcc_item *out)
     return true;
 }
 
-struct slice mvcc_apply(const struct mvcc_item *item, struct slice later, char room[MVCC_DIFF_MAX])
+struct slice mvcc_apply(const struct mvcc_item *item, struct slice later, char out[MVCC_DIFF_MAX])
 {
-    const struct slice was = mvcc_undiff(item->diff, later, room, MVCC_DIFF_MAX);
-    tables_must(was.p != NULL && was.len == item->size ? 0 : MDB_CORRUPTED, "read (journal)");
-    return was;
+    const struct slice value = mvcc_undiff(item->diff, later, out, MVCC_DIFF_MAX);
+    tables_must(value.p != NULL && value.len == item->size ? 0 : MDB_CORRUPTED, "read (journal)");
+    return value;
 }
 
 bool mvcc_moment_of(struct tx *tx, uint64_t number, struct mvcc_moment *out)
@@ -92,51 +89,95 @@ bool mvcc_moment_of(struct tx *tx, uint64_t number, struct mvcc_moment *out)
     return mvcc_items(tx, number, out, &items);
 }
 
-/* Times rise with the numbers, so the numbers between the first and the last are halved. */
+/* Times never decrease, so this is a binary search over the numbers. */
 bool mvcc_moment_at(struct tx *tx, int64_t ms, struct mvcc_moment *out)
 {
-    struct mvcc_moment m;
+    struct mvcc_moment row;
     struct rd items;
     if (!mvcc_items_from(tx, 0, out, &items) || out->ms > ms ||
-        !mvcc_moment_of(tx, UINT64_MAX, &m)) {
+        !mvcc_moment_of(tx, UINT64_MAX, &row)) {
         return false;
     }
-    if (m.ms <= ms) {
-        *out = m;
-        return true;
-    }
-    uint64_t low = out->first; /* what is kept up to here is not too late, ... */
-    uint64_t high = m.first;   /* ... and this is */
-    while (low + 1 < high) {
-        const uint64_t half = low + (high - low) / 2;
-        (void)mvcc_moment_of(tx, half, &m); /* there is *out at least */
-        if (m.ms <= ms) {
-            *out = m;
-            low = half;
+    uint64_t low = row.ms <= ms ? row.first - 1 : out->first;
+    for (uint64_t too_late = row.first + 1; low + 1 < too_late;) {
+        const uint64_t middle = low + (too_late - low) / 2;
+        if (mvcc_moment_of(tx, middle, &row) && row.ms <= ms) {
+            *out = row;
+            low = middle;
         } else {
-            high = m.first;
+            too_late = row.first;
         }
     }
     return true;
 }
 
-/* How the record @key was before the change @number. That may stand in the row before the last one:
- * an entry without commands has the number of the last command, too. */
+uint64_t mvcc_journal_seek(struct tx *tx, uint64_t number, bool backward)
+{
+    struct mvcc_moment row;
+    struct rd items;
+    if (mvcc_items(tx, number, &row, &items) && (backward || row.last >= number)) {
+        return row.last < number ? row.last : number;
+    }
+    return !backward && mvcc_items_from(tx, number, &row, &items) ? row.first : 0;
+}
+
+/* The items of one change. They can be in two rows, because an entry without commands has the
+ * number of the previous command. */
+struct change_items {
+    uint64_t number;
+    struct mvcc_moment row; /* the current row; initially it starts after the change */
+    struct rd items;
+};
+
+static bool next_change_item(struct tx *tx, struct change_items *it, struct mvcc_item *out)
+{
+    for (;;) {
+        while (mvcc_items_next(&it->items, out)) {
+            if (it->row.first + out->later == it->number) {
+                return true;
+            }
+        }
+        struct mvcc_moment row;
+        if (it->row.first < it->number || !mvcc_items(tx, it->row.first - 1, &row, &it->items) ||
+            row.last < it->number) {
+            return false;
+        }
+        it->row = row;
+    }
+}
+
 bool mvcc_item_find(struct tx *tx,
                     uint64_t number,
                     enum table t,
                     struct slice key,
                     struct mvcc_item *out)
 {
-    struct rd items;
-    struct mvcc_moment m = {.first = number + 1};
-    while (mvcc_items(tx, m.first - 1, &m, &items) && m.last >= number) {
-        while (mvcc_items_next(&items, out)) {
-            if (m.first + out->later == number && out->table == t &&
-                out->change == CHANGE_CHANGED_BY && slice_eq(out->key, key)) {
-                return true;
-            }
+    struct change_items it = {.number = number, .row.first = number + 1};
+    while (next_change_item(tx, &it, out)) {
+        if (out->table == t && out->change == CHANGE_CHANGED_BY && slice_eq(out->key, key)) {
+            return true;
         }
     }
     return false;
+}
+
+struct mvcc_command mvcc_read_command(struct tx *tx, uint64_t number, mvcc_row_fn each, void *arg)
+{
+    struct change_items it = {.number = number, .row.first = number + 1};
+    struct mvcc_command command = {.ms = 0};
+    struct mvcc_item item;
+    while (next_change_item(tx, &it, &item)) {
+        if ((unsigned)item.table == MVCC_AUTHOR) {
+            command.author = item.key;
+        } else if (each != NULL) {
+            each(arg, item.table, item.key);
+        }
+    }
+    /* A lazy delete without an author has no item. Garbage collection starts in the same log entry,
+     * so the next row has its time. */
+    if (it.row.first <= number || mvcc_items_from(tx, number, &it.row, &it.items) ||
+        mvcc_moment_of(tx, number, &it.row)) {
+        command.ms = it.row.ms;
+    }
+    return command;
 }

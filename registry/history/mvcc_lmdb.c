@@ -1,9 +1,9 @@
-/* Reading what rows were. What a row was at N is found from a version of later on:
+/* Reads row versions. The version of a row after the change N is found in two steps:
  *
- *     the first entry of T_VERSIONS with a higher number; without one, the row as it is now
- *     while that version was made by a change behind N: what the journal says that it was before
+ *  1. Take its first entry in T_VERSIONS with a higher number, or else the current row.
+ *  2. While a change after N wrote that version, apply the change's delta from the journal.
  *
- * For index tables, whose rows follow from records, that is decided by the record. */
+ * A row of a secondary index exists if the record that it points to produces it. */
 #include "registry/history/mvcc_lmdb.h"
 
 #include <assert.h>
@@ -15,7 +15,16 @@
 enum { NUMBER_SIZE = 7 };
 static_assert(1 + MVCC_KEY_MAX + NUMBER_SIZE == sizeof(((struct mvcc_key *)0)->p), "a key fits");
 
-/* ---- keys ---- */
+static const MDB_val no_key = {0, NULL};
+
+void mvcc_require_memory(bool ok)
+{
+    if (!ok) {
+        log_fatal("registry", "Out of memory for the history");
+    }
+}
+
+/* ---- Keys ---- */
 
 struct slice mvcc_short_key(struct slice key)
 {
@@ -49,110 +58,16 @@ int mvcc_compare(const MDB_val *a, const MDB_val *b)
 {
     const struct slice x = slice_of(a->mv_data, a->mv_size);
     const struct slice y = slice_of(b->mv_data, b->mv_size);
-    if (x.len <= NUMBER_SIZE || y.len <= NUMBER_SIZE) { /* not ours */
+    if (x.len <= NUMBER_SIZE || y.len <= NUMBER_SIZE) { /* not a key of mvcc_key() */
         return slice_cmp(x, y);
     }
-    const int rows =
+    const int order =
         slice_cmp(slice_of(x.p, x.len - NUMBER_SIZE), slice_of(y.p, y.len - NUMBER_SIZE));
-    return rows != 0 ? rows
-                     : memcmp(x.p + x.len - NUMBER_SIZE, y.p + y.len - NUMBER_SIZE, NUMBER_SIZE);
+    return order != 0 ? order
+                      : memcmp(x.p + x.len - NUMBER_SIZE, y.p + y.len - NUMBER_SIZE, NUMBER_SIZE);
 }
 
-MDB_cursor *mvcc_open(struct tx *tx, enum table t)
-{
-    MDB_cursor *c;
-    const MDB_dbi aside = tx->aside ? tx->t->aside[t] : 0;
-    tables_must(mdb_cursor_open(tx->txn, aside != 0 ? aside : tx->t->dbi[t], &c), "read (history)");
-    return c;
-}
-
-static bool past_now(struct tx *tx, enum table t, struct slice key, struct slice *value)
-{
-    MDB_val k = {key.len, (void *)(uintptr_t)key.p};
-    MDB_val v;
-    const int rc = key.len == 0 ? MDB_NOTFOUND : mdb_get(tx->txn, tx->t->dbi[t], &k, &v);
-    if (rc != MDB_NOTFOUND) {
-        tables_must(rc, "read (get)");
-        *value = slice_of(v.mv_data, v.mv_size);
-    }
-    return rc == 0;
-}
-
-/* ---- values ---- */
-
-struct mvcc_value {
-    struct mvcc_value *next;
-    char p[];
-};
-
-struct slice mvcc_value_new(struct tx *tx, struct slice s)
-{
-    struct mvcc_value *v = malloc(sizeof *v + s.len);
-    if (v == NULL) {
-        log_fatal("registry", "Out of memory for a history row: bytes=%zu", s.len);
-    }
-    v->next = tx->mvcc_values;
-    tx->mvcc_values = v;
-    if (s.len > 0) {
-        memcpy(v->p, s.p, s.len);
-    }
-    return slice_of(v->p, s.len);
-}
-
-const void *tx_mvcc_mark(const struct tx *tx)
-{
-    return tx->mvcc_values;
-}
-
-void tx_mvcc_release(struct tx *tx, const void *mark)
-{
-    if (tx->reader != NULL) {
-        mvcc_reader_forget(tx->reader);
-    }
-    while (tx->mvcc_values != NULL && tx->mvcc_values != mark) {
-        struct mvcc_value *v = tx->mvcc_values;
-        tx->mvcc_values = v->next;
-        free(v);
-    }
-}
-
-void tx_read_at(struct tx *tx, uint64_t number)
-{
-    assert(tx->remembers == 0);
-    tx->at = number;
-}
-
-uint64_t tx_read_index(const struct tx *tx)
-{
-    return tx->at;
-}
-
-/* @value is what the record was at some time behind tx->at, with no entry of T_VERSIONS between.
- * Follow the journal back. False: it did not exist. Records of an archive that somebody made may
- * name any change as their last: then the way ends there. */
-static bool past_follow(struct tx *tx, enum table t, struct slice key, struct slice *value)
-{
-    char rooms[2][MVCC_DIFF_MAX];
-    unsigned steps = 0;
-    struct mvcc_stamps s = mvcc_stamps(t, *value);
-    uint64_t later = UINT64_MAX;
-    while (s.modified > tx->at && s.modified < later) {
-        struct mvcc_item item;
-        if (s.created > tx->at) {
-            return false;
-        }
-        if (!mvcc_item_find(tx, s.modified, t, key, &item)) {
-            break;
-        }
-        *value = mvcc_apply(&item, *value, rooms[steps++ % 2]);
-        later = s.modified;
-        s = mvcc_stamps(t, *value);
-    }
-    if (steps > 0) {
-        *value = mvcc_value_new(tx, *value);
-    }
-    return true;
-}
+/* ---- Entries of T_VERSIONS ---- */
 
 bool mvcc_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry *out)
 {
@@ -161,10 +76,9 @@ bool mvcc_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry
     if (rc == MDB_NOTFOUND) {
         return false;
     }
-    tables_must(rc, "read (history)");
+    tables_must(rc == 0 && v.mv_size == 0 ? MDB_CORRUPTED : rc, "read (history)");
     const char *const p = k.mv_data;
     out->number = mvcc_number(slice_of(p, k.mv_size));
-    tables_must(v.mv_size > 0 ? 0 : MDB_CORRUPTED, "read (history)");
     out->table = (enum table)(unsigned char)p[0];
     out->key = slice_of(p + 1, k.mv_size - 1 - NUMBER_SIZE);
     out->value = slice_of(v.mv_data, v.mv_size);
@@ -182,132 +96,172 @@ bool mvcc_entry_seek(MDB_cursor *c,
     return mvcc_entry_at(c, (MDB_val){k.len, k.p}, MDB_SET_RANGE, out);
 }
 
-bool mvcc_next_full_version(struct tx *tx,
-                            enum table t,
-                            struct slice key,
-                            uint64_t number,
-                            struct slice *value)
+bool mvcc_entry_find(struct tx *tx,
+                     enum table t,
+                     struct slice key,
+                     uint64_t number,
+                     bool backward,
+                     struct mvcc_entry *out)
 {
-    struct mvcc_entry e;
-    unsigned steps = 0;
-    MDB_cursor *c = mvcc_open(tx, T_VERSIONS);
-    bool more = mvcc_entry_seek(c, t, key, number + 1, &e);
-    while (more && e.table == t && slice_eq(e.key, mvcc_short_key(key)) &&
-           e.value.p[0] != WAS_WHOLE) {
-        more = ++steps < WHOLE_EVERY && mvcc_entry_at(c, (MDB_val){0, NULL}, MDB_NEXT, &e);
+    MDB_cursor *cursor = mvcc_cursor_get(tx, T_VERSIONS, t);
+    bool found = mvcc_entry_seek(cursor, t, key, backward ? number + 1 : number, out);
+    if (backward) {
+        found = mvcc_entry_at(cursor, no_key, found ? MDB_PREV : MDB_LAST, out);
     }
-    mdb_cursor_close(c);
-    *value = more ? slice_of(e.value.p + 1, e.value.len - 1) : slice_of(NULL, 0);
-    return more && e.table == t && slice_eq(e.key, mvcc_short_key(key));
+    mvcc_cursor_put(tx, cursor);
+    return found && out->table == t && slice_eq(out->key, mvcc_short_key(key));
 }
 
-struct slice mvcc_entry_value(struct tx *tx, const struct mvcc_entry *e, char room[MVCC_DIFF_MAX])
+struct slice mvcc_entry_value(struct tx *tx, const struct mvcc_entry *e, char out[MVCC_DIFF_MAX])
 {
-    struct slice whole;
     struct rd in = rd_of(e->value);
-    if (rd_u8(&in) != WAS_NEAR) {
-        return slice_of(in.p, rd_left(&in));
+    const uint8_t form = rd_u8(&in);
+    if (form != WAS_NEAR) {
+        return slice_of(in.p, form == WAS_NONE ? 0 : rd_left(&in));
     }
     const uint16_t size = rd_u16(&in);
-    const bool any = mvcc_next_full_version(tx, e->table, e->key, e->number, &whole);
-    const struct slice was =
-        any ? mvcc_undiff(slice_of(in.p, rd_left(&in)), whole, room, MVCC_DIFF_MAX)
-            : slice_of(NULL, 0);
-    tables_must(was.p != NULL && was.len == size ? 0 : MDB_CORRUPTED, "read (history)");
-    return was;
+    struct mvcc_entry full = *e;
+    for (unsigned steps = 0; full.value.p[0] != WAS_WHOLE; steps++) {
+        const bool found = steps < WHOLE_EVERY &&
+                           mvcc_entry_find(tx, e->table, e->key, full.number + 1, false, &full);
+        tables_must(found ? 0 : MDB_CORRUPTED, "read (history)");
+    }
+    const struct slice value =
+        mvcc_undiff(slice_of(in.p, rd_left(&in)), slice_from(full.value, 1), out, MVCC_DIFF_MAX);
+    tables_must(value.p != NULL && value.len == size ? 0 : MDB_CORRUPTED, "read (history)");
+    return value;
+}
+
+uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64_t number)
+{
+    struct mvcc_entry entry;
+    return mvcc_entry_find(tx, t, key, number, true, &entry) ? entry.number : 0;
 }
 
 uint64_t mvcc_deleted_at(struct tx *tx, enum table t, struct slice key, uint64_t number)
 {
-    struct mvcc_entry e;
-    MDB_cursor *c = mvcc_open(tx, T_VERSIONS);
-    const MDB_cursor_op before = mvcc_entry_seek(c, t, key, number + 1, &e) ? MDB_PREV : MDB_LAST;
-    bool more = mvcc_entry_at(c, (MDB_val){0, NULL}, before, &e);
-    key = mvcc_short_key(key);
-    while (more && e.table == t && slice_eq(e.key, key) && e.value.p[0] == WAS_NONE) {
-        more = mvcc_entry_at(c, (MDB_val){0, NULL}, MDB_PREV, &e);
+    struct mvcc_entry entry;
+    while (number > 0 && mvcc_entry_find(tx, t, key, number, true, &entry) && entry.number > 0) {
+        if (entry.value.p[0] != WAS_NONE) {
+            return entry.number;
+        }
+        number = entry.number - 1;
     }
-    mdb_cursor_close(c);
-    return more && e.table == t && slice_eq(e.key, key) ? e.number : 0;
+    return 0;
+}
+
+void mvcc_versions(struct tx *tx,
+                   enum table t,
+                   struct slice prefix,
+                   uint64_t after,
+                   mvcc_version_fn each,
+                   void *arg)
+{
+    char storage[MVCC_DIFF_MAX];
+    struct mvcc_entry entry;
+    MDB_cursor *cursor = mvcc_open(tx, T_VERSIONS);
+    bool more = mvcc_entry_seek(cursor, t, prefix, 0, &entry);
+    while (more && entry.table == t && slice_starts(entry.key, prefix)) {
+        more = entry.number <= after
+                   ? mvcc_entry_seek(cursor, t, entry.key, after + 1, &entry)
+                   : each(arg, entry.key, entry.number, mvcc_entry_value(tx, &entry, storage)) &&
+                         mvcc_entry_at(cursor, no_key, MDB_NEXT, &entry);
+    }
+    mdb_cursor_close(cursor);
+}
+
+/* ---- Rows at an earlier number ---- */
+
+void tx_read_at(struct tx *tx, uint64_t number)
+{
+    assert(tx->remembers == 0);
+    tx->at = number;
+}
+
+uint64_t tx_read_index(const struct tx *tx)
+{
+    return tx->at;
+}
+
+/* Apply the journal's deltas to @value, a later version of a record, until it is the version at
+ * tx->at. Returns false if the record did not exist then. A record from a snapshot can name any
+ * change as its last, so a missing delta ends the chain. */
+static bool apply_deltas(struct tx *tx, enum table t, struct slice key, struct slice *value)
+{
+    char storage[2][MVCC_DIFF_MAX];
+    unsigned steps = 0;
+    struct mvcc_stamps stamps = mvcc_stamps(t, *value);
+    for (uint64_t previous = UINT64_MAX; stamps.modified > tx->at && stamps.modified < previous;) {
+        struct mvcc_item item;
+        if (stamps.created > tx->at) {
+            return false;
+        }
+        if (!mvcc_item_find(tx, stamps.modified, t, key, &item)) {
+            break;
+        }
+        *value = mvcc_apply(&item, *value, storage[steps++ % 2]);
+        previous = stamps.modified;
+        stamps = mvcc_stamps(t, *value);
+    }
+    if (steps > 0) {
+        *value = mvcc_value_new(tx, *value);
+    }
+    return true;
 }
 
 bool mvcc_resolve(struct tx *tx,
                   enum table t,
                   struct slice key,
-                  const struct mvcc_entry *e,
-                  const struct slice *now,
+                  const struct mvcc_entry *entry,
+                  const struct slice *current,
                   struct slice *value)
 {
-    if (e != NULL ? e->value.p[0] == WAS_NONE : now == NULL) {
+    if (entry != NULL ? entry->value.p[0] == WAS_NONE : current == NULL) {
         return false;
     }
-    char room[MVCC_DIFF_MAX];
-    *value = e != NULL ? mvcc_entry_value(tx, e, room) : *now;
-    if (value->p == room) {
+    char storage[MVCC_DIFF_MAX];
+    *value = entry != NULL ? mvcc_entry_value(tx, entry, storage) : *current;
+    if (value->p == storage) {
         *value = mvcc_value_new(tx, *value);
     }
-    switch (mvcc_way(t)) {
-        case MVCC_RECORD:
-            return past_follow(tx, t, key, value);
-        case MVCC_INDEX: {
-            struct slice record;
-            return mvcc_get(tx, mvcc_records_of(t, key), *value, &record) &&
-                   mvcc_index_has(t, key, record);
-        }
-        case MVCC_LINK: { /* an archive that somebody made may have others */
-            struct slice record;
-            return mvcc_get(tx, mvcc_records_of(t, key), *value, &record);
-        }
-        case MVCC_NOT:
-        case MVCC_NAMES:
-        case MVCC_PLAIN:
-            return true;
+    const enum mvcc_way way = mvcc_way(t);
+    if (way == MVCC_INDEX || way == MVCC_LINK) { /* A snapshot can contain dangling links. */
+        struct slice record;
+        return mvcc_get(tx, mvcc_records_of(t, key), *value, &record) &&
+               (way == MVCC_LINK || mvcc_index_has(t, key, record));
     }
-    return true;
+    return way != MVCC_RECORD || apply_deltas(tx, t, key, value);
 }
 
-static bool past_look(struct tx *tx, enum table t, struct slice key, struct slice *value)
+bool mvcc_ever_existed(struct tx *tx, enum table t, struct slice key)
 {
-    struct mvcc_entry e;
-    struct slice now;
-    const bool exists = past_now(tx, t, key, &now);
-    if (!mvcc_is_versioned(t, key)) {
-        *value = now;
-        return exists;
-    }
-    MDB_cursor *c =
-        tx->reader != NULL ? mvcc_reader_cursor(tx, T_VERSIONS, t) : mvcc_open(tx, T_VERSIONS);
-    const bool kept = mvcc_entry_seek(c, t, key, tx->at + 1, &e) && e.table == t &&
-                      slice_eq(e.key, mvcc_short_key(key));
-    if (tx->reader == NULL) {
-        mdb_cursor_close(c);
-    }
-    return mvcc_resolve(tx, t, key, kept ? &e : NULL, exists ? &now : NULL, value);
+    struct slice value;
+    struct mvcc_entry entry;
+    return tables_get(tx, t, key, &value) || mvcc_entry_find(tx, t, key, 0, false, &entry);
 }
 
 bool mvcc_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
-    bool was;
-    if (mvcc_way(t) != MVCC_RECORD) {
-        return past_look(tx, t, key, value);
+    if (!mvcc_is_versioned(t, key)) {
+        return tables_get(tx, t, key, value);
     }
-    if (!mvcc_recall(tx, t, key, &was, value)) {
-        was = past_look(tx, t, key, value);
-        mvcc_retain(tx, t, key, was, *value);
+    const bool is_record = mvcc_way(t) == MVCC_RECORD;
+    if (is_record && mvcc_cache_find(tx, t, key, value)) {
+        return value->p != NULL;
     }
-    return was;
-}
-
-/* ---- room ---- */
-
-static uint64_t table_size(struct tx *tx, enum table t)
-{
-    MDB_stat st;
-    tables_must(mdb_stat(tx->txn, tx->t->dbi[t], &st), "read (stat)");
-    return (uint64_t)(st.ms_branch_pages + st.ms_leaf_pages + st.ms_overflow_pages) * st.ms_psize;
+    struct mvcc_entry entry;
+    struct slice current;
+    const bool versioned = mvcc_entry_find(tx, t, key, tx->at + 1, false, &entry);
+    const bool use_current = !versioned && tables_get(tx, t, key, &current);
+    const bool exists =
+        mvcc_resolve(tx, t, key, versioned ? &entry : NULL, use_current ? &current : NULL, value);
+    if (is_record) {
+        mvcc_cache_put(tx, t, key, exists ? *value : slice_of(NULL, 0));
+    }
+    return exists;
 }
 
 uint64_t mvcc_size(struct tx *tx)
 {
-    return table_size(tx, T_VERSIONS) + table_size(tx, T_JOURNAL);
+    return tables_bytes(tx, T_VERSIONS) + tables_bytes(tx, T_JOURNAL);
 }

@@ -1,115 +1,142 @@
-/* A record is asked for more than once: by the index that leads to it, by whoever reads it, and, if
- * it is the node or a check of its host, for the next instance. Each time its changes would be
- * followed back through the journal, and that is what reading the past takes its time for.
+/* The resources of a transaction that reads history: cursors, reconstructed values and a cache.
  *
- * A record stands in the one place that the end of its key leads to. Its moment is part of what it
- * is known by, so going to another one forgets nothing. */
+ * A query resolves the same record several times: for a secondary index row, for the result, and as
+ * the node or node check of the next instance. Applying the deltas dominates the cost of a read, so
+ * a reader has a direct-mapped cache of recent records. The number is part of the cache key. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/hash.h"
 #include "registry/history/mvcc_lmdb.h"
 
-enum { KNOWN = 16, KEY_END = 8 /* bytes, in which most keys differ */ };
+enum { CACHE_SLOTS = 16, HASHED_SUFFIX = 8 /* most keys differ in their last bytes */ };
 
-struct known {
-    uint64_t era; /* it counts in this one only */
-    uint64_t at;
-    enum table table;
-    size_t len;
-    char key[sizeof(((struct mvcc_key *)0)->p)];
-    bool was;
+struct cached_record {
+    uint64_t generation;
+    struct mvcc_key key;
     struct slice value;
 };
 
-struct lent {
-    MDB_cursor *cursor; /* NULL: nobody asked for it so far */
-    uint64_t turn;      /* in which it was used last */
+struct mvcc_reader {
+    MDB_cursor *cursors[TABLE_COUNT]; /* opened on demand; see mvcc_cursor_get() */
+    bool positioned[TABLE_COUNT];     /* the cursor belongs to the current transaction */
+    uint64_t generation;              /* cached records of other generations are invalid */
+    struct cached_record cache[CACHE_SLOTS];
 };
 
-struct mvcc_reader {
-    struct lent
-        lent[2 * TABLE_COUNT]; /* of T_VERSIONS, by the table that it tells of; of any table */
-    uint64_t turn;                     /* transactions so far */
-    uint64_t era;                      /* from 1 on */
-    struct known known[KNOWN];
+struct mvcc_value {
+    struct mvcc_value *next;
+    char bytes[];
 };
 
 struct mvcc_reader *mvcc_reader_new(void)
 {
-    struct mvcc_reader *r = calloc(1, sizeof *r);
-    if (r != NULL) {
-        r->era = 1;
-    }
-    return r;
+    return calloc(1, sizeof(struct mvcc_reader));
 }
 
-void mvcc_reader_free(struct mvcc_reader *r)
+void mvcc_reader_free(struct mvcc_reader *reader)
 {
-    for (int i = 0; r != NULL && i < 2 * TABLE_COUNT; i++) {
-        if (r->lent[i].cursor != NULL) {
-            mdb_cursor_close(r->lent[i].cursor);
+    for (int i = 0; reader != NULL && i < TABLE_COUNT; i++) {
+        if (reader->cursors[i] != NULL) {
+            mdb_cursor_close(reader->cursors[i]);
         }
     }
-    free(r);
+    free(reader);
 }
 
-void mvcc_reader_forget(struct mvcc_reader *r)
+void mvcc_reader_end(struct mvcc_reader *reader)
 {
-    r->era++;
+    memset(reader->positioned, 0, sizeof reader->positioned);
 }
 
-void mvcc_reader_end(struct mvcc_reader *r)
+MDB_cursor *mvcc_open(struct tx *tx, enum table t)
 {
-    mvcc_reader_forget(r);
-    r->turn++;
+    MDB_cursor *cursor;
+    tables_must(mdb_cursor_open(tx->txn, tables_dbi(tx, t), &cursor), "read (cursor)");
+    return cursor;
 }
 
-/* LMDB first looks whether a key is on the page where the cursor is. The rows that T_VERSIONS has
- * of neighbours often are. The changes of a record lie far apart, so any other cursor forgets where
- * it was. */
-MDB_cursor *mvcc_reader_cursor(struct tx *tx, enum table in, enum table of)
+/* LMDB first searches the cursor's current page. That helps in T_VERSIONS, where neighboring rows
+ * have adjacent versions. The changes of a record are far apart, so the journal's cursor is reset.
+ */
+MDB_cursor *mvcc_cursor_get(struct tx *tx, enum table t, enum table near)
 {
-    struct mvcc_reader *r = tx->reader;
-    struct lent *l = &r->lent[in == T_VERSIONS ? of : TABLE_COUNT + in];
-    if (l->cursor == NULL) {
-        l->cursor = mvcc_open(tx, in);
-    } else if (l->turn != r->turn || in != T_VERSIONS) {
-        tables_must(mdb_cursor_renew(tx->txn, l->cursor), "read (history)");
+    struct mvcc_reader *reader = tx->reader;
+    if (reader == NULL) {
+        return mvcc_open(tx, t);
     }
-    l->turn = r->turn;
-    return l->cursor;
+    const enum table slot = t == T_JOURNAL ? t : mvcc_way(near) != MVCC_NOT ? near : T_VERSIONS;
+    if (reader->cursors[slot] == NULL) {
+        reader->cursors[slot] = mvcc_open(tx, t);
+    } else if (!reader->positioned[slot]) {
+        tables_must(mdb_cursor_renew(tx->txn, reader->cursors[slot]), "read (history)");
+    }
+    reader->positioned[slot] = t == T_VERSIONS;
+    return reader->cursors[slot];
 }
 
-static struct known *known_place(struct mvcc_reader *r, enum table t, struct slice key)
+void mvcc_cursor_put(struct tx *tx, MDB_cursor *cursor)
 {
-    const size_t n = key.len < KEY_END ? key.len : KEY_END;
-    return &r->known[hash64(t, slice_of(key.p + key.len - n, n)) % KNOWN];
+    if (tx->reader == NULL) {
+        mdb_cursor_close(cursor);
+    }
 }
 
-bool mvcc_recall(struct tx *tx, enum table t, struct slice key, bool *was, struct slice *value)
+struct slice mvcc_value_new(struct tx *tx, struct slice s)
 {
-    const struct known *k = tx->reader != NULL ? known_place(tx->reader, t, key) : NULL;
-    if (k == NULL || k->era != tx->reader->era || k->at != tx->at || k->table != t ||
-        !slice_eq(slice_of(k->key, k->len), key)) {
+    struct mvcc_value *value = malloc(sizeof *value + s.len);
+    mvcc_require_memory(value != NULL);
+    value->next = tx->mvcc_values;
+    tx->mvcc_values = value;
+    if (s.len > 0) {
+        memcpy(value->bytes, s.p, s.len);
+    }
+    return slice_of(value->bytes, s.len);
+}
+
+const void *tx_mvcc_mark(const struct tx *tx)
+{
+    return tx->mvcc_values;
+}
+
+void tx_mvcc_release(struct tx *tx, const void *mark)
+{
+    if (tx->reader != NULL) {
+        tx->reader->generation++;
+    }
+    while (tx->mvcc_values != NULL && tx->mvcc_values != mark) {
+        struct mvcc_value *value = tx->mvcc_values;
+        tx->mvcc_values = value->next;
+        free(value);
+    }
+}
+
+static struct cached_record *cache_slot(struct mvcc_reader *reader, enum table t, struct slice key)
+{
+    const struct slice suffix = slice_from(key, key.len - MIN(key.len, HASHED_SUFFIX));
+    return &reader->cache[hash64(t, suffix) % CACHE_SLOTS];
+}
+
+bool mvcc_cache_find(struct tx *tx, enum table t, struct slice key, struct slice *value)
+{
+    if (tx->reader == NULL) {
         return false;
     }
-    *was = k->was;
-    *value = k->value;
-    return true;
+    const struct cached_record *slot = cache_slot(tx->reader, t, key);
+    struct mvcc_key wanted;
+    mvcc_key(&wanted, t, key, tx->at);
+    *value = slot->value;
+    return slot->generation == tx->reader->generation &&
+           slice_eq(slice_of(slot->key.p, slot->key.len), slice_of(wanted.p, wanted.len));
 }
 
-void mvcc_retain(struct tx *tx, enum table t, struct slice key, bool was, struct slice value)
+void mvcc_cache_put(struct tx *tx, enum table t, struct slice key, struct slice value)
 {
-    struct known *k = tx->reader != NULL ? known_place(tx->reader, t, key) : NULL;
-    if (k == NULL || key.len == 0 || key.len > sizeof k->key) { /* an archive may have any */
-        return;
+    if (tx->reader != NULL && key.len < MVCC_KEY_MAX) { /* Longer keys would be truncated. */
+        struct cached_record *slot = cache_slot(tx->reader, t, key);
+        slot->generation = tx->reader->generation;
+        slot->value = value;
+        mvcc_key(&slot->key, t, key, tx->at);
     }
-    k->era = tx->reader->era;
-    k->at = tx->at;
-    k->table = t;
-    k->len = key.len;
-    memcpy(k->key, key.p, key.len);
-    k->was = was;
-    k->value = value;
 }

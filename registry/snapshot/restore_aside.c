@@ -18,6 +18,7 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
+#include "registry/history/changelog_index.h"
 #include "registry/history/history_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/history/mvcc.h"
@@ -394,7 +395,8 @@ bool reg_tidy(struct reg *r, uint64_t budget_ns)
     assert(r->tx == NULL);
     const uint64_t until_ns = clock_mono_ns() + budget_ns;
     if (!r->snapshot->untidy) {
-        return history_expire(r, until_ns);
+        const bool unindexed = changelog_index_update(r, until_ns);
+        return history_expire(r, until_ns) || unindexed;
     }
     turn_take(&r->turn);
     struct tx *tx = tx_write_begin(r->tables);

@@ -165,12 +165,6 @@ void tx_clear(struct tx *tx, enum table t);
 uint64_t tx_count(struct tx *tx, enum table t);
 /* What all tables take, in bytes, without what is free between them. */
 uint64_t tx_size(struct tx *tx);
-/* The last row of @t at or before @key; no transaction that has gone back (mvcc.h). */
-bool tx_last(struct tx *tx,
-             enum table t,
-             struct slice key,
-             struct slice *found,
-             struct slice *value);
 /* True when some key of @t starts with @prefix. */
 bool tx_any(struct tx *tx, enum table t, struct slice prefix);
 

@@ -221,6 +221,16 @@ bool tables_alone(struct tables *t)
     return atomic_load(&t->refs) == 1;
 }
 
+void tables_copy_begin(struct tables *t)
+{
+    atomic_fetch_add(&t->copies, 1);
+}
+
+void tables_copy_end(struct tables *t)
+{
+    atomic_fetch_sub(&t->copies, 1);
+}
+
 uint64_t tables_written(struct tables *t)
 {
     return atomic_exchange(&t->written, 0);
@@ -237,7 +247,7 @@ struct tx *tx_write_begin(struct tables *t)
     return tx;
 }
 
-static MDB_dbi dbi_of(const struct tx *tx, enum table t)
+MDB_dbi tables_dbi(const struct tx *tx, enum table t)
 {
     return tx->aside && tx->t->aside[t] != 0 ? tx->t->aside[t] : tx->t->dbi[t];
 }
@@ -358,15 +368,17 @@ void tx_read_end(struct tx *tx)
 
 bool tx_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
+    return tx->at != 0 && key.len > 0 ? mvcc_get(tx, t, key, value) : tables_get(tx, t, key, value);
+}
+
+bool tables_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
+{
     if (key.len == 0) { /* LMDB refuses empty keys: nothing is stored under one */
         return false;
     }
-    if (tx->at != 0) {
-        return mvcc_get(tx, t, key, value);
-    }
     MDB_val k = val_of(key);
     MDB_val v;
-    int rc = mdb_get(tx->txn, dbi_of(tx, t), &k, &v);
+    int rc = mdb_get(tx->txn, tables_dbi(tx, t), &k, &v);
     if (rc == MDB_NOTFOUND) {
         return false;
     }
@@ -408,7 +420,7 @@ void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
     if (counts) {
         sums_add(sums_of(tx, t), t, key, value);
     }
-    int rc = mdb_put(tx->txn, dbi_of(tx, t), &k, &v, MDB_NOOVERWRITE);
+    int rc = mdb_put(tx->txn, tables_dbi(tx, t), &k, &v, MDB_NOOVERWRITE);
     const bool exists = rc == MDB_KEYEXIST; /* nothing was written yet; @v is what is there */
     if (past_is_kept(tx, t, key)) {
         const struct slice was = slice_of_val(v);
@@ -422,7 +434,7 @@ void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
             return; /* its page need not be written */
         }
         v = val_of(value);
-        rc = mdb_put(tx->txn, dbi_of(tx, t), &k, &v, 0);
+        rc = mdb_put(tx->txn, tables_dbi(tx, t), &k, &v, 0);
     }
     tables_must(rc, "written (put)");
 }
@@ -434,7 +446,7 @@ void tx_append(struct tx *tx, enum table t, struct slice key, struct slice value
     if (note_write(tx, t, key)) {
         sums_add(sums_of(tx, t), t, key, value);
     }
-    tables_must(mdb_put(tx->txn, dbi_of(tx, t), &k, &v, MDB_APPEND), "written (append)");
+    tables_must(mdb_put(tx->txn, tables_dbi(tx, t), &k, &v, MDB_APPEND), "written (append)");
 }
 
 bool tx_del(struct tx *tx, enum table t, struct slice key)
@@ -450,7 +462,7 @@ bool tx_del(struct tx *tx, enum table t, struct slice key)
         mvcc_before_write(tx, t, key, &was, NULL);
     }
     MDB_val k = val_of(key);
-    tables_must(mdb_del(tx->txn, dbi_of(tx, t), &k, NULL), "written (delete)");
+    tables_must(mdb_del(tx->txn, tables_dbi(tx, t), &k, NULL), "written (delete)");
     return true;
 }
 
@@ -520,19 +532,24 @@ const char *table_name(enum table t)
 uint64_t tx_count(struct tx *tx, enum table t)
 {
     MDB_stat st;
-    tables_must(mdb_stat(tx->txn, dbi_of(tx, t), &st), "read (stat)");
+    tables_must(mdb_stat(tx->txn, tables_dbi(tx, t), &st), "read (stat)");
     return st.ms_entries;
+}
+
+uint64_t tables_bytes(struct tx *tx, enum table t)
+{
+    MDB_stat st;
+    tables_must(mdb_stat(tx->txn, tx->t->dbi[t], &st), "read (stat)");
+    return (uint64_t)(st.ms_branch_pages + st.ms_leaf_pages + st.ms_overflow_pages) * st.ms_psize;
 }
 
 uint64_t tx_size(struct tx *tx)
 {
-    uint64_t pages = 0;
-    MDB_stat st = {0};
+    uint64_t bytes = 0;
     for (int t = 0; t < TABLE_COUNT; t++) {
-        tables_must(mdb_stat(tx->txn, tx->t->dbi[t], &st), "read (stat)");
-        pages += st.ms_branch_pages + st.ms_leaf_pages + st.ms_overflow_pages;
+        bytes += tables_bytes(tx, (enum table)t);
     }
-    return pages * st.ms_psize;
+    return bytes;
 }
 
 /* A cursor is one of LMDB's, or with its lowest bit set one of the past. */
@@ -553,7 +570,7 @@ void *tx_cursor_in(struct tx *tx, enum table t, struct slice within)
     if (tx->at != 0) {
         return (char *)mvcc_cursor(tx, t, within) + 1;
     }
-    tables_must(mdb_cursor_open(tx->txn, dbi_of(tx, t), &c), "read (cursor)");
+    tables_must(mdb_cursor_open(tx->txn, tables_dbi(tx, t), &c), "read (cursor)");
     return c;
 }
 
@@ -612,28 +629,12 @@ bool tx_find(void *cursor, struct slice key, struct slice *value)
     return cursor_get(cursor, val_of(key), MDB_SET_KEY, &found, value);
 }
 
-static bool cursor_last(MDB_cursor *c, struct slice key, struct slice *found, struct slice *value)
+bool tables_seek_last(MDB_cursor *c, struct slice key, struct slice *found, struct slice *value)
 {
     if (!cursor_get(c, val_of(key), MDB_SET_RANGE, found, value)) {
         return cursor_get(c, val_of(key), MDB_LAST, found, value);
     }
     return slice_eq(*found, key) || cursor_get(c, val_of(key), MDB_PREV, found, value);
-}
-
-bool tx_last(struct tx *tx,
-             enum table t,
-             struct slice key,
-             struct slice *found,
-             struct slice *value)
-{
-    MDB_cursor *c;
-    if (tx->reader != NULL) {
-        return cursor_last(mvcc_reader_cursor(tx, t, t), key, found, value);
-    }
-    tables_must(mdb_cursor_open(tx->txn, tx->t->dbi[t], &c), "read (cursor)");
-    const bool any = cursor_last(c, key, found, value);
-    mdb_cursor_close(c);
-    return any;
 }
 
 bool tx_any(struct tx *tx, enum table t, struct slice prefix)

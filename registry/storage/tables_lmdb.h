@@ -15,23 +15,26 @@ struct mvcc_key {
     char p[511];
 };
 
-/* What the change under way has written: mvcc_write_lmdb.c. */
+/* The writer's history state: mvcc_write_lmdb.c. */
 struct mvcc_pending {
-    struct buf rows;         /* struct noted, key, the row as it was, and as it became by that */
-    bool twice;              /* one of them was written again since */
-    uint64_t *seen;          /* hashes of them */
-    size_t n_seen, cap_seen; /* a power of two */
-    uint64_t number, first;  /* of the change; of the first one of the entry */
-    uint16_t last;           /* how many changes behind that the last item is */
+    struct buf rows;   /* table, key, old and new value of each row's first write in this change */
+    bool rewritten;    /* one of these rows was written again */
+    uint64_t *written; /* a set of their hashes, whose capacity is a power of two */
+    size_t n_written, written_capacity;
+    uint64_t number;    /* the current change */
+    bool number_reused; /* the journal may already have items with this number */
+    struct slice by;    /* the author (author.h), borrowed; empty once it is in `items` */
     int64_t ms;
-    bool clock_behind;       /* the last entry was dated well before `ms`: mvcc_rewind() */
-    bool again;              /* there may have been more with this number */
-    struct slice by;         /* whose doing it is (author.h); borrowed. Empty: not to be told */
-    struct buf items, value; /* of the entry, as they are stored */
-    struct buf later;        /* versions that are to be kept whole: mvcc_write() */
-    uint64_t put;            /* the newest row of the journal begins with that */
-    struct mvcc_key next;    /* where mvcc_expire() goes on ... */
-    uint64_t forgot;         /* ... and up to which number all is forgotten */
+    bool clock_behind;   /* the last entry was dated well before `ms`: mvcc_rewind() */
+    struct buf items;    /* the items of the next journal row */
+    uint64_t first;      /* that row's first number */
+    uint16_t last;       /* the offset of its last item */
+    uint64_t newest_row; /* the first number of the newest finished row */
+    struct buf value;    /* scratch space */
+    struct buf deferred; /* full versions that wait for mvcc_write() */
+    struct mvcc_key expiry_position; /* where mvcc_expire() continues */
+    uint64_t expired_until;          /* no version up to this number is left */
+    uint64_t index_due;              /* changelog_index_update() has work from this number on */
 };
 
 struct tables {
@@ -57,7 +60,6 @@ struct tables {
     /* mvcc_tail_lmdb.c */
     pthread_mutex_t tail_lock;
     struct mvcc_tail *tail; /* NULL: there is none */
-    bool tail_over;         /* the writer's: with its transaction the tail ends */
     atomic_uint copies;     /* that are made of the file: it must be whole */
 };
 
@@ -76,6 +78,14 @@ struct tx {
     unsigned tail_rows;     /* ... so much of that */
 };
 
+/* Return the handle of @t, or of its shadow table while tx_aside() is set. */
+MDB_dbi tables_dbi(const struct tx *tx, enum table t);
+/* As tx_get(), but ignore tx_read_at(). */
+bool tables_get(struct tx *tx, enum table t, struct slice key, struct slice *value);
+/* Move @c to the last row at or before @key. */
+bool tables_seek_last(MDB_cursor *c, struct slice key, struct slice *found, struct slice *value);
+/* Return the size of the pages of @t. */
+uint64_t tables_bytes(struct tx *tx, enum table t);
 /* One of our codes for one of LMDB's, or for an errno. */
 int tables_code(int rc);
 /* tables_audit_lmdb.c: tables_check_pages() with one of LMDB's codes. It needs only t->env. */

@@ -1,0 +1,271 @@
+/* The index of the change log: for each subject, the numbers of the changes that may concern it.
+ * Readers check every change themselves, so hash collisions and garbage collection do no harm.
+ *
+ *     T_VERSIONS  u8 254, u32 subject, BE u56 newest number -> varint distances, newest first
+ *                 u8 254, BE u56 MVCC_NUMBER_MAX            -> u64 number up to which it is
+ * complete
+ *
+ * As rows of T_VERSIONS, these expire with the history, count towards its size, and are discarded
+ * when a restore replaces it. Snapshots omit them. Older versions ignore and expire them.
+ *
+ * The index is built from the journal, in batches between log entries. The same code therefore
+ * indexes new changes, restored history and the history of older versions. */
+#include "registry/history/changelog_index.h"
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "registry/history/changelog_private.h"
+#include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
+#include "registry/history/mvcc_lmdb.h"
+
+#define INDEX_TABLE ((enum table)254)
+
+enum {
+    BATCH_CHANGES = 256, /* readers scan the journal for up to this many unindexed changes */
+    ROW_SIZE = 200,      /* a row below this size is extended; otherwise a new row starts */
+    DIRECTORY_DEPTH = 3, /* the levels of a key that are subjects */
+};
+
+static const struct slice none = {NULL, 0};
+
+uint32_t changelog_subject(unsigned type, struct slice name)
+{
+    return name.len == 0 ? type : crc32c(type, name.p, name.len);
+}
+
+/* Store the subjects of the directories of @key in @out, outermost first. Returns their number. */
+static unsigned directory_subjects(struct slice key, uint32_t out[DIRECTORY_DEPTH])
+{
+    unsigned n = 0;
+    for (size_t i = 0; i < MIN(key.len, KV_PLAIN_MAX) && n < DIRECTORY_DEPTH; i++) {
+        if (key.p[i] == '/') {
+            out[n++] = changelog_subject(SUBJECT_DIRECTORY, slice_of(key.p, i + 1));
+        }
+    }
+    return n;
+}
+
+uint32_t changelog_prefix_subject(struct slice prefix)
+{
+    uint32_t subjects[DIRECTORY_DEPTH];
+    const unsigned n = directory_subjects(prefix, subjects);
+    return n > 0 ? subjects[n - 1] : changelog_subject(REG_KIND_KV, none);
+}
+
+static struct slice subject_key(uint32_t subject, char out[4])
+{
+    for (int i = 0; i < 4; i++) {
+        out[i] = (char)(subject >> 8 * i);
+    }
+    return slice_of(out, 4);
+}
+
+static void put_varint(struct buf *out, uint64_t n)
+{
+    for (; n >= 0x80; n >>= 7) {
+        buf_put_u8(out, (uint8_t)(n | 0x80));
+    }
+    buf_put_u8(out, (uint8_t)n);
+}
+
+static uint64_t read_varint(struct rd *in)
+{
+    uint64_t n = 0;
+    uint8_t byte = 0x80;
+    for (unsigned shift = 0; shift < 64 && byte >= 0x80; shift += 7) {
+        byte = rd_u8(in);
+        n |= (uint64_t)(byte & 0x7f) << shift;
+    }
+    return n;
+}
+
+uint64_t changelog_indexed_until(struct tx *tx)
+{
+    struct mvcc_entry row;
+    const bool found = mvcc_entry_find(tx, INDEX_TABLE, none, MVCC_NUMBER_MAX, false, &row);
+    struct rd in = rd_of(found ? row.value : none);
+    return rd_u64(&in);
+}
+
+uint64_t changelog_index_seek(struct tx *tx, uint32_t subject, uint64_t number, bool backward)
+{
+    char bytes[4];
+    const struct slice key = subject_key(subject, bytes);
+    struct mvcc_entry row;
+    uint64_t found = 0;
+    if (mvcc_entry_find(tx, INDEX_TABLE, key, number, false, &row)) {
+        for (struct rd in = rd_of(row.value); rd_left(&in) > 0 && row.number > number;) {
+            row.number -= read_varint(&in);
+            found = row.number >= number ? row.number : found;
+        }
+        if (!backward || row.number <= number) {
+            return backward || row.number == number ? row.number : found;
+        }
+    }
+    return backward && mvcc_entry_find(tx, INDEX_TABLE, key, number, true, &row) ? row.number : 0;
+}
+
+struct posting {
+    uint32_t subject;
+    uint64_t number;
+};
+
+struct batch {
+    struct tx *tx;
+    uint64_t number; /* the change that is being indexed */
+    VECTOR(struct posting) postings;
+    struct buf value;
+};
+
+static void add_posting(struct batch *batch, uint32_t subject)
+{
+    const struct posting posting = {subject, batch->number};
+    mvcc_require_memory(vector_push(&batch->postings, &posting));
+}
+
+static void add_record(struct batch *batch, struct slice row, struct slice service)
+{
+    struct key name;
+    add_posting(batch, changelog_subject(service.len > 0 ? SUBJECT_NODE_BOUND : SUBJECT_NODE,
+                                         changelog_first_part(row)));
+    if (service.len > 0) {
+        key_reset(&name);
+        key_name(&name, service);
+        add_posting(batch, changelog_subject(SUBJECT_SERVICE, key_slice(&name)));
+    }
+}
+
+static void add_row(void *arg, enum table table, struct slice key)
+{
+    struct batch *batch = arg;
+    struct reg_change change;
+    enum reg_kind kind;
+    if (!changelog_kind_of(table, &kind)) {
+        return;
+    }
+    add_posting(batch, changelog_subject(kind, none));
+    if (kind == REG_KIND_KV) {
+        uint32_t subjects[DIRECTORY_DEPTH];
+        for (unsigned i = directory_subjects(key, subjects); i > 0; i--) {
+            add_posting(batch, subjects[i - 1]);
+        }
+        return;
+    }
+    changelog_read_row(batch->tx, kind, key, batch->number, false, false, &change);
+    if (change.existed) {
+        add_record(batch, key, changelog_service_of(kind, &change.before));
+    }
+    if (change.exists) {
+        add_record(batch, key, changelog_service_of(kind, &change.after));
+    }
+    if (changelog_is_transition(&change)) {
+        add_posting(batch, changelog_subject(SUBJECT_TRANSITION, none));
+    }
+    tx_read_at(batch->tx, 0);
+    tx_mvcc_release(batch->tx, NULL);
+}
+
+/* Sort by subject, then newest first. */
+static int compare_postings(const void *a, const void *b)
+{
+    const struct posting *x = a;
+    const struct posting *y = b;
+    return x->subject != y->subject ? (x->subject > y->subject) - (x->subject < y->subject)
+                                    : (x->number < y->number) - (x->number > y->number);
+}
+
+static void put_row(struct batch *batch, struct slice subject, uint64_t number)
+{
+    struct mvcc_key key;
+    mvcc_key(&key, INDEX_TABLE, subject, number);
+    mvcc_require_memory(buf_ok(&batch->value));
+    tx_put(batch->tx, T_VERSIONS, slice_of(key.p, key.len), buf_slice(&batch->value));
+    buf_reset(&batch->value);
+}
+
+/* Write the postings from @first on that have the same subject. Returns the first other posting. */
+static const struct posting *write_subject(struct batch *batch, const struct posting *first)
+{
+    const struct posting *end = batch->postings.items + batch->postings.len;
+    const struct posting *next = first;
+    char bytes[4];
+    const struct slice subject = subject_key(first->subject, bytes);
+    uint64_t oldest = first->number;
+    put_varint(&batch->value, 0);
+    for (; next < end && next->subject == first->subject; next++) {
+        if (next->number < oldest) {
+            put_varint(&batch->value, oldest - next->number);
+            oldest = next->number;
+        }
+    }
+    struct mvcc_entry last;
+    if (mvcc_entry_find(batch->tx, INDEX_TABLE, subject, oldest - 1, true, &last) &&
+        last.value.len < ROW_SIZE) {
+        struct mvcc_key key;
+        put_varint(&batch->value, oldest - last.number);
+        buf_add_slice(&batch->value, slice_from(last.value, 1));
+        mvcc_key(&key, INDEX_TABLE, subject, last.number);
+        tx_del(batch->tx, T_VERSIONS, slice_of(key.p, key.len));
+    }
+    put_row(batch, subject, first->number);
+    return next;
+}
+
+/* Index one batch of the changes in (@from, @last]. Returns the number that it reached. */
+static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last, uint64_t until_ns)
+{
+    struct batch batch = {.tx = tx, .number = from};
+    for (unsigned n = 0; n < BATCH_CHANGES && batch.number < last; n++) {
+        const uint64_t next = mvcc_journal_seek(tx, batch.number + 1, false);
+        if (next == 0 || next > last) {
+            batch.number = last;
+            break;
+        }
+        batch.number = next;
+        struct reg_author author;
+        if (reg_author_decode(mvcc_read_command(tx, next, add_row, &batch).author, &author) == 0 &&
+            author.note.len > 0) {
+            add_posting(&batch, changelog_subject(SUBJECT_NOTED, none));
+        }
+        if (batch.postings.len > BATCH_CHANGES && clock_mono_ns() >= until_ns) {
+            break;
+        }
+    }
+    if (batch.postings.len > 0) {
+        const struct posting *next = batch.postings.items;
+        qsort(batch.postings.items, batch.postings.len, sizeof *next, compare_postings);
+        while (next < batch.postings.items + batch.postings.len) {
+            next = write_subject(&batch, next);
+        }
+    }
+    buf_put_u64(&batch.value, batch.number);
+    put_row(&batch, none, MVCC_NUMBER_MAX);
+    vector_fini(&batch.postings);
+    buf_fini(&batch.value);
+    return batch.number;
+}
+
+bool changelog_index_update(struct reg *r, uint64_t until_ns)
+{
+    turn_take(&r->turn); /* A compaction can replace the tables. */
+    const bool due = history_size_max(r) != 0 && r->state.index >= r->tables->past.index_due;
+    turn_give(&r->turn);
+    if (!due) {
+        return false;
+    }
+    /* An entry without commands can still add rows to the newest change. */
+    const uint64_t last = r->state.index - 1;
+    uint64_t floor;
+    int64_t floor_ms;
+    store_begin(r);
+    mvcc_write(r->tx); /* The deferred full versions keep the chains short. */
+    uint64_t done =
+        history_floor(r->tx, &floor, &floor_ms) ? MAX(floor, changelog_indexed_until(r->tx)) : last;
+    for (bool in_time = true; done < last && in_time; in_time = clock_mono_ns() < until_ns) {
+        done = index_batch(r->tx, done, last, until_ns);
+    }
+    r->tables->past.index_due = done < last ? 0 : r->state.index + BATCH_CHANGES;
+    reg_commit(r);
+    return done < last;
+}
