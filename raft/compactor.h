@@ -1,5 +1,5 @@
-/* A thread that gives back to the disk what the state does not need, when that is much
- * (reg_give_back()). */
+/* The thread that rewrites the state file: to reclaim unused disk space (reg_give_back()), and to
+ * erase purged data (reg_erase()). */
 #ifndef RAFT_COMPACTOR_H_
 #define RAFT_COMPACTOR_H_
 
@@ -13,11 +13,16 @@ struct compactor {
     struct reg *store;
     pthread_t thread;
     pthread_mutex_t lock;
-    pthread_cond_t stop;
+    pthread_cond_t changed;
+    bool woken;
     bool stopping;
 };
 
-int compactor_start(struct compactor *c, struct reg *store); /* 0 or E_NOMEM */
-void compactor_stop(struct compactor *c);
+/* Start the thread. Returns 0 or E_NOMEM. */
+int compactor_start(struct compactor *compactor, struct reg *store);
+/* Make the thread check for an erasure now. Any thread. */
+void compactor_wake(struct compactor *compactor);
+/* Cancel the work in progress and join the thread. */
+void compactor_stop(struct compactor *compactor);
 
 #endif

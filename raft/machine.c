@@ -33,8 +33,20 @@ static bool machine_snapshot_due(const struct machine *machine)
 
 void machine_steer_snapshots(struct machine *machine)
 {
-    bool due = machine_snapshot_due(machine);
+    bool due = machine_trim_is_due(machine) || machine_snapshot_due(machine);
     raft_set_snapshot_threshold(machine->options.raft, due ? 1 : THRESHOLD_NEVER);
+}
+
+void machine_trim(struct machine *machine, uint64_t first)
+{
+    assert(first <= raft_last_applied(machine->options.raft));
+    machine->trim_to = first;
+    machine_steer_snapshots(machine);
+}
+
+bool machine_trim_is_due(const struct machine *machine)
+{
+    return machine->trim_to != 0;
 }
 
 static int on_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
@@ -74,6 +86,11 @@ static int on_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], uns
     uint64_t keep =
         entrymap_fit(&machine->options.io->entries, raft_last_applied(machine->options.raft),
                      machine->options.trailing_bytes);
+    if (machine_trim_is_due(machine)) {
+        const uint64_t allowed = raft_last_applied(machine->options.raft) - machine->trim_to + 1;
+        keep = keep < allowed ? keep : allowed;
+        machine->trim_to = 0;
+    }
     /* 0 would mean "drop the whole log". */
     raft_set_snapshot_trailing(machine->options.raft, keep > 0 ? (unsigned)keep : 1);
     /* Counting begins anew even if the snapshot fails: that spaces the attempts. */

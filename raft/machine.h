@@ -41,6 +41,7 @@ struct machine {
     struct snapshot_token last_command; /* the newest one in the ring */
     uint64_t since_bytes;               /* applied since the last snapshot */
     uint64_t since_entries;
+    uint64_t trim_to; /* see machine_trim(); 0: no trim is due */
 };
 
 /* Prepare @machine->raft_fsm. Everything in @options is borrowed. */
@@ -49,6 +50,12 @@ void machine_init(struct machine *machine, const struct machine_options *options
 /* Let the library take a snapshot when our own thresholds say so, not before. To be called once,
  * after raft_init(). */
 void machine_steer_snapshots(struct machine *machine);
+
+/* Take a snapshot after the next applied entry, and remove the entries before @first from the log.
+ * The entry @first must have been applied. */
+void machine_trim(struct machine *machine, uint64_t first);
+/* Return whether the snapshot that machine_trim() requested has not started yet. */
+bool machine_trim_is_due(const struct machine *machine);
 
 /* On a helper thread: make the store durable at least up to the token's entry. */
 int machine_checkpoint(struct machine *machine,

@@ -86,6 +86,7 @@ static void view_fill_hello(struct reg_server *server, const struct wire_hello *
     view_copy_text(server->version, sizeof server->version, hello->version);
     server->port = hello->port;
     server->serf_port = hello->serf_port;
+    server->http_port = hello->http_port;
     server->expect = hello->expect;
     server->has_acls = shared_has(slice_str(hello->shared), "acl.enabled", "true");
     server->denies =
@@ -122,6 +123,7 @@ static void view_fill_server(struct repl *repl,
     if (server->self) {
         view_fill_hello(server, &repl->self);
         server->disk_low = repl->disk.low;
+        server->erasure = repl->erasure.status;
         view_copy_text(server->address, sizeof server->address, repl->address);
         server->status =
             atomic_load(&repl->members.leaving) ? REG_SERVER_LEAVING : REG_SERVER_ALIVE;
@@ -143,6 +145,9 @@ static void view_fill_server(struct repl *repl,
         server->has_leader = peer->has_status && peer->status.leader != 0;
         server->indirect = peer->indirect;
         server->refuses = peer->refuses;
+        server->erasure = peer->has_status
+                              ? peer->status.erasure
+                              : (struct reg_erasure_status){.state = REG_ERASURE_RUNNING};
     } else {
         server->status = REG_SERVER_FAILED; /* configured, and never seen since we started */
     }

@@ -36,3 +36,22 @@ bool reg_server_replaced(const struct reg_cluster_view *v, const struct reg_serv
     }
     return false;
 }
+
+enum reg_erasure_state reg_server_erasure(const struct reg_server *server, uint64_t index)
+{
+    if (index != 0 && server->erasure.erased_index >= index) {
+        return REG_ERASURE_COMPLETE;
+    }
+    if (server->status != REG_SERVER_ALIVE && server->status != REG_SERVER_LEAVING) {
+        return REG_ERASURE_UNREACHABLE;
+    }
+    return server->erasure.state <= REG_ERASURE_FAILED
+               ? (enum reg_erasure_state)server->erasure.state
+               : REG_ERASURE_FAILED;
+}
+
+bool reg_server_must_erase(const struct reg_cluster_view *view, const struct reg_server *server)
+{
+    return server->configured ||
+           (server->status != REG_SERVER_LEFT && !reg_server_replaced(view, server));
+}

@@ -8,6 +8,7 @@
 #include "api/endpoints/key_listing.h"
 #include "api/json/render.h"
 #include "base/encoding.h"
+#include "registry/history/history_purge.h"
 
 /* ---- reading ---- */
 
@@ -66,6 +67,9 @@ void kv_find(struct api_req *r, struct api_resource *res)
         watch_neighbourhood(r, res, reg_kv_gone(r->reader, r->tail));
         res->status = 404;
         res->missing = true;
+    } else if (reg_kv_is_purged(&e)) {
+        res->status = 410;
+        res->error = "The value of this key at that time was purged";
     } else if (api_flag(r, "raw")) {
         res->raw = true;
         res->content_type = "text/plain";

@@ -1,133 +1,117 @@
-/* DELETE /v1/x/kv-history/KEY: what a key said in the past is erased; what it says now stays. And
- * DELETE /v1/x/who/ACCESSOR: the name of a token, wherever history has it.
+/* DELETE /v1/x/kv-history/KEY erases the earlier values of a key, and keeps its current value.
+ * DELETE /v1/x/who/ACCESSOR erases the earlier descriptions of a token.
  *
- * A command erases some versions. Which are next is found here, as the servers need not remember
- * the same (registry/history/history.h). */
+ * Both start an erasure of the servers' files (api/endpoints/erasure.h). The response for a key
+ * reports its progress. The body for a token is only `true`, so that request waits for the erasure,
+ * and returns 202 if it is incomplete. */
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
-#include "base/text/json.h"
-#include "registry/history/changelog.h"
+#include "api/endpoints/erasure.h"
+#include "registry/history/history_purge.h"
 
-struct purge {
-    uint64_t next; /* the change that ended the newest version which is left */
-    uint64_t versions;
+struct purge_request {
+    struct reg_purge purge;
+    uint64_t index;  /* of the command that started the erasure; 0: none did */
+    bool key_exists; /* after the purge */
 };
 
-static void purge_reply(struct api_req *r, uint64_t versions)
+static void reply_for_key(struct api_req *r, const struct purge_request *request)
 {
     struct buf *out = api_buf(r);
-    struct json j = json_to(out);
-    json_obj(&j);
-    json_put_u64(&j, "Erased", versions);
-    json_obj_end(&j);
+    struct json json = json_to(out);
+    json_obj(&json);
+    json_put_u64(&json, "Erased", request->purge.versions);
+    json_put_bool(&json, "KeyExists", request->key_exists);
+    json_key(&json, "Erasure");
+    erasure_write(r, request->index, &json);
+    json_obj_end(&json);
     api_reply_json(r, buf_slice(out));
 }
 
-/* Go on behind the change @from, or with the newest one; 0: nothing is left. */
-static uint64_t purge_step(struct api_req *r, struct purge *p, uint64_t from)
+static void reply_for_token(struct api_req *r, const struct reg_cluster_req *unused)
 {
-    struct reg_change c;
-    unsigned n = 0;
-    uint64_t next = 0;
-    reg_read_begin(r->reader);
-    if (from == 0 || reg_read_at(r->reader, from) == 0) {
-        struct reg_changelog *s =
-            reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
-        while (n <= REG_PURGE_VERSIONS && reg_changelog_next(s, &c)) {
-            next = n == 0 ? c.index : next;
-            p->next = c.index;
-            p->versions += c.existed && n < REG_PURGE_VERSIONS;
-            n++;
-        }
-        p->next = n > REG_PURGE_VERSIONS ? p->next : 0;
-        reg_changelog_end(s);
-    }
-    reg_read_end(r->reader);
-    return next;
-}
-
-static void purge_sent(struct api_req *r, int status, const struct reg_result *result);
-
-static void purge_send(struct api_req *r, uint64_t index)
-{
-    struct buf *cmd = api_buf(r);
-    if (index == 0) {
-        purge_reply(r, ((struct purge *)r->user)->versions);
+    const struct purge_request *request = r->user;
+    struct buf *location = api_buf(r);
+    (void)unused;
+    if (erasure_is_complete(r, request->index)) {
+        api_reply_json(r, SLICE_LIT("true"));
         return;
     }
-    reg_command_history(cmd, &(struct reg_history_op){
-                                 .verb = REG_HISTORY_PURGE_KEY, .index = index, .key = r->tail});
-    api_log_as(r, "Purged key history", "key", r->tail);
-    api_propose(r, cmd, purge_sent);
+    buf_printf(location, "/v1/x/erasure/%llu", (unsigned long long)request->index);
+    api_set_header(r, "Location", buf_slice(location));
+    api_reply(r, 202, "application/json", SLICE_LIT("true"));
 }
 
-static void purge_sent(struct api_req *r, int status, const struct reg_result *result)
+static void propose_next(struct api_req *r);
+
+static void on_applied(struct api_req *r, int status, const struct reg_result *result)
 {
-    struct purge *p = r->user;
+    struct purge_request *request = r->user;
+    const uint8_t verb = request->purge.command.verb;
     if (status != 0 || result->status != 0) {
         api_reply_proposal_error(r, status, result);
+        return;
+    }
+    if (verb == REG_HISTORY_ERASE_KEY || verb == REG_HISTORY_ERASE_TOKEN) {
+        request->index = result->index;
+    }
+    propose_next(r);
+}
+
+static void propose_next(struct api_req *r)
+{
+    struct purge_request *request = r->user;
+    const bool is_token = request->purge.is_token;
+    struct reg_kv current;
+    reg_read_begin(r->reader);
+    const int rc = reg_purge_next(r->reader, &request->purge, reg_rules(r->server->store));
+    request->key_exists = !is_token && reg_kv_find(r->reader, r->tail, &current);
+    reg_read_end(r->reader);
+    if (rc == 0) {
+        struct buf *command = api_buf(r);
+        reg_command_history(command, &request->purge.command);
+        if (!is_token) {
+            api_log_as(r, "Purged key history", "key", r->tail);
+        }
+        api_propose(r, command, on_applied);
+    } else if (rc == E_BUSY) {
+        api_set_header(r, "Retry-After", SLICE_LIT("1"));
+        api_reply_error(r, 503,
+                        "Nothing was purged, because a large deletion is still in progress. "
+                        "Try again in a few seconds");
+    } else if (!is_token) {
+        reply_for_key(r, request);
+    } else if (request->index != 0 && r->server->cluster != NULL) {
+        const struct reg_cluster_req wait = {.op = REG_CLUSTER_AWAIT_ERASURE,
+                                             .index = request->index};
+        api_cluster(r, &wait, reply_for_token);
     } else {
-        purge_send(r, p->next == 0 ? 0 : purge_step(r, p, p->next));
+        reply_for_token(r, NULL);
     }
 }
 
-/* Servers that know nothing of it may be among the others. */
-static bool purge_begin(struct api_req *r)
+static void start_purge(struct api_req *r, bool is_token)
 {
     if (reg_rules(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Purging history is unavailable until all servers are upgraded");
-        return false;
+        return;
     }
-    return true;
-}
-
-static void purge_key(struct api_req *r)
-{
-    struct purge *p = api_alloc(r, sizeof *p);
-    r->user = p;
-    purge_send(r, purge_step(r, p, 0));
+    struct purge_request *request = api_alloc(r, sizeof *request);
+    request->purge = (struct reg_purge){.is_token = is_token, .name = r->tail};
+    r->user = request;
+    api_await_fresh(r, false, propose_next);
 }
 
 void kv_history_delete(struct api_req *r)
 {
-    if (purge_begin(r) && api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
-        api_await_fresh(r, false, purge_key);
-    }
-}
-
-static void purge_token_sent(struct api_req *r, int status, const struct reg_result *result);
-
-static void purge_token_send(struct api_req *r)
-{
-    const struct purge *p = r->user;
-    struct buf *cmd = api_buf(r);
-    reg_command_history(cmd,
-                        &(struct reg_history_op){
-                            .verb = REG_HISTORY_PURGE_TOKEN, .index = p->next, .key = r->tail});
-    api_propose(r, cmd, purge_token_sent);
-}
-
-static void purge_token_sent(struct api_req *r, int status, const struct reg_result *result)
-{
-    struct purge *p = r->user;
-    if (status != 0 || result->status != 0) {
-        api_reply_proposal_error(r, status, result);
-        return;
-    }
-    reg_read_begin(r->reader);
-    p->next = reg_purge_token_next(r->reader, r->tail, p->next);
-    reg_read_end(r->reader);
-    if (p->next != 0) {
-        purge_token_send(r);
-    } else {
-        api_reply_json(r, SLICE_LIT("true"));
+    if (api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
+        start_purge(r, false);
     }
 }
 
 void token_name_purge_delete(struct api_req *r)
 {
-    if (purge_begin(r) && api_allowed(r, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
-        r->user = api_alloc(r, sizeof(struct purge));
-        purge_token_send(r);
+    if (api_allowed(r, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
+        start_purge(r, true);
     }
 }

@@ -4,6 +4,7 @@
 
 #include "api/json/decode.h"
 #include "registry/catalog/ports.h"
+#include "registry/history/history_purge.h"
 #include "registry/kv/cluster_session.h"
 
 static void str(struct json *j, const char *key, struct slice s)
@@ -327,7 +328,7 @@ void render_kv(struct json *j, const struct reg_kv *e)
 {
     json_obj(j);
     json_key(j, "LockIndex");
-    json_u64(j, e->lock_index);
+    json_u64(j, reg_kv_is_purged(e) ? 0 : e->lock_index);
     str(j, "Key", e->key);
     json_key(j, "Flags");
     json_u64(j, e->flags);
@@ -336,6 +337,9 @@ void render_kv(struct json *j, const struct reg_kv *e)
         json_nil(j);
     } else {
         json_base64(j, e->value);
+    }
+    if (reg_kv_is_purged(e)) {
+        json_put_bool(j, "Purged", true);
     }
     str_unless_empty(j, "Session", e->session);
     indexes(j, e->create_index, e->modify_index);

@@ -34,10 +34,7 @@ bool undo_id_parse(struct slice id, int64_t *number, struct slice *node)
 /* The store's directory is in the data directory, whose path has at most 4,096 bytes. */
 static void get_directory(const struct api_server *server, char out[UNDO_PATH_SIZE])
 {
-    const char *store = reg_restore_store_dir(server->store);
-    const char *slash = strrchr(store, '/');
-    (void)snprintf(out, UNDO_PATH_SIZE, "%.*spre-restore",
-                   slash == NULL ? 0 : (int)(slash - store) + 1, store);
+    reg_restore_undo_dir(server->store, out, UNDO_PATH_SIZE);
 }
 
 static int undo_set_path(struct undo_copy *copy, const char *directory, struct errmsg *e)

@@ -84,6 +84,10 @@ static void add_detail(struct table *t, const char *name, const json_t *v)
 static int kv_add_shown(struct buf *out, const struct get_values *v, const json_t *entry)
 {
     const char *raw = json_string_value(json_object_get(entry, "Value"));
+    if (json_is_true(json_object_get(entry, "Purged"))) {
+        buf_add_str(out, "(purged)");
+        return 0;
+    }
     if (v->base64) {
         buf_add_str(out, raw == NULL ? "" : raw);
         return 0;
@@ -169,6 +173,8 @@ static int get_run(struct cli_call *call)
         status = answer_tell_hidden(&call->client, &a.rights, "keys");
     } else if (a.status == 404) {
         status = cli_error("Error! No key exists at: %s", key);
+    } else if (a.status == 410) {
+        status = cli_error("Error! The value of %s at that time was purged", key);
     } else if (a.status != 200) {
         status = cli_error("Error querying agent: Unexpected response code: %d (%.*s)%s", a.status,
                            (int)a.body.len, a.body.p, http_cure(&a));

@@ -1,51 +1,218 @@
-/* The command `kv purge`. */
+/* The command `kv purge`. It deletes and purges each key, then follows the erasure of the servers'
+ * files. The erasure for the last key also covers the earlier ones. */
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/escape.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
+#include "cli/input.h"
+
+enum { POLL_MS = 100, PROGRESS_DELAY_MS = 2000, PROGRESS_INTERVAL_MS = 10000 };
+#define TIMEOUT_DEFAULT_NS (INT64_C(600) * 1000000000)
+
+struct purge_values {
+    const char *timeout;
+};
+
+static const struct flag purge_flags[] = {
+    {"timeout", FLAG_STRING, offsetof(struct purge_values, timeout), "duration",
+     "How long to wait for the servers to erase their files. The default is 10m. The erasure "
+     "continues after the timeout."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static const struct {
+    const char *state;
+    const char *text;
+} explanations[] = {
+    {"running", "is still erasing its files, and continues in the background"},
+    {"unreachable", "is unreachable, and erases its files when it returns"},
+    {"no-space", "needs free disk space for a second state file, and retries until it has it"},
+    {"failed", "cannot erase its files and retries; see its log"},
+    {"unsupported", "runs a release that cannot erase files"},
+};
 
 static const char *key_of(const char *arg)
 {
     return arg[0] == '/' ? arg + 1 : arg;
 }
 
+/* Send DELETE for @key to @endpoint. The caller releases *@response, which may be NULL. */
+static int delete_at(struct cli_call *call,
+                     const char *endpoint,
+                     const char *key,
+                     json_t **response,
+                     struct errmsg *error)
+{
+    struct buf path = BUF_INIT;
+    struct http_answer answer;
+    buf_add_str(&path, endpoint);
+    http_escape_path(&path, slice_str(key));
+    buf_add_char(&path, '\0');
+    const int rc =
+        buf_ok(&path) ? http_call_ok(&call->client, "DELETE", path.p, slice_str(""), &answer, error)
+                      : err_set(error, E_NOMEM, "%s", err_text(E_NOMEM));
+    buf_fini(&path);
+    if (rc == 0) {
+        json_decref(*response);
+        *response = input_json(buf_slice(&answer.body), error);
+        buf_fini(&answer.body);
+    }
+    return rc;
+}
+
+static size_t count_servers(const json_t *erasure, const char *state)
+{
+    const json_t *servers = json_object_get(erasure, "Servers");
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        count += strcmp(answer_str(json_array_get(servers, i), "State"), state) == 0;
+    }
+    return count;
+}
+
+/* Poll until no server is erasing, or until the timeout. *@erasure becomes the latest progress. */
+static int await_erasure(struct cli_call *call,
+                         int64_t timeout_ns,
+                         json_t **erasure,
+                         struct errmsg *error)
+{
+    char path[64];
+    const uint64_t start_ms = clock_mono_ms();
+    uint64_t progress_ms = start_ms + PROGRESS_DELAY_MS;
+    (void)snprintf(path, sizeof path, "/v1/x/erasure/%lld", answer_int(*erasure, "Index"));
+    while (count_servers(*erasure, "running") > 0 &&
+           clock_mono_ms() - start_ms < (uint64_t)(timeout_ns / 1000000)) {
+        if (clock_mono_ms() >= progress_ms) {
+            (void)cli_error("Erasing the data files: %zu of %zu servers complete",
+                            count_servers(*erasure, "complete"),
+                            json_array_size(json_object_get(*erasure, "Servers")));
+            progress_ms += PROGRESS_INTERVAL_MS;
+        }
+        (void)nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+        json_t *latest;
+        const int rc = answer_get(&call->client, path, &latest, error);
+        if (rc != 0) {
+            return rc;
+        }
+        json_decref(*erasure);
+        *erasure = latest;
+    }
+    return 0;
+}
+
+/* Explain why the erasure is incomplete, and return the exit status. */
+static int report_incomplete(const json_t *erasure)
+{
+    const json_t *servers = json_object_get(erasure, "Servers");
+    const long long index = answer_int(erasure, "Index");
+    (void)cli_error("Error! The values were removed from history, but remain in data files.");
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        const json_t *server = json_array_get(servers, i);
+        const char *state = answer_str(server, "State");
+        for (size_t k = 0; k < sizeof explanations / sizeof explanations[0]; k++) {
+            if (strcmp(state, explanations[k].state) == 0 &&
+                (index != 0 || strcmp(state, "unsupported") == 0)) {
+                (void)cli_error("Server %s %s.", answer_str(server, "Name"), explanations[k].text);
+            }
+        }
+    }
+    if (index == 0) {
+        return cli_error("Upgrade all servers, then run this command again.");
+    }
+    return cli_error(
+        "Run this command again to confirm the erasure, or check GET /v1/x/erasure/%lld.", index);
+}
+
+static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t *response)
+{
+    struct errmsg error;
+    json_t *erasure = json_incref(json_object_get(response, "Erasure"));
+    int status = 0;
+    if (answer_int(erasure, "Index") != 0 &&
+        await_erasure(call, timeout_ns, &erasure, &error) != 0) {
+        status = cli_error(
+            "Error! The values were removed from history, but the erasure of the "
+            "data files is unconfirmed: %s",
+            error.text);
+    } else if (!json_is_true(json_object_get(erasure, "Complete"))) {
+        status = report_incomplete(erasure);
+    } else {
+        struct buf out = BUF_INIT;
+        for (int i = 0; i < call->n_args; i++) {
+            escape_line(&out, "Success! Purged key and its history: %s", key_of(call->args[i]));
+        }
+        status = cli_print(&out);
+        buf_fini(&out);
+    }
+    json_decref(erasure);
+    return status;
+}
+
 static int kv_purge_run(struct cli_call *call)
 {
-    static const char *const steps[] = {"/v1/kv/", "/v1/x/kv-history/"};
-    struct buf out = BUF_INIT;
-    if (call->n_args != 1 || key_of(call->args[0])[0] == '\0') {
+    const struct purge_values *values = call->values;
+    int64_t timeout_ns = TIMEOUT_DEFAULT_NS;
+    bool missing = call->n_args == 0;
+    for (int i = 0; i < call->n_args; i++) {
+        missing = missing || key_of(call->args[i])[0] == '\0';
+        if (i > 0 && call->args[i][0] == '-') { /* never delete a key for a misplaced option */
+            return cli_misuse(call, "Error! Options must precede the keys: %s", call->args[i]);
+        }
+    }
+    if (missing) {
         return cli_misuse(call, "Error! Missing KEY argument");
     }
-    const char *key = key_of(call->args[0]);
-    for (size_t i = 0; i < 2; i++) {
-        struct buf path = BUF_INIT;
-        struct http_answer a;
-        struct errmsg e;
-        buf_add_str(&path, steps[i]);
-        http_escape_path(&path, slice_str(key));
-        buf_add_char(&path, '\0');
-        const int rc = http_call_ok(&call->client, "DELETE", buf_ok(&path) ? path.p : "/",
-                                    slice_str(""), &a, &e);
-        buf_fini(&path);
-        if (rc != 0) {
-            return cli_error("Error! Failed purging %s: %s", key, e.text);
-        }
-        buf_fini(&a.body);
+    if (values->timeout != NULL &&
+        (duration_parse(slice_str(values->timeout), &timeout_ns) != 0 || timeout_ns < 0)) {
+        return cli_misuse(call, "Error! Invalid -timeout \"%s\": use a duration such as 30s",
+                          values->timeout);
     }
-    buf_printf(&out, "Success! Purged key and its history: %s\n", key);
-    const int status = cli_print(&out);
-    buf_fini(&out);
+    json_t *response = NULL;
+    int status = 0;
+    for (int i = 0; i < call->n_args; i++) {
+        const char *key = key_of(call->args[i]);
+        struct errmsg error;
+        if (delete_at(call, "/v1/kv/", key, &response, &error) != 0 ||
+            delete_at(call, "/v1/x/kv-history/", key, &response, &error) != 0) {
+            json_decref(response);
+            return cli_error("Error! Failed purging %s: %s", key, error.text);
+        }
+        if (json_is_true(json_object_get(response, "KeyExists"))) {
+            status = cli_error(
+                "Error! Another client wrote %s during the purge. Its current value "
+                "was kept, even if it equals a purged value. Stop that client, "
+                "then run this command again.",
+                key);
+        }
+    }
+    status = status == 0 ? finish_purge(call, timeout_ns, response) : status;
+    json_decref(response);
     return status;
 }
 
 const struct cli_command cli_kv_purge = {
     .name = "kv purge",
-    .args = "[options] KEY",
-    .synopsis = "Delete a key and erase its values from the history",
+    .args = "[options] KEY...",
+    .synopsis = "Delete a key and erase its values from history and from disk",
     .help =
-        "Deletes a key and erases all of its values from the history. Use it to remove a secret "
-        "that was stored by mistake. The history keeps the time and author of each change.\n\n"
-        "The values remain in snapshots that were saved earlier, and in each server's Raft log "
-        "until the log is compacted.",
+        "Deletes each key, and erases all of its values from history and from the data directory "
+        "of every server. Use it to remove a secret that was stored by mistake. History keeps the "
+        "time and author of each change, and marks the versions as purged.\n\n"
+        "Each server rewrites its state file, trims its Raft log, and deletes the undo copies of "
+        "earlier restores. Name several keys in one command to share that work.\n\n"
+        "Exits with 0 when all servers have finished. Exits with 1 if a server is unreachable, "
+        "lacks disk space or runs an older release. An unreachable server erases its files when "
+        "it returns.\n\n"
+        "The values remain in snapshots and backups that were saved earlier, so replace a leaked "
+        "secret as well.",
     .example = "rollcall kv purge app/password",
+    .flags = purge_flags,
+    .values_size = sizeof(struct purge_values),
     .http = true,
     .run = kv_purge_run,
 };

@@ -41,16 +41,23 @@ static void add_tree_entry(struct buf *out, const json_t *entry)
 static int print_tree(const json_t *list)
 {
     struct buf out = BUF_INIT;
-    size_t n = json_array_size(list);
+    size_t n = 0;
+    int omitted = 0;
     buf_add_char(&out, '[');
-    for (size_t i = 0; i < n; i++) {
-        buf_add_str(&out, i > 0 ? "," : "");
-        add_tree_entry(&out, json_array_get(list, i));
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *entry = json_array_get(list, i);
+        if (json_is_true(json_object_get(entry, "Purged"))) {
+            omitted = cli_error("Error! Omitted %s, because its value at that time was purged",
+                                answer_str(entry, "Key"));
+            continue;
+        }
+        buf_add_str(&out, n++ > 0 ? "," : "");
+        add_tree_entry(&out, entry);
     }
     buf_add_str(&out, n > 0 ? "\n]\n" : "]\n");
     int status = cli_print(&out);
     buf_fini(&out);
-    return status;
+    return status != 0 ? status : omitted;
 }
 
 static int export_run(struct cli_call *call)

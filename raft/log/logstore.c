@@ -549,3 +549,30 @@ int logstore_snapshot(struct logstore *store,
     store->group = 0;
     return rc;
 }
+
+int logstore_erase(struct logstore *store, uint64_t index, uint64_t *boundary, struct errmsg *e)
+{
+    assert(owner_is_here(&store->owner));
+    *boundary = 0;
+    int rc = logstore_trim(store, e);
+    if (rc != 0) {
+        return rc;
+    }
+    struct segment *last = logstore_last(store);
+    bool found = false;
+    for (struct list *at = store->segments.next; at != &store->segments; at = at->next) {
+        const struct segment *seg = container_of(at, struct segment, link);
+        if (seg->header.first_index <= index) {
+            found = true;
+            *boundary = seg->next_index;
+        }
+    }
+    if (found) {
+        /* An empty segment cannot get a successor, which would have the same name. */
+        const bool roll = last->header.first_index <= index && last->end > SEGMENT_HEADER;
+        return roll ? logstore_begin_segment(store, 0, e) : 0;
+    }
+    /* Spares hold old entries, and so does the unused end of a segment that was a spare. */
+    rc = spares_clear(&store->spares, e);
+    return rc == 0 && last != NULL ? segment_clear_unused(store->ops, last, e) : rc;
+}

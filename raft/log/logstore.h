@@ -73,6 +73,12 @@ int logstore_snapshot(struct logstore *store,
                       const struct snapshot_meta *snapshot,
                       bool discard,
                       struct errmsg *e);
+/* Remove every trace of the entries up to @index from the directory.
+ *
+ * If a segment still holds such entries, this only ensures that a later segment exists, and sets
+ * *@boundary to the first entry of that segment. Store a snapshot whose `first` is at least the
+ * boundary, then call this again. *@boundary is 0 when the erasure is complete. */
+int logstore_erase(struct logstore *store, uint64_t index, uint64_t *boundary, struct errmsg *e);
 /* Any thread: read the stored snapshot from its file into @out, encoded (snapshot_meta_decode). 0,
  * E_NOTFOUND, E_NOMEM, E_IO. */
 int logstore_snapshot_read(const struct logstore *store, struct buf *out);

@@ -445,6 +445,12 @@ int segment_finish(const struct file_ops *ops, struct segment *seg, struct errms
     return 0;
 }
 
+int segment_clear_unused(const struct file_ops *ops, struct segment *seg, struct errmsg *e)
+{
+    assert(seg->fd >= 0);
+    return segment_erase_tail(ops, seg, seg->fd, e);
+}
+
 /* Where a record begins, found by walking. */
 struct seek {
     uint64_t index;

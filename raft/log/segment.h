@@ -114,6 +114,9 @@ int segment_append(const struct file_ops *ops,
 /* No more records will come: zeros up to the end of the file, not synced. */
 int segment_finish(const struct file_ops *ops, struct segment *seg, struct errmsg *e);
 
+/* Durably discard the bytes after the last record. The segment is open. */
+int segment_clear_unused(const struct file_ops *ops, struct segment *seg, struct errmsg *e);
+
 /* Drop @index and what follows, durably. The segment is open. */
 int segment_cut(const struct file_ops *ops, struct segment *seg, uint64_t index, struct errmsg *e);
 

@@ -51,6 +51,28 @@ int spares_add(struct spares *s, const char *path, struct errmsg *e)
     return rc;
 }
 
+int spares_clear(struct spares *s, struct errmsg *e)
+{
+    char path[PATH];
+    bool removed = false;
+    for (unsigned number = SPARES_MAX; number > 0; number--) { /* also those after a gap */
+        const int rc = spares_path(s, number, path, e);
+        if (rc != 0) {
+            return rc;
+        }
+        if (s->ops->unlink(path) == 0) {
+            removed = true;
+        } else if (errno != ENOENT) {
+            return err_set(e, err_from_errno(errno), "cannot remove %s: %s", path, strerror(errno));
+        }
+    }
+    s->n = 0;
+    if (removed && s->ops->sync_dir(s->dir) != 0) {
+        return err_set(e, err_from_errno(errno), "cannot sync %s: %s", s->dir, strerror(errno));
+    }
+    return 0;
+}
+
 int spares_take(struct spares *s,
                 const struct segment_header *header,
                 uint64_t size,

@@ -22,6 +22,8 @@ struct spares {
 void spares_init(struct spares *s, const struct file_ops *ops, const char *dir);
 /* Keep the file @path, which was full; or remove it, if there are enough. Durably. E_IO ... */
 int spares_add(struct spares *s, const char *path, struct errmsg *e);
+/* Durably remove all spares. */
+int spares_clear(struct spares *s, struct errmsg *e);
 /* Make a segment of one that has @size bytes, as segment_create() does. E_NOTFOUND: there is none.
  */
 int spares_take(struct spares *s,

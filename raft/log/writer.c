@@ -20,6 +20,8 @@ static int writer_run_job(struct writer *writer,
             return logstore_truncate(writer->store, job->index, e);
         case WRITER_SNAPSHOT:
             return logstore_snapshot(writer->store, &job->meta, job->discard, e);
+        case WRITER_ERASE:
+            return logstore_erase(writer->store, job->index, &job->boundary, e);
     }
     return err_set(e, E_INVAL, "unknown job");
 }

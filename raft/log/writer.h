@@ -14,7 +14,7 @@
 #include "base/queue.h"
 #include "raft/log/logstore.h"
 
-enum writer_kind { WRITER_APPEND, WRITER_TRUNCATE, WRITER_SNAPSHOT };
+enum writer_kind { WRITER_APPEND, WRITER_TRUNCATE, WRITER_SNAPSHOT, WRITER_ERASE };
 
 /* Embed it. Everything it points to stays until it comes back. */
 struct writer_job {
@@ -25,6 +25,8 @@ struct writer_job {
     unsigned n;
     /* TRUNCATE: this index and all behind it */
     uint64_t index;
+    /* ERASE: @index is the last entry to erase; the result of logstore_erase() */
+    uint64_t boundary;
     /* SNAPSHOT */
     struct snapshot_meta meta;
     bool discard;

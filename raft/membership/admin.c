@@ -267,6 +267,8 @@ void admin_serve(struct repl *repl, struct reg_cluster_req *q)
     bool network = repl->peers != NULL;
     if (q->op == REG_CLUSTER_KEYRING) {
         keys_serve(repl, q);
+    } else if (q->op == REG_CLUSTER_AWAIT_ERASURE) {
+        erasure_await(repl, q);
     } else if (q->op == REG_CLUSTER_JOIN || q->op == REG_CLUSTER_FORCE_LEAVE) {
         if (!network) {
             members_reply(q, NULL, E_UNSUPPORTED,
@@ -287,6 +289,7 @@ void admin_refuse(struct repl *repl, int status)
 {
     struct list taken;
     struct list *link;
+    erasure_release_waiters(repl);
     list_init(&taken);
     (void)queue_take(&repl->members.in, &taken); /* how many does not matter */
     while ((link = list_pop(&taken)) != NULL) {

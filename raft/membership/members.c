@@ -441,6 +441,7 @@ static void members_tell_status(struct repl *repl)
                                  .leaving = now.leaving,
                                  .stopping = now.stopping,
                                  .disk_low = repl->disk.low,
+                                 .erasure = repl->erasure.status,
                                  .tls_expired = repl->certificates.expired,
                                  .departs = repl->options.departs,
                                  .idle = now.idle,
@@ -474,6 +475,7 @@ void members_step(struct repl *repl)
         }
     }
     disk_step(repl);
+    erasure_step(repl);
     certificates_step(repl);
     members_hand_over(repl);
     retire_step(repl);
@@ -501,6 +503,7 @@ void members_init(struct repl *repl)
                                             .stabilization_ms = 10000,
                                             .max_trailing = 250};
     members->last_contact_ms = 200;
+    erasure_init(repl);
     atomic_init(&members->leaving, false);
     atomic_init(&members->stopping, false);
     atomic_init(&members->spare, false);

@@ -121,7 +121,8 @@ void peers_set_status(struct peers *p, const struct wire_status *s)
     const struct wire_status *old = &p->status;
     bool now = old->leader != s->leader || old->forming != s->forming ||
                old->pristine != s->pristine || old->leaving != s->leaving ||
-               old->stopping != s->stopping || old->idle != s->idle;
+               old->stopping != s->stopping || old->idle != s->idle ||
+               old->erasure.erased_index != s->erasure.erased_index;
     p->status = *s;
     if (now && !p->closing) {
         send_status_to_all(p);

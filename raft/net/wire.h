@@ -16,6 +16,7 @@
 #include "raft/log/compat.h"
 #include "raft/net/frame.h"
 #include "raft/net/keyring.h"
+#include "registry/erasure_status.h"
 
 enum {
     WIRE_CLUSTER_ID = 16,
@@ -99,6 +100,7 @@ struct wire_status {
     bool disk_low;    /* its disk is nearly full; older servers neither send nor read this */
     uint64_t forming; /* see forming.h; 0: nothing to propose */
     bool unavailable; /* see struct reg_server; older servers neither send nor read this */
+    struct reg_erasure_status erasure; /* older servers neither send nor read this */
     unsigned n_known;
     struct wire_known known[WIRE_KNOWN_MAX];
 };

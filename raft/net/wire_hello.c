@@ -167,6 +167,10 @@ void wire_status_encode(struct buf *out, const struct wire_status *s)
         buf_put_u64(out, s->known[i].raft_id);
         put_text(out, s->known[i].address, sizeof s->known[i].address);
     }
+    if (s->erasure.state != REG_ERASURE_UNSUPPORTED) {
+        buf_put_u64(out, s->erasure.erased_index);
+        buf_put_u8(out, s->erasure.state);
+    }
 }
 
 int wire_status_decode(struct slice in, struct wire_status *s)
@@ -196,6 +200,10 @@ int wire_status_decode(struct slice in, struct wire_status *s)
         struct wire_known *k = &s->known[s->n_known];
         k->raft_id = rd_u64(&rd);
         get_text(&rd, k->address, sizeof k->address);
+    }
+    if (rd_left(&rd) >= sizeof(uint64_t) + sizeof(uint8_t)) {
+        s->erasure.erased_index = rd_u64(&rd);
+        s->erasure.state = rd_u8(&rd);
     }
     return rd_ok(&rd) ? 0 : E_PROTO;
 }

@@ -1,59 +1,61 @@
-/* For how long the past is kept (mvcc.h), and which change was the last one at a time.
+/* The retention of history, and the mapping between indexes and times.
  *
- * Times are those of the log, the leader's time of day. What is kept begins at the
- * *floor*: the index from which on every read of the past is whole. The leader raises it for all
- * servers with time, or when the past takes more room than it may; a restore sets it to now. Rows
- * behind it go little by little, with the entries that are applied. */
+ * History starts at the *floor*: the oldest index at which every read is complete. The leader
+ * raises the floor on all servers when history exceeds its age or size limit. A large restore moves
+ * it to the present. Each server deletes the versions below the floor in the background. Times are
+ * the leader's wall-clock times from the log, in Unix milliseconds. */
 #ifndef REGISTRY_HISTORY_HISTORY_H_
 #define REGISTRY_HISTORY_HISTORY_H_
 
 #include "base/err.h"
 #include "registry/store.h"
 
-/* The command: forget something of what is remembered. */
+/* The values are stored in the log. The last three require FEATURE_ERASING_PURGE. */
 enum reg_history_verb {
-    REG_HISTORY_FORGET = 1, /* all that was before the change @index; a leader's */
-    /* What @key said before the change @index, in REG_PURGE_VERSIONS versions. */
+    REG_HISTORY_FORGET = 1, /* raises the floor to @index; only the leader proposes it */
+    /* These erase a limited number of the versions of a key, or of the token with the accessor ID
+     * @key, that ended at or before @index. 0 selects the newest versions. See history_purge.h. */
     REG_HISTORY_PURGE_KEY,
-    /* The name of the token with the accessor @key, in a limited number of the versions that
-     * ended at or before the change @index. 0 selects the newest versions. */
-    REG_HISTORY_PURGE_TOKEN
+    REG_HISTORY_PURGE_TOKEN,
+    /* These erase all remaining versions, and start the erasure of the files. */
+    REG_HISTORY_ERASE_KEY,
+    REG_HISTORY_ERASE_TOKEN,
+    REG_HISTORY_NOOP /* lets any server add an entry to the log (raft/erasure.c) */
 };
-enum { REG_PURGE_VERSIONS = 100 };
+
 struct reg_history_op {
     uint8_t verb; /* enum reg_history_verb */
     uint64_t index;
     struct slice key;
 };
-void reg_command_history(struct buf *b, const struct reg_history_op *c);
-int reg_history_op_decode(struct slice body, struct reg_history_op *c); /* 0 or E_CORRUPT */
-/* Return the index for the REG_HISTORY_PURGE_TOKEN that follows the applied one with @index, or 0
- * if no version is left. Call it between reg_read_begin() and reg_read_end(). */
-uint64_t reg_purge_token_next(struct reg_reader *rd, struct slice accessor, uint64_t index);
-/* On the leader, any thread: is there too much, or too old a past? Then @cmd gets the command. */
-bool reg_history_due(struct reg *r, struct buf *cmd);
 
-/* What is remembered. */
+void reg_command_history(struct buf *out, const struct reg_history_op *op);
+/* Returns 0 or E_CORRUPT. op->key points into @body. */
+int reg_history_op_decode(struct slice body, struct reg_history_op *op);
+/* If history exceeds a limit, append the command that raises the floor to @command and return true.
+ * Any thread of the leader. */
+bool reg_history_due(struct reg *reg, struct buf *command);
+
 struct reg_history {
-    uint64_t from_index; /* the floor; 0: nothing is */
-    int64_t from_ms;     /* when that was */
-    uint64_t bytes;      /* that it takes */
+    uint64_t from_index; /* the floor; 0: there is no history */
+    int64_t from_ms;     /* the time of the floor */
+    uint64_t bytes;
 };
-/* Between reg_read_begin() and reg_read_end(), before it went back. */
-void reg_history(struct reg_reader *rd, struct reg_history *out);
 
-/* The index of the last change up to @ms, in Unix time; that of now if it is in the future. 0: it
- * is not remembered. */
-uint64_t reg_index_at(struct reg_reader *rd, int64_t ms);
-/* When the change @index was, in ms; 0: it is not remembered. */
-int64_t reg_time_of(struct reg_reader *rd, uint64_t index);
-/* Until reg_read_end() all look-ups see what was there after the change @index. Indexes of
- * resources are at most that. E_NOTFOUND: that is not remembered, or it is in the future. */
-int reg_read_at(struct reg_reader *rd, uint64_t index);
-/* Each bracket of @rd from now on begins with reg_read_at(@index); 0: none does. Only while that is
- * remembered: else it shows what is. */
-void reg_reader_stay(struct reg_reader *rd, uint64_t index);
-/* Did this one go back? */
-bool reg_read_is_historical(const struct reg_reader *rd);
+/* Describe the retained history. Call this and the next three between reg_read_begin() and
+ * reg_read_end(). */
+void reg_history(struct reg_reader *reader, struct reg_history *out);
+/* Return the index of the last change at or before @ms, or 0 if @ms precedes the floor. */
+uint64_t reg_index_at(struct reg_reader *reader, int64_t ms);
+/* Return the time of the change @index, or 0 if it precedes the floor. */
+int64_t reg_time_of(struct reg_reader *reader, uint64_t index);
+/* Show the state as of @index until reg_read_end(). The indexes of resources are capped at @index.
+ * Returns E_NOTFOUND if @index precedes the floor or is in the future. */
+int reg_read_at(struct reg_reader *reader, uint64_t index);
+/* Make each later reg_read_begin() call reg_read_at(@index); 0 ends that. If that call fails, the
+ * reader shows the current state. */
+void reg_reader_stay(struct reg_reader *reader, uint64_t index);
+/* Return whether the reader shows an earlier state. */
+bool reg_read_is_historical(const struct reg_reader *reader);
 
 #endif

@@ -6,12 +6,12 @@
 #include "registry/state.h"
 
 struct history_state {
-    uint64_t history_bytes;           /* the size limit; 0 disables history */
-    int64_t history_ms;               /* the retention time */
-    bool history_behind;              /* expired rows may await deletion */
-    bool history_tight;               /* the disk is nearly full, so every entry checks the size */
-    int64_t history_looked_ms;        /* the time of the last size check */
-    atomic_uint_fast64_t history_restart; /* the index up to which history should expire, or 0 */
+    uint64_t size_max;               /* in bytes; 0 disables history */
+    int64_t retention_ms;            /* the age limit */
+    bool has_garbage;                /* expired rows may await deletion */
+    bool disk_low;                   /* the disk is nearly full, so every entry checks the size */
+    int64_t checked_ms;              /* the time of the last check of the limits */
+    atomic_uint_fast64_t next_floor; /* the floor that the leader should propose, or 0 */
 };
 
 #endif

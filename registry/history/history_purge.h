@@ -1,4 +1,4 @@
-/* Purged versions of keys.
+/* Purging the values of a key, or the description of a token, from history.
  *
  * A purge keeps each version of a key in history, with its flags, indexes, time and author, but
  * removes the value and marks the version. The marker is a lock index that no key can reach. It is
@@ -7,6 +7,7 @@
 #ifndef REGISTRY_HISTORY_HISTORY_PURGE_H_
 #define REGISTRY_HISTORY_HISTORY_PURGE_H_
 
+#include "registry/history/history.h"
 #include "registry/model.h"
 
 #define REG_PURGED_LOCK_INDEX UINT64_MAX
@@ -16,5 +17,22 @@ static inline bool reg_kv_is_purged(const struct reg_kv *kv)
 {
     return kv->lock_index == REG_PURGED_LOCK_INDEX && kv->value.len == 0;
 }
+
+/* The progress of one purge. A purge is a series of commands, each of which erases a limited number
+ * of versions. Its last command erases any version that is left, because servers can retain
+ * different history, and requests the erasure of the files (registry/storage/erasure.h). */
+struct reg_purge {
+    bool is_token;
+    struct slice name;             /* the key, or the token's accessor ID; borrowed */
+    struct reg_history_op command; /* the latest command; all zeros at first */
+    uint64_t versions;             /* the number of purged versions, once the purge is complete */
+};
+
+/* Set purge->command to the next command, after the previous one has been applied. Call it between
+ * reg_read_begin() and reg_read_end(). @features is the result of reg_rules().
+ *
+ * Returns 0; E_EOF if the purge is complete; or E_BUSY if the row awaits a garbage collection that
+ * a purge cannot perform. */
+int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features);
 
 #endif

@@ -12,8 +12,8 @@ struct history_state *history_state_new(const struct reg_options *options)
     if (s == NULL) {
         return NULL;
     }
-    s->history_bytes = options->history_bytes;
-    s->history_ms = options->history_ms;
+    s->size_max = options->history_bytes;
+    s->retention_ms = options->history_ms;
     return s;
 }
 
@@ -24,15 +24,15 @@ void history_state_free(struct history_state *s)
 
 uint64_t history_size_max(const struct reg *r)
 {
-    return r->history->history_bytes;
+    return r->history->size_max;
 }
 
 bool history_has_garbage(const struct reg *r)
 {
-    return r->history->history_behind;
+    return r->history->has_garbage;
 }
 
 void history_on_new_tables(struct reg *r)
 {
-    r->history->history_behind = r->history->history_bytes == 0;
+    r->history->has_garbage = r->history->size_max == 0;
 }

@@ -1,31 +1,35 @@
-/* Keeping history: the writer's part. Header for registry/ only. */
+/* Records and expires history while log entries are applied. For registry/ only. The functions run
+ * on the writer thread, unless their comment says otherwise. */
 #ifndef REGISTRY_HISTORY_HISTORY_WRITER_H_
 #define REGISTRY_HISTORY_HISTORY_WRITER_H_
 
 #include "registry/history/history.h"
 #include "registry/state.h"
 
-/* An entry begins, with r->wall_ns, @passed_ns after the previous one by the log clock. */
-void history_entry_begin(struct reg *r, int64_t passed_ns);
-/* A command of it is about to be applied, with the index r->state.index; @by: its author
- * (author.h).
- */
-void history_command(struct reg *r, struct slice by);
-void apply_history(struct reg *r, const struct reg_history_op *c, struct reg_result *out);
-/* It ends: is there too much of the past? */
-void history_entry_end(struct reg *r);
-/* Between two transactions, by whoever has the turn: the data file gets what is in memory only. */
-void history_flush(struct reg *r);
-/* Between two entries: forget some of what is too old, until @until_ns (monotonic). How far that is
- * differs from server to server, and shows nowhere. True: there is more. */
-bool history_expire(struct reg *r, uint64_t until_ns);
-/* Others have written. If that may have been a version that keeps none: begin anew with the next
- * entry. */
-void history_validate(struct tables *t);
-/* What is remembered begins now; or with @index, at @ms. */
-void history_restart(struct reg *r);
-void history_restart_at(struct reg *r, uint64_t index, int64_t ms);
-/* Where that is; false: nothing is remembered. */
+/* Start an entry at reg->wall_ns, @elapsed_ns after the previous one by the log clock. */
+void history_entry_begin(struct reg *reg, int64_t elapsed_ns);
+/* Start the command with the index reg->state.index. @author is encoded as in author.h. */
+void history_command(struct reg *reg, struct slice author);
+/* Finish the entry, and check the age and size limits. */
+void history_entry_end(struct reg *reg);
+void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_result *out);
+void history_apply_purge(struct reg *reg, const struct reg_history_op *op);
+
+/* Delete expired rows between two entries, until the monotonic time @until_ns. The progress differs
+ * between servers, and no reader can observe it. Returns true if rows remain. */
+bool history_expire(struct reg *reg, uint64_t until_ns);
+/* Delete some expired rows, on any thread that holds the writer's turn. @restart starts a pass over
+ * all rows. Returns true until that pass is complete. */
+bool history_expire_for_erasure(struct reg *reg, bool restart);
+/* Write the history that is only in memory, on any thread that holds the writer's turn. */
+void history_flush(struct reg *reg);
+
+/* If a release without history may have written @tables, restart history with the next entry. */
+void history_validate(struct tables *tables);
+/* Set the floor to the current index, or to @index at the time @ms. */
+void history_restart(struct reg *reg);
+void history_restart_at(struct reg *reg, uint64_t index, int64_t ms);
+/* Read the floor and its time, in any transaction. Returns false and zeros without history. */
 bool history_floor(struct tx *tx, uint64_t *index, int64_t *ms);
 
 #endif

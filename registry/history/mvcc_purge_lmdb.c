@@ -1,188 +1,215 @@
-/* Erasing what a row said in the past, and nothing else: when it was there, and that it changed,
- * stays.
+/* A version is stored in T_VERSIONS, in the journal as a diff against the next version, or in both.
+ * Erasing a version breaks the diff of its predecessor, so each step does this:
  *
- * A version may be told by what differs from the next one. So whoever erases one first keeps the
- * one before it whole:
+ *     the predecessor   is stored in full in T_VERSIONS, and its diff leaves the journal
+ *     the version       is replaced in T_VERSIONS, and its diff leaves the journal
  *
- *     journal: what @number made of it, by a diff  ─►  only that it did
- *     T_VERSIONS (row, number)                         ─►  the version before @number, erased
- *     T_VERSIONS (row, the change that made that one)  ─►  the version before that, still whole */
-#include <string.h>
+ * After the first step, the next version to erase is therefore always in T_VERSIONS. The walk does
+ * not follow modification indexes, because a restore or the end of a session can write a row with
+ * an index older than the change itself. */
+#include "registry/history/mvcc_purge.h"
 
-#include "base/log/log.h"
+#include <errno.h>
+
 #include "registry/history/mvcc_lmdb.h"
 
-enum { PURGE_PLAIN_MAX = 10000 /* versions */ };
+static const MDB_val no_key = {0, NULL};
 
-struct purge {
-    struct tx *tx;
-    enum table table;
-    struct slice key;
-    mvcc_erase_fn erase;
-    struct buf value; /* that is to be written */
-};
-
-/* The row @key of @t is p->value from now on. */
-static void purge_write(struct purge *p, enum table t, struct slice key)
+static bool is_of_row(const struct mvcc_purge *purge, const struct mvcc_entry *entry)
 {
-    if (!buf_ok(&p->value)) {
-        log_fatal("registry", "Out of memory for a history row");
-    }
-    tx_put(p->tx, t, key, buf_slice(&p->value));
+    return entry->table == purge->table && slice_eq(entry->key, mvcc_short_key(purge->key));
 }
 
-/* Versions of the row before @number may be told by a diff of one that is about to change: write
- * them whole, the oldest first, as each is read from those behind it. */
-static void purge_unfold(struct purge *p, uint64_t number)
+/* Move @cursor back to the previous version in T_VERSIONS. With @from, start at that index. */
+static bool previous_version(const struct mvcc_purge *purge,
+                             MDB_cursor *cursor,
+                             uint64_t from,
+                             struct mvcc_entry *entry)
 {
-    struct mvcc_key k;
-    struct mvcc_entry e;
-    uint64_t numbers[WHOLE_EVERY];
-    unsigned n = 0;
-    MDB_cursor *c = mvcc_open(p->tx, T_VERSIONS);
-    const bool any = mvcc_entry_seek(c, p->table, p->key, number, &e);
-    bool more = mvcc_entry_at(c, (MDB_val){0, NULL}, any ? MDB_PREV : MDB_LAST, &e);
-    while (more && n < WHOLE_EVERY && e.table == p->table &&
-           slice_eq(e.key, mvcc_short_key(p->key)) && e.value.p[0] != WAS_WHOLE) {
-        numbers[n++] = e.number;
-        more = mvcc_entry_at(c, (MDB_val){0, NULL}, MDB_PREV, &e);
-    }
-    mdb_cursor_close(c);
-    while (n-- > 0) {
-        char room[MVCC_DIFF_MAX];
-        c = mvcc_open(p->tx, T_VERSIONS);
-        (void)mvcc_entry_seek(c, p->table, p->key, numbers[n], &e); /* it was there */
-        mdb_cursor_close(c);
-        if (e.value.p[0] == WAS_NEAR) {
-            buf_reset(&p->value);
-            buf_put_u8(&p->value, WAS_WHOLE);
-            buf_add_slice(&p->value, mvcc_entry_value(p->tx, &e, room));
-            mvcc_key(&k, p->table, p->key, numbers[n]);
-            purge_write(p, T_VERSIONS, slice_of(k.p, k.len));
+    const uint64_t after = (from < MVCC_NUMBER_MAX ? from : MVCC_NUMBER_MAX) + 1;
+    const bool positioned =
+        from == 0 || mvcc_entry_seek(cursor, purge->table, purge->key, after, entry);
+    MDB_cursor_op op = positioned ? MDB_PREV : MDB_LAST;
+    while (mvcc_entry_at(cursor, no_key, op, entry) && is_of_row(purge, entry)) {
+        if (entry->value.p[0] != WAS_NONE) {
+            return entry->number > purge->floor;
         }
+        op = MDB_PREV;
+    }
+    return false;
+}
+
+static void store_version(const struct mvcc_purge *purge, uint64_t index, struct slice value)
+{
+    struct mvcc_key key;
+    struct buf row = BUF_INIT;
+    mvcc_key(&key, purge->table, purge->key, index);
+    buf_put_u8(&row, value.len > 0 ? WAS_WHOLE : WAS_NONE);
+    buf_add_slice(&row, value);
+    tables_must(buf_ok(&row) ? 0 : ENOMEM, "written (history)");
+    tx_put(purge->tx, T_VERSIONS, slice_of(key.p, key.len), buf_slice(&row));
+    buf_fini(&row);
+}
+
+/* Versions from a snapshot can be diffs against the next full version. Expand the diffs that depend
+ * on the version at @index, or that a full version at @index would cut off from their base. */
+static void expand_older_diffs(const struct mvcc_purge *purge, uint64_t index)
+{
+    struct mvcc_entry entry;
+    uint64_t indexes[WHOLE_EVERY];
+    struct slice values[WHOLE_EVERY];
+    unsigned count = 0;
+    struct mvcc_purge all = *purge;
+    all.floor = 0; /* expired versions must stay decodable */
+    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
+    bool more = previous_version(&all, cursor, index - 1, &entry);
+    while (more && count < WHOLE_EVERY && entry.value.p[0] == WAS_NEAR) {
+        char scratch[MVCC_DIFF_MAX];
+        indexes[count] = entry.number;
+        values[count++] = mvcc_value_new(purge->tx, mvcc_entry_value(purge->tx, &entry, scratch));
+        more = previous_version(&all, cursor, 0, &entry);
+    }
+    mdb_cursor_close(cursor);
+    while (count-- > 0) {
+        store_version(purge, indexes[count], values[count]);
     }
 }
 
-static void purge_put(struct purge *p, uint64_t number, struct slice was, bool erase)
+/* Rewrite the journal item of the change @index without its diff. */
+static void remove_journal_diff(const struct mvcc_purge *purge, uint64_t index)
 {
-    struct mvcc_key k;
-    was = mvcc_value_new(p->tx, was); /* what is in the map moves as it is written */
-    purge_unfold(p, number);
-    mvcc_key(&k, p->table, p->key, number);
-    buf_reset(&p->value);
-    buf_put_u8(&p->value, WAS_WHOLE);
-    if (erase) {
-        p->erase(was, &p->value);
-    } else {
-        buf_add_slice(&p->value, was);
-    }
-    purge_write(p, T_VERSIONS, slice_of(k.p, k.len));
-}
-
-/* The row as it was after the change @number. */
-static bool purge_get(struct purge *p, uint64_t number, struct slice *was)
-{
-    p->tx->at = number;
-    const bool existed = mvcc_get(p->tx, p->table, p->key, was);
-    p->tx->at = 0;
-    return existed;
-}
-
-/* The journal tells no more of the change @number than that there was one. */
-static void purge_journal(struct purge *p, uint64_t number)
-{
-    struct mvcc_moment row = {.first = number + 1};
+    struct mvcc_moment row = {.first = index + 1};
     struct mvcc_item item;
     struct rd items;
-    char at[8];
-    while (mvcc_items(p->tx, row.first - 1, &row, &items) && row.last >= number) {
-        const struct rd all = items;
-        const char *from = items.p;
-        while (mvcc_items_next(&items, &item)) {
-            if (row.first + item.later == number && item.table == p->table &&
-                item.change == CHANGE_CHANGED_BY && slice_eq(item.key, p->key)) {
-                buf_reset(&p->value);
-                mvcc_journal_head(&p->value, &row);
-                buf_add(&p->value, all.p, (size_t)(from - all.p));
-                mvcc_item_put(&p->value, item.later, (uint8_t)item.table, CHANGE_CHANGED, item.key);
-                buf_add(&p->value, items.p, rd_left(&items));
-                purge_write(p, T_JOURNAL, mvcc_journal_key(at, row.first));
-                return;
+    while (mvcc_items(purge->tx, row.first - 1, &row, &items) && row.last >= index) {
+        const char *start = items.p;
+        for (const char *at = start; mvcc_items_next(&items, &item); at = items.p) {
+            if (row.first + item.later != index || item.table != purge->table ||
+                item.change != CHANGE_CHANGED_BY || !slice_eq(item.key, purge->key)) {
+                continue;
             }
-            from = items.p;
+            char key[8];
+            struct buf value = BUF_INIT;
+            mvcc_journal_head(&value, &row);
+            buf_add(&value, start, (size_t)(at - start));
+            mvcc_item_put(&value, item.later, (uint8_t)item.table, CHANGE_CHANGED, item.key);
+            buf_add(&value, items.p, rd_left(&items));
+            tables_must(buf_ok(&value) ? 0 : ENOMEM, "written (journal)");
+            tx_put(purge->tx, T_JOURNAL, mvcc_journal_key(key, row.first), buf_slice(&value));
+            buf_fini(&value);
+            return;
         }
     }
 }
 
-/* Erase the version that the change @number ended. Returns the change to go on with; 0: none. */
-static uint64_t purge_version(struct purge *p, uint64_t number)
+bool mvcc_purge_read(const struct mvcc_purge *purge, uint64_t index, struct slice *value)
 {
-    struct slice was;
-    struct slice older;
-    if (!purge_get(p, number - 1, &was)) { /* it was made anew: go on with how it went before */
-        return mvcc_deleted_at(p->tx, p->table, p->key, number - 1);
-    }
-    was = mvcc_value_new(p->tx, was); /* as above */
-    const uint64_t made = mvcc_stamps(p->table, was).modified;
-    if (made > 0 && made < number && purge_get(p, made - 1, &older)) {
-        purge_put(p, made, older, false);
-        purge_journal(p, made);
-    }
-    purge_put(p, number, was, true);
-    purge_journal(p, number);
-    return made < number ? made : 0;
+    const uint64_t saved = purge->tx->at;
+    purge->tx->at = index < MVCC_NUMBER_MAX ? index : MVCC_NUMBER_MAX;
+    const bool exists = mvcc_get(purge->tx, purge->table, purge->key, value);
+    purge->tx->at = saved;
+    return exists;
 }
 
-void mvcc_purge(struct tx *tx,
-                enum table t,
-                struct slice key,
-                uint64_t number,
-                unsigned versions,
-                mvcc_erase_fn erase)
+/* Return the change that turned the previous version into the row as of @index, if the journal has
+ * that version as a diff. Otherwise return 0. */
+static uint64_t newest_diff(const struct mvcc_purge *purge, uint64_t index)
 {
-    struct purge p = {.tx = tx, .table = t, .key = key, .erase = erase};
-    mvcc_flush(tx);
-    while (versions-- > 0 && number > 0) {
-        number = purge_version(&p, number);
-        tx_mvcc_release(tx, NULL);
+    struct slice value;
+    struct mvcc_item item;
+    if (mvcc_way(purge->table) != MVCC_RECORD || !mvcc_purge_read(purge, index, &value)) {
+        return 0;
     }
-    buf_fini(&p.value);
+    const uint64_t modified = mvcc_stamps(purge->table, value).modified;
+    const bool found = modified > purge->floor && modified <= index &&
+                       mvcc_item_find(purge->tx, modified, purge->table, purge->key, &item);
+    return found ? modified : 0;
 }
 
-static uint64_t purge_plain_first(struct tx *tx, enum table t, struct slice key, uint64_t from)
+/* Move the version before the row as of @index from the journal to T_VERSIONS. */
+static void store_predecessor(const struct mvcc_purge *purge, uint64_t index)
 {
-    return mvcc_deleted_at(tx, t, key, from > 0 && from < MVCC_NUMBER_MAX ? from : MVCC_NUMBER_MAX);
+    struct slice value;
+    const uint64_t ended = newest_diff(purge, index);
+    if (ended != 0 && mvcc_purge_read(purge, ended - 1, &value)) {
+        value = mvcc_value_new(purge->tx, value); /* writes move the mapped bytes */
+        expand_older_diffs(purge, ended);
+        store_version(purge, ended, value);
+        remove_journal_diff(purge, ended);
+    }
 }
 
-uint64_t mvcc_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from)
+void mvcc_purge_row(const struct mvcc_purge *purge, uint64_t from, uint64_t limit)
 {
-    uint64_t number = purge_plain_first(tx, t, key, from);
-    for (unsigned n = 0; number > 0 && n < PURGE_PLAIN_MAX; n++) {
-        number = mvcc_deleted_at(tx, t, key, number - 1);
+    struct buf replacement = BUF_INIT;
+    struct mvcc_entry entry;
+    mvcc_flush(purge->tx);
+    store_predecessor(purge, from);
+    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
+    for (; limit > 0 && previous_version(purge, cursor, from, &entry); limit--) {
+        char scratch[MVCC_DIFF_MAX];
+        const struct slice value = mvcc_entry_value(purge->tx, &entry, scratch);
+        from = 0;
+        buf_reset(&replacement);
+        if (purge->erase(purge, entry.number, value, &replacement)) {
+            tables_must(buf_ok(&replacement) ? 0 : ENOMEM, "written (history)");
+            store_predecessor(purge, entry.number - 1);
+            expand_older_diffs(purge, entry.number);
+            store_version(purge, entry.number, buf_slice(&replacement));
+            remove_journal_diff(purge, entry.number);
+            from = entry.number - 1; /* the writes have moved the cursor */
+        }
+        tx_mvcc_release(purge->tx, NULL);
     }
-    return number;
+    mdb_cursor_close(cursor);
+    tx_mvcc_release(purge->tx, NULL);
+    buf_fini(&replacement);
 }
 
-/* Its versions are all in T_VERSIONS. */
-void mvcc_purge_plain(struct tx *tx,
-                      enum table t,
-                      struct slice key,
-                      uint64_t from,
-                      mvcc_erase_fn erase)
+void mvcc_purge_prefix(const struct mvcc_purge *purge)
 {
-    struct purge p = {.tx = tx, .table = t, .key = key, .erase = erase};
-    mvcc_flush(tx);
-    uint64_t number = purge_plain_first(tx, t, key, from);
-    for (unsigned n = 0; number > 0 && n < PURGE_PLAIN_MAX; n++) {
-        struct mvcc_key k;
-        struct slice was;
-        purge_unfold(&p, number + 1);
-        mvcc_key(&k, t, key, number);
-        tables_must(tx_get(tx, T_VERSIONS, slice_of(k.p, k.len), &was) ? 0 : MDB_CORRUPTED,
-                    "read (history)");
-        purge_put(&p, number, slice_of(was.p + 1, was.len - 1), true);
-        number = mvcc_deleted_at(tx, t, key, number - 1);
-        tx_mvcc_release(tx, NULL);
+    struct mvcc_purge row = *purge;
+    struct mvcc_entry entry;
+    struct buf key = BUF_INIT;
+    mvcc_flush(purge->tx);
+    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
+    bool more = mvcc_entry_seek(cursor, row.table, row.key, 0, &entry);
+    while (more && entry.table == row.table && slice_starts(entry.key, purge->key)) {
+        buf_reset(&key);
+        buf_add_slice(&key, entry.key);
+        tables_must(buf_ok(&key) ? 0 : ENOMEM, "written (history)");
+        row.key = buf_slice(&key);
+        mvcc_purge_row(&row, MVCC_PURGE_ALL, MVCC_PURGE_ALL);
+        more = mvcc_entry_seek(cursor, row.table, row.key, MVCC_NUMBER_MAX, &entry);
     }
-    buf_fini(&p.value);
+    mdb_cursor_close(cursor);
+    buf_fini(&key);
+}
+
+uint64_t mvcc_purge_newest(const struct mvcc_purge *purge, uint64_t from)
+{
+    const uint64_t diff = newest_diff(purge, from);
+    (void)mvcc_purge_skip(purge, &from, 0);
+    return diff > from ? diff : from;
+}
+
+uint64_t mvcc_purge_skip(const struct mvcc_purge *purge, uint64_t *from, uint64_t limit)
+{
+    struct mvcc_entry entry;
+    uint64_t count = 0;
+    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
+    bool more = *from != 0 && previous_version(purge, cursor, *from, &entry);
+    for (; more && count < limit; count++) {
+        more = previous_version(purge, cursor, 0, &entry);
+    }
+    mdb_cursor_close(cursor);
+    *from = more ? entry.number : 0;
+    return count;
+}
+
+void mvcc_purge_restart_expiry(struct tx *tx)
+{
+    mvcc_write(tx);
+    tx->t->past.next.len = 0;
+    tx->t->past.forgot = 0;
 }

@@ -1,5 +1,8 @@
 /* The writer thread hands a snapshot to the thread that proposed a restore. The snapshot is local
  * to this server and does not affect the replicated state. */
+#include <stdio.h>
+#include <string.h>
+
 #include "registry/snapshot/restore.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot_private.h"
@@ -36,7 +39,9 @@ void restore_capture(struct reg *r, uint64_t id)
     }
 }
 
-const char *reg_restore_store_dir(const struct reg *r)
+void reg_restore_undo_dir(const struct reg *r, char *out, size_t size)
 {
-    return r->dir;
+    const char *slash = strrchr(r->dir, '/');
+    (void)snprintf(out, size, "%.*s" RESTORE_UNDO_FOLDER,
+                   slash == NULL ? 0 : (int)(slash - r->dir) + 1, r->dir);
 }

@@ -26,7 +26,8 @@ void reg_restore_capture(struct reg *r, uint64_t id);
  * did not apply the end, or had no free reader slot. Any thread. */
 struct reg_snapshot *reg_restore_capture_take(struct reg *r, uint64_t id);
 
-/* Returns the directory that contains the store's files. It lives as long as @r. */
-const char *reg_restore_store_dir(const struct reg *r);
+/* Write the path of the folder for undo copies to @out. It is next to the store's directory. */
+#define RESTORE_UNDO_FOLDER "pre-restore"
+void reg_restore_undo_dir(const struct reg *r, char *out, size_t size);
 
 #endif

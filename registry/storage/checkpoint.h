@@ -97,6 +97,9 @@ int give_holes(struct reg *r, uint64_t run, uint64_t *given);
  * reg_give_back_leave(), or the state changed too much, or was replaced; E_CORRUPT, E_FULL,
  * E_NOMEM, E_IO. Then nothing has changed. */
 int compact(struct reg *r, struct errmsg *e);
+/* Works like compact(), but the new file contains nothing except the current rows. It is marked as
+ * free of the data of purges up to @purge_index. */
+int compact_erasing(struct reg *r, uint64_t purge_index, struct errmsg *e);
 
 /* ---- data_files.c ---- */
 
@@ -105,6 +108,8 @@ uint64_t data_next(struct reg *r);
 /* The data file @number does not count any more, or never did: remove its names. It goes when
  * nobody has it open. */
 void data_forget(const char *dir, uint64_t number);
+/* Returns E_BUSY if @dir contains an incoming state, or a data file other than @number. */
+int data_check_no_leftovers(const char *dir, uint64_t number, struct errmsg *e);
 /* Before the state is opened: remove what an earlier run left, take over old
  * files. *@c: what was found; all zeros: there is no state yet. */
 int data_prepare(const char *dir, struct checkpoint *c, struct errmsg *e);

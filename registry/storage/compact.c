@@ -10,7 +10,10 @@
  * Until that checkpoint is stored a start goes back to the old file, which nobody writes any more.
  *
  * The copy is made by reg_copy_begin(), as for another server. What it must hold in the end is
- * known by the sums of the rows (sums.h): a copy with others is never used. */
+ * known by the sums of the rows (sums.h): a copy with others is never used.
+ *
+ * An erasure (erasure.h) copies row by row instead. LMDB's own copy includes the unused end of each
+ * overflow page, which can hold bytes of any page that LMDB had in the same memory before. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -38,6 +41,7 @@ struct compact {
     struct tables *from;
     struct tables *to;
     uint64_t number;
+    uint64_t purge_index; /* 0: this is not an erasure */
     struct buf noted;
 };
 
@@ -78,6 +82,57 @@ static int compact_copy_to(struct reg *r, int fd, char block[BLOCK], struct errm
     return rc == 0 ? 0 : err_set(e, rc, "cannot copy the state: %s", err_text(rc));
 }
 
+static int check_free_space(int fd, uint64_t needed, struct errmsg *e)
+{
+    if (reg_spool_room(fd) >= needed) {
+        return 0;
+    }
+    return err_set(e, E_NOSPACE,
+                   "not enough free disk space for a compacted copy of the state file");
+}
+
+/* Append the rows of @table to the new file, in transactions of about PIECE bytes. */
+static int copy_table(struct compact *c, struct tx *from, enum table table, struct errmsg *e)
+{
+    struct slice key;
+    struct slice value;
+    void *cursor = tx_cursor(from, table);
+    bool more = tx_seek(cursor, slice_of(NULL, 0), &key, &value);
+    int rc = 0;
+    while (more && rc == 0) {
+        struct tx *to = tx_write_begin(c->to);
+        for (size_t bytes = 0; more && bytes < PIECE; more = tx_next(cursor, &key, &value)) {
+            if (table == T_META) {
+                tx_put(to, table, key, value); /* each commit also writes a row there */
+            } else {
+                tx_append(to, table, key, value);
+            }
+            bytes += key.len + value.len;
+        }
+        tx_write_commit(to);
+        /* A commit that fails ends the process, so stop before the disk is full. */
+        rc = atomic_load(&c->reg->storage->leave) ? canceled(e)
+                                                  : check_free_space(tables_fd(c->to), BLOCK, e);
+    }
+    tx_cursor_free(cursor);
+    return rc;
+}
+
+static int copy_rows(struct compact *c, struct errmsg *e)
+{
+    struct tx *from = tx_read_new(c->from);
+    if (from == NULL) {
+        return err_set(e, E_FULL, "no reader slot left in the state file");
+    }
+    tx_read_begin(from);
+    int rc = 0;
+    for (enum table table = 0; table < TABLE_COUNT && rc == 0; table++) {
+        rc = copy_table(c, from, table, e);
+    }
+    tx_read_free(from);
+    return rc;
+}
+
 static int compact_copy(struct compact *c, struct errmsg *e)
 {
     char path[FILE_PATH_SIZE];
@@ -89,12 +144,8 @@ static int compact_copy(struct compact *c, struct errmsg *e)
     char *block = malloc(BLOCK);
     struct reg_space s;
     reg_space(c->reg, &s);
-    if (block == NULL) {
-        rc = err_set(e, E_NOMEM, "out of memory");
-    } else if (reg_spool_room(fd) < s.used) {
-        rc = err_set(e, E_NOSPACE,
-                     "not enough free disk space for a compacted copy of the state file");
-    } else {
+    rc = block == NULL ? err_set(e, E_NOMEM, "out of memory") : check_free_space(fd, s.used, e);
+    if (rc == 0 && c->purge_index == 0) {
         rc = compact_copy_to(c->reg, fd, block, e);
     }
     free(block);
@@ -104,9 +155,11 @@ static int compact_copy(struct compact *c, struct errmsg *e)
     if (rc == 0) {
         rc = file_sync_dir(c->reg->dir, e); /* before a checkpoint names the file */
     }
-    return rc == 0 ? tables_open(&c->to, path, c->reg->storage->map_size,
-                                 c->reg->storage->readers_max + READERS_OWN, false, e)
-                   : rc;
+    if (rc == 0) {
+        rc = tables_open(&c->to, path, c->reg->storage->map_size,
+                         c->reg->storage->readers_max + READERS_OWN, false, e);
+    }
+    return rc == 0 && c->purge_index != 0 ? copy_rows(c, e) : rc;
 }
 
 /* ---- catching up ---- */
@@ -148,6 +201,9 @@ static int take_over(struct compact *c)
         return E_CORRUPT;
     }
     tables_unfollow(c->from);
+    if (c->purge_index != 0) {
+        erasure_mark_file(c->to, c->purge_index);
+    }
     pthread_mutex_lock(&r->tables_lock);
     r->tables = c->to;
     r->storage->number = c->number;
@@ -241,7 +297,12 @@ static void let_go(struct compact *c)
 
 int compact(struct reg *r, struct errmsg *e)
 {
-    struct compact c = {.reg = r, .noted = BUF_INIT};
+    return compact_erasing(r, 0, e);
+}
+
+int compact_erasing(struct reg *r, uint64_t purge_index, struct errmsg *e)
+{
+    struct compact c = {.reg = r, .purge_index = purge_index, .noted = BUF_INIT};
     turn_take(&r->turn);
     bool begun = !snapshot_has_garbage(r) && tables_follow(r->tables);
     if (begun) {

@@ -41,6 +41,22 @@ static int remove_leftovers(const char *dir, uint64_t number, struct errmsg *e)
     return 0;
 }
 
+int data_check_no_leftovers(const char *dir, uint64_t number, struct errmsg *e)
+{
+    DIR *d = opendir(dir);
+    if (d == NULL) {
+        return file_fail(e, "list", dir);
+    }
+    int rc = 0;
+    for (const struct dirent *de; rc == 0 && (de = readdir(d)) != NULL;) {
+        if (is_leftover(de->d_name, number) && strstr(de->d_name, ".mdb") != NULL) {
+            rc = err_set(e, E_BUSY, "\"%s/%s\" has not been removed yet", dir, de->d_name);
+        }
+    }
+    (void)closedir(d); /* only read */
+    return rc;
+}
+
 uint64_t data_next(struct reg *r)
 {
     pthread_mutex_lock(&r->storage->durable_lock);

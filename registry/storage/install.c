@@ -116,6 +116,7 @@ static void switch_over(struct reg *r, struct fresh *f, const struct state *s)
     r->state = *s;
     snapshot_on_new_tables(r);
     history_on_new_tables(r);
+    erasure_on_new_tables(r);
     gc_publish_lag(r, state_lags(s));
     catalog_on_new_tables(r);
 }

@@ -51,6 +51,7 @@ static int open_tables(struct reg *r, struct errmsg *e)
     r->storage->number = r->storage->last_number = r->storage->durable.number;
     snapshot_on_new_tables(r);
     history_on_new_tables(r);
+    erasure_on_new_tables(r);
     rc = is_new ? 0 : checkpoint_hold(t, &r->storage->pin, e);
     if (rc == 0 && !is_new) {
         checkpoint_protect(r, true);
@@ -69,6 +70,7 @@ struct storage_state *storage_state_new(const struct reg_options *options)
     s->shown.fd = -1;
     s->undo.fd = -1;
     pthread_mutex_init(&s->durable_lock, NULL);
+    pthread_mutex_init(&s->erasure_lock, NULL);
     return s;
 }
 
@@ -81,6 +83,7 @@ void storage_state_free(struct storage_state *s)
     undo_close(&s->undo);
     tx_read_free(s->pin);
     pthread_mutex_destroy(&s->durable_lock);
+    pthread_mutex_destroy(&s->erasure_lock);
     free(s);
 }
 
@@ -119,6 +122,7 @@ int storage_finish_open(struct reg *r, struct errmsg *e)
 
 void storage_before_commit(struct reg *r)
 {
+    erasure_before_commit(r);
     shown_set(&r->storage->shown, r->state.raft_index);
 }
 

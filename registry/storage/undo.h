@@ -49,6 +49,9 @@ void undo_pass(struct undo *u, uint64_t page);
  * back. */
 void undo_shrink(struct undo *u);
 
+/* Durably remove everything from the file except the pages of the current checkpoint. */
+int undo_truncate(struct undo *u, struct errmsg *e);
+
 /* The page was freed since: keep it, if it must be, with the next undo_keep(). */
 void undo_add(struct undo *u, uint64_t page);
 /* Copy them from the data file @from, and sync. After an error the reader must stay where it is

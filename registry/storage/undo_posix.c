@@ -96,6 +96,16 @@ void undo_shrink(struct undo *u)
     }
 }
 
+int undo_truncate(struct undo *u, struct errmsg *e)
+{
+    if (ftruncate(u->fd, (off_t)u->end) != 0 || fdatasync(u->fd) != 0) {
+        u->failed = true; /* a failed sync may have lost saved pages, so a checkpoint is due */
+        return err_set(e, err_from_errno(errno), "cannot truncate the undo file: %s",
+                       strerror(errno));
+    }
+    return 0;
+}
+
 uint64_t undo_on_disk(const struct undo *u)
 {
     enum { BLOCK = 512 }; /* what the system counts in */

@@ -1,0 +1,70 @@
+/* The progress comes from the cluster view, which has the latest status message of each server. */
+#include "api/endpoints/erasure.h"
+
+#include "api/endpoints/common.h"
+#include "registry/cluster.h"
+
+static const char *const state_names[] = {
+    [REG_ERASURE_UNSUPPORTED] = "unsupported", [REG_ERASURE_RUNNING] = "running",
+    [REG_ERASURE_NO_SPACE] = "no-space",       [REG_ERASURE_FAILED] = "failed",
+    [REG_ERASURE_UNREACHABLE] = "unreachable", [REG_ERASURE_COMPLETE] = "complete",
+};
+
+static const struct reg_cluster_view *load_view(struct api_req *r)
+{
+    struct reg_cluster_view *view = api_alloc(r, sizeof *view);
+    if (r->server->cluster != NULL) {
+        r->server->cluster->view(r->server->cluster, view);
+    }
+    return view;
+}
+
+static bool is_complete(const struct reg_cluster_view *view, uint64_t index)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        if (reg_server_must_erase(view, &view->servers[i]) &&
+            reg_server_erasure(&view->servers[i], index) != REG_ERASURE_COMPLETE) {
+            return false;
+        }
+    }
+    return index != 0;
+}
+
+bool erasure_is_complete(struct api_req *r, uint64_t index)
+{
+    return is_complete(load_view(r), index);
+}
+
+void erasure_write(struct api_req *r, uint64_t index, struct json *json)
+{
+    const struct reg_cluster_view *view = load_view(r);
+    json_obj(json);
+    json_put_u64(json, "Index", index);
+    json_put_bool(json, "Complete", is_complete(view, index));
+    json_key(json, "Servers");
+    json_arr(json);
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        if (reg_server_must_erase(view, server)) {
+            json_obj(json);
+            json_put_cstr(json, "Name", server->name[0] != '\0' ? server->name : server->address);
+            json_put_cstr(json, "State", state_names[reg_server_erasure(server, index)]);
+            json_obj_end(json);
+        }
+    }
+    json_arr_end(json);
+    json_obj_end(json);
+}
+
+void erasure_get(struct api_req *r)
+{
+    uint64_t index;
+    if (!handler_uint(r->tail, &index)) {
+        api_reply_error(r, 400, "Invalid index: must be the Erasure.Index that a purge returned");
+        return;
+    }
+    struct buf *out = api_buf(r);
+    struct json json = json_to(out);
+    erasure_write(r, index, &json);
+    api_reply_json(r, buf_slice(out));
+}

@@ -1,0 +1,188 @@
+/* Plans and applies the commands of a purge. Servers can retain different history, so nothing that
+ * a command finds there affects its result or the replicated state. */
+#include "registry/history/history_purge.h"
+
+#include "registry/acl/acl_rows.h"
+#include "registry/gc/dead_session.h"
+#include "registry/history/history_writer.h"
+#include "registry/history/mvcc_purge.h"
+#include "registry/reader.h"
+#include "registry/routes/route_publish.h"
+#include "registry/storage/erasure.h"
+
+enum {
+    PURGE_KEY_VERSIONS = 100,    /* for each command */
+    PURGE_TOKEN_VERSIONS = 10000 /* for each command */
+};
+
+static bool erase_value(const struct mvcc_purge *purge,
+                        uint64_t index,
+                        struct slice value,
+                        struct buf *out)
+{
+    struct reg_kv kv;
+    (void)purge;
+    (void)index;
+    stored_must(reg_kv_decode(value, &kv), "key");
+    const bool was_purged = reg_kv_is_purged(&kv);
+    kv.value = slice_of(NULL, 0);
+    kv.lock_index = REG_PURGED_LOCK_INDEX;
+    reg_kv_encode(out, &kv);
+    return !was_purged;
+}
+
+static bool erase_description(const struct mvcc_purge *purge,
+                              uint64_t index,
+                              struct slice value,
+                              struct buf *out)
+{
+    struct reg_acl token;
+    (void)purge;
+    (void)index;
+    stored_must(reg_acl_decode(value, &token), "token");
+    const bool had_description = token.description.len > 0;
+    token.description = slice_of(NULL, 0);
+    reg_acl_encode(out, &token);
+    return had_description;
+}
+
+static bool key_was_created_at(const struct mvcc_purge *key, uint64_t index, uint64_t created)
+{
+    struct slice value;
+    struct reg_kv kv;
+    return mvcc_purge_read(key, index > key->floor ? index : key->floor, &value) &&
+           reg_kv_decode(value, &kv) == 0 && kv.create_index == created;
+}
+
+/* A pinned route has the indexes of its key. After a restore, those can precede the history. */
+static bool erase_route(const struct mvcc_purge *purge,
+                        uint64_t index,
+                        struct slice value,
+                        struct buf *out)
+{
+    struct reg_route route;
+    (void)out;
+    stored_must(reg_route_decode(value, &route), "route");
+    return route.source == ROUTE_KV &&
+           (key_was_created_at(purge->arg, route.modify_index, route.create_index) ||
+            key_was_created_at(purge->arg, index - 1, route.create_index));
+}
+
+/* An error can quote the value. Its location is "KV <key>", and may be truncated or extended. */
+static bool erase_route_error(const struct mvcc_purge *purge,
+                              uint64_t index,
+                              struct slice value,
+                              struct buf *out)
+{
+    const struct slice *key = purge->arg;
+    struct reg_route_error error;
+    (void)index;
+    (void)out;
+    stored_must(reg_route_error_decode(value, &error), "route error");
+    if (!slice_starts(error.where, SLICE_LIT("KV "))) {
+        return false;
+    }
+    const struct slice location = slice_from(error.where, 3);
+    return slice_starts(location, *key) || slice_starts(*key, location);
+}
+
+/* Remove the routes that were parsed from the key @name, and their errors, from history. */
+static void purge_routes(const struct mvcc_purge *key, struct slice name)
+{
+    struct slice service;
+    struct slice id;
+    struct key prefix;
+    if (!route_key_split(name, &service, &id) || id.len == 0) {
+        return;
+    }
+    key_reset(&prefix);
+    key_name(&prefix, service);
+    key_separator(&prefix);
+    mvcc_purge_prefix(
+        &(struct mvcc_purge){key->tx, T_ROUTES, key_slice(&prefix), key->floor, erase_route, key});
+    mvcc_purge_prefix(&(struct mvcc_purge){key->tx, T_ROUTE_ERRORS, key_slice(&prefix), key->floor,
+                                           erase_route_error, &name});
+}
+
+/* Describe the row of a key or token. @key provides the memory for the row's key. */
+static struct mvcc_purge row_of(struct tx *tx, bool is_token, struct slice name, struct key *key)
+{
+    struct mvcc_purge row = {.tx = tx, .table = is_token ? T_ACL : T_KV};
+    int64_t floor_ms;
+    if (is_token) {
+        acl_id_key(key, REG_ACL_TOKEN, name);
+    } else {
+        key_kv(key, name);
+    }
+    row.key = key_slice(key);
+    row.erase = is_token ? erase_description : erase_value;
+    if (!history_floor(tx, &row.floor, &floor_ms)) {
+        row.floor = MVCC_PURGE_ALL;
+    }
+    return row;
+}
+
+void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
+{
+    const bool is_token =
+        op->verb == REG_HISTORY_PURGE_TOKEN || op->verb == REG_HISTORY_ERASE_TOKEN;
+    const bool is_last = op->verb == REG_HISTORY_ERASE_KEY || op->verb == REG_HISTORY_ERASE_TOKEN;
+    struct key key;
+    const struct mvcc_purge row = row_of(reg->tx, is_token, op->key, &key);
+    reg->all = true; /* invalidates cached responses */
+    if (op->verb == REG_HISTORY_PURGE_KEY && reg->rules >= FEATURE_ERASING_PURGE) {
+        /* Collect a lazily deleted row, so that the last command finds its value in history. */
+        dead_session_settle_key(reg, op->key);
+        range_tombstone_split(reg, T_KV, row.key);
+    }
+    if (is_last) {
+        erasure_request(reg);
+    }
+    if (row.floor == MVCC_PURGE_ALL) {
+        return;
+    }
+    const uint64_t limit = is_token ? PURGE_TOKEN_VERSIONS : PURGE_KEY_VERSIONS;
+    mvcc_purge_row(&row, op->index == 0 ? MVCC_PURGE_ALL : op->index,
+                   is_last ? MVCC_PURGE_ALL : limit);
+    if (op->verb == REG_HISTORY_ERASE_KEY) {
+        purge_routes(&row, op->key);
+    }
+}
+
+static bool awaits_collection(const struct mvcc_purge *row, const struct reg_purge *purge)
+{
+    struct slice value;
+    struct reg_acl token;
+    struct reg_kv kv;
+    return tx_get(row->tx, row->table, row->key, &value) &&
+           !(purge->is_token ? acl_get(row->tx, REG_ACL_TOKEN, purge->name, &token)
+                             : kv_get_entry(row->tx, purge->name, &kv));
+}
+
+int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t features)
+{
+    const bool erases = features >= FEATURE_ERASING_PURGE;
+    const uint8_t step = purge->is_token ? REG_HISTORY_PURGE_TOKEN : REG_HISTORY_PURGE_KEY;
+    struct reg_history_op *op = &purge->command;
+    struct key key;
+    const struct mvcc_purge row = row_of(reader->tx, purge->is_token, purge->name, &key);
+    if (op->verb == 0) {
+        *op = (struct reg_history_op){step, mvcc_purge_newest(&row, MVCC_PURGE_ALL), purge->name};
+        return (purge->is_token || !erases) && awaits_collection(&row, purge) ? E_BUSY : 0;
+    }
+    if (op->verb == step) {
+        /* Older releases also count the creations of a key toward their limit. */
+        const uint64_t key_versions = erases ? PURGE_KEY_VERSIONS : PURGE_KEY_VERSIONS / 2;
+        (void)mvcc_purge_skip(&row, &op->index,
+                              purge->is_token ? PURGE_TOKEN_VERSIONS : key_versions);
+        if (op->index == 0 && erases) {
+            op->verb = purge->is_token ? REG_HISTORY_ERASE_TOKEN : REG_HISTORY_ERASE_KEY;
+        }
+        if (op->index != 0 || erases) {
+            return 0;
+        }
+    }
+    uint64_t from = MVCC_PURGE_ALL;
+    purge->versions = mvcc_purge_skip(&row, &from, MVCC_PURGE_ALL);
+    return E_EOF;
+}
