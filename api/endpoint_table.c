@@ -3,6 +3,7 @@
 
 #include "api/acl/handlers.h"
 #include "api/console/handlers.h"
+#include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
 #include "api/gateways/handlers.h"
 
@@ -420,6 +421,11 @@ const struct api_endpoint api_endpoints[] = {
      .flags = API_DC | API_TAIL,
      .missing = "Missing AccessorID",
      .del = token_name_purge_delete},
+    {.pattern = "/v1/x/erasure/",
+     .authorize = AUTHORIZE_OPEN,
+     .flags = API_TAIL,
+     .missing = "Missing index",
+     .get = erasure_get},
     {.pattern = "/v1/x/kv-search",
      .authorize = AUTHORIZE_OWN,
      .lists = KEYS,
