@@ -17,6 +17,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "healthcheck/probes/result.h"
+#include "registry/catalog/restored_check.h"
 
 /* The run is over: its probe may serve the next check. */
 static void run_return(struct hc_run *run)
@@ -334,9 +335,11 @@ static bool check_is_untried(const struct hc_check *check)
 static void check_start_probes(struct hc_check *check)
 {
     struct hc *hc = check->hc;
-    if (!check_is_untried(check)) {
+    const bool restored = check->output_hash == hash64(0, SLICE_LIT(REG_RESTORED_OUTPUT));
+    if (!restored && !check_is_untried(check)) {
         hc_threshold_hold(&check->threshold, check->status);
     }
+    check->moved = check->moved || restored; /* both need a result at once */
     uint64_t within = (uint64_t)check->interval_ns;
     within = check->moved && within > HC_MOVED_NS ? HC_MOVED_NS : within;
     hc_schedule_set(&hc->loop.schedule, &check->timer, hc_loop_now() + run_spread_ns(hc, within));

@@ -1,15 +1,17 @@
-/* What all acts have in common. */
+/* The parts that all bulk actions share: the request, the selection, the response, the preview. */
 #include "api/console/bulk.h"
 
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
+#include "api/endpoints/common.h"
 #include "base/date.h"
-#include "base/text/json.h"
 #include "registry/acl/visibility.h"
+#include "registry/catalog/condition.h"
+#include "registry/catalog/service_names.h"
 #include "registry/routes/route.h"
 
-static const struct decode_field act_fields[] = {
+static const struct decode_field request_fields[] = {
     DECODE_FIELD("Service", STR, struct bulk_request, service),
     DECODE_FIELD("IDs", STRS, struct bulk_request, ids),
     DECODE_FIELD("Node", STR, struct bulk_request, node),
@@ -17,190 +19,178 @@ static const struct decode_field act_fields[] = {
     DECODE_FIELD("Reason", TEXT, struct bulk_request, reason),
     DECODE_FIELD("Until", STR, struct bulk_request, until),
     DECODE_FIELD("Undo", BOOL, struct bulk_request, undo),
+    DECODE_FIELD("Since", STR, struct bulk_request, since),
 };
-static const struct decode_object act_object = {
-    "Act", sizeof(struct bulk_request), act_fields, sizeof act_fields / sizeof act_fields[0], false,
-    false};
+static const struct decode_object request_object = {
+    .go_name = "Act",
+    .size = sizeof(struct bulk_request),
+    .fields = request_fields,
+    .n_fields = sizeof request_fields / sizeof request_fields[0]};
 
-static int act_cmp_ids(const void *a, const void *b)
+static int compare_ids(const void *a, const void *b)
 {
     return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-static void act_sort_ids(struct api_req *r, struct bulk *a)
+static void reply(struct api_req *r)
 {
-    struct rd it = reg_list_iter(a->in.ids);
-    a->ids = api_alloc(r, (reg_list_count(a->in.ids) + 1) * sizeof *a->ids);
-    while (reg_list_next(&it, &a->ids[a->n_ids])) {
-        a->n_ids++;
+    const struct bulk *bulk = bulk_of(r);
+    struct buf *out = api_buf(r);
+    struct json j = json_to(out);
+    json_obj(&j);
+    if (bulk->list_name != NULL) {
+        json_put_array(&j, bulk->list_name, &bulk->listed);
     }
-    qsort(a->ids, a->n_ids, sizeof *a->ids, act_cmp_ids);
+    json_obj_end(&j);
+    api_reply_json(r, buf_slice(out));
 }
 
-bool bulk_begin(struct api_req *r)
+struct bulk *bulk_begin(struct api_req *r)
 {
-    struct bulk *a = api_alloc(r, sizeof *a);
-    r->user = a;
-    a->ops = api_buf(r);
-    if (!handler_decode(r, &act_object, &a->in)) {
-        return false;
+    struct bulk *bulk = api_alloc(r, sizeof *bulk);
+    *bulk = (struct bulk){.write = {.unit = "instances", .done = reply},
+                          .server = r->server,
+                          .acl = r->acl,
+                          .dry_run = api_flag(r, "dry-run"),
+                          .listed = json_to(api_buf(r))};
+    stepped_write_init(r, &bulk->write);
+    if (!handler_decode(r, &request_object, &bulk->in)) {
+        return NULL;
     }
-    act_sort_ids(r, a);
-    if (a->in.service.len == 0) {
+    struct rd it = reg_list_iter(bulk->in.ids);
+    bulk->ids = api_alloc(r, (reg_list_count(bulk->in.ids) + 1) * sizeof *bulk->ids);
+    while (reg_list_next(&it, &bulk->ids[bulk->n_ids])) {
+        bulk->n_ids++;
+    }
+    qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_ids);
+    if (bulk->in.service.len == 0) {
         api_reply_error(r, 400, "Missing Service: specify the name of the service");
-        return false;
-    }
-    if (a->in.until.len > 0 && date_parse(a->in.until, &a->until_ns) != 0) {
+    } else if (bulk->in.until.len > 0 && date_parse(bulk->in.until, &bulk->until_ns) != 0) {
         api_reply_error(r, 400, "Invalid Until: must be a time such as 2026-01-31T14:00:00Z");
-        return false;
+    } else if (bulk->in.since.len > 0 && !bulk->in.undo) {
+        api_reply_error(r, 400, "Invalid Since: it requires Undo");
+    } else if (api_allowed(r, ACL_SERVICE, bulk->in.service, ACL_WRITE)) {
+        return bulk;
     }
-    return api_allowed(r, ACL_SERVICE, a->in.service, ACL_WRITE);
+    return NULL;
 }
 
-bool bulk_selects(const struct bulk *a, struct slice node, struct slice id)
+void bulk_parse_since(struct api_req *r)
 {
-    return (a->in.node.len == 0 || slice_ieq(a->in.node, node)) &&
-           (reg_list_absent(a->in.ids) ||
-            bsearch(&id, a->ids, a->n_ids, sizeof *a->ids, act_cmp_ids) != NULL);
-}
-
-/* ---- doing it ---- */
-
-void bulk_add(struct bulk *a, const struct reg_txn_op *op)
-{
-    buf_add(a->ops, op, sizeof *op);
-    a->n += buf_ok(a->ops);
-}
-
-const struct reg_txn_op *bulk_op(const struct bulk *a, unsigned i)
-{
-    return (const struct reg_txn_op *)(const void *)a->ops->p + i;
-}
-
-bool bulk_op_is_visible(const struct api_req *r, const struct reg_txn_op *op)
-{
-    const struct bulk *a = r->user;
-    const struct slice node = op->kind == REG_TXN_NODE      ? op->node.name
-                              : op->kind == REG_TXN_SERVICE ? op->service.node
-                                                            : op->check.node;
-    return reg_instance_is_visible(r->acl, a->in.service, node);
-}
-
-/* Count the visible operations among the first @n. */
-static unsigned act_count_visible(const struct api_req *r, unsigned n)
-{
-    unsigned visible = 0;
-    for (unsigned i = 0; i < n; i++) {
-        visible += bulk_op_is_visible(r, bulk_op(r->user, i));
+    struct bulk *bulk = bulk_of(r);
+    if (bulk->in.since.len > 0) {
+        reg_read_begin(r->reader);
+        bulk->since_index = stepped_write_parse_moment(r, "Since", bulk->in.since);
+        reg_read_end(r->reader);
     }
-    return visible;
 }
 
-void bulk_mark_filtered(struct api_req *r)
+bool bulk_selects(const struct bulk *bulk, const struct reg_service *s)
 {
-    api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
+    return (bulk->in.node.len == 0 || slice_ieq(bulk->in.node, s->node)) &&
+           (reg_list_absent(bulk->in.ids) ||
+            bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_ids) != NULL);
 }
 
-const char *bulk_replacement_denial(struct api_req *r)
+void bulk_plan_each(struct api_req *r,
+                    bool (*plan)(struct api_req *r, const struct reg_service *s, bool visible))
 {
-    const struct bulk *a = r->user;
-    const char *denial = NULL;
+    struct bulk *bulk = bulk_of(r);
+    struct reg_iter it;
+    struct reg_service s;
+    /* Deleting an instance also deletes its checks, within the work limit of a transaction. */
+    bulk->write.plan.step_ops_max = REG_TXN_OPS_MAX;
     reg_read_begin(r->reader);
-    for (unsigned i = 0; denial == NULL && i < a->n; i++) {
-        const struct reg_txn_op *op = bulk_op(a, i);
-        struct reg_check old;
-        if (op->kind != REG_TXN_CHECK || op->verb != REG_TXN_SET ||
-            !reg_check_find(r->reader, op->check.node, op->check.check_id, &old) ||
-            slice_eq(old.service_id, op->check.service_id)) {
-            continue;
+    bulk->index = reg_read_index(r->reader);
+    reg_instances(r->reader, &it, bulk->in.service);
+    while (bulk->n_matched <= BULK_MAX && buf_ok(&bulk->write.plan.steps) &&
+           reg_instances_next(&it, &s)) {
+        const bool visible = reg_instance_is_visible(r->acl, s.name, s.node);
+        if (bulk_selects(bulk, &s) && plan(r, &s, visible)) {
+            bulk->n_matched++;
+            bulk->write.filtered |= !visible;
         }
-        denial = old.service_name.len > 0
-                     ? api_denial_stored(r, ACL_SERVICE, old.service_name, ACL_WRITE)
-                     : api_denial_stored(r, ACL_NODE, old.node, ACL_WRITE);
     }
+    reg_iter_end(&it);
     reg_read_end(r->reader);
-    return denial;
+    if (bulk->n_matched == 0 && bulk->in.undo && bulk->in.enable) {
+        stepped_write_refuse(&bulk->write, 410,
+                             "History has no unexpired maintenance of a matching instance");
+    } else if (bulk->n_matched == 0) {
+        stepped_write_refuse(&bulk->write, 404, "No matching instance was found");
+    } else if (bulk->n_matched > BULK_MAX) {
+        stepped_write_refuse(&bulk->write, 400,
+                             "The request matches more than %d instances: select fewer with IDs",
+                             BULK_MAX);
+    }
 }
 
-static void on_act_sent(struct api_req *r, int status, const struct reg_result *result)
+void bulk_plan_delete(struct bulk *bulk, const struct reg_txn_op *op, bool counted)
 {
-    struct bulk *a = r->user;
-    const bool one =
-        a->sending == 0; /* who deletes what is not there any more has what they want */
-    if (status != 0 || result->status != 0) {
-        api_reply_proposal_error(r, status, result);
-    } else if (!result->ok && !one) {
-        api_reply_error(r, 409,
-                        "Another request changed this service concurrently: %u of %u operations "
-                        "were applied. Check the instances and retry",
-                        act_count_visible(r, a->sent), act_count_visible(r, a->n));
+    const bool is_instance = op->kind == REG_TXN_SERVICE;
+    if ((is_instance ? op->service.origin : op->check.origin) == REG_ORIGIN_CATALOG) {
+        write_plan_add(&bulk->write.plan, op, 1, counted);
+        return;
+    }
+    /* A transaction cannot delete an entry that an agent owns (registry/catalog/owner.h). */
+    struct buf command = BUF_INIT;
+    const struct reg_deregister entry =
+        is_instance
+            ? (struct reg_deregister){.node = op->service.node, .service_id = op->service.id}
+            : (struct reg_deregister){.node = op->check.node, .check_id = op->check.check_id};
+    reg_command_deregister(&command, &entry);
+    write_plan_add_command(&bulk->write.plan, &command, counted);
+    buf_fini(&command);
+}
+
+uint64_t bulk_replaced_check(struct bulk *bulk,
+                             struct reg_reader *rd,
+                             const struct reg_check *check)
+{
+    struct reg_check old;
+    if (!reg_check_find(rd, check->node, check->check_id, &old)) {
+        return 0;
+    }
+    if (old.service_name.len == 0) {
+        stepped_write_require(&bulk->write, ACL_NODE, old.node);
+    } else if (!slice_eq(old.service_id, check->service_id)) {
+        stepped_write_require(&bulk->write, ACL_SERVICE, old.service_name);
+    }
+    return old.modify_index;
+}
+
+void bulk_apply(struct api_req *r, const char *log_sentence)
+{
+    struct bulk *bulk = bulk_of(r);
+    if (!stepped_write_validate(r)) {
+        return;
+    }
+    if (bulk->in.undo) {
+        stepped_write_mark_undo(r);
     } else {
-        a->sent += one ? 1 : a->sending;
-        bulk_send(r);
+        struct buf *index = api_buf(r);
+        buf_add_u64(index, bulk->index);
+        api_set_header(r, "X-Rollcall-Undo-Index", buf_slice(index));
     }
+    bulk->write.recovery = "To finish, repeat the request.";
+    api_log_as(r, log_sentence, "service", bulk->in.service);
+    stepped_write_run(r);
 }
 
-/* Is it to delete what an agent looks after? */
-static bool act_is_owned(const struct reg_txn_op *op)
+static void write_consumers(struct api_req *r, struct json *j, struct slice service)
 {
-    const uint8_t origin = op->kind == REG_TXN_SERVICE ? op->service.origin : op->check.origin;
-    return op->verb == REG_TXN_DELETE && origin != REG_ORIGIN_CATALOG;
-}
-
-/* The command for the next operations; a->sending: how many, 0 for one that needs its own. */
-static void act_encode(struct bulk *a, struct buf *cmd)
-{
-    const struct reg_txn_op *op = bulk_op(a, a->sent);
-    a->sending = 0;
-    if (act_is_owned(op)) {
-        struct reg_deregister one = {.node = op->check.node, .check_id = op->check.check_id};
-        if (op->kind == REG_TXN_SERVICE) {
-            one = (struct reg_deregister){.node = op->service.node, .service_id = op->service.id};
-        }
-        reg_command_deregister(cmd, &one);
-        return;
-    }
-    while (a->sending < REG_TXN_OPS_MAX && a->sent + a->sending < a->n &&
-           !act_is_owned(&op[a->sending])) {
-        a->sending++;
-    }
-    reg_command_txn(cmd, &(struct reg_txn){.ops = op, .n = a->sending});
-}
-
-void bulk_send(struct api_req *r)
-{
-    struct bulk *a = r->user;
-    struct buf *cmd = api_buf(r);
-    if (a->sent == a->n) {
-        a->done(r);
-        return;
-    }
-    act_encode(a, cmd);
-    cmd->failed = cmd->failed || !buf_ok(a->ops);
-    api_log_as(r, a->what, "service", a->in.service);
-    api_propose(r, cmd, on_act_sent);
-}
-
-/* ---- what it would do ---- */
-
-void bulk_preview(struct api_req *r, api_render_fn render)
-{
-    api_reply_render(r, render);
-}
-
-static void act_put_readers(struct api_req *r, struct json *j, struct slice service)
-{
-    const struct consumer_row *row;
-    const unsigned n = consumers_of(r, service, &row);
+    const struct consumer_row *rows;
+    const unsigned n = consumers_of(r, service, &rows);
     json_key(j, "Readers");
     json_arr(j);
     for (unsigned i = 0; i < n; i++) {
-        json_str(j, row[i].name);
+        json_str(j, rows[i].name);
     }
     json_arr_end(j);
+    consumers_put_scope(r, j);
 }
 
-static unsigned act_count_routes(struct api_req *r, struct slice service)
+static unsigned count_enabled_routes(struct api_req *r, struct slice service)
 {
     struct reg_iter it;
     struct reg_route route;
@@ -215,35 +205,40 @@ static unsigned act_count_routes(struct api_req *r, struct slice service)
 
 void bulk_render_preview(struct api_req *r,
                          struct buf *out,
-                         bool (*after)(struct api_req *r, const struct reg_service *s))
+                         enum bulk_effect (*effect)(struct api_req *r, const struct reg_service *s))
 {
-    const struct bulk *a = r->user;
+    const struct bulk *bulk = bulk_of(r);
     struct reg_iter it;
     struct reg_service s;
     struct json j = json_to(out);
-    uint64_t changes = 0;
-    uint64_t healthy = 0;
-    uint64_t left = 0;
-    reg_instances(r->reader, &it, a->in.service);
+    uint64_t changes = bulk->write.plan.n_items;
+    uint64_t healthy_now = 0;
+    uint64_t healthy_after = bulk->n_restored_healthy;
+    reg_instances(r->reader, &it, bulk->in.service);
     while (reg_instances_next(&it, &s)) {
-        struct reg_condition c;
-        reg_condition(r->reader, &s, &c);
-        const bool means = bulk_selects(a, s.node, s.id);
-        const bool well = c.state <= REG_IS_WARNING;
-        changes += means;
-        healthy += well;
-        left += means ? after(r, &s) : well;
+        struct reg_condition condition;
+        reg_condition(r->reader, &s, &condition);
+        const bool healthy = condition.state <= REG_IS_WARNING;
+        const enum bulk_effect result =
+            effect != NULL && bulk_selects(bulk, &s) ? effect(r, &s) : BULK_UNCHANGED;
+        changes += result != BULK_UNCHANGED;
+        healthy_now += healthy;
+        healthy_after += result == BULK_UNCHANGED ? healthy : result == BULK_MAKES_HEALTHY;
     }
     reg_iter_end(&it);
-    if (reg_read_hid(r->reader) && r->who->anonymous) {
-        bulk_mark_filtered(r); /* api_reply_render() adds the header only for other tokens */
+    if (reg_read_hid(r->reader) && r->who->anonymous && !bulk->write.filtered) {
+        /* api_reply_render() adds the header only for other tokens. */
+        api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
     }
     json_obj(&j);
     json_put_u64(&j, "Changes", changes);
-    json_put_u64(&j, "HealthyNow", healthy);
-    json_put_u64(&j, "HealthyAfter", left);
-    act_put_readers(r, &j, a->in.service);
-    json_put_u64(&j, "Routes", left > 0 ? 0 : act_count_routes(r, a->in.service));
-    json_put_bool(&j, "Risky", healthy > 0 && left == 0);
+    json_put_u64(&j, "HealthyNow", healthy_now);
+    json_put_u64(&j, "HealthyAfter", healthy_after);
+    write_consumers(r, &j, bulk->in.service);
+    json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : count_enabled_routes(r, bulk->in.service));
+    json_put_bool(&j, "Risky", healthy_now > 0 && healthy_after == 0);
+    if (effect == NULL) {
+        json_put_array(&j, "Instances", &bulk->listed);
+    }
     json_obj_end(&j);
 }

@@ -1,64 +1,79 @@
-/* For api/console/ only: what people do to many instances at once, such as maintenance.
- *
- * An act is a list of operations on the catalog. They go through the log in transactions of up to
- * REG_TXN_OPS_MAX, one after the other; what an agent looks after is deleted by a command for each
- * (registry/catalog/owner.h). So a bound on one command is none for them, and an act that fails midway says
- * how far it came. */
+/* Actions on many instances of a service: maintenance, deregistration and their undo. This header
+ * is only for api/console/. */
 #ifndef API_CONSOLE_BULK_H_
 #define API_CONSOLE_BULK_H_
 
-#include "api/endpoints/common.h"
-#include "registry/catalog/condition.h"
+#include "api/endpoints/stepped_write.h"
+#include "base/text/json_array.h"
 
-enum { BULK_MAX = 10000 }; /* instances */
+enum { BULK_MAX = 10000 }; /* instances in one action; restoring instances has no such limit */
 
-/* The body of both. */
+/* The request body. */
 struct bulk_request {
     struct slice service;
     struct reg_list ids; /* absent: all instances */
-    struct slice node;   /* empty: on any. Several may each have an instance of one name */
+    struct slice node;   /* empty: all nodes. An ID is unique only within a node */
     bool enable;
-    struct slice reason;
-    struct slice until;
+    struct slice reason, until;
     bool undo;
+    struct slice since; /* with @undo: reverts only the changes after this time or index */
 };
 
 struct bulk {
+    struct stepped_write write;
     struct bulk_request in;
-    struct slice *ids; /* those of @in, sorted */
+    const struct api_server *server;
+    const struct acl *acl;
+    struct slice *ids; /* of the request, sorted */
     unsigned n_ids;
     int64_t until_ns;
-    struct buf *ops; /* struct reg_txn_op; what they point to is the request's */
-    unsigned n;
-    unsigned sent;
-    unsigned sending;                /* so many are under way */
-    const char *what;                /* for the log, a literal */
-    void (*done)(struct api_req *r); /* all is applied */
+    uint64_t since_index;
+    bool dry_run;
+
+    /* Results of the planning. */
+    uint64_t index; /* of the state before the action */
+    unsigned n_matched;
+    struct json listed; /* the visible instances, as elements of the array @list_name */
+    const char *list_name;
+    uint64_t n_restored_healthy;
 };
 
-/* Decode the body into a new r->user, a struct bulk; look whether the caller may do it. False: the
- * request was answered. */
-bool bulk_begin(struct api_req *r);
-/* Is the instance with this id among those that are meant? */
-bool bulk_selects(const struct bulk *a, struct slice node, struct slice id);
-void bulk_add(struct bulk *a, const struct reg_txn_op *op);
-const struct reg_txn_op *bulk_op(const struct bulk *a, unsigned i);
-/* Send the operations, then call done(). */
-void bulk_send(struct api_req *r);
+/* The effect of an action on a selected instance. */
+enum bulk_effect { BULK_UNCHANGED, BULK_MAKES_HEALTHY, BULK_MAKES_UNHEALTHY };
 
-/* Return true if the response may name and count @op. An act needs only service:write, so it also
- * changes instances on nodes that the token cannot read. */
-bool bulk_op_is_visible(const struct api_req *r, const struct reg_txn_op *op);
-/* Add the header that marks the response as filtered by ACLs. Call it at most once. */
-void bulk_mark_filtered(struct api_req *r);
-/* Return the text of a 403 response if an operation would replace a check of a service or node that
- * the token cannot write, or else NULL. Call it outside a read transaction. */
-const char *bulk_replacement_denial(struct api_req *r);
+static inline struct bulk *bulk_of(const struct api_req *r)
+{
+    return container_of(r->user, struct bulk, write);
+}
 
-/* Answer what the act would change, and who would be hurt. @after: would @s be in answers then? */
-void bulk_preview(struct api_req *r, api_render_fn render);
+/* Decodes and authorizes the request. Returns NULL if it has sent an error response. */
+struct bulk *bulk_begin(struct api_req *r);
+/* Sets since_index, or refuses the write. Call it outside a read transaction. */
+void bulk_parse_since(struct api_req *r);
+bool bulk_selects(const struct bulk *bulk, const struct reg_service *s);
+
+/* Calls @plan for each selected instance, in an unfiltered read transaction. An action needs only
+ * service:write, so it includes instances on nodes that the token cannot read. @plan returns
+ * whether the action applies to the instance. Refuses the write if that is true for no instance, or
+ * for more than BULK_MAX. */
+void bulk_plan_each(struct api_req *r,
+                    bool (*plan)(struct api_req *r, const struct reg_service *s, bool visible));
+/* Plans the deletion of an instance or a check. @counted adds it to the number of changes. */
+void bulk_plan_delete(struct bulk *bulk, const struct reg_txn_op *op, bool counted);
+/* Returns the ModifyIndex of the check that @check would replace, or 0. Refuses the write if that
+ * check belongs to a service or node that the token cannot write. @rd must be unfiltered. */
+uint64_t bulk_replaced_check(struct bulk *bulk,
+                             struct reg_reader *rd,
+                             const struct reg_check *check);
+/* Plans the undo of a deregistration for the struct bulk @arg. Runs on a worker thread. */
+void bulk_plan_restore(void *arg);
+
+/* Validates and applies the plan. @log_sentence is a literal. */
+void bulk_apply(struct api_req *r, const char *log_sentence);
+/* Renders the response of a dry run. Without @effect, it describes the planned restore. */
 void bulk_render_preview(struct api_req *r,
                          struct buf *out,
-                         bool (*after)(struct api_req *r, const struct reg_service *s));
+                         enum bulk_effect (*effect)(struct api_req *r,
+                                                    const struct reg_service *s));
 
 #endif

@@ -1,5 +1,7 @@
-/* PUT /v1/x/maintenance: a check for each instance, as /v1/agent/service/maintenance makes it, also
- * for instances that no agent has. So either endpoint, and `rollcall maint`, can end it. */
+/* PUT /v1/x/maintenance: enables or disables maintenance mode for instances of a service.
+ *
+ * It writes the same check as /v1/agent/service/maintenance, also for instances without an agent.
+ * Either endpoint, and `rollcall maint`, can therefore disable it. */
 #include "registry/catalog/maintenance.h"
 
 #include "api/console/bulk.h"
@@ -8,178 +10,153 @@
 #include "registry/acl/visibility.h"
 #include "registry/history/changelog.h"
 
-static const char by_default[] =
-    "Maintenance mode is enabled for this service, but no reason was provided. This is a default "
-    "message.";
+#define CHECK_ID_PREFIX "_service_maintenance:"
+#define DEFAULT_REASON                                                                             \
+    "Maintenance mode is enabled for this service, but no reason was provided. This is a default " \
+    "message."
 
-/* ---- what it would do ---- */
-
-/* Would @s be in answers without a maintenance of its own? */
-static bool maintenance_lets_back(struct api_req *r, const struct reg_service *s)
+/* Returns the ID of the maintenance check of @s, which is stored in @id. */
+static struct slice check_id_of(struct buf *id, const struct reg_service *s)
 {
-    struct reg_iter it;
-    struct reg_check c;
-    bool well = true;
-    reg_host_checks(r->reader, &it, s);
-    if (reg_checks_bar(&it, false)) {
-        return false;
-    }
-    reg_instance_checks(r->reader, &it, s->node, s->id);
-    while (well && reg_checks_next(&it, &c)) {
-        well = reg_is_maintenance(&c) || !reg_status_bars(reg_status_of(c.status), false);
-    }
-    reg_iter_end(&it);
-    return well;
-}
-
-static bool maintenance_takes_out(struct api_req *r, const struct reg_service *s)
-{
-    (void)r;
-    (void)s;
-    return false;
-}
-
-static void maintenance_render(struct api_req *r, struct buf *out)
-{
-    const struct bulk *a = r->user;
-    bulk_render_preview(r, out, a->in.enable ? maintenance_takes_out : maintenance_lets_back);
-}
-
-/* ---- doing it ---- */
-
-/* Let @c be as it was when it was there last, if that is remembered. */
-static void maintenance_recall(struct api_req *r, struct reg_check *c)
-{
-    struct reg_change change;
-    bool found = false;
-    struct reg_changelog *story = reg_changelog_of(r->reader, REG_KIND_CHECK, c->node, c->check_id);
-    while (!found && reg_changelog_next(story, &change)) {
-        found = change.existed;
-    }
-    if (found) {
-        const struct reg_check *was = &change.before.check;
-        const bool ends = reg_maintenance_until(was) > clock_wall_ns();
-        c->notes = api_copy(r, was->notes);
-        c->definition = ends ? api_copy(r, was->definition) : c->definition;
-    }
-    reg_changelog_end(story);
-}
-
-static struct reg_check maintenance_check(struct api_req *r, const struct reg_service *s)
-{
-    const struct bulk *a = r->user;
-    struct buf *id = api_buf(r);
-    struct buf *definition = api_buf(r);
-    buf_add_str(id, "_service_maintenance:");
+    buf_add_str(id, CHECK_ID_PREFIX);
     buf_add_slice(id, s->id);
-    if (a->until_ns != 0) {
-        reg_maintenance_define(definition, a->until_ns);
+    return buf_slice(id);
+}
+
+static void plan_check(struct api_req *r, const struct reg_check *check, bool visible)
+{
+    struct bulk *bulk = bulk_of(r);
+    struct reg_txn_op op = {
+        .kind = REG_TXN_CHECK, .verb = bulk->in.undo ? REG_TXN_CAS : REG_TXN_SET, .check = *check};
+    op.check.modify_index = bulk_replaced_check(bulk, r->reader, check);
+    bulk->write.growth += op.check.modify_index == 0 ? (int64_t)check->notes.len : 0;
+    write_plan_add(&bulk->write.plan, &op, 1, visible);
+}
+
+static bool plan_enable(struct api_req *r, const struct reg_service *s, bool visible)
+{
+    struct bulk *bulk = bulk_of(r);
+    struct buf id = BUF_INIT;
+    struct buf definition = BUF_INIT;
+    if (bulk->until_ns != 0) {
+        reg_maintenance_define(&definition, bulk->until_ns);
     }
-    struct reg_check c = {
-        .node = api_copy(r, s->node),
-        .check_id = buf_slice(id),
+    const struct reg_check check = {
+        .node = s->node,
+        .check_id = check_id_of(&id, s),
         .name = SLICE_LIT("Service Maintenance Mode"),
         .status = SLICE_LIT("critical"),
-        .notes = a->in.reason.len > 0 ? a->in.reason : slice_str(by_default),
+        .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON),
         .type = SLICE_LIT("maintenance"),
-        .definition = buf_slice(definition),
-        .service_id = api_copy(r, s->id),
+        .definition = buf_slice(&definition),
+        .service_id = s->id,
         .origin = reg_origin_is_agent(s->origin) ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
-    if (a->in.undo) {
-        maintenance_recall(r, &c);
+    plan_check(r, &check, visible);
+    if (!buf_ok(&id) || !buf_ok(&definition)) {
+        stepped_write_refuse(&bulk->write, 503, "Out of memory while planning the maintenance");
     }
-    return c;
+    buf_fini(&id);
+    buf_fini(&definition);
+    return true;
 }
 
-/* The maintenance that @s has; an agent's own may have another id. */
-static void maintenance_end(struct api_req *r, struct bulk *a, const struct reg_service *s)
+/* Returns whether @s has an ended maintenance that an undo resumes, and plans that unless this is a
+ * dry run. Maintenance that is active again stays as it is, but also counts as resumed. */
+static bool plan_resume(struct api_req *r, const struct reg_service *s, bool visible)
+{
+    const struct bulk *bulk = bulk_of(r);
+    struct buf id = BUF_INIT;
+    struct reg_change change;
+    struct reg_changelog *log =
+        reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, check_id_of(&id, s));
+    bool resumes = reg_changelog_next(log, &change) && change.index > bulk->since_index;
+    if (resumes && !change.exists) {
+        const int64_t until_ns = reg_maintenance_until(&change.before.check);
+        resumes = slice_eq(change.before.check.service_id, s->id) &&
+                  (until_ns == 0 || until_ns > clock_wall_ns());
+        if (resumes && !bulk->dry_run) {
+            plan_check(r, &change.before.check, visible);
+        }
+    }
+    reg_changelog_end(log);
+    buf_fini(&id);
+    return resumes;
+}
+
+/* An agent's own maintenance check can have another ID, so this examines all checks of @s. */
+static bool plan_disable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct reg_iter it;
-    struct reg_check c;
-    const struct acl *as = reg_read_as(r->reader, NULL);
+    struct reg_txn_op op = {.kind = REG_TXN_CHECK, .verb = REG_TXN_DELETE};
     reg_instance_checks(r->reader, &it, s->node, s->id);
-    while (a->n < BULK_MAX && reg_checks_next(&it, &c)) {
-        if (reg_is_maintenance(&c) && reg_check_is_visible_on_any_node(r->acl, &c)) {
-            bulk_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
-                                             .verb = REG_TXN_DELETE,
-                                             .check = {.origin = c.origin,
-                                                       .node = api_copy(r, c.node),
-                                                       .check_id = api_copy(r, c.check_id)}});
+    while (reg_checks_next(&it, &op.check)) {
+        if (reg_is_maintenance(&op.check) && reg_check_is_visible_on_any_node(r->acl, &op.check)) {
+            op.check.notes = slice_of(NULL, 0); /* it can be long, and a deletion ignores it */
+            bulk_plan_delete(bulk_of(r), &op, visible);
         }
     }
     reg_iter_end(&it);
-    (void)reg_read_as(r->reader, as);
+    return true;
 }
 
-/* The operations for all that are meant. Returns how many instances these are. */
-static unsigned maintenance_plan(struct api_req *r, struct bulk *a)
+static enum bulk_effect maintenance_effect(struct api_req *r, const struct reg_service *s)
 {
+    const struct bulk *bulk = bulk_of(r);
     struct reg_iter it;
-    struct reg_service s;
-    unsigned n = 0;
-    bool hidden = false;
-    reg_read_begin(r->reader);
-    (void)reg_read_as(r->reader, r->acl);
-    reg_instances(r->reader, &it, a->in.service);
-    while (n <= BULK_MAX && reg_instances_next_on_any_node(&it, &s)) {
-        if (!bulk_selects(a, s.node, s.id)) {
-            continue;
-        }
-        n++;
-        hidden = hidden || !reg_instance_is_visible(r->acl, s.name, s.node);
-        if (!a->in.enable) {
-            maintenance_end(r, a, &s);
-        } else if (a->n < BULK_MAX) {
-            bulk_add(a, &(struct reg_txn_op){.kind = REG_TXN_CHECK,
-                                             .verb = REG_TXN_SET,
-                                             .check = maintenance_check(r, &s)});
-        }
+    struct reg_check check;
+    if (bulk->in.enable) {
+        return !bulk->in.undo || plan_resume(r, s, true) ? BULK_MAKES_UNHEALTHY : BULK_UNCHANGED;
+    }
+    reg_host_checks(r->reader, &it, s);
+    bool healthy = !reg_checks_bar(&it, false);
+    reg_instance_checks(r->reader, &it, s->node, s->id);
+    while (healthy && reg_checks_next(&it, &check)) {
+        healthy =
+            reg_is_maintenance(&check) || !reg_status_bars(reg_status_of(check.status), false);
     }
     reg_iter_end(&it);
-    reg_read_end(r->reader);
-    if (hidden) {
-        bulk_mark_filtered(r);
+    return healthy ? BULK_MAKES_HEALTHY : BULK_MAKES_UNHEALTHY;
+}
+
+static void render_preview(struct api_req *r, struct buf *out)
+{
+    bulk_render_preview(r, out, maintenance_effect);
+}
+
+static void preview(struct api_req *r)
+{
+    bulk_parse_since(r);
+    if (stepped_write_validate(r)) {
+        api_reply_render(r, render_preview);
     }
-    return n;
 }
 
-static void maintenance_done(struct api_req *r)
+static void change_maintenance(struct api_req *r)
 {
-    api_reply_json(r, SLICE_LIT("{}"));
-}
-
-static void maintenance_run(struct api_req *r)
-{
-    struct bulk *a = r->user;
-    const unsigned n = maintenance_plan(r, a);
-    const char *denial = bulk_replacement_denial(r);
-    a->what = a->in.enable ? "Entered maintenance mode" : "Left maintenance mode";
-    a->done = maintenance_done;
-    if (n == 0) {
-        api_reply_error(r, 404, "No matching instance was found");
-    } else if (n > BULK_MAX) {
-        api_reply_error(r, 400, "The request matches more than %d instances: select fewer with IDs",
-                        BULK_MAX);
-    } else if (denial != NULL) {
-        api_reply_denied(r, denial);
+    const struct bulk_request *in = &bulk_of(r)->in;
+    bulk_parse_since(r);
+    if (in->enable) {
+        bulk_plan_each(r, in->undo ? plan_resume : plan_enable);
+        bulk_apply(r, "Entered maintenance mode");
     } else {
-        bulk_send(r);
+        bulk_plan_each(r, plan_disable);
+        bulk_apply(r, "Left maintenance mode");
     }
 }
 
 void maintenance_put(struct api_req *r)
 {
-    if (!bulk_begin(r)) {
+    const struct bulk *bulk = bulk_begin(r);
+    if (bulk == NULL) {
         return;
     }
-    const struct bulk *a = r->user;
-    if (api_flag(r, "dry-run")) {
-        bulk_preview(r, maintenance_render);
-    } else if (a->in.enable && a->until_ns != 0 && a->until_ns <= clock_wall_ns()) {
+    if (bulk->dry_run) {
+        api_await_lookups(r, preview);
+    } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= clock_wall_ns()) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
-    } else if (a->until_ns != 0 && reg_rules(r->server->store) < FEATURE_HISTORY) {
+    } else if (bulk->until_ns != 0 && reg_rules(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Until is unavailable until all servers are upgraded");
     } else {
-        api_await_fresh(r, false, maintenance_run);
+        api_await_fresh(r, false, change_maintenance);
     }
 }

@@ -1,48 +1,55 @@
-/* GET /v1/x/kv-history/KEY: what a key was, newest first, with whoever changed it and why. */
+/* GET /v1/x/kv-history/KEY: the versions of a key, newest first, each with its author and note. */
+#include <sys/param.h>
+
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/history/author_name.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history_purge.h"
 
-enum { VERSIONS = 100, VERSIONS_MAX = 1000, BYTES_MAX = 4 * 1024 * 1024 };
+enum { VERSIONS_DEFAULT = 100, VERSIONS_MAX = 1000, RESPONSE_BYTES_MAX = 4 * 1024 * 1024 };
 
-static const char *kv_history_limit(struct api_req *r, uint64_t *limit)
+/* Returns false if ?limit is invalid. */
+static bool parse_limit(const struct api_req *r, uint64_t *limit)
 {
-    struct slice s;
-    *limit = VERSIONS;
-    if (api_param(r, "limit", &s) && !handler_uint(s, limit)) {
-        return "Invalid value for ?limit: must be a number of versions";
-    }
-    *limit = *limit < VERSIONS_MAX ? *limit : VERSIONS_MAX;
-    return NULL;
+    struct slice text;
+    *limit = VERSIONS_DEFAULT;
+    const bool valid = !api_param(r, "limit", &text) || handler_uint(text, limit);
+    *limit = MIN(*limit, VERSIONS_MAX);
+    return valid;
 }
 
 void kv_history_find(struct api_req *r, struct api_resource *res)
 {
     uint64_t limit;
-    const char *fault = kv_history_limit(r, &limit);
-    if (fault != NULL) {
+    if (!parse_limit(r, &limit)) {
         res->status = 400;
-        res->error = fault;
+        res->error = "Invalid value for ?limit: must be a number of versions";
     } else if (api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_READ))) {
         handler_depend(r, res, REG_W_KEY, r->tail);
-        res->is_long = limit > VERSIONS;
+        res->is_long = limit > VERSIONS_DEFAULT;
     }
 }
 
-static void kv_history_version(struct api_req *r, const struct reg_change *c, struct json *j)
+static void write_version(struct api_req *r, const struct reg_change *change, struct json *j)
 {
+    const bool purged = change->exists && reg_kv_is_purged(&change->after.kv);
     json_obj(j);
-    json_put_u64(j, "Index", c->index);
+    json_put_u64(j, "Index", change->index);
     json_key(j, "Time");
-    json_date(j, c->ms * 1000000);
-    author_write(r, &c->by, j);
+    json_date(j, change->ms * 1000000);
+    author_write(r, &change->by, j);
     json_key(j, "Value");
-    if (c->exists) {
-        json_str(j, c->after.kv.value);
-        json_put_u64(j, "Flags", c->after.kv.flags);
+    if (change->exists && !purged) {
+        json_str(j, change->after.kv.value);
     } else {
         json_nil(j);
+    }
+    if (change->exists) {
+        json_put_u64(j, "Flags", change->after.kv.flags);
+    }
+    if (purged) {
+        json_put_bool(j, "Purged", true);
     }
     json_obj_end(j);
 }
@@ -50,24 +57,22 @@ static void kv_history_version(struct api_req *r, const struct reg_change *c, st
 void kv_history_render(struct api_req *r, struct buf *out)
 {
     struct json j = json_to(out);
-    struct reg_change c;
+    struct reg_change change;
     uint64_t limit;
-    (void)kv_history_limit(r, &limit); /* find has looked */
-    struct reg_changelog *s = reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
+    (void)parse_limit(r, &limit); /* kv_history_find() has validated it */
+    struct reg_changelog *log =
+        reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
+    bool reached_creation = false;
     json_arr(&j);
-    bool more = true;
-    bool existed = true; /* before the oldest that is told */
-    while (more && limit-- > 0 && out->len < BYTES_MAX) {
-        more = reg_changelog_next(s, &c);
-        if (more) {
-            existed = c.existed;
-            reg_changelog_read_after(s);
-            kv_history_version(r, &c, &j);
-        }
+    for (; limit > 0 && out->len < RESPONSE_BYTES_MAX && reg_changelog_next(log, &change);
+         limit--) {
+        reached_creation = !change.existed;
+        reg_changelog_read_after(log); /* the author gets the name that it had then */
+        write_version(r, &change, &j);
     }
     json_arr_end(&j);
-    reg_changelog_end(s);
-    if (!more && existed) {
-        api_tell_since(r);
+    reg_changelog_end(log);
+    if (limit > 0 && out->len < RESPONSE_BYTES_MAX && !reached_creation) {
+        api_tell_since(r); /* older versions may have expired */
     }
 }

@@ -1,290 +1,189 @@
-/* PUT /v1/x/kv-undo/KEY: a key as it was before its last change, or with ?to= at a moment; with
- * ?recurse all keys below a prefix. One transaction brings all of them back, or none.
+/* PUT /v1/x/kv-undo/KEY: reverts a key, or with ?recurse all keys under a prefix.
  *
- * What somebody else changed since is not overwritten: each key must still be as it was when this
- * began, and with ?cas= none may have changed since that index. */
+ * Each form of the request selects a target index: ?to= names it, and otherwise it is the index
+ * before the change ?index= or before the key's latest change. */
+#include <inttypes.h>
+#include <sys/param.h>
+
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
-#include "api/endpoints/key_listing.h"
-#include "api/history/author_name.h"
-#include "base/text/moment.h"
+#include "api/history/kv_undo_plan.h"
+#include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history_purge.h"
 
-enum {
-    KEYS_MAX = REG_TXN_OPS_MANY,
-    CHANGES_MAX = 100000, /* that are looked at */
-    PREFIX_MAX = 440      /* bytes that reg_changelog_filter_prefix() takes */
-};
-
-/* A key that is to be another. */
-struct undo_key {
-    struct slice key, value;
-    uint64_t flags;
-    bool existed;      /* it is to be there */
-    uint64_t modified; /* as it is now; 0: it is not there */
-};
-
-struct undo {
-    struct buf *keys; /* struct undo_key */
-    unsigned n;
-    uint64_t index;  /* of the state that was looked at */
-    int status;      /* 0, or why it cannot be done ... */
-    struct buf *why; /* ... in words */
-};
-
-static struct undo_key *undo_at(const struct undo *u, unsigned i)
+static struct kv_undo *undo_of(const struct api_req *r)
 {
-    return (struct undo_key *)(void *)u->keys->p + i;
+    return container_of(r->user, struct kv_undo, write);
 }
 
-static void undo_refuse(struct undo *u, int status, const char *why)
+/* Returns the index of the key's latest change in the reader's view, or 0. */
+static uint64_t latest_change(struct api_req *r)
 {
-    if (u->status == 0) {
-        u->status = status;
-        buf_add_str(u->why, why);
-    }
-}
-
-static bool undo_knows(const struct undo *u, struct slice key)
-{
-    for (unsigned i = 0; i < u->n; i++) {
-        if (slice_eq(undo_at(u, i)->key, key)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* @c is the first change of its key that is to be undone. */
-static void undo_add(struct api_req *r, struct undo *u, const struct reg_change *c)
-{
-    struct undo_key k = {.key = api_copy(r, c->exists ? c->after.kv.key : c->before.kv.key),
-                         .existed = c->existed};
-    if (c->existed) {
-        k.value = api_copy(r, c->before.kv.value);
-        k.flags = c->before.kv.flags;
-    }
-    buf_add(u->keys, &k, sizeof k);
-    u->n += buf_ok(u->keys);
-}
-
-/* ---- what is to be undone ---- */
-
-/* One key: the change ?index=, or the last one. */
-static void undo_find_key(struct api_req *r, struct undo *u)
-{
-    struct reg_change c;
-    uint64_t wanted = 0;
-    struct slice s;
-    if (api_param(r, "index", &s) && !handler_uint(s, &wanted)) {
-        undo_refuse(u, 400, "Invalid value for ?index: must be the index of a change");
-        return;
-    }
-    struct reg_changelog *story =
+    struct reg_change change;
+    struct reg_changelog *log =
         reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
-    unsigned later = 0;
-    bool found = false;
-    while (!found && later < CHANGES_MAX && reg_changelog_next(story, &c)) {
-        found = wanted == 0 || c.index == wanted;
-        later += !found;
+    const uint64_t index = reg_changelog_next(log, &change) ? change.index : 0;
+    reg_changelog_end(log);
+    return index;
+}
+
+/* Selects the state before the change @index, or before the latest change if @index is 0. */
+static void select_change(struct api_req *r, struct kv_undo *undo, uint64_t index)
+{
+    const uint64_t latest = latest_change(r);
+    index = index != 0 ? index : latest;
+    undo->cas = MIN(undo->cas, reg_read_index(r->reader)); /* the plan can read a newer state */
+    if (latest == 0 && r->tail.p[r->tail.len - 1] == '/') {
+        stepped_write_refuse(&undo->write, 410,
+                             "No change to a key with exactly this name was found in history. To "
+                             "revert the keys under a prefix, use -recurse and -to (API: ?recurse "
+                             "and ?to)");
+    } else if (reg_read_at(r->reader, index) != 0 || latest_change(r) != index) {
+        stepped_write_refuse(&undo->write, 410, "The change to this key was not found in history");
+    } else if (index != latest && !undo->force) {
+        stepped_write_refuse(&undo->write, 409,
+                             "The key was modified after that change. To revert the later changes "
+                             "too, use -force (API: ?force)");
     }
-    if (!found && r->tail.p[r->tail.len - 1] == '/') {
-        undo_refuse(u, 410,
-                    "No change to a key with exactly this name was found in history. To revert the "
-                    "keys under a prefix, use -recurse and -to (API: ?recurse and ?to)");
-    } else if (!found) {
-        undo_refuse(u, 410, "The change to this key was not found in history");
-    } else if (later > 0 && !api_flag(r, "force")) {
-        undo_refuse(u, 409,
-                    "The key was modified after that change. To revert the later changes too, use "
-                    "-force (API: ?force)");
+    undo->target = index - 1;
+}
+
+static void select_target(struct api_req *r, struct kv_undo *undo)
+{
+    struct slice text = {NULL, 0};
+    uint64_t index = 0;
+    const bool has_moment = undo->recurse || api_flag(r, "to");
+    if (api_param(r, "cas", &text) && !handler_uint(text, &undo->cas)) {
+        stepped_write_refuse(&undo->write, 400, "Invalid value for ?cas: must be an index");
+    } else if (api_param(r, "index", &text) && (has_moment || !handler_uint(text, &index))) {
+        stepped_write_refuse(&undo->write, 400,
+                             "Invalid ?index: it must be the index of a change, and cannot be "
+                             "combined with ?to or ?recurse");
+    } else if (has_moment) {
+        text = api_param(r, "to", &text) ? text : SLICE_LIT("");
+        undo->target = stepped_write_parse_moment(r, "?to", text);
     } else {
-        undo_add(r, u, &c);
+        select_change(r, undo, index);
     }
-    reg_changelog_end(story);
+    undo->target_ms = reg_time_of(r->reader, undo->target);
 }
 
-/* The key, or all keys below the prefix, if they were changed behind the index @from. */
-static void undo_find_since(struct api_req *r, struct undo *u, uint64_t from)
+/* Renders the response before the first write, so that a completed undo can always report. */
+static void render_response(struct api_req *r, struct kv_undo *undo)
 {
-    const bool recurse = api_flag(r, "recurse");
-    struct reg_change c;
-    unsigned looked = 0;
-    const struct key_listing listing = key_listing_of(r->server, r->acl, r->tail);
-    struct reg_changelog *story = reg_changelog_forward(r->reader, from);
-    reg_changelog_filter_kinds(story, 1U << REG_KIND_KV);
-    reg_changelog_filter_prefix(
-        story, slice_of(r->tail.p, r->tail.len < PREFIX_MAX ? r->tail.len : PREFIX_MAX));
-    while (u->status == 0 && (recurse || u->n == 0) && reg_changelog_next(story, &c)) {
-        const struct slice key = c.exists ? c.after.kv.key : c.before.kv.key;
-        if (recurse ? !key_listing_includes(&listing, key) : !slice_eq(key, r->tail)) {
-            continue;
-        }
-        if (++looked > CHANGES_MAX || u->n > KEYS_MAX) {
-            undo_refuse(u, 400,
-                        "Too many changes to revert in one transaction: use a later time or a "
-                        "longer prefix");
-        } else if (slice_starts(key, r->tail) && !undo_knows(u, key)) {
-            undo_add(r, u, &c);
-        }
+    struct json j = json_to(undo->response);
+    write_plan_flush(&undo->write.plan);
+    json_obj(&j);
+    json_put_u64(&j, "Index", undo->index);
+    json_put_u64(&j, "To", undo->target);
+    json_key(&j, "ToTime");
+    json_date(&j, undo->target_ms * 1000000);
+    json_put_bool(&j, "Done", !api_flag(r, "dry-run") || undo->write.plan.n_steps == 0);
+    json_put_u64(&j, "Steps", undo->write.plan.n_steps);
+    json_put_array(&j, "Keys", &undo->keys);
+    if (undo->skipped.b->len > 0) {
+        json_put_array(&j, "Skipped", &undo->skipped);
     }
-    reg_changelog_end(story);
+    json_obj_end(&j);
+    if (!buf_ok(undo->response)) {
+        stepped_write_refuse(&undo->write, 400,
+                             "The list of keys exceeds the limit of %zu MiB: use a longer prefix",
+                             undo->response->max >> 20);
+    }
+    buf_fini(undo->keys.b);
 }
 
-/* Each key as it is now. Those that are as they were are left out. */
-static void undo_compare(struct api_req *r, struct undo *u)
+static void reply(struct api_req *r)
 {
-    struct slice s;
-    uint64_t unchanged_since = UINT64_MAX;
-    unsigned left = 0;
-    if (api_param(r, "cas", &s) && !handler_uint(s, &unchanged_since)) {
-        undo_refuse(u, 400, "Invalid value for ?cas: must be an index");
+    api_reply_json(r, buf_slice(undo_of(r)->response));
+}
+
+/* The plan holds copies of the values, and check-and-set does not detect the purge of an absent
+ * key. This check keeps a running undo from writing a value that was purged after the planning. */
+static void refuse_purged_values(struct api_req *r, struct slice command)
+{
+    struct kv_undo *undo = undo_of(r);
+    struct reg_kv kv;
+    const unsigned n = write_plan_decode(command, undo->step_ops);
+    reg_read_begin(r->reader);
+    const bool retained = reg_read_at(r->reader, undo->target) == 0;
+    for (unsigned i = 0; retained && i < n; i++) {
+        const struct reg_kv_op *op = &undo->step_ops[i].kv;
+        if (op->index == 0 && reg_kv_find(r->reader, op->key, &kv) && reg_kv_is_purged(&kv)) {
+            stepped_write_refuse(&undo->write, 409, "A key was purged during the request: %.*s",
+                                 (int)op->key.len, op->key.p);
+        }
+    }
+    reg_read_end(r->reader);
+}
+
+static void on_planned(struct api_req *r, void *arg)
+{
+    struct kv_undo *undo = arg;
+    /* As in Consul, requests without a token do not learn that hidden keys exist. */
+    undo->write.filtered = undo->write.filtered && !r->who->anonymous;
+    render_response(r, undo);
+    if (!stepped_write_validate(r)) {
         return;
     }
-    for (unsigned i = 0; i < u->n && u->status == 0; i++) {
-        struct undo_key k = *undo_at(u, i);
-        struct reg_kv now;
-        const bool exists = reg_kv_find(r->reader, k.key, &now);
-        const char *denial = api_denial(r, ACL_KEY, k.key, ACL_WRITE);
-        k.modified = exists ? now.modify_index : 0;
-        if (denial != NULL) {
-            undo_refuse(u, 403, denial);
-        } else if (k.modified > unchanged_since) {
-            undo_refuse(u, 409, "Key modified after the ?cas index: ");
-            buf_add_slice(u->why, k.key);
-        }
-        if (exists != k.existed ||
-            (exists && (!slice_eq(now.value, k.value) || now.flags != k.flags))) {
-            *undo_at(u, left++) = k;
-        }
-    }
-    u->n = left;
-    /* Older servers end with a larger transaction. */
-    if (left > (reg_rules(r->server->store) >= FEATURE_HISTORY ? KEYS_MAX : REG_TXN_OPS_MAX)) {
-        undo_refuse(u, 400, "Too many keys to revert in one transaction: use a longer prefix");
-    }
-}
-
-/* As of the moment ?to=. */
-static void undo_find_to(struct api_req *r, struct undo *u)
-{
-    struct slice to;
-    int64_t ms;
-    uint64_t from;
-    if (!api_param(r, "to", &to) || (!handler_uint(to, &from) && !api_moment(r, to, &ms))) {
-        undo_refuse(u, 400, "Missing or invalid ?to: must be " MOMENT_FORMS ", or an index");
+    if (api_flag(r, "dry-run")) {
+        reply(r);
         return;
     }
-    if (!handler_uint(to, &from)) {
-        from = reg_index_at(r->reader, ms);
-    }
-    if (from == 0 || from > u->index || reg_time_of(r->reader, from) == 0) {
-        undo_refuse(u, 410, api_forgotten(r, from));
-    } else {
-        undo_find_since(r, u, from);
-    }
+    struct buf *recovery = api_buf(r);
+    buf_printf(recovery,
+               "To finish, repeat the undo with -to=%" PRIu64
+               ". To return to the state before it, repeat it with -to=%" PRIu64
+               ". Both also revert concurrent writes, so check with -dry-run first.%c",
+               undo->target, undo->index, '\0');
+    undo->write.recovery = buf_ok(recovery) ? recovery->p : "";
+    undo->step_ops = api_alloc(r, (undo->recurse ? REG_TXN_OPS_MANY : 1) * sizeof *undo->step_ops);
+    stepped_write_mark_undo(r);
+    api_log_as(r, "Reverted keys", "key", r->tail);
+    stepped_write_run(r);
 }
 
-static struct undo *undo_plan(struct api_req *r)
+static void start_undo(struct api_req *r)
 {
-    struct undo *u = api_alloc(r, sizeof *u);
-    *u = (struct undo){.keys = api_buf(r), .why = api_buf(r)};
+    struct kv_undo *undo = api_alloc(r, sizeof *undo);
+    *undo = (struct kv_undo){
+        .write = {.unit = "keys", .before_step = refuse_purged_values, .done = reply},
+        .store = r->server->store,
+        .listing = key_listing_of(r->server, r->acl, r->tail),
+        .key = r->tail,
+        .recurse = api_flag(r, "recurse"),
+        .force = api_flag(r, "force"),
+        .skip_blocked = api_flag(r, "skip-blocked"),
+        .cas = UINT64_MAX,
+        .keys = json_to(api_buf(r)),
+        .skipped = json_to(api_buf(r)),
+        .response = api_buf(r)};
+    stepped_write_init(r, &undo->write);
     reg_read_begin(r->reader);
     (void)reg_read_as(r->reader, r->acl);
-    u->index = reg_published_index(r->server->store);
-    if (api_flag(r, "recurse") || api_flag(r, "to")) {
-        undo_find_to(r, u);
-    } else {
-        undo_find_key(r, u);
-    }
-    undo_compare(r, u);
+    select_target(r, undo);
     reg_read_end(r->reader);
-    return u;
-}
-
-/* ---- doing it ---- */
-
-static void undo_answer(struct api_req *r, const struct undo *u, bool done)
-{
-    struct buf *out = api_buf(r);
-    struct json j = json_to(out);
-    json_obj(&j);
-    json_put_u64(&j, "Index", u->index);
-    json_put_bool(&j, "Done", done);
-    json_key(&j, "Keys");
-    json_arr(&j);
-    for (unsigned i = 0; i < u->n; i++) {
-        const struct undo_key *k = undo_at(u, i);
-        json_obj(&j);
-        json_key(&j, "Key");
-        json_str(&j, k->key);
-        json_put_cstr(&j, "Act", !k->existed ? "delete" : k->modified == 0 ? "create" : "change");
-        json_obj_end(&j);
-    }
-    json_arr_end(&j);
-    json_obj_end(&j);
-    api_reply_json(r, buf_slice(out));
-}
-
-static void undo_done(struct api_req *r, int status, const struct reg_result *result)
-{
-    if (status != 0 || result->status != 0) {
-        api_reply_proposal_error(r, status, result);
-    } else if (!result->ok) {
-        api_reply_error(r, 409,
-                        "Another request modified one of the keys concurrently: retry the request");
+    if (undo->write.status != 0) {
+        (void)stepped_write_validate(r); /* sends the refusal */
+    } else if (undo->recurse) {
+        stepped_write_use_file(r);
+        api_work(r, kv_undo_plan, undo, on_planned);
     } else {
-        undo_answer(r, r->user, true);
-    }
-}
-
-static void undo_send(struct api_req *r, const struct undo *u)
-{
-    struct buf *cmd = api_buf(r);
-    struct reg_txn_op *ops = api_alloc(r, u->n * sizeof *ops);
-    for (unsigned i = 0; i < u->n; i++) {
-        const struct undo_key *k = undo_at(u, i);
-        ops[i] = (struct reg_txn_op){.kind = REG_TXN_KV,
-                                     .kv = {.verb = k->existed ? REG_KV_CAS : REG_KV_DELETE_CAS,
-                                            .key = k->key,
-                                            .value = k->value,
-                                            .flags = k->flags,
-                                            .index = k->modified}};
-    }
-    reg_command_txn(cmd, &(struct reg_txn){.ops = ops, .n = u->n});
-    api_log_as(r, "Reverted keys", "key", r->tail);
-    api_propose(r, cmd, undo_done);
-}
-
-static void undo_run(struct api_req *r)
-{
-    struct undo *u = undo_plan(r);
-    r->user = u;
-    if (u->status == 403) {
-        buf_add_char(u->why, '\0');
-        api_reply_denied(r, u->why->p);
-    } else if (u->status != 0) {
-        api_reply_error(r, u->status, "%.*s", (int)u->why->len, u->why->p);
-    } else if (!buf_ok(u->keys)) {
-        api_reply_error(
-            r, 400, "The values are too large to revert in one transaction: use a longer prefix");
-    } else if (u->n == 0 || api_flag(r, "dry-run")) {
-        undo_answer(r, u, u->n == 0);
-    } else {
-        undo_send(r, u);
+        kv_undo_plan(undo);
+        on_planned(r, undo);
     }
 }
 
 void kv_undo_put(struct api_req *r)
 {
-    if (r->tail.len == 0 && !api_flag(r, "recurse")) {
+    const bool recurse = api_flag(r, "recurse");
+    const char *denial = recurse ? key_listing_denial(r, r->tail) : NULL;
+    if (r->tail.len == 0 && !recurse) {
         api_reply_error(r, 400, "Missing key name");
-        return;
-    }
-    const char *denial = api_flag(r, "recurse") ? key_listing_denial(r, r->tail) : NULL;
-    if (denial != NULL) {
+    } else if (denial != NULL) {
         api_reply_denied(r, denial);
-        return;
+    } else {
+        api_await_fresh(r, false, start_undo);
     }
-    api_await_fresh(r, false, undo_run);
 }

@@ -17,6 +17,7 @@
 #include "api/http/request_limits.h"
 #include "api/http/router.h"
 #include "api/http/target.h"
+#include "api/http/write_params.h"
 #include "base/clock.h"
 #include "base/err.h"
 
@@ -317,6 +318,22 @@ static bool refused_foreign(struct request *r)
     return true;
 }
 
+/* Rollcall's own writes reject the parameters that their row does not list. */
+static bool refused_params(struct request *r)
+{
+    struct api_req *pub = &r->pub;
+    if (pub->method == API_GET || pub->endpoint->write_params == NULL) {
+        return false;
+    }
+    struct buf *error = api_buf(pub);
+    if (write_params_check(pub->endpoint->write_params, pub->params, &pub->n_params, error)) {
+        return false;
+    }
+    buf_add_char(error, '\0');
+    request_finish(r, request_answer_text(400, buf_ok(error) ? error->p : NULL), false);
+    return true;
+}
+
 static bool answered_by_rules(struct request *r)
 {
     const struct api_endpoint *endpoint = r->pub.endpoint;
@@ -336,7 +353,7 @@ static bool answered_by_rules(struct request *r)
         return true;
     }
     if (refused_write(r) || refused_foreign(r) || refused_without_acls(r) ||
-        refused_enterprise(r)) {
+        refused_enterprise(r) || refused_params(r)) {
         return true;
     }
     if ((endpoint->flags & API_TAIL) != 0 && r->pub.tail.len == 0 && endpoint->missing != NULL) {

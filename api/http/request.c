@@ -231,7 +231,8 @@ static void reset(struct request *r)
     r->pub.user = NULL;
     r->pub.looks = 0;
     r->pub.status = 0;
-    r->pub.type = NULL;
+    r->pub.type = r->pub.error_prefix = NULL;
+    r->pub.note = slice_of(NULL, 0);
     r->pub.body = r->pub.token = r->pub.tail = r->pub.path = slice_of(NULL, 0);
     acl_who_unref(r->pub.who);
     r->pub.who = NULL;

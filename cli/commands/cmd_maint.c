@@ -33,47 +33,81 @@ static const char *maint_conflict(const struct maint_values *v, bool service)
                                                 : NULL;
 }
 
-static void add_maintenance(struct buf *out, const json_t *check, const char *node)
+static void add_maintenance(struct buf *out, const json_t *check)
 {
     static const char service[] = "_service_maintenance:";
     const char *id = answer_str(check, "CheckID");
     if (strcmp(id, "_node_maintenance") == 0) {
         buf_add_str(out, "Node:\n");
-        escape_line(out, "  Name:   %s", node);
+        escape_line(out, "  Name:   %s", answer_str(check, "Node"));
+        escape_line(out, "  Reason: %s", answer_str(check, "Notes"));
     } else if (strncmp(id, service, sizeof service - 1) == 0) {
         buf_add_str(out, "Service:\n");
         escape_line(out, "  ID:     %s", answer_str(check, "ServiceID"));
+        escape_line(out, "  Reason: %s", answer_str(check, "Notes"));
+        escape_line(out, "  Node:   %s", answer_str(check, "Node"));
     } else {
         return;
     }
-    escape_line(out, "  Reason: %s", answer_str(check, "Notes"));
     buf_add_char(out, '\n');
+}
+
+static bool list_has_check(const json_t *list, const json_t *check)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *other = json_array_get(list, i);
+        if (strcmp(answer_str(other, "CheckID"), answer_str(check, "CheckID")) == 0 &&
+            strcmp(answer_str(other, "Node"), answer_str(check, "Node")) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Adds the agent's own maintenance that @listed lacks. That needs no leader and no node:read. */
+static void add_agent_maintenance(const struct cli_call *call,
+                                  const json_t *listed,
+                                  struct buf *out)
+{
+    json_t *checks = NULL;
+    const char *id;
+    json_t *check;
+    if (answer_get(&call->client, "/v1/agent/checks", &checks, NULL) != 0) {
+        return; /* the caller reports that the list is incomplete */
+    }
+    json_object_foreach(checks, id, check)
+    {
+        if (strstr(id, "_maintenance") != NULL && !list_has_check(listed, check)) {
+            add_maintenance(out, check);
+        }
+    }
+    json_decref(checks);
 }
 
 static int list_maintenance(const struct cli_call *call)
 {
     struct errmsg e;
-    json_t *self = NULL;
-    json_t *checks = NULL;
-    if (answer_get(&call->client, "/v1/agent/self", &self, &e) != 0) {
-        return cli_error("Error querying agent: %s", e.text);
-    }
-    if (answer_get(&call->client, "/v1/agent/checks", &checks, &e) != 0) {
-        json_decref(self);
-        return cli_error("Error getting checks: %s", e.text);
-    }
+    struct http_rights rights = {.filtered = ""};
     struct buf out = BUF_INIT;
-    const char *node = answer_str(json_object_get(self, "Config"), "NodeName");
-    const char *id;
-    json_t *check;
-    json_object_foreach(checks, id, check)
-    {
-        add_maintenance(&out, check, node);
+    json_t *checks = NULL;
+    const int rc =
+        answer_get_list(&call->client, "/v1/health/state/critical", &checks, &rights, &e);
+    const bool filtered = rights.missing[0] != '\0' || rights.filtered[0] != '\0';
+    for (size_t i = 0; i < json_array_size(checks); i++) {
+        add_maintenance(&out, json_array_get(checks, i));
     }
-    int status = cli_print(&out);
+    if (rc != 0 || filtered) {
+        add_agent_maintenance(call, checks, &out);
+    }
+    const int status = cli_print(&out);
     buf_fini(&out);
     json_decref(checks);
-    json_decref(self);
+    if (rc != 0) {
+        return cli_error("Error getting the checks of the cluster: %s", e.text);
+    }
+    if (filtered) {
+        (void)cli_error("Warning: the list omits nodes and services that the token cannot read");
+    }
     return status;
 }
 
@@ -127,7 +161,7 @@ const struct cli_command cli_maint = {
         "Enables or disables maintenance mode for the agent's node or, with -service, for one "
         "service instance. Maintenance mode adds a critical check, so queries for healthy "
         "instances no longer return the affected instances. Without flags, the command lists the "
-        "node and the services that are in maintenance mode.\n\n"
+        "nodes and instances in the cluster that are in maintenance mode.\n\n"
         "Node maintenance does not affect instances that have their own address, because the "
         "cluster owns them. To drain such an instance, use -service.",
     .example =

@@ -1,8 +1,7 @@
-/* The commands `kv history` and `kv undo`. */
+/* The command `kv history`. */
 #include <stdio.h>
 #include <string.h>
 
-#include "base/escape.h"
 #include "cli/absent.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -34,8 +33,6 @@ static const char *past_path_end(struct buf *b)
     return buf_ok(b) ? b->p : "/";
 }
 
-/* ---- history ---- */
-
 struct kv_history_values {
     const char *limit, *format;
 };
@@ -54,7 +51,8 @@ static void kv_history_add_value(struct table *t, const json_t *version)
     const json_t *value = json_object_get(version, "Value");
     struct buf text = BUF_INIT;
     if (!json_is_string(value)) {
-        buf_add_str(&text, "(deleted)");
+        buf_add_str(&text,
+                    json_is_true(json_object_get(version, "Purged")) ? "(purged)" : "(deleted)");
     } else {
         const char *s = json_string_value(value);
         size_t n = strnlen(s, VALUE_SHOWN);
@@ -64,6 +62,18 @@ static void kv_history_add_value(struct table *t, const json_t *version)
         buf_add(&text, s, n);
         buf_add_str(&text, strlen(s) > VALUE_SHOWN ? "..." : "");
     }
+    table_add(t, buf_slice(&text));
+    buf_fini(&text);
+}
+
+static void kv_history_add_note(struct table *t, const json_t *version)
+{
+    const char *note = answer_str(version, "Note");
+    struct buf text = BUF_INIT;
+    if (json_is_true(json_object_get(version, "Undo"))) {
+        buf_add_str(&text, note[0] != '\0' ? "undo: " : "undo");
+    }
+    buf_add_str(&text, note);
     table_add(t, buf_slice(&text));
     buf_fini(&text);
 }
@@ -83,7 +93,7 @@ static void kv_history_pretty(struct buf *out, const json_t *root)
         table_add_str(&t, index);
         moment_add(&t, answer_str(v, "Time"));
         answer_add_by(&t, v);
-        table_add_str(&t, answer_str(v, "Note"));
+        kv_history_add_note(&t, v);
         kv_history_add_value(&t, v);
     }
     table_fit(&t, terminal_width(), 1U << 2 | 1U << 3 | 1U << 4);
@@ -125,101 +135,4 @@ const struct cli_command cli_kv_history = {
     .http = true,
     .query = true,
     .run = kv_history_run,
-};
-
-/* ---- undo ---- */
-
-struct kv_undo_values {
-    bool recurse, force, dry_run;
-    const char *to, *index, *note;
-};
-
-static const struct flag kv_undo_flags[] = {
-    {"dry-run", FLAG_BOOL, offsetof(struct kv_undo_values, dry_run), NULL,
-     "Print the changes without applying them."},
-    {"force", FLAG_BOOL, offsetof(struct kv_undo_values, force), NULL,
-     "With -index: also revert the later changes to the key."},
-    {"index", FLAG_STRING, offsetof(struct kv_undo_values, index), "index",
-     "Index of the change to revert, as shown by `kv history`. The default is the latest change."},
-    {"note", FLAG_STRING, offsetof(struct kv_undo_values, note), "text",
-     "Reason for the revert, shown by `kv history`."},
-    {"recurse", FLAG_BOOL, offsetof(struct kv_undo_values, recurse), NULL,
-     "Revert all keys that start with the prefix. Requires -to."},
-    {"to", FLAG_STRING, offsetof(struct kv_undo_values, to), "time",
-     "Revert to the state at this point: a time such as 14:03, an offset such as -10m, or an "
-     "index."},
-    {NULL, FLAG_BOOL, 0, NULL, NULL},
-};
-
-static int kv_undo_tell(const struct kv_undo_values *v, const struct http_answer *a)
-{
-    struct buf out = BUF_INIT;
-    json_t *root = json_loadb(a->body.p, a->body.len, 0, NULL);
-    const json_t *keys = json_object_get(root, "Keys");
-    for (size_t i = 0; i < json_array_size(keys); i++) {
-        const json_t *k = json_array_get(keys, i);
-        escape_line(&out, "%s %s", answer_str(k, "Act"), answer_str(k, "Key"));
-    }
-    if (json_array_size(keys) == 0) {
-        buf_add_str(&out, "No keys need to be reverted\n");
-    } else if (!v->dry_run) {
-        buf_printf(&out, "Success! Reverted %zu key%s\n", json_array_size(keys),
-                   json_array_size(keys) == 1 ? "" : "s");
-    }
-    const int status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(root);
-    return status;
-}
-
-static int kv_undo_run(struct cli_call *call)
-{
-    const struct kv_undo_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct http_answer a;
-    struct errmsg e;
-    const char *to = v->to;
-    char room[MOMENT_TYPED_MAX];
-    if (call->n_args != 1) {
-        return cli_misuse(call, "Error! Missing KEY argument");
-    }
-    if (v->recurse && v->to == NULL) {
-        return cli_error("Error! -recurse requires -to, the time or index to revert to");
-    }
-    if (!moment_typed("to", &to, room)) {
-        return 1;
-    }
-    (void)past_path(&path, "/v1/x/kv-undo/", past_key_of(call->args[0]));
-    query_add(&path, "index", v->index);
-    query_add(&path, "to", to);
-    query_add(&path, "note", v->note);
-    buf_add_str(&path, v->recurse ? "recurse&" : "");
-    buf_add_str(&path, v->force ? "force&" : "");
-    buf_add_str(&path, v->dry_run ? "dry-run&" : "");
-    const int rc = http_call_ok(&call->client, "PUT", past_path_end(&path), slice_str(""), &a, &e);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error! Nothing was changed: %s", e.text);
-    }
-    const int status = kv_undo_tell(v, &a);
-    buf_fini(&a.body);
-    return status;
-}
-
-const struct cli_command cli_kv_undo = {
-    .name = "kv undo",
-    .args = "[options] KEY_OR_PREFIX",
-    .synopsis = "Revert changes to a key or a prefix",
-    .help =
-        "Reverts the latest change to a key. With -to, reverts all changes since that time. With "
-        "-recurse and -to, reverts all keys under a prefix in one transaction. Concurrent changes "
-        "by other clients are not overwritten.",
-    .example =
-        "rollcall kv undo app/limit\n"
-        "# Preview a revert of all keys under app/ to their state ten minutes ago\n"
-        "rollcall kv undo -recurse -to=-10m -dry-run app/",
-    .flags = kv_undo_flags,
-    .values_size = sizeof(struct kv_undo_values),
-    .http = true,
-    .run = kv_undo_run,
 };

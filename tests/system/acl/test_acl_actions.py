@@ -19,6 +19,10 @@ def passing(node):
     return sorted(row["Service"]["ID"] for row in node.get("/v1/health/service/web?passing"))
 
 
+def registered(node):
+    return sorted(row["ServiceID"] for row in node.get("/v1/catalog/service/web"))
+
+
 def check_owners(node):
     return {check["CheckID"]: check["ServiceName"] for check in node.get("/v1/health/node/open")}
 
@@ -80,12 +84,12 @@ def test_undo_warns_about_instances_on_hidden_nodes(node):
     node.put("/v1/x/deregister", ALL_OF_WEB)
     result = node.cli("services", "undo", "web", "web-1", "web-2", token=token)
     assert (result.returncode, result.stdout) == (0, b"Restored instance: web-1\n")
-    assert passing(node) == ["web-1"]
+    assert registered(node) == ["web-1"]
     assert b"node:read" in result.stderr
     result = node.cli("services", "undo", "web", "web-2", token=token)
     assert (result.returncode, b"node:read" in result.stderr) == (1, True)
     result = node.cli("services", "undo", "web", "web-2")
-    assert (result.stderr, passing(node)) == (b"", ["web-1", "web-2"])
+    assert (result.stderr, registered(node)) == (b"", ["web-1", "web-2"])
 
 
 @pytest.mark.parametrize(("owner", "rule"), [("db", 'service "db"'), ("", 'node "open"')])
@@ -98,7 +102,7 @@ def test_undo_needs_write_permission_to_replace_a_check(node, owner, rule):
         node.put("/v1/catalog/register", {"Node": "open", "Address": "10.0.0.1", "Check": check})
     response = node.request("PUT", "/v1/x/deregister", UNDO, token=node.create_token(WEB_ON_OPEN))
     assert check_owners(node) == {"web-1": owner}
-    assert (response.status, '"db"' in response.text, passing(node)) == (403, False, [])
+    assert (response.status, '"db"' in response.text, registered(node)) == (403, False, [])
 
     token = node.create_token(f'{WEB_ON_OPEN} {rule} {{ policy = "write" }}')
     assert node.put("/v1/x/deregister", UNDO, token=token) == {"Restored": ["web-1"]}

@@ -11,6 +11,7 @@ from tests.system.console.helpers import (
     add_instance,
     status_of,
     without_indexes,
+    without_keys,
 )
 
 pytestmark = pytest.mark.release
@@ -87,7 +88,11 @@ def test_undoing_a_deregistration_keeps_later_registrations(server):
     restored = node.put(DEREGISTER, {"Service": "web", "IDs": removed, "Undo": True})["Restored"]
     assert sorted(restored) == ["web-0", "web-1"]
     after = node.get("/v1/health/service/web")
-    assert without_indexes(after[:2]) == without_indexes(before[:2])
+    results = ("Status", "Output")
+    assert without_keys(without_indexes(after[:2]), results) == without_keys(
+        without_indexes(before[:2]), results
+    )
+    assert [row["Checks"][0]["Status"] for row in after] == ["critical", "critical", "passing"]
     assert after[2]["Service"]["Tags"] == ["new"]
 
 

@@ -86,13 +86,6 @@ def test_undo_reverts_a_key_or_prefix_without_overwriting_later_writes(server):
     assert raw(node, "b") == "another prefix"
     assert node.put(undo_prefix)["Keys"] == []
 
-    # One undo changes at most 1,024 keys.
-    writes = [{"KV": {"Verb": "set", "Key": f"many/{n}", "Value": "eA=="}} for n in range(1025)]
-    for first in range(0, len(writes), 125):
-        node.put("/v1/txn", writes[first : first + 125])
-    assert status_of(node, "PUT", f"/v1/x/kv-undo/many/?recurse&to={moment}") == 400
-    assert len(node.put(f"/v1/x/kv-undo/many/10?recurse&to={moment}")["Keys"]) == 36
-
 
 def test_purge_erases_the_values_of_one_key(server):
     node = server()
@@ -105,8 +98,9 @@ def test_purge_erases_the_values_of_one_key(server):
     before = node.get("/v1/x/kv-history/k?limit=1000")
     node.output("kv", "purge", "k")
     after = versions(node, "k?limit=1000")
-    assert len(after) == len(before) + 1 and {value for value, _ in after} == {None, ""}
+    assert len(after) == len(before) + 1 and {value for value, _ in after} == {None}
+    assert sum("Purged" in each for each in node.get("/v1/x/kv-history/k?limit=1000")) == 150
     assert "secret" not in node.request("GET", f"/v1/kv/k?raw&at={before[70]['Index']}").text
     assert [value for value, _ in versions(node, "other")] == ["two", "one"]
     node.restart()
-    assert {value for value, _ in versions(node, "k?limit=1000")} == {None, ""}
+    assert {value for value, _ in versions(node, "k?limit=1000")} == {None}

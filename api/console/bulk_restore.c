@@ -1,0 +1,309 @@
+/* The plan that restores deregistered instances.
+ *
+ * It reads the service's changes from the newest to the oldest, so each instance is restored as it
+ * was at its latest deregistration. An instance and its checks form one group of the plan, because
+ * an instance without checks would be healthy. A missing node is restored before its instances. */
+#include <search.h>
+#include <stdlib.h>
+
+#include "api/console/bulk.h"
+#include "api/explain/deregistered.h"
+#include "base/vector.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/owned.h"
+#include "registry/catalog/restored_check.h"
+#include "registry/catalog/superseded.h"
+#include "registry/history/changelog.h"
+
+#define SLICE_ARGS(s) (int)(s).len, (s).p
+
+/* Facts that the planning records about a name, or about an ID on a node or at an address. */
+enum fact { ID_FOUND, INSTANCE_SEEN, OWNED_SEEN, NODE_SEEN, NODE_UNHEALTHY, CHECK_PLANNED };
+
+struct restore {
+    struct bulk *bulk;
+    /* Both readers are unfiltered: a filter would report a reused ID as a deregistration. */
+    struct reg_reader *history, *now;
+    void *facts; /* a tsearch() tree of struct buf */
+    VECTOR(struct reg_txn_op) group;
+    bool out_of_memory;
+};
+
+static int compare_facts(const void *a, const void *b)
+{
+    return slice_cmp(buf_slice(a), buf_slice(b));
+}
+
+static void free_fact(void *fact)
+{
+    buf_fini(fact);
+    free(fact);
+}
+
+/* Returns whether the fact was known, and with @record adds it. @scope ignores case. */
+static bool has_fact(struct restore *p,
+                     enum fact fact,
+                     struct slice scope,
+                     struct slice id,
+                     bool record)
+{
+    struct buf key = BUF_INIT;
+    buf_put_u8(&key, (uint8_t)fact);
+    buf_put_bytes(&key, id);
+    for (size_t i = 0; i < scope.len; i++) {
+        buf_add_char(&key, slice_lower(scope.p[i]));
+    }
+    const bool known = tfind(&key, &p->facts, compare_facts) != NULL;
+    p->out_of_memory |= !buf_ok(&key);
+    if (!known && record) {
+        struct buf *stored = calloc(1, sizeof *stored);
+        if (stored != NULL) {
+            *stored = key;
+        }
+        if (stored != NULL && tsearch(stored, &p->facts, compare_facts) != NULL) {
+            return false;
+        }
+        p->out_of_memory = true;
+        free(stored);
+    }
+    buf_fini(&key);
+    return known;
+}
+
+/* Adds a check-and-set to the group. The record's ModifyIndex is the expected one. */
+static void add_op(struct restore *p, struct reg_txn_op op)
+{
+    op.verb = REG_TXN_CAS;
+    p->out_of_memory |= !vector_push(&p->group, &op);
+}
+
+static void add_check(struct restore *p, struct reg_check check)
+{
+    reg_check_reset_result(&check);
+    check.modify_index = bulk_replaced_check(p->bulk, p->now, &check);
+    if (has_fact(p, CHECK_PLANNED, check.node, check.check_id, true)) {
+        stepped_write_refuse(&p->bulk->write, 409,
+                             "Several of the entries had the check %.*s: restore fewer instances",
+                             SLICE_ARGS(check.check_id));
+    }
+    add_op(p, (struct reg_txn_op){.kind = REG_TXN_CHECK, .check = check});
+}
+
+static void finish_group(struct restore *p, uint32_t n_instances)
+{
+    write_plan_add(&p->bulk->write.plan, p->group.items, p->group.len, n_instances);
+    p->group.len = 0;
+}
+
+/* Plans the checks that @node had in the view of the history reader, and that it lacks now. */
+static void add_node_checks(struct restore *p, struct slice node)
+{
+    struct reg_iter it;
+    struct reg_check check;
+    struct reg_check existing;
+    reg_instance_checks(p->history, &it, node, SLICE_LIT(""));
+    while (reg_checks_next(&it, &check)) {
+        if (!reg_check_find(p->now, node, check.check_id, &existing)) {
+            (void)has_fact(p, NODE_UNHEALTHY, node, SLICE_LIT(""), true);
+            add_check(p, check);
+        }
+    }
+    reg_iter_end(&it);
+}
+
+static bool has_instances(struct reg_reader *rd, struct slice node)
+{
+    struct reg_iter it;
+    struct reg_service s;
+    reg_node_services(rd, &it, node);
+    const bool any = reg_node_services_next(&it, &s);
+    reg_iter_end(&it);
+    return any;
+}
+
+/* Plans the node @name and its checks, if the node was deregistered at or after @index. */
+static void plan_node(struct restore *p, struct slice name, uint64_t index)
+{
+    struct stepped_write *write = &p->bulk->write;
+    struct reg_node node;
+    struct reg_change change;
+    const bool exists = reg_node_find(p->now, name, &node);
+    /* A restored node check is critical, and would make the node's current instances unhealthy. */
+    if (exists &&
+        (!acl_may(p->bulk->acl, ACL_NODE, name, ACL_WRITE) || has_instances(p->now, name))) {
+        return;
+    }
+    struct reg_changelog *log = reg_changelog_of(p->history, REG_KIND_NODE, name, SLICE_LIT(""));
+    bool deleted = false;
+    while (!deleted && reg_changelog_next(log, &change) && change.index >= index) {
+        deleted = !change.exists;
+    }
+    if (!exists && (!deleted || (change.before.node.id.len > 0 &&
+                                 reg_node_find_id(p->now, change.before.node.id, &node)))) {
+        /* Registering a known node ID under its old name would delete the renamed node. */
+        stepped_write_refuse(write, 409, "The node %.*s cannot be restored: register it first",
+                             SLICE_ARGS(name));
+    } else if (deleted) {
+        if (!exists) {
+            stepped_write_require(write, ACL_NODE, name);
+            change.before.node.modify_index = 0;
+            add_op(p, (struct reg_txn_op){.kind = REG_TXN_NODE, .node = change.before.node});
+        }
+        reg_changelog_read_before(log);
+        add_node_checks(p, name);
+        finish_group(p, 0);
+    }
+    reg_changelog_end(log);
+}
+
+/* Plans @s with the checks that it had on @old_node in the view of the history reader. */
+static void plan_instance(struct restore *p, struct reg_service s, struct slice old_node)
+{
+    struct bulk *bulk = p->bulk;
+    struct reg_iter it;
+    struct reg_check check;
+    s.modify_index = 0;
+    add_op(p, (struct reg_txn_op){.kind = REG_TXN_SERVICE, .service = s});
+    reg_instance_checks(p->history, &it, old_node, s.id);
+    while (reg_checks_next(&it, &check)) {
+        check.node = s.node;
+        add_check(p, check);
+    }
+    reg_iter_end(&it);
+    reg_host_checks(p->now, &it, &s);
+    bulk->n_restored_healthy += !reg_checks_bar(&it, false) && p->group.len == 1 &&
+                                !has_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
+    finish_group(p, 1);
+    if (bulk->dry_run) {
+        json_obj(&bulk->listed);
+        json_put_str(&bulk->listed, "ID", s.id);
+        json_put_str(&bulk->listed, "Node", s.node);
+        json_obj_end(&bulk->listed);
+    } else {
+        json_str(&bulk->listed, s.id);
+    }
+}
+
+/* Returns whether the deletion @change only moved an instance to another server or address. A
+ * request that names the node can still restore a superseded entry. */
+static bool is_move(struct restore *p, struct reg_changelog *log, const struct reg_change *change)
+{
+    struct reg_service other;
+    reg_changelog_read_after(log);
+    return deregistered_has_moved(p->history, &change->before.service, &other) ||
+           (p->bulk->in.node.len == 0 && change->by.server.len == 0 &&
+            slice_starts(change->by.note, SLICE_LIT(REG_SUPERSEDED_NOTE)));
+}
+
+/* Returns whether @s has been registered again. A cluster-owned instance can be on any server. */
+static bool is_registered(struct restore *p, const struct reg_service *s)
+{
+    struct reg_service other;
+    if (reg_service_find(p->now, s->node, s->id, &other)) {
+        if (!slice_ieq(other.name, s->name)) {
+            stepped_write_refuse(&p->bulk->write, 409,
+                                 "Another service now uses the ID %.*s on the node %.*s",
+                                 SLICE_ARGS(s->id), SLICE_ARGS(s->node));
+        }
+        return true;
+    }
+    return deregistered_has_moved(p->now, s, &other) ||
+           (s->origin == REG_ORIGIN_CLUSTER &&
+            reg_owned_find_of(p->now, s->address, s->id, NULL, &other));
+}
+
+static void plan_deletion(struct restore *p, struct reg_changelog *log, struct reg_change *change)
+{
+    struct bulk *bulk = p->bulk;
+    struct reg_service s = change->before.service;
+    struct reg_node node;
+    const bool is_owned = s.origin == REG_ORIGIN_CLUSTER;
+    (void)has_fact(p, ID_FOUND, SLICE_LIT(""), s.id, true);
+    if (is_owned && !reg_node_find(p->now, s.node, &node)) {
+        s.node = slice_str(bulk->server->node); /* its server was removed from the cluster */
+    }
+    if (has_fact(p, INSTANCE_SEEN, s.node, s.id, true) ||
+        (is_owned && has_fact(p, OWNED_SEEN, s.address, s.id, true))) {
+        return;
+    }
+    if (!reg_instance_is_visible(bulk->acl, s.name, s.node)) {
+        bulk->write.filtered = true;
+        return;
+    }
+    bulk->n_matched++;
+    if (is_registered(p, &s)) {
+        return;
+    }
+    if (!has_fact(p, NODE_SEEN, s.node, SLICE_LIT(""), true)) {
+        plan_node(p, s.node, change->index);
+    }
+    reg_changelog_read_before(log);
+    plan_instance(p, s, change->before.service.node);
+}
+
+/* Refuses the write if a requested ID is neither in history nor registered. */
+static void require_all_ids(struct restore *p)
+{
+    struct bulk *bulk = p->bulk;
+    struct reg_iter it;
+    struct reg_service s;
+    (void)reg_read_as(p->now, bulk->acl);
+    reg_instances(p->now, &it, bulk->in.service);
+    while (reg_instances_next(&it, &s)) {
+        (void)has_fact(p, ID_FOUND, SLICE_LIT(""), s.id, bulk_selects(bulk, &s));
+    }
+    reg_iter_end(&it);
+    if (bulk->n_matched == 0) {
+        stepped_write_refuse(&bulk->write, 410,
+                             "No deregistration of these instances was found in history");
+    }
+    for (unsigned i = 0; i < bulk->n_ids; i++) {
+        if (!has_fact(p, ID_FOUND, SLICE_LIT(""), bulk->ids[i], false)) {
+            stepped_write_refuse(&bulk->write, 410,
+                                 "No deregistration of the instance %.*s was found in history",
+                                 SLICE_ARGS(bulk->ids[i]));
+        }
+    }
+}
+
+static void plan_all(struct restore *p)
+{
+    struct bulk *bulk = p->bulk;
+    struct reg_change change;
+    struct reg_changelog *log = reg_changelog_backward(p->history, UINT64_MAX);
+    reg_changelog_filter_kinds(log, 1U << REG_KIND_SERVICE);
+    while (bulk->write.status == 0 && reg_changelog_next(log, &change) &&
+           change.index > bulk->since_index) {
+        const struct reg_service *s = &change.before.service;
+        if (!change.exists && s->origin != REG_ORIGIN_SYSTEM &&
+            slice_ieq(s->name, bulk->in.service) && bulk_selects(bulk, s) &&
+            !is_move(p, log, &change)) {
+            plan_deletion(p, log, &change);
+        }
+    }
+    reg_changelog_end(log);
+    require_all_ids(p);
+}
+
+void bulk_plan_restore(void *arg)
+{
+    struct bulk *bulk = arg;
+    struct restore p = {.bulk = bulk};
+    const bool opened = reg_reader_open(bulk->server->store, NULL, NULL, &p.now) == 0 &&
+                        reg_reader_open(bulk->server->store, NULL, NULL, &p.history) == 0;
+    if (opened) {
+        reg_read_begin(p.now);
+        reg_read_begin(p.history);
+        plan_all(&p);
+        reg_read_end(p.history);
+        reg_read_end(p.now);
+    }
+    if (!opened || p.out_of_memory || !buf_ok(bulk->listed.b)) {
+        stepped_write_refuse(&bulk->write, 503, "Out of memory while searching the history");
+    }
+    bulk->write.growth = (int64_t)bulk->write.plan.steps.len;
+    reg_reader_close(p.history);
+    reg_reader_close(p.now);
+    tdestroy(p.facts, free_fact);
+    vector_fini(&p.group);
+}

@@ -1,0 +1,214 @@
+/* Merges two sorted scans of the keys: one at the target index and one of the current state. */
+#include "api/history/kv_undo_plan.h"
+
+#include <sys/param.h>
+
+#include "registry/catalog/service_names.h"
+#include "registry/history/changelog.h"
+#include "registry/history/history_purge.h"
+
+enum {
+    /* A historical read keeps the values that it reconstructs until its transaction ends. */
+    KEYS_PER_READ = 64,
+    KEY_SHOWN_MAX = 200 /* bytes of a key in an error message */
+};
+
+struct comparison {
+    struct kv_undo *undo;
+    struct reg_reader *then, *now;
+    struct reg_iter current_keys;
+    struct reg_kv current; /* the first current key that has not been compared */
+    bool has_current;
+};
+
+enum kv_undo_action kv_undo_decide(const struct reg_kv *target,
+                                   const struct reg_kv *current,
+                                   bool force)
+{
+    if (target != NULL && reg_kv_is_purged(target)) {
+        return KV_UNDO_PURGED;
+    }
+    if (current == NULL) {
+        return target != NULL ? KV_UNDO_CREATE : KV_UNDO_NONE;
+    }
+    if (target != NULL && target->flags == current->flags &&
+        slice_eq(target->value, current->value)) {
+        return KV_UNDO_NONE;
+    }
+    if (current->session.len > 0 && !force) {
+        return KV_UNDO_LOCKED;
+    }
+    return target != NULL ? KV_UNDO_CHANGE : KV_UNDO_DELETE;
+}
+
+static void list_key(struct json *j, struct slice key, const char *field, const char *value)
+{
+    json_obj(j);
+    json_put_str(j, "Key", key);
+    json_put_cstr(j, field, value);
+    json_obj_end(j);
+}
+
+static void block_key(struct kv_undo *undo, struct slice key, enum kv_undo_action reason)
+{
+    const int shown = (int)MIN(key.len, KEY_SHOWN_MAX);
+    if (undo->skip_blocked) {
+        list_key(&undo->skipped, key, "Reason", reason == KV_UNDO_LOCKED ? "locked" : "purged");
+    } else if (reason == KV_UNDO_LOCKED) {
+        stepped_write_refuse(&undo->write, 409,
+                             "A session holds a lock on %.*s. Use -skip-blocked to revert only the "
+                             "other keys, or -force to revert locked keys too (API: "
+                             "?skip-blocked, ?force)",
+                             shown, key.p);
+    } else {
+        stepped_write_refuse(&undo->write, 409,
+                             "The earlier value of %.*s was purged and cannot be restored. Use "
+                             "-skip-blocked (API: ?skip-blocked) to revert only the other keys",
+                             shown, key.p);
+    }
+}
+
+/* Returns whether @key was written or deleted after the ?cas index. */
+static bool violates_cas(struct comparison *c, struct slice key, const struct reg_kv *current)
+{
+    if (c->undo->cas >= c->undo->index) {
+        return false;
+    }
+    if (current != NULL) {
+        return current->modify_index > c->undo->cas;
+    }
+    struct reg_change deletion;
+    struct reg_changelog *log = reg_changelog_of(c->now, REG_KIND_KV, key, slice_of(NULL, 0));
+    const bool violates = reg_changelog_next(log, &deletion) && deletion.index > c->undo->cas;
+    reg_changelog_end(log);
+    return violates;
+}
+
+/* Plans one key. At least one of @target and @current is not NULL. */
+static void plan_key(struct comparison *c,
+                     const struct reg_kv *target,
+                     const struct reg_kv *current)
+{
+    static const char *const verbs[] = {
+        [KV_UNDO_CREATE] = "create", [KV_UNDO_CHANGE] = "change", [KV_UNDO_DELETE] = "delete"};
+    struct kv_undo *undo = c->undo;
+    const struct slice key = target != NULL ? target->key : current->key;
+    const enum kv_undo_action action = kv_undo_decide(target, current, undo->force);
+    if (action == KV_UNDO_NONE || !key_listing_includes(&undo->listing, key)) {
+        return;
+    }
+    stepped_write_require(&undo->write, ACL_KEY, key);
+    if (action == KV_UNDO_LOCKED || action == KV_UNDO_PURGED) {
+        block_key(undo, key, action);
+        return;
+    }
+    if (violates_cas(c, key, current)) {
+        stepped_write_refuse(&undo->write, 409, "Key modified after the ?cas index: %.*s",
+                             (int)key.len, key.p);
+    }
+    struct reg_txn_op op = {.kind = REG_TXN_KV, .kv = {.verb = REG_KV_DELETE_CAS, .key = key}};
+    if (target != NULL) {
+        op.kv.verb = REG_KV_CAS;
+        op.kv.value = target->value;
+        op.kv.flags = target->flags;
+        undo->write.growth += (int64_t)(key.len + target->value.len);
+    }
+    if (current != NULL) {
+        op.kv.index = current->modify_index;
+        undo->write.growth -= (int64_t)(key.len + current->value.len);
+    }
+    write_plan_add(&undo->write.plan, &op, 1, 1);
+    list_key(&undo->keys, key, "Act", verbs[action]);
+}
+
+/* Plans the current keys that sort before @target, and then @target. NULL plans all that remain. */
+static void plan_through(struct comparison *c, const struct reg_kv *target)
+{
+    while (c->has_current && c->undo->write.status == 0) {
+        const int order = target != NULL ? slice_cmp(c->current.key, target->key) : -1;
+        if (order > 0) {
+            break;
+        }
+        plan_key(c, order == 0 ? target : NULL, &c->current);
+        c->has_current = reg_kvs_next(&c->current_keys, &c->current);
+        if (order == 0) {
+            return;
+        }
+    }
+    if (target != NULL) {
+        plan_key(c, target, NULL);
+    }
+}
+
+static void begin_target_read(struct comparison *c)
+{
+    reg_read_begin(c->then);
+    (void)reg_read_as(c->then, c->undo->listing.acl);
+    if (reg_read_at(c->then, c->undo->target) != 0) {
+        stepped_write_refuse(&c->undo->write, 410, "History is no longer retained for that time");
+    }
+}
+
+static void plan_prefix(struct comparison *c)
+{
+    struct kv_undo *undo = c->undo;
+    struct buf after = BUF_INIT;
+    reg_kvs(c->now, &c->current_keys, undo->key, slice_of(NULL, 0));
+    c->has_current = reg_kvs_next(&c->current_keys, &c->current);
+    for (unsigned n = KEYS_PER_READ; n == KEYS_PER_READ && undo->write.status == 0;) {
+        struct reg_iter it;
+        struct reg_kv target = {.key = {NULL, 0}};
+        begin_target_read(c);
+        reg_kvs(c->then, &it, undo->key, buf_slice(&after));
+        for (n = 0; n < KEYS_PER_READ && reg_kvs_next(&it, &target); n++) {
+            plan_through(c, &target);
+        }
+        reg_iter_end(&it);
+        buf_reset(&after);
+        buf_add_slice(&after, target.key);
+        if (!buf_ok(&after)) {
+            stepped_write_refuse(&undo->write, 503, "Out of memory while comparing the keys");
+        }
+        undo->write.filtered |= reg_read_hid(c->then);
+        reg_read_end(c->then);
+    }
+    plan_through(c, NULL);
+    reg_iter_end(&c->current_keys);
+    /* With the key list policy, the mark must not reveal whether unlisted keys exist. */
+    undo->write.filtered |= reg_read_hid(c->now) || undo->listing.check_each_key;
+    buf_fini(&after);
+}
+
+static void plan_single_key(struct comparison *c)
+{
+    struct reg_kv target;
+    begin_target_read(c);
+    const bool existed = reg_kv_find(c->then, c->undo->key, &target);
+    const bool exists = reg_kv_find(c->now, c->undo->key, &c->current);
+    if (existed || exists) {
+        plan_key(c, existed ? &target : NULL, exists ? &c->current : NULL);
+    }
+    reg_read_end(c->then);
+}
+
+void kv_undo_plan(void *arg)
+{
+    struct kv_undo *undo = arg;
+    struct comparison c = {.undo = undo};
+    if (reg_reader_open(undo->store, NULL, NULL, &c.then) != 0 ||
+        reg_reader_open(undo->store, NULL, NULL, &c.now) != 0) {
+        stepped_write_refuse(&undo->write, 503, "Too many large reads are in progress; try again");
+    } else {
+        reg_read_begin(c.now);
+        (void)reg_read_as(c.now, undo->listing.acl);
+        undo->index = reg_read_index(c.now);
+        if (undo->recurse) {
+            plan_prefix(&c);
+        } else {
+            plan_single_key(&c);
+        }
+        reg_read_end(c.now);
+    }
+    reg_reader_close(c.then);
+    reg_reader_close(c.now);
+}
