@@ -5,6 +5,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/stepped_write.h"
 #include "api/gateways/handlers.h"
 
 #define READ(find_, render_) .find = (find_), .render = (render_)
@@ -332,6 +333,7 @@ const struct api_endpoint api_endpoints[] = {
      READ(routes_find, routes_render)},
     {.pattern = "/v1/routes/service/",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "cas=",
      .flags = ROUTES | API_TAIL | API_NO_BODY_LIMIT,
      .missing = NO_SERVICE,
      READ(routes_service_find, routes_service_render),
@@ -374,6 +376,7 @@ const struct api_endpoint api_endpoints[] = {
      READ(routes_gateways_find, routes_gateways_render)},
     {.pattern = "/v1/routes/gateways/",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "release",
      .flags = API_DC | API_TAIL,
      .missing = "Missing gateway name",
      .put = routes_gateway_put},
@@ -407,17 +410,20 @@ const struct api_endpoint api_endpoints[] = {
      READ(events_find, events_render)},
     {.pattern = "/v1/x/kv-history/",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "",
      .flags = CONSOLE | API_TAIL,
      .missing = "Missing key name",
      READ(kv_history_find, kv_history_render),
      .del = kv_history_delete},
     {.pattern = "/v1/x/kv-undo/",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "recurse to= index= cas= force skip-blocked dry-run progress=",
      .flags = API_DC | API_TAIL,
      .put = kv_undo_put},
     {.pattern = "/v1/x/dns", .authorize = AUTHORIZE_OWN, .flags = API_DC, .get = console_dns_get},
     {.pattern = "/v1/x/who/",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "",
      .flags = API_DC | API_TAIL,
      .missing = "Missing AccessorID",
      .del = token_name_purge_delete},
@@ -433,12 +439,19 @@ const struct api_endpoint api_endpoints[] = {
      READ(kv_search_find, kv_search_render)},
     {.pattern = "/v1/x/maintenance",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "dry-run progress=",
      .flags = API_DC,
      .put = maintenance_put},
     {.pattern = "/v1/x/deregister",
      .authorize = AUTHORIZE_OWN,
+     .write_params = "dry-run progress=",
      .flags = API_DC,
      .put = deregister_put},
+    {.pattern = "/v1/x/progress/",
+     .authorize = AUTHORIZE_OWN,
+     .flags = API_DC | API_TAIL,
+     .missing = "Missing progress ID",
+     .get = stepped_write_progress},
     {.pattern = "/v1/x/feed", .authorize = AUTHORIZE_OWN, .flags = API_DC, .get = feed_get},
     {.pattern = "/v1/x/overview",
      .authorize = AUTHORIZE_OWN,
@@ -563,11 +576,13 @@ const struct api_endpoint api_endpoints[] = {
 
     {.pattern = "/v1/snapshot",
      .authorize = AUTHORIZE_MANAGE,
+     .write_params = "report skip-save trust-health *",
      .flags = API_DC | API_SPOOL | API_NO_SPACES,
      .get = snapshot_get,
      .put = snapshot_put},
     {.pattern = "/v1/snapshot/kv",
      .authorize = AUTHORIZE_MANAGE,
+     .write_params = "report skip-save trust-health undo=",
      .flags = API_DC | API_SPOOL | API_NO_SPACES,
      .put = snapshot_put_kv},
 
