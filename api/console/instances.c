@@ -1,4 +1,4 @@
-/* x/list/instances: of a service, of a node, or all. */
+/* x/list/instances: the instances of a service, of a node, or of the whole catalog. */
 #include "api/console/health/health_request.h"
 #include "api/console/health/timeline.h"
 #include "api/console/health/view.h"
@@ -10,8 +10,7 @@
 
 struct instance_row {
     struct slice node, id;
-    struct reg_condition now;
-    const struct timelines *lanes; /* the same for all; may be NULL */
+    const struct transitions *transitions; /* shared by all rows; NULL without ?from */
 };
 
 static void instances_find(struct api_req *r, struct api_resource *res)
@@ -33,48 +32,48 @@ static void instances_find(struct api_req *r, struct api_resource *res)
         res->status = 400;
         res->error = "Invalid value for ?from: must be " MOMENT_FORMS;
     }
-    res->is_long = from_ms != 0; /* the trail */
+    res->is_long = from_ms != 0; /* timelines read the change log */
 }
 
-/* What all instances of a look share. */
-struct walk {
-    const struct timelines *lanes;
-    struct listing *l;
-    struct reg_node node; /* of the last one */
-    bool known;
+struct scan {
+    struct listing *listing;
+    const struct transitions *transitions;
+    struct reg_node node; /* of the previous instance */
+    bool has_node;
     struct buf *address;
 };
 
-static void instances_add(struct api_req *r, struct walk *w, const struct reg_service *s)
+static void add_row(struct api_req *r, struct scan *scan, const struct reg_service *s)
 {
-    struct instance_row row = {.node = s->node, .id = s->id, .lanes = w->lanes};
-    if (!w->known || !slice_eq(w->node.name, s->node)) {
-        w->known = reg_node_find(r->reader, s->node, &w->node);
+    if (!scan->has_node || !slice_eq(scan->node.name, s->node)) {
+        scan->has_node = reg_node_find(r->reader, s->node, &scan->node);
     }
-    if (!w->known) {
+    if (!scan->has_node) {
         return; /* the node is being deleted */
     }
-    reg_condition(r->reader, s, &row.now);
-    buf_reset(w->address);
-    location_address(w->address, s, &w->node);
+    struct reg_condition condition;
+    reg_condition(r->reader, s, &condition);
+    buf_reset(scan->address);
+    location_address(scan->address, s, &scan->node);
     const struct listing_cell cells[] = {
         {.text = s->id},
         {.text = s->name},
         {.text = s->node},
-        {.text = s->address.len > 0 ? s->address : w->node.address, .number = s->port},
-        {.text = location_zone(s, &w->node)},
-        {.text = slice_str(reg_state_name(row.now.state)), .number = view_rank(row.now.state)},
-        {.number = (int64_t)row.now.index}, /* it rises with time */
-        {.text = row.now.why},
+        {.text = s->address.len > 0 ? s->address : scan->node.address},
+        {.text = location_zone(s, &scan->node)},
+        {.text = slice_str(reg_state_name(condition.state)), .number = view_rank(condition.state)},
+        {.number = (int64_t)condition.index}, /* indexes increase with time */
+        {.text = condition.why},
         {.number = s->weight_passing},
-        {.text = s->tags.raw}, /* a tag is no shorter there */
-        {.text = buf_slice(w->address)}};
-    listing_add(w->l, cells, &row);
+        {.text = s->tags.raw}, /* an encoded list contains each of its strings */
+        {.text = s->meta.raw},
+        {.text = buf_slice(scan->address)}};
+    listing_add(scan->listing, cells, &(struct instance_row){s->node, s->id, scan->transitions});
 }
 
 static void instances_each(struct api_req *r, struct listing *l)
 {
-    struct walk w = {.l = l, .address = api_buf(r)};
+    struct scan scan = {.listing = l, .address = api_buf(r)};
     const struct slice service = listing_param(r, "service");
     const struct slice node = listing_param(r, "node");
     struct reg_iter it;
@@ -82,7 +81,7 @@ static void instances_each(struct api_req *r, struct listing *l)
     int64_t from_ms = 0;
     if (request_time_param(r, "from", &from_ms) && from_ms != 0 &&
         (service.len > 0 || node.len > 0)) {
-        w.lanes = timelines_of(r, from_ms, service, node);
+        scan.transitions = health_request_transitions(r, from_ms, service);
     }
     if (service.len > 0) {
         reg_instances(r->reader, &it, service);
@@ -93,37 +92,39 @@ static void instances_each(struct api_req *r, struct listing *l)
     }
     while (reg_instances_next(&it, &s)) {
         if (service.len == 0 || node.len == 0 || slice_ieq(s.node, node)) {
-            instances_add(r, &w, &s);
+            add_row(r, &scan, &s);
         }
     }
     reg_iter_end(&it);
 }
 
-static void instances_write(struct api_req *r, const void *at, struct json *j)
+static void instances_write(struct api_req *r, const void *data, struct json *j)
 {
-    const struct instance_row *row = at;
+    const struct instance_row *row = data;
     struct reg_service s;
-    struct reg_node n;
+    struct reg_node node;
+    struct reg_condition condition;
     struct buf *address = api_buf(r);
     if (!reg_service_find(r->reader, row->node, row->id, &s) ||
-        !reg_node_find(r->reader, row->node, &n)) {
-        return; /* they were there in this bracket */
+        !reg_node_find(r->reader, row->node, &node)) {
+        return; /* add_row() found both in the same transaction */
     }
-    location_address(address, &s, &n);
+    reg_condition(r->reader, &s, &condition);
+    location_address(address, &s, &node);
     json_obj(j);
     json_put_str(j, "ID", s.id);
     json_put_str(j, "Service", s.name);
     json_put_str(j, "Node", s.node);
     json_put_str(j, "Address", buf_slice(address));
-    json_put_str(j, "Zone", location_zone(&s, &n));
+    json_put_str(j, "Zone", location_zone(&s, &node));
     json_key(j, "Tags");
     render_strings(j, s.tags);
     json_put_i64(j, "Weight", s.weight_passing);
-    json_put_cstr(j, "State", reg_state_name(row->now.state));
-    json_put_ms(j, "Since", reg_condition_since(r->reader, &row->now));
-    json_put_str(j, "Why", row->now.why);
+    json_put_cstr(j, "State", reg_state_name(condition.state));
+    json_put_ms(j, "Since", reg_condition_since(r->reader, &condition));
+    json_put_str(j, "Why", condition.why);
     json_key(j, "History");
-    timeline_write(r, row->lanes, &s, &row->now, j);
+    timeline_write(r, row->transitions, &s, &condition, j);
     json_obj_end(j);
 }
 
@@ -139,8 +140,10 @@ const struct listing_kind listing_instances = {
                 {"Why", false},
                 {"Weight", true},
                 {"", false},
+                {"", false},
                 {"", false}},
     .sort = "State",
+    .resources = LISTING_INSTANCE_RESOURCES,
     .row_size = sizeof(struct instance_row),
     .find = instances_find,
     .each = instances_each,

@@ -1,196 +1,166 @@
-/* Rows that match are kept with the one cell that they are sorted by. */
+/* Search, sorting and pagination of x/list. A matching row is stored with its sort cell only. */
 #include "api/console/listing.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "api/console/consumers.h"
 #include "api/console/handlers.h"
+#include "api/console/listings.h"
 #include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
 
-struct kept_row {
-    struct listing_cell by;
-    size_t at; /* in `rows` */
+static const struct listing_kind *const kinds[] = {&listing_services,     &listing_instances,
+                                                   &listing_nodes,        &listing_routes,
+                                                   &listing_tokens,       &listing_policies,
+                                                   &listing_sessions,     &listing_consumers,
+                                                   &listing_dependencies, NULL};
+
+struct match {
+    struct listing_cell sort_cell;
+    size_t offset; /* in `rows` */
 };
 
 struct listing {
     const struct listing_kind *kind;
-    struct words words;
-    int column;   /* to sort by; -1: none */
-    bool numbers; /* ... has them */
-    bool down;
-    struct buf *kept; /* struct kept_row */
+    struct search_terms terms;
+    int column; /* the sort column, or -1 */
+    bool descending;
+    uint64_t offset, limit;
+    struct buf *matches; /* struct match */
     struct buf *rows;
 };
 
+/* ---- parameters ---- */
+
 struct slice listing_param(const struct api_req *r, const char *name)
 {
-    struct slice v = {NULL, 0};
-    (void)api_param(r, name, &v); /* else it is empty */
-    return v;
+    struct slice value = {NULL, 0};
+    (void)api_param(r, name, &value); /* optional */
+    return value;
+}
+
+static struct slice column_name(struct slice sort)
+{
+    return slice_starts(sort, SLICE_LIT("-")) ? slice_from(sort, 1) : sort;
 }
 
 bool listing_is_by(const struct api_req *r, const char *column)
 {
-    const struct slice sort = listing_param(r, "sort");
-    const size_t from = sort.len > 0 && sort.p[0] == '-' ? 1 : 0;
-    return slice_is(slice_of(sort.len == 0 ? NULL : sort.p + from, sort.len - from), column);
+    return slice_is(column_name(listing_param(r, "sort")), column);
 }
 
-static const struct listing_kind *listing_kind_of(const struct api_req *r)
+static bool parse_kind(const struct api_req *r, struct listing *l, struct buf *error)
 {
-    const struct listing_kind *const *k = listing_kinds;
-    while (*k != NULL && !slice_is(r->tail, (*k)->name)) {
-        k++;
+    buf_add_str(error, "Unknown list: must be one of ");
+    for (size_t i = 0; kinds[i] != NULL; i++) {
+        buf_printf(error, "%s%s", i > 0 ? ", " : "", kinds[i]->name);
+        l->kind = slice_is(r->tail, kinds[i]->name) ? kinds[i] : l->kind;
     }
-    return *k;
+    return l->kind != NULL;
 }
 
-/* ---- what is asked ---- */
-
-/* The column that ?sort= names; -1: none does, or it is not given. */
-static int column_of(const struct listing_kind *k, struct slice sort)
+static bool parse_sort(const struct api_req *r, struct listing *l, struct buf *error)
 {
-    const bool down = sort.len > 0 && sort.p[0] == '-';
-    const struct slice name = down ? slice_of(sort.p + 1, sort.len - 1) : sort;
-    for (int i = 0; name.len > 0 && i < LISTING_CELLS && k->columns[i].name != NULL; i++) {
-        if (slice_is(name, k->columns[i].name)) {
-            return i;
+    const struct listing_column *columns = l->kind->columns;
+    struct slice sort = listing_param(r, "sort");
+    sort = sort.len > 0 ? sort : slice_str(l->kind->sort);
+    l->descending = slice_starts(sort, SLICE_LIT("-"));
+    buf_reset(error);
+    buf_add_str(error, "Invalid value for ?sort: must be one of ");
+    for (int i = 0; i < LISTING_CELLS && columns[i].name != NULL; i++) {
+        if (columns[i].name[0] != '\0') {
+            buf_printf(error, "%s%s", i > 0 ? ", " : "", columns[i].name);
+            l->column = slice_is(column_name(sort), columns[i].name) ? i : l->column;
         }
     }
-    return -1;
+    buf_add_str(error, "; prefix the field with \"-\" for descending order");
+    return sort.len == 0 || l->column >= 0;
 }
 
-static bool listing_refuse(struct api_resource *res, const struct buf *text, int status)
+static bool parse_number(const struct api_req *r,
+                         const char *name,
+                         unsigned max,
+                         uint64_t *out,
+                         struct buf *error)
 {
-    res->status = status;
-    res->error = buf_ok(text) ? text->p : "Bad request";
-    return false;
+    const struct slice value = listing_param(r, name);
+    buf_reset(error);
+    buf_printf(error, "Invalid value for ?%s: must be a number up to %u", name, max);
+    return value.len == 0 || (handler_uint(value, out) && *out <= max);
 }
 
-static bool sort_is_good(struct api_req *r, struct api_resource *res, const struct listing_kind *k)
+/* Returns false if a parameter is invalid. @error then holds the message. */
+static bool parse_request(const struct api_req *r, struct listing *l, struct buf *error)
 {
-    const struct slice sort = listing_param(r, "sort");
-    if (sort.len == 0 || column_of(k, sort) >= 0) {
-        return true;
-    }
-    struct buf *b = api_buf(r);
-    buf_add_str(b, "Invalid value for ?sort: must be one of ");
-    const char *comma = "";
-    for (int i = 0; i < LISTING_CELLS && k->columns[i].name != NULL; i++) {
-        if (k->columns[i].name[0] != '\0') {
-            buf_add_str(b, comma);
-            buf_add_str(b, k->columns[i].name);
-            comma = ", ";
-        }
-    }
-    buf_add_str(b, "; prefix the field with \"-\" for descending order");
-    buf_add_char(b, '\0');
-    return listing_refuse(res, b, 400);
-}
-
-/* ?offset= or ?limit=; false: it is no number up to @max. */
-static bool listing_number_of(const struct api_req *r,
-                              const char *name,
-                              uint64_t max,
-                              uint64_t *out)
-{
-    const struct slice v = listing_param(r, name);
-    return v.len == 0 || (handler_uint(v, out) && *out <= max);
-}
-
-static bool numbers_are_good(struct api_req *r, struct api_resource *res)
-{
-    static const struct {
-        const char *name;
-        unsigned max;
-    } numbers[] = {{"limit", LISTING_LIMIT_MAX}, {"offset", INT32_MAX}};
-    for (size_t i = 0; i < 2; i++) {
-        uint64_t n;
-        if (!listing_number_of(r, numbers[i].name, numbers[i].max, &n)) {
-            struct buf *b = api_buf(r);
-            buf_printf(b, "Invalid value for ?%s: must be a number up to %u", numbers[i].name,
-                       numbers[i].max);
-            buf_add_char(b, '\0');
-            return listing_refuse(res, b, 400);
-        }
-    }
-    return true;
-}
-
-static bool no_such_kind(struct api_req *r, struct api_resource *res)
-{
-    struct buf *b = api_buf(r);
-    buf_add_str(b, "Unknown list: must be one of ");
-    for (const struct listing_kind *const *k = listing_kinds; *k != NULL; k++) {
-        buf_add_str(b, k == listing_kinds ? "" : ", ");
-        buf_add_str(b, (*k)->name);
-    }
-    buf_add_char(b, '\0');
-    return listing_refuse(res, b, 404);
+    *l = (struct listing){.column = -1, .limit = LISTING_LIMIT};
+    search_terms_parse(&l->terms, listing_param(r, "q"));
+    return parse_kind(r, l, error) && parse_sort(r, l, error) &&
+           parse_number(r, "limit", LISTING_LIMIT_MAX, &l->limit, error) &&
+           parse_number(r, "offset", INT32_MAX, &l->offset, error);
 }
 
 void listing_find(struct api_req *r, struct api_resource *res)
 {
-    const struct listing_kind *k = listing_kind_of(r);
-    if (k == NULL) {
-        (void)no_such_kind(r, res);
-    } else if (sort_is_good(r, res, k) && numbers_are_good(r, res)) {
-        k->find(r, res);
+    struct listing l;
+    struct buf *error = api_buf(r);
+    if (parse_request(r, &l, error)) {
+        l.kind->find(r, res);
+        return;
     }
+    buf_add_char(error, '\0');
+    res->status = l.kind == NULL ? 404 : 400;
+    res->error = buf_ok(error) ? error->p : "Bad request";
 }
 
 /* ---- rows ---- */
 
-static bool row_matches(const struct listing *l, const struct listing_cell *cells)
+void listing_add(struct listing *l, const struct listing_cell *cells, const void *row)
 {
     struct slice texts[LISTING_CELLS];
     unsigned n = 0;
-    for (int i = 0; i < LISTING_CELLS && l->kind->columns[i].name != NULL; i++) {
-        texts[n++] = cells[i].text;
+    for (; n < LISTING_CELLS && l->kind->columns[n].name != NULL; n++) {
+        texts[n] = cells[n].text;
     }
-    return search_terms_match(&l->words, texts, n);
+    if (search_terms_match(&l->terms, texts, n)) {
+        const struct match match = {cells[l->column >= 0 ? l->column : 0], l->rows->len};
+        buf_add(l->matches, &match, sizeof match);
+        buf_add(l->rows, row, l->kind->row_size);
+    }
 }
 
-void listing_add(struct listing *l, const struct listing_cell *cells, const void *row)
+void listing_fail(struct listing *l)
 {
-    if (!row_matches(l, cells)) {
-        return;
-    }
-    struct kept_row k = {.at = l->rows->len};
-    if (l->column >= 0) {
-        k.by = cells[l->column];
-    }
-    buf_add(l->kept, &k, sizeof k);
-    buf_add(l->rows, row, l->kind->row_size);
+    l->rows->failed = true;
 }
 
-static bool listing_is_digit(struct slice s, size_t i)
+static bool is_digit(struct slice s, size_t i)
 {
     return i < s.len && s.p[i] >= '0' && s.p[i] <= '9';
 }
 
-/* Where the number that begins at @i ends, which *@i leaves its zeros for. */
-static size_t digits(struct slice s, size_t *i)
+/* Advance *@i over leading zeros, and return the end of the number. */
+static size_t scan_number(struct slice s, size_t *i)
 {
-    while (s.p[*i] == '0' && listing_is_digit(s, *i + 1)) {
+    while (s.p[*i] == '0' && is_digit(s, *i + 1)) {
         (*i)++;
     }
     size_t end = *i;
-    while (listing_is_digit(s, end)) {
+    while (is_digit(s, end)) {
         end++;
     }
     return end;
 }
 
-/* As people count, in any case of letters. */
-static int text_order(struct slice a, struct slice b)
+/* Compare without regard to case, and compare runs of digits as numbers. */
+static int compare_natural(struct slice a, struct slice b)
 {
     size_t i = 0;
     size_t k = 0;
     while (i < a.len && k < b.len) {
-        if (listing_is_digit(a, i) && listing_is_digit(b, k)) {
-            const size_t i_end = digits(a, &i);
-            const size_t k_end = digits(b, &k);
+        if (is_digit(a, i) && is_digit(b, k)) {
+            const size_t i_end = scan_number(a, &i);
+            const size_t k_end = scan_number(b, &k);
             if (i_end - i != k_end - k) {
                 return i_end - i < k_end - k ? -1 : 1;
             }
@@ -211,46 +181,82 @@ static int text_order(struct slice a, struct slice b)
     return (i < a.len) - (k < b.len);
 }
 
-/* What is equal stays in the order in which it came. */
-static int by_cell(const void *a, const void *b, void *arg)
+static int compare_matches(const void *a, const void *b, void *arg)
 {
-    const struct kept_row *x = a;
-    const struct kept_row *y = b;
+    const struct match *x = a;
+    const struct match *y = b;
     const struct listing *l = arg;
-    const int order = l->numbers ? (x->by.number > y->by.number) - (x->by.number < y->by.number)
-                                 : text_order(x->by.text, y->by.text);
-    return order == 0 ? (x->at > y->at) - (x->at < y->at) : l->down ? -order : order;
+    const int order = l->kind->columns[l->column].numeric
+                          ? (x->sort_cell.number > y->sort_cell.number) -
+                                (x->sort_cell.number < y->sort_cell.number)
+                          : compare_natural(x->sort_cell.text, y->sort_cell.text);
+    if (order == 0) {
+        return (x->offset > y->offset) - (x->offset < y->offset);
+    }
+    return l->descending ? -order : order;
+}
+
+void listing_put_access(const struct api_req *r,
+                        struct json *j,
+                        unsigned resources,
+                        struct slice service,
+                        struct slice node)
+{
+    const struct slice names[ACL_RESOURCES] = {
+        [ACL_SERVICE] = service, [ACL_NODE] = node, [ACL_SESSION] = node};
+    bool partial = false;
+    bool none = false;
+    json_key(j, "MissingPermissions");
+    json_arr(j);
+    for (enum acl_resource i = ACL_NAMED; r->acl != NULL && i < ACL_RESOURCES; i++) {
+        const bool lists_keys = i == ACL_KEY && r->server->acl->key_list;
+        const enum acl_access need = lists_keys ? ACL_LIST : ACL_READ;
+        const bool named = names[i].len > 0;
+        if ((resources & API_OF(i)) == 0 ||
+            (named ? acl_check(r->acl, i, names[i], need) : acl_check_all(r->acl, i, need))) {
+            continue;
+        }
+        char text[32];
+        (void)snprintf(text, sizeof text, "%s:%s", acl_resource_name(i), acl_access_name(need));
+        json_cstr(j, text);
+        partial = true;
+        /* Sessions are listed even if the keys of their locks are hidden. */
+        none = none || named || (i != ACL_KEY && !acl_check_any(r->acl, i, need));
+    }
+    json_arr_end(j);
+    json_put_cstr(j, "Access", none ? "none" : partial ? "partial" : "full");
 }
 
 void listing_render(struct api_req *r, struct buf *out)
 {
-    struct slice sort = listing_param(r, "sort");
-    struct listing l = {.kind = listing_kind_of(r), .kept = api_buf(r), .rows = api_buf(r)};
-    uint64_t limit = LISTING_LIMIT;
-    uint64_t at = 0;
-    sort = sort.len == 0 ? slice_str(l.kind->sort) : sort;
-    l.column = column_of(l.kind, sort);
-    l.numbers = l.column >= 0 && l.kind->columns[l.column].numbers;
-    l.down = sort.len > 0 && sort.p[0] == '-';
-    (void)listing_number_of(r, "limit", LISTING_LIMIT_MAX, &limit); /* find has asked */
-    (void)listing_number_of(r, "offset", INT32_MAX, &at);
-    search_terms_parse(&l.words, listing_param(r, "q"));
+    struct listing l;
+    if (!parse_request(r, &l, api_buf(r))) {
+        out->failed = true;
+        return;
+    }
+    l.matches = api_buf(r);
+    l.rows = api_buf(r);
     l.kind->each(r, &l);
-    out->failed = out->failed || !buf_ok(l.kept) || !buf_ok(l.rows);
+    out->failed = out->failed || !buf_ok(l.matches) || !buf_ok(l.rows);
 
-    struct kept_row *kept = (struct kept_row *)(void *)l.kept->p;
-    const size_t n = buf_ok(l.kept) ? l.kept->len / sizeof *kept : 0;
+    struct match *matches = (struct match *)(void *)l.matches->p;
+    const size_t n = out->failed ? 0 : l.matches->len / sizeof *matches;
     if (l.column >= 0 && n > 1) {
-        qsort_r(kept, n, sizeof *kept, by_cell, &l);
+        qsort_r(matches, n, sizeof *matches, compare_matches, &l);
     }
     struct json j = json_to(out);
     json_obj(&j);
     json_put_u64(&j, "Total", n);
     json_key(&j, "Rows");
     json_arr(&j);
-    for (; at < n && limit > 0; at++, limit--) {
-        l.kind->write(r, l.rows->p + kept[at].at, &j);
+    for (uint64_t i = l.offset; i < n && i < l.offset + l.limit; i++) {
+        l.kind->write(r, l.rows->p + matches[i].offset, &j);
     }
     json_arr_end(&j);
+    if (l.kind->has_lookups) {
+        consumers_put_scope(r, &j);
+    }
+    listing_put_access(r, &j, l.kind->resources, listing_param(r, "service"),
+                       listing_param(r, "node"));
     json_obj_end(&j);
 }

@@ -1,8 +1,8 @@
-/* The one contract of all tables: GET x/list/KIND?q=&sort=&offset=&limit= answers {"Total","Rows"}.
+/* The endpoint behind all tables of the console: GET x/list/KIND?q=&sort=&offset=&limit=.
  *
- * A kind yields its rows as cells; what is searched, sorted and cut off is done here, and only the
- * rows that are shown are written. `q` is words that must be in a row, in any case of letters; one
- * that begins with "-" must not. `sort` is a field, with "-" before it from the greatest down. */
+ * A kind supplies its rows as cells. This module searches (search_terms.h), sorts and paginates
+ * them, and the kind then writes only the rows of the requested page. `sort` names a column, with a
+ * leading "-" for descending order. */
 #ifndef API_CONSOLE_LISTING_H_
 #define API_CONSOLE_LISTING_H_
 
@@ -11,39 +11,51 @@
 
 enum { LISTING_CELLS = 16, LISTING_LIMIT = 100, LISTING_LIMIT_MAX = 1000 };
 
-/* What a row is searched for, and sorted by: its number, if the column has numbers, else its text,
- * as people count ("web-9" before "web-10"). Texts live as long as the bracket. */
+#define LISTING_INSTANCE_RESOURCES (API_OF(ACL_SERVICE) | API_OF(ACL_NODE))
+
+/* A search reads `text`. A numeric column is sorted by `number`, and any other column by `text` in
+ * natural order ("web-9" before "web-10"). The text of a named column must outlive the read. */
 struct listing_cell {
     struct slice text;
     int64_t number;
 };
 
 struct listing_column {
-    const char *name; /* the field in the answer; "": it is only searched */
-    bool numbers;
+    const char *name; /* the field of the response, or "" for a column that is only searched */
+    bool numeric;
 };
 
 struct listing;
 struct listing_kind {
     const char *name;
-    struct listing_column columns[LISTING_CELLS]; /* a name of NULL ends them */
-    const char *sort;                             /* without ?sort=; NULL: as each() yields them */
-    size_t row_size;                              /* of what listing_add() takes */
+    struct listing_column columns[LISTING_CELLS]; /* terminated by a NULL name */
+    const char *sort;                             /* the default; NULL keeps the order of each() */
+    unsigned resources;                           /* API_OF() each resource that filters the rows */
+    bool has_lookups;                             /* the rows contain lookup statistics */
+    size_t row_size;                              /* of the rows passed to listing_add() */
     api_find_fn find;
-    /* Call listing_add() for each row; equal ones stay in this order. */
+    /* Calls listing_add() for each row. Rows that compare equal keep this order. */
     void (*each)(struct api_req *r, struct listing *l);
     void (*write)(struct api_req *r, const void *row, struct json *j);
 };
 
-/* All there are: listings.c. To add one, add it there. */
-extern const struct listing_kind *const listing_kinds[];
-
-/* One row: a cell for each column, and @row, which is copied, for write(). */
+/* Add a row with one cell for each column. @row is copied for write(). */
 void listing_add(struct listing *l, const struct listing_cell *cells, const void *row);
+/* Fail the response because memory is exhausted. */
+void listing_fail(struct listing *l);
 
-/* Is the list sorted by @column? What is costly to know need not be in its cell otherwise. */
+/* Return true if the list is sorted by @column. Otherwise an expensive cell can stay empty. */
 bool listing_is_by(const struct api_req *r, const char *column);
-/* The value of the parameter @name; empty without it. */
+/* Return the value of the parameter @name, or an empty slice. */
 struct slice listing_param(const struct api_req *r, const char *name);
+
+/* Write the members "Access" and "MissingPermissions" for the ACL @resources. They depend only on
+ * the token's rules, so they reveal nothing about hidden data. A @service or @node that is not
+ * empty limits the test to that name. */
+void listing_put_access(const struct api_req *r,
+                        struct json *j,
+                        unsigned resources,
+                        struct slice service,
+                        struct slice node);
 
 #endif

@@ -1,3 +1,4 @@
+/* Zones and addresses for display. */
 #include "api/console/location.h"
 
 #include "registry/routes/route_json.h"
@@ -17,7 +18,7 @@ static struct slice zone_of(struct slice locality, struct reg_list meta)
         }
     }
     if (zone.len == 0) {
-        (void)reg_map_get(meta, "zone", &zone); /* else it stays empty */
+        (void)reg_map_get(meta, "zone", &zone); /* optional */
     }
     return zone;
 }

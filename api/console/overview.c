@@ -1,51 +1,134 @@
-/* x/overview: who needs somebody, since when and why, and how all the others are.
+/* x/overview: the unhealthy services and nodes, and a summary of all other services.
  *
- * It stays short however much there is: some rows in full, the worst first, a few numbers for each
- * of many others, and counts for the rest. */
+ * The response stays small for any catalog: it has full rows for the worst services, four values
+ * for each of many others, and totals for the rest. */
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "api/console/consumers.h"
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
-#include "api/console/health/unhealthy.h"
-#include "api/console/suggestions.h"
+#include "api/console/listings.h"
+#include "api/gateways/route_table.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
 #include "registry/history/history.h"
 
-enum { ROLL_MAX = 1200 };
+enum { UNHEALTHY_MAX = 100, UNHEALTHY_MARKS = 64, SUMMARIES_MAX = 1200 };
 
 void console_overview_find(struct api_req *r, struct api_resource *res)
 {
-    const struct health_snapshot *p = health_request_find_rough(r, res);
-    res->is_long = res->is_long || (p != NULL && view_all_is_long(p, r->acl));
-    /* An instance may fail for too long by now, and the figures move, without any change. */
-    res->keep_ms = 1000;
+    (void)health_request_find_rough(r, res); /* @res reports a failure */
+    health_request_scans_all(r, res);
+    res->keep_ms = 1000; /* grace periods, lookups and metrics change without a write */
 }
 
-/* Of each: name, state, how many answer, how many there are. */
-static void put_roll(struct json *j, const struct view *all, uint32_t n)
+/* ---- unhealthy services and nodes ---- */
+
+struct unhealthy {
+    const struct view *view;
+    const struct health_service *cause; /* NULL if there is none among the listed services */
+};
+
+/* Write the services whose cause is @cause, each followed by its own dependents. A cause always
+ * failed earlier, so there are no cycles and the depth is at most UNHEALTHY_MAX. */
+static void put_caused_by(struct api_req *r,
+                          struct json *j,
+                          const struct unhealthy *rows,
+                          uint32_t n,
+                          const struct health_service *cause)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        if (rows[i].cause == cause) {
+            json_obj(j);
+            service_put_members(r, j, rows[i].view, UNHEALTHY_MARKS);
+            json_obj_end(j);
+            put_caused_by(r, j, rows, n, rows[i].view->service);
+        }
+    }
+}
+
+/* Returns the number of unhealthy services. */
+static uint32_t put_unhealthy_services(struct api_req *r,
+                                       struct json *j,
+                                       const struct view *views,
+                                       uint32_t n)
+{
+    const int64_t now_ms = request_time_ms(r);
+    struct unhealthy rows[UNHEALTHY_MAX];
+    uint32_t listed = 0;
+    uint32_t total = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        if (service_is_unhealthy(r, &views[i], now_ms) && total++ < UNHEALTHY_MAX) {
+            rows[listed++] = (struct unhealthy){.view = &views[i]};
+        }
+    }
+    for (uint32_t i = 0; i < listed; i++) {
+        const struct health_service *cause = service_cause(r, rows[i].view);
+        for (uint32_t k = 0; k < listed; k++) {
+            rows[i].cause = rows[k].view->service == cause ? cause : rows[i].cause;
+        }
+    }
+    json_key(j, "Needs");
+    json_arr(j);
+    put_caused_by(r, j, rows, listed, NULL);
+    json_arr_end(j);
+    json_put_u64(j, "NeedsTotal", total);
+    return total;
+}
+
+/* Returns the number of unhealthy nodes. */
+static uint32_t put_unhealthy_nodes(struct api_req *r, struct json *j)
+{
+    const struct health_service *nodes = health_request_snapshot(r)->nodes;
+    uint32_t total = 0;
+    json_key(j, "UnhealthyNodes");
+    json_arr(j);
+    for (const struct health_instance *x = nodes->instances; x < nodes->instances + nodes->n; x++) {
+        const struct slice name = health_instance_node(nodes, x);
+        if (x->state != REG_IS_MAINTAINED && acl_may(r->acl, ACL_NODE, name, ACL_READ) &&
+            total++ < UNHEALTHY_MAX) {
+            json_obj(j);
+            json_put_str(j, "Node", name);
+            json_put_cstr(j, "State", reg_state_name(x->state));
+            json_put_str(j, "Why", health_instance_reason(nodes, x));
+            json_put_ms(j, "Since", health_instance_since(r->reader, x));
+            json_obj_end(j);
+        }
+    }
+    json_arr_end(j);
+    json_put_u64(j, "UnhealthyNodesTotal", total);
+    return total;
+}
+
+/* ---- all services ---- */
+
+static void put_summaries(struct json *j, const struct view *views, uint32_t n)
 {
     json_key(j, "Roll");
     json_arr(j);
-    for (uint32_t i = 0; i < n && i < ROLL_MAX; i++) {
+    for (uint32_t i = 0; i < n && i < SUMMARIES_MAX; i++) {
         json_arr(j);
-        json_str(j, all[i].s->name);
-        json_u64(j, all[i].state);
-        json_u64(j, all[i].healthy);
-        json_u64(j, all[i].total);
+        json_str(j, views[i].service->name);
+        json_u64(j, views[i].state);
+        json_u64(j, views[i].healthy);
+        json_u64(j, views[i].total);
         json_arr_end(j);
     }
     json_arr_end(j);
 }
 
-/* "Last": the trouble that ended last; null in the past, where it would take long to find. */
-static void put_last(struct api_req *r, struct json *j, const struct view *all, uint32_t n)
+/* Write the most recent recovery. A historical snapshot is rough, so it has null. */
+static void put_last_recovery(struct api_req *r,
+                              struct json *j,
+                              const struct view *views,
+                              uint32_t n)
 {
     const struct view *last = NULL;
     for (uint32_t i = 0; !reg_read_is_historical(r->reader) && i < n; i++) {
-        const struct view *v = &all[i];
+        const struct view *v = &views[i];
         if (v->recovered != NULL &&
             (last == NULL || v->recovered->index > last->recovered->index)) {
             last = v;
@@ -56,80 +139,139 @@ static void put_last(struct api_req *r, struct json *j, const struct view *all, 
         json_nil(j);
     } else {
         json_obj(j);
-        json_put_str(j, "Service", last->s->name);
+        json_put_str(j, "Service", last->service->name);
         json_put_ms(j, "Ended", last->recovered->since_ms);
         json_obj_end(j);
     }
 }
 
-/* ---- figures of this server ---- */
+/* ---- suggestions ---- */
 
-struct figures {
-    double write_ms, told_ms, checks; /* NAN: not known */
-};
-
-static void take_figure(void *to, const struct metric_point *p)
+/* Write a sentence with a link to the console's @screen, filtered by @query. */
+static void put_suggestion(struct json *j, const char *screen, const char *query, const char *text)
 {
-    struct figures *f = to;
-    if (strcmp(p->spec->name, "consul.raft.commitTime") == 0 && p->count > 0) {
-        f->write_ms = p->quantiles[2];
-    } else if (strcmp(p->spec->name, "rollcall.gateways.told") == 0 && p->count > 0) {
-        f->told_ms = p->quantiles[2];
-    } else if (strcmp(p->spec->name, "rollcall.check.probe") == 0) {
-        f->checks = (double)p->count;
+    json_obj(j);
+    json_put_cstr(j, "Text", text);
+    json_key(j, "Go");
+    json_arr(j);
+    json_cstr(j, screen);
+    json_arr_end(j);
+    json_key(j, "Query");
+    json_obj(j);
+    json_put_cstr(j, "q", query);
+    json_obj_end(j);
+    json_obj_end(j);
+}
+
+static unsigned count_route_conflicts(struct api_req *r)
+{
+    const struct route_table *table = route_table(r);
+    bool *marks = table == NULL ? NULL : calloc(table->n + 1, sizeof *marks);
+    unsigned count = 0;
+    if (marks != NULL && route_conflicts_mark(table, r->acl, marks)) {
+        for (unsigned i = 0; i < table->n; i++) {
+            count += marks[i];
+        }
+    }
+    free(marks);
+    return count;
+}
+
+static void put_suggestions(struct api_req *r, struct json *j, const struct view *views, uint32_t n)
+{
+    char text[128];
+    unsigned unchecked = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        unchecked += views[i].unchecked > 0;
+    }
+    if (unchecked > 0) {
+        (void)snprintf(text, sizeof text, "%u %s without a health check", unchecked,
+                       unchecked == 1 ? "service has an instance" : "services have instances");
+        put_suggestion(j, "services", SEARCH_TERM_UNCHECKED, text);
+    }
+    const unsigned conflicts = count_route_conflicts(r);
+    if (conflicts > 0) {
+        (void)snprintf(text, sizeof text,
+                       "%u route%s in conflict: service names decide which route is used",
+                       conflicts, conflicts == 1 ? " is" : "s are");
+        put_suggestion(j, "routes", "conflict", text);
     }
 }
 
-static void put_figure(struct json *j, const char *key, double v)
+/* ---- metrics of this server ---- */
+
+struct server_metrics {
+    double write_ms, gateway_ms, checks; /* NAN if unknown */
+};
+
+static void on_metric(void *arg, const struct metric_point *p)
+{
+    struct server_metrics *m = arg;
+    if (strcmp(p->spec->name, "consul.raft.commitTime") == 0 && p->count > 0) {
+        m->write_ms = p->quantiles[2];
+    } else if (strcmp(p->spec->name, "rollcall.gateways.told") == 0 && p->count > 0) {
+        m->gateway_ms = p->quantiles[2];
+    } else if (strcmp(p->spec->name, "rollcall.check.probe") == 0) {
+        m->checks = (double)p->count;
+    }
+}
+
+static void put_metric(struct json *j, const char *key, double value)
 {
     json_key(j, key);
-    if (isfinite(v)) {
-        json_f64(j, round(v * 100) / 100);
+    if (isfinite(value)) {
+        json_f64(j, round(value * 100) / 100);
     } else {
         json_nil(j);
     }
 }
 
-static void put_figures(struct api_req *r, struct json *j)
+static void put_metrics(struct api_req *r, struct json *j)
 {
-    struct figures f = {NAN, NAN, NAN};
+    struct server_metrics m = {NAN, NAN, NAN};
     struct metrics_interval interval = {.seconds = 1};
     if (!reg_read_is_historical(r->reader)) {
-        metrics_read(clock_mono_ms(), clock_wall_ns(), &interval, take_figure, &f);
+        metrics_read(clock_mono_ms(), clock_wall_ns(), &interval, on_metric, &m);
     }
     json_key(j, "Figures");
     json_obj(j);
-    put_figure(j, "WriteP99Ms", f.write_ms);
-    put_figure(j, "ChangeToGatewayP99Ms", f.told_ms);
-    put_figure(j, "ChecksPerSecond", f.checks / interval.seconds);
+    put_metric(j, "WriteP99Ms", m.write_ms);
+    put_metric(j, "ChangeToGatewayP99Ms", m.gateway_ms);
+    put_metric(j, "ChecksPerSecond", m.checks / interval.seconds);
     json_obj_end(j);
 }
 
 void console_overview_render(struct api_req *r, struct buf *out)
 {
-    const struct health_snapshot *p = health_request_snapshot(r);
+    const struct slice any = {NULL, 0};
     uint32_t n;
-    struct view *all = view_all(p, r->acl, &n);
+    struct view *views = view_all(health_request_snapshot(r), r->acl, &n);
+    if (views == NULL) {
+        out->failed = true;
+        return;
+    }
     uint64_t instances = 0;
     for (uint32_t i = 0; i < n; i++) {
-        instances += all[i].total;
+        instances += views[i].total;
     }
     struct json j = json_to(out);
     json_obj(&j);
     json_put_ms(&j, "Time", request_time_ms(r));
     json_put_u64(&j, "Services", n);
     json_put_u64(&j, "Instances", instances);
-    const uint32_t needs = unhealthy_write(r, &j, p, all, n);
-    json_put_u64(&j, "NeedsTotal", needs);
-    put_roll(&j, all, n);
-    put_last(r, &j, all, n);
+    uint32_t unhealthy = put_unhealthy_services(r, &j, views, n);
+    unhealthy += put_unhealthy_nodes(r, &j);
+    put_summaries(&j, views, n);
+    put_last_recovery(r, &j, views, n);
     json_key(&j, "Tidy");
     json_arr(&j);
-    if (needs == 0 && !reg_read_is_historical(r->reader)) {
-        suggestions_write(r, &j, all, n);
+    if (unhealthy == 0 && !reg_read_is_historical(r->reader)) {
+        put_suggestions(r, &j, views, n);
     }
     json_arr_end(&j);
-    put_figures(r, &j);
+    put_metrics(r, &j);
+    consumers_put_scope(r, &j);
+    listing_put_access(r, &j, LISTING_INSTANCE_RESOURCES, any, any);
     json_obj_end(&j);
-    free(all);
+    free(views);
 }

@@ -1,41 +1,43 @@
+/* Parsing and matching of search terms. */
 #include "api/console/search_terms.h"
 
-void search_terms_parse(struct words *w, struct slice q)
+void search_terms_parse(struct search_terms *terms, struct slice query)
 {
-    w->n = 0;
-    while (q.len > 0 && w->n < WORDS_MAX) {
+    terms->n = 0;
+    while (query.len > 0 && terms->n < SEARCH_TERMS_MAX) {
         size_t n = 0;
-        while (n < q.len && q.p[n] != ' ') {
+        while (n < query.len && query.p[n] != ' ') {
             n++;
         }
-        const bool absent = n > 1 && q.p[0] == '-';
+        const bool negated = n > 1 && query.p[0] == '-';
         if (n > 0) {
-            w->at[w->n++] = (struct word){slice_of(q.p + absent, n - absent), absent};
+            terms->items[terms->n++] =
+                (struct search_term){slice_of(query.p + negated, n - negated), negated};
         }
-        n += n < q.len ? 1 : 0; /* the blank */
-        q = slice_of(q.p + n, q.len - n);
+        n += n < query.len ? 1 : 0; /* skip the space */
+        query = slice_of(query.p + n, query.len - n);
     }
 }
 
-bool search_term_occurs(struct slice text, struct slice word)
+bool search_term_occurs(struct slice text, struct slice term)
 {
-    const char first = slice_lower(word.p[0]);
-    for (size_t i = 0; i + word.len <= text.len; i++) {
-        if (slice_lower(text.p[i]) == first && slice_ieq(slice_of(text.p + i, word.len), word)) {
+    const char first = slice_lower(term.p[0]);
+    for (size_t i = 0; i + term.len <= text.len; i++) {
+        if (slice_lower(text.p[i]) == first && slice_ieq(slice_of(text.p + i, term.len), term)) {
             return true;
         }
     }
     return false;
 }
 
-bool search_terms_match(const struct words *w, const struct slice *texts, unsigned n)
+bool search_terms_match(const struct search_terms *terms, const struct slice *texts, unsigned n)
 {
-    for (unsigned i = 0; i < w->n; i++) {
+    for (unsigned i = 0; i < terms->n; i++) {
         bool found = false;
         for (unsigned k = 0; !found && k < n; k++) {
-            found = search_term_occurs(texts[k], w->at[i].text);
+            found = search_term_occurs(texts[k], terms->items[i].text);
         }
-        if (found == w->at[i].absent) {
+        if (found == terms->items[i].negated) {
             return false;
         }
     }

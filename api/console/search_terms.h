@@ -1,5 +1,7 @@
-/* The words that somebody searches for. Each must be in one of the texts, in any case of letters;
- * one that begins with "-" in none. Pure. */
+/* Search terms of the console's lists and of x/search. Pure.
+ *
+ * Every term must occur in one of the searched texts, ignoring case. A term that starts with "-"
+ * must occur in none of them. */
 #ifndef API_CONSOLE_SEARCH_TERMS_H_
 #define API_CONSOLE_SEARCH_TERMS_H_
 
@@ -7,20 +9,21 @@
 
 #include "base/slice.h"
 
-enum { WORDS_MAX = 16 }; /* what is beyond is not looked at */
+enum { SEARCH_TERMS_MAX = 16 }; /* further terms are ignored */
 
-struct words {
+struct search_terms {
     unsigned n;
-    struct word {
+    struct search_term {
         struct slice text;
-        bool absent;
-    } at[WORDS_MAX];
+        bool negated;
+    } items[SEARCH_TERMS_MAX];
 };
 
-/* Views into @q. */
-void search_terms_parse(struct words *w, struct slice q);
-/* Is @word, which is not empty, in @text? */
-bool search_term_occurs(struct slice text, struct slice word);
-bool search_terms_match(const struct words *w, const struct slice *texts, unsigned n);
+/* Split @query at spaces. The terms borrow from @query. */
+void search_terms_parse(struct search_terms *terms, struct slice query);
+/* Return true if @text contains @term, which must not be empty. */
+bool search_term_occurs(struct slice text, struct slice term);
+/* Return true if the @n @texts together satisfy all terms. */
+bool search_terms_match(const struct search_terms *terms, const struct slice *texts, unsigned n);
 
 #endif

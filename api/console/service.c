@@ -1,4 +1,4 @@
-/* x/service/NAME, and the list of services. */
+/* x/service/NAME and x/list/services. */
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
@@ -6,49 +6,46 @@
 #include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
 #include "api/console/listings.h"
-#include "api/console/suggestions.h"
 
-/* ---- one ---- */
+enum { LOOKUPS_KEEP_MS = 1000 }; /* lookup counts change without a write */
 
-static bool is_seen(struct api_req *r, const struct health_snapshot *p, struct view *v)
-{
-    const struct health_service *s = health_snapshot_find(p, r->tail);
-    return s != NULL && view_of(v, s, r->acl);
-}
+/* ---- x/service/NAME ---- */
 
 void console_service_find(struct api_req *r, struct api_resource *res)
 {
     struct view v;
-    const struct health_snapshot *p = health_request_find_service(r, res, r->tail);
-    if (p != NULL && !is_seen(r, p, &v)) {
-        struct buf *b = api_buf(r);
-        buf_add_str(b, "Service not found: ");
-        buf_add_slice(b, r->tail);
-        buf_add_char(b, '\0');
-        res->status = 404;
-        res->error = buf_ok(b) ? b->p : "Service not found";
+    res->keep_ms = LOOKUPS_KEEP_MS;
+    if (health_request_find_rough(r, res) == NULL || service_view(r, r->tail, &v)) {
+        return;
     }
+    /* The message depends only on the token's rules, so it does not reveal a hidden service. */
+    const bool unfiltered = r->acl == NULL || (acl_check(r->acl, ACL_SERVICE, r->tail, ACL_READ) &&
+                                               acl_check_all(r->acl, ACL_NODE, ACL_READ));
+    struct buf *text = api_buf(r);
+    buf_printf(text, "Service not found%s: ",
+               unfiltered ? "" : ", or the token lacks permission to read it");
+    buf_add_slice(text, r->tail);
+    buf_add_char(text, '\0');
+    res->status = 404;
+    res->error = buf_ok(text) ? text->p : "Service not found";
 }
 
-/* What it reads itself, and how that is. */
-static void put_reads(struct api_req *r, struct json *j, const struct view *v)
+static void put_dependencies(struct api_req *r, struct json *j, struct slice service)
 {
-    const struct health_snapshot *p = health_request_snapshot(r);
-    const struct consumer_row *reads;
-    const unsigned n = dependencies_of(r, v->s->name, &reads);
+    const struct consumer_row *rows;
+    const unsigned n = dependencies_of(r, service, &rows);
     json_key(j, "Reads");
     json_arr(j);
     for (unsigned i = 0; i < n; i++) {
-        const struct health_service *s = health_snapshot_find(p, reads[i].name);
-        struct view other;
-        if (s != NULL && view_of(&other, s, r->acl)) {
+        struct view v;
+        if (service_view(r, rows[i].name, &v)) {
             json_obj(j);
-            json_put_str(j, "Service", s->name);
-            json_put_cstr(j, "How", reads[i].how);
-            json_put_cstr(j, "State", reg_state_name(other.state));
-            json_put_u64(j, "Healthy", other.healthy);
-            json_put_u64(j, "Total", other.total);
-            json_put_str(j, "Why", view_why(&other));
+            json_put_str(j, "Service", v.service->name);
+            json_put_cstr(j, "How", rows[i].how);
+            json_put_cstr(j, "State", reg_state_name(v.state));
+            json_put_u64(j, "Healthy", v.healthy);
+            json_put_u64(j, "Total", v.total);
+            json_put_str(j, "Why", view_reason(&v));
             json_obj_end(j);
         }
     }
@@ -59,62 +56,83 @@ void console_service_render(struct api_req *r, struct buf *out)
 {
     struct view v;
     struct json j = json_to(out);
-    if (is_seen(r, health_request_snapshot(r), &v)) { /* find has seen it */
+    if (service_view(r, r->tail, &v)) { /* console_service_find() has found it */
         json_obj(&j);
-        service_members(r, &j, health_request_snapshot(r), &v, VIEW_MARKS_MAX);
-        put_reads(r, &j, &v);
+        service_put_members(r, &j, &v, VIEW_MARKS_MAX);
+        put_dependencies(r, &j, v.service->name);
+        consumers_put_scope(r, &j);
         json_obj_end(&j);
     }
 }
 
-/* ---- all ---- */
+/* ---- x/list/services ---- */
+
+struct service_row {
+    struct view view;
+    struct reg_list matching_tags;
+};
 
 static void services_find(struct api_req *r, struct api_resource *res)
 {
-    const struct health_snapshot *p = health_request_find(r, res);
-    res->is_long = res->is_long || (p != NULL && view_all_is_long(p, r->acl));
+    (void)health_request_find(r, res); /* @res reports a failure */
+    health_request_scans_all(r, res);
+    res->keep_ms = LOOKUPS_KEEP_MS;
 }
 
-static void list_service(struct api_req *r, struct listing *l, const struct view *v)
+static void add_row(struct api_req *r, struct listing *l, const struct view *v)
 {
-    int64_t last_ms = 0;
-    const bool read = listing_is_by(r, "Readers") || listing_is_by(r, "LastRead");
-    const unsigned readers = read ? service_consumers(r, v, &last_ms) : 0;
+    const struct service_row row = {*v, service_matching_tags(r, v->service->name)};
+    struct service_consumers consumers = {0};
+    if (listing_is_by(r, "Readers") || listing_is_by(r, "LastRead")) {
+        consumers = service_consumers(r, v);
+    }
+    const bool needs_owner = listing_is_by(r, "Owner") || listing_param(r, "q").len > 0;
     const struct listing_cell cells[] = {
-        {.text = v->s->name},
+        {.text = v->service->name},
         {.text = slice_str(reg_state_name(v->state)), .number = view_rank(v->state)},
         {.number = v->healthy},
         {.number = v->total},
-        {.number = (int64_t)v->by->index}, /* it rises with time */
-        {.text = view_why(v)},
-        {.text = service_contact_of(r, v).owner},
-        {.number = readers},
-        {.number = last_ms},
+        {.number = (int64_t)v->decisive->index}, /* indexes increase with time */
+        {.text = view_reason(v)},
+        {.text = needs_owner ? service_meta(r, v, "owner") : slice_of(NULL, 0)},
+        {.number = consumers.count},
+        {.number = consumers.last_ms},
         {.number = listing_is_by(r, "Routes") ? service_routes(r, v) : 0},
-        {.text = slice_str(v->unchecked > 0 ? SEARCH_TERM_UNCHECKED : NULL)}};
-    listing_add(l, cells, v);
+        {.text = slice_str(v->unchecked > 0 ? SEARCH_TERM_UNCHECKED : NULL)},
+        {.text = row.matching_tags.raw}};
+    listing_add(l, cells, &row);
 }
 
 static void services_each(struct api_req *r, struct listing *l)
 {
     uint32_t n;
-    const struct health_snapshot *p = health_request_snapshot(r);
+    struct view *views = view_all(health_request_snapshot(r), r->acl, &n);
+    const bool only_bad = slice_is(listing_param(r, "state"), "bad");
     const int64_t now_ms = request_time_ms(r);
-    struct view *all = view_all(p, r->acl, &n);
-    const bool bad = slice_is(listing_param(r, "state"), "bad");
-    for (uint32_t i = 0; i < n; i++) {
-        const struct view *v = &all[i];
-        if (!bad || v->state != REG_IS_PASSING || service_flaps(r, p, v, now_ms) > 0) {
-            list_service(r, l, v);
+    if (views == NULL) {
+        listing_fail(l);
+        return;
+    }
+    for (const struct view *v = views; v < views + n; v++) {
+        if (!only_bad || v->state != REG_IS_PASSING || service_flaps(r, v, now_ms) > 0) {
+            add_row(r, l, v);
         }
     }
-    free(all);
+    free(views);
 }
 
-static void services_write(struct api_req *r, const void *row, struct json *j)
+static void services_write(struct api_req *r, const void *data, struct json *j)
 {
+    const struct service_row *row = data;
+    struct slice tag;
     json_obj(j);
-    service_members(r, j, health_request_snapshot(r), row, VIEW_MARKS_MAX);
+    service_put_members(r, j, &row->view, VIEW_MARKS_MAX);
+    json_key(j, "MatchedTags");
+    json_arr(j);
+    for (struct rd it = reg_list_iter(row->matching_tags); reg_list_next(&it, &tag);) {
+        json_str(j, tag);
+    }
+    json_arr_end(j);
     json_obj_end(j);
 }
 
@@ -130,8 +148,11 @@ const struct listing_kind listing_services = {
                 {"Readers", true},
                 {"LastRead", true},
                 {"Routes", true},
+                {"", false},
                 {"", false}},
-    .row_size = sizeof(struct view),
+    .resources = LISTING_INSTANCE_RESOURCES,
+    .has_lookups = true,
+    .row_size = sizeof(struct service_row),
     .find = services_find,
     .each = services_each,
     .write = services_write,

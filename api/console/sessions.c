@@ -1,4 +1,5 @@
-/* x/list/sessions: who holds which lock. With ?all also the sessions that hold none. */
+/* x/list/sessions: one row for each held lock. ?all adds the sessions without a lock, and ?node
+ * limits the list to one node. */
 #include <stdlib.h>
 
 #include "api/console/listings.h"
@@ -18,35 +19,41 @@ static void sessions_find(struct api_req *r, struct api_resource *res)
     handler_depend(r, res, REG_W_KVS, none);
 }
 
-static void sessions_add(struct listing *l, struct slice key, const struct reg_session *s)
+static void add_row(struct api_req *r,
+                    struct listing *l,
+                    struct slice key,
+                    const struct reg_session *s)
 {
+    const struct slice node = listing_param(r, "node");
     const struct session_row row = {key, *s};
     const struct listing_cell cells[] = {{.text = key},
                                          {.text = s->name},
                                          {.text = s->node},
                                          {.text = s->id},
                                          {.number = s->ttl_ns}};
-    listing_add(l, cells, &row);
+    if (node.len == 0 || slice_ieq(node, s->node)) {
+        listing_add(l, cells, &row);
+    }
 }
 
-static int sessions_by_id(const void *a, const void *b)
+static int compare_ids(const void *a, const void *b)
 {
     return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-/* The ids in @held have had their rows. */
-static void add_others(struct api_req *r, struct listing *l, const struct buf *held)
+/* Add the sessions whose IDs are not in @held. */
+static void add_sessions_without_lock(struct api_req *r, struct listing *l, const struct buf *held)
 {
     struct reg_iter it;
     struct reg_session s;
     const size_t n = held->len / sizeof(struct slice);
     if (n > 1) {
-        qsort(held->p, n, sizeof(struct slice), sessions_by_id);
+        qsort(held->p, n, sizeof(struct slice), compare_ids);
     }
     reg_sessions(r->reader, &it);
     while (reg_sessions_next(&it, &s)) {
-        if (n == 0 || bsearch(&s.id, held->p, n, sizeof(struct slice), sessions_by_id) == NULL) {
-            sessions_add(l, slice_of(NULL, 0), &s);
+        if (n == 0 || bsearch(&s.id, held->p, n, sizeof(struct slice), compare_ids) == NULL) {
+            add_row(r, l, slice_of(NULL, 0), &s);
         }
     }
     reg_iter_end(&it);
@@ -54,7 +61,7 @@ static void add_others(struct api_req *r, struct listing *l, const struct buf *h
 
 static void sessions_each(struct api_req *r, struct listing *l)
 {
-    struct buf *held = api_buf(r); /* struct slice: ids */
+    struct buf *held = api_buf(r); /* struct slice: session IDs */
     struct reg_iter it;
     struct reg_kv e;
     struct reg_session s;
@@ -62,19 +69,35 @@ static void sessions_each(struct api_req *r, struct listing *l)
     reg_held(r->reader, &it);
     while (reg_held_next(&it, &e)) {
         if (key_listing_includes(&listing, e.key) && reg_session_find(r->reader, e.session, &s)) {
-            sessions_add(l, e.key, &s);
+            add_row(r, l, e.key, &s);
             buf_add(held, &s.id, sizeof s.id);
         }
     }
     reg_iter_end(&it);
     if (api_flag(r, "all")) {
-        add_others(r, l, held);
+        add_sessions_without_lock(r, l, held);
     }
 }
 
-static void sessions_write(struct api_req *r, const void *at, struct json *j)
+static void put_checks(struct json *j, const struct reg_session *s)
 {
-    const struct session_row *row = at;
+    struct slice id;
+    struct slice namespace;
+    json_key(j, "Checks");
+    json_arr(j);
+    for (struct rd it = reg_list_iter(s->node_checks); reg_list_next(&it, &id);) {
+        json_str(j, id);
+    }
+    for (struct rd it = reg_list_iter(s->service_checks);
+         reg_list_next(&it, &id) && reg_list_next(&it, &namespace);) {
+        json_str(j, id);
+    }
+    json_arr_end(j);
+}
+
+static void sessions_write(struct api_req *r, const void *data, struct json *j)
+{
+    const struct session_row *row = data;
     const struct reg_session *s = &row->session;
     (void)r;
     json_obj(j);
@@ -84,6 +107,8 @@ static void sessions_write(struct api_req *r, const void *at, struct json *j)
     json_put_str(j, "Node", s->node);
     json_put_str(j, "TTL", s->ttl);
     json_put_cstr(j, "Behavior", s->behavior == REG_SESSION_DELETE ? "delete" : "release");
+    json_put_duration(j, "LockDelay", s->lock_delay_ns);
+    put_checks(j, s);
     json_obj_end(j);
 }
 
@@ -91,6 +116,7 @@ const struct listing_kind listing_sessions = {
     .name = "sessions",
     .columns = {{"Key", false}, {"Name", false}, {"Node", false}, {"ID", false}, {"TTL", true}},
     .sort = "Key",
+    .resources = API_OF(ACL_SESSION) | API_OF(ACL_KEY),
     .row_size = sizeof(struct session_row),
     .find = sessions_find,
     .each = sessions_each,

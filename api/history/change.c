@@ -1,6 +1,4 @@
-/* x/change: when the health of anything changed before, or after, a moment: for who goes through
- * time step by step. A reader that has gone back sees nothing of what came later, so this has one
- * of its own. */
+/* x/change: the time of the previous or next health change, for stepping through history. */
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/listing.h"
@@ -10,18 +8,18 @@
 #include "registry/history/changelog.h"
 
 enum {
-    CHANGE_BESIDE_MS = 1000, /* who stands at a change stands that much behind it at most */
-    CHANGES_MAX = 200000     /* of all kinds, that are looked at */
+    CURRENT_CHANGE_MS = 1000, /* a change this close to ?from is the current one, and is skipped */
+    CHANGES_MAX = 200000      /* that one request examines */
 };
 
-/* -1 or 1; 0: neither. */
-static int direction_of(const struct api_req *r)
+/* Return ?dir, or 0 if it is neither -1 nor 1. */
+static int parse_direction(const struct api_req *r)
 {
     const struct slice dir = listing_param(r, "dir");
     return slice_is(dir, "-1") ? -1 : slice_is(dir, "1") ? 1 : 0;
 }
 
-static bool start_of(struct api_req *r, int64_t *ms)
+static bool parse_start(struct api_req *r, int64_t *ms)
 {
     *ms = request_time_ms(r);
     return request_time_param(r, "from", ms);
@@ -33,7 +31,7 @@ void console_change_find(struct api_req *r, struct api_resource *res)
     res->index = reg_read_index(r->reader);
     res->private_body = true;
     res->is_long = true;
-    if (direction_of(r) == 0 || !start_of(r, &ms)) {
+    if (parse_direction(r) == 0 || !parse_start(r, &ms)) {
         res->status = 400;
         res->error =
             "Invalid value for ?dir or ?from: ?dir must be -1 or 1, and ?from must "
@@ -41,46 +39,48 @@ void console_change_find(struct api_req *r, struct api_resource *res)
     }
 }
 
-static bool is_of_health(const struct reg_change *c, struct slice service)
+static bool changes_state(const struct reg_change *c)
 {
-    if (c->kind != REG_KIND_CHECK) {
-        return false;
-    }
-    const struct reg_check *k = c->exists ? &c->after.check : &c->before.check;
     const enum reg_state from = c->existed ? reg_state_of_check(&c->before.check) : REG_IS_PASSING;
     const enum reg_state to = c->exists ? reg_state_of_check(&c->after.check) : REG_IS_PASSING;
-    return from != to && (service.len == 0 || slice_ieq(service, k->service_name));
+    return from != to;
 }
 
-/* 0: there is none, as far as is remembered. */
+/* Return the time of the nearest change in the direction @dir, or 0 if history has none. */
 static int64_t next_change(struct reg_reader *rd, int dir, int64_t from_ms, struct slice service)
 {
-    const uint64_t at = reg_index_at(rd, from_ms + dir * CHANGE_BESIDE_MS);
+    const uint64_t at = reg_index_at(rd, from_ms + dir * CURRENT_CHANGE_MS);
     struct reg_change c;
     int64_t ms = 0;
     if (at == 0 && dir < 0) {
         return 0;
     }
-    struct reg_changelog *s =
+    struct reg_changelog *log =
         dir < 0 ? reg_changelog_backward(rd, at) : reg_changelog_forward(rd, at);
-    for (unsigned i = 0; ms == 0 && i < CHANGES_MAX && reg_changelog_next(s, &c); i++) {
-        ms = is_of_health(&c, service) ? c.ms : 0;
+    reg_changelog_filter_kinds(log, 1U << REG_KIND_CHECK);
+    reg_changelog_filter_transitions(log);
+    if (service.len > 0) {
+        reg_changelog_filter_service(log, service, false);
     }
-    reg_changelog_end(s);
+    for (unsigned i = 0; ms == 0 && i < CHANGES_MAX && reg_changelog_next(log, &c); i++) {
+        ms = changes_state(&c) ? c.ms : 0;
+    }
+    reg_changelog_end(log);
     return ms;
 }
 
 void console_change_render(struct api_req *r, struct buf *out)
 {
+    /* The request's reader can be historical, and then does not see later changes. */
     struct reg_reader *rd;
     int64_t from_ms;
-    if (!start_of(r, &from_ms) || reg_reader_open(r->server->store, NULL, NULL, &rd) != 0) {
+    if (!parse_start(r, &from_ms) || reg_reader_open(r->server->store, NULL, NULL, &rd) != 0) {
         out->failed = true;
         return;
     }
     reg_read_begin(rd);
     (void)reg_read_as(rd, r->acl);
-    const int64_t ms = next_change(rd, direction_of(r), from_ms, listing_param(r, "service"));
+    const int64_t ms = next_change(rd, parse_direction(r), from_ms, listing_param(r, "service"));
     reg_read_end(rd);
     reg_reader_close(rd);
     struct json j = json_to(out);

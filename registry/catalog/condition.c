@@ -78,8 +78,19 @@ static struct slice without_target(struct slice line)
     return line;
 }
 
+bool reg_check_has_not_run(const struct reg_check *c)
+{
+    return c->type.len > 0 && c->output.len == 0 && reg_state_of_check(c) == REG_IS_CRITICAL &&
+           reg_since_of(c).index == c->create_index;
+}
+
 struct slice reg_check_line(const struct reg_check *c)
 {
+    if (reg_check_has_not_run(c)) {
+        /* A script that fails silently leaves the record unchanged. */
+        return slice_is(c->type, "script") ? SLICE_LIT("not run yet, or failed without output")
+                                           : SLICE_LIT("not run yet");
+    }
     const struct slice said = without_target(first_line(c->output));
     const struct slice noted = first_line(c->notes);
     const struct slice best = reg_is_maintenance(c) && noted.len > 0 ? noted : said;
@@ -121,6 +132,10 @@ void reg_condition(struct reg_reader *rd, const struct reg_service *s, struct re
     weigh(&it, out);
     reg_instance_checks(rd, &it, s->node, s->id);
     weigh(&it, out);
+    if (out->index < s->create_index) { /* a node check that is older than the instance */
+        out->index = s->create_index;
+        out->since_ms = 0;
+    }
     if (out->state != REG_IS_PASSING) {
         out->why = reg_check_line(&out->by);
     }

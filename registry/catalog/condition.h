@@ -28,8 +28,7 @@ struct reg_condition {
     bool checked;        /* is there a check at all? */
     struct reg_check by; /* the one that decides: of several that say the same, the one that has
                             changed first; while all pass, last */
-    uint64_t index;      /* of the change by which it says so; without any, of the instance's
-                            beginning */
+    uint64_t index;      /* of the change by which it says so, but not before the registration */
     int64_t since_ms;    /* when that was, in Unix time; 0: only reg_condition_since() may tell */
 };
 
@@ -41,6 +40,15 @@ int64_t reg_condition_since(struct reg_reader *rd, const struct reg_condition *c
 
 /* "passing", "warning", "critical", "maintenance", "away". */
 const char *reg_state_name(enum reg_state s);
+/* Return true if an instance in this state counts as healthy. By default, clients still receive an
+ * instance that has a warning. */
+static inline bool reg_state_is_healthy(enum reg_state s)
+{
+    return s == REG_IS_PASSING || s == REG_IS_WARNING;
+}
+/* Return true if @c waits for its first result: it has been critical without output since its
+ * registration. A first result that is critical and has no output looks the same. */
+bool reg_check_has_not_run(const struct reg_check *c);
 /* What one check says of an instance. */
 enum reg_state reg_state_of_check(const struct reg_check *c);
 /* The first line of what @c says that has anything in it, without spaces around it, and no more of

@@ -1,8 +1,8 @@
-/* What the console's picture of all instances costs: bench_console DIR [CHANGES].
+/* Measures the CPU time of the console's health snapshots: bench_console DIR [CHANGES].
  *
- * 100,000 instances in 400 services, of which one changes each second; CHANGES (86,400: a day). How
- * long it takes, in CPU time, to make the picture, to follow one change, and to go back to moments
- * at random. DIR is an empty directory. */
+ * The catalog has 100,000 instances of 400 services. One instance changes each second, CHANGES
+ * times (default 86,400, a day). DIR is an empty directory. */
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -18,14 +18,14 @@ enum {
     INSTANCES = 100000,
     SERVICES = 400,
     NODES = 1000,
-    FOLLOWED = 1000,
-    LOOKS = 100,
+    UPDATES = 1000,
+    QUERIES = 100,
     FAILING = 64
 };
 #define HISTORY_MAX (UINT64_C(8) << 30)
 
 static struct rng rng;
-static struct health_cache *pictures;
+static struct health_cache *cache;
 static struct reg_reader *reader;
 
 static double cpu_ms(void)
@@ -36,7 +36,13 @@ static double cpu_ms(void)
            (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e3;
 }
 
-/* Register the instance @i, or with @status let its check say that. */
+static double heap_mb(void)
+{
+    const struct mallinfo2 info = mallinfo2();
+    return (double)(info.uordblks + info.hblkhd) / 1e6;
+}
+
+/* Register the instance @i, or set the status of its check if @status is not NULL. */
 static void write_instance(unsigned i, const char *status)
 {
     char node[HOLD_ID];
@@ -78,10 +84,10 @@ static void seed(void)
     for (unsigned i = 0; i < INSTANCES; i++) {
         write_instance(i, NULL);
     }
-    (void)hold_flush(); /* the last commands */
+    (void)hold_flush(); /* a failure ends the process */
 }
 
-/* A second passes, and an instance fails, or one that did passes again. */
+/* Advance the clock by a second, and let one instance fail or recover. */
 static void change(void)
 {
     static unsigned failing[FAILING];
@@ -97,41 +103,51 @@ static void change(void)
     (void)hold_flush();
 }
 
-/* CPU time of a look at the moment of the change @index; 0: now. */
-static double look(uint64_t index, bool rough)
+/* Return the CPU time for the snapshot at @index, or for the current snapshot if it is 0. */
+static double measure(uint64_t index, bool rough)
 {
     const double start = cpu_ms();
     reg_read_begin(reader);
     if (index != 0 && reg_read_at(reader, index) != 0) {
-        log_fatal("bench", "That is not remembered");
+        log_fatal("bench", "The index is not in history");
     }
-    const struct health_cache_moment m = {.store = hold_store,
-                                          .rd = reader,
-                                          .ms = reg_time_of(reader, reg_read_index(reader)),
-                                          .rough = rough};
-    struct health_snapshot *p = health_cache_get(pictures, &m, true);
+    const struct health_query q = {.store = hold_store,
+                                   .rd = reader,
+                                   .ms = reg_time_of(reader, reg_read_index(reader)),
+                                   .rough = rough};
+    struct health_snapshot *p = health_cache_get(cache, &q, true);
     reg_read_end(reader);
-    if (p == NULL || p->instances != INSTANCES) {
-        log_fatal("bench", "The picture is not whole");
-    }
-    if (index == 0 && rough) {
-        printf("%.1f MB for %llu instances\n", (double)health_snapshot_size(p) / 1e6,
-               (unsigned long long)p->instances);
+    if (p == NULL || p->n != SERVICES || p->services[0]->n != INSTANCES / SERVICES) {
+        log_fatal("bench", "The snapshot is incomplete");
     }
     health_snapshot_unref(p);
     return cpu_ms() - start;
 }
 
-static void look_back(uint64_t first, uint64_t last, bool rough, const char *what)
+static void measure_historical(uint64_t first, uint64_t last, bool rough, const char *label)
 {
     double sum = 0;
-    double most = 0;
-    for (int i = 0; i < LOOKS; i++) {
-        const double ms = look(first + rng_below(&rng, last - first), rough);
+    double worst = 0;
+    for (int i = 0; i < QUERIES; i++) {
+        const double ms = measure(first + rng_below(&rng, last - first), rough);
         sum += ms;
-        most = ms > most ? ms : most;
+        worst = ms > worst ? ms : worst;
     }
-    printf("%s: %.0f ms, at most %.0f\n", what, sum / LOOKS, most);
+    printf("%s: %.0f ms, worst %.0f\n", label, sum / QUERIES, worst);
+}
+
+/* A histogram or a page of timelines starts with this load. */
+static void measure_transitions(uint64_t first, uint64_t last)
+{
+    const struct transition_query query = {
+        .after = first, .upto = last, .decode_max = TRANSITIONS_MAX};
+    struct transitions all;
+    const double start = cpu_ms();
+    if (!health_cache_transitions(cache, hold_store, &query, &all)) {
+        log_fatal("bench", "Out of memory");
+    }
+    printf("loading %zu transitions: %.0f ms\n", all.list.len, cpu_ms() - start);
+    transitions_fini(&all);
 }
 
 int main(int argc, char **argv)
@@ -140,29 +156,32 @@ int main(int argc, char **argv)
     rng_seed(&rng, 1);
     hold_history = HISTORY_MAX;
     hold_open(argc > 1 ? argv[1] : ".");
-    pictures = health_cache_new();
-    if (pictures == NULL || reg_reader_open(hold_store, NULL, NULL, &reader) != 0) {
-        log_fatal("bench", "No memory");
+    cache = health_cache_new();
+    if (cache == NULL || reg_reader_open(hold_store, NULL, NULL, &reader) != 0) {
+        log_fatal("bench", "Out of memory");
     }
     seed();
     hold_wall_ns += INT64_C(3600) * 1000000000;
-    printf("the first picture: %.0f ms\n", look(0, false));
+    const double heap = heap_mb();
+    printf("first snapshot: %.0f ms", measure(0, false));
+    printf(", %.1f MB\n", heap_mb() - heap);
     double sum = 0;
-    for (int i = 0; i < FOLLOWED; i++) {
+    for (int i = 0; i < UPDATES; i++) {
         change();
-        sum += look(0, false);
+        sum += measure(0, false);
     }
-    printf("to follow a change: %.2f ms\n", sum / FOLLOWED);
+    printf("update after one change: %.2f ms\n", sum / UPDATES);
     const uint64_t first = reg_published_index(hold_store);
     for (unsigned i = 0; i < changes; i++) {
         change();
     }
-    printf("to follow %u changes at once: %.0f ms\n", changes, look(0, true));
+    printf("update after %u changes: %.0f ms\n", changes, measure(0, true));
     const uint64_t last = reg_published_index(hold_store);
-    look_back(first, last, true, "an overview of any of these seconds");
-    look_back(first, last, false, "... with since when each service is well");
+    measure_historical(first, last, true, "overview at a random second");
+    measure_historical(first, last, false, "exact snapshot at a random second");
+    measure_transitions(first, last);
     reg_reader_close(reader);
-    health_cache_free(pictures);
+    health_cache_free(cache);
     reg_close(hold_store, false);
     return 0;
 }

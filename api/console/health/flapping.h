@@ -1,28 +1,20 @@
-/* Instances that come and go: whose health changed more than four times in ten minutes. */
+/* Flapping instances: their checks changed state at least five times in ten minutes. Pure. */
 #ifndef API_CONSOLE_HEALTH_FLAPPING_H_
 #define API_CONSOLE_HEALTH_FLAPPING_H_
 
-#include <stdint.h>
+#include "api/console/health/transitions.h"
 
-#include "registry/store.h"
+enum { FLAPPING_CHANGES = 5, FLAPPING_WINDOW_MS = 10 * 60 * 1000 };
 
-enum { FLAPS_MIN = 5 /* changes */, FLAPS_MS = 10 * 60 * 1000 };
-
-struct flap {
-    uint64_t service;  /* health_name_hash() of its name */
+struct flapping {
+    uint64_t service;  /* health_name_hash() */
     uint64_t instance; /* health_instance_hash() */
     uint32_t changes;
-    int64_t until_ms; /* then the fifth last change is ten minutes ago */
+    int64_t until_ms; /* when the fifth newest change leaves the window */
 };
 
-/* Those of the ten minutes before @ms, the last change of which is that of the moment of @rd. From
- * malloc(), in *@n; NULL: none, or it is not known. Where very much changes, only the newest
- * changes count. Only where a trail may be locked. */
-struct trail;
-struct flap *flaps_of(struct trail *t,
-                      struct reg *store,
-                      struct reg_reader *rd,
-                      int64_t ms,
-                      uint32_t *n);
+/* Append a struct flapping to @out for each flapping instance. @window holds the transitions of
+ * ten minutes. The result can include instances that are no longer registered. */
+void flapping_find(const struct transitions *window, struct buf *out);
 
 #endif

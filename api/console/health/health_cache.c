@@ -1,184 +1,185 @@
-/* Two locks: `lock` for moments only, so that loops can take it; `making` for as long as a picture
- * is made, so that several who want the same wait for one. */
+/* `lock` is held only briefly, so serving loops can take it. `build_lock` is held during a build,
+ * so that concurrent requests for one snapshot build it once. */
 #include "api/console/health/health_cache.h"
 
 #include <pthread.h>
-#include <stdlib.h>
 
-#include "api/console/health/between.h"
+#include "api/console/health/flapping.h"
 #include "base/clock.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
+#include "registry/snapshot/snapshot.h"
 
-enum { PICTURES_PAST = 8, PICTURES_REST_MS = 60000 };
+enum {
+    HISTORICAL_MAX = 8,
+    IDLE_MS = 60000,
+    DIFF_DECODE_MAX = 100000,  /* changes; more would take longer than reading every instance */
+    FLAPPING_DECODE_MAX = 5000 /* changes; the next build continues with older changes */
+};
 
 struct health_cache {
-    pthread_mutex_t lock, making;
-    /* The newest of now, and those of the past that were made last. NULL: there is none. */
-    struct health_snapshot *kept[1 + PICTURES_PAST];
-    unsigned next; /* of the past, to be replaced */
-    uint64_t request_time_ms;
-    struct trail *trail;
+    pthread_mutex_t lock, build_lock;
+    struct health_snapshot *snapshots[1 + HISTORICAL_MAX]; /* the current snapshot is the first */
+    unsigned next_historical;                              /* the slot to replace */
+    _Atomic uint64_t used_ms;
+    struct transition_cache *transitions;
 };
 
 struct health_cache *health_cache_new(void)
 {
-    struct health_cache *ps = calloc(1, sizeof *ps);
-    struct trail *trail = trail_new();
-    if (ps == NULL || trail == NULL) {
-        free(ps);
-        trail_free(trail);
+    struct health_cache *cache = calloc(1, sizeof *cache);
+    struct transition_cache *transitions = transition_cache_new();
+    if (cache == NULL || transitions == NULL) {
+        free(cache);
+        transition_cache_free(transitions);
         return NULL;
     }
-    ps->trail = trail;
-    pthread_mutex_init(&ps->lock, NULL);
-    pthread_mutex_init(&ps->making, NULL);
-    return ps;
+    cache->transitions = transitions;
+    pthread_mutex_init(&cache->lock, NULL);
+    pthread_mutex_init(&cache->build_lock, NULL);
+    return cache;
 }
 
-static void pictures_drop(struct health_cache *ps)
+void health_cache_expire(struct health_cache *cache, uint64_t now_ms)
 {
-    for (int i = 0; i <= PICTURES_PAST; i++) {
-        health_snapshot_unref(ps->kept[i]);
-        ps->kept[i] = NULL;
+    if (now_ms <= cache->used_ms + IDLE_MS) {
+        return;
+    }
+    pthread_mutex_lock(&cache->lock);
+    for (int i = 0; i <= HISTORICAL_MAX; i++) {
+        health_snapshot_unref(cache->snapshots[i]);
+        cache->snapshots[i] = NULL;
+    }
+    pthread_mutex_unlock(&cache->lock);
+    transition_cache_clear(cache->transitions);
+}
+
+void health_cache_free(struct health_cache *cache)
+{
+    if (cache != NULL) {
+        health_cache_expire(cache, UINT64_MAX);
+        transition_cache_free(cache->transitions);
+        pthread_mutex_destroy(&cache->lock);
+        pthread_mutex_destroy(&cache->build_lock);
+        free(cache);
     }
 }
 
-void health_cache_free(struct health_cache *ps)
+bool health_cache_transitions(struct health_cache *cache,
+                              struct reg *store,
+                              const struct transition_query *query,
+                              struct transitions *out)
 {
-    if (ps != NULL) {
-        pictures_drop(ps);
-        trail_free(ps->trail);
-        pthread_mutex_destroy(&ps->lock);
-        pthread_mutex_destroy(&ps->making);
-        free(ps);
-    }
+    cache->used_ms = clock_mono_ms();
+    return transitions_load(out, cache->transitions, store, query);
 }
 
-void health_cache_expire(struct health_cache *ps, uint64_t now_ms)
+/* Return a reference to the usable snapshot that is nearest to the index of @rd, or NULL. *@exact
+ * is set if no check or instance changed between the two indexes. */
+static struct health_snapshot *find_nearest(struct health_cache *cache,
+                                            struct reg_reader *rd,
+                                            bool rough,
+                                            bool *exact)
 {
-    pthread_mutex_lock(&ps->lock);
-    const bool rests = now_ms > ps->request_time_ms + PICTURES_REST_MS;
-    if (rests) {
-        pictures_drop(ps);
-    }
-    pthread_mutex_unlock(&ps->lock);
-    if (rests) {
-        trail_forget(ps->trail); /* outside: somebody may have it locked for long */
-    }
-}
-
-struct trail *health_cache_trail(struct health_cache *ps)
-{
-    return ps == NULL ? NULL : ps->trail;
-}
-
-/* Nothing that a picture shows has changed from @first to @last. */
-struct span {
-    uint64_t first, last;
-};
-
-static struct span span_of(struct reg_reader *rd)
-{
-    static const enum reg_watch_kind shown[] = {REG_W_CHECKS, REG_W_INSTANCES};
-    struct span s = {0, reg_read_index(rd)};
-    for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
-        const uint64_t index = reg_index(rd, shown[i], slice_of(NULL, 0));
-        s.first = index > s.first ? index : s.first;
-    }
-    return s;
-}
-
-static uint64_t pictures_distance(const struct health_snapshot *p, uint64_t index)
-{
-    return p->index > index ? p->index - index : index - p->index;
-}
-
-/* The picture of @s, or else *@near, the nearest; both to be unreferenced. */
-static struct health_snapshot *pictures_find(struct health_cache *ps,
-                                             struct span s,
-                                             bool rough,
-                                             struct health_snapshot **near)
-{
-    struct health_snapshot *found = NULL;
-    pthread_mutex_lock(&ps->lock);
-    ps->request_time_ms = clock_mono_ms();
-    for (int i = 0; found == NULL && i <= PICTURES_PAST; i++) {
-        struct health_snapshot *p = ps->kept[i];
-        if (p == NULL || (p->rough && !rough)) {
+    const struct slice all = {NULL, 0};
+    const uint64_t index = reg_read_index(rd);
+    const uint64_t checks = reg_index(rd, REG_W_CHECKS, all);
+    const uint64_t instances = reg_index(rd, REG_W_INSTANCES, all);
+    const uint64_t restored = reg_restored_index(rd);
+    struct health_snapshot *nearest = NULL;
+    uint64_t best = UINT64_MAX;
+    pthread_mutex_lock(&cache->lock);
+    for (int i = 0; i <= HISTORICAL_MAX; i++) {
+        struct health_snapshot *s = cache->snapshots[i];
+        if (s == NULL || (s->rough && !rough)) {
             continue;
         }
-        if (p->index >= s.first && p->index <= s.last) {
-            found = health_snapshot_ref(p);
-        } else if (near != NULL && (*near == NULL || pictures_distance(p, s.last) <
-                                                         pictures_distance(*near, s.last))) {
-            health_snapshot_unref(*near);
-            *near = health_snapshot_ref(p);
+        const bool same = s->index >= MAX(checks, instances) && s->index <= index;
+        const uint64_t distance = same ? 0 : MAX(s->index, index) - MIN(s->index, index);
+        /* A restore replaces the catalog without transitions. */
+        if (distance < best && (same || MIN(s->index, index) >= restored)) {
+            nearest = s;
+            best = distance;
         }
     }
-    pthread_mutex_unlock(&ps->lock);
-    return found;
+    nearest = nearest != NULL ? health_snapshot_ref(nearest) : NULL;
+    pthread_mutex_unlock(&cache->lock);
+    *exact = best == 0;
+    return nearest;
 }
 
-static void pictures_keep(struct health_cache *ps, struct health_snapshot *p, bool past)
+static bool add_flapping(struct health_cache *cache,
+                         const struct health_query *q,
+                         struct health_snapshot *snapshot)
 {
-    pthread_mutex_lock(&ps->lock);
-    const unsigned place = past ? 1 + ps->next : 0;
-    ps->next = (ps->next + past) % PICTURES_PAST;
-    health_snapshot_unref(ps->kept[place]);
-    ps->kept[place] = health_snapshot_ref(p);
-    pthread_mutex_unlock(&ps->lock);
+    const struct transition_query window = {
+        .after = reg_index_at(q->rd, q->ms - FLAPPING_WINDOW_MS),
+        .upto = snapshot->index,
+        .decode_max = FLAPPING_DECODE_MAX};
+    struct transitions transitions;
+    const bool ok = health_cache_transitions(cache, q->store, &window, &transitions);
+    if (ok) {
+        flapping_find(&transitions, &snapshot->flapping);
+    }
+    transitions_fini(&transitions);
+    return ok && buf_ok(&snapshot->flapping);
 }
 
-/* From @near, which may be NULL. */
-static struct health_snapshot *pictures_make(struct health_cache *ps,
-                                             const struct health_cache_moment *m,
-                                             const struct health_snapshot *near)
+/* Build and cache the snapshot. @base can be NULL. */
+static struct health_snapshot *build(struct health_cache *cache,
+                                     const struct health_query *q,
+                                     const struct health_snapshot *base,
+                                     bool rough)
 {
-    struct between b = {.at = NULL};
-    const bool told =
-        near != NULL && between_of(ps->trail, m->store, near->index, reg_read_index(m->rd), &b);
-    struct health_snapshot *p = health_snapshot_new(m->rd, near, told ? &b : NULL, m->rough);
-    between_free(&b);
-    if (p != NULL) {
-        p->flaps = flaps_of(ps->trail, m->store, m->rd, m->ms, &p->n_flaps);
-        pictures_keep(ps, p, reg_read_is_historical(m->rd));
+    const uint64_t index = reg_read_index(q->rd);
+    struct transitions diff = {0};
+    bool has_diff = false;
+    if (base != NULL) {
+        const struct transition_query between = {.after = MIN(base->index, index),
+                                                 .upto = MAX(base->index, index),
+                                                 .decode_max = DIFF_DECODE_MAX};
+        has_diff = health_cache_transitions(cache, q->store, &between, &diff) && diff.complete;
     }
-    return p;
+    struct health_snapshot *snapshot =
+        health_snapshot_new(q->rd, base, has_diff ? &diff : NULL, rough);
+    transitions_fini(&diff);
+    if (snapshot == NULL || !add_flapping(cache, q, snapshot)) {
+        health_snapshot_unref(snapshot);
+        return NULL;
+    }
+    pthread_mutex_lock(&cache->lock);
+    const unsigned slot =
+        reg_read_is_historical(q->rd) ? 1 + cache->next_historical++ % HISTORICAL_MAX : 0;
+    health_snapshot_unref(cache->snapshots[slot]);
+    cache->snapshots[slot] = health_snapshot_ref(snapshot);
+    pthread_mutex_unlock(&cache->lock);
+    return snapshot;
 }
 
-struct health_snapshot *health_cache_get(struct health_cache *ps,
-                                         const struct health_cache_moment *m,
-                                         bool may_wait)
+struct health_snapshot *health_cache_get(struct health_cache *cache,
+                                         const struct health_query *query,
+                                         bool may_build)
 {
-    if (ps == NULL) {
-        return health_snapshot_new(m->rd, NULL, NULL, false);
+    if (cache == NULL) {
+        return health_snapshot_new(query->rd, NULL, NULL, false);
     }
-    const struct span s = span_of(m->rd);
-    const bool rough = m->rough && reg_read_is_historical(m->rd); /* that of now is for all */
-    struct health_snapshot *p = pictures_find(ps, s, rough, NULL);
-    if (p != NULL || !may_wait) {
-        return p;
+    /* All requests share the current snapshot, so it is never rough. */
+    const bool rough = query->rough && reg_read_is_historical(query->rd);
+    bool exact;
+    cache->used_ms = clock_mono_ms();
+    struct health_snapshot *nearest = find_nearest(cache, query->rd, rough, &exact);
+    if (exact) {
+        return nearest;
     }
-    struct health_snapshot *near = NULL;
-    pthread_mutex_lock(&ps->making);
-    p = pictures_find(ps, s, rough, &near);
-    p = p != NULL ? p : pictures_make(ps, m, near);
-    pthread_mutex_unlock(&ps->making);
-    health_snapshot_unref(near);
-    return p;
-}
-
-struct health_snapshot *health_cache_get_of(struct health_cache *ps,
-                                            const struct health_cache_moment *m,
-                                            struct slice name)
-{
-    struct health_snapshot *p = health_snapshot_new_of(m->rd, name);
-    if (p != NULL && ps != NULL) {
-        pthread_mutex_lock(&ps->lock);
-        ps->request_time_ms = clock_mono_ms();
-        pthread_mutex_unlock(&ps->lock);
-        p->flaps = flaps_of(ps->trail, m->store, m->rd, m->ms, &p->n_flaps);
+    health_snapshot_unref(nearest);
+    if (!may_build) {
+        return NULL;
     }
-    return p;
+    pthread_mutex_lock(&cache->build_lock);
+    nearest = find_nearest(cache, query->rd, rough, &exact);
+    struct health_snapshot *snapshot =
+        exact ? health_snapshot_ref(nearest) : build(cache, query, nearest, rough);
+    pthread_mutex_unlock(&cache->build_lock);
+    health_snapshot_unref(nearest);
+    return snapshot;
 }

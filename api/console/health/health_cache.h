@@ -1,40 +1,36 @@
-/* The pictures that a server keeps while somebody looks: the newest, and some of the past.
- *
- * A read asks for the one of its moment. It is there, or it is made from the nearest one, on the
- * thread of a long read (api/http/read/long_read.h), never on a serving loop. Who has not asked for a
- * minute costs nothing. Any thread. */
+/* The health snapshots that a server keeps while a console is open: the current snapshot, and the
+ * most recently built historical snapshots. A missing snapshot is derived from the nearest cached
+ * snapshot on the worker for large reads, never on a serving loop. Any thread. */
 #ifndef API_CONSOLE_HEALTH_HEALTH_CACHE_H_
 #define API_CONSOLE_HEALTH_HEALTH_CACHE_H_
 
 #include "api/console/health/health_snapshot.h"
-#include "api/console/health/trail.h"
 
 struct health_cache;
-struct health_cache *health_cache_new(void);     /* NULL: no memory */
-void health_cache_free(struct health_cache *ps); /* NULL is fine */
+struct health_cache *health_cache_new(void);        /* NULL if memory is exhausted */
+void health_cache_free(struct health_cache *cache); /* accepts NULL */
 
-/* What is to be seen: the moment of @rd, a reader of @store in its bracket. */
-struct health_cache_moment {
+struct health_query {
     struct reg *store;
-    struct reg_reader *rd;
-    int64_t ms; /* the time that is asked for (Unix) */
-    bool rough; /* will a rough picture do? */
+    struct reg_reader *rd; /* inside a read; its index selects the snapshot */
+    int64_t ms;            /* the requested Unix time, which ends the window for flapping */
+    bool rough;            /* a historical snapshot can be rough */
 };
-/* The picture of it, to be unreferenced. NULL: there is none yet and not @may_wait; or there is no
- * memory. @ps may be NULL: then none is kept. */
-struct health_snapshot *health_cache_get(struct health_cache *ps,
-                                         const struct health_cache_moment *m,
-                                         bool may_wait);
 
-/* The same of one service, made at once: quicker than all, where there is no picture yet. */
-struct health_snapshot *health_cache_get_of(struct health_cache *ps,
-                                            const struct health_cache_moment *m,
-                                            struct slice name);
+/* Return a reference to the snapshot. Returns NULL if it is not cached and @may_build is false, or
+ * if memory is exhausted. A NULL @cache builds the snapshot each time, without flapping. */
+struct health_snapshot *health_cache_get(struct health_cache *cache,
+                                         const struct health_query *query,
+                                         bool may_build);
 
-/* The trail that goes with them; NULL without @ps. */
-struct trail *health_cache_trail(struct health_cache *ps);
+/* Load transitions through the cache; see transitions_load(). */
+bool health_cache_transitions(struct health_cache *cache,
+                              struct reg *store,
+                              const struct transition_query *query,
+                              struct transitions *out);
 
-/* Call it now and then: forget them if nobody has asked for a minute before @now_ms (monotonic). */
-void health_cache_expire(struct health_cache *ps, uint64_t now_ms);
+/* Free the cached data after a minute without requests. Call it periodically with the monotonic
+ * time. */
+void health_cache_expire(struct health_cache *cache, uint64_t now_ms);
 
 #endif

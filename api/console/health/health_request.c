@@ -1,3 +1,4 @@
+/* r->user points to the request's reference. A blocking query replaces it at each evaluation. */
 #include "api/console/health/health_request.h"
 
 #include "api/console/health/health_cache.h"
@@ -6,105 +7,95 @@
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
 
-/* r->user of these reads: the request may be looked at again, with another picture. */
-struct held {
-    struct health_snapshot *picture;
-};
+enum { LOOP_SCAN_MAX = 5000 }; /* services, or instances that need an ACL check */
 
-static void asked_let_go(void *arg)
+static void release_snapshot(void *reference)
 {
-    struct held *h = arg;
-    health_snapshot_unref(h->picture);
-    h->picture = NULL;
+    health_snapshot_unref(*(struct health_snapshot **)reference);
 }
 
-static void hold(struct api_req *r, struct health_snapshot *p)
+static const struct health_snapshot *find(struct api_req *r, struct api_resource *res, bool rough)
 {
-    struct held *h = r->user;
-    if (h == NULL) {
-        h = r->user = api_alloc(r, sizeof *h);
-        api_at_end(r, asked_let_go, h);
+    const struct health_query query = {r->server->store, r->reader, request_time_ms(r), rough};
+    handler_resource(r, res, REG_W_CHECKS, slice_of(NULL, 0));
+    handler_depend(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
+    struct health_snapshot **reference = r->user;
+    if (reference == NULL) {
+        r->user = reference = api_alloc(r, sizeof *reference);
+        api_at_end(r, release_snapshot, reference);
     }
-    asked_let_go(h);
-    h->picture = p;
-}
-
-static void asked_depend(struct api_req *r, struct api_resource *res)
-{
-    const struct slice none = {NULL, 0};
-    handler_resource(r, res, REG_W_CHECKS, none);
-    handler_depend(r, res, REG_W_INSTANCES, none);
-}
-
-/* What came of it: @p, or that this takes a thread, or memory. */
-static const struct health_snapshot *asked_take(struct api_req *r,
-                                                struct api_resource *res,
-                                                struct health_snapshot *p)
-{
-    hold(r, p);
-    if (p == NULL && api_is_long_read(r)) {
+    release_snapshot(reference);
+    *reference = health_cache_get(r->server->pictures, &query, api_is_long_read(r));
+    res->is_long = *reference == NULL;
+    if (*reference == NULL && api_is_long_read(r)) {
         res->status = 500;
         res->error = "Out of memory";
     }
-    res->is_long = p == NULL;
-    return p;
-}
-
-static struct health_cache_moment asked_moment(struct api_req *r)
-{
-    return (struct health_cache_moment){
-        .store = r->server->store, .rd = r->reader, .ms = request_time_ms(r)};
+    return *reference;
 }
 
 const struct health_snapshot *health_request_find(struct api_req *r, struct api_resource *res)
 {
-    const struct health_cache_moment m = asked_moment(r);
-    asked_depend(r, res);
-    return asked_take(r, res, health_cache_get(r->server->pictures, &m, api_is_long_read(r)));
+    return find(r, res, false);
 }
 
 const struct health_snapshot *health_request_find_rough(struct api_req *r, struct api_resource *res)
 {
-    struct health_cache_moment m = asked_moment(r);
-    m.rough = true;
-    asked_depend(r, res);
-    return asked_take(r, res, health_cache_get(r->server->pictures, &m, api_is_long_read(r)));
-}
-
-const struct health_snapshot *health_request_find_service(struct api_req *r,
-                                                          struct api_resource *res,
-                                                          struct slice name)
-{
-    const struct health_cache_moment m = asked_moment(r);
-    if (!reg_read_is_historical(r->reader)) {
-        return health_request_find(r, res);
-    }
-    asked_depend(r, res);
-    return asked_take(
-        r, res, api_is_long_read(r) ? health_cache_get_of(r->server->pictures, &m, name) : NULL);
+    return find(r, res, true);
 }
 
 const struct health_snapshot *health_request_snapshot(const struct api_req *r)
 {
-    return ((const struct held *)r->user)->picture;
+    return *(struct health_snapshot **)r->user;
+}
+
+void health_request_scans_all(const struct api_req *r, struct api_resource *res)
+{
+    const struct health_snapshot *snapshot = health_request_snapshot(r);
+    uint64_t work = 0;
+    for (uint32_t i = 0; !res->is_long && i < snapshot->n; i++) {
+        work += r->acl != NULL ? snapshot->services[i]->n : 1;
+        res->is_long = work > LOOP_SCAN_MAX;
+    }
+}
+
+static void release_transitions(void *transitions)
+{
+    transitions_fini(transitions);
+}
+
+const struct transitions *health_request_transitions(struct api_req *r,
+                                                     int64_t from_ms,
+                                                     struct slice service)
+{
+    const struct transition_query query = {.after = reg_index_at(r->reader, from_ms),
+                                           .upto = reg_read_index(r->reader),
+                                           .service = service,
+                                           .acl = r->acl,
+                                           .decode_max = TRANSITIONS_MAX};
+    struct transitions *all = api_alloc(r, sizeof *all);
+    api_at_end(r, release_transitions, all);
+    if (r->server->pictures == NULL ||
+        !health_cache_transitions(r->server->pictures, r->server->store, &query, all)) {
+        return NULL;
+    }
+    all->start_ms = MAX(all->start_ms, from_ms);
+    return all;
 }
 
 int64_t request_time_ms(struct api_req *r)
 {
+    const int64_t now_ms = clock_wall_ns() / 1000000;
     struct slice at;
     int64_t ms;
-    const int64_t now_ms = clock_wall_ns() / 1000000;
-    if (!reg_read_is_historical(r->reader) || !api_param(r, "at", &at)) {
-        return now_ms;
-    }
-    if (api_moment(r, at, &ms)) {
-        return ms < now_ms ? ms : now_ms;
+    if (reg_read_is_historical(r->reader) && api_param(r, "at", &at) && api_moment(r, at, &ms)) {
+        return MIN(ms, now_ms);
     }
     return now_ms;
 }
 
 bool request_time_param(const struct api_req *r, const char *name, int64_t *ms)
 {
-    struct slice v;
-    return !api_param(r, name, &v) || v.len == 0 || api_moment(r, v, ms);
+    struct slice value;
+    return !api_param(r, name, &value) || value.len == 0 || api_moment(r, value, ms);
 }

@@ -1,28 +1,32 @@
-/* For api/console/ only: the moment that a read is about. */
+/* Gives a read the health snapshot, the transitions and the time that its ?at= selects. */
 #ifndef API_CONSOLE_HEALTH_HEALTH_REQUEST_H_
 #define API_CONSOLE_HEALTH_HEALTH_REQUEST_H_
 
 #include "api/console/health/health_snapshot.h"
 #include "api/http/endpoint.h"
 
-/* For find: the picture that this read shows. NULL: on a loop there is none yet, so @res says that
- * it is a long read; or there is no memory, and @res says so. What changes the picture wakes who
- * waits for @res. */
+/* For `find`: return the snapshot, and make @res watch it. Returns NULL if the read must restart
+ * on the worker or if memory is exhausted, and sets @res accordingly. */
 const struct health_snapshot *health_request_find(struct api_req *r, struct api_resource *res);
-/* The same, and it may be a rough one: a moment of the past comes quicker. */
+/* Like health_request_find(), but a historical snapshot can be rough, which is faster. */
 const struct health_snapshot *health_request_find_rough(struct api_req *r,
                                                         struct api_resource *res);
-/* The same, for who looks at one service: in the past there is nothing else. */
-const struct health_snapshot *health_request_find_service(struct api_req *r,
-                                                          struct api_resource *res,
-                                                          struct slice name);
-/* For render: what find has found. */
+/* For `find`, afterwards: move the read to the worker if the snapshot is too large to aggregate on
+ * a loop. */
+void health_request_scans_all(const struct api_req *r, struct api_resource *res);
+/* For `render`: return the snapshot that `find` has found. */
 const struct health_snapshot *health_request_snapshot(const struct api_req *r);
 
-/* Unix ms: now, or the time that ?at= names. */
+/* Return the transitions since @from_ms that the caller can see, of @service unless it is empty.
+ * They live as long as @r. Returns NULL if memory is exhausted. Only on the worker. */
+const struct transitions *health_request_transitions(struct api_req *r,
+                                                     int64_t from_ms,
+                                                     struct slice service);
+
+/* Return the time of ?at=, or the current time, in Unix ms. */
 int64_t request_time_ms(struct api_req *r);
-/* The time, or the age, that the parameter @name is; without it *@ms stays. False: it is neither.
- */
+/* Parse the parameter @name as a time or an age. If it is absent, *@ms is unchanged. Returns false
+ * if it is invalid. */
 bool request_time_param(const struct api_req *r, const char *name, int64_t *ms);
 
 #endif

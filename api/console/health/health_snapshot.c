@@ -1,253 +1,341 @@
-/* Services stand by key, as the store yields them, so two pictures are compared in one pass. Of a
- * service that has changed only those instances are looked at again that have, or do not pass: what
- * these say may be another text. */
+/* Builds snapshots. A changed service keeps the base's instances, except those that have
+ * transitions and those that are not passing, whose output can change without a transition. */
 #include "api/console/health/health_snapshot.h"
 
-#include <stdlib.h>
-
-#include "api/console/health/between.h"
-#include "api/console/health/health_service.h"
+#include "api/console/health/summary.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
-#include "registry/snapshot/snapshot.h"
 
-/* Walks through the services of another picture beside those of the store. */
-struct neighbour {
-    const struct health_snapshot *p; /* NULL: there is none of use */
-    uint32_t at;
-    uint64_t same; /* what has not changed since this index is the same in both */
-    const struct between *between;
-    bool rough; /* may the new one be, and is that quicker? */
+/* ---- texts ---- */
+
+static struct slice text_at(struct slice text, uint32_t offset)
+{
+    struct rd in = rd_of(slice_from(text, offset));
+    const uint16_t len = rd_u16(&in);
+    return rd_raw(&in, len);
+}
+
+static struct slice text_after(struct slice text, uint32_t offset)
+{
+    return text_at(text, offset + (uint32_t)(sizeof(uint16_t) + text_at(text, offset).len));
+}
+
+/* Returns the offset. */
+static uint32_t text_add(struct buf *text, struct slice s)
+{
+    const uint32_t offset = (uint32_t)text->len;
+    const uint16_t len = (uint16_t)MIN(s.len, UINT16_MAX);
+    buf_put_u16(text, len);
+    buf_add(text, s.p, len);
+    return offset;
+}
+
+struct slice health_instance_node(const struct health_service *s, const struct health_instance *x)
+{
+    return text_at(s->text, x->node_text);
+}
+
+struct slice health_instance_reason(const struct health_service *s, const struct health_instance *x)
+{
+    return text_after(s->text, x->node_text);
+}
+
+struct slice health_instance_id(const struct health_service *s, const struct health_instance *x)
+{
+    return text_at(s->text, x->id_text);
+}
+
+int64_t health_instance_since(struct reg_reader *rd, const struct health_instance *x)
+{
+    return x->since_ms != 0 ? x->since_ms : reg_time_of(rd, x->index);
+}
+
+/* ---- one service ---- */
+
+struct builder {
+    struct buf instances, text, scratch;
+    uint32_t node_text; /* of the previous instance */
 };
 
-static struct neighbour neighbour_of(struct reg_reader *rd,
-                                     const struct health_snapshot *near,
-                                     const struct between *between,
-                                     bool rough)
+/* Adjacent instances mostly have the same node and reason, which are then stored once. */
+static void builder_add(struct builder *b,
+                        struct health_instance x,
+                        struct slice node,
+                        struct slice id,
+                        struct slice reason)
 {
-    const uint64_t now = reg_read_index(rd);
-    /* A restore makes another past, and what is rough there would be so here. */
-    if (near == NULL || near->index < reg_restored_index(rd) || (near->rough && !rough)) {
-        return (struct neighbour){.p = NULL};
+    const struct slice text = buf_slice(&b->text);
+    if (b->instances.len == 0 || !slice_eq(text_at(text, b->node_text), node) ||
+        !slice_eq(text_after(text, b->node_text), reason)) {
+        b->node_text = text_add(&b->text, node);
+        (void)text_add(&b->text, reason); /* found by text_after() */
     }
-    return (struct neighbour){.p = near,
-                              .same = near->index < now ? near->index : now,
-                              .between = between,
-                              .rough = rough && reg_read_is_historical(rd)};
+    x.node_text = b->node_text;
+    x.id_text = text_add(&b->text, id);
+    buf_add(&b->instances, &x, sizeof x);
 }
 
-/* The service @key there; NULL: it has none. Keys rise from call to call. */
-static struct health_service *neighbour_find(struct neighbour *n, struct slice key)
+/* Add the instance @s, or with an empty ID the node s->node, in the condition @c. */
+static void builder_add_condition(struct builder *b,
+                                  const struct reg_service *s,
+                                  const struct reg_condition *c)
 {
-    int order = -1;
-    while (n->p != NULL && n->at < n->p->n &&
-           (order = slice_cmp(n->p->services[n->at]->key, key)) < 0) {
-        n->at++;
-    }
-    return order == 0 ? n->p->services[n->at] : NULL;
+    const bool passing = c->state == REG_IS_PASSING;
+    const struct health_instance x = {
+        .hash = health_instance_hash(s->node, s->id),
+        .node_hash = health_name_hash(s->node),
+        .index = c->index,
+        .since_ms = c->since_ms,
+        .state = (uint8_t)c->state,
+        .cluster_owned = s->origin == REG_ORIGIN_CLUSTER,
+        .unchecked = !c->checked,
+        .recovered = passing && c->checked && c->index > MAX(c->by.create_index, s->create_index),
+        .inherited =
+            !passing && c->by.service_name.len > 0 && !slice_ieq(c->by.service_name, s->name)};
+    builder_add(b, x, s->node, s->id, passing ? c->why : summary_of_check(&c->by, &b->scratch));
 }
 
-static bool passes(const struct turn *t)
+static void builder_read_instance(struct builder *b,
+                                  struct reg_reader *rd,
+                                  const struct reg_service *s)
 {
-    return t == NULL || t->worst == REG_IS_PASSING;
+    struct reg_condition c;
+    reg_condition(rd, s, &c);
+    builder_add_condition(b, s, &c);
 }
 
-/* Is it enough to copy @x? *@c is the copy. */
-static bool follow_is_known(const struct neighbour *n,
-                            const struct health_instance *x,
-                            struct health_instance *c)
+/* Free the builder's memory. Returns NULL if memory is exhausted. */
+static struct health_service *builder_finish(struct builder *b, struct slice key, struct slice name)
 {
-    const struct turn *own = between_find(n->between, x->id);
-    const struct turn *node = between_find(n->between, x->node);
-    *c = *x;
-    if (x->state != REG_IS_PASSING || !passes(own) || !passes(node)) {
-        return false;
-    }
-    if (own == NULL && node == NULL) {
-        return true;
-    }
-    c->index = 0;
-    c->since_ms = 0;
-    return n->rough;
-}
-
-static void follow_instance(struct service_maker *m,
-                            struct reg_reader *rd,
-                            const struct neighbour *n,
-                            const struct health_service *was,
-                            const struct health_instance *x)
-{
-    struct health_instance copy;
-    struct reg_service s;
-    if (follow_is_known(n, x, &copy)) {
-        service_maker_keep(m, &copy);
-    } else if (reg_service_find(rd, health_instance_node(was, x), health_instance_id(was, x), &s)) {
-        service_maker_look(m, rd, &s);
-    }
-}
-
-/* The service that was @was in the other picture, and has the same instances. */
-static struct health_service *follow(struct reg_reader *rd,
-                                     const struct neighbour *n,
-                                     const struct health_service *was,
-                                     bool *ok)
-{
-    struct service_maker m = SERVICE_MAKER_INIT;
-    struct health_service *made = NULL;
-    struct reg_iter it;
-    struct reg_service first;
-    reg_instances_keyed(rd, &it, was->key);
-    const bool any = reg_instances_next(&it, &first);
-    if (any) {
-        service_maker_take(&m, was);
-        for (uint32_t i = 0; i < was->n; i++) {
-            follow_instance(&m, rd, n, was, &was->instances[i]);
-        }
-        made = service_maker_end(&m, was->key, &first);
-    }
-    reg_iter_end(&it);
-    *ok = made != NULL || !any;
-    return made;
-}
-
-/* With a reference. NULL with *@ok: there is none; else without memory. */
-static struct health_service *picture_service_at(struct reg_reader *rd,
-                                                 struct neighbour *n,
-                                                 const struct reg_service_name *name,
-                                                 bool *ok)
-{
-    struct health_service *was = neighbour_find(n, name->key);
-    if (was != NULL && name->changed <= n->same) {
-        (void)atomic_fetch_add(&was->refs, 1); /* what it was does not matter */
-        return was;
-    }
-    const struct turn *t = was == NULL || n->between == NULL
-                               ? NULL
-                               : between_find(n->between, health_name_hash(was->name));
-    if (was != NULL && n->between != NULL && (t == NULL || !t->moved) &&
-        !health_service_is_spent(was)) {
-        return follow(rd, n, was, ok);
-    }
-    return health_service_new(rd, name->key, ok);
-}
-
-/* Gather in @list, an array of pointers. False: no memory. */
-static bool picture_gather(struct reg_reader *rd, struct neighbour *near, struct buf *list)
-{
-    struct reg_iter it;
-    struct reg_service_name name;
-    bool ok = true;
-    reg_service_names(rd, &it);
-    while (ok && reg_service_names_next(&it, &name)) {
-        struct health_service *s = picture_service_at(rd, near, &name, &ok);
-        if (s != NULL) {
-            buf_add(list, &s, sizeof s);
-            if (!buf_ok(list)) {
-                health_service_unref(s);
-                ok = false;
-            }
-        }
-    }
-    reg_iter_end(&it);
-    return ok;
-}
-
-/* With the references in @list. */
-static struct health_snapshot *picture_of(const struct buf *list, uint64_t index)
-{
-    struct health_snapshot *p = malloc(sizeof *p + list->len);
-    if (p == NULL) {
-        return NULL;
-    }
-    *p = (struct health_snapshot){
-        .refs = 1, .index = index, .n = (uint32_t)(list->len / sizeof p->services[0])};
-    if (p->n > 0) {
-        memcpy(p->services, list->p, list->len);
-    }
-    for (uint32_t i = 0; i < p->n; i++) {
-        p->instances += p->services[i]->n;
-    }
-    return p;
-}
-
-struct health_snapshot *health_snapshot_new(struct reg_reader *rd,
-                                            const struct health_snapshot *near,
-                                            const struct between *between,
-                                            bool rough)
-{
-    struct buf list = BUF_INIT;
-    struct neighbour n = neighbour_of(rd, near, between, rough);
-    const struct acl *as = reg_read_as(rd, NULL);
-    const bool whole = picture_gather(rd, &n, &list);
-    (void)reg_read_as(rd, as);
-    struct health_snapshot *p = whole ? picture_of(&list, reg_read_index(rd)) : NULL;
-    if (p != NULL) {
-        p->rough = n.p != NULL && (near->rough || (between != NULL && n.rough));
-    }
-    for (size_t i = 0; p == NULL && i < list.len / sizeof p->services[0]; i++) {
-        health_service_unref(((struct health_service **)(void *)list.p)[i]);
-    }
-    buf_fini(&list);
-    return p;
-}
-
-struct health_snapshot *health_snapshot_new_of(struct reg_reader *rd, struct slice name)
-{
-    struct buf list = BUF_INIT;
-    struct reg_service_key room;
-    bool ok;
-    const struct acl *as = reg_read_as(rd, NULL);
-    struct health_service *s = health_service_new(rd, reg_service_key(&room, name), &ok);
-    (void)reg_read_as(rd, as);
+    const uint32_t key_text = text_add(&b->text, key);
+    const uint32_t name_text = text_add(&b->text, name);
+    const bool ok = buf_ok(&b->text) && buf_ok(&b->instances) && b->text.len <= UINT32_MAX;
+    struct health_service *s = ok ? malloc(sizeof *s + b->instances.len + b->text.len) : NULL;
     if (s != NULL) {
-        buf_add(&list, &s, sizeof s);
+        char *text = (char *)s->instances + b->instances.len;
+        if (b->instances.len > 0) {
+            memcpy(s->instances, b->instances.p, b->instances.len);
+        }
+        memcpy(text, b->text.p, b->text.len);
+        atomic_init(&s->refs, 1);
+        s->n = (uint32_t)(b->instances.len / sizeof s->instances[0]);
+        s->text = slice_of(text, b->text.len);
+        s->key = text_at(s->text, key_text);
+        s->name = text_at(s->text, name_text);
     }
-    struct health_snapshot *p = ok && buf_ok(&list) ? picture_of(&list, reg_read_index(rd)) : NULL;
-    if (p == NULL && s != NULL) {
-        health_service_unref(s);
-    }
-    buf_fini(&list);
-    return p;
+    buf_fini(&b->instances);
+    buf_fini(&b->text);
+    buf_fini(&b->scratch);
+    return s;
 }
 
-struct health_snapshot *health_snapshot_ref(struct health_snapshot *p)
+struct health_service *health_service_read(struct reg_reader *rd, struct slice key)
 {
-    (void)atomic_fetch_add(&p->refs, 1); /* what it was does not matter */
-    return p;
+    struct builder b = {0};
+    struct slice name = {NULL, 0};
+    struct reg_iter it;
+    struct reg_service s;
+    reg_instances_keyed(rd, &it, key);
+    while (reg_instances_next(&it, &s)) {
+        name = name.len > 0 ? name : s.name;
+        builder_read_instance(&b, rd, &s);
+    }
+    struct health_service *service = builder_finish(&b, key, name);
+    reg_iter_end(&it);
+    return service;
 }
 
-void health_snapshot_unref(struct health_snapshot *p)
+static struct health_service *service_ref(struct health_service *s)
 {
-    if (p == NULL || atomic_fetch_sub(&p->refs, 1) != 1) {
-        return;
-    }
-    for (uint32_t i = 0; i < p->n; i++) {
-        health_service_unref(p->services[i]);
-    }
-    free(p->flaps);
-    free(p);
+    atomic_fetch_add(&s->refs, 1);
+    return s;
 }
 
-static int picture_by_key(const void *key, const void *service)
+void health_service_unref(struct health_service *s)
+{
+    if (s != NULL && atomic_fetch_sub(&s->refs, 1) == 1) {
+        free(s);
+    }
+}
+
+/* ---- deriving a snapshot from its base ---- */
+
+struct derivation {
+    struct reg_reader *rd;
+    const struct health_snapshot *base;
+    const struct transitions *diff;
+    bool rough;
+};
+
+/* Return true if the transitions of @subject require an instance that is passing in the base to be
+ * read again. A rough snapshot only needs to know whether a check fails at the other end. */
+static bool is_affected(const struct derivation *d, uint64_t subject)
+{
+    const struct transition *t = transitions_newest(d->diff, subject);
+    if (t == NULL || !d->rough) {
+        return t != NULL;
+    }
+    int failures[CHECK_SCOPES] = {0};
+    for (; t != NULL; t = transition_older(t)) {
+        failures[t->scope] += (t->to != REG_IS_PASSING) - (t->from != REG_IS_PASSING);
+    }
+    return failures[SCOPE_INSTANCE] != 0 || failures[SCOPE_LIVENESS] != 0 ||
+           failures[SCOPE_NODE] != 0;
+}
+
+static bool needs_read(const struct derivation *d, const struct health_instance *x)
+{
+    return x->state != REG_IS_PASSING || is_affected(d, x->hash) ||
+           (d->diff->has_node_checks && is_affected(d, x->node_hash));
+}
+
+/* Update the service @old of the base, whose set of instances has not changed. */
+static struct health_service *update_service(const struct derivation *d, struct health_service *old)
+{
+    uint32_t unchanged = 0;
+    while (unchanged < old->n && !needs_read(d, &old->instances[unchanged])) {
+        unchanged++;
+    }
+    if (unchanged == old->n) {
+        return service_ref(old);
+    }
+    struct builder b = {0};
+    for (uint32_t i = 0; i < old->n; i++) {
+        const struct health_instance *x = &old->instances[i];
+        const struct slice node = health_instance_node(old, x);
+        const struct slice id = health_instance_id(old, x);
+        struct reg_service s;
+        if (i < unchanged || !needs_read(d, x)) {
+            builder_add(&b, *x, node, id, slice_of(NULL, 0));
+        } else if (reg_service_find(d->rd, node, id, &s)) {
+            builder_read_instance(&b, d->rd, &s);
+        }
+    }
+    return builder_finish(&b, old->key, old->name);
+}
+
+static int compare_key(const void *key, const void *service)
 {
     return slice_cmp(*(const struct slice *)key, (*(struct health_service *const *)service)->key);
 }
 
-const struct health_service *health_snapshot_find(const struct health_snapshot *p,
-                                                  struct slice name)
+static struct health_service *find_key(const struct health_snapshot *snapshot, struct slice key)
 {
-    struct reg_service_key room;
-    const struct slice key = reg_service_key(&room, name);
     struct health_service *const *found =
-        bsearch(&key, p->services, p->n, sizeof p->services[0], picture_by_key);
-    return found == NULL ? NULL : *found;
+        snapshot == NULL || snapshot->n == 0
+            ? NULL
+            : bsearch(&key, snapshot->services, snapshot->n, sizeof *found, compare_key);
+    return found != NULL ? *found : NULL;
 }
 
-size_t health_snapshot_size(const struct health_snapshot *p)
+static struct health_service *derive_service(const struct derivation *d,
+                                             const struct reg_service_name *name)
 {
-    size_t bytes = sizeof *p;
-    for (uint32_t i = 0; i < p->n; i++) {
-        bytes += sizeof p->services[i] + health_service_size(p->services[i]);
+    struct health_service *old = find_key(d->base, name->key);
+    if (old != NULL && name->changed <= MIN(d->base->index, reg_read_index(d->rd))) {
+        return service_ref(old);
     }
-    return bytes;
+    if (old != NULL && d->diff != NULL && !transitions_change_members(d->diff, old->name)) {
+        return update_service(d, old);
+    }
+    return health_service_read(d->rd, name->key);
+}
+
+static bool derive_services(const struct derivation *d, struct health_snapshot *snapshot)
+{
+    VECTOR(struct health_service *) services = {0};
+    struct reg_iter it;
+    struct reg_service_name name;
+    bool ok = true;
+    reg_service_names(d->rd, &it);
+    while (ok && reg_service_names_next(&it, &name)) {
+        struct health_service *s = derive_service(d, &name);
+        ok = s != NULL && (s->n == 0 || vector_push(&services, &s));
+        if (!ok || s->n == 0) {
+            health_service_unref(s);
+        }
+    }
+    reg_iter_end(&it);
+    snapshot->services = services.items;
+    snapshot->n = (uint32_t)services.len;
+    return ok;
+}
+
+static void builder_read_node(struct builder *b, struct reg_reader *rd, struct slice name)
+{
+    struct reg_condition c;
+    reg_node_condition(rd, name, &c);
+    if (c.state != REG_IS_PASSING) {
+        builder_add_condition(b, &(struct reg_service){.node = name}, &c);
+    }
+}
+
+static struct health_service *derive_nodes(const struct derivation *d)
+{
+    struct builder b = {0};
+    if (d->diff != NULL && !d->diff->has_node_checks) {
+        const struct health_service *old = d->base->nodes;
+        for (uint32_t i = 0; i < old->n; i++) {
+            builder_read_node(&b, d->rd, health_instance_node(old, &old->instances[i]));
+        }
+    } else {
+        struct reg_iter it;
+        struct reg_node node;
+        reg_nodes(d->rd, &it);
+        while (reg_nodes_next(&it, &node)) {
+            builder_read_node(&b, d->rd, node.name);
+        }
+        reg_iter_end(&it);
+    }
+    return builder_finish(&b, slice_of(NULL, 0), slice_of(NULL, 0));
+}
+
+struct health_snapshot *health_snapshot_new(struct reg_reader *rd,
+                                            const struct health_snapshot *base,
+                                            const struct transitions *diff,
+                                            bool rough)
+{
+    const struct derivation d = {rd, base, diff, rough};
+    struct health_snapshot *snapshot = malloc(sizeof *snapshot);
+    if (snapshot == NULL) {
+        return NULL;
+    }
+    *snapshot = (struct health_snapshot){
+        .refs = 1, .index = reg_read_index(rd), .rough = rough && base != NULL};
+    const struct acl *acl = reg_read_as(rd, NULL);
+    snapshot->nodes = derive_nodes(&d);
+    const bool ok = snapshot->nodes != NULL && derive_services(&d, snapshot);
+    (void)reg_read_as(rd, acl); /* returns NULL */
+    if (!ok) {
+        health_snapshot_unref(snapshot);
+        return NULL;
+    }
+    return snapshot;
+}
+
+struct health_snapshot *health_snapshot_ref(struct health_snapshot *snapshot)
+{
+    atomic_fetch_add(&snapshot->refs, 1);
+    return snapshot;
+}
+
+void health_snapshot_unref(struct health_snapshot *snapshot)
+{
+    if (snapshot == NULL || atomic_fetch_sub(&snapshot->refs, 1) != 1) {
+        return;
+    }
+    for (uint32_t i = 0; i < snapshot->n; i++) {
+        health_service_unref(snapshot->services[i]);
+    }
+    health_service_unref(snapshot->nodes);
+    buf_fini(&snapshot->flapping);
+    free(snapshot->services);
+    free(snapshot);
+}
+
+const struct health_service *health_snapshot_find(const struct health_snapshot *snapshot,
+                                                  struct slice name)
+{
+    struct reg_service_key key;
+    return find_key(snapshot, reg_service_key(&key, name));
 }

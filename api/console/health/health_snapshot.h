@@ -1,83 +1,75 @@
-/* The picture: how all instances of all services are at one moment.
+/* A health snapshot: the state of every instance and node at one index.
  *
- * It holds what a person asks of 100,000 instances at once and what would take long to find out
- * each time; all else is read from the store. It knows of no caller: who is answered gets a view
- * (view.h), which counts only what they may see.
+ * It holds only the data that the console aggregates over the whole catalog; everything else is
+ * read from the store. It is not filtered by ACLs, so handlers read it through view.h.
  *
- * A picture is immutable, and is shared by threads. A newer or older one is made from it by looking
- * only at what has changed between the two; services that have not are the same objects. */
+ * A snapshot is immutable and shared between threads. It is derived from an earlier or later
+ * snapshot, with which it shares the services that did not change. */
 #ifndef API_CONSOLE_HEALTH_HEALTH_SNAPSHOT_H_
 #define API_CONSOLE_HEALTH_HEALTH_SNAPSHOT_H_
 
 #include <stdatomic.h>
 
-#include "api/console/health/flapping.h"
-#include "registry/catalog/condition.h"
+#include "api/console/health/transitions.h"
 
 struct health_instance {
-    uint64_t id;      /* health_instance_hash() */
-    uint64_t node;    /* health_name_hash() of its node */
-    uint64_t index;   /* of the change by which it is so; 0: a rough picture does not know it */
-    int64_t since_ms; /* when that was, in Unix time; 0: not known */
-    uint32_t text;    /* health_instance_node(), health_instance_reason() */
-    uint32_t name;    /* its id */
-    uint8_t state;    /* enum reg_state */
-    bool unchecked;   /* it has no check, nor has its node */
-    bool recovered;   /* it passes, and did not before */
-    bool inherited;   /* health_instance_reason() is from a check of a service that had this ID
-                         earlier */
+    uint64_t hash;      /* health_instance_hash() */
+    uint64_t node_hash; /* health_name_hash() */
+    uint64_t index;     /* of the change that started the state */
+    int64_t since_ms;   /* the time of that change, or 0; see health_instance_since() */
+    uint32_t node_text; /* offset of the node's name, which the reason follows */
+    uint32_t id_text;
+    uint8_t state; /* enum reg_state */
+    bool cluster_owned;
+    bool unchecked; /* neither the instance nor its node has a check */
+    bool recovered; /* it is passing, and was not always */
+    bool inherited; /* the reason comes from a check of a service that had this ID earlier */
 };
 
-/* All instances of one name. */
 struct health_service {
     atomic_uint refs;
     uint32_t n;
-    struct health_instance *instances;
-    struct slice key;   /* as in registry/catalog/service_names.h */
-    struct slice name;  /* as the first instance spells it */
-    struct slice owner; /* from Meta: "owner", and "notes", a key with what to do; may be empty */
-    struct slice notes;
-    char *text;
+    struct slice key;  /* as in registry/catalog/service_names.h */
+    struct slice name; /* as the first instance spells it */
+    struct slice text; /* strings, each after its 16-bit length */
+    struct health_instance instances[];
 };
 
 struct health_snapshot {
     atomic_uint refs;
-    uint64_t index; /* the moment: the last change that it shows */
-    bool rough;     /* since when an instance passes may be missing */
+    uint64_t index;
+    /* In a rough snapshot, only the state of a passing instance is valid. Its other fields can be
+     * those of another index. This saves most of the work for a historical overview. */
+    bool rough;
+    struct health_service *nodes; /* the nodes whose own checks fail, as instances without an ID */
+    struct buf flapping;          /* struct flapping; filled by health_cache.c */
     uint32_t n;
-    uint64_t instances;
-    struct flap *flaps; /* flapping.h: who makes the picture adds them; freed with it */
-    uint32_t n_flaps;
-    struct health_service *services[]; /* by key */
+    struct health_service **services; /* sorted by key */
 };
 
-/* All there is in the bracket of @rd, whoever it reads for. @near is of any other moment, and
- * @between tells what happened from there to here; both may be NULL, and the nearer, the quicker.
- * It is rough only if @rough, which is quicker in the past. NULL: no memory. */
-struct between;
+/* Build the snapshot at the index of @rd, ignoring its ACLs. @base is a snapshot at another index,
+ * and @diff the complete transitions between the two. Both only save work, and can be NULL. @base
+ * must not be rough unless @rough is set. Returns NULL if memory is exhausted. */
 struct health_snapshot *health_snapshot_new(struct reg_reader *rd,
-                                            const struct health_snapshot *near,
-                                            const struct between *between,
+                                            const struct health_snapshot *base,
+                                            const struct transitions *diff,
                                             bool rough);
-/* The same with nothing but the service @name in it, if there is one. */
-struct health_snapshot *health_snapshot_new_of(struct reg_reader *rd, struct slice name);
-struct health_snapshot *health_snapshot_ref(struct health_snapshot *p);
-void health_snapshot_unref(struct health_snapshot *p); /* NULL is fine */
-
-/* NULL: there is none. @name in any case. */
-const struct health_service *health_snapshot_find(const struct health_snapshot *p,
+struct health_snapshot *health_snapshot_ref(struct health_snapshot *snapshot);
+void health_snapshot_unref(struct health_snapshot *snapshot); /* accepts NULL */
+/* Return the service @name, ignoring case, or NULL. */
+const struct health_service *health_snapshot_find(const struct health_snapshot *snapshot,
                                                   struct slice name);
 
-/* Hashes of a name, of a node or a service, in any case of letters; and of what has an id on a
- * node.
- */
-uint64_t health_name_hash(struct slice name);
-uint64_t health_instance_hash(struct slice node, struct slice id);
-struct slice health_instance_node(const struct health_service *s, const struct health_instance *i);
-/* A line of text; empty while it passes. */
+/* Read the service @key through the ACLs of @rd. Returns NULL if memory is exhausted. */
+struct health_service *health_service_read(struct reg_reader *rd, struct slice key);
+void health_service_unref(struct health_service *s); /* accepts NULL */
+
+struct slice health_instance_node(const struct health_service *s, const struct health_instance *x);
+struct slice health_instance_id(const struct health_service *s, const struct health_instance *x);
+/* Return one line of text, which is empty for a passing instance. */
 struct slice health_instance_reason(const struct health_service *s,
-                                    const struct health_instance *i);
-/* Bytes that it takes, with all that it shares. */
-size_t health_snapshot_size(const struct health_snapshot *p);
+                                    const struct health_instance *x);
+/* Return the start of the state in Unix ms, or 0 if history no longer has it. */
+int64_t health_instance_since(struct reg_reader *rd, const struct health_instance *x);
 
 #endif

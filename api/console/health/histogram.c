@@ -1,101 +1,166 @@
-/* x/tape: how many instances failed, or had a warning, in each part of a time.
+/* x/tape: the number of critical and warning instances in each bucket of a time range.
  *
- * An instance counts once in a part, as its worst state there. */
+ * An instance counts once in a bucket, with its worst state in that bucket. */
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/spells.h"
+#include "api/console/health/intervals.h"
+#include "api/console/health/view.h"
 #include "api/console/listing.h"
 #include "api/endpoints/common.h"
 
-enum { TAPE_PARTS = 320, TAPE_PARTS_MAX = 2000, TAPE_HOURS = 24 };
-
-struct tape {
-    struct spell_query q;
-    uint64_t n;
+enum {
+    BUCKETS = 320,
+    BUCKETS_MAX = 2000,
+    DEFAULT_RANGE_MS = 24 * 3600 * 1000,
+    INTERVALS_MAX = 50000000, /* of one request, which then fails */
+    SERVERS_MAX = 16          /* through which one instance is followed */
 };
 
-/* ---- what is asked ---- */
+struct histogram {
+    int64_t from_ms, to_ms;
+    uint64_t n;
+    struct api_req *r;
+    const struct transitions *transitions;
+    bool *counted; /* indexed by the position of each subject's newest transition */
+    uint64_t intervals;
+    uint32_t critical[BUCKETS_MAX], warning[BUCKETS_MAX];
+    /* The instance that is being counted: passing, warning or critical, and the marked range. */
+    uint8_t worst[BUCKETS_MAX];
+    uint64_t first, end;
+};
 
-/* False: something is wrong. */
-static bool tape_of(struct api_req *r, struct tape *t)
+static bool parse_range(struct api_req *r, struct histogram *h)
 {
-    const struct slice parts = listing_param(r, "n");
-    t->q.to_ms = request_time_ms(r);
-    t->n = TAPE_PARTS;
-    t->q.service = listing_param(r, "service");
-    bool good = request_time_param(r, "to", &t->q.to_ms);
-    t->q.from_ms = t->q.to_ms - TAPE_HOURS * INT64_C(3600000);
-    good = good && request_time_param(r, "from", &t->q.from_ms);
-    return good && (parts.len == 0 || handler_uint(parts, &t->n)) && t->n > 0 &&
-           t->n <= TAPE_PARTS_MAX && t->q.from_ms < t->q.to_ms;
+    const struct slice n = listing_param(r, "n");
+    h->n = BUCKETS;
+    h->to_ms = request_time_ms(r);
+    const bool valid = request_time_param(r, "to", &h->to_ms);
+    h->from_ms = h->to_ms - DEFAULT_RANGE_MS;
+    return valid && request_time_param(r, "from", &h->from_ms) && h->from_ms < h->to_ms &&
+           (n.len == 0 || handler_uint(n, &h->n)) && h->n > 0 && h->n <= BUCKETS_MAX;
 }
 
 void console_histogram_find(struct api_req *r, struct api_resource *res)
 {
-    struct tape t;
-    if (!tape_of(r, &t)) {
+    struct histogram h;
+    if (!parse_range(r, &h)) {
         res->status = 400;
         res->error =
             "Invalid value: ?from and ?to must be times such as 2026-01-31T14:03:00Z or -1h, ?from "
             "must be before ?to, and ?n must be a number up to 2000";
         return;
     }
-    (void)health_request_find_rough(r, res); /* @res says what it needs */
-    res->is_long = true;            /* the trail */
-    res->keep_ms = 5000;            /* it moves with time */
+    (void)health_request_find_rough(r, res); /* @res reports a failure */
+    res->is_long = true;                     /* it reads the change log */
+    res->keep_ms = 5000;                     /* the range moves with time */
 }
 
-/* ---- parts ---- */
-
-struct parts {
-    uint32_t *critical, *warning;
-    uint8_t *worst; /* of the instance that is being counted: 0 nothing, 1 warning, 2 critical */
-};
-
-static uint64_t tape_part(const struct tape *t, int64_t ms)
+static uint64_t bucket_of(const struct histogram *h, int64_t ms)
 {
-    const uint64_t i = (uint64_t)(ms - t->q.from_ms) * t->n / (uint64_t)(t->q.to_ms - t->q.from_ms);
-    return i < t->n ? i : t->n - 1;
+    return MIN((uint64_t)(ms - h->from_ms) * h->n / (uint64_t)(h->to_ms - h->from_ms), h->n - 1);
 }
 
-/* Count one instance, which went through @s, @n spells. */
-static void count_instance(const struct tape *t,
-                           const struct parts *p,
-                           const struct spell *s,
-                           size_t n)
+/* Mark the buckets of one interval of the current instance. */
+static void mark(struct histogram *h, enum reg_state state, int64_t from_ms, int64_t to_ms)
 {
-    uint64_t first = t->n;
-    uint64_t last = 0;
-    for (size_t i = 0; i < n; i++) {
-        const uint64_t from = tape_part(t, s[i].from_ms);
-        const uint64_t to = tape_part(t, s[i].to_ms);
-        const uint8_t bad = s[i].state == REG_IS_WARNING ? 1 : 2;
-        first = from < first ? from : first;
-        last = to > last ? to : last;
-        for (uint64_t k = from; k <= to; k++) {
-            p->worst[k] = bad > p->worst[k] ? bad : p->worst[k];
+    from_ms = MAX(from_ms, h->from_ms);
+    to_ms = MIN(to_ms, h->to_ms);
+    if (state == REG_IS_PASSING || state == REG_IS_MAINTAINED || from_ms > to_ms) {
+        return;
+    }
+    const uint8_t level = state == REG_IS_WARNING ? REG_IS_WARNING : REG_IS_CRITICAL;
+    const uint64_t first = bucket_of(h, from_ms);
+    const uint64_t end = bucket_of(h, to_ms) + 1;
+    for (uint64_t i = first; i < end; i++) {
+        h->worst[i] = level > h->worst[i] ? level : h->worst[i];
+    }
+    h->first = MIN(h->first, first);
+    h->end = MAX(h->end, end);
+}
+
+/* Mark the intervals of an instance on one node, and on the servers that it moved from. */
+static void mark_intervals(struct histogram *h,
+                           uint64_t subject,
+                           const struct interval_source *source,
+                           unsigned depth)
+{
+    const struct transition *newest = transitions_newest(h->transitions, subject);
+    if (newest != NULL) {
+        bool *counted = &h->counted[newest - h->transitions->list.items];
+        if (*counted) {
+            return;
+        }
+        *counted = true;
+    }
+    struct intervals it;
+    struct interval interval;
+    intervals_begin(&it, h->transitions, h->r->reader, source);
+    while (h->intervals++ < INTERVALS_MAX && intervals_next(&it, &interval)) {
+        mark(h, interval.state, interval.from_ms, interval.to_ms);
+        const struct transition *from =
+            interval.registration == NULL
+                ? NULL
+                : transitions_moved_from(h->transitions, interval.registration);
+        if (from != NULL && depth < SERVERS_MAX) {
+            const struct interval_source previous = {transition_node(from), source->id, true,
+                                                     false};
+            mark_intervals(h, from->subject, &previous, depth + 1);
         }
     }
-    for (uint64_t k = first; k <= last && k < t->n; k++) {
-        p->critical[k] += p->worst[k] == 2 ? 1 : 0;
-        p->warning[k] += p->worst[k] == 1 ? 1 : 0;
-        p->worst[k] = 0;
-    }
 }
 
-static void count_all(const struct tape *t, const struct parts *p, const struct buf *spells)
+/* Add the marked buckets to the totals, and start the next instance. */
+static void count_marks(struct histogram *h)
 {
-    const struct spell *s = (const struct spell *)(const void *)spells->p;
-    const size_t n = spells->len / sizeof *s;
-    for (size_t i = 0, end; i < n; i = end) {
-        for (end = i + 1; end < n && s[end].of == s[i].of;) {
-            end++;
+    for (uint64_t i = h->first; i < h->end; i++) {
+        h->critical[i] += h->worst[i] == REG_IS_CRITICAL;
+        h->warning[i] += h->worst[i] == REG_IS_WARNING;
+        h->worst[i] = REG_IS_PASSING;
+    }
+    h->first = h->n;
+    h->end = 0;
+}
+
+static void count_service(struct histogram *h, const struct health_service *s)
+{
+    for (const struct health_instance *x = s->instances; x < s->instances + s->n; x++) {
+        const bool changed = transitions_newest(h->transitions, x->hash) != NULL ||
+                             transitions_newest(h->transitions, x->node_hash) != NULL;
+        if ((!changed && x->state == REG_IS_PASSING) || !view_includes(h->r->acl, s, x)) {
+            continue;
         }
-        count_instance(t, p, &s[i], end - i);
+        if (changed || x->inherited) { /* the caller's ACLs can hide an inherited check */
+            const struct interval_source source = {health_instance_node(s, x),
+                                                   health_instance_id(s, x), x->cluster_owned,
+                                                   x->state == REG_IS_PASSING};
+            mark_intervals(h, x->hash, &source, 0);
+        } else {
+            mark(h, x->state, x->since_ms, h->to_ms);
+        }
+        count_marks(h);
     }
 }
 
-static void put_parts(struct json *j, const char *key, const uint32_t *counts, uint64_t n)
+static void count_all(struct histogram *h, struct slice service)
+{
+    const struct health_snapshot *snapshot = health_request_snapshot(h->r);
+    for (uint32_t i = 0; i < snapshot->n; i++) {
+        if (service.len == 0 || slice_ieq(service, snapshot->services[i]->name)) {
+            count_service(h, snapshot->services[i]);
+        }
+    }
+    for (size_t i = h->transitions->list.len; i-- > 0;) {
+        const struct transition *t = &h->transitions->list.items[i];
+        if (t->kind == TRANSITION_DEREGISTERED) {
+            const struct interval_source source = {transition_node(t), transition_id(t),
+                                                   t->cluster_owned, false};
+            mark_intervals(h, t->subject, &source, 0);
+            count_marks(h);
+        }
+    }
+}
+
+static void put_counts(struct json *j, const char *key, const uint32_t *counts, uint64_t n)
 {
     json_key(j, key);
     json_arr(j);
@@ -107,21 +172,20 @@ static void put_parts(struct json *j, const char *key, const uint32_t *counts, u
 
 void console_histogram_render(struct api_req *r, struct buf *out)
 {
-    struct tape t;
-    struct buf *spells = api_buf(r);
-    if (!tape_of(r, &t) || !spells_of(r, &t.q, spells)) {
-        out->failed = true;
-        return;
+    const struct slice service = listing_param(r, "service");
+    struct histogram h = {.r = r, .first = BUCKETS_MAX};
+    h.transitions = parse_range(r, &h) ? health_request_transitions(r, h.from_ms, service) : NULL;
+    h.counted = h.transitions != NULL ? calloc(h.transitions->list.len + 1, sizeof(bool)) : NULL;
+    if (h.counted != NULL) {
+        count_all(&h, service);
     }
-    const struct parts p = {.critical = api_alloc(r, t.n * sizeof *p.critical),
-                            .warning = api_alloc(r, t.n * sizeof *p.warning),
-                            .worst = api_alloc(r, t.n)};
-    count_all(&t, &p, spells);
+    out->failed = out->failed || h.counted == NULL || h.intervals > INTERVALS_MAX;
+    free(h.counted);
     struct json j = json_to(out);
     json_obj(&j);
-    json_put_ms(&j, "From", t.q.from_ms);
-    json_put_ms(&j, "To", t.q.to_ms);
-    put_parts(&j, "Critical", p.critical, t.n);
-    put_parts(&j, "Warning", p.warning, t.n);
+    json_put_ms(&j, "From", h.from_ms);
+    json_put_ms(&j, "To", h.to_ms);
+    put_counts(&j, "Critical", h.critical, out->failed ? 0 : h.n);
+    put_counts(&j, "Warning", h.warning, out->failed ? 0 : h.n);
     json_obj_end(&j);
 }

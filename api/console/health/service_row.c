@@ -1,78 +1,115 @@
+/* Combines the view of a service with its flapping, consumers, routes and metadata. */
 #include "api/console/health/service_row.h"
 
 #include <stdio.h>
 
 #include "api/console/consumers.h"
+#include "api/console/health/flapping.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/health_service.h"
-#include "registry/history/history.h"
+#include "api/console/listing.h"
+#include "api/console/search_terms.h"
 #include "registry/routes/route.h"
 
-enum { SERVICE_PATIENCE_MS = 30000 /* of an instance that fails, while others answer */ };
+enum {
+    GRACE_MS = 30000, /* for which an instance can fail unlisted while others are healthy */
+    TAGS_PER_TERM = 4,
+    DUPLICATE_DISTANCE = 16 /* rows within which a consumer's duplicate is detected */
+};
 
-int64_t service_since(struct api_req *r, const struct view *v)
+bool service_view(const struct api_req *r, struct slice name, struct view *v)
 {
-    return v->by->since_ms != 0 ? v->by->since_ms : reg_time_of(r->reader, v->by->index);
+    const struct health_service *s = health_snapshot_find(health_request_snapshot(r), name);
+    return s != NULL && view_of(v, s, r->acl);
 }
 
-struct service_contact service_contact_of(struct api_req *r, const struct view *v)
+struct slice service_meta(struct api_req *r, const struct view *v, const char *key)
 {
-    struct service_contact contact = {.owner = {NULL, 0}};
+    struct slice value = {NULL, 0};
     struct reg_service s;
-    if (v->total == v->s->n) {
-        return (struct service_contact){.owner = v->s->owner, .notes = v->s->notes};
+    if (reg_service_find(r->reader, health_instance_node(v->service, v->first),
+                         health_instance_id(v->service, v->first), &s)) {
+        (void)reg_map_get(s.meta, key, &value); /* optional */
     }
-    /* The picture's values may be those of a hidden instance. Both fields are optional. */
-    if (reg_service_find(r->reader, health_instance_node(v->s, v->first),
-                         health_instance_id(v->s, v->first), &s)) {
-        (void)reg_map_get(s.meta, "owner", &contact.owner);
-        (void)reg_map_get(s.meta, "notes", &contact.notes);
-    }
-    return contact;
+    return value;
 }
 
-/* Is @id an instance that the caller sees? */
-static bool service_shows(const struct api_req *r, const struct view *v, uint64_t id)
+static bool contains(const struct slice *tags, unsigned n, struct slice tag)
 {
-    for (uint32_t i = 0; r->acl != NULL && i < v->s->n; i++) {
-        if (v->s->instances[i].id == id) {
-            return view_includes(r->acl, v->s, &v->s->instances[i]);
+    while (n > 0 && !slice_eq(tags[n - 1], tag)) {
+        n--;
+    }
+    return n > 0;
+}
+
+struct reg_list service_matching_tags(struct api_req *r, struct slice name)
+{
+    struct search_terms terms;
+    struct slice tags[SEARCH_TERMS_MAX * TAGS_PER_TERM];
+    unsigned found[SEARCH_TERMS_MAX] = {0};
+    unsigned n = 0;
+    struct reg_iter it;
+    struct reg_service s;
+    search_terms_parse(&terms, listing_param(r, "q"));
+    reg_instances(r->reader, &it, name);
+    while (terms.n > 0 && reg_instances_next(&it, &s)) {
+        struct slice tag;
+        for (struct rd list = reg_list_iter(s.tags); reg_list_next(&list, &tag);) {
+            for (unsigned i = 0; i < terms.n; i++) {
+                if (found[i] < TAGS_PER_TERM && search_term_occurs(tag, terms.items[i].text) &&
+                    !contains(tags, n, tag)) {
+                    found[i]++;
+                    tags[n++] = tag;
+                }
+            }
         }
     }
-    return r->acl == NULL;
+    reg_iter_end(&it);
+    if (n == 0) {
+        return (struct reg_list){{NULL, 0}};
+    }
+    struct reg_list_builder result;
+    reg_list_begin(&result, api_buf(r));
+    for (unsigned i = 0; i < n; i++) {
+        reg_list_add(&result, tags[i]);
+    }
+    return reg_list_end(&result);
 }
 
-uint32_t service_flaps(const struct api_req *r,
-                       const struct health_snapshot *p,
-                       const struct view *v,
-                       int64_t now_ms)
+static bool has_visible_instance(const struct api_req *r,
+                                 const struct health_service *s,
+                                 uint64_t hash)
 {
-    const uint64_t name = p->n_flaps > 0 ? health_name_hash(v->s->name) : 0;
-    uint32_t most = 0;
-    for (uint32_t i = 0; i < p->n_flaps; i++) {
-        const struct flap *f = &p->flaps[i];
-        if (f->service == name && f->changes > most && f->until_ms >= now_ms &&
-            service_shows(r, v, f->instance)) {
-            most = f->changes;
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (s->instances[i].hash == hash) {
+            return view_includes(r->acl, s, &s->instances[i]);
         }
     }
-    return most;
+    return false;
 }
 
-bool service_is_unhealthy(struct api_req *r,
-                          const struct health_snapshot *p,
-                          const struct view *v,
-                          int64_t now_ms)
+uint32_t service_flaps(const struct api_req *r, const struct view *v, int64_t now_ms)
 {
-    const uint32_t failing = v->count[REG_IS_CRITICAL] + v->count[REG_IS_AWAY];
-    if (v->count[REG_IS_WARNING] > 0 || (failing > 0 && v->healthy == 0) ||
-        service_flaps(r, p, v, now_ms) > 0) {
+    const struct buf *list = &health_request_snapshot(r)->flapping;
+    const struct flapping *f = (const struct flapping *)(const void *)list->p;
+    const uint64_t service = health_name_hash(v->service->name);
+    uint32_t changes = 0;
+    for (size_t i = 0; i < list->len / sizeof *f; i++) {
+        if (f[i].service == service && f[i].changes > changes && f[i].until_ms >= now_ms &&
+            has_visible_instance(r, v->service, f[i].instance)) {
+            changes = f[i].changes;
+        }
+    }
+    return changes;
+}
+
+bool service_is_unhealthy(struct api_req *r, const struct view *v, int64_t now_ms)
+{
+    if (v->count[REG_IS_WARNING] > 0 || service_flaps(r, v, now_ms) > 0) {
         return true;
     }
-    if (failing == 0) {
-        return false;
-    }
-    return now_ms - service_since(r, v) > SERVICE_PATIENCE_MS; /* also if that is unknown */
+    /* An unknown start is 0, so it exceeds the grace period. */
+    return view_failing(v) > 0 &&
+           (v->healthy == 0 || now_ms - health_instance_since(r->reader, v->decisive) > GRACE_MS);
 }
 
 unsigned service_routes(struct api_req *r, const struct view *v)
@@ -80,115 +117,81 @@ unsigned service_routes(struct api_req *r, const struct view *v)
     struct reg_iter it;
     struct reg_route route;
     unsigned n = 0;
-    reg_routes(r->reader, &it, v->s->name);
+    reg_routes(r->reader, &it, v->service->name);
     while (reg_routes_next(&it, &route)) {
-        n += route.disabled ? 0 : 1;
+        n += !route.disabled;
     }
     reg_iter_end(&it);
     return n;
 }
 
-static bool service_fails(const struct view *v)
+const struct health_service *service_cause(struct api_req *r, const struct view *v)
 {
-    return v->state == REG_IS_CRITICAL || v->state == REG_IS_AWAY;
-}
-
-const struct health_service *service_cause(struct api_req *r,
-                                           const struct health_snapshot *p,
-                                           const struct view *v)
-{
-    const struct consumer_row *reads;
-    const unsigned n = service_fails(v) ? dependencies_of(r, v->s->name, &reads) : 0;
+    const struct consumer_row *rows;
+    const unsigned n = view_failing(v) > 0 ? dependencies_of(r, v->service->name, &rows) : 0;
     const struct health_service *cause = NULL;
-    uint64_t first = v->by->index;
+    uint64_t earliest = v->decisive->index;
     for (unsigned i = 0; i < n; i++) {
-        const struct health_service *s = health_snapshot_find(p, reads[i].name);
         struct view other;
-        if (s != NULL && view_of(&other, s, r->acl) && service_fails(&other) &&
-            other.by->index < first) {
-            first = other.by->index;
-            cause = s;
+        if (service_view(r, rows[i].name, &other) && view_failing(&other) > 0 &&
+            other.decisive->index < earliest) {
+            earliest = other.decisive->index;
+            cause = other.service;
         }
     }
     return cause;
 }
 
-/* A rough picture may not know since when a service passes. */
-static int64_t since_exactly(struct api_req *r, const struct view *v)
+/* A consumer that uses both HTTP and DNS has two rows. Among very many, it can count twice. */
+struct service_consumers service_consumers(struct api_req *r, const struct view *v)
 {
-    bool ok;
-    struct view exact;
-    const struct acl *as =
-        reg_read_as(r->reader, NULL); /* the view leaves out what is not theirs */
-    struct health_service *s = health_service_new(r->reader, v->s->key, &ok);
-    (void)reg_read_as(r->reader, as);
-    const int64_t ms = s != NULL && view_of(&exact, s, r->acl) ? service_since(r, &exact) : 0;
-    if (s != NULL) {
-        health_service_unref(s);
+    struct service_consumers out = {0};
+    const struct consumer_row *rows;
+    const unsigned n = consumers_of(r, v->service->name, &rows);
+    for (unsigned i = 0; i < n; i++) {
+        unsigned k = i - MIN(i, DUPLICATE_DISTANCE);
+        while (k < i && !slice_eq(rows[k].name, rows[i].name)) {
+            k++;
+        }
+        if (k == i && out.count++ < SERVICE_CONSUMERS_NAMED) {
+            out.names[out.count - 1] = rows[i].name;
+        }
+        out.last_ms = MAX(out.last_ms, rows[i].last_ms);
     }
+    return out;
+}
+
+/* A rough snapshot lacks the start of a passing state, so the service is then read again. */
+static int64_t service_since(struct api_req *r, const struct view *v)
+{
+    if (!health_request_snapshot(r)->rough || v->state != REG_IS_PASSING) {
+        return health_instance_since(r->reader, v->decisive);
+    }
+    struct view exact;
+    struct health_service *s = health_service_read(r->reader, v->service->key);
+    const int64_t ms = s != NULL && view_of(&exact, s, NULL)
+                           ? health_instance_since(r->reader, exact.decisive)
+                           : 0;
+    health_service_unref(s);
     return ms;
 }
 
-enum { SERVICE_READERS_NAMED = 3, SERVICE_READERS_COMPARED = 16 };
-
-/* One that reads by HTTP and by DNS has two rows. Of very many some may count twice. */
-static bool is_named_before(const struct consumer_row *rows, unsigned at)
+void service_put_members(struct api_req *r, struct json *j, const struct view *v, uint32_t marks)
 {
-    const unsigned from = at > SERVICE_READERS_COMPARED ? at - SERVICE_READERS_COMPARED : 0;
-    for (unsigned i = from; i < at; i++) {
-        if (slice_eq(rows[i].name, rows[at].name)) {
-            return true;
-        }
-    }
-    return false;
-}
+    char text[VIEW_MARKS_MAX];
+    const uint32_t flaps = service_flaps(r, v, request_time_ms(r));
+    const bool only_flapping = flaps > 0 && v->state == REG_IS_PASSING;
+    json_put_str(j, "Service", v->service->name);
+    json_put_cstr(j, "State", reg_state_name(only_flapping ? REG_IS_WARNING : v->state));
+    json_put_u64(j, "Healthy", v->healthy);
+    json_put_u64(j, "Total", v->total);
+    json_put_str(j, "Marks", slice_of(text, view_marks(v, text, marks)));
+    json_put_ms(j, "Since", service_since(r, v));
+    (void)snprintf(text, sizeof text, "flapping: %u status changes in 10 minutes", flaps);
+    json_put_str(j, "Why", only_flapping ? slice_str(text) : view_reason(v));
+    json_put_u64(j, "Flaps", flaps);
 
-static unsigned readers_count(const struct consumer_row *rows, unsigned n)
-{
-    unsigned readers = 0;
-    for (unsigned i = 0; i < n; i++) {
-        readers += !is_named_before(rows, i);
-    }
-    return readers;
-}
-
-static int64_t last_read(const struct consumer_row *rows, unsigned n)
-{
-    int64_t last_ms = 0;
-    for (unsigned i = 0; i < n; i++) {
-        last_ms = rows[i].last_ms > last_ms ? rows[i].last_ms : last_ms;
-    }
-    return last_ms;
-}
-
-unsigned service_consumers(struct api_req *r, const struct view *v, int64_t *last_ms)
-{
-    const struct consumer_row *rows;
-    const unsigned n = consumers_of(r, v->s->name, &rows);
-    *last_ms = last_read(rows, n);
-    return readers_count(rows, n);
-}
-
-static void put_readers(struct api_req *r, struct json *j, const struct view *v)
-{
-    const struct consumer_row *rows;
-    const unsigned n = consumers_of(r, v->s->name, &rows);
-    unsigned named = 0;
-    json_put_u64(j, "Readers", readers_count(rows, n));
-    json_key(j, "ReaderNames");
-    json_arr(j);
-    for (unsigned i = 0; i < n && named < SERVICE_READERS_NAMED; i++) {
-        if (!is_named_before(rows, i)) {
-            json_str(j, rows[i].name);
-            named++;
-        }
-    }
-    json_arr_end(j);
-    json_put_ms(j, "LastRead", last_read(rows, n));
-}
-
-static void put_cause(struct json *j, const struct health_service *cause)
-{
+    const struct health_service *cause = service_cause(r, v);
     json_key(j, "Cause");
     if (cause == NULL) {
         json_nil(j);
@@ -197,43 +200,17 @@ static void put_cause(struct json *j, const struct health_service *cause)
         json_put_str(j, "Service", cause->name);
         json_obj_end(j);
     }
-}
+    json_put_str(j, "Owner", service_meta(r, v, "owner"));
+    json_put_str(j, "Notes", service_meta(r, v, "notes"));
 
-static void put_why(struct json *j, const struct view *v, uint32_t flaps)
-{
-    char text[96];
-    const struct slice why = view_why(v);
-    if (flaps == 0 || why.len > 0) {
-        json_put_str(j, "Why", why);
-    } else {
-        (void)snprintf(text, sizeof text, "flapping: %u status changes in 10 minutes", flaps);
-        json_put_cstr(j, "Why", text);
+    const struct service_consumers consumers = service_consumers(r, v);
+    json_put_u64(j, "Readers", consumers.count);
+    json_key(j, "ReaderNames");
+    json_arr(j);
+    for (unsigned i = 0; i < MIN(consumers.count, SERVICE_CONSUMERS_NAMED); i++) {
+        json_str(j, consumers.names[i]);
     }
-}
-
-void service_members(struct api_req *r,
-                     struct json *j,
-                     const struct health_snapshot *p,
-                     const struct view *v,
-                     uint32_t marks)
-{
-    char text[VIEW_MARKS_MAX];
-    const uint32_t flaps = service_flaps(r, p, v, request_time_ms(r));
-    json_put_str(j, "Service", v->s->name);
-    json_put_cstr(
-        j, "State",
-        reg_state_name(flaps > 0 && v->state == REG_IS_PASSING ? REG_IS_WARNING : v->state));
-    json_put_u64(j, "Healthy", v->healthy);
-    json_put_u64(j, "Total", v->total);
-    json_put_str(j, "Marks", slice_of(text, view_marks(v, text, marks)));
-    json_put_ms(j, "Since",
-                p->rough && v->state == REG_IS_PASSING ? since_exactly(r, v) : service_since(r, v));
-    put_why(j, v, flaps);
-    json_put_u64(j, "Flaps", flaps);
-    put_cause(j, service_cause(r, p, v));
-    const struct service_contact contact = service_contact_of(r, v);
-    json_put_str(j, "Owner", contact.owner);
-    json_put_str(j, "Notes", contact.notes);
-    put_readers(r, j, v);
+    json_arr_end(j);
+    json_put_ms(j, "LastRead", consumers.last_ms);
     json_put_u64(j, "Routes", service_routes(r, v));
 }

@@ -1,4 +1,6 @@
-/* For api/console/ only: a service as x/overview, x/service and x/list/services show it. */
+/* The row of a service in x/overview, x/service and x/list/services.
+ *
+ * All functions use the snapshot of the request (health_request.h) and apply the caller's ACLs. */
 #ifndef API_CONSOLE_HEALTH_SERVICE_ROW_H_
 #define API_CONSOLE_HEALTH_SERVICE_ROW_H_
 
@@ -6,40 +8,31 @@
 #include "api/http/endpoint.h"
 #include "base/text/json.h"
 
-/* Since when it is in its state, in Unix ms; 0: that is not remembered. */
-int64_t service_since(struct api_req *r, const struct view *v);
-/* How often the instance changed that comes and goes most (flapping.h); 0: none does. */
-uint32_t service_flaps(const struct api_req *r,
-                       const struct health_snapshot *p,
-                       const struct view *v,
-                       int64_t now_ms);
-/* Does somebody have to look after it at @now_ms? It may be so later though nothing changes but the
- * time. */
-bool service_is_unhealthy(struct api_req *r,
-                          const struct health_snapshot *p,
-                          const struct view *v,
-                          int64_t now_ms);
-
-/* Of the services that it reads, the one that failed first, and before it did; NULL: none. Only for
- * what fails, as far as this server knows who reads whom, and never in the past. */
-const struct health_service *service_cause(struct api_req *r,
-                                           const struct health_snapshot *p,
-                                           const struct view *v);
-
-/* The Meta values "owner" and "notes" of the first visible instance. Either may be empty. */
-struct service_contact {
-    struct slice owner, notes;
-};
-struct service_contact service_contact_of(struct api_req *r, const struct view *v);
-
-/* All members of the object, of which there is an open one; Marks has at most @marks digits. */
-void service_members(struct api_req *r,
-                     struct json *j,
-                     const struct health_snapshot *p,
-                     const struct view *v,
-                     uint32_t marks);
-/* How many clients read it, and when one did last, in Unix ms; 0: it is not known. */
-unsigned service_consumers(struct api_req *r, const struct view *v, int64_t *last_ms);
+/* Fill @v for the service @name. Returns false if the caller sees no instance of it. */
+bool service_view(const struct api_req *r, struct slice name, struct view *v);
+/* Return the highest number of changes of a flapping instance, or 0. */
+uint32_t service_flaps(const struct api_req *r, const struct view *v, int64_t now_ms);
+/* Return true if the overview lists the service at @now_ms. This can change without a write. */
+bool service_is_unhealthy(struct api_req *r, const struct view *v, int64_t now_ms);
+/* For a failing service, return its dependency that failed first, if that failed before the service
+ * itself. Otherwise, and in a historical read, return NULL. */
+const struct health_service *service_cause(struct api_req *r, const struct view *v);
+/* Return the Meta value @key of the first visible instance, or an empty slice. */
+struct slice service_meta(struct api_req *r, const struct view *v, const char *key);
+/* Return a few tags of the service @name for each term of ?q= that they contain. */
+struct reg_list service_matching_tags(struct api_req *r, struct slice name);
+/* Return the number of enabled routes. */
 unsigned service_routes(struct api_req *r, const struct view *v);
+
+enum { SERVICE_CONSUMERS_NAMED = 3 };
+struct service_consumers {
+    unsigned count;
+    int64_t last_ms; /* of the last lookup, or 0 */
+    struct slice names[SERVICE_CONSUMERS_NAMED];
+};
+struct service_consumers service_consumers(struct api_req *r, const struct view *v);
+
+/* Write all members into the open object. Marks has at most @marks digits. */
+void service_put_members(struct api_req *r, struct json *j, const struct view *v, uint32_t marks);
 
 #endif

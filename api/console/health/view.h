@@ -1,4 +1,4 @@
-/* What one caller sees of a service in a picture, and what follows from it. */
+/* A view aggregates the instances of one service that one caller can see. Pure. */
 #ifndef API_CONSOLE_HEALTH_VIEW_H_
 #define API_CONSOLE_HEALTH_VIEW_H_
 
@@ -8,35 +8,36 @@
 enum { VIEW_MARKS_MAX = 240 };
 
 struct view {
-    const struct health_service *s;
-    const struct health_instance *by; /* of those in the worst state the one that came to it first;
-                                          while all pass, last: it tells since when, and why */
-    const struct health_instance *first;  /* the first visible instance */
-    bool filtered;                        /* ACLs apply to this view */
+    const struct health_service *service;
+    enum reg_state state; /* the worst state; maintenance only if all instances are in it */
+    /* The instance that entered `state` first, or last if all are passing. It supplies the reason
+     * and the start time. */
+    const struct health_instance *decisive;
+    const struct health_instance *first;     /* the first visible instance */
+    const struct health_instance *recovered; /* the last instance that recovered, or NULL */
+    bool filtered;                           /* ACLs apply */
     uint32_t count[REG_STATES];
-    uint32_t total, healthy; /* with a warning an instance still answers */
-    uint32_t unchecked;
-    const struct health_instance *recovered; /* the last one that did; NULL: none */
-    enum reg_state state; /* the worst there is; maintenance only if nothing else is */
+    uint32_t total, healthy, unchecked;
 };
+
+/* Aggregate the instances that @acl can see. Returns false if there are none. */
+bool view_of(struct view *v, const struct health_service *s, const struct acl *acl);
+/* Return the *@n views of all visible services, worst first. The caller frees the array. Returns
+ * NULL if memory is exhausted. */
+struct view *view_all(const struct health_snapshot *snapshot, const struct acl *acl, uint32_t *n);
 
 /* Return true if @acl can see the instance @x of @s. */
 bool view_includes(const struct acl *acl,
                    const struct health_service *s,
                    const struct health_instance *x);
-/* Return the reason for the state of v->by. The text lives as long as the picture. */
-struct slice view_why(const struct view *v);
-
-/* Count what may be seen by @acl, which may be NULL: everybody. False: nothing of it. */
-bool view_of(struct view *v, const struct health_service *s, const struct acl *acl);
-/* The same for each service, worst first. An array of @n, from malloc(); NULL: no memory, or none.
- * It is quick only for a few thousand instances, or without @acl: view_all_is_long(). */
-struct view *view_all(const struct health_snapshot *p, const struct acl *acl, uint32_t *n);
-bool view_all_is_long(const struct health_snapshot *p, const struct acl *acl);
-
-/* The worse, the lower. */
-int view_rank(enum reg_state s);
-/* A digit for each instance, worst first; of more than @max each so-many-th. */
+/* Return the reason of the decisive instance. The text lives as long as the snapshot. */
+struct slice view_reason(const struct view *v);
+/* Return the number of instances that are critical or on an unreachable node. */
+uint32_t view_failing(const struct view *v);
+/* Return the sort order of a state. The worst state is 0. */
+int view_rank(enum reg_state state);
+/* Write one digit (enum reg_state) for each instance, worst first. Above @max instances, the
+ * digits are a sample. Returns their number. */
 size_t view_marks(const struct view *v, char to[VIEW_MARKS_MAX], uint32_t max);
 
 #endif

@@ -31,7 +31,7 @@ SORTABLE_COLUMNS = {
     "sessions": "Key Name Node ID TTL",
 }
 # These fields are known only for the present, or change as time passes.
-VOLATILE_FIELDS = ("Figures", "Last", "LastRead", "ReaderNames", "Readers", "Reads", "Tidy", "Time")
+VOLATILE_FIELDS = "Figures Last LastRead Lookups ReaderNames Readers Reads Tidy Time".split()
 
 
 def register(server, service, number, status="passing", output="", node=None, **fields):

@@ -1,4 +1,4 @@
-/* /v1/x: a picture of all services that follows what happens, and goes back. */
+/* /v1/x: the console's responses, and their updates after a change. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -70,7 +70,7 @@ static void test_answers(void **state)
         {"/v1/x/list/instances?sort=-ID&limit=1", 200, "\"ID\":\"web-10\""},
         {"/v1/x/list/instances?service=web&from=-1h", 200, "\"History\":[["},
         {"/v1/x/list/instances?q=:5432", 200, "\"Total\":1"},
-        {"/v1/x/list/instances?offset=7", 200, "{\"Total\":3,\"Rows\":[]}"},
+        {"/v1/x/list/instances?offset=7", 200, "{\"Total\":3,\"Rows\":[],"},
         {"/v1/x/list/nodes?q=n1", 200, "\"Instances\":2,\"Failing\":1"},
         {"/v1/x/list/nodes?sort=Colour", 400, "Node, Address"},
         {"/v1/x/list/wishes", 404, "services, instances"},

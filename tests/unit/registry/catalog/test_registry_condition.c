@@ -102,6 +102,51 @@ static void test_without_checks(void **state)
     reg_read_end(S.rd);
 }
 
+static void test_state_starts_at_the_registration(void **state)
+{
+    (void)state;
+    struct reg_service s;
+    struct reg_condition c;
+    check(&(struct says){"disk", "", "critical", "full", ""});
+    (void)test_service(&S, "n", "later", "web", "", 80, NULL, NULL);
+    reg_read_begin(S.rd);
+    assert_true(reg_service_find(S.rd, SLICE_LIT("n"), SLICE_LIT("later"), &s));
+    reg_condition(S.rd, &s, &c);
+    assert_int_equal(c.state, REG_IS_CRITICAL);
+    assert_int_equal(c.index, s.create_index);
+    reg_read_end(S.rd);
+}
+
+static void test_check_without_a_result(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *type, *status, *output;
+        uint64_t status_index; /* the check was created at 5 */
+        const char *line;
+    } cases[] = {
+        {"http", "critical", "", 5, "not run yet"},
+        {"script", "critical", "", 5, "not run yet, or failed without output"},
+        {"http", "critical", "refused", 5, "refused"},
+        {"ttl", "critical", "", 7, "the notes"},
+        {"ttl", "warning", "", 5, "the notes"},
+        {"", "critical", "", 5, "the notes"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char since[REG_SINCE_SIZE];
+        struct reg_check c = {.type = slice_str(cases[i].type),
+                              .status = slice_str(cases[i].status),
+                              .output = slice_str(cases[i].output),
+                              .notes = SLICE_LIT("the notes"),
+                              .create_index = 5,
+                              .modify_index = 7};
+        reg_since_set(&c, (struct reg_since){cases[i].status_index, 1000}, since);
+        if (!slice_is(reg_check_line(&c), cases[i].line)) {
+            fail_msg("case %zu", i);
+        }
+    }
+}
+
 static void test_line(void **state)
 {
     (void)state;
@@ -145,6 +190,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_the_worst_decides, setup, teardown),
         cmocka_unit_test_setup_teardown(test_without_checks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_state_starts_at_the_registration, setup, teardown),
+        cmocka_unit_test(test_check_without_a_result),
         cmocka_unit_test(test_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -23,7 +23,7 @@ static void test_match(void **state)
     };
     const struct slice texts[] = {SLICE_LIT("Ledger-DB"), SLICE_LIT("10.0.0.7")};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct words w;
+        struct search_terms w;
         search_terms_parse(&w, slice_str(cases[i].q));
         if (search_terms_match(&w, texts, 2) != cases[i].matches) {
             fail_msg("\"%s\"", cases[i].q);
@@ -34,13 +34,13 @@ static void test_match(void **state)
 static void test_bound(void **state)
 {
     (void)state;
-    struct words w;
-    char many[4 * WORDS_MAX];
+    struct search_terms w;
+    char many[4 * SEARCH_TERMS_MAX];
     for (size_t i = 0; i < sizeof many; i++) {
         many[i] = i % 2 == 0 ? 'a' : ' ';
     }
     search_terms_parse(&w, slice_of(many, sizeof many));
-    assert_int_equal(w.n, WORDS_MAX);
+    assert_int_equal(w.n, SEARCH_TERMS_MAX);
 }
 
 int main(void)
