@@ -210,6 +210,6 @@ uint64_t mvcc_purge_skip(const struct mvcc_purge *purge, uint64_t *from, uint64_
 void mvcc_purge_restart_expiry(struct tx *tx)
 {
     mvcc_write(tx);
-    tx->t->past.next.len = 0;
-    tx->t->past.forgot = 0;
+    tx->t->past.expiry_position.len = 0;
+    tx->t->past.expired_until = 0;
 }
