@@ -1,4 +1,5 @@
-/* The author: u8 + bytes each for accessor, address, server and note; u16 length of all that. */
+/* An encoded author is its accessor, address, server and note, each as a u8 length and bytes. In a
+ * command, the u16 length of all four follows. */
 #include "registry/history/author.h"
 
 #include <string.h>
@@ -6,16 +7,16 @@
 #include "base/err.h"
 #include "registry/command.h"
 
-enum { SIGNED = 0x80, HEAD = 5, TYPE_AT = 4, LENGTH_SIZE = 2 };
+enum { SIGNED = 0x80, HEAD = 5, TYPE_OFFSET = 4, LENGTH_SIZE = 2 };
 
-static void author_put(struct buf *b, struct slice s)
+static void put_field(struct buf *b, struct slice s)
 {
     s.len = s.len < REG_AUTHOR_MAX ? s.len : REG_AUTHOR_MAX;
     buf_put_u8(b, (uint8_t)s.len);
     buf_add_slice(b, s);
 }
 
-static void command_set_length(char *head, size_t len)
+static void set_length(char *head, size_t len)
 {
     for (size_t i = 0; i < 4; i++) {
         head[i] = (char)(len >> 8 * i);
@@ -25,32 +26,32 @@ static void command_set_length(char *head, size_t len)
 void reg_command_sign(struct buf *command, const struct reg_author *by)
 {
     const size_t before = command->len;
-    if (!buf_ok(command) || (command->p[TYPE_AT] & SIGNED) != 0) {
+    if (!buf_ok(command) || (command->p[TYPE_OFFSET] & SIGNED) != 0) {
         return;
     }
-    author_put(command, by->accessor);
-    author_put(command, by->address);
-    author_put(command, by->server);
-    author_put(command, by->note);
+    put_field(command, by->accessor);
+    put_field(command, by->address);
+    put_field(command, by->server);
+    put_field(command, by->note);
     buf_put_u16(command, (uint16_t)(command->len - before));
     if (!buf_ok(command) || command->len - 4 > REG_COMMAND_SIZE_MAX) {
         command->failed = false;
         command->len = before;
         return;
     }
-    command->p[TYPE_AT] = (char)(command->p[TYPE_AT] | SIGNED);
-    command_set_length(command->p, command->len - 4);
+    command->p[TYPE_OFFSET] = (char)(command->p[TYPE_OFFSET] | SIGNED);
+    set_length(command->p, command->len - 4);
 }
 
 struct slice reg_command_unsigned(struct slice command, char head[5])
 {
     memcpy(head, command.p, HEAD);
-    uint8_t type = (uint8_t)head[TYPE_AT];
+    uint8_t type = (uint8_t)head[TYPE_OFFSET];
     struct slice body = slice_of(command.p + HEAD, command.len - HEAD);
     struct slice by;
     if (reg_author_split(&type, &body, &by) == 0) {
-        head[TYPE_AT] = (char)type;
-        command_set_length(head, body.len + 1);
+        head[TYPE_OFFSET] = (char)type;
+        set_length(head, body.len + 1);
     }
     return body;
 }

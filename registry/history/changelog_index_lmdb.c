@@ -249,7 +249,7 @@ static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last, uint64_
 bool changelog_index_update(struct reg *r, uint64_t until_ns)
 {
     turn_take(&r->turn); /* A compaction can replace the tables. */
-    const bool due = history_size_max(r) != 0 && r->state.index >= r->tables->past.index_due;
+    const bool due = history_size_max(r) != 0 && r->state.index >= r->tables->history.index_due;
     turn_give(&r->turn);
     if (!due) {
         return false;
@@ -265,7 +265,7 @@ bool changelog_index_update(struct reg *r, uint64_t until_ns)
     for (bool in_time = true; done < last && in_time; in_time = clock_mono_ns() < until_ns) {
         done = index_batch(r->tx, done, last, until_ns);
     }
-    r->tables->past.index_due = done < last ? 0 : r->state.index + BATCH_CHANGES;
+    r->tables->history.index_due = done < last ? 0 : r->state.index + BATCH_CHANGES;
     reg_commit(r);
     return done < last;
 }

@@ -77,23 +77,4 @@ void mvcc_versions(struct tx *tx,
                    mvcc_version_fn each,
                    void *arg);
 
-/* The writer: erase what the row @key said before the change @number, in so many versions: @erase
- * writes what is to be kept of each. That it was there, and when it changed, stays. */
-typedef void (*mvcc_erase_fn)(struct slice was, struct buf *out);
-void mvcc_purge(struct tx *tx,
-                enum table t,
-                struct slice key,
-                uint64_t number,
-                unsigned versions,
-                mvcc_erase_fn erase);
-/* The same for a row of a table without stamps (mvcc_rows.h). It erases a limited number of the
- * versions that ended at or before the change @from. 0 selects the newest versions. */
-void mvcc_purge_plain(struct tx *tx,
-                      enum table t,
-                      struct slice key,
-                      uint64_t from,
-                      mvcc_erase_fn erase);
-/* Return the @from that continues after mvcc_purge_plain(@from), or 0 if no version is left. */
-uint64_t mvcc_purge_plain_next(struct tx *tx, enum table t, struct slice key, uint64_t from);
-
 #endif

@@ -77,11 +77,11 @@ static void walk_versions(struct walk *w, struct slice key, const struct slice *
     bool more = kept && mvcc_entry_seek(w->kept, w->table, key, MVCC_NUMBER_MAX, &e);
     do {
         more = kept && walk_entry_before(w, key, more, &e);
-        if (exists && mvcc_way(w->table) == MVCC_RECORD) {
+        if (exists && mvcc_strategy(w->table) == MVCC_RECORD) {
             walk_journal(w, key, value, more ? e.number : w->r->floor);
         }
         if (more) {
-            exists = e.value.p[0] != WAS_NONE;
+            exists = e.value.p[0] != VERSION_ABSENT;
             value = mvcc_entry_value(w->tx, &e, room);
             walk_tell(w, key, e.number, exists, value);
         }
@@ -128,7 +128,7 @@ void mvcc_read_versions(struct tx *tx, const struct mvcc_export *r)
 {
     struct walk w = {.tx = tx, .r = r, .kept = mvcc_open(tx, T_VERSIONS)};
     for (enum table t = 0; t < TABLE_COUNT && !w.over; t++) {
-        if (mvcc_way(t) != MVCC_NOT) {
+        if (mvcc_strategy(t) != MVCC_NONE) {
             w.table = t;
             w.now = mvcc_open(tx, t);
             walk_table(&w);
@@ -146,8 +146,8 @@ static void journal_tell(struct walk *w, const struct mvcc_moment *row, struct r
     char at[8];
     mvcc_journal_head(&b, row);
     while (mvcc_items_next(items, &item)) {
-        const uint8_t change = item.change == CHANGE_CHANGED_BY ? CHANGE_CHANGED : item.change;
-        mvcc_item_put(&b, item.later, (uint8_t)item.table, change, item.key);
+        const uint8_t change = item.change == CHANGE_DELTA ? CHANGE_UPDATED : item.change;
+        mvcc_item_put(&b, item.offset, (uint8_t)item.table, change, item.key);
     }
     if (!buf_ok(&b)) {
         log_fatal("registry", "Out of memory for the history journal");
@@ -177,7 +177,7 @@ static bool item_good(uint8_t table, uint8_t change, struct slice key)
     struct reg_author by;
     return table == MVCC_AUTHOR
                ? reg_author_decode(key, &by) == 0
-               : table < TABLE_COUNT && change != CHANGE_CHANGED_BY && change <= CHANGE_DELETED &&
+               : table < TABLE_COUNT && change != CHANGE_DELTA && change <= CHANGE_DELETED &&
                      key.len > 0 && key.len <= KEY_SIZE;
 }
 
@@ -192,11 +192,11 @@ bool mvcc_journal_is_valid(struct slice key, struct slice value, uint64_t end)
     bool good = rd_done(&at) && first > 0 && version == JOURNAL_VERSION && ms <= MVCC_MS_MAX &&
                 first <= end && last <= end - first;
     while (good && rd_left(&in) > 0) {
-        const uint16_t later = rd_u16(&in);
+        const uint16_t offset = rd_u16(&in);
         const uint8_t table = rd_u8(&in);
         const uint8_t change = rd_u8(&in);
         const struct slice row = rd_raw(&in, rd_u16(&in));
-        good = rd_ok(&in) && later <= last && item_good(table, change, row);
+        good = rd_ok(&in) && offset <= last && item_good(table, change, row);
     }
     return good && rd_done(&in);
 }
@@ -236,7 +236,7 @@ static void group_write(struct tx *tx, struct mvcc_group *g)
 static bool group_add_diff(struct mvcc_group *g, struct slice value)
 {
     char diff[MVCC_DIFF_ROOM];
-    if (g->since == 0 || g->since >= WHOLE_EVERY - 1 || value.len > MVCC_DIFF_MAX ||
+    if (g->since == 0 || g->since >= FULL_VERSION_INTERVAL - 1 || value.len > MVCC_DIFF_MAX ||
         g->whole_size > MVCC_DIFF_MAX || !buf_ok(&g->rows)) {
         return false;
     }
@@ -246,7 +246,7 @@ static bool group_add_diff(struct mvcc_group *g, struct slice value)
         return false;
     }
     buf_put_u32(&g->rows, (uint32_t)n + 3);
-    buf_put_u8(&g->rows, WAS_NEAR);
+    buf_put_u8(&g->rows, VERSION_DELTA);
     buf_put_u16(&g->rows, (uint16_t)value.len);
     buf_add(&g->rows, diff, (size_t)n);
     return true;
@@ -261,7 +261,7 @@ static void group_add(struct mvcc_group *g, const struct mvcc_version *v)
     buf_put_bytes(&g->rows, slice_of(k.p, k.len));
     if (!v->existed || !group_add_diff(g, v->value)) {
         buf_put_u32(&g->rows, (uint32_t)v->value.len + 1);
-        buf_put_u8(&g->rows, v->existed ? WAS_WHOLE : WAS_NONE);
+        buf_put_u8(&g->rows, v->existed ? VERSION_FULL : VERSION_ABSENT);
         buf_add_slice(&g->rows, v->value);
         if (v->existed) {
             g->whole = g->rows.len - v->value.len;
@@ -295,7 +295,7 @@ void mvcc_group_end(struct tx *tx, struct mvcc_group *g)
 
 void mvcc_mark_absent(struct tx *tx, enum table t, struct slice key, uint64_t number)
 {
-    const char none = WAS_NONE;
+    const char none = VERSION_ABSENT;
     struct mvcc_key k;
     struct slice was;
     mvcc_key(&k, t, key, number);
@@ -306,7 +306,7 @@ void mvcc_mark_absent(struct tx *tx, enum table t, struct slice key, uint64_t nu
 
 void mvcc_restart(struct tx *tx, uint64_t number, int64_t ms)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     const struct slice by = p->by;
     mvcc_tail_drop(tx);
     mvcc_pending_fini(p);

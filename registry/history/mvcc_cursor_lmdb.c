@@ -28,7 +28,7 @@ struct mvcc_cursor *mvcc_cursor(struct tx *tx, enum table t, struct slice within
         memcpy(c->prefix_bytes, within.p, c->prefix.len);
     }
     c->rows = mvcc_open(tx, t);
-    c->versions = mvcc_way(t) != MVCC_NOT ? mvcc_open(tx, T_VERSIONS) : NULL;
+    c->versions = mvcc_strategy(t) != MVCC_NONE ? mvcc_open(tx, T_VERSIONS) : NULL;
     return c;
 }
 

@@ -1,5 +1,5 @@
-/* A record has the place that its hash gives it, if nobody else has that. For those without one it
- * is drawn by lot, and whoever wins takes the place over, so the busiest have most of them. */
+/* A record's hash selects its counter. If another record owns that counter, the choice is random,
+ * and a chosen record takes the counter over. The busiest records thus own most counters. */
 #include "registry/history/mvcc_full_version.h"
 
 #include "base/hash.h"
@@ -11,15 +11,15 @@ bool mvcc_full_version_is_due(struct mvcc_count *counts,
                               unsigned every)
 {
     const uint64_t hash = hash64(table, key);
-    const uint32_t whose = (uint32_t)(hash >> 32) | 1;
+    const uint32_t owner = (uint32_t)(hash >> 32) | 1;
     struct mvcc_count *c = &counts[hash % MVCC_COUNTS];
-    if (c->whose == whose) { /* records that change together are not all due together */
+    if (c->owner == owner) { /* Records that change together are due at different times. */
         c->changes = (c->changes + 1) % every;
-        return c->changes == whose % every;
+        return c->changes == owner % every;
     }
     const bool due = hash64_mix(hash ^ number) % every == 0;
-    if (due || c->whose == 0) {
-        c->whose = whose;
+    if (due || c->owner == 0) {
+        c->owner = owner;
     }
     return due;
 }

@@ -1,9 +1,8 @@
-/* Which versions of a record are kept whole, so that the way back to any other one is short. Header
- * for registry/ only.
+/* Chooses the versions of a record that are stored in full, so that its chain of deltas stays
+ * short. Header for registry/ only.
  *
- * One of so many changes, in turn: with the same number of them, drawn by lot, the mean way would
- * be twice as long. The changes are counted in memory. What is read does not depend on which
- * versions are whole, so servers need not agree on it, and a count may get lost. */
+ * Every Nth version is chosen, because a random choice would double the mean chain length. The
+ * counters are in memory. The choice affects no result, so servers can differ or lose a counter. */
 #ifndef REGISTRY_HISTORY_MVCC_FULL_VERSION_H_
 #define REGISTRY_HISTORY_MVCC_FULL_VERSION_H_
 
@@ -12,15 +11,15 @@
 
 #include "base/slice.h"
 
-enum { MVCC_COUNTS = 1 << 16 }; /* records whose changes are counted at a time */
+enum { MVCC_COUNTS = 1 << 16 };
 
 struct mvcc_count {
-    uint32_t whose; /* a part of the record's hash; 0: nobody's */
+    uint32_t owner; /* part of the record's hash, or 0 if the counter is free */
     uint32_t changes;
 };
 
-/* Of MVCC_COUNTS, which begin with zeros: has the record @key of @table changed @every times since
- * a version of it was kept whole? @number is that of the change. */
+/* Count the change @number of the record @key, and return true about once in @every changes.
+ * @counts is an array of MVCC_COUNTS counters that is initially zero. */
 bool mvcc_full_version_is_due(struct mvcc_count *counts,
                               unsigned table,
                               struct slice key,

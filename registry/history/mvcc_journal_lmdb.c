@@ -66,12 +66,12 @@ bool mvcc_items_next(struct rd *items, struct mvcc_item *out)
     if (rd_left(items) == 0) {
         return false;
     }
-    out->later = rd_u16(items);
+    out->offset = rd_u16(items);
     out->table = (enum table)rd_u8(items);
     out->change = rd_u8(items);
     out->key = rd_raw(items, rd_u16(items));
-    out->size = out->change == CHANGE_CHANGED_BY ? rd_u16(items) : 0;
-    out->diff = out->change == CHANGE_CHANGED_BY ? rd_raw(items, rd_u16(items)) : slice_of(NULL, 0);
+    out->size = out->change == CHANGE_DELTA ? rd_u16(items) : 0;
+    out->diff = out->change == CHANGE_DELTA ? rd_raw(items, rd_u16(items)) : slice_of(NULL, 0);
     tables_must(out->key.p != NULL ? 0 : MDB_CORRUPTED, "read (journal)");
     return true;
 }
@@ -133,7 +133,7 @@ static bool next_change_item(struct tx *tx, struct change_items *it, struct mvcc
 {
     for (;;) {
         while (mvcc_items_next(&it->items, out)) {
-            if (it->row.first + out->later == it->number) {
+            if (it->row.first + out->offset == it->number) {
                 return true;
             }
         }
@@ -154,7 +154,7 @@ bool mvcc_item_find(struct tx *tx,
 {
     struct change_items it = {.number = number, .row.first = number + 1};
     while (next_change_item(tx, &it, out)) {
-        if (out->table == t && out->change == CHANGE_CHANGED_BY && slice_eq(out->key, key)) {
+        if (out->table == t && out->change == CHANGE_DELTA && slice_eq(out->key, key)) {
             return true;
         }
     }

@@ -116,13 +116,13 @@ struct slice mvcc_entry_value(struct tx *tx, const struct mvcc_entry *e, char ou
 {
     struct rd in = rd_of(e->value);
     const uint8_t form = rd_u8(&in);
-    if (form != WAS_NEAR) {
-        return slice_of(in.p, form == WAS_NONE ? 0 : rd_left(&in));
+    if (form != VERSION_DELTA) {
+        return slice_of(in.p, form == VERSION_ABSENT ? 0 : rd_left(&in));
     }
     const uint16_t size = rd_u16(&in);
     struct mvcc_entry full = *e;
-    for (unsigned steps = 0; full.value.p[0] != WAS_WHOLE; steps++) {
-        const bool found = steps < WHOLE_EVERY &&
+    for (unsigned steps = 0; full.value.p[0] != VERSION_FULL; steps++) {
+        const bool found = steps < FULL_VERSION_INTERVAL &&
                            mvcc_entry_find(tx, e->table, e->key, full.number + 1, false, &full);
         tables_must(found ? 0 : MDB_CORRUPTED, "read (history)");
     }
@@ -142,7 +142,7 @@ uint64_t mvcc_deleted_at(struct tx *tx, enum table t, struct slice key, uint64_t
 {
     struct mvcc_entry entry;
     while (number > 0 && mvcc_entry_find(tx, t, key, number, true, &entry) && entry.number > 0) {
-        if (entry.value.p[0] != WAS_NONE) {
+        if (entry.value.p[0] != VERSION_ABSENT) {
             return entry.number;
         }
         number = entry.number - 1;
@@ -174,7 +174,7 @@ void mvcc_versions(struct tx *tx,
 
 void tx_read_at(struct tx *tx, uint64_t number)
 {
-    assert(tx->remembers == 0);
+    assert(tx->change == 0);
     tx->at = number;
 }
 
@@ -216,7 +216,7 @@ bool mvcc_resolve(struct tx *tx,
                   const struct slice *current,
                   struct slice *value)
 {
-    if (entry != NULL ? entry->value.p[0] == WAS_NONE : current == NULL) {
+    if (entry != NULL ? entry->value.p[0] == VERSION_ABSENT : current == NULL) {
         return false;
     }
     char storage[MVCC_DIFF_MAX];
@@ -224,13 +224,14 @@ bool mvcc_resolve(struct tx *tx,
     if (value->p == storage) {
         *value = mvcc_value_new(tx, *value);
     }
-    const enum mvcc_way way = mvcc_way(t);
-    if (way == MVCC_INDEX || way == MVCC_LINK) { /* A snapshot can contain dangling links. */
+    const enum mvcc_strategy strategy = mvcc_strategy(t);
+    if (strategy == MVCC_INDEX ||
+        strategy == MVCC_LINK) { /* A snapshot can contain dangling links. */
         struct slice record;
         return mvcc_get(tx, mvcc_records_of(t, key), *value, &record) &&
-               (way == MVCC_LINK || mvcc_index_has(t, key, record));
+               (strategy == MVCC_LINK || mvcc_index_has(t, key, record));
     }
-    return way != MVCC_RECORD || apply_deltas(tx, t, key, value);
+    return strategy != MVCC_RECORD || apply_deltas(tx, t, key, value);
 }
 
 bool mvcc_ever_existed(struct tx *tx, enum table t, struct slice key)
@@ -245,7 +246,7 @@ bool mvcc_get(struct tx *tx, enum table t, struct slice key, struct slice *value
     if (!mvcc_is_versioned(t, key)) {
         return tables_get(tx, t, key, value);
     }
-    const bool is_record = mvcc_way(t) == MVCC_RECORD;
+    const bool is_record = mvcc_strategy(t) == MVCC_RECORD;
     if (is_record && mvcc_cache_find(tx, t, key, value)) {
         return value->p != NULL;
     }

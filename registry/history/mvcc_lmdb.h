@@ -10,14 +10,14 @@
 
 /* The first byte of a version: the row was absent, or its value follows, or its u16 size and a
  * delta from the next full version follow. Only a restore writes the last form. */
-enum mvcc_was { WAS_NONE, WAS_WHOLE, WAS_NEAR };
-/* The type of a journal item. CHANGE_CHANGED_BY has a delta from the new value to the old one. */
-enum mvcc_change { CHANGE_CREATED, CHANGE_CHANGED, CHANGE_CHANGED_BY, CHANGE_DELETED };
+enum mvcc_form { VERSION_ABSENT, VERSION_FULL, VERSION_DELTA };
+/* The type of a journal item. CHANGE_DELTA has a delta from the new value to the old one. */
+enum mvcc_change { CHANGE_CREATED, CHANGE_UPDATED, CHANGE_DELTA, CHANGE_DELETED };
 
 enum {
-    WHOLE_EVERY = 10,   /* the greatest distance between full versions after a restore */
-    MVCC_KEY_MAX = 503, /* the bytes of a row's key that T_VERSIONS stores */
-    MVCC_AUTHOR = 255,  /* as mvcc_item.table: the item's key is the author (author.h) */
+    FULL_VERSION_INTERVAL = 10, /* the greatest distance between full versions after a restore */
+    MVCC_KEY_MAX = 503,         /* the bytes of a row's key that T_VERSIONS stores */
+    MVCC_AUTHOR = 255,          /* as mvcc_item.table: the item's key is the author (author.h) */
     JOURNAL_VERSION = 1,
     JOURNAL_HEAD = 1 + 8 + 2, /* the bytes before the items of a journal row */
 };
@@ -73,11 +73,11 @@ bool mvcc_find(struct mvcc_cursor *c, struct slice key, struct slice *value);
 /* ---- T_JOURNAL (mvcc_journal_lmdb.c) ---- */
 
 struct mvcc_item {
-    uint16_t later; /* the change's offset from the row's first number */
+    uint16_t offset; /* the change's offset from the row's first number */
     enum table table;
     uint8_t change; /* enum mvcc_change */
     struct slice key;
-    uint16_t size; /* CHANGE_CHANGED_BY: the size of the old value */
+    uint16_t size; /* CHANGE_DELTA: the size of the old value */
     struct slice diff;
 };
 
@@ -107,7 +107,7 @@ void mvcc_before_write(struct tx *tx,
 void mvcc_flush(struct tx *tx);
 /* Encode a journal row: first its head, then its items. */
 void mvcc_journal_head(struct buf *b, const struct mvcc_moment *row);
-void mvcc_item_put(struct buf *b, uint16_t later, uint8_t table, uint8_t change, struct slice key);
+void mvcc_item_put(struct buf *b, uint16_t offset, uint8_t table, uint8_t change, struct slice key);
 void mvcc_pending_fini(struct mvcc_pending *p);
 
 /* ---- The journal's tail in memory (mvcc_tail_lmdb.c) ---- */

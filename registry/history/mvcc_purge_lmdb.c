@@ -31,7 +31,7 @@ static bool previous_version(const struct mvcc_purge *purge,
         from == 0 || mvcc_entry_seek(cursor, purge->table, purge->key, after, entry);
     MDB_cursor_op op = positioned ? MDB_PREV : MDB_LAST;
     while (mvcc_entry_at(cursor, no_key, op, entry) && is_of_row(purge, entry)) {
-        if (entry->value.p[0] != WAS_NONE) {
+        if (entry->value.p[0] != VERSION_ABSENT) {
             return entry->number > purge->floor;
         }
         op = MDB_PREV;
@@ -44,7 +44,7 @@ static void store_version(const struct mvcc_purge *purge, uint64_t index, struct
     struct mvcc_key key;
     struct buf row = BUF_INIT;
     mvcc_key(&key, purge->table, purge->key, index);
-    buf_put_u8(&row, value.len > 0 ? WAS_WHOLE : WAS_NONE);
+    buf_put_u8(&row, value.len > 0 ? VERSION_FULL : VERSION_ABSENT);
     buf_add_slice(&row, value);
     tables_must(buf_ok(&row) ? 0 : ENOMEM, "written (history)");
     tx_put(purge->tx, T_VERSIONS, slice_of(key.p, key.len), buf_slice(&row));
@@ -56,14 +56,14 @@ static void store_version(const struct mvcc_purge *purge, uint64_t index, struct
 static void expand_older_diffs(const struct mvcc_purge *purge, uint64_t index)
 {
     struct mvcc_entry entry;
-    uint64_t indexes[WHOLE_EVERY];
-    struct slice values[WHOLE_EVERY];
+    uint64_t indexes[FULL_VERSION_INTERVAL];
+    struct slice values[FULL_VERSION_INTERVAL];
     unsigned count = 0;
     struct mvcc_purge all = *purge;
     all.floor = 0; /* expired versions must stay decodable */
     MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
     bool more = previous_version(&all, cursor, index - 1, &entry);
-    while (more && count < WHOLE_EVERY && entry.value.p[0] == WAS_NEAR) {
+    while (more && count < FULL_VERSION_INTERVAL && entry.value.p[0] == VERSION_DELTA) {
         char scratch[MVCC_DIFF_MAX];
         indexes[count] = entry.number;
         values[count++] = mvcc_value_new(purge->tx, mvcc_entry_value(purge->tx, &entry, scratch));
@@ -84,15 +84,15 @@ static void remove_journal_diff(const struct mvcc_purge *purge, uint64_t index)
     while (mvcc_items(purge->tx, row.first - 1, &row, &items) && row.last >= index) {
         const char *start = items.p;
         for (const char *at = start; mvcc_items_next(&items, &item); at = items.p) {
-            if (row.first + item.later != index || item.table != purge->table ||
-                item.change != CHANGE_CHANGED_BY || !slice_eq(item.key, purge->key)) {
+            if (row.first + item.offset != index || item.table != purge->table ||
+                item.change != CHANGE_DELTA || !slice_eq(item.key, purge->key)) {
                 continue;
             }
             char key[8];
             struct buf value = BUF_INIT;
             mvcc_journal_head(&value, &row);
             buf_add(&value, start, (size_t)(at - start));
-            mvcc_item_put(&value, item.later, (uint8_t)item.table, CHANGE_CHANGED, item.key);
+            mvcc_item_put(&value, item.offset, (uint8_t)item.table, CHANGE_UPDATED, item.key);
             buf_add(&value, items.p, rd_left(&items));
             tables_must(buf_ok(&value) ? 0 : ENOMEM, "written (journal)");
             tx_put(purge->tx, T_JOURNAL, mvcc_journal_key(key, row.first), buf_slice(&value));
@@ -117,7 +117,7 @@ static uint64_t newest_diff(const struct mvcc_purge *purge, uint64_t index)
 {
     struct slice value;
     struct mvcc_item item;
-    if (mvcc_way(purge->table) != MVCC_RECORD || !mvcc_purge_read(purge, index, &value)) {
+    if (mvcc_strategy(purge->table) != MVCC_RECORD || !mvcc_purge_read(purge, index, &value)) {
         return 0;
     }
     const uint64_t modified = mvcc_stamps(purge->table, value).modified;
@@ -210,6 +210,6 @@ uint64_t mvcc_purge_skip(const struct mvcc_purge *purge, uint64_t *from, uint64_
 void mvcc_purge_restart_expiry(struct tx *tx)
 {
     mvcc_write(tx);
-    tx->t->past.expiry_position.len = 0;
-    tx->t->past.expired_until = 0;
+    tx->t->history.expiry_position.len = 0;
+    tx->t->history.expired_until = 0;
 }

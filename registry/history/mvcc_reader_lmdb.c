@@ -66,7 +66,9 @@ MDB_cursor *mvcc_cursor_get(struct tx *tx, enum table t, enum table near)
     if (reader == NULL) {
         return mvcc_open(tx, t);
     }
-    const enum table slot = t == T_JOURNAL ? t : mvcc_way(near) != MVCC_NOT ? near : T_VERSIONS;
+    const enum table slot = t == T_JOURNAL                     ? t
+                            : mvcc_strategy(near) != MVCC_NONE ? near
+                                                               : T_VERSIONS;
     if (reader->cursors[slot] == NULL) {
         reader->cursors[slot] = mvcc_open(tx, t);
     } else if (!reader->positioned[slot]) {

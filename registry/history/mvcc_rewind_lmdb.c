@@ -38,7 +38,7 @@ static void move_rows(struct tx *tx, uint64_t first, int64_t step_ms, int64_t ea
 
 void mvcc_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
 {
-    struct mvcc_pending *pending = &tx->t->past;
+    struct mvcc_pending *pending = &tx->t->history;
     struct mvcc_moment last;
     const bool was_behind = pending->clock_behind;
     const bool started = pending->number != 0;

@@ -1,11 +1,11 @@
-/* An index row is a pure function of its record (rows.h), so what an index had is what the records
- * of that time lead to. */
+/* An index row is a pure function of its record (rows.h), so the earlier rows of an index follow
+ * from the earlier records. */
 #include "registry/history/mvcc_rows.h"
 
 #include "registry/catalog/rows.h"
 #include "registry/storage/keys.h"
 
-enum mvcc_way mvcc_way(enum table t)
+enum mvcc_strategy mvcc_strategy(enum table t)
 {
     switch (t) {
         case T_NODES:
@@ -50,14 +50,15 @@ enum mvcc_way mvcc_way(enum table t)
         case T_VERSIONS:
         case T_JOURNAL:
         case TABLE_COUNT:
-            return MVCC_NOT;
+            return MVCC_NONE;
     }
-    return MVCC_NOT;
+    return MVCC_NONE;
 }
 
 bool mvcc_is_versioned(enum table t, struct slice key)
 {
-    return mvcc_way(t) != MVCC_NOT && (t != T_META || slice_starts(key, SLICE_LIT("warming\0")));
+    return mvcc_strategy(t) != MVCC_NONE &&
+           (t != T_META || slice_starts(key, SLICE_LIT("warming\0")));
 }
 
 struct mvcc_stamps mvcc_stamps(enum table t, struct slice value)
@@ -72,10 +73,10 @@ struct mvcc_stamps mvcc_stamps(enum table t, struct slice value)
         stored_must(reg_service_decode(value, &s), "service");
         return (struct mvcc_stamps){s.create_index, s.modify_index};
     }
-    /* The other records end with the two; behind those of a check may be reg_check.since. */
-    const size_t more = t == T_CHECKS && value.len > 0 && value.p[0] > 1 ? 4 + REG_SINCE_SIZE : 0;
-    stored_must(value.len > 16 + more ? 0 : E_CORRUPT, "record");
-    struct rd in = rd_of(slice_of(value.p + value.len - more - 16, 16));
+    /* The other records end with their stamps. In a check, reg_check.since can follow them. */
+    const size_t suffix = t == T_CHECKS && value.len > 0 && value.p[0] > 1 ? 4 + REG_SINCE_SIZE : 0;
+    stored_must(value.len > 16 + suffix ? 0 : E_CORRUPT, "record");
+    struct rd in = rd_of(slice_of(value.p + value.len - suffix - 16, 16));
     const uint64_t created = rd_u64(&in);
     return (struct mvcc_stamps){created, rd_u64(&in)};
 }

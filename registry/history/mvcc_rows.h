@@ -1,30 +1,30 @@
-/* What the past has to know of rows (mvcc.h). Header for registry/ only. Pure. */
+/* How each table is versioned (mvcc.h). Header for registry/ only. The functions are pure. */
 #ifndef REGISTRY_HISTORY_MVCC_ROWS_H_
 #define REGISTRY_HISTORY_MVCC_ROWS_H_
 
 #include "registry/storage/tables.h"
 
-enum mvcc_way {
-    MVCC_NOT,    /* how the table was is not kept */
-    MVCC_RECORD, /* its rows say when they were made and changed, so one change leads to the next */
-    MVCC_INDEX,  /* its rows follow from such records: only what went is kept */
-    MVCC_NAMES,  /* it counts whether there is a row, not what it says */
-    MVCC_LINK,   /* its rows lead to records, and count only while these are there */
-    MVCC_PLAIN   /* any other */
+enum mvcc_strategy {
+    MVCC_NONE,   /* the table is not versioned */
+    MVCC_RECORD, /* rows have stamps, so their versions form a chain */
+    MVCC_INDEX,  /* rows are derived from records, so only deletions are stored */
+    MVCC_NAMES,  /* only the existence of a row is versioned */
+    MVCC_LINK,   /* rows point to records, and exist only while those do */
+    MVCC_PLAIN   /* every version is stored in full */
 };
-enum mvcc_way mvcc_way(enum table t);
-/* Is it kept how the row @key was? Of T_META only who warms up (warmup.h). */
+enum mvcc_strategy mvcc_strategy(enum table t);
+/* Return whether the row @key is versioned. In T_META, only the rows of warmup.h are. */
 bool mvcc_is_versioned(enum table t, struct slice key);
 
-/* Of a row of a table of records: the changes that made it, and that made it what it is. */
+/* The changes that created a record and that last modified it. */
 struct mvcc_stamps {
     uint64_t created, modified;
 };
 struct mvcc_stamps mvcc_stamps(enum table t, struct slice value);
 
-/* The row @key of an index table, or of one of links, leads to a row of this one. */
+/* Return the table that the row @key of an index or link table points to. */
 enum table mvcc_records_of(enum table index, struct slice key);
-/* Does @record have a row @key in the table @index? */
+/* Return whether @record produces the row @key in the table @index. */
 bool mvcc_index_has(enum table index, struct slice key, struct slice record);
 
 #endif

@@ -4,9 +4,9 @@
  *     T_JOURNAL   BE u64 first number of some changes of one log entry
  *                 -> u8 version (1), i64 ms, u16 offset of the last change, items
  *     item        u16 offset of the change, u8 table, u8 enum mvcc_change, u16 + key;
- *                 for CHANGE_CHANGED_BY also u16 old size, u16 + delta.
+ *                 for CHANGE_DELTA also u16 old size, u16 + delta.
  *                 The first item of a change can have the table MVCC_AUTHOR and the author as key
- *     T_VERSIONS  u8 table, key, BE u56 number -> u8 enum mvcc_was, value
+ *     T_VERSIONS  u8 table, key, BE u56 number -> u8 enum mvcc_form, value
  *
  * Appending to the journal is cheap (mvcc_tail_lmdb.c). A delta yields a record's previous version,
  * whose stamps name the change before that (mvcc_rows.h). T_VERSIONS holds the versions that such a
@@ -81,10 +81,10 @@ void mvcc_before_write(struct tx *tx,
                        const struct slice *before,
                        const struct slice *after)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     if (!is_first_write(p, t, key)) {
         p->rewritten = true;
-    } else if (mvcc_way(t) != MVCC_INDEX || before != NULL) {
+    } else if (mvcc_strategy(t) != MVCC_INDEX || before != NULL) {
         buf_put_u8(&p->rows, (uint8_t)t);
         buf_put_bytes(&p->rows, key);
         put_optional(&p->rows, before);
@@ -106,10 +106,10 @@ static const struct slice *before_first_write(struct tx *tx,
     struct mvcc_item item;
     struct mvcc_moment row;
     struct rd items;
-    const bool found = mvcc_items(tx, tx->remembers, &row, &items);
+    const bool found = mvcc_items(tx, tx->change, &row, &items);
     while (found && mvcc_items_next(&items, &item)) {
-        if (row.first + item.later == tx->remembers && item.table == t && slice_eq(item.key, key)) {
-            if (item.change != CHANGE_CHANGED_BY || before == NULL) {
+        if (row.first + item.offset == tx->change && item.table == t && slice_eq(item.key, key)) {
+            if (item.change != CHANGE_DELTA || before == NULL) {
                 return item.change == CHANGE_CREATED ? NULL : before;
             }
             *result = mvcc_apply(&item, *before, storage);
@@ -121,11 +121,11 @@ static const struct slice *before_first_write(struct tx *tx,
 
 static void put_version(struct tx *tx, enum table t, struct slice key, const struct slice *before)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     struct mvcc_key version;
     struct slice value;
     char storage[MVCC_DIFF_MAX];
-    mvcc_key(&version, t, key, tx->remembers);
+    mvcc_key(&version, t, key, tx->change);
     if (p->number_reused) {
         if (tx_get(tx, T_VERSIONS, slice_of(version.p, version.len), &value)) {
             return; /* The first write has stored the old value. */
@@ -133,15 +133,15 @@ static void put_version(struct tx *tx, enum table t, struct slice key, const str
         before = before_first_write(tx, t, key, before, &value, storage);
     }
     buf_reset(&p->value);
-    buf_put_u8(&p->value, before == NULL ? WAS_NONE : WAS_WHOLE);
+    buf_put_u8(&p->value, before == NULL ? VERSION_ABSENT : VERSION_FULL);
     buf_add_slice(&p->value, before == NULL ? slice_of(NULL, 0) : *before);
     mvcc_require_memory(buf_ok(&p->value));
     tx_put(tx, T_VERSIONS, slice_of(version.p, version.len), buf_slice(&p->value));
 }
 
-void mvcc_item_put(struct buf *b, uint16_t later, uint8_t table, uint8_t change, struct slice key)
+void mvcc_item_put(struct buf *b, uint16_t offset, uint8_t table, uint8_t change, struct slice key)
 {
-    buf_put_u16(b, later);
+    buf_put_u16(b, offset);
     buf_put_u8(b, table);
     buf_put_u8(b, change);
     buf_put_u16(b, (uint16_t)key.len);
@@ -161,7 +161,7 @@ static bool add_delta(struct tx *tx,
                       struct slice before,
                       struct slice after)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     char delta[MVCC_DIFF_ROOM];
     const int size = MAX(before.len, after.len) <= MVCC_DIFF_MAX
                          ? mvcc_diff(before, after, delta, sizeof delta)
@@ -169,7 +169,7 @@ static bool add_delta(struct tx *tx,
     if (size <= 0) {
         return false;
     }
-    add_item(p, (uint8_t)t, CHANGE_CHANGED_BY, key);
+    add_item(p, (uint8_t)t, CHANGE_DELTA, key);
     buf_put_u16(&p->items, (uint16_t)before.len);
     buf_put_u16(&p->items, (uint16_t)size);
     buf_add(&p->items, delta, (size_t)size);
@@ -182,7 +182,7 @@ static bool add_delta(struct tx *tx,
         mvcc_key(&version, t, key, p->number);
         buf_put_bytes(&p->deferred, slice_of(version.p, version.len));
         buf_put_u32(&p->deferred, (uint32_t)before.len + 1);
-        buf_put_u8(&p->deferred, WAS_WHOLE);
+        buf_put_u8(&p->deferred, VERSION_FULL);
         buf_add_slice(&p->deferred, before);
     }
     return true;
@@ -194,10 +194,10 @@ static void store_row(struct tx *tx,
                       const struct slice *before,
                       const struct slice *after)
 {
-    struct mvcc_pending *p = &tx->t->past;
-    const enum mvcc_way way = mvcc_way(t);
+    struct mvcc_pending *p = &tx->t->history;
+    const enum mvcc_strategy strategy = mvcc_strategy(t);
     const bool is_update = before != NULL && after != NULL;
-    if (is_update ? way == MVCC_NAMES || way == MVCC_INDEX || slice_eq(*before, *after)
+    if (is_update ? strategy == MVCC_NAMES || strategy == MVCC_INDEX || slice_eq(*before, *after)
                   : before == after) {
         return;
     }
@@ -205,7 +205,7 @@ static void store_row(struct tx *tx,
         add_item(p, MVCC_AUTHOR, CHANGE_CREATED, p->by);
         p->by = slice_of(NULL, 0);
     }
-    if (way == MVCC_RECORD) {
+    if (strategy == MVCC_RECORD) {
         const struct mvcc_stamps stamps =
             after != NULL ? mvcc_stamps(t, *after) : (struct mvcc_stamps){0, 0};
         if (is_update && stamps.modified == p->number && stamps.created < p->number &&
@@ -214,7 +214,7 @@ static void store_row(struct tx *tx,
             return;
         }
         add_item(p, (uint8_t)t,
-                 is_update ? CHANGE_CHANGED : (after != NULL ? CHANGE_CREATED : CHANGE_DELETED),
+                 is_update ? CHANGE_UPDATED : (after != NULL ? CHANGE_CREATED : CHANGE_DELETED),
                  key);
         if (before == NULL && stamps.created == p->number) {
             return; /* The stamp shows that the record did not exist before. */
@@ -226,7 +226,7 @@ static void store_row(struct tx *tx,
 /* Store the rows that the current change has written. */
 static void store_change(struct tx *tx)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     mvcc_require_memory(buf_ok(&p->rows));
     if (p->rows.len == 0) {
         return;
@@ -257,7 +257,7 @@ void mvcc_journal_head(struct buf *b, const struct mvcc_moment *row)
 
 void mvcc_write(struct tx *tx)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     mvcc_tail_write(tx);
     mvcc_require_memory(buf_ok(&p->deferred));
     for (struct rd in = rd_of(buf_slice(&p->deferred)); rd_left(&in) > 0;) {
@@ -271,7 +271,7 @@ void mvcc_write(struct tx *tx)
  * previous command, so its items may belong to an existing row. */
 static void finish_journal_row(struct tx *tx)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     if (p->items.len == 0) {
         return;
     }
@@ -308,12 +308,12 @@ void mvcc_flush(struct tx *tx)
 {
     tx_history_end(tx);
     mvcc_write(tx);
-    tx->t->past.first = tx->t->past.number;
+    tx->t->history.first = tx->t->history.number;
 }
 
 void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice by)
 {
-    struct mvcc_pending *p = &tx->t->past;
+    struct mvcc_pending *p = &tx->t->history;
     struct mvcc_moment last;
     store_change(tx);
     if (p->items.len > JOURNAL_ROW_SIZE) {
@@ -324,7 +324,7 @@ void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice b
         p->newest_row = last.first;
     }
     p->number_reused = p->number == 0 || number == p->number;
-    p->number = tx->remembers = number;
+    p->number = tx->change = number;
     p->ms = MAX(ms, p->ms);
     p->first = p->items.len == 0 ? number : p->first;
     p->by = by;
@@ -344,7 +344,7 @@ void mvcc_pending_fini(struct mvcc_pending *p)
 /* Examine up to @rows rows of T_VERSIONS from the saved position on. Returns true at the end. */
 static bool expire_versions(struct tx *tx, uint64_t upto, unsigned rows)
 {
-    struct mvcc_key *position = &tx->t->past.expiry_position;
+    struct mvcc_key *position = &tx->t->history.expiry_position;
     struct slice key;
     struct slice value;
     void *cursor = tx_cursor(tx, T_VERSIONS);
@@ -373,7 +373,7 @@ bool mvcc_expire(struct tx *tx, uint64_t upto, unsigned rows)
 {
     struct mvcc_moment row;
     struct rd items;
-    if (tx->t->past.expired_until == upto) {
+    if (tx->t->history.expired_until == upto) {
         return true;
     }
     unsigned deleted = 0;
@@ -383,6 +383,6 @@ bool mvcc_expire(struct tx *tx, uint64_t upto, unsigned rows)
         tx_del(tx, T_JOURNAL, mvcc_journal_key(key, row.first));
     }
     const bool done = expire_versions(tx, upto, rows) && deleted < rows;
-    tx->t->past.expired_until = done ? upto : 0;
+    tx->t->history.expired_until = done ? upto : 0;
     return done;
 }

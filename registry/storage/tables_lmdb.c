@@ -208,7 +208,7 @@ void tables_unref(struct tables *t)
             mdb_env_close(t->env);
         }
         buf_fini(&t->noted);
-        mvcc_pending_fini(&t->past);
+        mvcc_pending_fini(&t->history);
         mvcc_tail_fini(t);
         pthread_mutex_destroy(&t->tail_lock);
         pthread_mutex_destroy(&t->sync_lock);
@@ -406,10 +406,10 @@ static bool note_write(struct tx *tx, enum table in, struct slice key)
     return true;
 }
 
-/* Is it kept how a row of @t was that is about to change? */
-static bool past_is_kept(const struct tx *tx, enum table t, struct slice key)
+/* Return whether a write of this row must keep its previous version. */
+static bool is_versioned(const struct tx *tx, enum table t, struct slice key)
 {
-    return tx->remembers != 0 && !tx->aside && mvcc_is_versioned(t, key);
+    return tx->change != 0 && !tx->aside && mvcc_is_versioned(t, key);
 }
 
 void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
@@ -422,7 +422,7 @@ void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
     }
     int rc = mdb_put(tx->txn, tables_dbi(tx, t), &k, &v, MDB_NOOVERWRITE);
     const bool exists = rc == MDB_KEYEXIST; /* nothing was written yet; @v is what is there */
-    if (past_is_kept(tx, t, key)) {
+    if (is_versioned(tx, t, key)) {
         const struct slice was = slice_of_val(v);
         mvcc_before_write(tx, t, key, exists ? &was : NULL, &value);
     }
@@ -458,7 +458,7 @@ bool tx_del(struct tx *tx, enum table t, struct slice key)
     if (note_write(tx, t, key)) {
         sums_take(sums_of(tx, t), t, key, was);
     }
-    if (past_is_kept(tx, t, key)) {
+    if (is_versioned(tx, t, key)) {
         mvcc_before_write(tx, t, key, &was, NULL);
     }
     MDB_val k = val_of(key);
@@ -552,8 +552,8 @@ uint64_t tx_size(struct tx *tx)
     return bytes;
 }
 
-/* A cursor is one of LMDB's, or with its lowest bit set one of the past. */
-static struct mvcc_cursor *past_of(void *cursor)
+/* A cursor is an MDB_cursor, or a struct mvcc_cursor if its lowest bit is set. */
+static struct mvcc_cursor *history_cursor(void *cursor)
 {
     const uintptr_t p = (uintptr_t)cursor;
     return (p & 1) != 0 ? (struct mvcc_cursor *)(p - 1) : NULL;
@@ -576,9 +576,9 @@ void *tx_cursor_in(struct tx *tx, enum table t, struct slice within)
 
 void tx_cursor_free(void *cursor)
 {
-    struct mvcc_cursor *past = past_of(cursor);
-    if (past != NULL) {
-        mvcc_cursor_free(past);
+    struct mvcc_cursor *history = history_cursor(cursor);
+    if (history != NULL) {
+        mvcc_cursor_free(history);
     } else if (cursor != NULL) {
         mdb_cursor_close(cursor);
     }
@@ -603,18 +603,18 @@ static bool cursor_get(void *cursor,
 
 bool tx_seek(void *cursor, struct slice key, struct slice *found, struct slice *value)
 {
-    struct mvcc_cursor *past = past_of(cursor);
-    if (past != NULL) {
-        return mvcc_seek(past, key, found, value);
+    struct mvcc_cursor *history = history_cursor(cursor);
+    if (history != NULL) {
+        return mvcc_seek(history, key, found, value);
     }
     return cursor_get(cursor, val_of(key), key.len == 0 ? MDB_FIRST : MDB_SET_RANGE, found, value);
 }
 
 bool tx_next(void *cursor, struct slice *found, struct slice *value)
 {
-    struct mvcc_cursor *past = past_of(cursor);
-    if (past != NULL) {
-        return mvcc_next(past, found, value);
+    struct mvcc_cursor *history = history_cursor(cursor);
+    if (history != NULL) {
+        return mvcc_next(history, found, value);
     }
     return cursor_get(cursor, (MDB_val){0, NULL}, MDB_NEXT, found, value);
 }
@@ -622,9 +622,9 @@ bool tx_next(void *cursor, struct slice *found, struct slice *value)
 bool tx_find(void *cursor, struct slice key, struct slice *value)
 {
     struct slice found;
-    struct mvcc_cursor *past = past_of(cursor);
-    if (past != NULL) {
-        return mvcc_find(past, key, value);
+    struct mvcc_cursor *history = history_cursor(cursor);
+    if (history != NULL) {
+        return mvcc_find(history, key, value);
     }
     return cursor_get(cursor, val_of(key), MDB_SET_KEY, &found, value);
 }

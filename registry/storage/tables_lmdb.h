@@ -55,7 +55,7 @@ struct tables {
     size_t noted_last; /* where the newest begins */
     bool follows;
     bool lost;                             /* not all is noted */
-    struct mvcc_pending past;              /* likewise */
+    struct mvcc_pending history;              /* likewise */
     struct mvcc_count counts[MVCC_COUNTS]; /* mvcc_full_version.h */
     /* mvcc_tail_lmdb.c */
     pthread_mutex_t tail_lock;
@@ -70,7 +70,7 @@ struct tx {
     struct sums before; /* ... and the sums were these */
     bool aside;
     bool lags;
-    uint64_t remembers;             /* the writer's: tx_history_begin() */
+    uint64_t change;                /* the writer's: tx_history_begin() */
     uint64_t at;                    /* a reader's: tx_read_at() */
     struct mvcc_value *mvcc_values; /* that were made for it */
     struct mvcc_reader *reader;     /* mvcc_reader_lmdb.c; NULL: the writer's */
