@@ -249,7 +249,7 @@ static void reply_self(struct api_req *r)
 
 void acl_token_self(struct api_req *r)
 {
-    api_await_fresh(r, false, reply_self);
+    api_await_read(r, reply_self);
 }
 
 /* Only what a login made can be ended so. */

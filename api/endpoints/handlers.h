@@ -9,6 +9,8 @@
 void status_leader(struct api_req *r);
 void status_ready(struct api_req *r);
 void status_settled(struct api_req *r);
+/* GET status/cluster */
+void status_cluster(struct api_req *r);
 /* GET status/peers */
 void status_peers(struct api_req *r);
 

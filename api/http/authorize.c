@@ -396,6 +396,14 @@ static bool is_for_everybody(const struct request *r)
     return r->pub.endpoint->authorize == AUTHORIZE_OPEN && (r->pub.endpoint->flags & API_ACL) == 0;
 }
 
+/* Returns true for a stale read on a server that has lost the leader. Such a read does not wait for
+ * a leader, even if its token is unknown. */
+static bool is_stale_read_without_leader(struct request *r)
+{
+    return r->pub.method == API_GET && !is_weighty(r) && api_takes_stale(&r->pub) &&
+           reg_proposer_status(r->loop->server->proposer).contact.state == REG_CONTACT_LOST;
+}
+
 void authorize_request(struct request *r, void (*go_on)(struct request *r))
 {
     int rc;
@@ -409,7 +417,8 @@ void authorize_request(struct request *r, void (*go_on)(struct request *r))
         enter(r, rc);
         return;
     }
-    rc = read_barrier_wait(r, false, on_read_barrier);
+    rc = is_stale_read_without_leader(r) ? E_NOTLEADER
+                                         : read_barrier_wait(r, false, on_read_barrier);
     if (rc != 0) {
         on_read_barrier(r, rc);
     }
