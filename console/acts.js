@@ -2,7 +2,7 @@
 
 import { go } from './place.js';
 import { request, stir, writeBlocked } from './server.js';
-import { ask, button, cancel, closeDialog, dialog, submit, told, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, dialog, lookupScope, submit, told, typed } from './talk.js';
 import { count, iso, minute, MINUTE, names } from './time.js';
 import { draw, html, own } from './view.js';
 
@@ -40,6 +40,7 @@ function preview(dry, error, back) {
   return html`<div class="preview ${dry.Risky ? 'risky' : ''}">
     <p>${healthy}</p>
     ${readers.length > 0 ? html`<p>${hurt}${routes}.</p>` : left > 0 && html`<p>Clients will use the remaining instances.</p>`}
+    ${lookupScope(dry.Lookups)}
   </div>`;
 }
 /** @param {string} why @param {string} service @param {{ sure: string }} me */
@@ -68,7 +69,8 @@ function maintenance({ service, ids, node, held = false }) {
     const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, Until: until ? iso(until) : '' });
     const said = `Maintenance ${held ? 'ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
-      told(await request('PUT', 'x/maintenance', { ...body, Enable: held, Reason: me.reason, Undo: held }), 'Maintenance change reverted.');
+      const reverse = { ...body, Enable: held, Reason: me.reason, Undo: held, Since: held ? a.undoIndex : undefined };
+      told(await request('PUT', 'x/maintenance', reverse), 'Maintenance change reverted.');
       stir();
     };
     told(a, said, undo);
@@ -103,8 +105,9 @@ function deregister({ service, ids, node }) {
     closeDialog();
     const a = await request('PUT', 'x/deregister', body);
     const undo = async () => {
-      const back = await request('PUT', 'x/deregister', { ...body, IDs: a.body?.Removed, Index: a.body?.Index, Undo: true });
-      told(back, `Restored ${what}.`);
+      const back = await request('PUT', 'x/deregister', { ...body, IDs: a.body?.Removed, Since: a.undoIndex, Undo: true });
+      const restored = back.body?.Restored?.length > 0;
+      told(back, restored ? `Restored ${what}. Its checks are critical until they report a new result.` : `Nothing to restore: ${what} is already registered.`);
       stir();
     };
     if (told(a, `Deregistered ${what}.`, a.body?.Removed && undo) && !ids) go(['services']);

@@ -1,49 +1,56 @@
-/** Logging in: by the secret of a token, or by a token of another issuer (JWT). And out again. */
+/** The login screen: log in with an ACL token or an external JWT, and log out. */
 
 import { go } from './place.js';
-import { hasToken, request, self, useToken } from './server.js';
-import { say, submit, tokenForm, typed } from './talk.js';
+import { hasToken, leaderMissing, loginOptions, request, self, useToken } from './server.js';
+import { rememberField, say, submit, tokenForm, typed } from './talk.js';
 import { age } from './signs.js';
 import { draw, html, own } from './view.js';
 
-let byLogin = false; // this token was made for this page, and ends with it
-
+/** Forgets the token, and deletes it if a JWT login created it. */
 export async function logOut() {
-  if (byLogin) await request('POST', 'acl/logout');
-  byLogin = false;
+  const deletion = loginOptions.temporary ? await request('POST', 'acl/logout') : null;
   await useToken('');
-  say('You are logged out.');
+  // 403 means that the token has already expired or been deleted.
+  const remains = deletion && deletion.status !== 200 && deletion.status !== 403;
+  say(`You are logged out.${remains ? ' The token could not be deleted, and stays valid until it expires.' : ''}`);
 }
 
-function byIssuer() {
-  const me = own('issuer', () => ({ method: '', jwt: '', says: '' }));
+function jwtForm() {
+  const form = own('jwt login', () => ({ method: '', jwt: '', remember: false, error: '' }));
   const send = async () => {
-    const a = await request('POST', 'acl/login', { AuthMethod: me.method.trim(), BearerToken: me.jwt.trim() });
-    const e = a.status === 200 ? await useToken(a.body.SecretID) : a.error;
-    me.says = e?.Message || '';
-    if (!e) {
-      byLogin = true;
-      me.jwt = '';
+    const answer = await request('POST', 'acl/login', { AuthMethod: form.method.trim(), BearerToken: form.jwt.trim() });
+    const options = { remember: form.remember, temporary: true };
+    const error = answer.status === 200 ? await useToken(answer.body.SecretID, options) : answer.error;
+    form.error = error?.Message || '';
+    if (!error) {
+      form.jwt = '';
       go(['']);
     }
     draw();
   };
+  const blocked = leaderMissing();
   return html`<form @submit=${submit(send)}>
-    <label class="field"><span>Auth method</span><input required spellcheck="false" value=${me.method} @input=${typed((v) => (me.method = v))}></label>
+    ${blocked && html`<p class="dim">A JWT login creates a token, which requires a cluster leader. Log in with an existing token instead.</p>`}
+    <label class="field"><span>Auth method</span><input required spellcheck="false" value=${form.method} @input=${typed((v) => (form.method = v))}></label>
     <label class="field"><span>JWT</span>
-      <textarea required rows="5" spellcheck="false" autocomplete="off" value=${me.jwt} @input=${typed((v) => (me.jwt = v))}></textarea></label>
-    ${me.says && html`<p class="bad" role="alert">${me.says}</p>`}
-    <button class="main">Log in</button>
+      <textarea required rows="5" spellcheck="false" autocomplete="off" value=${form.jwt} @input=${typed((v) => (form.jwt = v))}></textarea></label>
+    ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}
+    <button class="main" disabled=${!!blocked} data-tip=${blocked}>Log in</button>
+    ${rememberField(form)}
   </form>`;
 }
 
 export function login() {
   if (hasToken()) {
-    return html`<div class="start"><h1>You are logged in as ${self?.Description || self?.AccessorID}.</h1>
-      <p class="lead">${self?.ExpirationTime && html`Token expiration: ${age(self.ExpirationTime, { both: true })}. `}The token is kept in memory only. Reloading the page logs you out.</p>
+    const name = self?.Description || self?.AccessorID;
+    const storage = loginOptions.remember
+      ? 'This tab remembers the token until you log out or close the tab.'
+      : 'The token is kept in memory only. Reloading the page logs you out.';
+    return html`<div class="start"><h1>You are logged in${name && ` as ${name}`}.</h1>
+      <p class="lead">${self?.ExpirationTime && html`Token expiration: ${age(self.ExpirationTime, { both: true })}. `}${storage}</p>
       <div class="acts"><button type="button" class="main" @click=${logOut}>Log out</button></div></div>`;
   }
   return html`<div class="start"><h1>Log in</h1>
     <section><h2>ACL token</h2>${tokenForm()}</section>
-    <section><h2>External JWT</h2>${byIssuer()}</section></div>`;
+    <section><h2>External JWT</h2>${jwtForm()}</section></div>`;
 }

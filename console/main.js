@@ -1,18 +1,19 @@
 /** The frame around every screen: where one is, for what time, whether it is live, and who one is. */
 
 import { access } from './access.js';
+import { liveIndicator, outageBanner, unreachableServers } from './cluster.js';
 import { keys, keysRead } from './keys.js';
 import { login } from './login.js';
 import { alarms, overview } from './overview.js';
 import { place, to } from './place.js';
 import { routes } from './routes.js';
 import { help, search, SCREENS } from './search.js';
-import { follow, hasAcls, hasToken, link, read, self, watch } from './server.js';
+import { follow, hasAcls, hasToken, leaderMissing, read, self, watch } from './server.js';
 import { serversScreen } from './servers.js';
 import { explain, node, nodes, service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
 import { dialogs, messages } from './talk.js';
-import { clock, duration, full, past, SECOND } from './time.js';
+import { count, full, past, SECOND } from './time.js';
 import { afterDraw, draw, html, show } from './view.js';
 
 /** What draws a screen, and the one in the menu that it belongs to. @type {Record<string, [() => unknown, string]>} */
@@ -30,23 +31,14 @@ const screens = {
   login: [login, 'login'],
 };
 
-function live() {
-  if (past()) return html`<span class="live">paused</span>`;
-  if (link.up) {
-    return html`<span class="live" data-tip="Changes appear within a second"><svg class="pulse ${Math.floor(Date.now() / SECOND) % 2 ? 'low' : ''}" viewBox="0 0 8 8"
-      aria-hidden="true"><circle cx="4" cy="4" r="3"></circle></svg>live</span>`;
-  }
-  return html`<span class="live off" role="status">${sign('warning', true)}${duration(Date.now() - link.heard)} old</span>`;
-}
 function person() {
   if (hasToken()) return html`<a class="person" href=${to(['login'])}>${self?.Description || 'logged in'}</a>`;
   return hasAcls() && html`<a class="person" href=${to(['login'])}>Log in</a>`;
 }
 function banners() {
   const t = past();
-  const silent = html`<div class="banner warns" role="alert">${sign('warning', true)}<p><b>The server is not responding.</b> This data is from ${clock(link.heard)}, ${duration(Date.now() - link.heard)} ago. The console retries every 2 seconds.</p></div>`;
   const old = html`<div class="banner old" role="status"><p>You are viewing the state on <b>${full(t)}</b>. History is read-only.</p></div>`;
-  return html`${!link.up && silent}${t > 0 && old}`;
+  return html`${outageBanner()}${t > 0 && old}`;
 }
 /** A fault in one screen leaves the others and the frame. */
 function screen() {
@@ -65,11 +57,11 @@ let shown = '';
 let title = '';
 function settle() {
   const bad = alarms();
-  const now = bad ? `${bad} unhealthy · Rollcall` : 'Rollcall';
+  const now = [leaderMissing() && 'No leader', bad && `${bad} unhealthy`, 'Rollcall'].filter(Boolean).join(' · ');
   if (now !== title) {
     title = now;
     document.title = now;
-    /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]')).href = bad ? 'icon-alarm.svg' : 'icon.svg';
+    /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]')).href = bad || leaderMissing() ? 'icon-alarm.svg' : 'icon.svg';
   }
   document.documentElement.classList.toggle('in-past', past() > 0);
 }
@@ -90,8 +82,10 @@ function page() {
     e.preventDefault();
     document.getElementById('main')?.focus();
   };
-  const menu = SCREENS.filter(([s]) => s !== 'servers').map(
-    ([s, name]) => html`<a href=${to([s])} aria-current=${s === here ? 'page' : null}>${name}</a>`,
+  const unreachable = unreachableServers().length;
+  const serverAlarm = unreachable > 0 && html`${sign('critical', true)}<span class="unseen">${count(unreachable, 'unreachable server')}: </span>`;
+  const menu = SCREENS.map(
+    ([s, name]) => html`<a href=${to([s])} aria-current=${s === here ? 'page' : null}>${s === 'servers' && serverAlarm}${name}</a>`,
   );
   return html`<a class="skip" href="#main" @click=${skip}>Skip to content</a>
     <header class="top">
@@ -100,7 +94,7 @@ function page() {
       <nav aria-label="Screens">${menu}</nav>
       <span class="push"></span>
       <button type="button" class="find" @click=${search}><span>Search</span><kbd>/</kbd></button>
-      ${live()}${person()}
+      ${liveIndicator()}${person()}
       <button type="button" class="plain keys" aria-label="Keyboard shortcuts and settings" @click=${help}><kbd>?</kbd></button>
     </header>
     ${tape()}${banners()}

@@ -1,22 +1,26 @@
 /** The first screen. Without a click it says who needs somebody, since when, why, and who is hurt. */
 
+import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
+import { events } from './events.js';
 import { asked, go, to } from './place.js';
 import { read } from './server.js';
 import { age, crowd, of, sign, strip } from './signs.js';
 import { heads } from './table.js';
-import { trouble } from './talk.js';
-import { amount, clock, count, duration, iso, moment, ms, names, past, SECOND, sentence } from './time.js';
-import { each, html, own } from './view.js';
+import { accessNote, lookupScope, trouble } from './talk.js';
+import { amount, clock, count, moment, ms, names, past, SECOND } from './time.js';
+import { each, html } from './view.js';
+
+const NODES_MAX = 10;
 
 /** @param {string} name */
 const service = (name) => html`<a href=${to(['service', name])}>${name}</a>`;
 
 /** A sentence that answers, and one that says where to begin. @param {any} o @returns {[string, unknown]} */
-function headline({ Needs, NeedsTotal, Last }) {
+function headline({ Needs, NeedsTotal, Last, UnhealthyNodesTotal }) {
   const bad = Needs.filter((/** @type {any} */ n) => n.State !== 'passing');
   if (!bad.length) {
     const last = !past() && Last?.Service && html`The most recent incident affected ${service(Last.Service)} and ended at ${clock(Last.Ended)}.`;
-    return ['No unhealthy services', last];
+    return [`No unhealthy services${UnhealthyNodesTotal ? `, ${count(UnhealthyNodesTotal, 'unhealthy node')}` : ''}`, last];
   }
   /** @param {any} n */
   const after = (n) => bad.filter((/** @type {any} */ m) => m.Cause?.Service === n.Service).length;
@@ -50,12 +54,12 @@ function sorted(needs) {
   return needs.map((n) => ({ ...n, Cause: null })).sort(by);
 }
 
-/** @param {any} n */
-function need(n) {
+/** @param {any} n @param {import('./talk.js').Lookups} [lookups] */
+function need(n, lookups) {
   const readers = n.Readers || 0;
   const hurt = readers
     ? names((n.ReaderNames || []).slice(0, readers > 3 ? 2 : 3), readers)
-    : html`<span class="dim">no lookups seen</span>`;
+    : html`<span class="dim">${lookups?.Available === false ? 'unknown' : 'no lookups seen'}</span>`;
   const routes = n.Routes > 0 && html`<span class="dim">, ${count(n.Routes, 'route').replace(' ', '\u00a0')}</span>`;
   /** @param {MouseEvent} e */
   const open = (e) => void (/** @type {Element} */ (e.target).closest('a') || go(['service', n.Service]));
@@ -68,82 +72,49 @@ function need(n) {
     <td class="hurt">${hurt}${routes}</td>
   </tr>`;
 }
-/** @param {any[]} needs @param {number} total */
-const needed = (needs, total = 0) => html`<table class="needs" aria-label="Unhealthy services">
+/** @param {any[]} needs @param {number} total @param {import('./talk.js').Lookups} [lookups] */
+const needed = (needs, total = 0, lookups) => html`<table class="needs" aria-label="Unhealthy services">
     <colgroup><col class="w-name"><col class="w-of"><col class="w-strip not-s"><col class="w-since"><col><col class="w-hurt"></colgroup>
     ${heads(columns)}
-    <tbody>${each(sorted(needs), (n) => n.Service, need)}</tbody>
+    <tbody>${each(sorted(needs), (n) => n.Service, (n) => need(n, lookups))}</tbody>
   </table>
+  ${lookupScope(lookups)}
   ${total > needs.length && html`<p class="hint">and ${count(total - needs.length, 'more service')}: <a href=${to(['services'], { state: 'bad' })}>show all</a></p>`}
   <p class="hint not-s"><kbd>J</kbd> <kbd>K</kbd> select, <kbd>Enter</kbd> open, <kbd>E</kbd> explain</p>`;
 
-// ---- what just happened ----
+// ---- nodes, servers and gateways ----
 
-/** The state "away" stands for a deregistered instance as well as for an unreachable node. @param {any} e */
-const deregistered = (e) => e.To === 'away' && e.Why?.startsWith('deregistered');
-/** @param {any} e */
-function told(e) {
-  const by = e.By && ` by ${e.By}`;
-  const why = e.Why && html`<span class="dim">: ${e.Why}</span>`;
-  if (e.Kind === 'note') return html`${e.Go ? html`<a href=${to(e.Go)}>${sentence(e.Text)}</a>` : sentence(e.Text)}${e.By && ` (${e.By})`}${why}`;
-  const what = e.Service ? service(e.Service) : html`Node <a href=${to(['node', e.Node])}>${e.Node}</a>`;
-  if (e.Kind === 'flaps' && e.Count === 2) {
-    return html`${what} ${e.From === 'warning' ? 'had a warning' : 'failed'} for ${duration(ms(e.Time) - ms(e.First))}${why}`;
-  }
-  if (e.Kind === 'flaps') return html`${what} is flapping, ${count(e.Count, 'status change')}${why}`;
-  const many = e.Service && e.Count > 1;
-  const subject = e.Service ? html`${count(e.Count, 'instance')} of ${what}` : what;
-  const is = many ? 'are' : 'is';
-  if (e.Kind === 'version' || deregistered(e)) return html`${subject}: ${e.Why}`;
-  if (e.To === 'maintenance') return html`${subject} put into maintenance${by}${why}`;
-  if (e.To === 'passing') return html`${subject} ${e.From === 'maintenance' ? 'left maintenance' : `${is} passing${e.From ? ' again' : ''}`}`;
-  if (e.To === 'away') return html`${subject} ${is} unreachable${why}`;
-  return html`${subject} ${e.To === 'warning' ? `${many ? 'have' : 'has'} a warning` : 'failed'}${why}`;
+/** Lists the nodes whose own checks fail, including nodes without instances. @param {any[]} nodes @param {number} total */
+function unhealthyNodes(nodes, total) {
+  /** @param {any} node */
+  const row = (node) => html`<tr>
+    <td><div class="who">${sign(node.State)}<a href=${to(['node', node.Node])}>${node.Node}</a></div></td>
+    <td class="number since">${age(node.Since, { both: true })}</td>
+    <td><span class="few-lines" data-tip=${node.Why}>${node.Why}</span></td>
+  </tr>`;
+  const shown = nodes.slice(0, NODES_MAX);
+  return html`<section>
+    <h2>${count(total, 'unhealthy node')}</h2>
+    <table aria-label="Unhealthy nodes">
+      <colgroup><col class="w-address"><col class="w-since"><col></colgroup>
+      <thead><tr><th scope="col">Node</th><th scope="col" class="number">Since</th><th scope="col">Reason</th></tr></thead>
+      <tbody>${each(shown, (node) => node.Node, row)}</tbody>
+    </table>
+    ${total > shown.length && html`<p class="hint">and ${count(total - shown.length, 'more node')}: <a href=${to(['nodes'], { state: 'bad' })}>show all</a></p>`}
+  </section>`;
 }
-/** The newest changes. They hold still while the pointer is on them. @param {number} limit @param {string} [name] of a service */
-export function events(limit, name) {
-  const me = own('events', () => ({ held: /** @type {any[] | null} */ (null) }));
-  const { data, error } = read(`x/events?limit=${limit}${name ? `&service=${encodeURIComponent(name)}` : ''}`);
-  const all = Array.isArray(data) ? data : [];
-  const fresh = me.held ? all.findIndex((e) => e.Time === me.held?.[0]?.Time) : 0;
-  /** @param {any} e */
-  const row = (e) => {
-    const isNew = e.Kind === 'health' && moment() - ms(e.Time) < 2500;
-    const there = to([''], { at: iso(ms(e.Time) + SECOND - 1) });
-    const state = e.To && !/^(version|note)/.test(e.Kind) && !deregistered(e) ? sign(e.To) : html`<span class="sign"></span>`;
-    return html`<li class=${isNew ? 'new' : ''}>
-      <a class="when" href=${there} data-tip="View the state at this time">${clock(e.Time)}</a>${state}<span class="few-lines">${told(e)}</span>
-    </li>`;
-  };
-  return html`<div class="events" @pointerenter=${() => (me.held = all)} @pointerleave=${() => (me.held = null)}>
-    ${fresh > 0 && html`<div class="fresh">${count(fresh, 'newer event')}</div>`}
-    ${error && trouble(error)}
-    <ol>${each(me.held || all, (e) => `${e.Time} ${e.Instance || e.Service || e.Text}`, row)}</ol>
-    ${data && !all.length && html`<p class="none">No events in history.</p>`}
-  </div>`;
-}
-
-// ---- servers and gateways ----
-
-/** @param {string} t as Go writes it: "12.5ms", "0s" */
-const contact = (t) => (t || '').replace(/\.\d+/, '').replace(/^(\d+)(\D+)$/, '$1 $2') || '–';
-/** The registry's own servers, for who may see them. @param {string} [more] where their screen is */
-export function servers(more) {
-  const { data, error } = read('operator/autopilot/health', { now: true });
-  if (!data?.Servers) return error && error.Status !== 403 ? trouble(error) : null;
-  /** @param {any} s */
-  const row = (s) => html`<tr>
-    <td>${sign(s.Healthy ? 'passing' : 'critical')} ${s.Name}${s.Leader && html` <span class="dim">leader</span>`}</td>
-    <td class="number">${s.Leader ? html`<span class="dim">–</span>` : contact(s.LastContact)}</td>
-    <td class="number">${age(s.StableSince)}</td>
+function servers() {
+  const { rows } = serverRows();
+  /** @param {import('./cluster.js').ServerRow} server */
+  const row = (server) => html`<tr>
+    <td>${serverName(server)}</td><td>${serverStatus(server)}</td><td class="number">${lastContact(server)}</td>
   </tr>`;
   return html`<table aria-label="Servers">
     <colgroup><col><col class="w-has"><col class="w-team"></colgroup>
     <thead><tr>
-      <th scope="col">${more ? html`<a href=${more}>Servers</a>` : 'Servers'}</th>
-      <th scope="col" class="number">Last contact</th><th scope="col" class="number">Stable for</th>
+      <th scope="col"><a href=${to(['servers'])}>Servers</a></th><th scope="col">Status</th><th scope="col" class="number">Last contact</th>
     </tr></thead>
-    <tbody>${each(data.Servers, (s) => s.ID || s.Name, row)}</tbody>
+    <tbody>${each(rows, (server) => server.Address, row)}</tbody>
   </table>`;
 }
 const LATE = 10 * SECOND;
@@ -179,7 +150,7 @@ const nothing = () => html`<div class="start">
   <h1>No services are registered.</h1>
   <p class="lead">Register a service from a terminal. It appears here within a second.</p>
   <pre>${FIRST()}</pre>
-  ${servers(to(['servers']))}
+  ${servers()}
 </div>`;
 
 /** @param {any} f */
@@ -195,20 +166,23 @@ function figures(f) {
 export function overview() {
   const { data: o, error } = read('x/overview');
   if (!o) return error ? html`<h1>The overview is unavailable.</h1>${trouble(error)}` : html`<h1 class="waits"> </h1>`;
-  const alone = o.Services === 1 && o.Roll?.[0]?.[0] === 'consul'; // the server itself
-  if (!o.Services || alone) return error ? html`<h1>No services are visible to your token.</h1>${trouble(error)}` : nothing();
+  if (error || o.Access === 'none') return html`<h1>No services are visible to your token.</h1>${trouble(error) || accessNote(o)}`;
+  const onlyServers = !o.Services || (o.Services === 1 && o.Roll?.[0]?.[0] === 'consul');
+  const limited = accessNote(o);
+  if (onlyServers && !limited && !o.NeedsTotal && !o.UnhealthyNodesTotal) return nothing();
   const needs = o.Needs || [];
   const tidy = (!needs.length && !past() && o.Tidy) || [];
   const [title, more] = headline({ ...o, Needs: needs });
   return html`<div class="over">
     <div>
-      <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}</div>
-      ${needs.length > 0 && needed(needs, o.NeedsTotal)}
+      <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}</div>
+      ${needs.length > 0 && needed(needs, o.NeedsTotal, o.Lookups)}
+      ${o.UnhealthyNodesTotal > 0 && unhealthyNodes(o.UnhealthyNodes, o.UnhealthyNodesTotal)}
       <section>
         <h2><a href=${to(['services'])}>All services</a> <span class="dim">${count(o.Services, 'service')} by severity, ${count(o.Instances, 'instance')}</span></h2>
         ${crowd(o.Roll || [], o.Services, (name) => go(['service', name]))}
       </section>
-      <section class="pair">${servers(to(['servers']))}${gateways()}</section>
+      <section class="pair">${servers()}${gateways()}</section>
       ${
         tidy.length > 0 &&
         html`<section><h2>Recommendations</h2><ul class="tidy">${tidy.map(

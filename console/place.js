@@ -1,5 +1,6 @@
 /** What is remembered: the address holds all that a link should bring back, `#/screen/thing?sort=-Since&at=…`. */
 
+import { fromConsul } from './consul_links.js';
 import { draw } from './view.js';
 
 /** @typedef {{ screen: string, args: string[], query: URLSearchParams }} Place */
@@ -12,13 +13,6 @@ const decoded = (text) => {
     return text; // typed by hand, with a stray %
   }
 };
-/** Notes and alerts have paths of Consul's console: DC/services/web/instances, DC/kv/app/a/edit. @param {string[]} path */
-function fromConsul([, kind, ...rest]) {
-  if (kind === 'kv') return ['keys', ...rest.slice(0, rest[rest.length - 1] === 'edit' ? -1 : rest.length)];
-  const one = { services: 'service', nodes: 'node' }[kind];
-  if (one) return rest[0] ? [one, rest[0]] : [kind];
-  return [{ acls: 'access', overview: 'servers' }[kind] || ''];
-}
 const CONSUL = ['services', 'nodes', 'kv', 'acls', 'overview', 'intentions'];
 const OURS = ['service', 'explain', 'node', 'keys', 'access'];
 /** @returns {Place} */
@@ -27,8 +21,9 @@ function read() {
   const mark = hash.indexOf('?');
   const path = mark < 0 ? hash : hash.slice(0, mark);
   const parts = path.split('/').map(decoded);
-  const [screen = '', ...args] = CONSUL.includes(parts[1]) && !OURS.includes(parts[0]) ? fromConsul(parts) : parts;
-  return { screen, args, query: new URLSearchParams(mark < 0 ? '' : hash.slice(mark)) };
+  const query = new URLSearchParams(mark < 0 ? '' : hash.slice(mark));
+  const [screen = '', ...args] = CONSUL.includes(parts[1]) && !OURS.includes(parts[0]) ? fromConsul(parts, query) : parts;
+  return { screen, args, query };
 }
 export let place = read();
 const arrive = () => {

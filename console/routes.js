@@ -4,7 +4,7 @@ import { asked, set, to } from './place.js';
 import { read } from './server.js';
 import { age, of, sign, strip } from './signs.js';
 import { table } from './table.js';
-import { typed } from './talk.js';
+import { mayBeHidden, typed } from './talk.js';
 import { count, names } from './time.js';
 import { html } from './view.js';
 
@@ -14,8 +14,10 @@ function parse(text) {
     text.trim().match(/^(?:([A-Za-z]+)\s+)?(?:https?:\/\/)?([^/\s]*)(\/[^?#\s]*)?/) || [];
   return { method: method.toUpperCase(), host, path: path || (host && '/') };
 }
+/** Returns a route's path as the CLI prints it: "/files/*" for a prefix and "~/v[12]" for a regular expression. @param {any} route */
+export const routePath = (route) => `${route.Match === 'regex' ? '~' : ''}${route.Path}${route.Match === 'prefix' ? '*' : ''}`;
 /** @param {any} r */
-const pattern = (r) => html`<span class="path">${r.Hosts?.length > 0 && html`<span class="dim">${r.Hosts.join(', ')}</span> `}${String(r.Path)
+const pattern = (r) => html`<span class="path">${r.Hosts?.length > 0 && html`<span class="dim">${r.Hosts.join(', ')}</span> `}${routePath(r)
   .split(/(\{[^}]*\}|\*)/)
   .map((part, i) => (i % 2 ? html`<i>${part}</i>` : part))}</span>`;
 /** @param {any} r @param {any[]} all */
@@ -38,7 +40,7 @@ function verdict(u, m, all) {
   if (!r) {
     return html`<div class="verdict"><p>${sign('warning')} No route matches ${asks}. Gateways return 404.</p>${(m.Nearly || []).map(
       (/** @type {any} */ n) => html`<p class="dim">${pattern(n)} of ${owner(n)} does not match: ${n.Because}.</p>`,
-    )}</div>`;
+    )}${mayBeHidden('some routes')}</div>`;
   }
   const able = r.Healthy ?? m.Instances?.length;
   const healthy = able
@@ -86,7 +88,7 @@ export function routes() {
     url: 'x/list/routes',
     what: 'route',
     find: 'Filter by path, service or “conflict”',
-    key: (r) => `${r.Service} ${r.ID} ${r.Path}`,
+    key: (r) => `${r.Service} ${r.ID} ${routePath(r)}`,
     empty: 'No routes are published.',
     columns: [
       { sort: 'Order', title: 'Order', width: 'w-zone', number: true, hide: 's', cell: (r) => html`<span class="dim">${r.Order}</span>` },

@@ -1,259 +1,413 @@
 /**
- * The server: requests, reads that follow what changes, and the token.
+ * The connection to the server: requests, cached reads that follow changes, the cluster status and the ACL token.
  *
- * A screen asks for what it shows each time it is drawn (`read`). An answer stays until a newer one is there, and is
- * asked for again when the server tells of a change, for as long as it is on the page. The token lives in this variable
- * and nowhere else: not in the address, not in storage, not on disk. A reload forgets it.
+ * A screen calls `read` for its data each time it is drawn. The latest response stays in the cache, and is reloaded
+ * after each change for as long as the page uses it.
+ *
+ * Every GET is a stale read. A default read would wait for a leader during an outage, and a few waiting requests
+ * occupy all connections that a browser opens to one host. The cluster status tells the page how old the data is.
+ *
+ * The token is kept in memory, and also in sessionStorage if the user asks for that. It never appears in a URL.
  */
 
+import { parseJson } from './json.js';
 import { iso, past, SECOND } from './time.js';
 import { draw, drawing } from './view.js';
 
 /** @typedef {{ Status: number, Message: string, Needs?: string }} Trouble */
-/** @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean }} Answer */
+/**
+ * undoIndex identifies a change in the request that undoes it.
+ * @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean, ageMs?: number, undoIndex?: string }} Answer
+ */
+/** @typedef {{ Name: string, Address: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
+/**
+ * The response of /v1/status/cluster.
+ * @typedef {{ Contact: string, Reason?: string, Quorum: boolean, Readable: boolean, DataAgeMs?: number, Servers: Member[] }} Cluster
+ */
+
+export const NO_LEADER = 'This action requires a cluster leader';
+const NOT_RESPONDING = 'The server is not responding';
+const STARTING = 'The server has just started and is waiting for a leader. Its data appears in a few seconds.';
 
 let secret = '';
-/** Whose the token is: what /v1/acl/token/self says; null without one. @type {any} */
+/** The response of /v1/acl/token/self, or null without a token. @type {any} */
 export let self = null;
-/** Does the server answer, and when did it last? */
+/** Whether the server responds, and the time of its latest response. */
 export const link = { up: true, heard: Date.now() };
+/** The latest cluster status, or null until the server has reported it. @type {Cluster | null} */
+export let cluster = null;
 
-/** The fields that another site cannot send without asking first. */
-const headers = (token = secret) => ({ 'X-Requested-With': 'rollcall', ...(token && { 'X-Consul-Token': token }) });
+/**
+ * Returns NO_LEADER if the server cannot accept writes, and otherwise null. An election among a reachable quorum is
+ * not an outage: the server holds writes until it ends.
+ */
+export function leaderMissing() {
+  const missing = cluster && (cluster.Contact === 'lost' || (cluster.Contact === 'waiting' && !cluster.Quorum));
+  return missing ? NO_LEADER : null;
+}
 
-/** @param {Response} r @param {string} text @returns {Trouble} */
-function refusal(r, text) {
-  const Needs = r.headers.get('X-Acl-Missing-Rule') || undefined;
-  let Message = text.trim();
+// ---- requests ----
+
+/** Another site cannot send these headers without a preflight request. @param {string} token */
+const headers = (token) => ({ 'X-Requested-With': 'rollcall', ...(token && { 'X-Consul-Token': token }) });
+/** @param {string} path @param {string} parameters */
+const withQuery = (path, parameters) => `${path}${path.includes('?') ? '&' : '?'}${parameters}`;
+/** @param {number} status @param {string} Message @returns {Answer} */
+const failure = (status, Message) => ({ status, body: null, error: { Status: status, Message }, index: '' });
+
+/** Returns the JSON body of an error response, or null. @param {string} text */
+function errorBody(text) {
   try {
-    const o = JSON.parse(text);
-    if (o?.Needs || o?.Message) return { Status: r.status, Message: o.Message || '', Needs: o.Needs || Needs };
+    return parseJson(text);
   } catch {
-    // most refusals are plain text
+    return null; // Most errors are plain text.
   }
-  if (!Message || Message[0] === '<' || /^Invalid URL path/.test(Message)) {
-    Message = r.status === 404 ? 'The server returned 404 (not found).' : `The server returned ${r.status}.`;
+}
+/** @param {Response} response @param {string} text @param {any} body @returns {Trouble} */
+function errorOf(response, text, body) {
+  const Status = response.status;
+  const Needs = body?.Needs || response.headers.get('X-Acl-Missing-Rule') || undefined;
+  if (body?.Needs || body?.Message) return { Status, Message: body.Message || '', Needs };
+  const readable = text.trim() && !/^\s*([<{[]|Invalid URL path)/.test(text);
+  const fallback = Status === 404 ? 'The server returned 404 (not found).' : `The server returned ${Status}.`;
+  return { Status, Message: readable ? text.trim() : fallback, Needs };
+}
+/** @param {string} path @param {Response} response @param {string} text @param {Blob | null} file @returns {Answer} */
+function answerOf(path, response, text, file) {
+  const index = response.headers.get('X-Consul-Index') || '';
+  const json = (response.headers.get('Content-Type') || '').includes('json');
+  // This endpoint reports an unhealthy cluster with 429 and its normal body. The rate limiter's 429 is plain text.
+  const unhealthy = response.status === 429 && json && path.startsWith('operator/autopilot/health');
+  if (!response.ok && !unhealthy) {
+    const body = json ? errorBody(text) : null;
+    return { status: response.status, body, error: errorOf(response, text, body), index };
   }
-  return { Status: r.status, Message, Needs };
+  const Needs = response.headers.get('X-Acl-Missing-Rule');
+  return {
+    status: unhealthy ? 200 : response.status,
+    body: file || (json && text ? parseJson(text) : text),
+    error: Needs ? { Status: 403, Message: 'Your token lacks permission to read this data.', Needs } : undefined,
+    index,
+    filtered: response.headers.has('X-Consul-Results-Filtered-By-Acls'),
+    ageMs: Number(response.headers.get('X-Consul-Lastcontact')) || 0,
+    undoIndex: response.headers.get('X-Rollcall-Undo-Index') || undefined,
+  };
 }
 
 /**
- * One request. It never throws: without an answer the status is 0.
- * @param {string} method @param {string} path below /v1 @param {any} [body] an object becomes JSON
- * @param {{ signal?: AbortSignal, file?: boolean, token?: string }} [how] file: the answer is wanted as one
+ * Sends one request. It never throws: without a response, the status is 0. While there is no leader, a write fails
+ * with status 503 and is not sent.
+ * @param {string} method @param {string} path below /v1 @param {any} [body] an object is sent as JSON
+ * @param {{ signal?: AbortSignal, file?: boolean, token?: string, local?: boolean, current?: boolean }} [options]
+ * file: return the body as a Blob. local: the request needs no leader although it is not a GET.
+ * current: the GET must not be a stale read.
  * @returns {Promise<Answer>}
  */
-export async function request(method, path, body, { signal, file, token } = {}) {
-  const plain = body === undefined || typeof body === 'string' || body instanceof Blob;
+export async function request(method, path, body, { signal, file, token = secret, local, current } = {}) {
+  const stale = method === 'GET' && !current;
+  if (!stale && !local && leaderMissing()) return failure(503, `${NO_LEADER}. Nothing was changed.`);
+  if (stale && !local && cluster?.Readable === false) return failure(503, STARTING);
+  const raw = body === undefined || typeof body === 'string' || body instanceof Blob;
   try {
-    const r = await fetch(`/v1/${path}`, {
+    const response = await fetch(`/v1/${stale && !local ? withQuery(path, 'stale') : path}`, {
       method,
       signal,
       headers: headers(token),
-      body: plain ? body : JSON.stringify(body),
+      body: raw ? body : JSON.stringify(body),
       cache: 'no-store',
     });
-    const blob = file && r.ok ? await r.blob() : null;
-    const text = blob ? '' : await r.text();
-    heard();
-    const index = r.headers.get('X-Consul-Index') || '';
-    if (!r.ok) return { status: r.status, body: null, error: refusal(r, text), index };
-    const needs = r.headers.get('X-Acl-Missing-Rule');
-    const json = (r.headers.get('Content-Type') || '').includes('json');
-    return {
-      status: r.status,
-      body: blob || (json && text ? JSON.parse(text) : text),
-      error: needs ? { Status: 403, Message: 'Your token lacks permission to read this data.', Needs: needs } : undefined,
-      index,
-      filtered: r.headers.has('X-Consul-Results-Filtered-By-Acls'),
-    };
+    const blob = file && response.ok ? await response.blob() : null;
+    const text = blob ? '' : await response.text();
+    markLinkUp();
+    return answerOf(path, response, text, blob);
   } catch {
-    if (!signal?.aborted) lost();
-    return { status: 0, body: null, error: { Status: 0, Message: 'The server is not responding.' }, index: '' };
+    if (!signal?.aborted) markLinkDown();
+    return failure(0, `${NOT_RESPONDING}.`);
   }
 }
-function heard() {
-  const was = link.up;
+function markLinkUp() {
+  const wasUp = link.up;
   link.up = true;
   link.heard = Date.now();
-  if (!was) refresh();
+  if (!wasUp) refresh();
 }
-function lost() {
+function markLinkDown() {
   if (link.up) draw();
   link.up = false;
 }
 
-// ---- reads that follow ----
-
-/** @typedef {{ url: string, data?: any, error?: Trouble, subject: string, busy: boolean, again: boolean, used: number, live: boolean, body?: unknown }} Read */
-/** @type {Map<string, Read>} */
-const reads = new Map();
-/** The newest answer to each question, whatever its order, filter or moment: shown until the asked one is there. */
-/** @type {Map<string, Read>} */
-const latest = new Map();
-const KEPT = 120;
-
-/** @param {string} path */
-export function atMoment(path) {
-  const t = past();
-  return t ? `${path}${path.includes('?') ? '&' : '?'}at=${iso(t)}` : path;
-}
-/** What is asked, without how it is to be shown; of an @exact one only the time does not matter. @param {string} path @param {boolean} [exact] */
-const subject = (path, exact) => path.replace(exact ? /([?&])(from|at)=[^&]*/g : /([?&])(q|sort|from|to|as|tag|at|path|method|host)=[^&]*/g, '$1');
+// ---- cached reads ----
 
 /**
- * The answer to a read, as far as it is known: @data, or @error. A @still one does not follow changes.
- * With a @body the request is a POST, and @path must identify that body.
- * @param {string | null | false | undefined} path @param {{ still?: boolean, now?: boolean, exact?: boolean, body?: unknown }} [how]
- * @returns {{ data?: any, error?: Trouble }}
+ * @typedef {{ url: string, subject: string, method: string, body?: unknown, live: boolean, busy: boolean, again: boolean,
+ *             used: number, data?: any, error?: Trouble, filtered?: boolean, ageMs?: number }} Read
  */
-export function read(path, how = {}) {
+/** @type {Map<string, Read>} */
+const reads = new Map();
+/** The latest read of each subject. It is shown while a variant with another filter, order or time loads. @type {Map<string, Read>} */
+const latest = new Map();
+const CACHED_MAX = 120;
+
+/** Adds the selected point in history to a path. @param {string} path */
+export const atMoment = (path) => (past() ? withQuery(path, `at=${iso(past())}`) : path);
+/** Removes the parameters that select a variant. With `exact`, only the time is removed. @param {string} path @param {boolean} [exact] */
+const subjectOf = (path, exact) =>
+  path.replace(exact ? /([?&])(from|at)=[^&]*/g : /([?&])(q|sort|from|to|as|tag|at|path|method|host)=[^&]*/g, '$1');
+
+/**
+ * Returns the cached response for a path, and starts to load it if necessary. The result is empty until then.
+ * @param {string | null | false | undefined} path
+ * @param {{ still?: boolean, now?: boolean, exact?: boolean, body?: unknown, method?: string }} [options]
+ * still: do not reload after changes. now: ignore the selected point in history. exact: never show another variant.
+ * body: send a POST, or `method`, that needs no leader. The path must then identify the body.
+ * @returns {{ data?: any, error?: Trouble, filtered?: boolean }}
+ */
+export function read(path, { still, now, exact, body, method = body ? 'POST' : 'GET' } = {}) {
   if (!path) return {};
-  const url = how.now ? path : atMoment(path);
-  let r = reads.get(url);
-  if (!r) {
-    r = { url, subject: subject(url, how.exact), busy: false, again: false, used: 0, live: !how.still && (how.now || !past()), body: how.body };
-    reads.set(url, r);
-    void load(r);
+  const url = now ? path : atMoment(path);
+  let entry = reads.get(url);
+  if (!entry) {
+    const live = !still && (now || !past());
+    entry = { url, subject: subjectOf(url, exact), method, body, live, busy: false, again: false, used: 0 };
+    reads.set(url, entry);
+    void load(entry);
   }
-  r.used = drawing();
-  if (r.data !== undefined || r.error) return r;
-  return latest.get(r.subject) || {};
+  entry.used = drawing();
+  if (entry.data !== undefined || entry.error) return entry;
+  return latest.get(entry.subject) || {};
 }
-/** @param {Read} r @param {Answer} a */
-function keep(r, a) {
-  if (a.status === 200) {
-    r.data = a.body;
-    r.error = a.error;
-    latest.set(r.subject, r);
-  } else if (a.status || r.data === undefined) {
-    r.data = undefined;
-    r.error = a.error;
+/** Stores a response. Earlier data stays while the server is down or starting. @param {Read} entry @param {Answer} answer */
+function store(entry, answer) {
+  const unavailable = answer.status === 0 || answer.error?.Message === STARTING;
+  if (answer.status === 200) {
+    Object.assign(entry, { data: answer.body, error: answer.error, filtered: answer.filtered, ageMs: answer.ageMs });
+    latest.set(entry.subject, entry);
+  } else if (!unavailable || entry.data === undefined) {
+    Object.assign(entry, { data: undefined, error: answer.error, filtered: false, ageMs: 0 });
   }
 }
-/** @param {Read} r */
-async function load(r) {
-  if (r.busy) {
-    r.again = true;
+/** @param {Read} entry */
+async function load(entry) {
+  if (entry.busy) {
+    entry.again = true;
     return;
   }
-  r.busy = true;
+  entry.busy = true;
+  await firstStatus;
   const token = secret;
-  const a = await request(r.body ? 'POST' : 'GET', r.url, r.body);
-  r.busy = false;
-  if (token === secret) keep(r, a);
-  if (token !== secret || r.again) {
-    r.again = false;
-    void load(r);
+  const answer = await request(entry.method, entry.url, entry.body, { local: entry.method !== 'GET' });
+  entry.busy = false;
+  if (token === secret) store(entry, answer);
+  if (token !== secret || entry.again) {
+    entry.again = false;
+    void load(entry);
   }
   draw();
 }
-/** Forgets what nobody looked at for long. */
-function trim() {
-  for (const map of [reads, latest]) {
-    for (const [k, r] of map) {
-      if (map.size <= KEPT) break;
-      if (r.used < drawing()) map.delete(k);
+/** Evicts unused entries from a full cache. */
+function evict() {
+  for (const cache of [reads, latest]) {
+    for (const [key, entry] of cache) {
+      if (cache.size <= CACHED_MAX) break;
+      if (entry.used < drawing()) cache.delete(key);
     }
   }
 }
-/** Asks again for all that is on the page. */
+/** Reloads the reads that the page uses. */
 function refresh() {
-  trim();
-  for (const [url, r] of reads) {
-    if (r.used < drawing()) reads.delete(url);
-    else if ((r.live && url !== aim) || r.error) void load(r);
+  evict();
+  for (const [url, entry] of reads) {
+    if (entry.used < drawing()) reads.delete(url);
+    else if ((entry.live && url !== watchedPath) || entry.error) void load(entry);
   }
   draw();
 }
-
-// ---- what changes ----
-
-const EACH = 0.7 * SECOND; // however much happens, the page asks no more often
-let asked = 0;
-let waits = false;
-/** Something changed: ask again, now or soon. */
-export function stir() {
-  const wait = asked + EACH - Date.now();
-  if (waits) return;
-  waits = true;
-  setTimeout(
-    () => {
-      waits = false;
-      asked = Date.now();
-      if (!document.hidden) refresh();
-    },
-    Math.max(0, wait),
-  );
+/**
+ * Returns the greatest age that a server reported for the data on the page. Behind a load balancer, the data can come
+ * from another server than the cluster status.
+ */
+export function responseAgeMs() {
+  const shown = [...reads.values()].filter((entry) => entry.live && entry.used >= drawing() - 1);
+  return Math.max(0, ...shown.map((entry) => entry.ageMs || 0));
 }
-/** @param {number} t */
-const pause = (t) => new Promise((done) => void setTimeout(done, t));
-const visible = () =>
-  new Promise((done) => {
-    if (!document.hidden) done(0);
-    else document.addEventListener('visibilitychange', done, { once: true });
+
+// ---- following changes ----
+
+const REFRESH_INTERVAL_MS = 0.7 * SECOND;
+let refreshedAt = 0;
+let refreshScheduled = false;
+/** Reloads the page's data after a change, at most once per REFRESH_INTERVAL_MS. */
+export function stir() {
+  if (refreshScheduled) return;
+  refreshScheduled = true;
+  const run = () => {
+    refreshScheduled = false;
+    refreshedAt = Date.now();
+    if (!document.hidden) refresh();
+  };
+  setTimeout(run, Math.max(0, refreshedAt + REFRESH_INTERVAL_MS - Date.now()));
+}
+/** @param {number} ms */
+const sleep = (ms) => new Promise((resolve) => void setTimeout(resolve, ms));
+const untilVisible = () =>
+  new Promise((resolve) => {
+    if (!document.hidden) resolve(0);
+    else document.addEventListener('visibilitychange', resolve, { once: true });
   });
 
-const WAIT = 5; // s: without any news the page asks again after that
-let aim = '';
-let stop = new AbortController();
-document.addEventListener('visibilitychange', () => document.hidden && stop.abort());
-/** The read that waits for news; all others on the page are asked for again with it. @param {string} path */
+const WAIT_S = 5;
+let watchedPath = '';
+let blockingQuery = new AbortController();
+document.addEventListener('visibilitychange', () => document.hidden && blockingQuery.abort());
+/** Selects the path of the blocking query. Each of its responses reloads the other reads. @param {string} path */
 export function watch(path) {
-  if (path !== aim) stop.abort();
-  aim = path;
+  if (path !== watchedPath) blockingQuery.abort();
+  watchedPath = path;
 }
-/** Waits for changes as long as the page is open and can be seen. */
-export async function follow() {
+/** Repeats the blocking query while the page is visible. */
+async function followChanges() {
   let index = '';
   for (;;) {
-    await visible();
-    const path = aim;
+    await untilVisible();
+    const path = watchedPath;
     const token = secret;
-    const one = new AbortController();
-    stop = one;
-    const late = setTimeout(() => {
-      lost(); // nobody hung up, and yet nobody is there
-      one.abort();
-    }, 2 * WAIT * SECOND);
-    const query = `${path.includes('?') ? '&' : '?'}index=${index}&wait=${WAIT}s`;
-    const a = await request('GET', path + query, undefined, { signal: one.signal });
-    clearTimeout(late);
-    const same = token === secret && path === aim;
-    const known = reads.get(path);
-    if (same && known) keep(known, a);
-    index = same ? a.index : '';
-    if (a.index) stir();
-    else if (!one.signal.aborted || !link.up) await pause(2 * SECOND);
+    const query = new AbortController();
+    blockingQuery = query;
+    const timer = setTimeout(() => query.abort(), 2 * WAIT_S * SECOND);
+    const answer = await request('GET', withQuery(path, `index=${index}&wait=${WAIT_S}s`), undefined, { signal: query.signal });
+    clearTimeout(timer);
+    const stillWatched = token === secret && path === watchedPath;
+    const entry = reads.get(path);
+    if (stillWatched && entry && !query.signal.aborted) store(entry, answer);
+    index = stillWatched ? answer.index : '';
+    if (answer.index) stir();
+    // An error, unlike the 404 of a missing key, returns without blocking.
+    const blocks = answer.index && (answer.status === 200 || answer.status === 404);
+    if (!blocks && !query.signal.aborted) await sleep(SECOND);
   }
+}
+
+// ---- the cluster status ----
+
+const STATUS_TIMEOUT_MS = 4 * SECOND;
+
+/** Loads the cluster status. A frozen server keeps its connections open, so only this timeout detects it. */
+async function loadStatus() {
+  const sentAt = Date.now();
+  const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
+  const answer = await request('GET', 'status/cluster', undefined, { signal, local: true });
+  if (signal.aborted && link.heard <= sentAt) markLinkDown();
+  if (answer.status !== 200) return;
+  const before = cluster;
+  /** @param {Cluster} status */
+  const withoutAge = (status) => JSON.stringify({ ...status, DataAgeMs: 0 });
+  cluster = answer.body;
+  if (before && withoutAge(before) === withoutAge(answer.body)) return;
+  if (before) {
+    blockingQuery.abort(); // Its next response carries the new age of the data.
+    stir();
+  }
+  draw();
+}
+async function followStatus() {
+  for (;;) {
+    void verifyRememberedToken();
+    await sleep(SECOND);
+    await untilVisible();
+    await loadStatus();
+  }
+}
+/** Follows the cluster status and the changes of the data for as long as the page is open. */
+export async function follow() {
+  await firstStatus;
+  await Promise.all([followStatus(), followChanges()]);
 }
 
 // ---- the token ----
 
+const STORAGE_KEY = 'rollcall-login';
+/** remember: the token is in sessionStorage. temporary: a JWT login created the token, and logging out deletes it. */
+export const loginOptions = { remember: false, temporary: false };
+
+/** Writes the login to sessionStorage, or removes it from there. */
+function saveLogin() {
+  try {
+    if (loginOptions.remember) sessionStorage.setItem(STORAGE_KEY, JSON.stringify({ secret, temporary: loginOptions.temporary }));
+    else sessionStorage.removeItem(STORAGE_KEY);
+  } catch {
+    loginOptions.remember = false; // The browser blocks storage.
+  }
+}
+function restoreLogin() {
+  try {
+    const saved = JSON.parse(sessionStorage.getItem(STORAGE_KEY) || '{}');
+    if (typeof saved.secret !== 'string') return;
+    secret = saved.secret;
+    Object.assign(loginOptions, { remember: true, temporary: saved.temporary === true });
+  } catch {
+    // The browser blocks storage, or the entry is damaged.
+  }
+}
+let verifying = false;
+/** Loads the details of a remembered token, and logs out if the token was deleted or has expired. */
+async function verifyRememberedToken() {
+  if (!secret || self || verifying) return;
+  const token = secret;
+  verifying = true;
+  const answer = await request('GET', 'acl/token/self');
+  verifying = false;
+  if (token !== secret) return;
+  if (answer.status === 200) self = answer.body;
+  else if (answer.status === 401 || answer.status === 403) await useToken('');
+  draw();
+}
+
 /**
- * Uses another token; '' is none. If the server refuses it nothing changes, and the answer says why.
- * @param {string} token @returns {Promise<Trouble | null>}
+ * Logs in with a token, or logs out if it is empty. If the server rejects the token, the login stays as it is and the
+ * error is returned.
+ * @param {string} token @param {Partial<typeof loginOptions>} [options] @returns {Promise<Trouble | null>}
  */
-export async function useToken(token) {
-  const a = token ? await request('GET', 'acl/token/self', undefined, { token }) : null;
-  if (a && a.status !== 200) return a.error || null;
+export async function useToken(token, { remember = false, temporary = false } = {}) {
+  // A header cannot hold other characters, and fetch() would report them like a network failure.
+  if (/[^ -~]/.test(token)) return { Status: 400, Message: 'The secret ID contains an invalid character.' };
+  const answer = token ? await request('GET', 'acl/token/self', undefined, { token }) : null;
+  if (answer?.status === 403 && leaderMissing()) {
+    return { Status: 403, Message: 'ACL not found. Without a leader, this server accepts only the tokens in its local copy of the data.' };
+  }
+  if (answer && answer.status !== 200) return answer.error || null;
   secret = token;
-  self = a && a.body;
+  self = answer && answer.body;
+  Object.assign(loginOptions, { remember: remember && token !== '', temporary });
+  saveLogin();
   reads.clear();
   latest.clear();
+  blockingQuery.abort();
+  void loadStatus(); // The token decides which server names are visible.
   draw();
   return null;
 }
 export const hasToken = () => secret !== '';
 /** Returns false once the server has reported that ACLs are disabled. */
 export const hasAcls = () => hasToken() || read('acl/token/self', { now: true, still: true }).error?.Status !== 401;
+
 /**
- * Returns the reason why a write is unavailable, or null if it is available or the server has not responded yet.
+ * Returns the write permission that the token lacks, or null if it has the permission or the server has not responded yet.
  * @param {string} Resource @param {string} [Segment] @param {string} [Access]
  */
-export function writeBlocked(Resource, Segment = '', Access = 'write') {
-  if (past()) return 'History is read-only';
+export function permissionMissing(Resource, Segment = '', Access = 'write') {
   const query = { Resource, Segment, Access };
-  const { data } = read(hasAcls() && `internal/acl/authorize?${new URLSearchParams(query)}`, { still: true, body: [query] });
+  const { data } = read(hasAcls() && `internal/acl/authorize?${new URLSearchParams(query)}`, { now: true, still: true, body: [query] });
   return data?.[0].Allow === false ? `Requires ${Resource}:write permission` : null;
 }
+/**
+ * Returns the reason why a write is unavailable, or null if it is available.
+ * @param {string} Resource @param {string} [Segment] @param {string} [Access]
+ */
+export function writeBlocked(Resource, Segment, Access) {
+  if (past()) return 'History is read-only';
+  return permissionMissing(Resource, Segment, Access) || (link.up ? leaderMissing() : NOT_RESPONDING);
+}
+
+restoreLogin();
+/** Reads wait for the first status, which says whether the server can serve them. */
+const firstStatus = loadStatus();

@@ -1,41 +1,54 @@
-/** The registry's own servers: who leads, who is behind, and what one does with them and their data. */
+/** The Servers screen: the health of each server, changes of the membership, and snapshots. */
 
-import { read, request, stir, writeBlocked } from './server.js';
-import { age, sign } from './signs.js';
+import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
+import { cluster, leaderMissing, permissionMissing, request, stir, writeBlocked } from './server.js';
+import { age } from './signs.js';
 import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
 import { amount, count, iso } from './time.js';
 import { each, html, own } from './view.js';
 
-/** @param {any} s */
-const lead = (s) =>
+/** @typedef {import('./cluster.js').ServerRow} ServerRow */
+
+/** @param {ServerRow} server */
+const transferLeadership = ({ label, health }) =>
   confirmByName({
-    title: `Transfer leadership to ${s.Name}`,
+    title: `Transfer leadership to ${label}`,
     text: 'Writes pause for about a second during the transfer.',
-    name: s.Name,
+    name: label,
     verb: 'Transfer leadership',
     act: async () => {
-      told(await request('POST', `operator/raft/transfer-leader?id=${encodeURIComponent(s.ID)}`), `Transferred leadership to ${s.Name}.`);
+      told(await request('POST', `operator/raft/transfer-leader?id=${encodeURIComponent(health.ID)}`), `Transferred leadership to ${label}.`);
       stir();
     },
   });
-/** @param {any} s @param {any} health */
-const remove = (s, health) =>
+/** Returns how many more voters can fail without a loss of quorum. It is negative without quorum. @param {ServerRow[]} servers */
+function failureTolerance(servers) {
+  const voters = servers.filter((server) => server.Voter);
+  return voters.filter((server) => server.state === 'passing').length - (Math.floor(voters.length / 2) + 1);
+}
+/**
+ * The request names the address, because the ID of a server that has not connected since this server started is unknown.
+ * @param {ServerRow} server @param {ServerRow[]} servers
+ */
+function removeServer({ label, Address }, servers) {
+  const keepsQuorum = failureTolerance(servers.filter((server) => server.Address !== Address)) >= 0;
   confirmByName({
-    title: `Remove ${s.Name}`,
-    text: `Remove a server only if it will not return. ${health.FailureTolerance > 0 || !s.Healthy ? 'The remaining servers keep quorum.' : 'The cluster may lose quorum without this server.'}`,
-    name: s.Name,
+    title: `Remove ${label}`,
+    text: `Remove a server only if it will not return. ${keepsQuorum ? 'The remaining servers keep quorum.' : 'The cluster may lose quorum without this server.'}`,
+    name: label,
     verb: 'Remove',
     act: async () => {
-      told(await request('DELETE', `operator/raft/peer?id=${encodeURIComponent(s.ID)}`), `Removed ${s.Name} from the cluster.`);
+      told(await request('DELETE', `operator/raft/peer?address=${encodeURIComponent(Address)}`), `Removed ${label} from the cluster.`);
       stir();
     },
   });
+}
 const join = () =>
   ask(() => {
     const me = own('join', () => ({ address: '' }));
     const send = async () => {
       closeDialog();
-      told(await request('PUT', `agent/join/${encodeURIComponent(me.address)}`), `This server has joined ${me.address}.`);
+      told(await request('PUT', `agent/join/${encodeURIComponent(me.address)}`, undefined, { local: true }), `This server has joined ${me.address}.`);
       stir();
     };
     return dialog(
@@ -52,8 +65,9 @@ const join = () =>
 // ---- snapshots ----
 
 async function save() {
-  const a = await request('GET', 'snapshot', undefined, { file: true });
-  if (!told(a, 'Snapshot saved.')) return;
+  const current = !leaderMissing();
+  const a = await request('GET', 'snapshot', undefined, { file: true, current });
+  if (!told(a, current ? 'Snapshot saved.' : "Snapshot saved from this server's data. It may lack the latest changes.")) return;
   const link = document.createElement('a');
   link.href = URL.createObjectURL(a.body);
   link.download = `rollcall-${iso(Date.now()).replaceAll(':', '')}.tgz`;
@@ -82,49 +96,63 @@ const snapshots = () => {
   };
   const blocked = writeBlocked('acl');
   return html`<section><h2>Snapshots</h2>
-    <p class="dim">A snapshot is a backup of the cluster state in one file. Command line: ${copy('rollcall snapshot save backup.tgz')}</p>
+    <p class="dim">A snapshot is a backup of the cluster state in one file. Command line: ${copy(`rollcall snapshot save ${leaderMissing() ? '-stale ' : ''}backup.tgz`)}</p>
     <div class="acts">
-      ${button('Save snapshot', save, blocked)}
+      ${button('Save snapshot', save, permissionMissing('acl'))}
       <label class="button ${blocked ? 'off' : ''}" data-tip=${blocked}>Restore snapshot… <input type="file" class="unseen" disabled=${!!blocked} @change=${pick}></label>
     </div></section>`;
 };
 
+/** Returns the sentence that says how many failures the cluster tolerates. @param {ServerRow[]} servers */
+function quorumSummary(servers) {
+  const voters = servers.filter((server) => server.Voter);
+  if (leaderMissing()) {
+    if (!voters.length) return 'This server is not a member of a cluster yet.';
+    const reachable = voters.filter((server) => server.Reachable).length;
+    const quorum = Math.floor(voters.length / 2) + 1;
+    return html`<b class="bad">This server reaches ${reachable} of ${count(voters.length, 'voter')}, and a quorum requires ${quorum}.</b>${
+      !cluster?.Quorum && ' Start the missing servers, or repair the network. If they are running, open the console on one of them.'
+    }`;
+  }
+  if (servers.length === 1) return 'The cluster has a single server and cannot tolerate its failure.';
+  const tolerance = failureTolerance(servers);
+  if (tolerance > 0) return `The cluster keeps quorum if ${count(tolerance, 'server fails', 'servers fail')}.`;
+  return html`<b class="bad">The cluster loses quorum if another server fails.</b>`;
+}
+
 export function serversScreen() {
-  const { data: h, error } = read('operator/autopilot/health', { now: true });
-  const head = html`<div class="head"><h1>Servers</h1>${
-    h?.Servers &&
-    html`<p class="lead">${
-      h.Servers.length === 1
-        ? 'The cluster has a single server and cannot tolerate its failure.'
-        : h.FailureTolerance > 0
-          ? `The cluster keeps quorum if ${count(h.FailureTolerance, 'server fails', 'servers fail')}.`
-          : html`<b class="bad">The cluster loses quorum if another server fails.</b>`
-    }</p>`
-  }</div>`;
-  if (!h?.Servers) return html`${head}${trouble(error)}`;
+  const { rows, error } = serverRows();
+  if (!rows.length) return html`<div class="head"><h1>Servers</h1></div>${trouble(error)}`;
   const blocked = writeBlocked('operator');
-  const node = read('agent/self', { now: true, still: true }).data?.Config?.NodeName;
-  /** @param {any} s */
-  const row = (s) => html`<tr>
-    <td>${sign(s.Healthy ? 'passing' : 'critical')} <b>${s.Name}</b>${s.Leader && html` <span class="dim">leader</span>`}</td>
-    <td class="not-s">${copy(s.Address)}</td>
-    <td class="not-m">${s.Version}</td>
-    <td class="not-s">${s.Voter ? 'yes' : html`<span class="dim">no</span>`}</td>
-    <td class="number not-m">${amount(s.LastIndex)}</td>
-    <td class="number">${age(s.StableSince)}</td>
-    <td class="number">${
-      !s.Leader &&
-      html`${button('Make leader…', () => lead(s), blocked || !s.Healthy || !s.Voter, 'plain')}
-      ${button('Remove…', () => remove(s, h), blocked, 'plain')}`
-    }</td>
+  const unknown = html`<span class="dim">–</span>`;
+  /** @param {ServerRow} server */
+  const actions = (server) => {
+    const notEligible = !(server.Voter && server.Reachable && server.health?.Healthy) && 'Only a healthy voter can become the leader';
+    return html`${button('Make leader…', () => transferLeadership(server), blocked || notEligible, 'plain')}
+      ${button('Remove…', () => removeServer(server, rows), blocked, 'plain')}`;
+  };
+  /** @param {ServerRow} server */
+  const row = (server) => html`<tr>
+    <td>${serverName(server)}</td>
+    <td>${serverStatus(server)}</td>
+    <td class="not-s">${copy(server.Address)}</td>
+    <td class="not-m">${server.health?.Version || unknown}</td>
+    <td class="not-s">${server.Voter ? 'yes' : html`<span class="dim">no</span>`}</td>
+    <td class="number not-s">${lastContact(server)}</td>
+    <td class="number not-m">${server.health?.LastIndex ? amount(server.health.LastIndex) : unknown}</td>
+    <td class="number not-m">${age(server.health?.StableSince)}</td>
+    <td class="number">${server.health && !server.leader && actions(server)}</td>
   </tr>`;
-  return html`${head}
-    <table aria-label="Servers">
-      <thead><tr><th scope="col">Server</th><th scope="col" class="not-s">Address</th><th scope="col" class="not-m">Version</th>
-        <th scope="col" class="not-s">Voter</th><th scope="col" class="number not-m">Last log index</th><th scope="col" class="number">Stable for</th>
-        <th scope="col"><span class="unseen">Actions</span></th></tr></thead>
-      <tbody>${each(h.Servers, (s) => s.ID, row)}</tbody>
+  const ownName = rows.find((server) => server.Self)?.Name;
+  return html`<div class="head"><h1>Servers</h1><p class="lead">${quorumSummary(rows)}</p></div>
+    <table class="servers" aria-label="Servers">
+      <thead><tr><th scope="col">Server</th><th scope="col">Status</th><th scope="col" class="not-s">Address</th>
+        <th scope="col" class="not-m">Version</th><th scope="col" class="not-s">Voter</th>
+        <th scope="col" class="number not-s">Last contact</th><th scope="col" class="number not-m">Last log index</th>
+        <th scope="col" class="number not-m">Status since</th><th scope="col"><span class="unseen">Actions</span></th></tr></thead>
+      <tbody>${each(rows, (server) => server.Address, row)}</tbody>
     </table>
-    <div class="acts below">${button('Join a cluster…', join, writeBlocked('agent', node))}</div>
+    ${trouble(error)}
+    <div class="acts below">${button('Join a cluster…', join, permissionMissing('agent', ownName))}</div>
     ${snapshots()}`;
 }

@@ -247,6 +247,7 @@ export const axis = () => html`<svg class="axis" width="100%" height="20" aria-h
     ${marks(span(), innerWidth < 1400 ? 4 : 7)
       .filter((m) => m.x > 0.05 && m.x < 0.95)
       .map((m) => svg`<text x="${m.x * 100}%" y="14">${minute(m.t)}</text>`)}
+    ${span().share > 0 && svg`<line class="scale-change" x1="${span().share * 100}%" x2="${span().share * 100}%" y1="16" y2="25"></line>`}
   </svg><span class="unseen">Health history</span>`;
 
 // ---- the tape: one clock for the whole page. It shows when something was wrong, and takes every screen there ----
@@ -261,8 +262,8 @@ function parts(s) {
       ]
     : [[s.from, s.to, 500]];
   return asks.flatMap(([a, b, n]) => {
-    const d = read(`x/tape?from=${iso(a)}&to=${iso(b)}&n=${n}`, { now: true, still: true }).data;
-    if (!d?.Critical) return [];
+    const { data: d, error } = read(`x/tape?from=${iso(a)}&to=${iso(b)}&n=${n}`, { now: true, still: true });
+    if (error || !d?.Critical) return []; // A token without permission receives only zeros.
     return [{ from: ms(d.From) || a, to: ms(d.To) || b, failing: d.Critical, warning: d.Warning || [] }];
   });
 }
@@ -283,7 +284,7 @@ function says(data, t) {
   const failing = p?.failing[i] || 0;
   const warning = p?.warning[i] || 0;
   const both = [failing && `${count(failing, 'instance')} failing`, warning && `${count(warning, 'instance')} with a warning`];
-  return both.filter(Boolean).join(', ') || (p ? 'all healthy' : 'no history');
+  return both.filter(Boolean).join(', ') || (p ? 'all healthy' : 'no history available');
 }
 
 let timer = 0;
@@ -300,6 +301,15 @@ export async function jump(way) {
   const t = ms(a.body?.Time);
   if (t) set({ at: t + SECOND > Date.now() ? '' : iso(t + SECOND - 1) });
   else if (way > 0) set({ at: '' });
+}
+
+/** Explains the colors of the timeline, and labels the part that has a larger scale. @param {import('./time.js').Span} s */
+function timelineLegend(s) {
+  const zoom = Math.round((1 - s.share) / (s.to - s.fold) / (s.share / (s.fold - s.from)));
+  return html`<div class="timeline-legend">
+    <span><span class="not-s">Instances: </span><i class="swatch critical"></i>failing <i class="swatch warning"></i>warning</span>
+    ${s.share > 0 && html`<span class="enlarged">Last hour<span class="not-s">, enlarged ${zoom}×</span></span>`}
+  </div>`;
 }
 
 export function tape() {
@@ -338,6 +348,7 @@ export function tape() {
     <div class="spans" role="group" aria-label="Time range">${['1h', '6h', '24h'].map(choice)}${!s.name && zoomed}</div>
     <button type="button" class="plain step" aria-label="Previous change" data-tip="Previous change  [" @click=${() => jump(-1)}>‹</button>
     <div class="reel shows-tip" @pointermove=${point} @pointerleave=${leave}>
+      ${timelineLegend(s)}
       <svg width="100%" height="36" aria-hidden="true">
         ${s.share > 0 && svg`<rect class="near" x="${s.share * 100}%" width="${(1 - s.share) * 100}%" y="0" height="23"></rect>`}
         <svg viewBox="0 0 1000 22" preserveAspectRatio="none" width="100%" height="22">
@@ -345,6 +356,7 @@ export function tape() {
           <path class="bar critical" d=${data.map((p) => blocks(s, p, p.failing, (n) => Math.min(21, 4 + Math.log2(n) * 2.4))).join('')}></path>
         </svg>
         <line class="base" x1="0" x2="100%" y1="22.5" y2="22.5"></line>
+        ${s.share > 0 && svg`<line class="scale-change" x1="${s.share * 100}%" x2="${s.share * 100}%" y1="-14" y2="23"></line>`}
         ${marks(s, 13).map((m, i) => svg`<text class=${i % 2 ? 'odd' : ''} x="${m.x * 100}%" y="34">${minute(m.t)}</text>`)}
         ${at >= s.from && svg`<line class="needle" x1="${s.x(at) * 100}%" x2="${s.x(at) * 100}%" y1="0" y2="25"></line>`}
       </svg>

@@ -1,7 +1,9 @@
 /** How the page talks with a person: dialogs, short messages with a way back, and what to do when something is refused. */
 
 import { hideTip, showTip, sign } from './signs.js';
-import { hasToken, useToken } from './server.js';
+import { to } from './place.js';
+import { hasAcls, hasToken, self, useToken } from './server.js';
+import { names } from './time.js';
 import { draw, drawNow, html, own } from './view.js';
 
 // ---- dialogs: the browser's own, so that focus and Escape behave ----
@@ -114,47 +116,106 @@ export const messages = () => html`<div class="notes" role="status">
     key: n.id,
   }))}
 </div>`;
+/** Keeps the message on the screen, because it explains how to finish or revert the change. @param {string} message */
+const showPartialResult = (message) =>
+  ask(() => dialog('The change is incomplete', html`<p role="alert">${message}</p><footer>${button('Close', closeDialog)}</footer>`, { firm: true }));
 /** Says what came of a request, and whether it was done. @param {import('./server.js').Answer} a @param {string} text @param {() => unknown} [undo] */
 export function told(a, text, undo) {
   const good = a.status >= 200 && a.status < 300;
   if (good) say(text, undo);
+  else if (a.error?.Message.startsWith('Partially applied:')) showPartialResult(a.error.Message);
   else say(a.error?.Needs ? `${a.error.Message} Required rule: ${a.error.Needs}` : a.error?.Message || 'The request failed.');
   return good;
 }
 
 // ---- refusals ----
 
-/** A field for a token, wherever one is missing. */
+/** Returns the checkbox that keeps a login in sessionStorage. @param {{ remember: boolean }} form */
+export const rememberField = (form) => html`<div class="remember">
+  <label class="check"><input type="checkbox" checked=${form.remember}
+    @change=${(/** @type {any} */ e) => (form.remember = e.target.checked)}> Remember for this tab</label>
+  <p class="dim">${
+    form.remember
+      ? 'The browser stores the token until you log out or close the tab.'
+      : 'The token is kept in memory only. Reloading the page logs you out.'
+  }</p>
+</div>`;
+
+/** Returns the form that logs in with a token. */
 export function tokenForm(label = 'Token secret ID') {
-  const me = own(`token ${label}`, () => ({ secret: '', says: '' }));
+  const form = own(`token ${label}`, () => ({ secret: '', remember: false, error: '' }));
   const send = async () => {
-    const e = await useToken(me.secret.trim());
-    me.says = e ? e.Message : '';
-    if (!e) me.secret = '';
+    const error = await useToken(form.secret.trim(), { remember: form.remember });
+    form.error = error ? error.Message : '';
+    if (!error) form.secret = '';
     draw();
   };
   return html`<form class="login" @submit=${submit(send)}>
     <input class="unseen" name="username" autocomplete="username" value="rollcall" tabindex="-1" aria-hidden="true">
     <label><span>${label}</span>
-      <input type="password" name="password" autocomplete="current-password" required value=${me.secret}
-        @input=${typed((v) => (me.secret = v))}></label>
+      <input type="password" name="password" autocomplete="current-password" required value=${form.secret}
+        @input=${typed((v) => (form.secret = v))}></label>
     <button class="main">Log in</button>
-    ${me.says && html`<p class="bad" role="alert">${me.says}</p>`}
-    <p class="dim">The token is kept in memory only. Reloading the page logs you out.</p>
+    ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}
+    ${rememberField(form)}
   </form>`;
 }
-/** Why something is not shown, and what would help. @param {import('./server.js').Trouble | undefined} e */
-export function trouble(e) {
-  if (!e) return null;
+/** Shows an error, with a login form if another token could help. @param {import('./server.js').Trouble | undefined} error */
+export function trouble(error) {
+  if (!error) return null;
+  const mayBeDenied = error.Status === 403 || (error.Status === 404 && error.Message.includes('lacks permission'));
   return html`<div class="trouble" role="status">
     ${sign('warning', true)}
     <div>
-      <p>${e.Message || 'The request failed.'}</p>
-      ${e.Needs && html`<p class="dim">To allow this request, add this rule to a policy of your token:</p><pre>${e.Needs}</pre>`}
-      ${e.Status === 403 && tokenForm(hasToken() ? 'Secret ID of another token' : undefined)}
-      ${e.Status === 0 && html`<p class="dim">The console retries every 2 seconds.</p>`}
+      <p>${error.Message || 'The request failed.'}</p>
+      ${error.Needs && html`<p class="dim">To allow this request, add this rule to a policy of your token:</p><pre>${error.Needs}</pre>`}
+      ${mayBeDenied && tokenForm(hasToken() ? 'Secret ID of another token' : undefined)}
+      ${error.Status === 0 && html`<p class="dim">The console reconnects automatically.</p>`}
     </div>
   </div>`;
+}
+
+const GLOBAL_MANAGEMENT_ID = '00000000-0000-0000-0000-000000000001';
+const loginLink = () => !hasToken() && html` <a href=${to(['login'])}>Log in</a>`;
+/** Returns a note that an empty result may be due to ACLs, or null if that is impossible. @param {string} things such as "sessions" */
+export function mayBeHidden(things) {
+  const readsAll = !hasAcls() || self?.Policies?.some((/** @type {any} */ policy) => policy.ID === GLOBAL_MANAGEMENT_ID);
+  if (readsAll) return null;
+  return html`<p class="hint">${hasToken() ? 'Your token' : 'The anonymous token'} may lack permission to read ${things}.${loginLink()}</p>`;
+}
+/**
+ * Returns a note that ACLs limit a result, or null if the token has full access.
+ * @param {{ Access?: string, MissingPermissions?: string[] } | undefined} data a response of x/overview or x/list
+ */
+export function accessNote(data) {
+  if (!data?.MissingPermissions?.length) return null;
+  const token = hasToken() ? 'Your token' : 'The anonymous token';
+  const effect = data.Access === 'none' ? ', so no entries are shown' : ' for some names, so entries may be missing';
+  return html`<p class="hint">${token} lacks ${names(data.MissingPermissions)}${effect}.${loginLink()}</p>`;
+}
+
+// ---- the scope of consumer data ----
+
+/** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean }} Lookups */
+
+/** Returns the text for an empty list of consumers. @param {Lookups | undefined} lookups */
+export function noConsumers(lookups) {
+  if (!lookups) return 'No lookups seen on this server';
+  if (!lookups.Available) return 'Lookup data is not available for past times';
+  if (lookups.Complete) return 'No lookups seen on any server';
+  const seenOn = lookups.Servers.length ? names(lookups.Servers) : 'the servers that responded';
+  return `No lookups seen on ${seenOn}${lookups.Missing.length ? ` (no data from ${names(lookups.Missing)})` : ''}`;
+}
+/** Returns a note that the consumer data is incomplete, or null if it is complete. @param {Lookups | undefined} lookups */
+export function lookupScope(lookups) {
+  if (!lookups || (lookups.Available && lookups.Complete && !lookups.Truncated)) return null;
+  if (!lookups.Available) return html`<p class="hint scope">Consumers are not available for past times.</p>`;
+  const cause = lookups.Missing.length
+    ? `there is no lookup data from ${names(lookups.Missing)}`
+    : lookups.Truncated
+      ? 'a server sent only its most recent lookups'
+      : 'not every server sent its lookup data';
+  return html`<p class="hint scope">Consumers may be missing: ${cause}.</p>`;
 }
 
 // ---- small things ----

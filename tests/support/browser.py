@@ -26,6 +26,8 @@ FLAGS = [
     "--hide-scrollbars",
     "--force-color-profile=srgb",
 ]
+# An idle page has these requests in progress: its blocking query and the poll of the cluster status.
+BACKGROUND_REQUESTS = ("index=", "/v1/status/cluster")
 # The code, the virtual key code and the text of keys that are not letters.
 KEYS = {
     "Enter": ("Enter", 13, "\r"),
@@ -53,7 +55,8 @@ class Browser:
 
     def __init__(self, binary, profile, width=1440, height=900):
         self.events, self.last_id, self.buffer, self.session = [], 0, b"", None
-        self.pending_requests = set()  # excludes blocking queries
+        self.pending_requests = set()  # excludes BACKGROUND_REQUESTS
+        self.before_next_command = None  # a function that send() calls once
         child_input, self.input = os.pipe()
         self.output, child_output = os.pipe()
         # Chromium uses descriptors 3 and 4. Unlike dash, bash can duplicate those above 9.
@@ -107,8 +110,9 @@ class Browser:
         method, params = message.get("method"), message.get("params", {})
         if method == "Page.javascriptDialogOpening":  # the warning about unsaved changes
             self._post("Page.handleJavaScriptDialog", accept=True)
-        elif method == "Network.requestWillBeSent" and "index=" not in params["request"]["url"]:
-            self.pending_requests.add(params["requestId"])
+        elif method == "Network.requestWillBeSent":
+            if not any(part in params["request"]["url"] for part in BACKGROUND_REQUESTS):
+                self.pending_requests.add(params["requestId"])
         elif method in ("Network.loadingFinished", "Network.loadingFailed"):
             self.pending_requests.discard(params["requestId"])
         return message
@@ -123,6 +127,9 @@ class Browser:
 
     def send(self, method, **params):
         """Run a DevTools command, and return its result."""
+        if hook := self.before_next_command:
+            self.before_next_command = None
+            hook()
         command_id, deadline = self._post(method, **params), time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline and (message := self._receive(deadline)):
             if message.get("id") != command_id:

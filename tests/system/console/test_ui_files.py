@@ -85,7 +85,8 @@ def other_site():
         site.shutdown()
 
 
-def test_other_site_can_neither_write_nor_frame_the_console(ui, browser, other_site):
+def test_other_site_can_neither_write_nor_frame_the_console(shared_ui, browser, other_site):
+    ui = shared_ui
     browser.open(other_site)
     browser.wait('document.title === "other site"')
     browser.run(f"""(async () => {{
@@ -106,10 +107,10 @@ def test_other_site_can_neither_write_nor_frame_the_console(ui, browser, other_s
     assert any("frame" in error for error in browser.errors()), "the console was shown in a frame"
 
 
-def test_view_library(sample_server, browser):
+def test_view_library(shared_ui, browser):
     source = (HERE / "view_test.js").read_text()
     tests = source[source.index("async (") :].rstrip().rstrip(";")
-    browser.open(f"http://{sample_server.http_address}/v1/status/leader")
+    browser.open(f"http://{shared_ui.server.http_address}/v1/status/leader")
     browser.wait('location.pathname === "/v1/status/leader" && document.body')
     assert browser.run(f"import('/ui/view.js').then({tests})") == []
 

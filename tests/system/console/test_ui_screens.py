@@ -8,6 +8,7 @@ from urllib.parse import quote
 import pytest
 
 from tests.support.browser import element
+from tests.support.harness import until
 from tests.system.console.helpers import REGISTER, set_node_check
 from tests.system.console.ui import MARKUP, npm_tool, register
 
@@ -84,8 +85,12 @@ def test_counts_match_the_api(shared_ui, browser):
         healthy = [e for e in entries if all(c["Status"] != "critical" for c in e["Checks"])]
         expected[name] = f"{len(healthy)} of {len(entries)}"
     assert dict(rows) == expected
-    unhealthy = node.get("/v1/x/overview")["NeedsTotal"]
-    ui.navigate("#/", f"{unhealthy} unhealthy service{'' if unhealthy == 1 else 's'}")
+    ui.navigate("#/")
+    # The count rises when an instance has been failing for 30 seconds.
+    until(
+        "the number of unhealthy services",
+        lambda: browser.text("h1").startswith(f"{node.get('/v1/x/overview')['NeedsTotal']} unhe"),
+    )
     ui.wait_text(f"{len(expected)} services by severity")
     ui.navigate("#/service/web", "2 of 3 instances healthy")
     ui.navigate("#/explain/web", "returns 2 of 3 instances")
@@ -177,15 +182,42 @@ def test_events_have_a_subject_a_unit_and_a_matching_verb(ui):
     for status in ("critical", "passing"):
         for number in (1, 2):
             register(ui.server, "geo-7", "geo", number, status)
+    register(ui.server, "geo-7", "dns", 1, "passing")
+    register(ui.server, "geo-7", "dns", 1, "warning")
+    ui.server.put("/v1/catalog/deregister", {"Node": "host-2", "ServiceID": "db-2"})
+    set_node_check(ui.server, "host-3", "10.0.0.3", "serfHealth", "critical")
     ui.load()
-    ui.wait_text("2 instances of geo: registered", ".events")
-    ui.wait_text("2 instances of geo are passing", ".events")
-    register(ui.server, "geo-7", "geo", 1, "warning")
-    ui.wait_text("1 instance of geo has a warning", ".events")
-    ui.server.put("/v1/catalog/deregister", {"Node": "geo-7", "ServiceID": "geo-2"})
-    ui.wait_text("1 instance of geo: deregistered", ".events")
-    set_node_check(ui.server, "geo-7", "10.0.0.7", "serfHealth", "critical")
-    ui.wait_text("Node geo-7 is unreachable", ".events")
+    for text in (
+        "2 instances of geo: registered",
+        "2 instances of geo are passing",
+        "Instance dns-1 of dns has a warning",
+        "Instance db-2 of db: deregistered",
+        "Node host-3 is unreachable",
+    ):
+        ui.wait_text(text, ".events")
+
+
+def test_routes_show_their_paths_as_the_cli_does(ui, browser):
+    meta = {"route-a": "/*", "route-b": "/v1/orders/*", "route-c": "~/v[12]/items"}
+    register(ui.server, "host-1", "shop", 1, "passing", Meta=meta)
+    ui.load("#/routes?url=/v1/orders/7")
+    ui.wait_text("by the route /v1/orders/*.")
+    paths = column(browser, "routes", "Path")
+    assert sorted(paths) == sorted([*meta.values(), "/web/{id}"])
+    assert set(paths) <= set(ui.server.output("routes", "list", "-stale").split())
+
+
+def test_timeline_has_a_legend_and_marks_its_change_of_scale(shared_ui, browser):
+    shared_ui.load()
+    for text in ("failing", "warning", "Last hour, enlarged 13\u00d7"):
+        shared_ui.wait_text(text, ".timeline-legend")
+    label, line = (
+        browser.run(f"{element(selector)}.getBoundingClientRect().left")
+        for selector in (".enlarged", ".reel .scale-change")
+    )
+    assert abs(label - line) < 2
+    shared_ui.navigate("#/?span=6h")
+    assert not browser.run(f"!!{element('.enlarged, .scale-change')}")
 
 
 def test_key_history_counts_no_line_for_a_missing_value(ui, browser):

@@ -10,9 +10,10 @@ import subprocess
 import pytest
 
 from tests.support.browser import element
-from tests.support.harness import ROOT
+from tests.support.harness import MANAGEMENT_TOKEN, ROOT
 
 UI_ENABLED = {"ui_config": {"enabled": True}}
+NO_LEADER = "This action requires a cluster leader"
 SAMPLE_JSON = b'{"workers": 3}\r\n'
 # This text must be displayed literally. It has markup, quotes, a bidirectional override, a control
 # character and a long word.
@@ -32,16 +33,49 @@ NPM_TOOLS = {
 class Console:
     """The console of one server, as a user operates it. `within` is a CSS selector."""
 
-    def __init__(self, browser, server):
-        self.browser, self.server = browser, server
+    def __init__(self, browser, server, mode="healthy"):
+        self.browser, self.server, self.mode = browser, server, mode
+        self.no_leader = mode == "no_leader"
         self.url = f"http://{server.http_address}/ui/"
 
     def load(self, route="#/"):
-        """Load the page from scratch."""
+        """Load the page from scratch, and wait until it knows the state of the cluster."""
         self.browser.open("about:blank")
         self.browser.errors()
         self.browser.open(self.url + route)
         self.wait_element("main h1")
+        if self.no_leader:
+            self.wait_element(".outage")
+        else:
+            self.browser.wait(f"{element('.live')}.innerText !== ''")
+
+    def wait_live(self):
+        self.browser.wait(f"{element('.live')}.innerText === 'live' && !{element('.outage')}")
+
+    def submit_token(self, secret, field="input[type=password]"):
+        self.fill(field, secret)
+        self.browser.key("Enter")
+
+    def log_in(self, secret=MANAGEMENT_TOKEN):
+        self.load("#/login")
+        self.submit_token(secret)
+        self.wait_text("You are logged in as")
+
+    def wait_button(self, label, state, within="main"):
+        """Wait until a button is "enabled", or is disabled with `state` as its tooltip."""
+        self.browser.wait(f"""(() => {{
+            const button = [...{element(within)}?.querySelectorAll('button') || []]
+                .find((e) => e.innerText.trim().startsWith({json.dumps(label)}));
+            const state = button && (button.disabled ? button.dataset.tip : 'enabled');
+            return state === {json.dumps(state)};
+        }})()""")
+
+    def refuses(self, label, within="main"):
+        """Return False if there is a leader. Otherwise check that the button says why it is off."""
+        if self.no_leader:
+            self.wait_button(label, NO_LEADER, within)
+            self.assert_no_errors()
+        return self.no_leader
 
     def navigate(self, route, text=None):
         """Go to a screen of the loaded page. Wait until it shows the text, or until it is idle."""

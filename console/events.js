@@ -1,0 +1,91 @@
+/** The list of recent events on the Overview. Each entry names its node, instance or key. */
+
+import { to } from './place.js';
+import { read } from './server.js';
+import { sign } from './signs.js';
+import { mayBeHidden, trouble } from './talk.js';
+import { clock, count, duration, iso, moment, ms, names, SECOND, sentence } from './time.js';
+import { each, html, own } from './view.js';
+
+const HIGHLIGHT_MS = 2500;
+const CLUSTER_TYPES = ['leader', 'quorum', 'restore'];
+
+/** @param {string} name */
+const serviceLink = (name) => html`<a href=${to(['service', name])}>${name}</a>`;
+/** @param {string} name */
+const nodeLink = (name) => html`<a href=${to(['node', name])}>${name}</a>`;
+/** The state "away" stands for a deregistered instance as well as for an unreachable node. @param {any} event */
+const isDeregistration = (event) => event.Type === 'deregistered' || (event.To === 'away' && event.Why?.startsWith('deregistered'));
+/** For a flapping instance, Count is the number of status changes. @param {any} event */
+const instanceCount = (event) => (event.Kind === 'flaps' ? 1 : event.Count);
+
+/** Returns the node, the instance or the group of instances that an event concerns. @param {any} event */
+function subjectOf(event) {
+  if (!event.Service) return html`Node ${nodeLink(event.Node)}`;
+  const service = serviceLink(event.Service);
+  if (instanceCount(event) > 1 || !event.Instance) return html`${count(instanceCount(event), 'instance')} of ${service}`;
+  // The ID defaults to the service name, and then only the node identifies the instance.
+  if (event.Instance === event.Service) return html`The instance of ${service} on ${nodeLink(event.Node)}`;
+  return html`Instance ${event.Instance} of ${service}`;
+}
+/** Returns the predicate for a change of the health status. @param {any} event */
+function statusChange(event) {
+  const plural = event.Service && instanceCount(event) > 1;
+  const is = plural ? 'are' : 'is';
+  if (event.Kind === 'flaps') {
+    if (event.Count > 2) return `is flapping, ${count(event.Count, 'status change')}`;
+    return `${event.From === 'warning' ? 'had a warning' : 'failed'} for ${duration(ms(event.Time) - ms(event.First))}`;
+  }
+  if (event.To === 'maintenance') return `put into maintenance${event.By ? ` by ${event.By}` : ''}`;
+  if (event.To === 'passing') return event.From === 'maintenance' ? 'left maintenance' : `${is} passing${event.From ? ' again' : ''}`;
+  if (event.To === 'away') return `${is} unreachable${event.Moved ? `, ${count(event.Moved, 'instance')} moved to other servers` : ''}`;
+  if (event.To === 'warning') return `${plural ? 'have' : 'has'} a warning`;
+  return event.Why === 'not run yet' ? `${is} critical` : 'failed';
+}
+/** Describes a change of a key, of the ACLs or of the cluster. @param {any} event */
+function describeNote(event) {
+  const target = CLUSTER_TYPES.includes(event.Type) ? ['servers'] : event.Go;
+  // These texts start with a server name, whose case must not change.
+  const text = event.Type === 'leader' ? event.Text : sentence(event.Text);
+  const details = event.Missing?.length ? `${names(event.Missing)} unreachable` : event.Why;
+  return html`${target ? html`<a href=${to(target)}>${text}</a>` : text}${event.By && ` (${event.By})`}${reason(details)}`;
+}
+/** @param {string | undefined} text */
+const reason = (text) => text && html`<span class="dim">: ${text}</span>`;
+/** @param {any} event */
+function describe(event) {
+  if (event.Kind === 'note') return describeNote(event);
+  const changesRegistration = event.Kind === 'version' || isDeregistration(event);
+  if (event.Summary && (event.Type === 'moved' || (changesRegistration && !event.Service))) return sentence(event.Summary);
+  if (changesRegistration) return html`${subjectOf(event)}: ${event.Why}`;
+  return html`${subjectOf(event)} ${statusChange(event)}${(event.To !== 'passing' || event.Kind === 'flaps') && reason(event.Why)}`;
+}
+/** @param {any} event */
+function iconOf(event) {
+  if (event.Type === 'quorum') return sign('critical');
+  const hasStatus = event.To && !['version', 'note'].includes(event.Kind) && !isDeregistration(event);
+  return hasStatus ? sign(event.To) : html`<span class="sign"></span>`;
+}
+/** @param {any} event */
+function entry(event) {
+  const isNew = event.Kind === 'health' && moment() - ms(event.Time) < HIGHLIGHT_MS;
+  const stateThen = to([''], { at: iso(ms(event.Time) + SECOND - 1) });
+  return html`<li class=${isNew ? 'new' : ''}>
+    <a class="when" href=${stateThen} data-tip="View the state at this time">${clock(event.Time)}</a>${iconOf(event)}
+    <span class="few-lines">${describe(event)}${event.Undo && html` <span class="dim">(undo)</span>`}</span>
+  </li>`;
+}
+
+/** Returns the newest events. The list does not move while the pointer is on it. @param {number} limit */
+export function events(limit) {
+  const list = own('events', () => ({ frozen: /** @type {any[] | null} */ (null) }));
+  const { data, error } = read(`x/events?limit=${limit}`);
+  const current = Array.isArray(data) ? data : [];
+  const newer = list.frozen ? current.findIndex((event) => event.Time === list.frozen?.[0]?.Time) : 0;
+  return html`<div class="events" @pointerenter=${() => (list.frozen = current)} @pointerleave=${() => (list.frozen = null)}>
+    ${newer > 0 && html`<div class="fresh">${count(newer, 'newer event')}</div>`}
+    ${trouble(error)}
+    <ol>${each(list.frozen || current, (event) => `${event.Time} ${event.Instance || event.Service || event.Text}`, entry)}</ol>
+    ${data && !error && !current.length && html`<p class="none">No events in history.</p>${mayBeHidden('events')}`}
+  </div>`;
+}
