@@ -85,6 +85,10 @@ const struct api_endpoint api_endpoints[] = {
      .authorize = AUTHORIZE_OPEN,
      .flags = API_NO_SPACES,
      .get = status_settled},
+    {.pattern = "/v1/status/cluster",
+     .authorize = AUTHORIZE_OPEN,
+     .flags = API_NO_SPACES,
+     .get = status_cluster},
 
     {.pattern = "/v1/openapi.json", .authorize = AUTHORIZE_OPEN, .get = openapi_get},
 
