@@ -5,7 +5,8 @@
 #include "dns/once.h"
 
 struct resolving {
-    struct json j;
+    struct json *j;
+    struct api_dns_query *query;
     enum dns_section section; /* of the last record */
 };
 
@@ -13,39 +14,35 @@ static void resolve_record(void *arg, const struct dns_once_record *record)
 {
     struct resolving *x = arg;
     if (record->section != x->section) {
-        json_arr_end(&x->j);
-        json_key(&x->j, "Additional");
-        json_arr(&x->j);
+        json_arr_end(x->j);
+        json_key(x->j, "Additional");
+        json_arr(x->j);
         x->section = record->section;
     }
-    json_obj(&x->j);
-    json_put_cstr(&x->j, "Name", record->name);
-    json_put_cstr(&x->j, "Type", record->type);
-    json_put_u64(&x->j, "TTL", record->ttl);
-    json_put_cstr(&x->j, "Data", record->data);
-    json_obj_end(&x->j);
+    x->query->n_answers += record->section == DNS_SECTION_ANSWER;
+    json_obj(x->j);
+    json_put_cstr(x->j, "Name", record->name);
+    json_put_cstr(x->j, "Type", record->type);
+    json_put_u64(x->j, "TTL", record->ttl);
+    json_put_cstr(x->j, "Data", record->data);
+    json_obj_end(x->j);
 }
 
-int resolve_as_json(void *arg,
-                    const struct acl *as,
-                    uint64_t index,
-                    struct slice name,
-                    struct slice type,
-                    struct buf *out,
-                    struct errmsg *e)
+int resolve_as_json(void *arg, struct api_dns_query *query, struct json *j, struct errmsg *e)
 {
     const struct daemon *d = container_of((struct stats *)arg, struct daemon, stats);
     const struct dns_options options =
         daemon_dns_options(d, d->fresh.blocks != NULL ? &d->fresh : d->config);
-    const struct dns_once question = {.name = name, .type = type, .as = as, .index = index};
-    struct resolving x = {json_to(out), DNS_SECTION_ANSWER};
-    const char *rcode = "";
-    json_obj(&x.j);
-    json_key(&x.j, "Answer");
-    json_arr(&x.j);
-    const int rc = dns_answer_once(d->store, &options, &question, &rcode, resolve_record, &x, e);
-    json_arr_end(&x.j);
-    json_put_cstr(&x.j, "Status", rcode);
-    json_obj_end(&x.j);
+    const struct dns_once question = {
+        .name = query->name, .type = query->type, .as = query->acl, .index = query->index};
+    struct resolving x = {j, query, DNS_SECTION_ANSWER};
+    query->status = "";
+    query->n_answers = 0;
+    json_key(j, "Answer");
+    json_arr(j);
+    const int rc =
+        dns_answer_once(d->store, &options, &question, &query->status, resolve_record, &x, e);
+    json_arr_end(j);
+    json_put_cstr(j, "Status", query->status);
     return rc;
 }

@@ -6,12 +6,6 @@
 
 /* api_server.dns; @arg is the stats of a daemon. On a serving loop, as options change while these
  * stand still. */
-int resolve_as_json(void *arg,
-                    const struct acl *as,
-                    uint64_t index,
-                    struct slice name,
-                    struct slice type,
-                    struct buf *out,
-                    struct errmsg *e);
+int resolve_as_json(void *arg, struct api_dns_query *query, struct json *j, struct errmsg *e);
 
 #endif

@@ -120,6 +120,26 @@ int answer_show_list(const struct http_client *c,
     return status;
 }
 
+void answer_allow_stale_without_leader(struct http_client *c)
+{
+    struct http_client present = *c;
+    struct http_answer answer;
+    struct errmsg e;
+    present.at = NULL;
+    /* If this request fails, the command's own request reports the error. */
+    if (c->stale ||
+        http_call_ok(&present, "GET", "/v1/status/leader", slice_str(""), &answer, &e) != 0) {
+        return;
+    }
+    if (slice_starts(buf_slice(&answer.body), SLICE_LIT("\"\""))) {
+        c->stale = true;
+        (void)cli_error(
+            "Warning: the cluster has no leader. This is the last state that the server knows, and "
+            "health changes are not recorded until a leader is elected.");
+    }
+    buf_fini(&answer.body);
+}
+
 void answer_tell_more(size_t n, const char *limit, size_t usual)
 {
     const size_t most = limit == NULL ? usual : strtoul(limit, NULL, 10);

@@ -41,6 +41,10 @@ int answer_show_list(const struct http_client *c,
                      void (*pretty)(struct buf *out, const json_t *root),
                      size_t *n);
 
+/* If the server knows no leader, makes the reads of @c stale and prints a warning. Commands that
+ * diagnose an outage call this first. */
+void answer_allow_stale_without_leader(struct http_client *c);
+
 /* On a terminal: a list of @n is as long as -limit, or @usual without it, lets it be. */
 void answer_tell_more(size_t n, const char *limit, size_t usual);
 

@@ -1,5 +1,6 @@
 /* The words before the last one lead through the names of the commands; flags end a name. A
  * start-up file is written beside itself and renamed, so that it is whole at any time. */
+#include "base/text/shell.h"
 #include "cli/complete.h"
 
 #include <errno.h>
@@ -10,7 +11,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/explain/remedy.h"
 #include "base/durable.h"
 #include "cli/command.h"
 #include "cli/input.h"
@@ -103,8 +103,8 @@ void complete_hook(struct buf *out, const char *binary, const char *program)
         buf_add_str(out, binary);
     } else { /* The shell parses the command twice: in this line, and for each completion. */
         struct buf command = BUF_INIT;
-        remedy_word(&command, slice_str(binary));
-        remedy_word(out, buf_slice(&command));
+        shell_quote(&command, slice_str(binary));
+        shell_quote(out, buf_slice(&command));
         out->failed = out->failed || !buf_ok(&command);
         buf_fini(&command);
     }

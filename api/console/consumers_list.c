@@ -79,6 +79,8 @@ const struct listing_kind listing_consumers = {
     .columns =
         {{"Reader", false}, {"How", false}, {"PerMinute", true}, {"Last", true}, {"State", true}},
     .sort = "-PerMinute",
+    .resources = API_OF(ACL_SERVICE),
+    .has_lookups = true,
     .row_size = sizeof(struct consumer_row),
     .find = lookups_find,
     .each = consumers_each,
@@ -90,6 +92,8 @@ const struct listing_kind listing_dependencies = {
     .columns =
         {{"Service", false}, {"How", false}, {"PerMinute", true}, {"Last", true}, {"State", true}},
     .sort = "-PerMinute",
+    .resources = API_OF(ACL_SERVICE),
+    .has_lookups = true,
     .row_size = sizeof(struct consumer_row),
     .find = lookups_find,
     .each = dependencies_each,

@@ -1,11 +1,16 @@
-/* For api/console/ only: what is to be said of a gateway. */
+/* The reports of gateways, as the console and `explain` show them. Call these functions inside a
+ * read transaction. Their results are valid until it ends. */
 #ifndef API_CONSOLE_GATEWAYS_H_
 #define API_CONSOLE_GATEWAYS_H_
 
 #include "api/gateways/gateway_record.h"
+#include "api/http/endpoint.h"
 
-/* Append what keeps @g from the newest routes, to go on from its name: "keeps its old
- * configuration: ...". Nothing: it has them. */
-void gateways_tell_fault(const struct gateway_record *g, int64_t now_ns, struct buf *out);
+/* Sets @out to the reports of the gateways that the caller can read, and returns their number. */
+unsigned gateways_visible(struct api_req *r, struct gateway_record **out);
+/* Returns why a gateway in @state lacks the newest routes, or "". The text follows its name. */
+const char *gateways_problem(struct api_req *r,
+                             const struct gateway_record *gateway,
+                             enum gateway_state state);
 
 #endif

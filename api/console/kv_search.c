@@ -1,85 +1,60 @@
-/* GET /v1/x/kv-search: keys, and lines of values, that hold a text, in any case of ASCII letters.
- * It reads all keys on a thread, up to a bound; an answer that is not all there is says so. */
+/* GET /v1/x/kv-search: the keys whose name or value contains ?q, ignoring ASCII case.
+ *
+ * The search reads all keys on a thread, up to a limit. The header X-Rollcall-Cut marks a response
+ * that does not cover all keys. */
 #include "api/console/handlers.h"
+#include "api/console/listing.h"
 #include "api/endpoints/common.h"
-#include "base/text/json.h"
 
 enum {
-    FOUND = 60,
-    FOUND_MAX = 1000,
-    TEXT_MAX = 256,
-    LINE_MAX_BYTES = 200,
-    KEYS_MAX = 1000000,            /* that are looked at */
-    BYTES_MAX = 256 * 1024 * 1024, /* of values that are */
+    LIMIT_DEFAULT = 60,
+    LIMIT_MAX = 1000,
+    QUERY_MAX = 256,
+    EXCERPT_MAX = 200,
+    KEYS_MAX = 1000000,            /* keys that one request reads */
+    BYTES_MAX = 256 * 1024 * 1024, /* bytes of values that one request searches */
 };
-
-struct kv_search {
-    char text[TEXT_MAX]; /* in lower case */
-    size_t len;
-    uint64_t limit;
-};
-
-static const char *kv_search_parse(struct api_req *r, struct kv_search *q)
-{
-    struct slice s = {NULL, 0};
-    *q = (struct kv_search){.limit = FOUND};
-    if (api_param(r, "limit", &s) && s.len > 0 && !handler_uint(s, &q->limit)) {
-        return "Invalid value for ?limit: must be a number";
-    }
-    q->limit = q->limit < FOUND_MAX ? q->limit : FOUND_MAX;
-    s = slice_of(NULL, 0);
-    if (!api_param(r, "q", &s) || s.len == 0 || s.len > TEXT_MAX) {
-        return "Invalid value for ?q: must be a search text of 1 to 256 bytes";
-    }
-    for (; q->len < s.len; q->len++) {
-        q->text[q->len] = slice_lower(s.p[q->len]);
-    }
-    return NULL;
-}
 
 void kv_search_find(struct api_req *r, struct api_resource *res)
 {
-    struct kv_search q;
-    const char *fault = kv_search_parse(r, &q);
-    if (fault != NULL) {
-        res->status = 400;
-        res->error = fault;
-        return;
+    const size_t length = listing_param(r, "q").len;
+    uint64_t limit;
+    const char *error = length == 0 || length > QUERY_MAX
+                            ? "Invalid value for ?q: must be a search text of 1 to 256 bytes"
+                            : handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &limit);
+    if (handler_params_ok(res, error)) {
+        handler_depend(r, res, REG_W_KVS, slice_of(NULL, 0));
+        res->is_long = true; /* values are large, so a row limit does not limit the time */
     }
-    handler_depend(r, res, REG_W_KVS, slice_of(NULL, 0));
-    res->is_long = true; /* values are long: rows alone do not bound the time */
 }
 
-/* Where the text begins in @s; NULL: nowhere. */
-static const char *kv_search_in(const struct kv_search *q, struct slice s)
+/* Returns the first occurrence of the non-empty @query in @text, or NULL. */
+static const char *find_text(struct slice text, struct slice query)
 {
-    for (size_t i = 0; i + q->len <= s.len; i++) {
-        size_t n = 0;
-        while (n < q->len && slice_lower(s.p[i + n]) == q->text[n]) {
-            n++;
-        }
-        if (n == q->len) {
-            return s.p + i;
+    const char first = slice_lower(query.p[0]);
+    for (size_t i = 0; i + query.len <= text.len; i++) {
+        if (slice_lower(text.p[i]) == first && slice_ieq(slice_of(text.p + i, query.len), query)) {
+            return text.p + i;
         }
     }
     return NULL;
 }
 
-/* The line of @value with @at in it, without blanks around it. */
-static struct slice kv_search_line(struct slice value, const char *at)
+/* Returns the part of the line around @match, without surrounding white space. */
+static struct slice excerpt(struct slice value, const char *match)
 {
-    const char *from = at;
-    const char *to = at;
-    while (from > value.p && from[-1] != '\n' && at - from < LINE_MAX_BYTES / 2) {
+    const char *from = match;
+    const char *to = match;
+    while (from > value.p && from[-1] != '\n' && match - from < EXCERPT_MAX / 2) {
         from--;
     }
-    while (to < value.p + value.len && *to != '\n' && to - from < LINE_MAX_BYTES) {
+    while (to < value.p + value.len && *to != '\n' && to - from < EXCERPT_MAX) {
         to++;
     }
-    while (from < at && (unsigned char)*from <= ' ') {
+    while (from < match && (unsigned char)*from <= ' ') {
         from++;
     }
-    while (to > at && (unsigned char)to[-1] <= ' ') {
+    while (to > match && (unsigned char)to[-1] <= ' ') {
         to--;
     }
     return slice_of(from, (size_t)(to - from));
@@ -87,41 +62,39 @@ static struct slice kv_search_line(struct slice value, const char *at)
 
 void kv_search_render(struct api_req *r, struct buf *out)
 {
-    struct kv_search q;
-    struct reg_iter it;
-    struct reg_kv e;
+    const struct slice none = {NULL, 0};
+    const struct slice query = listing_param(r, "q");
     struct json j = json_to(out);
-    uint64_t found = 0;
-    uint64_t keys = 0;
-    uint64_t searched = 0;
+    struct reg_kv entry;
+    struct reg_iter it;
+    uint64_t limit;
     uint64_t bytes = 0;
-    (void)kv_search_parse(r, &q); /* find has refused what is wrong */
+    unsigned searched = 0;
+    (void)handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &limit); /* validated by kv_search_find() */
     json_arr(&j);
-    reg_kvs(r->reader, &it, slice_of(NULL, 0), slice_of(NULL, 0));
-    bool more = reg_kvs_next(&it, &e);
-    for (; more && found < q.limit && keys < KEYS_MAX && bytes < BYTES_MAX;
-         more = reg_kvs_next(&it, &e)) {
-        keys++;
-        if (!handler_lists_key(r, e.key)) {
+    reg_kvs(r->reader, &it, none, none);
+    for (unsigned read = 0; reg_kvs_next(&it, &entry); read++) {
+        if (limit == 0 || read == KEYS_MAX || bytes >= BYTES_MAX) {
+            api_set_header(
+                r, "X-Rollcall-Cut",
+                slice_str(handler_printf(r, "The search stopped after %u keys", searched)));
+            break;
+        }
+        if (!handler_lists_key(r, entry.key)) {
             continue;
         }
         searched++;
-        const bool by_key = kv_search_in(&q, e.key) != NULL;
-        const char *at = by_key ? NULL : kv_search_in(&q, e.value);
-        bytes += e.value.len;
-        if (by_key || at != NULL) {
-            found++;
+        bytes += entry.value.len;
+        const bool in_key = find_text(entry.key, query) != NULL;
+        const char *match = in_key ? NULL : find_text(entry.value, query);
+        if (in_key || match != NULL) {
+            limit--;
             json_obj(&j);
-            json_put_str(&j, "Key", e.key);
-            json_put_str(&j, "Line", at == NULL ? slice_of(NULL, 0) : kv_search_line(e.value, at));
+            json_put_str(&j, "Key", entry.key);
+            json_put_str(&j, "Line", in_key ? none : excerpt(entry.value, match));
             json_obj_end(&j);
         }
     }
     reg_iter_end(&it);
     json_arr_end(&j);
-    if (more) {
-        struct buf *text = api_buf(r);
-        buf_printf(text, "The search stopped after %llu keys", (unsigned long long)searched);
-        api_set_header(r, "X-Rollcall-Cut", buf_slice(text));
-    }
 }

@@ -207,6 +207,7 @@ static void policies_each(struct api_req *r, struct listing *l)
     }
     reg_iter_end(&it);
     if (!buf_ok(list)) {
+        listing_fail(l);
         return;
     }
     struct policy_row *rows = (void *)list->p;

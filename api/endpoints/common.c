@@ -1,6 +1,7 @@
 /* What handlers share: small adapters around the request. */
 #include "api/endpoints/common.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 
 #include "api/endpoints/key_listing.h"
@@ -228,6 +229,20 @@ void handler_resource(struct api_req *r,
     if (api_param(r, "near", &any)) {
         handler_watch(res, REG_W_COORDS, slice_of(NULL, 0)); /* another order is no news */
     }
+}
+
+const char *handler_printf(struct api_req *r, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    const int length = vsnprintf(NULL, 0, format, args);
+    va_end(args);
+    const size_t size = length > 0 ? (size_t)length + 1 : 1;
+    char *text = api_alloc(r, size);
+    va_start(args, format);
+    (void)vsnprintf(text, size, format, args); /* the size was measured */
+    va_end(args);
+    return text;
 }
 
 bool handler_params_ok(struct api_resource *res, const char *error)

@@ -121,6 +121,9 @@ struct json;
 /* For a read: what Consul puts into some bodies too (QueryMeta), as members of the open object. */
 void handler_query_meta(struct api_req *r, struct json *j, uint64_t index);
 
+/* Formats a text that lives as long as @r. */
+const char *handler_printf(struct api_req *r, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* For find: returns true if @error is NULL. Otherwise sets @res to status 400 with that text. */
 bool handler_params_ok(struct api_resource *res, const char *error);
 /* Sets @out to ?limit, at most @max, or to @fallback without it. Returns an error text or NULL. */

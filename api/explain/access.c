@@ -1,5 +1,7 @@
-/* GET /v1/x/access: may this token do that, which rule of which policy says so, and what is the
- * least rule that would allow it? */
+/* Reports the decisions of the authorizer: GET /v1/x/access tests one permission, and
+ * /v1/x/permissions lists all rules of a token, a role, a policy or a draft policy.
+ *
+ * Both get their rules from acl_grant_sources(), which also authorizes requests. */
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
@@ -7,150 +9,266 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
+#include "registry/acl/acl_rules.h"
 
-struct access_question {
-    enum acl_resource resource;
-    enum acl_access access;
-    struct slice name;
-    struct slice accessor; /* whose rights; that of the caller unless it says otherwise */
+enum { RULES_SHOWN_MAX = 2000 };
+
+static const struct slice none = {NULL, 0};
+
+/* The rules of a token and their sources. An expired token and an invalid policy grant nothing. */
+struct grants {
+    struct acl_rules rules;
+    struct buf *sources; /* struct acl_source */
+    bool expired;
+    struct errmsg error; /* empty if all policies are valid */
 };
 
-static bool access_word(struct slice s, const char *(*name)(int i), int from, int to, int *out)
+/* Returns the accessor ID in ?accessor, or otherwise that of the caller. */
+static struct slice requested_accessor(struct api_req *r)
 {
-    for (int i = from; i < to; i++) {
-        if (slice_is(s, name(i))) {
-            *out = i;
-            return true;
+    struct slice accessor;
+    if (api_param(r, "accessor", &accessor) && accessor.len > 0) {
+        return accessor;
+    }
+    return slice_str(r->who == NULL || r->who->anonymous ? ACL_ANONYMOUS_ID : r->who->accessor);
+}
+
+/* Finds a role or policy by its ID or name. */
+static bool find_named(struct api_req *r,
+                       enum reg_acl_kind kind,
+                       struct slice name,
+                       struct reg_acl *out)
+{
+    return reg_acl_find(r->reader, kind, name, out) ||
+           reg_acl_find_name(r->reader, kind, name, out);
+}
+
+/* Finds the token or role of the request. A policy is returned as a token with only that policy. */
+static bool find_holder(struct api_req *r, struct reg_acl *out)
+{
+    struct slice name;
+    struct reg_acl policy;
+    *out = (struct reg_acl){.kind = REG_ACL_TOKEN};
+    if (api_param(r, "role", &name)) {
+        return find_named(r, REG_ACL_ROLE, name, out);
+    }
+    if (!api_param(r, "policy", &name)) {
+        name = requested_accessor(r);
+        return reg_acl_find(r->reader, REG_ACL_TOKEN, name, out) ||
+               slice_is(name, ACL_ANONYMOUS_ID);
+    }
+    const bool stored = find_named(r, REG_ACL_POLICY, name, &policy);
+    struct reg_list_builder ids;
+    reg_list_begin(&ids, api_buf(r));
+    reg_list_add(&ids, stored ? policy.id : name);
+    out->policies = reg_list_end(&ids);
+    return stored || acl_builtin_policy(name) != NULL;
+}
+
+/* Loads the grants of the request's token, role or policy. The caller frees their rules. */
+static struct grants load_grants(struct api_req *r)
+{
+    struct grants g = {.rules = ACL_RULES_INIT, .sources = api_buf(r)};
+    struct reg_acl holder;
+    (void)find_holder(r, &holder); /* permissions_find() has checked that it exists */
+    const int rc =
+        acl_grant_sources(r->reader, &holder, handler_datacenter(r), &g.rules, g.sources, &g.error);
+    g.expired = holder.expires_ns != 0 && holder.expires_ns <= clock_wall_ns();
+    if (rc != 0 || g.expired) {
+        acl_rules_fini(&g.rules);
+    }
+    return g;
+}
+
+/* Returns the first source that ends after the rule at @position, or NULL for a draft. */
+static const struct acl_source *source_of(const struct grants *g, unsigned position)
+{
+    const struct acl_source *sources = (const void *)g->sources->p;
+    for (size_t i = 0; i < g->sources->len / sizeof *sources; i++) {
+        if (position < sources[i].end) {
+            return &sources[i];
         }
     }
-    return false;
+    return NULL;
 }
 
-static const char *access_resource(int i)
+static void put_rule(struct json *j, const char *key, const struct acl_rule *rule, struct buf *text)
 {
-    return acl_resource_name((enum acl_resource)i);
-}
-
-static const char *access_level(int i)
-{
-    return acl_access_name((enum acl_access)i);
-}
-
-/* What is wrong with the parameters, or NULL. */
-static const char *access_parse(struct api_req *r, struct access_question *q)
-{
-    struct slice s = {NULL, 0};
-    int resource = ACL_SERVICE;
-    int level = ACL_READ;
-    *q = (struct access_question){.name = {NULL, 0}};
-    if (!api_param(r, "resource", &s) ||
-        !access_word(s, access_resource, 0, ACL_RESOURCES, &resource)) {
-        return "Missing or invalid ?resource: use a resource type such as key, service, node, "
-               "session or operator";
+    buf_reset(text);
+    if (rule != NULL) {
+        acl_rule_format(rule, text);
     }
-    if (api_param(r, "access", &s) && s.len > 0 &&
-        !access_word(s, access_level, ACL_READ, ACL_WRITE + 1, &level)) {
-        return "Invalid value for ?access: must be read, list or write";
+    json_put_str(j, key, buf_slice(text));
+}
+
+/* ---- x/permissions ---- */
+
+void permissions_find(struct api_req *r, struct api_resource *res)
+{
+    struct reg_acl holder;
+    const bool own = r->who != NULL && slice_is(requested_accessor(r), r->who->accessor) &&
+                     !api_flag(r, "role") && !api_flag(r, "policy");
+    if (!own && !api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ))) {
+        return;
     }
-    (void)api_param(r, "name", &q->name); /* else it is empty */
-    q->resource = (enum acl_resource)resource;
-    q->access = (enum acl_access)level;
-    q->name = q->resource < ACL_NAMED ? slice_of(NULL, 0) : q->name;
-    if (!api_param(r, "accessor", &q->accessor) || q->accessor.len == 0) {
-        q->accessor = r->who == NULL || r->who->anonymous ? SLICE_LIT(ACL_ANONYMOUS_ID)
-                                                          : slice_str(r->who->accessor);
+    handler_depend(r, res, REG_W_ACL_TOKENS, none);
+    handler_depend(r, res, REG_W_ACL_POLICIES, none);
+    handler_depend(r, res, REG_W_ACL_ROLES, none);
+    res->private_body = true; /* tokens expire, and one URL shows each caller's own token */
+    if (!find_holder(r, &holder)) {
+        res->status = 404;
+        res->error = api_flag(r, "role")     ? "No role with this name or ID exists"
+                     : api_flag(r, "policy") ? "No policy with this name or ID exists"
+                                             : "No token with this accessor ID exists";
+    }
+}
+
+static void put_source(struct json *j, const struct acl_source *source)
+{
+    static const char *const kinds[] = {"policy", "role", "service-identity", "node-identity",
+                                        "templated-policy"};
+    struct slice datacenter;
+    json_obj(j);
+    json_put_cstr(j, "Kind", kinds[source->kind]);
+    json_put_str(j, "Name", source->name);
+    json_put_str(j, "Argument", source->argument);
+    json_put_str(j, "Role", source->role);
+    json_put_bool(j, "Applies", source->applies);
+    json_key(j, "Datacenters");
+    json_arr(j);
+    for (struct rd it = reg_list_iter(source->datacenter_list); reg_list_next(&it, &datacenter);) {
+        json_str(j, datacenter);
+    }
+    for (struct slice rest = source->datacenters; acl_next_datacenter(&rest, &datacenter);) {
+        json_str(j, datacenter);
+    }
+    json_arr_end(j);
+    json_obj_end(j);
+}
+
+/* Writes Rules and Truncated. Intention rules are omitted, because they have no effect. */
+static void put_rules(struct api_req *r, struct json *j, const struct grants *g)
+{
+    struct buf *text = api_buf(r);
+    struct acl_rule *rules = (void *)buf_reserve(api_buf(r), (g->rules.n + 1) * sizeof *rules);
+    if (rules == NULL || !buf_ok(&g->rules.rows) || !buf_ok(g->sources)) {
+        j->b->failed = true;
+        return;
+    }
+    acl_rules_sorted(&g->rules, rules);
+    unsigned total = 0;
+    json_key(j, "Rules");
+    json_arr(j);
+    for (const struct acl_rule *rule = rules; rule < rules + g->rules.n; rule++) {
+        if (rule->resource == ACL_INTENTION || ++total > RULES_SHOWN_MAX) {
+            continue;
+        }
+        const struct acl_source *source = source_of(g, rule->at);
+        json_obj(j);
+        json_put_cstr(j, "Resource", acl_resource_name(rule->resource));
+        json_put_str(j, "Name", rule->name);
+        json_put_bool(j, "Prefix", rule->prefix);
+        json_put_cstr(j, "Access", acl_access_name(rule->access));
+        put_rule(j, "Rule", rule, text);
+        json_put_i64(
+            j, "Source",
+            source == NULL ? -1 : source - (const struct acl_source *)(void *)g->sources->p);
+        json_put_bool(j, "Effective", rule->effective);
+        json_obj_end(j);
+    }
+    json_arr_end(j);
+    json_put_bool(j, "Truncated", total > RULES_SHOWN_MAX);
+}
+
+/* Renders the draft policy in r->user, or without one the grants that the parameters select. */
+void permissions_render(struct api_req *r, struct buf *out)
+{
+    const struct slice *draft = r->user;
+    struct json j = json_to(out);
+    struct grants g = draft == NULL ? load_grants(r) : (struct grants){.sources = api_buf(r)};
+    if (draft != NULL && acl_rules_check(*draft, &g.error) == 0) {
+        out->failed = acl_rules_parse(*draft, &g.rules, &g.error) != 0;
+    }
+    const struct acl_source *sources = (const void *)g.sources->p;
+    json_obj(&j);
+    json_put_str(&j, "Datacenter", handler_datacenter(r));
+    json_put_cstr(&j, "Default", acl_mode(r->reader, r->server->acl).allow ? "allow" : "deny");
+    json_put_bool(&j, "Expired", g.expired);
+    json_put_cstr(&j, "Error", g.error.text);
+    json_key(&j, "Sources");
+    json_arr(&j);
+    for (size_t i = 0; i < g.sources->len / sizeof *sources; i++) {
+        put_source(&j, &sources[i]);
+    }
+    json_arr_end(&j);
+    put_rules(r, &j, &g);
+    json_obj_end(&j);
+    acl_rules_fini(&g.rules);
+}
+
+void permissions_put(struct api_req *r)
+{
+    static const struct decode_field field = {"Rules", sizeof "Rules" - 1, DECODE_TEXT, 0, NULL};
+    static const struct decode_object body = {"", sizeof(struct slice), &field, 1, false, false};
+    r->user = api_alloc(r, sizeof(struct slice));
+    if (api_allowed(r, ACL_ACL, none, ACL_READ) && handler_decode(r, &body, r->user)) {
+        api_reply_render(r, permissions_render);
+    }
+}
+
+/* ---- x/access ---- */
+
+/* Parses the tested permission as the narrowest rule that grants it. Returns an error or NULL. */
+static const char *parse_permission(struct api_req *r, struct acl_rule *out)
+{
+    struct slice resource = none;
+    struct slice access = none;
+    *out = (struct acl_rule){.access = ACL_READ};
+    (void)api_param(r, "resource", &resource);
+    (void)api_param(r, "access", &access); /* optional, like the name */
+    (void)api_param(r, "name", &out->name);
+    while (!slice_is(resource, acl_resource_name(out->resource))) {
+        if (++out->resource == ACL_RESOURCES) {
+            return "Missing or invalid ?resource: use a resource type such as key, service, node, "
+                   "session or operator";
+        }
+    }
+    while (access.len > 0 && !slice_is(access, acl_access_name(out->access))) {
+        if (out->access++ == ACL_WRITE) {
+            return "Invalid value for ?access: must be read, list or write";
+        }
     }
     return NULL;
 }
 
 void access_find(struct api_req *r, struct api_resource *res)
 {
-    struct access_question q;
-    struct reg_acl token;
-    const char *fault = access_parse(r, &q);
-    const bool own = r->who != NULL && slice_is(q.accessor, r->who->accessor);
-    if (fault != NULL) {
-        res->status = 400;
-        res->error = fault;
-    } else if (own || api_find_allowed(res, api_denial(r, ACL_ACL, slice_of(NULL, 0), ACL_READ))) {
-        handler_depend(r, res, REG_W_ACL_TOKENS, slice_of(NULL, 0));
-        handler_depend(r, res, REG_W_ACL_POLICIES, slice_of(NULL, 0));
-        handler_depend(r, res, REG_W_ACL_ROLES, slice_of(NULL, 0));
-        res->private_body = true; /* tokens expire, and who asks for their own has one target */
-        if (!reg_acl_find(r->reader, REG_ACL_TOKEN, q.accessor, &token) &&
-            !slice_is(q.accessor, ACL_ANONYMOUS_ID)) {
-            res->status = 404;
-            res->error = "No token with this accessor ID exists";
-        }
+    struct acl_rule needed;
+    if (handler_params_ok(res, parse_permission(r, &needed))) {
+        permissions_find(r, res);
     }
-}
-
-/* As one writes it in a policy. */
-static void access_put_rule(struct api_req *r,
-                            struct json *j,
-                            const char *key,
-                            const struct acl_rule *rule)
-{
-    struct buf *b = api_buf(r);
-    if (rule != NULL) {
-        buf_add_str(b, acl_resource_name(rule->resource));
-        buf_add_str(b, rule->prefix ? "_prefix" : "");
-    }
-    if (rule != NULL && rule->resource >= ACL_NAMED) {
-        buf_add_str(b, " \"");
-        for (size_t i = 0; i < rule->name.len; i++) {
-            if (rule->name.p[i] == '"' || rule->name.p[i] == '\\') {
-                buf_add_char(b, '\\');
-            }
-            buf_add_char(b, rule->name.p[i]);
-        }
-        buf_printf(b, "\" { policy = \"%s\" }", acl_access_name(rule->access));
-    } else if (rule != NULL) {
-        buf_printf(b, " = \"%s\"", acl_access_name(rule->access));
-    }
-    json_key(j, key);
-    json_str(j, buf_slice(b));
-}
-
-/* The policy that brought the rule at @at. */
-static struct slice access_policy_of(const struct buf *sources, unsigned at)
-{
-    const struct acl_source *s = (const struct acl_source *)(const void *)sources->p;
-    const size_t n = sources->len / sizeof *s;
-    for (size_t i = 0; i < n; i++) {
-        if (at < s[i].end) {
-            return s[i].policy;
-        }
-    }
-    return slice_of(NULL, 0);
 }
 
 void access_render(struct api_req *r, struct buf *out)
 {
-    struct access_question q;
-    struct reg_acl token;
-    struct acl_rules rules = ACL_RULES_INIT;
-    struct acl_rule rule;
-    struct errmsg e;
-    struct buf *sources = api_buf(r);
+    struct acl_rule needed;
+    struct acl_rule deciding;
     struct json j = json_to(out);
-    (void)access_parse(r, &q); /* find has refused what is wrong */
-    const struct slice datacenter = slice_str(r->server->datacenter);
-    const struct acl_mode mode = acl_mode(r->reader, r->server->acl);
-    const struct acl *acl =
-        acl_of_accessor(r->reader, q.accessor, datacenter, mode.allow, clock_wall_ns());
-    const bool allowed = acl != NULL && acl_check(acl, q.resource, q.name, q.access);
-    const bool granted = reg_acl_find(r->reader, REG_ACL_TOKEN, q.accessor, &token) &&
-                         acl_grant_sources(r->reader, &token, datacenter, &rules, sources, &e) == 0;
-    const bool decided = granted && acl_rules_decide(&rules, q.resource, q.name, &rule);
-    const struct acl_rule least = {.resource = q.resource, .name = q.name, .access = q.access};
+    (void)parse_permission(r, &needed); /* access_find() has validated the parameters */
+    struct grants g = load_grants(r);
+    const bool allow = acl_mode(r->reader, r->server->acl).allow;
+    struct acl *acl = acl_new(&g.rules, allow && !g.expired && g.error.text[0] == '\0');
+    const bool allowed = acl != NULL && acl_check(acl, needed.resource, needed.name, needed.access);
+    const bool matches = acl_rules_decide(&g.rules, needed.resource, needed.name, &deciding);
+    const struct acl_source *source = matches ? source_of(&g, deciding.at) : NULL;
     json_obj(&j);
     json_put_bool(&j, "Allowed", allowed);
-    json_put_str(&j, "Policy", decided ? access_policy_of(sources, rule.at) : slice_of(NULL, 0));
-    access_put_rule(r, &j, "Rule", decided ? &rule : NULL);
-    access_put_rule(r, &j, "Needs", allowed ? NULL : &least);
-    json_put_cstr(&j, "Default", mode.allow ? "allow" : "deny");
+    json_put_str(&j, "Policy", source != NULL ? source->policy : none);
+    put_rule(&j, "Rule", matches ? &deciding : NULL, api_buf(r));
+    put_rule(&j, "Needs", allowed ? NULL : &needed, api_buf(r));
+    json_put_cstr(&j, "Default", allow ? "allow" : "deny");
     json_obj_end(&j);
-    out->failed = out->failed || !buf_ok(sources) || !buf_ok(&rules.rows);
-    acl_rules_fini(&rules);
+    out->failed = out->failed || !buf_ok(g.sources) || !buf_ok(&g.rules.rows);
+    acl_free(acl);
+    acl_rules_fini(&g.rules);
 }

@@ -1,17 +1,36 @@
-/* The story is read backwards, so an instance that went twice is met at its last time first. */
+/* Reads the change log of one service backward, so the cost does not depend on other services, and
+ * the latest deregistration of an instance is found first. */
 #include "api/explain/deregistered.h"
 
-#include "api/explain/remedy.h"
+#include "api/console/health/health_request.h"
+#include "api/endpoints/common.h"
+#include "api/explain/explain.h"
 #include "api/history/author_name.h"
-#include "registry/catalog/condition.h"
+#include "base/date.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
-#include "registry/history/changelog.h"
 
 enum {
-    GONE_CHANGES_MAX = 50000, /* of instances, that are looked at */
-    GONE_MAX = 100            /* that are looked at; of later ones nobody needs the number */
+    WINDOW_MS = 3600 * 1000, /* an older deregistration is unlikely to be a mistake */
+    CHANGES_MAX = 50000,     /* changes of the service's instances that are read */
+    FOUND_MAX = 1000,
+    SHOWN_MAX = 5,
+    COMMAND_IDS_MAX = 20 /* a command for more IDs selects the instances only by index */
 };
+
+struct instance {
+    struct slice id, node;
+    struct slice author, server; /* @server qualifies an author that is a loopback address */
+    uint64_t index;
+    int64_t ms;
+    enum deregistered_cause cause;
+};
+
+const char *const deregistered_cause_texts[] = {
+    [DEREGISTERED_BY_OPERATOR] = "deregistered",
+    [DEREGISTERED_BY_ITSELF] = "deregistered by the instance itself",
+    [DEREGISTERED_AS_CRITICAL] = "deregistered because its check was critical for too long",
+    [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
 
 bool deregistered_has_moved(struct reg_reader *rd,
                             const struct reg_service *s,
@@ -21,20 +40,13 @@ bool deregistered_has_moved(struct reg_reader *rd,
            !slice_ieq(other->node, s->node) && reg_service_same_place(other, s);
 }
 
-const char *const deregistered_cause_texts[] = {
-    [DEREGISTERED_BY_OPERATOR] = "deregistered",
-    [DEREGISTERED_BY_ITSELF] = "deregistered by the instance itself",
-    [DEREGISTERED_AS_CRITICAL] = "deregistered because its check was critical for too long",
-    [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
-
-/* Each machine has its own loopback address. */
 enum deregistered_cause deregistered_cause(struct reg_reader *rd,
-                                           struct reg_changelog *story,
+                                           struct reg_changelog *log,
                                            const struct reg_author *by,
                                            const struct reg_service *s)
 {
     struct reg_condition c;
-    reg_changelog_read_before(story);
+    reg_changelog_read_before(log);
     reg_condition(rd, s, &c);
     if (by->address.len + by->accessor.len == 0) {
         if (slice_starts(by->note, SLICE_LIT(REG_SUPERSEDED_NOTE))) {
@@ -42,109 +54,144 @@ enum deregistered_cause deregistered_cause(struct reg_reader *rd,
         }
         return c.state == REG_IS_CRITICAL ? DEREGISTERED_AS_CRITICAL : DEREGISTERED_BY_OPERATOR;
     }
+    /* Every host has the loopback address, so that address identifies no instance. */
     return author_server(by).len == 0 && reg_same_ip(by->address, s->address)
                ? DEREGISTERED_BY_ITSELF
                : DEREGISTERED_BY_OPERATOR;
 }
 
-static bool gone_is_known(const struct deregistered_instance *all,
-                          unsigned n,
-                          const struct reg_service *s)
+/* Returns true if @s is among the first @n of @found, or is registered again. */
+static bool is_known(struct reg_reader *rd,
+                     const struct instance *found,
+                     unsigned n,
+                     const struct reg_service *s)
 {
+    struct reg_service current;
     for (unsigned i = 0; i < n; i++) {
-        if (slice_eq(all[i].id, s->id) && slice_ieq(all[i].node, s->node)) {
+        if (slice_eq(found[i].id, s->id) && slice_ieq(found[i].node, s->node)) {
             return true;
         }
     }
-    return false;
+    return reg_service_find(rd, s->node, s->id, &current) ||
+           deregistered_has_moved(rd, s, &current);
 }
 
-static unsigned gone_gather(struct api_req *r,
-                            struct slice service,
-                            int64_t since_ms,
-                            struct deregistered_instance *all)
+/* Sets @out to the deregistered instances, newest first, and returns their number. */
+static unsigned find_instances(struct api_req *r,
+                               struct slice service,
+                               int64_t since_ms,
+                               const struct instance **out)
 {
+    struct buf *list = api_buf(r);
     struct reg_change c;
     struct reg_service other;
     unsigned n = 0;
-    struct reg_changelog *story = reg_changelog_backward(r->reader, UINT64_MAX);
-    reg_changelog_filter_kinds(story, 1U << REG_KIND_SERVICE);
-    for (unsigned i = 0; i < GONE_CHANGES_MAX && n < GONE_MAX; i++) {
-        if (!reg_changelog_next(story, &c) || c.ms < since_ms) {
-            break;
-        }
+    struct reg_changelog *log = reg_changelog_backward(r->reader, UINT64_MAX);
+    reg_changelog_filter_kinds(log, 1U << REG_KIND_SERVICE);
+    reg_changelog_filter_service(log, service, false);
+    for (unsigned i = 0;
+         i < CHANGES_MAX && n < FOUND_MAX && reg_changelog_next(log, &c) && c.ms >= since_ms; i++) {
         const struct reg_service *s = &c.before.service;
-        if (c.exists || !slice_ieq(s->name, service) || gone_is_known(all, n, s)) {
+        if (c.exists || is_known(r->reader, (const void *)list->p, n, s)) {
             continue;
         }
-        reg_changelog_read_after(story); /* names are those of then */
+        reg_changelog_read_after(log); /* the author has the name of that time */
         if (deregistered_has_moved(r->reader, s, &other)) {
             continue;
         }
-        const struct slice by = author_name(r, &c.by);
-        const bool is_address = slice_eq(by, c.by.address);
-        all[n++] = (struct deregistered_instance){
-            .id = api_copy(r, s->id),
-            .node = api_copy(r, s->node),
-            .by = by,
-            .server = is_address ? api_copy(r, author_visible_server(r, &c.by)) : slice_of(NULL, 0),
-            .ms = c.ms,
-            .way = deregistered_cause(r->reader, story, &c.by, s)};
+        struct instance found = {.id = api_copy(r, s->id),
+                                 .node = api_copy(r, s->node),
+                                 .author = author_name(r, &c.by),
+                                 .index = c.index,
+                                 .ms = c.ms};
+        if (slice_eq(found.author, c.by.address)) {
+            found.server = api_copy(r, author_visible_server(r, &c.by));
+        }
+        found.cause = deregistered_cause(r->reader, log, &c.by, s);
+        buf_add(list, &found, sizeof found);
+        n = (unsigned)(list->len / sizeof found);
     }
-    reg_changelog_end(story);
+    reg_changelog_end(log);
+    *out = (const void *)list->p;
     return n;
 }
 
-void deregistered_find(struct api_req *r,
-                       struct slice service,
-                       int64_t since_ms,
-                       struct deregistered *out)
+/* Returns a command that restores the instances that operators deregistered, or "". Without -since,
+ * it would also restore these IDs on nodes that lost them earlier. */
+static const char *undo_command(struct api_req *r,
+                                struct slice service,
+                                const struct instance *found,
+                                unsigned n)
 {
-    struct deregistered_instance *all = api_alloc(r, GONE_MAX * sizeof *all);
-    struct reg_service back;
-    const unsigned n = gone_gather(r, service, since_ms, all);
-    *out = (struct deregistered){.n = 0};
+    struct buf *ids = api_buf(r);
+    unsigned n_ids = 0;
+    uint64_t oldest = 0;
     for (unsigned i = 0; i < n; i++) {
-        if (reg_service_find(r->reader, all[i].node, all[i].id, &back)) {
+        if (found[i].cause != DEREGISTERED_BY_OPERATOR) {
             continue;
         }
-        if (out->n < DEREGISTERED_SHOWN) {
-            out->instances[out->n++] = all[i];
+        oldest = found[i].index;
+        unsigned first = 0;
+        while (found[first].cause != DEREGISTERED_BY_OPERATOR ||
+               !slice_eq(found[first].id, found[i].id)) {
+            first++;
         }
-        out->total++;
+        if (first == i && ++n_ids <= COMMAND_IDS_MAX) {
+            buf_printf(ids, " %s", remedy_quote(r, found[i].id));
+        }
     }
+    if (n_ids == 0 || slice_ieq(service, SLICE_LIT("consul"))) { /* the leader manages "consul" */
+        return "";
+    }
+    ids->len = n_ids <= COMMAND_IDS_MAX ? ids->len : 0;
+    return handler_printf(r, "rollcall services undo -since=%llu %s%.*s",
+                          (unsigned long long)oldest - 1, remedy_quote(r, service),
+                          SLICE_ARGS(*ids));
 }
 
-void deregistered_undo_command(const struct deregistered *g, struct slice service, struct buf *out)
+void deregistered_put(struct api_req *r, struct json *j, struct slice service)
 {
-    bool any = false;
-    for (unsigned i = 0; i < g->n; i++) {
-        if (g->instances[i].way != DEREGISTERED_BY_OPERATOR) {
-            continue;
-        }
-        if (!any) {
-            buf_add_str(out, "rollcall services undo ");
-            remedy_word(out, service);
-            any = true;
-        }
-        buf_add_char(out, ' ');
-        remedy_word(out, g->instances[i].id);
-    }
-}
-
-void deregistered_write(const struct deregistered *g, struct json *j)
-{
+    const struct instance *found;
+    const unsigned n = find_instances(r, service, request_time_ms(r) - WINDOW_MS, &found);
+    json_key(j, "Gone");
     json_arr(j);
-    for (unsigned i = 0; i < g->n; i++) {
-        const struct deregistered_instance *one = &g->instances[i];
+    for (unsigned i = 0; i < n && i < SHOWN_MAX; i++) {
         json_obj(j);
-        json_put_str(j, "ID", one->id);
-        json_put_str(j, "Node", one->node);
-        json_put_ms(j, "Since", one->ms);
-        json_put_str(j, "By", one->by);
-        json_put_str(j, "Server", one->server);
-        json_put_cstr(j, "Why", deregistered_cause_texts[one->way]);
+        json_put_str(j, "ID", found[i].id);
+        json_put_str(j, "Node", found[i].node);
+        json_put_ms(j, "Since", found[i].ms);
+        json_put_str(j, "By", found[i].author);
+        json_put_str(j, "Server", found[i].server);
+        json_put_cstr(j, "Why", deregistered_cause_texts[found[i].cause]);
         json_obj_end(j);
     }
     json_arr_end(j);
+    json_put_u64(j, "GoneTotal", n);
+    json_put_bool(j, "GoneTruncated", n == FOUND_MAX);
+    json_put_cstr(j, "Undo", undo_command(r, service, found, n));
+}
+
+bool deregistered_describe_last(struct api_req *r, struct slice service, struct buf *out)
+{
+    const struct instance *last;
+    unsigned n = find_instances(r, service, 0, &last);
+    if (n == 0) {
+        return false;
+    }
+    buf_printf(out, " Its last instance, %.*s, was %s", SLICE_ARGS(last->id),
+               deregistered_cause_texts[last->cause]);
+    if (last->author.len > 0 && last->cause == DEREGISTERED_BY_OPERATOR) {
+        buf_printf(out, " by %.*s", SLICE_ARGS(last->author));
+    }
+    buf_printf(out, "%s%.*s (", last->server.len > 0 ? " at " : "", SLICE_ARGS(last->server));
+    date_format(out, last->ms * 1000000);
+    while (n > 1 && last[n - 1].ms < last->ms - WINDOW_MS) {
+        n--;
+    }
+    const char *undo = undo_command(r, service, last, n);
+    buf_printf(out, "). %s%s",
+               *undo != '\0' ? "To restore the instance: "
+                             : "The service reappears when an instance registers.",
+               undo);
+    return true;
 }

@@ -1,59 +1,155 @@
-/* GET /v1/x/dns?name=&type=&at=: what DNS answers, or answered then. */
+/* GET /v1/x/dns: the current or an earlier DNS response, as the caller's token can see it.
+ *
+ * Real queries are authorized with the server's DNS token. The endpoint therefore also resolves the
+ * name with that token, and warns about a difference. */
+#include <string.h>
+
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
+#include "api/explain/explain.h"
+#include "base/clock.h"
 #include "base/text/moment.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_grant.h"
 #include "registry/history/history.h"
 
-/* The index that ?at= means; 0: now. False: the request was answered. */
-static bool dns_when(struct api_req *r, uint64_t *index)
+#define DNS_TOKEN_ADVICE                                                                        \
+    ": run `rollcall acl set-agent-token dns` on each server, with a token from `rollcall acl " \
+    "token create -templated-policy=builtin/dns`."
+
+static void free_authorizer(void *acl)
+{
+    acl_free(acl);
+}
+
+const struct acl *explain_authorizer(struct api_req *r, const struct reg_acl *token)
+{
+    struct acl_rules rules = ACL_RULES_INIT;
+    struct acl *acl = NULL;
+    if (token != NULL && (token->expires_ns == 0 || token->expires_ns > clock_wall_ns()) &&
+        acl_grant(r->reader, token, handler_datacenter(r), &rules, NULL) == 0) {
+        acl = acl_new(&rules, acl_mode(r->reader, r->server->acl).allow);
+        api_at_end(r, free_authorizer, acl);
+    }
+    acl_rules_fini(&rules);
+    return acl != NULL ? acl : api_no_rights(r);
+}
+
+/* As in acl_book_find(), DNS falls back to the default token, and then to the anonymous token. */
+bool explain_dns_token(struct api_req *r, struct reg_acl *token, const char **problem)
+{
+    char copy[ACL_SECRET_MAX + 1];
+    struct slice secret = acl_own_get(r->server->acl, ACL_OWN_DNS, copy);
+    *problem = NULL;
+    if (secret.len == 0) {
+        *problem = "This server has no DNS token" DNS_TOKEN_ADVICE;
+        secret = acl_own_get(r->server->acl, ACL_OWN_DEFAULT, copy);
+    }
+    struct reg_acl system;
+    bool found = false;
+    if (secret.len == 0) {
+        found = reg_acl_find(r->reader, REG_ACL_TOKEN, SLICE_LIT(ACL_ANONYMOUS_ID), token);
+    } else if (reg_acl_find(r->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
+        unsigned char hash[REG_ACL_HASH];
+        acl_secret_hash(system.secret, secret, hash);
+        found = reg_acl_find_secret(r->reader, hash, token) &&
+                (token->expires_ns == 0 || token->expires_ns > clock_wall_ns());
+    }
+    explicit_bzero(copy, sizeof copy);
+    if (!found && *problem == NULL) {
+        *problem = reg_read_is_historical(r->reader)
+                       ? "The current DNS token of this server was not valid at that time."
+                       : "The DNS token of this server was deleted or has expired" DNS_TOKEN_ADVICE;
+    }
+    return found;
+}
+
+/* Sets @index from ?at, and moves the reader there. Returns an error text and its status, or NULL.
+ */
+static const char *parse_moment(struct api_req *r, uint64_t *index, int *status)
 {
     struct slice at;
     int64_t ms;
-    *index = 0;
     if (!api_param(r, "at", &at)) {
-        return true;
+        return NULL;
     }
-    reg_read_begin(r->reader);
-    const bool number = handler_uint(at, index);
-    const bool good = number || api_moment(r, at, &ms);
-    if (!good) {
-        reg_read_end(r->reader);
-        api_reply_error(r, 400, "Invalid value for ?at: must be " MOMENT_FORMS ", or an index");
-        return false;
+    if (!handler_uint(at, index)) {
+        if (!api_moment(r, at, &ms)) {
+            *status = 400;
+            return "Invalid value for ?at: must be " MOMENT_FORMS ", or an index";
+        }
+        *index = reg_index_at(r->reader, ms);
     }
-    *index = number ? *index : reg_index_at(r->reader, ms);
-    const char *why = reg_read_at(r->reader, *index) == 0 ? NULL : api_forgotten(r, *index);
-    reg_read_end(r->reader);
-    if (why != NULL) {
-        api_reply_error(r, 410, "%s", why);
-    }
-    return why == NULL;
+    *status = 410;
+    return reg_read_at(r->reader, *index) == 0 ? NULL : api_forgotten(r, *index);
 }
 
-static void dns_answer(struct api_req *r)
+/* Returns a warning if clients receive another response than @shown, or "". The warning reveals
+ * no record that the caller cannot read. */
+static const char *compare_with_dns(struct api_req *r,
+                                    const struct api_dns_query *shown,
+                                    const struct acl *dns_acl,
+                                    const char *problem)
 {
-    struct slice name = {NULL, 0};
-    struct slice type = {NULL, 0};
+    struct api_dns_query real = *shown;
+    struct json discarded = json_to(api_buf(r));
     struct errmsg e;
-    struct buf *out = api_buf(r);
-    uint64_t index;
-    (void)api_param(r, "type", &type); /* there may be none */
-    if (!api_param(r, "name", &name) || name.len == 0) {
+    real.acl = dns_acl;
+    json_obj(&discarded);
+    if (acl_same(dns_acl, r->acl) || r->server->dns(r->server->arg, &real, &discarded, &e) != 0) {
+        return "";
+    }
+    const bool refused =
+        strcmp(real.status, "REFUSED") == 0 && strcmp(shown->status, "REFUSED") != 0;
+    if (refused || real.n_answers < shown->n_answers) {
+        return handler_printf(
+            r, "DNS clients receive a different response: status %s, answers: %u. %s", real.status,
+            real.n_answers,
+            problem != NULL ? problem : "The server's DNS token cannot read all of these records.");
+    }
+    return acl_check_all(r->acl, ACL_SERVICE, ACL_READ) && acl_check_all(r->acl, ACL_NODE, ACL_READ)
+               ? ""
+               : "Your token cannot read all services and nodes, so DNS clients may receive more "
+                 "records.";
+}
+
+static void resolve(struct api_req *r)
+{
+    struct api_dns_query query = {.acl = r->acl};
+    (void)api_param(r, "type", &query.type); /* optional */
+    if (!api_param(r, "name", &query.name) || query.name.len == 0) {
         api_reply_error(r, 400, "Missing ?name: specify the DNS name to query");
         return;
     }
-    if (!dns_when(r, &index)) {
+    const struct acl *dns_acl = NULL;
+    const char *problem = NULL;
+    struct reg_acl token;
+    int status;
+    reg_read_begin(r->reader);
+    if (r->acl != NULL) { /* the server's token has no history, so the present one is used */
+        dns_acl = explain_authorizer(r, explain_dns_token(r, &token, &problem) ? &token : NULL);
+    }
+    const char *error = parse_moment(r, &query.index, &status);
+    reg_read_end(r->reader);
+    if (error != NULL) {
+        api_reply_error(r, status, "%s", error);
         return;
     }
-    const int rc = r->server->dns(r->server->arg, r->acl, index, name, type, out, &e);
+    struct json j = json_to(api_buf(r));
+    struct errmsg e;
+    json_obj(&j);
+    const int rc = r->server->dns(r->server->arg, &query, &j, &e);
     if (rc != 0) {
         api_reply_error(r, rc == E_INVAL ? 400 : 503, "%s", e.text);
-    } else {
-        api_reply_json(r, buf_slice(out));
+        return;
     }
+    json_put_cstr(&j, "Warning",
+                  dns_acl != NULL ? compare_with_dns(r, &query, dns_acl, problem) : "");
+    json_obj_end(&j);
+    api_reply_json(r, buf_slice(j.b));
 }
 
 void console_dns_get(struct api_req *r)
 {
-    api_await_read(r, dns_answer);
+    api_await_read(r, resolve);
 }

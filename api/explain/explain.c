@@ -1,371 +1,340 @@
-/* GET /v1/x/explain: a verdict for each instance, then words for those that are shown, the ones
- * that fall out first before the others. */
+/* GET /v1/x/explain: evaluates every instance of a service, and describes the first ?limit of them.
+ * Instances that fail an earlier stage come first. */
 #include "api/explain/explain.h"
 
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/health/health_request.h"
 #include "api/console/location.h"
 #include "api/endpoints/common.h"
 #include "api/explain/deregistered.h"
-#include "api/gateways/gateway_record.h"
 #include "api/gateways/route_render.h"
+#include "api/history/author_name.h"
 #include "base/net/http_client.h"
-#include "base/text/json.h"
 #include "registry/acl/visibility.h"
 
-enum {
-    SHOWN = 200, /* instances in an answer, unless ?limit= says otherwise */
-    SHOWN_MAX = 10000,
-    TAGS_SHOWN = 100,
-    GONE_MS = 3600 * 1000 /* who went longer ago was not taken away by mistake */
-};
+enum { LIMIT_DEFAULT = 200, LIMIT_MAX = 10000, TAGS_SHOWN = 100 };
 
-static const char *const as_names[] = {"http", "dns", "gateway"};
+static const struct slice none = {NULL, 0};
+static const char *const interface_names[] = {"http", "dns", "gateway"};
 
-/* ---- what is asked ---- */
+/* ---- the query ---- */
 
-/* What is wrong with the parameters, or NULL. */
-static const char *explain_parse(struct api_req *r, struct explain *x)
+/* Selects a gateway that has reported, or a configuration format. Returns false for other names. */
+static bool select_gateway(struct explain *x, struct slice name)
 {
-    struct slice as = {NULL, 0};
-    struct slice gateway;
+    struct gateway_record *gateways;
+    const unsigned n = gateways_visible(x->r, &gateways);
+    x->format = name;
+    for (unsigned i = 0; i < n; i++) {
+        const struct slice quoted = gateways[i].raw[REPORT_FORMAT];
+        if (slice_eq(gateways[i].name, name)) {
+            x->gateway = name;
+            x->format = slice_of(quoted.p + 1, quoted.len - 2);
+        }
+    }
+    return x->gateway.len > 0 || route_format_is_known(name);
+}
+
+/* Returns an error text, or NULL. */
+static const char *parse_query(struct api_req *r, struct explain *x)
+{
+    struct slice value;
     *x = (struct explain){.r = r, .format = SLICE_LIT("nginx")};
     if (!api_param(r, "service", &x->service) || x->service.len == 0) {
         return "Missing ?service: specify the name of the service";
     }
-    (void)api_param(r, "tag", &x->tag); /* else any */
-    if (api_param(r, "as", &as) && as.len > 0) {
-        while (x->as < EXPLAIN_GATEWAY && !slice_is(as, as_names[x->as])) {
-            x->as++;
-        }
-        if (!slice_is(as, as_names[x->as])) {
+    (void)api_param(r, "tag", &x->tag); /* optional */
+    while (api_param(r, "as", &value) && value.len > 0 &&
+           !slice_is(value, interface_names[x->interface])) {
+        if (x->interface++ == EXPLAIN_GATEWAY) {
             return "Invalid value for ?as: must be http, dns or gateway";
         }
     }
-    if (api_param(r, "gateway", &gateway) && gateway.len > 0 && !explain_gateway(x, gateway)) {
+    if (api_param(r, "gateway", &value) && value.len > 0 && !select_gateway(x, value)) {
         return "Invalid value for ?gateway: must be the name of a gateway that has reported, or a "
                "format of /v1/routes/render/";
     }
-    x->only_passing = x->as != EXPLAIN_DNS || r->server->dns_only_passing;
-    return route_render_fault(r);
+    const char *error = handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &x->limit);
+    return error != NULL ? error : route_render_fault(r);
 }
 
+/* Loads the token @accessor, or for DNS the server's token. Returns false if @accessor is unknown.
+ */
+static bool load_token(struct explain *x, struct slice accessor)
+{
+    struct api_req *r = x->r;
+    struct reg_acl token;
+    if (r->acl == NULL || (accessor.len == 0 && x->interface != EXPLAIN_DNS)) {
+        return true;
+    }
+    const bool found = accessor.len > 0 ? reg_acl_find(r->reader, REG_ACL_TOKEN, accessor, &token)
+                                        : explain_dns_token(r, &token, &x->dns_problem);
+    x->acl = explain_authorizer(r, found ? &token : NULL);
+    x->token_name = SLICE_LIT("dns");
+    if (found && acl_may(r->acl, ACL_ACL, none, ACL_READ)) {
+        x->token_name = token.description.len > 0 ? token.description : token.id;
+    }
+    return found || accessor.len == 0;
+}
+
+/* Leaves the query in r->user for explain_render(). */
 void explain_find(struct api_req *r, struct api_resource *res)
 {
-    const struct slice gateways = SLICE_LIT(GATEWAY_PREFIX);
-    struct explain x;
-    struct reg_iter it;
-    struct reg_service any;
-    const char *fault = explain_parse(r, &x);
-    struct slice accessor;
-    if (fault != NULL) {
-        res->status = 400;
-        res->error = fault;
+    struct explain *x = r->user = api_alloc(r, sizeof *x);
+    struct slice accessor = none;
+    (void)api_param(r, "accessor", &accessor); /* optional */
+    if (!handler_params_ok(res, parse_query(r, x)) ||
+        !api_find_allowed(res, api_denial(r, ACL_SERVICE, x->service, ACL_READ)) ||
+        (accessor.len > 0 && !api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ)))) {
         return;
     }
-    if (!api_find_allowed(res, api_denial(r, ACL_SERVICE, x.service, ACL_READ)) ||
-        (api_param(r, "accessor", &accessor) && accessor.len > 0 &&
-         !api_find_allowed(res, api_denial(r, ACL_ACL, slice_of(NULL, 0), ACL_READ)))) {
-        return;
+    handler_depend(r, res, REG_W_SERVICE, x->service);
+    if (x->interface == EXPLAIN_GATEWAY) {
+        handler_depend(r, res, REG_W_ROUTE_USE, none);
+        handler_depend(r, res, REG_W_PREFIX, SLICE_LIT(GATEWAY_PREFIX));
     }
-    handler_depend(r, res, REG_W_SERVICE, x.service);
-    if (x.as == EXPLAIN_GATEWAY) {
-        handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
-        handler_depend(r, res, REG_W_PREFIX, gateways);
-    }
-    res->private_body = true; /* whose rights it is about, and who falls silent, has no index */
-    reg_instances(r->reader, &it, x.service);
-    const bool exists = reg_instances_next_on_any_node(&it, &any); /* as in catalog/services */
-    reg_iter_end(&it);
-    res->is_long = true; /* for who is gone */
+    res->private_body = true; /* the index covers neither tokens nor silent gateways */
+    res->is_long = true;      /* it reads the change log of the service */
     if (!api_is_long_read(r)) {
         return;
     }
-    if (!exists) {
+    struct reg_service any;
+    struct reg_iter it;
+    reg_instances(r->reader, &it, x->service);
+    res->missing = !reg_instances_next_on_any_node(&it, &any); /* as in catalog/services */
+    reg_iter_end(&it);
+    if (res->missing || !load_token(x, accessor)) {
         res->status = 404;
-        res->error = explain_absence(&x);
-        res->missing = true;
-    } else if (!explain_rights(&x)) {
-        res->status = 404;
-        res->error = "No token with this accessor ID exists";
+        res->error = res->missing ? explain_not_found(r, x->service)
+                                  : "No token with this accessor ID exists";
     }
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-struct explain_row {
+struct row {
     struct slice node, id;
     enum explain_stage stage;
 };
 
-struct explain_rows {
-    struct buf *list; /* struct explain_row */
-    unsigned n;
-    unsigned left[STAGES + 1]; /* so many have passed this stage */
+struct summary {
+    struct buf *rows;                /* struct row */
+    unsigned passed[STAGE_RETURNED]; /* the number of instances that pass each stage */
+    unsigned healthy;
+    struct slice tags[TAGS_SHOWN]; /* distinct */
+    unsigned n_tags;
 };
 
-static void explain_gather(struct explain *x, struct explain_rows *rows)
+static int compare_tags(const void *a, const void *b)
 {
-    struct reg_iter it;
+    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+    const struct row *x = a;
+    const struct row *y = b;
+    if (x->stage != y->stage) {
+        return x->stage < y->stage ? -1 : 1;
+    }
+    return slice_eq(x->node, y->node) ? slice_cmp(x->id, y->id) : slice_cmp(x->node, y->node);
+}
+
+/* Adds the new tags in @tags, and keeps the array sorted. */
+static void collect_tags(struct summary *out, struct reg_list tags)
+{
+    struct slice tag;
+    for (struct rd it = reg_list_iter(tags);
+         out->n_tags < TAGS_SHOWN && reg_list_next(&it, &tag);) {
+        if (bsearch(&tag, out->tags, out->n_tags, sizeof tag, compare_tags) == NULL) {
+            out->tags[out->n_tags++] = tag;
+            qsort(out->tags, out->n_tags, sizeof tag, compare_tags);
+        }
+    }
+}
+
+static void summarize(const struct explain *x, struct summary *out)
+{
+    struct reg_condition condition;
     struct reg_service s;
+    struct reg_iter it;
     reg_instances(x->r->reader, &it, x->service);
     while (reg_instances_next(&it, &s)) {
-        const struct explain_row row = {s.node, s.id, explain_judge(x, &s)};
+        const struct row row = {s.node, s.id, explain_evaluate(x, &s, &condition, false).stage};
         for (unsigned i = 0; i < (unsigned)row.stage; i++) {
-            rows->left[i]++;
+            out->passed[i]++;
         }
-        buf_add(rows->list, &row, sizeof row);
-        rows->n++;
+        out->healthy += reg_state_is_healthy(condition.state);
+        collect_tags(out, s.tags);
+        buf_add(out->rows, &row, sizeof row);
     }
     reg_iter_end(&it);
-}
-
-/* The first to fall out first; then by node and id, as they were gathered. */
-static int explain_cmp(const void *a, const void *b)
-{
-    const struct explain_row *x = a;
-    const struct explain_row *y = b;
-    const int by_node = slice_cmp(x->node, y->node);
-    return x->stage != y->stage ? (int)x->stage - (int)y->stage
-           : by_node != 0       ? by_node
-                                : slice_cmp(x->id, y->id);
-}
-
-/* What the stage is called, and what it means to fall out there; NULL: this answer has it not. */
-static const char *explain_stage_name(const struct explain *x,
-                                      enum explain_stage stage,
-                                      const char **otherwise)
-{
-    static const struct {
-        const char *name, *otherwise;
-    } rows[STAGES] = {
-        [STAGE_REGISTERED] = {"registered", ""},
-        [STAGE_ALIVE] = {"node alive", "node unreachable"},
-        [STAGE_MAINTENANCE] = {"not in maintenance", "in maintenance"},
-        [STAGE_CHECKS] = {"checks passing", "check failing"},
-        [STAGE_TAG] = {"any tag", "tag missing"},
-        [STAGE_SEEN] = {"allowed by ACLs", "denied by ACLs"},
-        [STAGE_TOLD] = {"valid address", "no valid address"},
-        [STAGE_ROUTE] = {"usable route", "no usable route"},
-        [STAGE_GATEWAY] = {"gateways updated", "gateway out of date"},
-    };
-    const bool has = stage < STAGE_SEEN || (stage == STAGE_SEEN && x->as != EXPLAIN_GATEWAY) ||
-                     (stage == STAGE_SEEN && x->judges_rights) ||
-                     (stage == STAGE_TOLD && x->as != EXPLAIN_HTTP) ||
-                     (stage > STAGE_TOLD && x->as == EXPLAIN_GATEWAY);
-    *otherwise = rows[stage].otherwise;
-    return has ? rows[stage].name : NULL;
-}
-
-/* The place of @stage among those that the answer has. */
-static unsigned explain_stage_at(const struct explain *x, enum explain_stage stage)
-{
-    const char *ignored;
-    unsigned at = 0;
-    for (int i = 0; i < (int)stage; i++) {
-        at += explain_stage_name(x, (enum explain_stage)i, &ignored) != NULL;
+    if (out->rows->len > 0) {
+        qsort(out->rows->p, out->rows->len / sizeof(struct row), sizeof(struct row), compare_rows);
     }
-    return at;
 }
 
-static void explain_put_stages(const struct explain *x,
-                               struct json *j,
-                               const struct explain_rows *rows)
+/* Writes the stages that the interface has, and sets the position of each stage in that list. */
+static void put_stages(const struct explain *x,
+                       struct json *j,
+                       const struct summary *summary,
+                       unsigned positions[STAGE_RETURNED + 1])
 {
+    const bool gateway = x->interface == EXPLAIN_GATEWAY;
+    const char *tag =
+        x->tag.len > 0 ? handler_printf(x->r, "tag %.*s", SLICE_ARGS(x->tag)) : "any tag";
+    const struct {
+        const char *name, *failure;
+        bool applies;
+    } stages[STAGE_RETURNED] = {
+        [STAGE_REGISTERED] = {"registered", "", true},
+        [STAGE_ALIVE] = {"node alive", "node unreachable", true},
+        [STAGE_MAINTENANCE] = {"not in maintenance", "in maintenance", true},
+        [STAGE_CHECKS] = {"checks passing", "check failing", true},
+        [STAGE_TAG] = {tag, "tag missing", true},
+        [STAGE_ACL] = {"allowed by ACLs", "denied by ACLs", !gateway || x->acl != NULL},
+        [STAGE_ADDRESS] = {"valid address", "no valid address", x->interface != EXPLAIN_HTTP},
+        [STAGE_ROUTE] = {"usable route", "no usable route", gateway},
+        [STAGE_GATEWAY] = {"gateways updated", "gateway out of date", gateway},
+    };
     json_key(j, "Stages");
     json_arr(j);
-    for (int i = 0; i < STAGES; i++) {
-        const char *otherwise;
-        const char *name = explain_stage_name(x, (enum explain_stage)i, &otherwise);
-        if (name == NULL) {
-            continue;
+    for (int i = 0; i < STAGE_RETURNED; i++) {
+        positions[i + 1] = positions[i] + stages[i].applies;
+        if (stages[i].applies) {
+            json_obj(j);
+            json_put_cstr(j, "Name", stages[i].name);
+            json_put_cstr(j, "Else", stages[i].failure);
+            json_put_u64(j, "Left", summary->passed[i]);
+            json_obj_end(j);
         }
-        struct buf *text = api_buf(x->r);
-        buf_add_str(text, i == STAGE_TAG && x->tag.len > 0 ? "tag " : name);
-        buf_add_slice(text, i == STAGE_TAG ? x->tag : slice_of(NULL, 0));
-        json_obj(j);
-        json_put_str(j, "Name", buf_slice(text));
-        json_put_cstr(j, "Else", otherwise);
-        json_put_u64(j, "Left", rows->left[i]);
-        json_obj_end(j);
     }
     json_arr_end(j);
 }
 
-static void explain_put_place(struct explain *x, struct json *j, const struct reg_service *s)
+static void put_instance(const struct explain *x,
+                         struct json *j,
+                         const struct reg_service *s,
+                         unsigned position)
 {
-    struct buf *text = api_buf(x->r);
+    struct reg_reader *reader = x->r->reader;
+    struct reg_condition c;
+    const struct explain_reason reason = explain_evaluate(x, s, &c, true);
+    const bool unhealthy = reason.stage <= STAGE_CHECKS;
+    struct buf *address = api_buf(x->r);
     struct reg_node node;
-    if (reg_node_find(x->r->reader, s->node, &node)) { /* else it is not shown */
-        location_address(text, s, &node);
+    if (reg_node_find(reader, s->node, &node)) {
+        location_address(address, s, &node);
     }
-    json_put_str(j, "Address", buf_slice(text));
-}
-
-static void explain_put_instance(struct explain *x, struct json *j, const struct explain_row *row)
-{
-    struct reg_service s;
-    struct explain_reason reason;
-    if (!reg_service_find(x->r->reader, row->node, row->id, &s)) {
-        return; /* within the same bracket it was there */
-    }
-    explain_tell(x, &s, row->stage, &reason);
+    /* A status has an author only if a client, and not a probe, has set it. */
+    struct reg_change change;
+    const bool has_author =
+        unhealthy && c.by.probe.kind == REG_PROBE_NONE && reg_check_since(reader, &c.by, &change);
     json_obj(j);
-    json_put_str(j, "ID", s.id);
-    json_put_str(j, "Node", s.node);
-    explain_put_place(x, j, &s);
-    json_put_bool(j, "In", row->stage == STAGES);
-    json_put_u64(j, "Stage", explain_stage_at(x, row->stage));
-    json_put_cstr(j, "State", reg_state_name(reason.state));
-    json_put_str(j, "Why", buf_slice(reason.why));
-    json_put_str(j, "By", buf_slice(reason.by));
-    json_put_str(j, "Fix", buf_slice(reason.remedy.text));
-    json_put_str(j, "Command", buf_slice(reason.remedy.command));
-    json_put_ms(j, "Since", reason.since_ms);
+    json_put_str(j, "ID", s->id);
+    json_put_str(j, "Node", s->node);
+    json_put_str(j, "Address", buf_slice(address));
+    json_put_bool(j, "In", reason.stage == STAGE_RETURNED);
+    json_put_u64(j, "Stage", position);
+    json_put_cstr(j, "State", reg_state_name(c.state));
+    json_put_bool(j, "Pending", reason.stage == STAGE_CHECKS && reg_check_has_not_run(&c.by));
+    json_put_str(j, "Why", reason.why);
+    json_put_str(j, "By", has_author ? author_name(x->r, &change.by) : none);
+    json_put_cstr(j, "Fix", reason.fix != NULL ? reason.fix : "");
+    json_put_cstr(j, "Command", reason.command != NULL ? reason.command : "");
+    json_put_ms(j, "Since",
+                unhealthy || reason.stage == STAGE_RETURNED ? reg_condition_since(reader, &c)
+                                                            : reg_time_of(reader, s->modify_index));
     json_obj_end(j);
 }
 
-/* What the client would ask. */
-static void explain_put_ask(const struct explain *x, struct json *j)
+/* Returns a command that sends the query. */
+static const char *query_command(const struct explain *x)
 {
     struct api_req *r = x->r;
-    struct buf *ask = api_buf(r);
-    struct buf *path = api_buf(r);
-    if (x->as == EXPLAIN_DNS) {
-        struct buf *name = api_buf(r);
-        buf_add_slice(name, x->tag);
-        buf_add_str(name, x->tag.len > 0 ? "." : "");
-        buf_add_slice(name, x->service);
-        buf_printf(name, ".service.%s", r->server->domain);
-        buf_printf(ask, "dig @%s -p %u ",
-                   r->server->here.dns == NULL ? "127.0.0.1" : r->server->here.dns,
-                   (unsigned)r->server->dns_port);
-        remedy_word(ask, buf_slice(name));
-        buf_add_str(ask, " SRV");
-    } else {
-        buf_add_str(path, x->as == EXPLAIN_HTTP ? "/v1/health/service/" : "/v1/routes/render/");
-        http_escape_path(path, x->as == EXPLAIN_HTTP ? x->service : x->format);
-        buf_add_str(path, x->as == EXPLAIN_HTTP ? "?passing" : "?endpoints=inline&service=");
-        if (x->as == EXPLAIN_GATEWAY) {
-            http_escape_query(path, x->service);
-        } else if (x->tag.len > 0) {
-            buf_add_str(path, "&tag=");
-            http_escape_query(path, x->tag);
-        }
-        buf_add_char(path, '\0');
-        remedy_curl(r, ask, NULL, buf_ok(path) ? path->p : "");
+    struct buf *text = api_buf(r);
+    if (x->interface == EXPLAIN_DNS) {
+        buf_printf(text, "%.*s%s%.*s.service.%s", SLICE_ARGS(x->tag), x->tag.len > 0 ? "." : "",
+                   SLICE_ARGS(x->service), r->server->domain);
+        return handler_printf(r, "dig @%s -p %u %s SRV",
+                              r->server->here.dns != NULL ? r->server->here.dns : "127.0.0.1",
+                              (unsigned)r->server->dns_port, remedy_quote(r, buf_slice(text)));
     }
-    json_put_str(j, "Ask", buf_slice(ask));
+    if (x->interface == EXPLAIN_HTTP) {
+        buf_add_str(text, "/v1/health/service/");
+        http_escape_path(text, x->service);
+        buf_add_str(text, x->tag.len > 0 ? "?passing&tag=" : "?passing");
+        http_escape_query(text, x->tag);
+    } else {
+        buf_add_str(text, "/v1/routes/render/");
+        http_escape_path(text, x->format);
+        buf_add_str(text, "?endpoints=inline&service=");
+        http_escape_query(text, x->service);
+    }
+    return remedy_get(r, buf_slice(text));
 }
 
-/* Not every answer by DNS has all that are in it. */
-static void explain_put_note(const struct explain *x, struct json *j, unsigned in)
+/* Returns the reasons why a DNS response has fewer records than the instances suggest. */
+static struct slice dns_note(const struct explain *x, const struct summary *summary)
 {
     const struct api_server *server = x->r->server;
+    const unsigned returned = summary->passed[STAGE_RETURNED - 1];
     struct buf *text = api_buf(x->r);
-    if (x->as == EXPLAIN_DNS && server->dns_addresses != 0 && in > server->dns_addresses) {
+    if (x->dns_problem != NULL && summary->passed[STAGE_TAG] == 0 &&
+        !acl_may(x->acl, ACL_SERVICE, x->service, ACL_READ)) {
+        buf_add_str(text, x->dns_problem); /* no instance reaches the stage that would say so */
+    }
+    if (server->dns_addresses != 0 && returned > server->dns_addresses) {
         buf_printf(text,
                    "A response contains at most %u addresses, in random order (a_record_limit). ",
                    server->dns_addresses);
     }
-    if (x->as == EXPLAIN_DNS && server->dns_udp_answers != 0 && in > server->dns_udp_answers) {
+    if (server->dns_udp_answers != 0 && returned > server->dns_udp_answers) {
         buf_printf(text,
                    "Clients without EDNS receive %u records over UDP, in random order "
                    "(udp_answer_limit). This limit does not apply over TCP.",
                    server->dns_udp_answers);
     }
-    json_put_str(j, "Note", buf_slice(text));
-}
-
-/* Who was taken off the list of late: an answer that is short of them looks complete. */
-static void explain_put_gone(const struct explain *x, struct json *j)
-{
-    struct buf *undo = api_buf(x->r);
-    struct deregistered gone;
-    deregistered_find(x->r, x->service, request_time_ms(x->r) - GONE_MS, &gone);
-    if (gone.n > 0 && !slice_ieq(x->service, SLICE_LIT("consul"))) { /* the leader manages these */
-        deregistered_undo_command(&gone, x->service, undo);
-    }
-    json_key(j, "Gone");
-    deregistered_write(&gone, j);
-    json_put_u64(j, "GoneTotal", gone.total);
-    json_put_str(j, "Undo", buf_slice(undo));
-}
-
-static int explain_cmp_tags(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
-/* Those that one may ask for, each once. */
-static void explain_put_tags(const struct explain *x, struct json *j)
-{
-    struct slice tags[TAGS_SHOWN];
-    unsigned n = 0;
-    struct reg_iter it;
-    struct reg_service s;
-    reg_instances(x->r->reader, &it, x->service);
-    while (n < TAGS_SHOWN && reg_instances_next(&it, &s)) {
-        struct rd tag = reg_list_iter(s.tags);
-        while (n < TAGS_SHOWN && reg_list_next(&tag, &tags[n])) {
-            unsigned same = 0;
-            while (same < n && !slice_eq(tags[same], tags[n])) {
-                same++;
-            }
-            n += same == n;
-        }
-    }
-    reg_iter_end(&it);
-    qsort(tags, n, sizeof *tags, explain_cmp_tags);
-    json_key(j, "Tags");
-    json_arr(j);
-    for (unsigned i = 0; i < n; i++) {
-        json_str(j, tags[i]);
-    }
-    json_arr_end(j);
-}
-
-static unsigned explain_limit(const struct api_req *r)
-{
-    struct slice v;
-    uint64_t n;
-    return api_param(r, "limit", &v) && v.len > 0 && handler_uint(v, &n)
-               ? (unsigned)(n < SHOWN_MAX ? n : SHOWN_MAX)
-               : SHOWN;
+    return buf_slice(text);
 }
 
 void explain_render(struct api_req *r, struct buf *out)
 {
-    struct explain x;
-    struct explain_rows rows = {.list = api_buf(r)};
+    struct explain *x = r->user;
+    struct summary summary = {.rows = api_buf(r)};
+    unsigned positions[STAGE_RETURNED + 1] = {0};
     struct json j = json_to(out);
-    (void)explain_parse(r, &x); /* find has refused what is wrong */
-    (void)explain_rights(&x);
-    if (x.as == EXPLAIN_GATEWAY) {
-        explain_gateways(&x);
+    if (x->interface == EXPLAIN_GATEWAY) {
+        explain_load_gateways(x);
     }
-    explain_gather(&x, &rows);
-    struct explain_row *row = (struct explain_row *)(void *)rows.list->p;
-    out->failed = out->failed || !buf_ok(rows.list);
-    if (rows.n > 1 && buf_ok(rows.list)) {
-        qsort(row, rows.n, sizeof *row, explain_cmp);
-    }
+    summarize(x, &summary);
+    out->failed = out->failed || !buf_ok(summary.rows);
     json_obj(&j);
-    json_put_str(&j, "Service", x.service);
-    json_put_cstr(&j, "As", as_names[x.as]);
-    json_put_u64(&j, "In", rows.left[STAGES - 1]);
-    json_put_u64(&j, "Total", rows.n);
-    explain_put_ask(&x, &j);
-    explain_put_note(&x, &j, rows.left[STAGES - 1]);
-    explain_put_tags(&x, &j);
-    explain_put_gone(&x, &j);
-    explain_put_stages(&x, &j, &rows);
+    json_put_str(&j, "Service", x->service);
+    json_put_cstr(&j, "As", interface_names[x->interface]);
+    json_put_u64(&j, "In", summary.passed[STAGE_RETURNED - 1]);
+    json_put_u64(&j, "Healthy", summary.healthy);
+    json_put_u64(&j, "Total", summary.passed[STAGE_REGISTERED]);
+    json_put_cstr(&j, "Ask", query_command(x));
+    json_put_str(&j, "Note", x->interface == EXPLAIN_DNS ? dns_note(x, &summary) : none);
+    json_key(&j, "Tags");
+    json_arr(&j);
+    for (unsigned i = 0; i < summary.n_tags; i++) {
+        json_str(&j, summary.tags[i]);
+    }
+    json_arr_end(&j);
+    /* Without this list, a response that lacks deregistered instances would look complete. */
+    deregistered_put(r, &j, x->service);
+    put_stages(x, &j, &summary, positions);
     json_key(&j, "Instances");
     json_arr(&j);
-    for (unsigned i = 0; i < rows.n && i < explain_limit(r) && buf_ok(out); i++) {
-        explain_put_instance(&x, &j, &row[i]);
+    const struct row *rows = (const void *)summary.rows->p;
+    for (size_t i = 0; i < summary.rows->len / sizeof *rows && i < x->limit && buf_ok(out); i++) {
+        struct reg_service s;
+        if (reg_service_find(r->reader, rows[i].node, rows[i].id, &s)) {
+            put_instance(x, &j, &s, positions[rows[i].stage]);
+        }
     }
     json_arr_end(&j);
     json_obj_end(&j);

@@ -1,81 +1,94 @@
-/* For api/console/ only: where an instance falls out of an answer, and why.
+/* Explains at which stage a query omits an instance, and why. For api/explain/ only.
  *
- * An answer is a row of *stages*, which each instance passes one after the other. What decides them
- * is the code that makes the answers themselves: reg_checks_bar(), reg_list_has(), acl_may(),
- * labels_encode(), route_render_objection() and route_backend_is_reachable(). */
+ * The stages use the code that builds real responses: reg_checks_bar(), reg_list_has(), acl_may(),
+ * labels_encode(), route_render_objection() and route_backend_is_reachable().
+ *
+ * Call these functions inside a read transaction. Returned texts live as long as the request. */
 #ifndef API_EXPLAIN_EXPLAIN_H_
 #define API_EXPLAIN_EXPLAIN_H_
 
 #include "api/console/gateways.h"
-#include "api/explain/remedy.h"
+#include "registry/catalog/condition.h"
 #include "registry/routes/route.h"
 
-enum explain_as { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
+/* The arguments for "%.*s". */
+#define SLICE_ARGS(s) (int)(s).len, (s).len > 0 ? (s).p : ""
 
-/* In the order in which they are looked at; an answer has some of them. */
+enum explain_interface { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
+
+/* The conditions that an instance must meet, in order. Each interface has some of them. */
 enum explain_stage {
     STAGE_REGISTERED,
     STAGE_ALIVE,
     STAGE_MAINTENANCE,
     STAGE_CHECKS,
     STAGE_TAG,
-    STAGE_SEEN,
-    STAGE_TOLD,
+    STAGE_ACL,
+    STAGE_ADDRESS,
     STAGE_ROUTE,
     STAGE_GATEWAY,
-    STAGES /* it passed all: it is in the answer */
+    STAGE_RETURNED /* the instance has passed all stages */
 };
 
-/* A route of the service. */
-struct explain_route {
-    struct reg_route route;
-    const char *objection; /* why it lets no request through; NULL: it does */
-};
-
+/* The query that is being explained. The request's `user` field points to it. */
 struct explain {
     struct api_req *r;
-    enum explain_as as;
+    enum explain_interface interface;
     struct slice service;
-    struct slice tag;     /* empty: any */
-    struct slice gateway; /* that is asked about; empty: all */
-    struct slice format;  /* of its configuration */
-    bool only_passing;
-    bool judges_rights;     /* @seer is somebody else than who asks here */
-    const struct acl *seer; /* whose answer it is; NULL: they may see everything */
-    struct slice seer_name;
-    /* EXPLAIN_GATEWAY: */
-    const struct explain_route *routes;
+    struct slice tag;      /* empty: any tag */
+    const struct acl *acl; /* of the query's token; NULL if that is the caller's, or ACLs are off */
+    struct slice token_name;
+    const char *dns_problem;                /* see explain_dns_token() */
+    uint64_t limit;                         /* the number of instances to describe */
+    const struct reg_cluster_view *cluster; /* loaded on first use */
+    /* Only for EXPLAIN_GATEWAY: */
+    struct slice gateway; /* empty: all gateways */
+    struct slice format;  /* of the gateway's configuration */
+    const struct explain_route {
+        struct reg_route route;
+        const char *objection; /* why the route passes no request, or NULL */
+    } *routes;
     unsigned n_routes;
-    const struct gateway_record *late; /* gateways that do not run the newest configuration */
-    unsigned n_late;
+    const struct gateway_record *gateways;
+    unsigned n_gateways;
 };
 
-/* Whose rights @x is about, by ?accessor= or, with DNS, by the server's own token. False: there is
- * no such token. In a bracket, as all here. */
-bool explain_rights(struct explain *x);
-/* Take what ?gateway= says: the name of one that has reported, or a format. False: neither. */
-bool explain_gateway(struct explain *x, struct slice name);
-/* For EXPLAIN_GATEWAY: gather the routes of the service, and what gateways have reported. */
-void explain_gateways(struct explain *x);
-
-/* No service is called so: what to say, as long as the request. Only on the thread of a long read.
- */
-const char *explain_absence(const struct explain *x);
-
-enum explain_stage explain_judge(const struct explain *x, const struct reg_service *s);
-
+/* The first stage that an instance fails, and the details. */
 struct explain_reason {
-    struct buf *why;
-    struct buf *by; /* whose doing it is; empty: nobody's */
-    struct remedy remedy;
-    int64_t since_ms; /* 0: not known */
-    enum reg_state state;
+    enum explain_stage stage;
+    struct slice why;
+    const char *fix, *command; /* may be NULL */
 };
-/* Why @s fell out at @stage; with STAGES, what is odd about it all the same. Buffers are the
- * request's. */
-void explain_tell(const struct explain *x,
-                  const struct reg_service *s,
-                  enum explain_stage stage,
-                  struct explain_reason *out);
+
+/* ---- stages.c ---- */
+
+/* Loads the routes of the service and the gateways that are out of date. */
+void explain_load_gateways(struct explain *x);
+/* Evaluates the stages for @s, and sets @condition to its health. Without @with_text, only the
+ * stage is returned. The text of a returned instance is empty, or names a problem for its clients.
+ */
+struct explain_reason explain_evaluate(const struct explain *x,
+                                       const struct reg_service *s,
+                                       struct reg_condition *condition,
+                                       bool with_text);
+
+/* ---- remedy.c: commands for a shell on a server ---- */
+
+/* Quotes @text as one shell word, so that a registered name cannot become a command. */
+const char *remedy_quote(struct api_req *r, struct slice text);
+/* Returns a curl command for @path on this server. */
+const char *remedy_get(struct api_req *r, struct slice path);
+/* Suggests how to fix the failing check in @c. Commands omit the credentials in a check's URL. */
+void remedy_for_check(struct api_req *r, const struct reg_condition *c, struct explain_reason *out);
+
+/* ---- dns.c, not_found.c ---- */
+
+/* Returns the authorizer of @token, or one that denies everything if @token is NULL or unusable. */
+const struct acl *explain_authorizer(struct api_req *r, const struct reg_acl *token);
+/* Finds the token with which this server answers DNS queries, and returns false if there is none.
+ * Sets @problem to a sentence if the server has no valid token of its own for DNS, or to NULL. */
+bool explain_dns_token(struct api_req *r, struct reg_acl *token, const char **problem);
+/* Returns the error text for a service without instances. Only on the thread of a long read. */
+const char *explain_not_found(struct api_req *r, struct slice service);
 
 #endif

@@ -82,6 +82,18 @@ struct api_here {
     const char *host, *dns; /* NULL: by none */
 };
 
+struct json;
+
+/* A DNS query that the HTTP API resolves. */
+struct api_dns_query {
+    struct slice name, type; /* @type may be empty */
+    const struct acl *acl;   /* NULL: everything is visible */
+    uint64_t index;          /* of the state to use; 0: the present */
+    /* The result: */
+    const char *status;
+    unsigned n_answers;
+};
+
 struct api_server {
     struct api_here here;
     const struct api_endpoint *endpoints; /* all there are: api/endpoint_table.h */
@@ -150,16 +162,9 @@ struct api_server {
     /* Set the gauges that are only worked out when somebody reads them; @reader is not in a
      * bracket. Any thread; may be NULL. */
     void (*gauges)(void *arg, struct reg_reader *reader);
-    /* Append to @out, as JSON, what DNS answers to @name and @type (may be empty) as of the change
-     * @index (0: now) to whom may see what @as may. Any thread; may be NULL. 0, or an error, which
-     * @e explains. */
-    int (*dns)(void *arg,
-               const struct acl *as,
-               uint64_t index,
-               struct slice name,
-               struct slice type,
-               struct buf *out,
-               struct errmsg *e);
+    /* Resolves @query, and writes the members Answer, Additional and Status to the open object in
+     * @j. Any thread; may be NULL. Returns 0, or an error that @e explains. */
+    int (*dns)(void *arg, struct api_dns_query *query, struct json *j, struct errmsg *e);
     /* Leave the cluster for good, and end the process when @left was called, which says that the
      * client has its answer. @leave waits until that is due: not from a serving loop. */
     void (*leave)(void *arg);

@@ -1,4 +1,4 @@
-/* dig: what DNS answers, now or then. */
+/* rollcall dig: shows the current or an earlier DNS response for a name. */
 #include <stdio.h>
 #include <string.h>
 
@@ -36,6 +36,10 @@ static void dig_pretty(struct buf *out, const json_t *root)
         buf_add_str(out, "\n");
         dig_add_records(out, additional);
     }
+    if (*answer_str(root, "Warning") != '\0') {
+        buf_add_str(out, "\n");
+        escape_line(out, ";; Warning: %s", answer_str(root, "Warning"));
+    }
 }
 
 static int dig_run(struct cli_call *call)
@@ -45,6 +49,7 @@ static int dig_run(struct cli_call *call)
     if (call->n_args < 1 || call->n_args > 2) {
         return cli_misuse(call, "Expected a DNS name and, optionally, a record type");
     }
+    answer_allow_stale_without_leader(&call->client);
     buf_add_str(&path, "/v1/x/dns?");
     query_add(&path, "name", call->args[0]);
     query_add(&path, "type", call->n_args == 2 ? call->args[1] : NULL);
@@ -61,8 +66,8 @@ const struct cli_command cli_dig = {
     .synopsis = "Show the current or an earlier DNS response for a name",
     .help =
         "Prints the DNS records for a name in the cluster's domain. The result is limited to the "
-        "records that your token can read. With -at, the command shows the response that clients "
-        "received at that time.",
+        "records that your token can read. Real queries use the server's DNS token, and the command "
+        "warns if their response differs. With -at, the command shows the response at that time.",
     .example =
         "rollcall dig web.service.consul SRV\n"
         "# The response ten minutes ago\n"

@@ -1,4 +1,5 @@
-/* explain: which instances are in an answer, and why the others are not. */
+/* rollcall explain: lists unhealthy services and nodes, or shows which instances of one service a
+ * query returns and why it omits the others. */
 #include <string.h>
 
 #include "base/escape.h"
@@ -8,7 +9,7 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 
-enum { EXPLAIN_UNWELL = 5 /* services that are named though they need nobody */ };
+enum { DEGRADED_SHOWN = 5 /* services that are named before they need attention */ };
 
 struct explain_values {
     const char *as, *tag, *accessor, *gateway, *auth_by, *format;
@@ -39,10 +40,13 @@ static const struct flag explain_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* What keeps the instance @i out, in the words of its stage. */
+/* Returns the failure text of the stage that omits the instance @i. */
 static const char *explain_stage_else(const json_t *root, const json_t *i)
 {
     const json_t *stages = json_object_get(root, "Stages");
+    if (json_is_true(json_object_get(i, "Pending"))) {
+        return "check pending";
+    }
     return answer_str(json_array_get(stages, (size_t)answer_int(i, "Stage")), "Else");
 }
 
@@ -83,25 +87,48 @@ static void explain_add_table(struct buf *out, const json_t *root)
     table_fini(&t);
 }
 
-/* What brings them back; what is the same for many is said once. */
+static bool explain_same_fix(const json_t *a, const json_t *b)
+{
+    return strcmp(answer_str(a, "Fix"), answer_str(b, "Fix")) == 0 &&
+           strcmp(answer_str(a, "Command"), answer_str(b, "Command")) == 0;
+}
+
+/* Prints the suggested fixes. Adjacent instances with the same fix share one paragraph. */
 static void explain_add_fixes(struct buf *out, const json_t *root)
 {
     const json_t *instances = json_object_get(root, "Instances");
-    const char *last = "";
-    for (size_t i = 0; i < json_array_size(instances); i++) {
-        const json_t *one = json_array_get(instances, i);
-        const char *fix = answer_str(one, "Fix");
-        const char *command = answer_str(one, "Command");
-        if (*fix == '\0' || (*command == '\0' && strcmp(fix, last) == 0)) {
+    const size_t n = json_array_size(instances);
+    for (size_t i = 0, end = 0; i < n; i = end) {
+        const json_t *first = json_array_get(instances, i);
+        while (end < n && explain_same_fix(first, json_array_get(instances, end))) {
+            end++;
+        }
+        if (*answer_str(first, "Fix") == '\0') {
             continue;
         }
         buf_add_str(out, "\n");
-        escape_line(out, "%s: %s", answer_str(one, "ID"), fix);
-        if (*command != '\0') {
-            escape_line(out, "    %s", command);
+        escape_add(out, slice_str(answer_str(first, "ID")), ESCAPE_FIELD);
+        if (end - i > 1) {
+            buf_printf(out, " and %zu more", end - i - 1);
         }
-        last = fix;
+        escape_line(out, ": %s", answer_str(first, "Fix"));
+        if (*answer_str(first, "Command") != '\0') {
+            escape_line(out, "    %s", answer_str(first, "Command"));
+        }
     }
+}
+
+/* Returns true if the query omits an instance that counts as healthy, because of a warning. */
+static bool explain_omits_warnings(const json_t *root)
+{
+    const json_t *stages = json_object_get(root, "Stages");
+    for (size_t i = 0; i < json_array_size(stages); i++) {
+        const json_t *stage = json_array_get(stages, i);
+        if (strcmp(answer_str(stage, "Name"), "checks passing") == 0) {
+            return answer_int(root, "Healthy") > answer_int(stage, "Left");
+        }
+    }
+    return false;
 }
 
 static void explain_add_gone(struct buf *out, const json_t *root)
@@ -131,12 +158,14 @@ static void explain_add_gone(struct buf *out, const json_t *root)
     table_print(&t, out);
     table_fini(&t);
     if (more > 0) {
-        buf_printf(out, "... and %lld more\n", more);
+        buf_printf(out, "... and %s%lld more\n",
+                   json_is_true(json_object_get(root, "GoneTruncated")) ? "at least " : "", more);
     }
     if (*answer_str(root, "Undo") != '\0') {
         buf_add_str(out,
                     "\n"
-                    "To restore instances that were deregistered by mistake:\n"
+                    "To restore instances that were deregistered by mistake (their checks start as "
+                    "critical):\n"
                     "    ");
         escape_line(out, "%s", answer_str(root, "Undo"));
     }
@@ -146,9 +175,17 @@ static void explain_pretty(struct buf *out, const json_t *root)
 {
     const long long shown = (long long)json_array_size(json_object_get(root, "Instances"));
     const long long total = answer_int(root, "Total");
-    escape_line(out, "%lld of %lld %s of %s %s returned by", answer_int(root, "In"), total,
-                total == 1 ? "instance" : "instances", answer_str(root, "Service"),
-                total == 1 ? "is" : "are");
+    const long long returned = answer_int(root, "In");
+    const char *noun = total == 1 ? "instance" : "instances";
+    const char *verb = total == 1 ? "is" : "are";
+    if (explain_omits_warnings(root)) { /* start with the count that the overview shows */
+        escape_line(out, "%lld of %lld %s of %s %s healthy, with warnings. %lld %s returned by",
+                    answer_int(root, "Healthy"), total, noun, answer_str(root, "Service"), verb,
+                    returned, returned == 1 ? "is" : "are");
+    } else {
+        escape_line(out, "%lld of %lld %s of %s %s returned by", returned, total, noun,
+                    answer_str(root, "Service"), verb);
+    }
     escape_line(out, "    %s", answer_str(root, "Ask"));
     buf_add_str(out, "\n");
     explain_add_table(out, root);
@@ -182,17 +219,17 @@ static void explain_add_need(struct table *t, const json_t *need)
     buf_fini(&text);
 }
 
-/* Who failed just now may come back by itself, and needs nobody yet. */
+/* A service that has just become degraded may recover, so it does not need attention yet. */
 static void explain_add_calm(struct buf *out, const json_t *root)
 {
-    const json_t *roll = json_object_get(root, "Roll"); /* the worst first */
+    const json_t *roll = json_object_get(root, "Roll"); /* [name, state, healthy, total], worst first */
     if (json_array_size(roll) == 0) {
         buf_add_str(out, "No services are registered\n");
         return;
     }
     const long long services = answer_int(root, "Services");
     buf_printf(out, "No service needs attention (%lld registered)", services);
-    for (size_t i = 0; i < json_array_size(roll) && i < EXPLAIN_UNWELL; i++) {
+    for (size_t i = 0; i < json_array_size(roll) && i < DEGRADED_SHOWN; i++) {
         const json_t *one = json_array_get(roll, i);
         if (json_integer_value(json_array_get(one, 1)) == 0) {
             break;
@@ -200,14 +237,15 @@ static void explain_add_calm(struct buf *out, const json_t *root)
         const char *name = json_string_value(json_array_get(one, 0));
         buf_add_str(out, i == 0 ? ". Degraded: " : ", ");
         escape_add(out, slice_str(name == NULL ? "" : name), ESCAPE_FIELD);
-        buf_printf(out, " (%lld of %lld healthy)",
+        buf_printf(out, " (%lld of %lld healthy%s)",
                    (long long)json_integer_value(json_array_get(one, 2)),
-                   (long long)json_integer_value(json_array_get(one, 3)));
+                   (long long)json_integer_value(json_array_get(one, 3)),
+                   json_equal(json_array_get(one, 2), json_array_get(one, 3)) ? ", with warnings" : "");
     }
     buf_add_str(out, "\n");
 }
 
-static void explain_all_pretty(struct buf *out, const json_t *root)
+static void explain_add_services(struct buf *out, const json_t *root)
 {
     const json_t *needs = json_object_get(root, "Needs");
     const long long total = answer_int(root, "NeedsTotal");
@@ -232,6 +270,42 @@ static void explain_all_pretty(struct buf *out, const json_t *root)
     }
 }
 
+static void explain_add_nodes(struct buf *out, const json_t *root)
+{
+    const json_t *nodes = json_object_get(root, "UnhealthyNodes");
+    const size_t n = json_array_size(nodes);
+    struct table t;
+    if (n == 0) {
+        return;
+    }
+    table_init(&t, 4, 2);
+    table_add_str(&t, "Node");
+    table_add_str(&t, "State");
+    moment_add_title(&t, "Since");
+    table_add_str(&t, "Reason");
+    for (size_t i = 0; i < n; i++) {
+        const json_t *node = json_array_get(nodes, i);
+        const char *state = answer_str(node, "State");
+        table_add_str(&t, answer_str(node, "Node"));
+        table_add_str(&t, strcmp(state, "away") == 0 ? "unreachable" : state);
+        moment_add(&t, answer_str(node, "Since"));
+        table_add_str(&t, answer_str(node, "Why"));
+    }
+    buf_add_str(out, "\n");
+    table_fit(&t, terminal_width(), 1U << 0 | 1U << 3);
+    table_print(&t, out);
+    table_fini(&t);
+    if (answer_int(root, "UnhealthyNodesTotal") > (long long)n) {
+        buf_printf(out, "... and %lld more\n", answer_int(root, "UnhealthyNodesTotal") - (long long)n);
+    }
+}
+
+static void explain_all_pretty(struct buf *out, const json_t *root)
+{
+    explain_add_services(out, root);
+    explain_add_nodes(out, root);
+}
+
 static int explain_all(struct cli_call *call)
 {
     const struct explain_values *v = call->values;
@@ -241,6 +315,7 @@ static int explain_all(struct cli_call *call)
                           "-as, -tag, -accessor, -gateway and -auth-by require a service name");
     }
     size_t ignored;
+    answer_allow_stale_without_leader(&call->client);
     return answer_show_list(&call->client, v->format, "services", "/v1/x/overview?",
                             explain_all_pretty, &ignored);
 }
@@ -256,6 +331,7 @@ static int explain_run(struct cli_call *call)
     if (call->n_args != 1) {
         return cli_misuse(call, "Expected at most one service name");
     }
+    answer_allow_stale_without_leader(&call->client);
     buf_add_str(&path, "/v1/x/explain?");
     query_add(&path, "service", call->args[0]);
     query_add(&path, "as", v->as);
@@ -282,7 +358,8 @@ const struct cli_command cli_explain = {
         "Lists the instances of SERVICE and shows whether each is returned to clients. For an "
         "instance that is not returned, the command shows the reason, the time of the change and a "
         "suggested fix. Without SERVICE, it lists the services that need attention, most severe "
-        "first.",
+        "first, and the unhealthy nodes. If the cluster has no leader, the command shows the "
+        "server's last state with a warning.",
     .example =
         "# Services that need attention\n"
         "rollcall explain\n"

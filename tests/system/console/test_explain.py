@@ -3,6 +3,7 @@
 import random
 import re
 
+import dns.rcode
 import dns.rdatatype
 import pytest
 
@@ -17,6 +18,7 @@ from tests.system.console.helpers import (
     set_node_check,
     status_of,
     without_indexes,
+    without_keys,
 )
 
 pytestmark = pytest.mark.release
@@ -232,15 +234,21 @@ def test_suggested_command_restores_a_deregistered_instance_and_its_node(server)
     add_instance(node, "web-1", node="n1")
     add_instance(node, "web-2", node="n2")
     set_node_check(node, "n2", "10.0.0.2", "disk", "passing")
-    before = without_indexes(node.get("/v1/health/service/web"))
+
+    def definitions():  # restored checks start as critical
+        entries = without_indexes(node.get("/v1/health/service/web"))
+        return without_keys(entries, ("Status", "Output"))
+
+    before = definitions()
 
     node.put("/v1/catalog/deregister", {"Node": "n2"})
     output = node.output("explain", "web")
     assert "1 of 1 " in output
     assert re.search(r"^web-2 +n2 +\S+Z +deregistered +127.0.0.1 at node1$", output, re.MULTILINE)
     run_in_shell(node, output.splitlines()[-1])
-    assert without_indexes(node.get("/v1/health/service/web")) == before
-    assert "Deregistered" not in node.output("explain", "web")
+    assert definitions() == before
+    output = node.output("explain", "web")
+    assert "Deregistered" not in output and " no " in row(output, "web-2")
 
     for name in ("n1", "n2"):
         node.put("/v1/catalog/deregister", {"Node": name})
@@ -248,7 +256,106 @@ def test_suggested_command_restores_a_deregistered_instance_and_its_node(server)
     assert "Its last instance, web-" in output
     suggestion = output.split("To restore the instance: ")[1].rstrip(")\n")
     run_in_shell(node, suggestion.splitlines()[-1])
-    assert without_indexes(node.get("/v1/health/service/web")) == before
+    assert definitions() == before
+
+
+@pytest.mark.parametrize("same_id", [False, True], ids=["distinct_ids", "same_id"])
+def test_suggested_undo_restores_more_instances_than_are_shown(server, same_id):
+    node = server(config=HISTORY)
+    for number in range(1, 31):
+        add_instance(node, "web" if same_id else f"web-{number}", node=f"n{number}")
+    for number in range(2, 31):
+        node.put("/v1/catalog/deregister", {"Node": f"n{number}"})
+    result = node.get("/v1/x/explain?service=web")
+    assert (len(result["Gone"]), result["GoneTotal"]) == (5, 29)
+    assert result["Undo"].count("'web'") == (2 if same_id else 1)
+    run_in_shell(node, result["Undo"])
+    result = node.get("/v1/x/explain?service=web")
+    assert (result["Total"], result["GoneTotal"]) == (30, 0)
+
+
+def test_missing_dns_token(server):
+    node = server(acl=True)
+    for number in (1, 2, 3):
+        add_instance(node, f"web-{number}")
+
+    def dns_status():
+        return dns.rcode.to_text(node.query("web.service.consul", tcp=True).rcode())
+
+    def assert_diagnosis(text):
+        output = node.output("explain", "-as=dns", "web")
+        assert output.count(text) == 1 and "set-agent-token dns" in output
+        assert "policy = " not in output and "anonymous" not in output
+        output = node.output("dig", "web.service.consul")
+        assert "status: NOERROR" in output and text in output
+        assert f"different response: status {dns_status()}, answers: 0" in output
+
+    assert_diagnosis("This server has no DNS token")
+
+    body = {"TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}
+    for kind in ("default", "dns"):  # DNS uses the default token if it has none of its own
+        token = node.put("/v1/acl/token", body)
+        node.output("acl", "set-agent-token", kind, token["SecretID"])
+        assert dns_status() == "NOERROR" and "3 of 3" in node.output("explain", "-as=dns", "web")
+        assert "Warning" not in node.output("dig", "web.service.consul")
+
+    limited = node.create_token('service "db" { policy = "read" }\nnode "n1" { policy = "read" }')
+    output = node.output("dig", "web.service.consul", token=limited)
+    assert "may receive more records" in output and "10.0.0.1" not in output
+
+    node.delete(f"/v1/acl/token/{token['AccessorID']}")
+    assert_diagnosis("The DNS token of this server was deleted or has expired")
+
+    node.output("acl", "set-agent-token", "dns", limited)
+    assert 'service "web" { policy = "read" }' in node.output("explain", "-as=dns", "web")
+    assert "DNS token cannot read all" in node.output("dig", "web.service.consul")
+
+
+def test_check_that_has_not_run_yet(node):
+    node.put(REGISTER, {**WEB, "Check": {"Name": "Ready", "TTL": "1h", "Notes": "See the wiki"}})
+    assert "check pending: not run yet" in explain_row(node)
+    node.put("/v1/agent/check/fail/service:web-1?note=db+down")
+    assert "check failing: db down" in explain_row(node)
+
+
+def test_warning_counts_as_healthy_with_and_without_a_service_name(node):
+    for number in range(5):
+        add_instance(node, f"web-{number}", status="passing" if number else "warning")
+    until("web to be listed", lambda: "5 of 5" in node.output("explain"))
+    headline = "5 of 5 instances of web are healthy, with warnings. 4 are returned by"
+    assert node.output("explain", "web").startswith(headline)
+    assert node.output("explain", "-as=dns", "web").startswith("5 of 5 instances of web are ret")
+
+
+def test_critical_node_without_instances_is_listed(node):
+    set_node_check(node, "switch-7", "10.0.0.7", "ping", "critical", Output="100% packet loss")
+    listed = re.compile(r"^switch-7 +critical +\S+Z +100% packet loss$", re.MULTILINE)
+    until("the node to be listed", lambda: listed.search(node.output("explain")))
+
+
+def test_explain_in_a_degraded_cluster(cluster):
+    a, b, c = cluster()
+    b.put(REGISTER, {**WEB, "Check": {"TTL": "1h"}})
+    c.put(REGISTER, {"Name": "db", "ID": "db-1"})
+
+    # Only the server that runs the check accepts its update, and each server has its own port.
+    output = a.output("explain", "web")
+    assert f":{b.http_port}/v1/agent/check/pass/" in output
+    assert_suggestion_fixes_it(a, output)
+
+    c.kill()
+    until("db to fail", lambda: b"node unreachable" in a.cli("explain", "db").stdout)
+    assert f"force-leave '{c.name}'" in a.output("explain", "db")
+
+    b.kill()
+    until("the leader to be lost", lambda: a.get("/v1/status/leader") == "")
+    for args, expected in (
+        (("explain",), f"\n{c.name} "),
+        (("explain", "db"), "node unreachable"),
+        (("dig", "web.service.consul"), "answers: 1"),
+    ):
+        output = a.output(*args)
+        assert expected in output and "Warning: the cluster has no leader" in output, output
 
 
 def random_change(node, rng):

@@ -100,6 +100,13 @@ def test_route_match_lists_alternatives_and_near_misses(server):
         assert match["Route"] is None and match["Nearly"][0]["Because"] == reason, query
 
 
+def test_route_list_finds_a_path_as_it_is_displayed(server):
+    node = server()
+    add_instance(node, "web-1", Meta={"route-a": "GET /web/*", "route-b": "GET /web/x"})
+    rows = node.get("/v1/x/list/routes?q=" + quote("/web/*"))["Rows"]
+    assert [(row["Path"], row["Match"]) for row in rows] == [("/web/", "prefix")]
+
+
 def test_consumers_are_counted_for_http_dns_gateways_and_keys(server):
     node = server()
 

@@ -1,0 +1,311 @@
+/* Evaluates the stages of explain.h for an instance, and describes the first stage that fails. */
+#include <string.h>
+
+#include "api/endpoints/common.h"
+#include "api/explain/explain.h"
+#include "api/gateways/route_render.h"
+#include "base/clock.h"
+#include "base/net/url.h"
+#include "base/text/labels.h"
+#include "registry/acl/acl_rules.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/ports.h"
+#include "registry/catalog/warmup.h"
+#include "registry/history/history.h"
+
+#define NO_ADDRESS "neither the instance nor its node has an address"
+
+enum { ADDRESS_SHOWN_MAX = 128 };
+
+/* One instance under evaluation. */
+struct candidate {
+    const struct reg_service *service;
+    struct slice address; /* of the instance, or otherwise of its node */
+    struct reg_condition condition;
+    const struct gateway_record *gateway; /* set for STAGE_GATEWAY */
+};
+
+/* ---- evaluation ---- */
+
+void explain_load_gateways(struct explain *x)
+{
+    struct buf *routes = api_buf(x->r);
+    struct explain_route each;
+    struct reg_iter it;
+    reg_routes(x->r->reader, &it, x->service);
+    while (reg_routes_next(&it, &each.route)) {
+        each.objection = route_render_objection(x->r, x->format, &each.route);
+        buf_add(routes, &each, sizeof each);
+    }
+    reg_iter_end(&it);
+    x->routes = (const void *)routes->p;
+    x->n_routes = (unsigned)(routes->len / sizeof each);
+
+    /* Only the present state of gateways is known. */
+    struct gateway_record *all = NULL;
+    const unsigned n = reg_read_is_historical(x->r->reader) ? 0 : gateways_visible(x->r, &all);
+    x->gateways = all;
+    for (unsigned i = 0; i < n; i++) {
+        if (gateway_record_state(&all[i], clock_wall_ns()) != GATEWAY_CURRENT &&
+            (x->gateway.len == 0 || slice_eq(x->gateway, all[i].name))) {
+            all[x->n_gateways++] = all[i];
+        }
+    }
+}
+
+static bool checks_exclude(const struct explain *x, const struct reg_service *s)
+{
+    const bool only_passing = x->interface != EXPLAIN_DNS || x->r->server->dns_only_passing;
+    struct reg_iter it;
+    reg_host_checks(x->r->reader, &it, s);
+    if (reg_checks_bar(&it, only_passing)) {
+        return true;
+    }
+    reg_instance_checks(x->r->reader, &it, s->node, s->id);
+    return reg_checks_bar(&it, only_passing);
+}
+
+static bool is_dns_label(struct slice name)
+{
+    return name.len <= LABELS_EACH_MAX && memchr(name.p, '.', name.len) == NULL;
+}
+
+/* Returns why a route does not lead to @s, or NULL. Sets @port to the port that the route uses. */
+static const char *route_obstacle(const struct explain_route *entry,
+                                  const struct reg_service *s,
+                                  int32_t *port)
+{
+    const struct reg_route *route = &entry->route;
+    *port = s->port;
+    if (route->subset.len > 0 && !reg_list_has(s->tags, route->subset, false)) {
+        return "the route requires a tag that the instance does not have (subset)";
+    }
+    if (route->port.len > 0 && !reg_ports_find(s, route->port, port)) {
+        return "the instance does not have the named port that the route requires (port)";
+    }
+    return entry->objection;
+}
+
+/* An instance needs a route with a usable address, and no gateway may still run a configuration
+ * from before the last change of the instance or its health. */
+static enum explain_stage gateway_stage(const struct explain *x, struct candidate *c)
+{
+    struct route_backend backend = {.address = c->address, .port = c->service->port};
+    enum explain_stage stage = route_backend_is_reachable(&backend) ? STAGE_ROUTE : STAGE_ADDRESS;
+    for (unsigned i = 0; i < x->n_routes && stage != STAGE_RETURNED; i++) {
+        if (route_obstacle(&x->routes[i], c->service, &backend.port) == NULL) {
+            stage = route_backend_is_reachable(&backend) ? STAGE_RETURNED : STAGE_ADDRESS;
+        }
+    }
+    for (unsigned i = 0; i < x->n_gateways && stage == STAGE_RETURNED; i++) {
+        uint64_t index;
+        c->gateway = &x->gateways[i];
+        if (handler_uint(c->gateway->raw[REPORT_INDEX], &index) &&
+            (index < c->condition.index || index < c->service->modify_index)) {
+            stage = STAGE_GATEWAY;
+        }
+    }
+    return stage;
+}
+
+static enum explain_stage first_failed_stage(const struct explain *x, struct candidate *c)
+{
+    const struct reg_service *s = c->service;
+    uint8_t labels[LABELS_MAX + 1];
+    if (checks_exclude(x, s)) {
+        return c->condition.state == REG_IS_AWAY         ? STAGE_ALIVE
+               : c->condition.state == REG_IS_MAINTAINED ? STAGE_MAINTENANCE
+                                                         : STAGE_CHECKS;
+    }
+    if (x->tag.len > 0 && !reg_list_has(s->tags, x->tag, x->interface != EXPLAIN_GATEWAY)) {
+        return STAGE_TAG;
+    }
+    if (!reg_instance_is_visible(x->acl, s->name, s->node)) {
+        return STAGE_ACL;
+    }
+    if (x->interface == EXPLAIN_DNS &&
+        (!is_dns_label(x->service) || labels_encode(c->address, labels, LABELS_MAX) == 0)) {
+        return STAGE_ADDRESS;
+    }
+    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, c) : STAGE_RETURNED;
+}
+
+/* ---- descriptions ---- */
+
+static void describe(struct explain_reason *out, const char *why, const char *fix)
+{
+    out->why = slice_str(why);
+    out->fix = fix;
+}
+
+static void describe_tags(const struct explain *x, struct reg_list tags, struct explain_reason *out)
+{
+    struct buf *why = api_buf(x->r);
+    struct slice tag;
+    for (struct rd it = reg_list_iter(tags); reg_list_next(&it, &tag);) {
+        buf_printf(why, "%s%.*s", why->len == 0 ? "the instance has the tags " : ", ",
+                   SLICE_ARGS(tag));
+    }
+    out->why = why->len > 0 ? buf_slice(why) : SLICE_LIT("the instance has no tags");
+    out->fix = handler_printf(
+        x->r, "Query without the tag, or register the instance with the tag \"%.*s\"%s.",
+        SLICE_ARGS(x->tag), x->interface == EXPLAIN_GATEWAY ? " (case-sensitive)" : "");
+}
+
+static void describe_denial(const struct explain *x,
+                            const struct reg_service *s,
+                            struct explain_reason *out)
+{
+    const bool service_allowed = acl_may(x->acl, ACL_SERVICE, s->name, ACL_READ);
+    const struct acl_rule rule = {.resource = service_allowed ? ACL_NODE : ACL_SERVICE,
+                                  .name = service_allowed ? s->node : s->name,
+                                  .access = ACL_READ};
+    const char *lack = handler_printf(x->r, "lacks read permission on %s %.*s",
+                                      acl_resource_name(rule.resource), SLICE_ARGS(rule.name));
+    if (x->dns_problem != NULL) {
+        /* A rule for the anonymous or default token would also apply to HTTP clients. */
+        describe(out, handler_printf(x->r, "DNS has no valid token and %s", lack), x->dns_problem);
+        out->command = "rollcall acl set-agent-token dns \"$DNS_TOKEN\"";
+        return;
+    }
+    struct buf *text = api_buf(x->r);
+    acl_rule_format(&rule, text);
+    describe(out, handler_printf(x->r, "token \"%.*s\" %s", SLICE_ARGS(x->token_name), lack),
+             "Add this rule to a policy of that token.");
+    out->command = handler_printf(x->r, "%.*s", SLICE_ARGS(*text));
+}
+
+static void describe_address(const struct explain *x,
+                             const struct candidate *c,
+                             struct explain_reason *out)
+{
+    if (x->interface == EXPLAIN_DNS && !is_dns_label(x->service)) {
+        describe(
+            out, "DNS cannot resolve a service name that contains dots or is longer than 63 bytes",
+            "Register the service with a name of letters, digits and \"-\", or use the HTTP API.");
+    } else if (c->address.len == 0) {
+        describe(out, NO_ADDRESS, "Register the instance with an Address.");
+    } else if (x->interface == EXPLAIN_GATEWAY && c->service->port <= 0) {
+        describe(out, "the instance has no port", "Register the instance with a Port.");
+    } else {
+        const int shown =
+            c->address.len < ADDRESS_SHOWN_MAX ? (int)c->address.len : ADDRESS_SHOWN_MAX;
+        describe(out,
+                 handler_printf(x->r, "address \"%.*s\" is neither an IP address nor a host name",
+                                shown, c->address.p),
+                 "Register the instance with an Address such as 10.0.0.5.");
+    }
+}
+
+static void describe_route(const struct explain *x,
+                           const struct reg_service *s,
+                           struct explain_reason *out)
+{
+    if (x->n_routes == 0) {
+        describe(out, "the service publishes no route",
+                 "Add a route to the service metadata, such as \"route-web\": \"GET /web/*\".");
+        return;
+    }
+    int32_t port;
+    const struct reg_route *route = &x->routes[0].route;
+    describe(out,
+             handler_printf(x->r, "route %.*s%s cannot be used: %s", SLICE_ARGS(route->path),
+                            route->match == ROUTE_PREFIX ? "*" : "",
+                            route_obstacle(&x->routes[0], s, &port)),
+             "Change the route, or the options that generate the gateway configuration.");
+    out->command =
+        handler_printf(x->r, "rollcall routes list -service=%s", remedy_quote(x->r, x->service));
+}
+
+static void describe_gateway(struct api_req *r,
+                             const struct gateway_record *gateway,
+                             struct explain_reason *out)
+{
+    const enum gateway_state state = gateway_record_state(gateway, clock_wall_ns());
+    describe(out,
+             handler_printf(r, "%.*s %s", SLICE_ARGS(gateway->name),
+                            gateways_problem(r, gateway, state)),
+             "Check that the gateway is running.");
+    out->command = "rollcall routes gateways";
+    if (state == GATEWAY_REFUSED) {
+        out->fix =
+            "Fix the error that the gateway reports. The gateway retries at the next change.";
+    } else if (state == GATEWAY_WAITING) {
+        out->fix =
+            "The gateway applies the configuration after the delay. To apply it immediately, "
+            "release the gateway.";
+        out->command =
+            handler_printf(r, "rollcall routes release %s", remedy_quote(r, gateway->name));
+    }
+}
+
+static bool is_local(struct slice address)
+{
+    return url_is_loopback(address) || slice_is(address, "0.0.0.0") || slice_is(address, "::");
+}
+
+static void describe_returned(const struct explain *x,
+                              const struct candidate *c,
+                              struct explain_reason *out)
+{
+    const unsigned step = reg_warmup_step(x->r->reader, c->service);
+    if (c->address.len == 0) {
+        describe(out, "clients cannot connect: " NO_ADDRESS,
+                 "Register the instance with an Address.");
+    } else if (is_local(c->address) && !is_local(slice_str(x->r->server->address))) {
+        describe(
+            out,
+            handler_printf(x->r, "address %.*s is local, so each client connects to its own host",
+                           SLICE_ARGS(c->address)),
+            "Register the instance with an address that other hosts can reach.");
+    } else if (x->interface != EXPLAIN_HTTP && step < WARMUP_STEPS) {
+        describe(out,
+                 handler_printf(x->r, "warming up: the instance has %u/%d of its weight", step,
+                                (int)WARMUP_STEPS),
+                 "No action is needed: the weight increases automatically.");
+    }
+}
+
+struct explain_reason explain_evaluate(const struct explain *x,
+                                       const struct reg_service *s,
+                                       struct reg_condition *condition,
+                                       bool with_text)
+{
+    struct candidate c = {.service = s, .address = s->address};
+    struct reg_node node;
+    if (c.address.len == 0 && reg_node_find(x->r->reader, s->node, &node)) {
+        c.address = node.address;
+    }
+    reg_condition(x->r->reader, s, &c.condition);
+    *condition = c.condition;
+    struct explain_reason out = {.stage = first_failed_stage(x, &c)};
+    switch (with_text ? out.stage : STAGE_REGISTERED) {
+        case STAGE_REGISTERED:
+            break;
+        case STAGE_ALIVE:
+        case STAGE_MAINTENANCE:
+        case STAGE_CHECKS:
+            out.why = c.condition.why;
+            remedy_for_check(x->r, &c.condition, &out);
+            break;
+        case STAGE_TAG:
+            describe_tags(x, s->tags, &out);
+            break;
+        case STAGE_ACL:
+            describe_denial(x, s, &out);
+            break;
+        case STAGE_ADDRESS:
+            describe_address(x, &c, &out);
+            break;
+        case STAGE_ROUTE:
+            describe_route(x, s, &out);
+            break;
+        case STAGE_GATEWAY:
+            describe_gateway(x->r, c.gateway, &out);
+            break;
+        case STAGE_RETURNED:
+            describe_returned(x, &c, &out);
+            break;
+    }
+    return out;
+}

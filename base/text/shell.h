@@ -1,0 +1,10 @@
+/* Quoting for POSIX shells. Pure. */
+#ifndef BASE_TEXT_SHELL_H_
+#define BASE_TEXT_SHELL_H_
+
+#include "base/buf.h"
+
+/* Appends @text as one quoted word. Control characters become spaces. */
+void shell_quote(struct buf *out, struct slice text);
+
+#endif
