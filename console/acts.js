@@ -69,7 +69,7 @@ function maintenance({ service, ids, node, held = false }) {
     const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, Until: until ? iso(until) : '' });
     const said = `Maintenance ${held ? 'ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
-      const reverse = { ...body, Enable: held, Reason: me.reason, Undo: held, Since: held ? a.undoIndex : undefined };
+      const reverse = { ...body, Enable: held, Reason: me.reason, Undo: true, Since: a.undoIndex };
       told(await request('PUT', 'x/maintenance', reverse), 'Maintenance change reverted.');
       stir();
     };

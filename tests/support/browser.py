@@ -26,7 +26,7 @@ FLAGS = [
     "--hide-scrollbars",
     "--force-color-profile=srgb",
 ]
-# An idle page has these requests in progress: its blocking query and the poll of the cluster status.
+# An idle page still runs its blocking query and polls the cluster status.
 BACKGROUND_REQUESTS = ("index=", "/v1/status/cluster")
 # The code, the virtual key code and the text of keys that are not letters.
 KEYS = {

@@ -172,9 +172,13 @@ class Server:
         """Wait for an exit that the test expects, and return the exit status."""
         status = self.process.wait(TIMEOUT_S)
         self.process = None
+        self.disconnect()
+        return status
+
+    def disconnect(self):
+        """Close the keep-alive connections of request(). The next request opens a new one."""
         while self._connections:
             self._connections.popitem()[1].close()
-        return status
 
     def stop(self):
         """Shut down with SIGTERM. The server must exit with status 0."""

@@ -78,6 +78,7 @@ def shared_server(request, mode, module_cluster):
 @pytest.fixture
 def shared_ui(shared_server, browser, mode):
     """The Console of shared_server."""
+    shared_server.disconnect()  # the server may have closed an idle connection
     return Console(browser, shared_server, mode)
 
 
@@ -95,7 +96,7 @@ def open_console(server, module_cluster, reusable_clusters, browser, mode):
     def create(acl=False, sample=False, config=None):
         options = {"acl": acl, "config": {**UI_ENABLED, **(config or {})}}
         if mode == "healthy":
-            target = server(**options)
+            target, servers = server(**options), None
         else:
             key = repr(options)
             if key in reusable_clusters:
@@ -104,8 +105,9 @@ def open_console(server, module_cluster, reusable_clusters, browser, mode):
                 reusable_clusters[key] = DegradedCluster(module_cluster, **options)
             cluster = reusable_clusters[key]
             used.append(cluster)
+            servers = cluster.servers
             target = LeaderlessServer(cluster, browser) if mode == "no_leader" else cluster.survivor
-        return Console(browser, with_sample_data(target) if sample else target, mode)
+        return Console(browser, with_sample_data(target) if sample else target, mode, servers)
 
     yield create
     for cluster in used:

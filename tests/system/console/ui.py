@@ -31,10 +31,13 @@ NPM_TOOLS = {
 
 
 class Console:
-    """The console of one server, as a user operates it. `within` is a CSS selector."""
+    """The console of one server, as a user operates it. `within` is a CSS selector.
 
-    def __init__(self, browser, server, mode="healthy"):
-        self.browser, self.server, self.mode = browser, server, mode
+    `servers` is the Cluster, for a test that needs the other servers.
+    """
+
+    def __init__(self, browser, server, mode="healthy", servers=None):
+        self.browser, self.server, self.mode, self.servers = browser, server, mode, servers
         self.no_leader = mode == "no_leader"
         self.url = f"http://{server.http_address}/ui/"
 
