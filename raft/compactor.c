@@ -19,6 +19,7 @@ enum {
     RETRY_MIN_MS = 5000,
     RECLAIM_RETRY_MAX_MS = 600 * 1000,
     ERASE_RETRY_MAX_MS = 60 * 1000,
+    ERASE_PAUSE_MAX_MS = 5000,
     WARN_INTERVAL_MS = 60 * 1000
 };
 
@@ -86,9 +87,10 @@ static void run_erasure(struct reg *store, struct task *task)
     const int rc = reg_erase(store, &error);
     schedule(task, rc, &error);
     if (rc == 0) {
-        /* Pause for as long as the erasure took. A stream of purges then shares rewrites, and uses
-         * at most half of the disk's time. */
-        task->due_ms = 2 * clock_mono_ms() - start_ms;
+        /* Pause for as long as the erasure took, so that a stream of purges shares rewrites. */
+        const uint64_t now_ms = clock_mono_ms();
+        const uint64_t pause_ms = now_ms - start_ms;
+        task->due_ms = now_ms + (pause_ms < ERASE_PAUSE_MAX_MS ? pause_ms : ERASE_PAUSE_MAX_MS);
     }
 }
 

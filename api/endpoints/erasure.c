@@ -30,6 +30,13 @@ static bool is_complete(const struct reg_cluster_view *view, uint64_t index)
     return index != 0;
 }
 
+/* A caller without node:read sees the Raft address, which /v1/status/peers shows to everyone. */
+static const char *visible_name(const struct api_req *r, const struct reg_server *server)
+{
+    const bool visible = acl_may(r->acl, ACL_NODE, slice_str(server->name), ACL_READ);
+    return visible && server->name[0] != '\0' ? server->name : server->address;
+}
+
 bool erasure_is_complete(struct api_req *r, uint64_t index)
 {
     return is_complete(load_view(r), index);
@@ -47,7 +54,7 @@ void erasure_write(struct api_req *r, uint64_t index, struct json *json)
         const struct reg_server *server = &view->servers[i];
         if (reg_server_must_erase(view, server)) {
             json_obj(json);
-            json_put_cstr(json, "Name", server->name[0] != '\0' ? server->name : server->address);
+            json_put_cstr(json, "Name", visible_name(r, server));
             json_put_cstr(json, "State", state_names[reg_server_erasure(server, index)]);
             json_obj_end(json);
         }

@@ -12,7 +12,7 @@
 bool erasure_is_complete(struct api_req *r, uint64_t index);
 /* Write the progress of every server as a JSON object. */
 void erasure_write(struct api_req *r, uint64_t index, struct json *json);
-/* Handle GET /v1/x/erasure/INDEX. Like /v1/status/settled, it needs no token and no leader. */
+/* Handle GET /v1/x/erasure/INDEX. It needs no permission and no leader. */
 void erasure_get(struct api_req *r);
 
 #endif

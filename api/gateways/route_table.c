@@ -13,6 +13,7 @@
 #include "base/encoding.h"
 #include "base/hash.h"
 #include "registry/snapshot/snapshot.h"
+#include "registry/storage/erasure.h"
 
 enum { EXACT = 0xff }; /* a byte that no path holds, behind the whole path */
 
@@ -25,6 +26,7 @@ struct table {
     struct route_table pub;
     struct api_kept kept; /* its version is the index the table was made at */
     uint64_t restored;    /* reg_restored_index(): a restore gives past indexes other contents */
+    uint64_t purged;      /* reg_purged_index(): so does a purge */
     struct reg_route *routes;
     struct entry *entries;
     unsigned *buckets; /* entry + 1 */
@@ -348,8 +350,10 @@ const struct route_table *route_table(struct api_req *r)
 {
     uint64_t use = reg_index(r->reader, REG_W_ROUTE_USE, slice_of(NULL, 0));
     const uint64_t restored = reg_restored_index(r->reader);
+    const uint64_t purged = reg_purged_index(r->reader);
     struct api_kept *kept = api_kept(r);
     if (kept != NULL && kept->version == use &&
+        container_of(kept, struct table, kept)->purged == purged &&
         container_of(kept, struct table, kept)->restored == restored) {
         return &container_of(kept, struct table, kept)->pub;
     }
@@ -359,6 +363,7 @@ const struct route_table *route_table(struct api_req *r)
         return NULL;
     }
     t->restored = restored;
+    t->purged = purged;
     api_keep(r, &t->kept);
     return &t->pub;
 }

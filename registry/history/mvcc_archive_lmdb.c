@@ -1,8 +1,7 @@
-/* A version of a record is found where mvcc_lmdb.c finds it: in T_VERSIONS, or by following the
- * journal from the next one. So for each row the entries of T_VERSIONS are gone through backwards,
- * and between two of them the journal is followed:
+/* The export finds versions as mvcc_lmdb.c does. For each row, it reads the entries of T_VERSIONS
+ * backward, and follows the journal's deltas between two entries:
  *
- *     now ─► journal ─► journal ─► entry ─► journal ─► entry ─► ... ─► the floor */
+ *     current row ─► delta ─► delta ─► entry ─► delta ─► entry ─► ... ─► the floor */
 #include "registry/history/mvcc_archive.h"
 
 #include <string.h>
@@ -17,82 +16,96 @@ struct slice mvcc_row_key(struct slice key)
     return mvcc_short_key(key);
 }
 
-/* ---- reading all ---- */
+/* ---- Export ---- */
 
-struct walk {
+struct export_walk {
     struct tx *tx;
-    const struct mvcc_export *r;
+    const struct mvcc_export *export;
     enum table table;
-    MDB_cursor *now;  /* through the table */
-    MDB_cursor *kept; /* through T_VERSIONS */
-    bool over;
+    MDB_cursor *rows;     /* over the table */
+    MDB_cursor *versions; /* over T_VERSIONS */
+    bool stopped;
 };
 
-static void walk_tell(struct walk *w,
-                      struct slice key,
-                      uint64_t number,
-                      bool existed,
-                      struct slice value)
+static void export_version(struct export_walk *walk,
+                           struct slice key,
+                           uint64_t number,
+                           bool existed,
+                           struct slice value)
 {
-    const struct mvcc_version v = {w->table, mvcc_short_key(key), number, existed, value};
-    w->over = w->over || !w->r->version(w->r->arg, &v);
+    const struct mvcc_version version = {walk->table, mvcc_short_key(key), number, existed, value};
+    walk->stopped = walk->stopped || !walk->export->version(walk->export->arg, &version);
 }
 
-/* @value is a record as it was up to some change; the entry before that is of the change @from.
- * Tell what the journal has between. */
-static void walk_journal(struct walk *w, struct slice key, struct slice value, uint64_t from)
+/* Export the versions before @value that the journal has as deltas, back to the change @from. */
+static void export_deltas(struct export_walk *walk,
+                          struct slice key,
+                          struct slice value,
+                          uint64_t from)
 {
-    char rooms[2][MVCC_DIFF_MAX];
+    char scratch[2][MVCC_DIFF_MAX];
     unsigned steps = 0;
     struct mvcc_item item;
-    struct mvcc_stamps s = mvcc_stamps(w->table, value);
-    uint64_t later = UINT64_MAX;
-    while (!w->over && s.modified > from && s.created < s.modified && s.modified < later &&
-           mvcc_item_find(w->tx, s.modified, w->table, key, &item)) {
-        value = mvcc_apply(&item, value, rooms[steps++ % 2]);
-        walk_tell(w, key, s.modified, true, value);
-        later = s.modified;
-        s = mvcc_stamps(w->table, value);
+    struct mvcc_stamps stamps = mvcc_stamps(walk->table, value);
+    uint64_t newer = UINT64_MAX;
+    while (!walk->stopped && stamps.modified > from && stamps.created < stamps.modified &&
+           stamps.modified < newer &&
+           mvcc_item_find(walk->tx, stamps.modified, walk->table, key, &item)) {
+        value = mvcc_apply(&item, value, scratch[steps++ % 2]);
+        export_version(walk, key, stamps.modified, true, value);
+        newer = stamps.modified;
+        stamps = mvcc_stamps(walk->table, value);
     }
 }
 
-/* The entry of the row @key before the one at which the cursor is; @more: it is at one. */
-static bool walk_entry_before(struct walk *w, struct slice key, bool more, struct mvcc_entry *e)
+/* Move to the previous entry of the row @key. @positioned is false past the end of T_VERSIONS. */
+static bool previous_entry(struct export_walk *walk,
+                           struct slice key,
+                           bool positioned,
+                           struct mvcc_entry *entry)
 {
-    const MDB_cursor_op op = more ? MDB_PREV : MDB_LAST;
-    return mvcc_entry_at(w->kept, (MDB_val){0, NULL}, op, e) && e->table == w->table &&
-           slice_eq(e->key, mvcc_short_key(key)) && e->number > w->r->floor;
+    const MDB_cursor_op op = positioned ? MDB_PREV : MDB_LAST;
+    return mvcc_entry_at(walk->versions, (MDB_val){0, NULL}, op, entry) &&
+           entry->table == walk->table && slice_eq(entry->key, mvcc_short_key(key)) &&
+           entry->number > walk->export->floor;
 }
 
-/* All versions of the row @key. @now: as it is, or NULL; @kept: T_VERSIONS has some. */
-static void walk_versions(struct walk *w, struct slice key, const struct slice *now, bool kept)
+/* Export all versions of a row. @current is its value, or NULL if it was deleted. */
+static void export_row(struct export_walk *walk,
+                       struct slice key,
+                       const struct slice *current,
+                       bool has_versions)
 {
-    struct mvcc_entry e;
-    char room[MVCC_DIFF_MAX];
-    struct slice value = now != NULL ? *now : slice_of(NULL, 0);
-    bool exists = now != NULL;
-    if (exists && !w->r->stays(w->r->arg, w->table, key, value)) {
-        walk_tell(w, key, w->r->end, true, value);
+    struct mvcc_entry entry;
+    char scratch[MVCC_DIFF_MAX];
+    struct slice value = current != NULL ? *current : slice_of(NULL, 0);
+    bool exists = current != NULL;
+    if (exists && !walk->export->stays(walk->export->arg, walk->table, key, value)) {
+        export_version(walk, key, walk->export->end, true, value);
     }
-    bool more = kept && mvcc_entry_seek(w->kept, w->table, key, MVCC_NUMBER_MAX, &e);
+    bool more =
+        has_versions && mvcc_entry_seek(walk->versions, walk->table, key, MVCC_NUMBER_MAX, &entry);
     do {
-        more = kept && walk_entry_before(w, key, more, &e);
-        if (exists && mvcc_strategy(w->table) == MVCC_RECORD) {
-            walk_journal(w, key, value, more ? e.number : w->r->floor);
+        more = has_versions && previous_entry(walk, key, more, &entry);
+        if (exists && mvcc_strategy(walk->table) == MVCC_RECORD) {
+            export_deltas(walk, key, value, more ? entry.number : walk->export->floor);
         }
         if (more) {
-            exists = e.value.p[0] != VERSION_ABSENT;
-            value = mvcc_entry_value(w->tx, &e, room);
-            walk_tell(w, key, e.number, exists, value);
+            exists = entry.value.p[0] != VERSION_ABSENT;
+            value = mvcc_entry_value(walk->tx, &entry, scratch);
+            export_version(walk, key, entry.number, exists, value);
         }
-    } while (more && !w->over);
+    } while (more && !walk->stopped);
 }
 
-static bool walk_now(const struct walk *w, MDB_cursor_op op, struct slice *key, struct slice *value)
+static bool read_row(const struct export_walk *walk,
+                     MDB_cursor_op op,
+                     struct slice *key,
+                     struct slice *value)
 {
     MDB_val k;
     MDB_val v;
-    const int rc = mdb_cursor_get(w->now, &k, &v, op);
+    const int rc = mdb_cursor_get(walk->rows, &k, &v, op);
     if (rc == MDB_NOTFOUND) {
         return false;
     }
@@ -102,44 +115,51 @@ static bool walk_now(const struct walk *w, MDB_cursor_op op, struct slice *key, 
     return true;
 }
 
-/* The rows that there are and those that there were, side by side. */
-static void walk_table(struct walk *w)
+/* Merge the current rows of the table with the rows that have entries in T_VERSIONS. */
+static void export_table(struct export_walk *walk)
 {
-    struct mvcc_entry e;
+    struct mvcc_entry entry;
     struct slice key;
     struct slice value;
-    bool now = walk_now(w, MDB_FIRST, &key, &value);
-    bool kept = mvcc_entry_seek(w->kept, w->table, slice_of(NULL, 0), 0, &e) && e.table == w->table;
-    while ((now || kept) && !w->over) {
-        const int order = !kept ? -1 : !now ? 1 : slice_cmp(mvcc_short_key(key), e.key);
-        const struct slice at = order <= 0 ? key : e.key;
-        walk_versions(w, at, order <= 0 ? &value : NULL, order >= 0);
+    bool has_row = read_row(walk, MDB_FIRST, &key, &value);
+    bool has_versions =
+        mvcc_entry_seek(walk->versions, walk->table, slice_of(NULL, 0), 0, &entry) &&
+        entry.table == walk->table;
+    while ((has_row || has_versions) && !walk->stopped) {
+        const int order = !has_versions ? -1
+                          : !has_row    ? 1
+                                        : slice_cmp(mvcc_short_key(key), entry.key);
+        const struct slice at = order <= 0 ? key : entry.key;
+        export_row(walk, at, order <= 0 ? &value : NULL, order >= 0);
         if (order >= 0) {
-            kept =
-                mvcc_entry_seek(w->kept, w->table, at, MVCC_NUMBER_MAX, &e) && e.table == w->table;
+            has_versions =
+                mvcc_entry_seek(walk->versions, walk->table, at, MVCC_NUMBER_MAX, &entry) &&
+                entry.table == walk->table;
         }
         if (order <= 0) {
-            now = walk_now(w, MDB_NEXT, &key, &value);
+            has_row = read_row(walk, MDB_NEXT, &key, &value);
         }
     }
 }
 
-void mvcc_read_versions(struct tx *tx, const struct mvcc_export *r)
+void mvcc_read_versions(struct tx *tx, const struct mvcc_export *export)
 {
-    struct walk w = {.tx = tx, .r = r, .kept = mvcc_open(tx, T_VERSIONS)};
-    for (enum table t = 0; t < TABLE_COUNT && !w.over; t++) {
-        if (mvcc_strategy(t) != MVCC_NONE) {
-            w.table = t;
-            w.now = mvcc_open(tx, t);
-            walk_table(&w);
-            mdb_cursor_close(w.now);
+    struct export_walk walk = {.tx = tx, .export = export, .versions = mvcc_open(tx, T_VERSIONS)};
+    for (enum table table = 0; table < TABLE_COUNT && !walk.stopped; table++) {
+        if (mvcc_strategy(table) != MVCC_NONE) {
+            walk.table = table;
+            walk.rows = mvcc_open(tx, table);
+            export_table(&walk);
+            mdb_cursor_close(walk.rows);
         }
     }
-    mdb_cursor_close(w.kept);
+    mdb_cursor_close(walk.versions);
 }
 
-/* A row of the journal without what differs. */
-static void journal_tell(struct walk *w, const struct mvcc_moment *row, struct rd *items)
+/* Export a journal row without its deltas. */
+static void export_journal_row(struct export_walk *walk,
+                               const struct mvcc_moment *row,
+                               struct rd *items)
 {
     struct buf b = BUF_INIT;
     struct mvcc_item item;
@@ -152,31 +172,32 @@ static void journal_tell(struct walk *w, const struct mvcc_moment *row, struct r
     if (!buf_ok(&b)) {
         log_fatal("registry", "Out of memory for the history journal");
     }
-    w->over = !w->r->journal(w->r->arg, mvcc_journal_key(at, row->first), buf_slice(&b));
+    walk->stopped =
+        !walk->export->journal(walk->export->arg, mvcc_journal_key(at, row->first), buf_slice(&b));
     buf_fini(&b);
 }
 
-bool mvcc_read_journal(struct tx *tx, const struct mvcc_export *r)
+bool mvcc_read_journal(struct tx *tx, const struct mvcc_export *export)
 {
-    struct walk w = {.tx = tx, .r = r};
+    struct export_walk walk = {.tx = tx, .export = export};
     struct mvcc_moment row;
     struct rd items;
-    const bool within = mvcc_items(tx, r->floor, &row, &items) && row.last > r->floor;
-    uint64_t from = within ? row.first : r->floor + 1;
-    while (!w.over && mvcc_items_from(tx, from, &row, &items)) {
-        journal_tell(&w, &row, &items);
+    const bool within = mvcc_items(tx, export->floor, &row, &items) && row.last > export->floor;
+    uint64_t from = within ? row.first : export->floor + 1;
+    while (!walk.stopped && mvcc_items_from(tx, from, &row, &items)) {
+        export_journal_row(&walk, &row, &items);
         from = row.first + 1;
     }
-    return !w.over;
+    return !walk.stopped;
 }
 
-/* ---- coming back ---- */
+/* ---- Import ---- */
 
-static bool item_good(uint8_t table, uint8_t change, struct slice key)
+static bool item_is_valid(uint8_t table, uint8_t change, struct slice key)
 {
-    struct reg_author by;
+    struct reg_author author;
     return table == MVCC_AUTHOR
-               ? reg_author_decode(key, &by) == 0
+               ? reg_author_decode(key, &author) == 0
                : table < TABLE_COUNT && change != CHANGE_DELTA && change <= CHANGE_DELETED &&
                      key.len > 0 && key.len <= KEY_SIZE;
 }
@@ -189,127 +210,131 @@ bool mvcc_journal_is_valid(struct slice key, struct slice value, uint64_t end)
     const uint8_t version = rd_u8(&in);
     const uint64_t ms = rd_u64(&in);
     const uint16_t last = rd_u16(&in);
-    bool good = rd_done(&at) && first > 0 && version == JOURNAL_VERSION && ms <= MVCC_MS_MAX &&
-                first <= end && last <= end - first;
-    while (good && rd_left(&in) > 0) {
+    bool valid = rd_done(&at) && first > 0 && version == JOURNAL_VERSION && ms <= MVCC_MS_MAX &&
+                 first <= end && last <= end - first;
+    while (valid && rd_left(&in) > 0) {
         const uint16_t offset = rd_u16(&in);
         const uint8_t table = rd_u8(&in);
         const uint8_t change = rd_u8(&in);
         const struct slice row = rd_raw(&in, rd_u16(&in));
-        good = rd_ok(&in) && offset <= last && item_good(table, change, row);
+        valid = rd_ok(&in) && offset <= last && item_is_valid(table, change, row);
     }
-    return good && rd_done(&in);
+    return valid && rd_done(&in);
 }
 
-/* Is there a version of the row before @v, or the same one? */
-static bool version_is_late(struct tx *tx, const struct mvcc_version *v)
+/* Return whether the row already has this version or an older one. */
+static bool is_out_of_order(struct tx *tx, const struct mvcc_version *version)
 {
-    struct mvcc_entry e;
+    struct mvcc_entry entry;
     MDB_cursor *c = mvcc_open(tx, T_VERSIONS);
-    bool more = mvcc_entry_seek(c, v->table, v->key, v->number, &e);
-    bool late = more && e.table == v->table && slice_eq(e.key, v->key) && e.number == v->number;
-    more = mvcc_entry_at(c, (MDB_val){0, NULL}, more ? MDB_PREV : MDB_LAST, &e);
-    late = late || (more && e.table == v->table && slice_eq(e.key, v->key));
+    bool more = mvcc_entry_seek(c, version->table, version->key, version->number, &entry);
+    bool found = more && entry.table == version->table && slice_eq(entry.key, version->key) &&
+                 entry.number == version->number;
+    more = mvcc_entry_at(c, (MDB_val){0, NULL}, more ? MDB_PREV : MDB_LAST, &entry);
+    found = found || (more && entry.table == version->table && slice_eq(entry.key, version->key));
     mdb_cursor_close(c);
-    return late;
+    return found;
 }
 
-/* Write them, the oldest first. */
-static void group_write(struct tx *tx, struct mvcc_group *g)
+/* Write the collected versions, oldest first. */
+static void group_write(struct tx *tx, struct mvcc_group *group)
 {
-    if (!buf_ok(&g->rows) || !buf_ok(&g->places)) {
-        log_fatal("registry", "Out of memory for history rows: bytes=%zu", g->rows.len);
+    if (!buf_ok(&group->rows) || !buf_ok(&group->offsets)) {
+        log_fatal("registry", "Out of memory for history rows: bytes=%zu", group->rows.len);
     }
-    while (g->places.len > 0) {
+    while (group->offsets.len > 0) {
         size_t at;
-        g->places.len -= sizeof at;
-        memcpy(&at, g->places.p + g->places.len, sizeof at);
-        struct rd in = rd_of(slice_of(g->rows.p + at, g->rows.len - at));
+        group->offsets.len -= sizeof at;
+        memcpy(&at, group->offsets.p + group->offsets.len, sizeof at);
+        struct rd in = rd_of(slice_of(group->rows.p + at, group->rows.len - at));
         const struct slice key = rd_bytes(&in);
         tx_put(tx, T_VERSIONS, key, rd_bytes(&in));
     }
-    buf_reset(&g->rows);
-    g->last.key = slice_of(NULL, 0);
+    buf_reset(&group->rows);
+    group->last.key = slice_of(NULL, 0);
 }
 
-/* Append by what it differs from the last version that is whole. False: it is not worth that. */
-static bool group_add_diff(struct mvcc_group *g, struct slice value)
+/* Append @value as a delta from the latest full version. Returns false if it must be stored in
+ * full. */
+static bool group_add_delta(struct mvcc_group *group, struct slice value)
 {
-    char diff[MVCC_DIFF_ROOM];
-    if (g->since == 0 || g->since >= FULL_VERSION_INTERVAL - 1 || value.len > MVCC_DIFF_MAX ||
-        g->whole_size > MVCC_DIFF_MAX || !buf_ok(&g->rows)) {
+    char delta[MVCC_DIFF_ROOM];
+    if (group->since == 0 || group->since >= FULL_VERSION_INTERVAL - 1 ||
+        value.len > MVCC_DIFF_MAX || group->base_size > MVCC_DIFF_MAX || !buf_ok(&group->rows)) {
         return false;
     }
-    const int n =
-        mvcc_diff(value, slice_of(g->rows.p + g->whole, g->whole_size), diff, sizeof diff);
+    const int n = mvcc_diff(value, slice_of(group->rows.p + group->base, group->base_size), delta,
+                            sizeof delta);
     if (n <= 0 || (size_t)n + 2 >= value.len) {
         return false;
     }
-    buf_put_u32(&g->rows, (uint32_t)n + 3);
-    buf_put_u8(&g->rows, VERSION_DELTA);
-    buf_put_u16(&g->rows, (uint16_t)value.len);
-    buf_add(&g->rows, diff, (size_t)n);
+    buf_put_u32(&group->rows, (uint32_t)n + 3);
+    buf_put_u8(&group->rows, VERSION_DELTA);
+    buf_put_u16(&group->rows, (uint16_t)value.len);
+    buf_add(&group->rows, delta, (size_t)n);
     return true;
 }
 
-static void group_add(struct mvcc_group *g, const struct mvcc_version *v)
+static void group_add(struct mvcc_group *group, const struct mvcc_version *version)
 {
     struct mvcc_key k;
-    const size_t at = g->rows.len;
-    mvcc_key(&k, v->table, v->key, v->number);
-    buf_add(&g->places, &at, sizeof at);
-    buf_put_bytes(&g->rows, slice_of(k.p, k.len));
-    if (!v->existed || !group_add_diff(g, v->value)) {
-        buf_put_u32(&g->rows, (uint32_t)v->value.len + 1);
-        buf_put_u8(&g->rows, v->existed ? VERSION_FULL : VERSION_ABSENT);
-        buf_add_slice(&g->rows, v->value);
-        if (v->existed) {
-            g->whole = g->rows.len - v->value.len;
-            g->whole_size = v->value.len;
-            g->since = 0;
+    const size_t at = group->rows.len;
+    mvcc_key(&k, version->table, version->key, version->number);
+    buf_add(&group->offsets, &at, sizeof at);
+    buf_put_bytes(&group->rows, slice_of(k.p, k.len));
+    if (!version->existed || !group_add_delta(group, version->value)) {
+        buf_put_u32(&group->rows, (uint32_t)version->value.len + 1);
+        buf_put_u8(&group->rows, version->existed ? VERSION_FULL : VERSION_ABSENT);
+        buf_add_slice(&group->rows, version->value);
+        if (version->existed) {
+            group->base = group->rows.len - version->value.len;
+            group->base_size = version->value.len;
+            group->since = 0;
         }
     }
-    g->since += v->existed || g->since > 0;
-    g->last = *v;
+    group->since += version->existed || group->since > 0;
+    group->last = *version;
 }
 
-void mvcc_put_version(struct tx *tx, struct mvcc_group *g, const struct mvcc_version *v)
+void mvcc_put_version(struct tx *tx, struct mvcc_group *group, const struct mvcc_version *version)
 {
-    const bool same = g->last.table == v->table && slice_eq(g->last.key, v->key);
+    const bool same =
+        group->last.table == version->table && slice_eq(group->last.key, version->key);
     if (!same) {
-        group_write(tx, g);
-        g->since = 0;
+        group_write(tx, group);
+        group->since = 0;
     }
-    /* Others come only in an archive that somebody made: what is there rests on those behind it. */
-    if (same ? v->number < g->last.number : !version_is_late(tx, v)) {
-        group_add(g, v);
+    /* Only a crafted snapshot has versions out of order. Skip them, because they could replace
+     * the base of a stored delta. */
+    if (same ? version->number < group->last.number : !is_out_of_order(tx, version)) {
+        group_add(group, version);
     }
 }
 
-void mvcc_group_end(struct tx *tx, struct mvcc_group *g)
+void mvcc_group_end(struct tx *tx, struct mvcc_group *group)
 {
-    group_write(tx, g);
-    buf_fini(&g->rows);
-    buf_fini(&g->places);
+    group_write(tx, group);
+    buf_fini(&group->rows);
+    buf_fini(&group->offsets);
 }
 
-void mvcc_mark_absent(struct tx *tx, enum table t, struct slice key, uint64_t number)
+void mvcc_mark_absent(struct tx *tx, enum table table, struct slice key, uint64_t number)
 {
-    const char none = VERSION_ABSENT;
+    const char absent = VERSION_ABSENT;
     struct mvcc_key k;
-    struct slice was;
-    mvcc_key(&k, t, key, number);
-    if (!tx_get(tx, T_VERSIONS, slice_of(k.p, k.len), &was)) {
-        tx_put(tx, T_VERSIONS, slice_of(k.p, k.len), slice_of(&none, 1));
+    struct slice existing;
+    mvcc_key(&k, table, key, number);
+    if (!tx_get(tx, T_VERSIONS, slice_of(k.p, k.len), &existing)) {
+        tx_put(tx, T_VERSIONS, slice_of(k.p, k.len), slice_of(&absent, 1));
     }
 }
 
 void mvcc_restart(struct tx *tx, uint64_t number, int64_t ms)
 {
-    struct mvcc_pending *p = &tx->t->history;
-    const struct slice by = p->by;
+    struct mvcc_pending *pending = &tx->t->history;
+    const struct slice author = pending->by;
     mvcc_tail_drop(tx);
-    mvcc_pending_fini(p);
-    *p = (struct mvcc_pending){.rows = BUF_INIT};
-    tx_history_begin(tx, number, ms, by);
+    mvcc_pending_fini(pending);
+    *pending = (struct mvcc_pending){.rows = BUF_INIT};
+    tx_history_begin(tx, number, ms, author);
 }

@@ -1,5 +1,6 @@
-/* A diff is an LZ4 block with @now as its dictionary. LZ4 itself clears 16 KiB for each, so the
- * usual ones are written here. Its last step has at least 8 bytes, as LZ4's decoder needs 5. */
+/* A delta is an LZ4 block whose dictionary is the newer value. LZ4's encoder clears 16 KiB for each
+ * block, so the common cases are encoded here. The last sequence has at least 8 literal bytes,
+ * because LZ4's decoder requires 5. */
 #include "registry/history/mvcc_diff.h"
 
 #include <lz4.h>
@@ -8,8 +9,8 @@
 
 enum { STEP = 32 /* bytes that are compared at once */ };
 
-/* Bytes that the two have in common, at most @max: from the front, and from the end. */
-static size_t common_front(struct slice a, struct slice b, size_t max)
+/* Return the length of the common prefix or suffix of two values, up to @max. */
+static size_t common_prefix(struct slice a, struct slice b, size_t max)
 {
     size_t n = 0;
     while (n + STEP <= max && memcmp(a.p + n, b.p + n, STEP) == 0) {
@@ -21,7 +22,7 @@ static size_t common_front(struct slice a, struct slice b, size_t max)
     return n;
 }
 
-static size_t common_end(struct slice a, struct slice b, size_t max)
+static size_t common_suffix(struct slice a, struct slice b, size_t max)
 {
     size_t n = 0;
     while (n + STEP <= max && memcmp(a.p + a.len - n - STEP, b.p + b.len - n - STEP, STEP) == 0) {
@@ -33,119 +34,120 @@ static size_t common_end(struct slice a, struct slice b, size_t max)
     return n;
 }
 
-/* One step of an LZ4 block: @literals, then @copied bytes from @back behind them; 0: it is the
- * last. */
-static char *lz4_step(char *out, struct slice literals, size_t back, size_t copied)
+/* Write one LZ4 sequence: @literals, then a match of @match_size bytes at @distance. The last
+ * sequence has no match. Returns the end of the output. */
+static char *put_sequence(char *out, struct slice literals, size_t distance, size_t match_size)
 {
-    const size_t more = copied > 0 ? copied - 4 : 0;
-    *out++ = (char)((literals.len < 15 ? literals.len : 15) << 4 | (more < 15 ? more : 15));
+    const size_t extra = match_size > 0 ? match_size - 4 : 0;
+    *out++ = (char)((literals.len < 15 ? literals.len : 15) << 4 | (extra < 15 ? extra : 15));
     for (size_t n = literals.len; n >= 15; n = n - 15 < 255 ? 0 : n - 255) {
         *out++ = (char)(n - 15 < 255 ? n - 15 : 255);
     }
     memcpy(out, literals.p, literals.len);
     out += literals.len;
-    if (copied == 0) {
+    if (match_size == 0) {
         return out;
     }
-    *out++ = (char)back;
-    *out++ = (char)(back >> 8);
-    for (size_t n = more; n >= 15; n = n - 15 < 255 ? 0 : n - 255) {
+    *out++ = (char)distance;
+    *out++ = (char)(distance >> 8);
+    for (size_t n = extra; n >= 15; n = n - 15 < 255 ? 0 : n - 255) {
         *out++ = (char)(n - 15 < 255 ? n - 15 : 255);
     }
     return out;
 }
 
-/* What differs between two records, as it is written. */
-struct diff {
-    struct slice was, now;
-    size_t written; /* bytes of @was that @out has */
+struct encoder {
+    struct slice older, newer;
+    size_t encoded; /* the bytes of @older that are in the output */
     char *out;
 };
 
-/* @was has from @at on the @n bytes that @now has from @from on. */
-static void diff_copy(struct diff *d, size_t at, size_t from, size_t n)
+/* Encode the @n bytes at @at of the older value as a copy from @from of the newer value. */
+static void put_match(struct encoder *encoder, size_t at, size_t from, size_t n)
 {
-    const struct slice literals = slice_of(d->was.p + d->written, at - d->written);
-    d->out = lz4_step(d->out, literals, d->now.len - from + at, n);
-    d->written = at + n;
+    const struct slice literals =
+        slice_of(encoder->older.p + encoder->encoded, at - encoder->encoded);
+    encoder->out = put_sequence(encoder->out, literals, encoder->newer.len - from + at, n);
+    encoder->encoded = at + n;
 }
 
-static unsigned diff_hash(const char *p)
+static unsigned hash_word(const char *p)
 {
-    uint32_t w;
-    memcpy(&w, p, sizeof w);
-    return w * 2654435761u >> 24;
+    uint32_t word;
+    memcpy(&word, p, sizeof word);
+    return word * 2654435761U >> 24;
 }
 
-/* Texts that stand elsewhere in @now, between its places @from and @from + @n, from the place @at
- * of @was to @end. */
-static void diff_moved(struct diff *d, size_t at, size_t end, size_t from, size_t n)
+/* Encode the parts of older[at, end) that also occur in newer[from, from + n). */
+static void put_moved_matches(struct encoder *encoder, size_t at, size_t end, size_t from, size_t n)
 {
-    enum { WORD = 4, WORTH = 6 };
-    uint8_t places[256] = {0}; /* behind the last one with that hash */
+    enum { WORD = 4, MATCH_MIN = 6 };
+    uint8_t positions[256] = {0}; /* by hash: the last position plus 1, or 0 */
     for (size_t i = 0; i + WORD <= n; i++) {
-        places[diff_hash(d->now.p + from + i)] = (uint8_t)(i + 1);
+        positions[hash_word(encoder->newer.p + from + i)] = (uint8_t)(i + 1);
     }
     while (at + WORD <= end) {
-        const size_t place = places[diff_hash(d->was.p + at)];
-        const size_t left = place == 0 ? 0 : n - (place - 1);
-        const size_t same = common_front(slice_of(d->was.p + at, end - at),
-                                         slice_of(d->now.p + from + place - (place > 0), left),
-                                         left < end - at ? left : end - at);
-        if (same >= WORTH) {
-            diff_copy(d, at, from + place - 1, same);
+        const size_t position = positions[hash_word(encoder->older.p + at)];
+        const size_t left = position == 0 ? 0 : n - (position - 1);
+        const size_t same =
+            common_prefix(slice_of(encoder->older.p + at, end - at),
+                          slice_of(encoder->newer.p + from + position - (position > 0), left),
+                          left < end - at ? left : end - at);
+        if (same >= MATCH_MIN) {
+            put_match(encoder, at, from + position - 1, same);
         }
-        at += same >= WORTH ? same : 1;
+        at += same >= MATCH_MIN ? same : 1;
     }
 }
 
-/* Most records differ in one place, and in their last index. That is found at once, and written as
- * LZ4 would write it. Returns the length, or 0: they are not like that. */
-static int diff_simple(struct slice was, struct slice now, char *out)
+/* Encode records that differ in one short range and in their final index, as most do. Returns the
+ * delta's length, or 0 for other records. */
+static int encode_small_change(struct slice older, struct slice newer, char *out)
 {
-    enum { TAIL = 8, LEAST = 4, FEW = 255 };
-    struct diff d = {was, now, 0, out};
-    if (was.len < TAIL || now.len < TAIL) {
+    enum { TAIL = 8, AFFIX_MIN = 4, RANGE_MAX = 255 };
+    struct encoder encoder = {older, newer, 0, out};
+    if (older.len < TAIL || newer.len < TAIL) {
         return 0;
     }
-    const struct slice a = slice_of(was.p, was.len - TAIL);
-    const struct slice b = slice_of(now.p, now.len - TAIL);
-    const size_t least = a.len < b.len ? a.len : b.len;
-    size_t front = common_front(a, b, least);
-    size_t end = common_end(a, b, least - front);
-    front = front < LEAST ? 0 : front;
-    end = end < LEAST ? 0 : end;
-    if (a.len - front - end > FEW || b.len - front - end > FEW) {
+    const struct slice a = slice_of(older.p, older.len - TAIL);
+    const struct slice b = slice_of(newer.p, newer.len - TAIL);
+    const size_t shorter = a.len < b.len ? a.len : b.len;
+    size_t prefix = common_prefix(a, b, shorter);
+    size_t suffix = common_suffix(a, b, shorter - prefix);
+    prefix = prefix < AFFIX_MIN ? 0 : prefix;
+    suffix = suffix < AFFIX_MIN ? 0 : suffix;
+    if (a.len - prefix - suffix > RANGE_MAX || b.len - prefix - suffix > RANGE_MAX) {
         return 0;
     }
-    if (front > 0) {
-        diff_copy(&d, 0, 0, front);
+    if (prefix > 0) {
+        put_match(&encoder, 0, 0, prefix);
     }
-    diff_moved(&d, front, a.len - end, front, b.len - front - end);
-    if (end > 0) {
-        diff_copy(&d, a.len - end, b.len - end, end);
+    put_moved_matches(&encoder, prefix, a.len - suffix, prefix, b.len - prefix - suffix);
+    if (suffix > 0) {
+        put_match(&encoder, a.len - suffix, b.len - suffix, suffix);
     }
-    d.out = lz4_step(d.out, slice_of(was.p + d.written, was.len - d.written), 0, 0);
-    return (int)(d.out - out);
+    encoder.out = put_sequence(
+        encoder.out, slice_of(older.p + encoder.encoded, older.len - encoder.encoded), 0, 0);
+    return (int)(encoder.out - out);
 }
 
-static int diff_lz4(struct slice was, struct slice now, char *out, int size)
+static int encode_with_lz4(struct slice older, struct slice newer, char *out, int size)
 {
     LZ4_stream_t lz;
-    (void)LZ4_initStream(&lz, sizeof lz);         /* it has its size and alignment */
-    (void)LZ4_loadDict(&lz, now.p, (int)now.len); /* how much of it is used */
-    return LZ4_compress_fast_continue(&lz, was.p, out, (int)was.len, size, 1);
+    (void)LZ4_initStream(&lz, sizeof lz);             /* the size and alignment are right */
+    (void)LZ4_loadDict(&lz, newer.p, (int)newer.len); /* returns the size in use */
+    return LZ4_compress_fast_continue(&lz, older.p, out, (int)older.len, size, 1);
 }
 
-int mvcc_diff(struct slice was, struct slice now, char *out, int size)
+int mvcc_diff(struct slice older, struct slice newer, char *out, int size)
 {
-    const int n = diff_simple(was, now, out);
-    return n > 0 ? n : diff_lz4(was, now, out, size);
+    const int n = encode_small_change(older, newer, out);
+    return n > 0 ? n : encode_with_lz4(older, newer, out, size);
 }
 
-struct slice mvcc_undiff(struct slice diff, struct slice now, char *out, int size)
+struct slice mvcc_undiff(struct slice delta, struct slice newer, char *out, int size)
 {
     const int n =
-        LZ4_decompress_safe_usingDict(diff.p, out, (int)diff.len, size, now.p, (int)now.len);
+        LZ4_decompress_safe_usingDict(delta.p, out, (int)delta.len, size, newer.p, (int)newer.len);
     return n < 0 ? slice_of(NULL, 0) : slice_of(out, (size_t)n);
 }

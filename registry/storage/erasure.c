@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/history/history_writer.h"
+#include "registry/reader.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/storage/storage_private.h"
 
@@ -36,6 +37,12 @@ void reg_erasure(struct reg *reg, struct reg_erasure *out)
     pthread_mutex_lock(&reg->storage->erasure_lock);
     *out = reg->storage->erasure;
     pthread_mutex_unlock(&reg->storage->erasure_lock);
+}
+
+uint64_t reg_purged_index(struct reg_reader *reader)
+{
+    struct rd row = read_row(reader->tx, request_key);
+    return rd_u64(&row);
 }
 
 void erasure_request(struct reg *reg)

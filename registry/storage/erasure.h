@@ -22,6 +22,10 @@ struct reg_erasure {
 /* Copy the current progress to @out. Any thread. */
 void reg_erasure(struct reg *reg, struct reg_erasure *out);
 
+/* Return the index of the newest purge, or 0, even if the reader shows an earlier state. A cache of
+ * historical data is valid only while this is unchanged. Call it after reg_read_begin(). */
+uint64_t reg_purged_index(struct reg_reader *reader);
+
 /* Erase the data of all purges so far, while reads and writes continue. It runs on the thread that
  * calls reg_give_back(). After an error or a crash, the next call completes the work.
  *

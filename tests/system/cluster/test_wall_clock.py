@@ -118,3 +118,17 @@ def test_history_is_found_by_time_after_a_correction(server, clocks, wrong_s, re
     for value, ms in moments.items():
         at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(ms // 1000)) + f".{ms % 1000:03}Z"
         assert node.request("GET", f"/v1/kv/key?raw&at={at}").text == value
+
+
+def test_undo_to_a_relative_time_after_a_correction(server, clocks):
+    node = server(env=clocks.env)
+    node.put("/v1/kv/key", "first")
+    clocks.shift(wall_s=DAY_S)
+    node.put("/v1/kv/other", "value")
+    clocks.shift()
+    node.put("/v1/kv/key", "good")
+    clocks.shift(wall_s=8)
+    node.put("/v1/kv/key", "bad")
+    assert node.request("GET", "/v1/kv/key?raw&at=-6s").text == "good"
+    node.put("/v1/x/kv-undo/key?to=-6s")
+    assert node.request("GET", "/v1/kv/key?raw").text == "good"

@@ -6,7 +6,7 @@ import pytest
 
 pytestmark = pytest.mark.long
 
-PURGE_PLAIN_MAX = 10_000
+PURGE_TOKEN_VERSIONS = 10_000
 
 
 def test_purge_erases_the_description_in_every_version_of_a_token(server):
@@ -24,9 +24,9 @@ def test_purge_erases_the_description_in_every_version_of_a_token(server):
         return token["Description"], token["Policies"]
 
     with ThreadPoolExecutor(32) as pool:
-        last = max(token["ModifyIndex"] for token in pool.map(update, range(PURGE_PLAIN_MAX + 50)))
+        last = max(token["ModifyIndex"] for token in pool.map(update, range(PURGE_TOKEN_VERSIONS + 50)))
     indexes = list(range(created["ModifyIndex"], last + 1))
-    assert len(indexes) > PURGE_PLAIN_MAX
+    assert len(indexes) > PURGE_TOKEN_VERSIONS
     before = {index: read(index) for index in indexes[:70] + indexes[70::200] + indexes[-20:]}
     assert all(description.startswith("alice") for description, _ in before.values())
 

@@ -300,6 +300,59 @@ static void a_snapshot_trims_whole_files_and_hides_the_rest(void **state)
     }
 }
 
+/* Returns the first error. The crash test below interrupts it at every call. */
+static int erase_log(struct logstore *s, uint64_t index, uint64_t *acknowledged)
+{
+    struct errmsg e;
+    uint64_t boundary;
+    int rc = logstore_erase(s, index, &boundary, &e);
+    if (rc != 0 || boundary == 0 || (rc = append(s, 1)) != 0) {
+        return rc;
+    }
+    *acknowledged = logstore_next(s);
+    const struct snapshot_meta m = snapshot_at(logstore_next(s) - 1, boundary);
+    if ((rc = logstore_snapshot(s, &m, false, &e)) != 0 ||
+        (rc = logstore_erase(s, index, &boundary, &e)) != 0) {
+        return rc;
+    }
+    assert_int_equal(boundary, 0);
+    return 0;
+}
+
+static void an_interrupted_erasure_resumes_and_leaves_no_old_entry(void **state)
+{
+    (void)state;
+    int rc = -1;
+    for (unsigned call = 1; rc != 0; call++) {
+        struct tree t;
+        struct logstore *s;
+        struct seen seen;
+        struct errmsg e;
+        uint64_t acknowledged = LOG_NEXT;
+        make_log(&t);
+        tree_free(&t);
+        assert_int_equal(store_open(&s, &seen, &e), 0);
+        disk.fail_at = disk.calls + call;
+        disk.fail_errno = EIO;
+        rc = erase_log(s, LOG_NEXT - 1, &acknowledged);
+        logstore_close(s);
+
+        disk_reset();
+        assert_int_equal(store_open(&s, &seen, &e), 0);
+        assert_true(seen.next >= acknowledged);
+        assert_int_equal(erase_log(s, LOG_NEXT - 1, &acknowledged), 0);
+        append_and_reload(s);
+        char spare[PATH + 16];
+        uint64_t first;
+        (void)snprintf(spare, sizeof spare, "%s/spare-1", dir);
+        assert_int_not_equal(access(spare, F_OK), 0);
+        tree_read(&t);
+        assert_true(segment_name_parse(t.files[0].name, &first));
+        assert_int_equal(first, LOG_NEXT);
+        tree_free(&t);
+    }
+}
+
 static void a_received_snapshot_replaces_the_whole_log(void **state)
 {
     (void)state;
@@ -603,6 +656,7 @@ int main(void)
         cmocka_unit_test(a_file_whose_creation_did_not_complete_is_removed),
         cmocka_unit_test(truncating_drops_the_tail_for_good),
         cmocka_unit_test(a_snapshot_trims_whole_files_and_hides_the_rest),
+        cmocka_unit_test(an_interrupted_erasure_resumes_and_leaves_no_old_entry),
         cmocka_unit_test(a_received_snapshot_replaces_the_whole_log),
         cmocka_unit_test(damage_to_the_snapshot_file_is_refused),
         cmocka_unit_test(no_failing_call_loses_what_was_acknowledged),

@@ -1,0 +1,329 @@
+"""A purge removes a value from every response, and from every file of every server."""
+
+import base64
+import contextlib
+import itertools
+import json
+import os
+import random
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.support.harness import until
+
+pytestmark = pytest.mark.release
+
+MANAGEMENT = {"Name": "global-management"}
+
+
+@pytest.fixture
+def rng(seed):
+    return random.Random(seed)
+
+
+@pytest.fixture
+def secret(rng):
+    return rng.randbytes(12).hex()
+
+
+def files_with(nodes, secret):
+    """Return the files in the data directories that contain the secret."""
+    found = []
+    for path in (path for node in nodes for path in node.data_dir.rglob("*")):
+        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+            if secret.encode() in path.read_bytes():
+                found.append(str(path))
+    return found
+
+
+def fill(node, prefix, count, size=10):
+    value = base64.b64encode(b"v" * size).decode()
+    for first in range(0, count, 100):
+        keys = (f"{prefix}{n:05}" for n in range(first, min(first + 100, count)))
+        node.put("/v1/txn", [{"KV": {"Verb": "set", "Key": key, "Value": value}} for key in keys])
+
+
+def put(node, key, value):
+    """Write a key and return the index of the write."""
+    node.put(f"/v1/kv/{key}", value)
+    return node.get(f"/v1/kv/{key}")[0]["ModifyIndex"]
+
+
+def start_purge(node, key):
+    """Delete and purge a key without waiting. Return the path that reports the progress."""
+    node.delete(f"/v1/kv/{key}")
+    return f"/v1/x/erasure/{node.delete(f'/v1/x/kv-history/{key}')['Erasure']['Index']}"
+
+
+def wait_erased(node, path):
+    until("the erasure on all servers", lambda: node.get(path)["Complete"])
+
+
+def test_values_of_all_sizes_leave_every_file(cluster, secret, rng):
+    nodes = cluster()
+    node = nodes.followers()[0]
+    for size in (1, 40, 100, 150, 400, 5000):
+        for version in range(3):
+            node.put(f"/v1/kv/app/{size}", f"{version} {secret * size}")
+            # These end inside an overflow page, whose remainder LMDB does not clear.
+            node.put(f"/v1/kv/other/{size}/{version}", "o" * rng.randrange(2100, 2500))
+    before = node.get("/v1/kv/other/?recurse")
+    until("the value on all servers", lambda: all(files_with([each], secret) for each in nodes))
+
+    keys = node.get("/v1/kv/app/?keys")
+    assert node.output("kv", "purge", *keys).count("Success!") == len(keys)
+    assert files_with(nodes, secret) == []
+    for each in nodes:
+        assert len(each.logged("Rewrote the state file")) < len(keys)
+        assert not each.logged("Starting a state transfer")
+        each.kill()
+    nodes.start()
+    assert all(each.get("/v1/kv/other/?recurse") == before for each in nodes)
+    assert files_with(nodes, secret) == []
+
+
+def test_spare_segments_and_the_undo_file_are_erased(server, secret):
+    node = server()
+
+    def has_spare_segment():
+        node.put("/v1/kv/large", secret * 20000)
+        return (node.data_dir / "raft/spare-1").exists()
+
+    until("a spare segment", has_spare_segment, interval_s=0)
+    node.put("/v1/kv/small", secret)
+    node.restart()  # the checkpoint now contains the value
+    node.put("/v1/kv/small", "replaced")
+
+    def in_undo_and_spare():
+        node.put("/v1/kv/other", str(time.monotonic()))
+        return {"undo", "spare-1"} <= {Path(path).name for path in files_with([node], secret)}
+
+    fill(node, "app/", 1000)
+    until("the value in the undo file and a spare segment", in_undo_and_spare)
+    node.output("kv", "purge", "small", "large")
+    assert files_with([node], secret) == []
+
+
+def test_purge_directly_after_a_large_delete(cluster, secret):
+    nodes = cluster()
+    node = nodes.leader()
+    fill(node, "app/", 12000)
+    index = put(node, "app/zz-password", secret)
+    node.delete("/v1/kv/app/?recurse")
+    response = node.delete("/v1/x/kv-history/app/zz-password")
+    assert response["Erased"] == 1
+    wait_erased(node, f"/v1/x/erasure/{response['Erasure']['Index']}")
+    assert files_with(nodes, secret) == []
+    for each in nodes:
+        assert each.request("GET", f"/v1/kv/app/zz-password?at={index}").status == 410
+        assert secret not in each.request("GET", "/v1/x/kv-history/app/zz-password").text
+
+
+@pytest.mark.parametrize("behavior", ["release", "delete"])
+def test_key_of_a_session_with_many_locks(server, secret, behavior):
+    node = server()
+    session = node.put("/v1/session/create", {"Behavior": behavior})["ID"]
+    for first in range(0, 4000, 100):
+        keys = [f"lock/{n}" for n in range(first, first + 100)]
+        node.put("/v1/txn", [{"KV": {"Verb": "lock", "Key": k, "Session": session}} for k in keys])
+    node.put(f"/v1/kv/lock/zz?acquire={session}", secret)
+    node.put(f"/v1/session/destroy/{session}")
+    wait_erased(node, start_purge(node, "lock/zz"))
+    assert files_with([node], secret) == []
+
+
+def test_server_that_is_down_erases_its_files_when_it_returns(cluster, secret):
+    nodes = cluster()
+    node, down = nodes.leader(), nodes.followers()[0]
+    node.put("/v1/kv/password", secret)
+    until("the value on the follower", lambda: files_with([down], secret))
+    down.kill()
+    output = node.output("kv", "purge", "password", status=1)
+    assert f"Server {down.name} is unreachable" in output and "Success" not in output
+    running = [each for each in nodes if each is not down]
+    assert files_with(running, secret) == []
+
+    for each in running:
+        each.kill()
+    nodes.start()
+    wait_erased(node, output.split()[-1].rstrip("."))
+    assert files_with(nodes, secret) == []
+
+
+def test_crashes_during_an_erasure_lose_no_write(cluster, secret, rng):
+    nodes = cluster()
+    fill(nodes[0], "app/", 2000, 1000)
+    acknowledged = []
+    numbers = itertools.count()
+
+    def write_until_failure(node):
+        with contextlib.suppress(Exception):
+            for number in numbers:
+                node.put(f"/v1/kv/written/{number}", "1")
+                acknowledged.append(f"written/{number}")
+
+    for _ in range(3):
+        node = nodes.leader()
+        writer = threading.Thread(target=write_until_failure, args=[node])
+        writer.start()
+        node.put("/v1/kv/password", secret * 200)
+        path = start_purge(node, "password")
+        time.sleep(rng.uniform(0, 0.3))
+        for each in nodes:
+            each.kill()
+        writer.join()
+        nodes.start()
+        wait_erased(node, path)
+        assert files_with(nodes, secret) == []
+    for each in nodes:
+        assert set(acknowledged) <= set(each.get("/v1/kv/written/?keys"))
+
+
+def test_full_disk_is_reported_and_the_erasure_resumes(server, secret, tmp_path):
+    library, marker = tmp_path / "free_space.so", tmp_path / "disk-full"
+    source = Path(__file__).parents[2] / "support/free_space_shim.c"
+    subprocess.run(["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source], check=True)
+    sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+    node = server(
+        env={"LD_PRELOAD": str(library), "SHIM_DISK_FULL": str(marker), "ASAN_OPTIONS": sanitizer}
+    )
+    node.put("/v1/kv/password", secret)
+    marker.touch()
+    output = node.output("kv", "purge", "password", status=1)
+    assert f"Server {node.name} needs free disk space" in output
+    marker.unlink()
+    wait_erased(node, output.split()[-1].rstrip("."))
+    assert files_with([node], secret) == []
+
+
+def test_server_without_history_purges_the_history_of_the_others(cluster, secret):
+    nodes = cluster(start=False)
+    nodes[0].config["history"] = {"max_size": 0}
+    nodes.start()
+    for version in range(130):
+        nodes[1].put("/v1/kv/password", f"{secret} {version}")
+    nodes[0].output("kv", "purge", "password")
+    assert files_with(nodes, secret) == []
+
+
+def test_token_description_leaves_every_file(cluster, secret):
+    nodes = cluster(acl=True)
+    node = nodes.followers()[0]
+    accessor = node.put("/v1/acl/token", {"Description": secret})["AccessorID"]
+    node.delete(f"/v1/acl/token/{accessor}")
+    assert node.delete(f"/v1/x/who/{accessor}") is True
+    assert files_with(nodes, secret) == []
+
+    nodes.followers()[1].kill()
+    response = node.request("DELETE", f"/v1/x/who/{accessor}")
+    assert response.status == 202
+    states = [each["State"] for each in node.get(response.headers["Location"])["Servers"]]
+    assert sorted(states) == ["complete", "complete", "unreachable"]
+
+
+def test_key_write_permission_suffices_and_reveals_no_node_name(server, secret):
+    node = server(acl=True)
+    token = node.create_token('key "password" { policy = "write" }')
+    node.put("/v1/kv/password", secret)
+    assert "403" in node.output("kv", "purge", "password", token=None, status=1)
+    node.output("kv", "purge", "password", token=token)
+    assert files_with([node], secret) == []
+    for caller, name in [(token, node.server_address), (None, node.server_address), (..., node.name)]:
+        assert [e["Name"] for e in node.get("/v1/x/erasure/1", token=caller)["Servers"]] == [name]
+
+
+def test_no_cached_response_has_the_value(server, secret):
+    node = server(acl=True, config={"serving_threads": 1})
+    author = node.put("/v1/acl/token", {"Description": secret, "Policies": [MANAGEMENT]})
+    node.put("/v1/kv/app/password", secret, token=author["SecretID"])
+    service = {"Name": "web", "Check": {"TTL": "10m"}}
+    node.put("/v1/agent/service/register", service, token=author["SecretID"])
+    index = put(node, "end", "1")
+    node.delete(f"/v1/acl/token/{author['AccessorID']}")
+    paths = [f"kv/app/password?raw&at={index}", f"x/kv-search?q={secret[:8]}&at={index}"]
+    paths += ["x/kv-history/app/password", "x/events", "x/events?key=app/", "x/overview"]
+    paths += ["x/service/web", f"x/service/web?at={index}"]
+
+    def paths_with_secret():
+        return [path for path in paths if secret in node.request("GET", f"/v1/{path}").text]
+
+    assert len(paths_with_secret()) >= 4
+    node.output("kv", "purge", "app/password")
+    node.delete(f"/v1/x/who/{author['AccessorID']}")
+    assert paths_with_secret() == []
+
+
+def test_routes_of_a_key_leave_history(server, secret):
+    node = server()
+    node.put("/v1/kv/routes/web/kept", "/kept")
+    node.put("/v1/kv/routes/web/valid", f"/{secret}")
+    index = put(node, "routes/web/invalid", f"/path {secret}=1")
+    assert secret in node.request("GET", f"/v1/routes?at={index}").text
+    node.delete("/v1/kv/routes/web/kept")
+    node.output("kv", "purge", "routes/web/valid", "routes/web/invalid")
+    routes = node.request("GET", f"/v1/routes?at={index}").text
+    assert secret not in routes and "/kept" in routes
+    assert files_with([node], secret) == []
+
+
+def test_only_undo_copies_from_before_a_purge_are_deleted(server, secret, tmp_path):
+    node = server()
+    snapshot, copies = str(tmp_path / "empty.snap"), node.data_dir / "pre-restore"
+    node.output("snapshot", "save", snapshot)
+    node.put("/v1/kv/password", secret)
+    node.output("snapshot", "restore", snapshot)
+    assert len(list(copies.iterdir())) == 1
+    path = start_purge(node, "password")
+    wait_erased(node, path)
+    assert list(copies.iterdir()) == [] and files_with([node], secret) == []
+
+    node.output("snapshot", "restore", snapshot)
+    node.restart()
+    wait_erased(node, path)
+    assert len(list(copies.iterdir())) == 1
+    assert len(node.logged("Rewrote the state file")) == 1
+
+
+def test_purged_version_differs_from_an_empty_value(server, secret, tmp_path):
+    node = server()
+    node.put("/v1/kv/app/empty", "")
+    index = put(node, "app/password", secret)
+    assert node.request("GET", f"/v1/kv/app/password?raw&at={index}").text == secret
+    node.output("kv", "purge", "app/password")
+    snapshot, restored = str(tmp_path / "history.snap"), server()
+    node.output("snapshot", "save", "-history", snapshot)
+    restored.output("snapshot", "restore", snapshot)
+
+    for each in (node, restored):
+        assert each.request("GET", f"/v1/kv/app/password?raw&at={index}").status == 410
+        entries = each.get(f"/v1/kv/app/?recurse&at={index}")
+        assert [(e.get("Purged"), e["LockIndex"]) for e in entries] == [(None, 0), (True, 0)]
+    at = f"-at={index}"
+    assert "was purged" in node.output("kv", "get", at, "app/password", status=1)
+    assert node.output("kv", "get", at, "-recurse", "app/") == "app/empty:\napp/password:(purged)\n"
+    export = node.cli("kv", "export", at, "app/")
+    assert export.returncode == 1 and b"app/password" in export.stderr
+    assert [entry["key"] for entry in json.loads(export.stdout)] == ["app/empty"]
+
+
+def test_current_value_is_kept_and_reported(server):
+    node = server()
+    for value in ("same", "other", "same"):
+        node.put("/v1/kv/key", value)
+    response = node.delete("/v1/x/kv-history/key")
+    assert (response["Erased"], response["KeyExists"]) == (2, True)
+    assert node.request("GET", "/v1/kv/key?raw").text == "same"
+
+
+def test_invalid_arguments_delete_nothing(server):
+    node = server()
+    node.put("/v1/kv/key", "value")
+    assert "Invalid -timeout" in node.output("kv", "purge", "-timeout=soon", "key", status=1)
+    assert "must precede" in node.output("kv", "purge", "key", "-timeout=1s", status=1)
+    assert node.request("GET", "/v1/kv/key").status == 200
+    assert node.request("GET", "/v1/x/erasure/next").status == 400
+    node.output("kv", "purge", "routes/" + "s" * 3000 + "/id")
