@@ -66,7 +66,7 @@ static const struct reg_server *find_leader(const struct reg_cluster_view *view,
 }
 
 /* Ends the current period, and schedules its report. */
-static void on_elected(struct election_watch *w, bool is_ordinary_start, uint64_t now_ms)
+static void end_period(struct election_watch *w, bool is_ordinary_start, uint64_t now_ms)
 {
     /* A leader that fails before the report is committed does not end the outage. */
     const bool continues = w->report_ms != 0 && w->finding == REG_QUORUM_LOST;
@@ -89,10 +89,11 @@ void election_watch_step(struct election_watch *w,
                          bool store_is_empty,
                          uint64_t now_ms)
 {
+    const bool stalled = w->has_leader && now_ms - w->step_ms >= ELECTION_STALL_MS;
     if (w->step_ms == 0) {
         w->current.start_ms = now_ms;
         w->started_empty = store_is_empty;
-    } else if (w->has_leader && now_ms - w->step_ms >= ELECTION_STALL_MS) {
+    } else if (stalled) {
         w->current.start_observed = false;
         w->unreliable_until_ms = now_ms + ELECTION_STALL_MS;
     }
@@ -105,11 +106,17 @@ void election_watch_step(struct election_watch *w,
     }
     w->leads = leader->self;
     copy_name(w->leader, server_name(leader));
+    const bool is_sole_voter = count_voters(view, false) == 1;
     if (term != w->term) {
         const bool is_first = w->started_empty && w->term == 0;
-        on_elected(w, is_first || count_voters(view, false) == 1, now_ms);
+        end_period(w, is_first || is_sole_voter, now_ms);
         w->term = term;
         w->unreliable_until_ms = 0;
+    } else if (stalled && w->leads && !is_sole_voter && w->report_ms == 0) {
+        end_period(w, false, now_ms);
+        w->finding = REG_QUORUM_LEADER_STALLED;
+    } else if (w->current.start_observed && w->current.quorum_lost) {
+        end_period(w, false, now_ms);
     }
     if (now_ms >= w->unreliable_until_ms) {
         w->current.start_ms = now_ms;
@@ -158,7 +165,7 @@ void election_watch_done(struct election_watch *w, bool retry, uint64_t now_ms)
     }
     if (retry) {
         w->report_ms = now_ms + ELECTION_RETRY_MS;
-    } else if (w->finding == REG_QUORUM_UNKNOWN) {
+    } else if (w->finding < REG_QUORUM_KEPT) {
         w->finding = REG_QUORUM_LOST_UNOBSERVED;
         w->report_ms = now_ms + ELECTION_UNOBSERVED_DELAY_MS;
     } else {

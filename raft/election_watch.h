@@ -5,6 +5,9 @@
  * leader, all of them were stopped or stalled, and the leader reports that last. The first election
  * of a cluster and the restart of a sole voter are not reported.
  *
+ * An outage can also end without an election, when a stalled leader continues. The same reports
+ * then follow. The leader's is committed only if no other server was elected meanwhile.
+ *
  * Pure: the caller supplies the time and the cluster view. */
 #ifndef RAFT_ELECTION_WATCH_H_
 #define RAFT_ELECTION_WATCH_H_
@@ -42,7 +45,7 @@ struct election_watch {
     uint64_t unreliable_until_ms; /* after a stall, the known leader may be long gone */
     char leader[ELECTION_NAME_SIZE];
     struct leaderless_period current;
-    struct leaderless_period reported; /* the period that ended with the election of @term */
+    struct leaderless_period reported; /* the period that ended last */
     enum reg_quorum_finding finding;   /* for the next report */
     uint64_t report_ms;                /* when that report is due; 0 if there is none */
     uint64_t sent_term;                /* of the report in flight; 0 if there is none */

@@ -281,6 +281,43 @@ static void propose_sweep(struct repl *repl)
     propose_in_term(repl, &propose->sweep);
 }
 
+static void on_election_reported(struct reg_reply *reply)
+{
+    struct reg_proposal *proposal = container_of(reply, struct reg_proposal, reply);
+    struct propose *propose = container_of(proposal, struct propose, election_report);
+    buf_fini(&proposal->cmd);
+    /* The state machine ignores a repeated report, so an unknown outcome is retried too. */
+    election_watch_done(&propose->elections, proposal->status != 0, clock_mono_ms());
+}
+
+/* Observes the leader, and queues the report of an election when it is due. The report is dropped
+ * while a member cannot apply it. */
+static void propose_election_report(struct repl *repl)
+{
+    struct propose *propose = &repl->propose;
+    struct buf cmd = BUF_INIT;
+    if (!repl->running) {
+        return;
+    }
+    const uint64_t now_ms = core_now_ms(repl);
+    const uint8_t stored_rules = reg_rules(repl->options.store);
+    const bool has_leader = core_leads(repl) || core_leader(repl) != 0;
+    election_watch_step(&propose->elections, &repl->view, has_leader ? repl->raft.current_term : 0,
+                        stored_rules == 0, now_ms);
+    if (!election_watch_report(&propose->elections, now_ms, &cmd)) {
+        return;
+    }
+    if (!buf_ok(&cmd) || propose_common_rules(repl) < FEATURE_CLUSTER_EVENTS) {
+        election_watch_done(&propose->elections, !buf_ok(&cmd), now_ms);
+        buf_fini(&cmd);
+        return;
+    }
+    propose->election_report = (struct reg_proposal){
+        .reply = {.to = &propose->remote, .done = on_election_reported}, .cmd = cmd};
+    list_init(&propose->election_report.reply.link);
+    propose_in_term(repl, &propose->election_report);
+}
+
 static void propose_as_leader(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
@@ -621,6 +658,7 @@ void propose_step(struct repl *repl)
     if (!list_empty(&propose->applied)) {
         propose_answer_applied(repl);
     }
+    propose_election_report(repl);
     propose_expire(repl);
     if (repl->running && raft_state(&repl->raft) == RAFT_LEADER) {
         propose_as_leader(repl);

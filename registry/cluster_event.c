@@ -149,7 +149,8 @@ void cluster_events_add_restore(struct reg *r, struct slice by)
 
 /* The first report of a term records the leader. The first report with a finding decides whether
  * the quorum was lost. Later reports are ignored, because they can come from a server that was
- * partitioned from a working cluster. */
+ * partitioned from a working cluster. A leader that stalled and was not replaced reopens the
+ * question, because that outage ends without an election. */
 void apply_election(struct reg *r, const struct reg_election *election, uint64_t raft_term)
 {
     const struct slice none = {NULL, 0};
@@ -160,7 +161,7 @@ void apply_election(struct reg *r, const struct reg_election *election, uint64_t
     struct rd in = rd_of(tx_get(r->tx, T_META, election_key, &row) ? row : none);
     const bool is_new_term = rd_u64(&in) != election->term;
     const bool is_decided = rd_u8(&in) != 0;
-    if (!is_new_term && is_decided) {
+    if (!is_new_term && is_decided && election->finding != REG_QUORUM_LEADER_STALLED) {
         return;
     }
     if (is_new_term) {
@@ -173,7 +174,7 @@ void apply_election(struct reg *r, const struct reg_election *election, uint64_t
     }
     buf_reset(&r->scratch);
     buf_put_u64(&r->scratch, election->term);
-    buf_put_u8(&r->scratch, election->finding != REG_QUORUM_UNKNOWN);
+    buf_put_u8(&r->scratch, election->finding >= REG_QUORUM_KEPT);
     buf_put_bytes(&r->scratch, election->leader);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "election");
     tx_put(r->tx, T_META, election_key, buf_slice(&r->scratch));

@@ -1,7 +1,7 @@
 /* Cluster events: leader changes, losses of quorum and snapshot restores.
  *
  * A server reports each election that it observes (raft/election_watch.h). The state machine turns
- * the reports of one term into one leader event and at most one quorum event. Events have an index
+ * the reports of one term into one leader event and one event for each outage. Events have an index
  * like any other change and expire with the history, but touch no watch key. Snapshots do not
  * contain them, and they are recorded only from FEATURE_CLUSTER_EVENTS on. */
 #ifndef REGISTRY_CLUSTER_EVENT_H_
@@ -20,8 +20,9 @@ enum {
 
 /* The reporting server's knowledge of the time before an election. The values are in the log. */
 enum reg_quorum_finding {
-    REG_QUORUM_UNKNOWN, /* it was not running, so another server's report decides */
-    REG_QUORUM_KEPT,    /* it could reach a quorum throughout */
+    REG_QUORUM_UNKNOWN,        /* it was not running, so another server's report decides */
+    REG_QUORUM_LEADER_STALLED, /* the same, after a stall of a leader that kept its term */
+    REG_QUORUM_KEPT,           /* it could reach a quorum throughout */
     REG_QUORUM_LOST,
     REG_QUORUM_LOST_UNOBSERVED, /* no server saw the start, so the duration is an estimate */
 };

@@ -1,20 +1,22 @@
+/* Resolves the token and the address of an author to a name. */
 #include "api/history/author_name.h"
 
 #include <arpa/inet.h>
 #include <string.h>
 
+#include "api/endpoints/undo_note.h"
 #include "base/net/url.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_object.h"
 
-enum { NEIGHBOURS_MAX = 1000 /* instances at an address that are looked at */ };
+enum { INSTANCES_MAX = 1000 /* instances at an address that are examined */ };
 
 bool author_tokens_are_visible(const struct api_req *r)
 {
     return acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_READ);
 }
 
-static struct slice who_token(struct api_req *r, const struct reg_author *by)
+static struct slice token_description(struct api_req *r, const struct reg_author *by)
 {
     struct reg_acl token;
     if (by->accessor.len == 0 || slice_is(by->accessor, ACL_ANONYMOUS_ID) ||
@@ -30,18 +32,18 @@ struct slice author_server(const struct reg_author *by)
     return url_is_loopback(by->address) ? by->server : slice_of(NULL, 0);
 }
 
-static struct slice who_visible_node(const struct api_req *r, struct slice node)
+static struct slice visible_node(const struct api_req *r, struct slice node)
 {
     return acl_may(r->acl, ACL_NODE, node, ACL_READ) ? node : slice_of(NULL, 0);
 }
 
 struct slice author_visible_server(const struct api_req *r, const struct reg_author *by)
 {
-    return who_visible_node(r, author_server(by));
+    return visible_node(r, author_server(by));
 }
 
-/* Each machine has its own services at a loopback address, so none is named. */
-static struct slice who_service(struct api_req *r, const struct reg_author *by)
+/* A loopback address identifies no service, because every host has it. */
+static struct slice sole_service_at_address(struct api_req *r, const struct reg_author *by)
 {
     char text[INET6_ADDRSTRLEN] = "";
     uint8_t ip[16];
@@ -57,35 +59,55 @@ static struct slice who_service(struct api_req *r, const struct reg_author *by)
         return s.name;
     }
     reg_instances_at(r->reader, &it, ip, family == AF_INET ? 4 : 16);
-    bool alone = true;
-    for (unsigned i = 0; alone && i < NEIGHBOURS_MAX && reg_instances_next(&it, &s); i++) {
-        alone = name.len == 0 || slice_ieq(name, s.name);
+    bool is_sole = true;
+    for (unsigned i = 0; is_sole && i < INSTANCES_MAX && reg_instances_next(&it, &s); i++) {
+        is_sole = name.len == 0 || slice_ieq(name, s.name);
         name = s.name;
     }
     reg_iter_end(&it);
-    return alone ? name : slice_of(NULL, 0);
+    return is_sole ? name : slice_of(NULL, 0);
 }
 
 struct slice author_name(struct api_req *r, const struct reg_author *by)
 {
-    struct slice name = who_token(r, by);
-    name = name.len > 0 ? name : who_service(r, by);
+    struct slice name = token_description(r, by);
+    name = name.len > 0 ? name : sole_service_at_address(r, by);
     return api_copy(r, name.len > 0 ? name : by->address);
 }
 
-static void who_put(struct json *j, const char *key, struct slice s)
+static bool is_word_character(char c)
+{
+    c = slice_lower(c);
+    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == ':' || c == '-';
+}
+
+bool author_matches(struct slice name, struct slice term)
+{
+    bool found = term.len == 0;
+    for (size_t i = 0; !found && i + term.len <= name.len; i++) {
+        found = slice_ieq(slice_of(name.p + i, term.len), term) &&
+                (i == 0 || !is_word_character(name.p[i - 1])) &&
+                (i + term.len == name.len || !is_word_character(name.p[i + term.len]));
+    }
+    return found;
+}
+
+static void put_text(struct json *j, const char *key, struct slice s)
 {
     if (s.len > 0) {
-        json_key(j, key);
-        json_str(j, s);
+        json_put_str(j, key, s);
     }
 }
 
 void author_write(struct api_req *r, const struct reg_author *by, struct json *j)
 {
-    who_put(j, "By", author_name(r, by));
-    who_put(j, "Address", by->address);
-    who_put(j, "Accessor", author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
-    who_put(j, "Server", who_visible_node(r, by->server));
-    who_put(j, "Note", by->note);
+    struct slice note = by->note;
+    if (undo_note_strip(&note)) {
+        json_put_bool(j, "Undo", true);
+    }
+    put_text(j, "By", author_name(r, by));
+    put_text(j, "Address", by->address);
+    put_text(j, "Accessor", author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
+    put_text(j, "Server", visible_node(r, by->server));
+    put_text(j, "Note", note);
 }

@@ -1,8 +1,4 @@
-/* For api/console/ only: whose doing a change was, as people say it.
- *
- * By the name of the token, for those who may read ACLs; else by the service that is alone at the
- * client's address; else by that address. Empty: the cluster's, such as a prober's. Call it while
- * the reader shows the time of the change: names are those of then. It lives as long as @r. */
+/* Names the author of a change for display, within the caller's permissions. */
 #ifndef API_HISTORY_AUTHOR_NAME_H_
 #define API_HISTORY_AUTHOR_NAME_H_
 
@@ -10,14 +6,22 @@
 #include "base/text/json.h"
 #include "registry/history/author.h"
 
+/* Returns true if the caller has acl:read. */
 bool author_tokens_are_visible(const struct api_req *r);
+/* Returns the first of these that applies: the token's description (needs acl:read), the only
+ * service at the client's address, the address. It is empty for the cluster's own changes. Call it
+ * while the reader is at the change, to get the names of that time. It lives as long as @r. */
 struct slice author_name(struct api_req *r, const struct reg_author *by);
-/* A loopback address says nothing without its machine: the server that was asked; else empty. */
+/* Returns true if @term is empty or a whole word of @name, ignoring case: "alice" matches
+ * "Alice's laptop", but 10.0.0.1 does not match 10.0.0.12. */
+bool author_matches(struct slice name, struct slice term);
+/* Returns the server that received the request if the client's address is a loopback address,
+ * which is ambiguous without it. Otherwise returns an empty slice. */
 struct slice author_server(const struct reg_author *by);
-/* Return author_server() if the caller can read that node, or else an empty slice. */
+/* Returns author_server() if the caller can read that node, and otherwise an empty slice. */
 struct slice author_visible_server(const struct api_req *r, const struct reg_author *by);
-/* The members By, Address, Accessor (for those who may read ACLs), Server and Note, but for those
- * that are empty. */
+/* Writes the members By, Address, Accessor (needs acl:read), Server, Note and Undo, and omits the
+ * empty ones. */
 void author_write(struct api_req *r, const struct reg_author *by, struct json *j);
 
 #endif

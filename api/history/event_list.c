@@ -1,266 +1,402 @@
-/* In an outage hundreds of instances say the same within minutes. Those become one event with a
- * count; an instance that comes and goes is another one. None counts twice in an event: which are
- * in one is kept as a table of hashes, which is doubled when it is half full. */
+/* Merges events, so that one incident does not push the others out of the list:
+ *
+ * - Instances of a service that change in the same way become one event with a count.
+ * - The failures and recoveries of one instance become a flapping event.
+ * - The instances that leave a server become one event, which is part of that server's failure.
+ * - The keys of one command become one event. So do keys of one folder and author without a note.
+ */
 #include "api/history/event_list.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/hash.h"
-#include "base/text/json.h"
 
 enum {
-    NEAR_MS = 4 * 60 * 1000, /* between two that are one */
-    FLAPS_BACK = 8,          /* so many events before are looked at */
-    SAME_BACK = 6,
-    MEMBERS = 8192 /* bytes of the first table */
+    MERGE_GAP_MS = 4 * 60 * 1000, /* the longest time between two merged changes */
+    MERGE_CANDIDATES = 8,         /* the last events of the list that a change can join */
+    MEMBERS_NAMED = 3,
+    SUBJECT_SLOTS = 1 << 16,
+    SUBJECTS_MAX = SUBJECT_SLOTS / 8 * 7, /* further subjects are not checked for repetition */
 };
 
-void event_list_init(struct event_list *l, struct buf *room, unsigned limit)
-{
-    *l = (struct event_list){.events = room, .limit = limit};
-}
+struct slot {
+    struct event event;
+    char *texts; /* the memory of the event's slices */
+    unsigned named_members;
+    uint64_t oldest_index; /* of its keys */
+    bool is_bulk_delete;   /* it stays separate, so that its index can be used for an undo */
+};
 
-static struct event *events_of(const struct event_list *l)
-{
-    return (struct event *)(void *)l->events->p;
-}
+struct event_list {
+    unsigned n;
+    unsigned limit;
+    bool lists_keys;
+    bool failed;
+    struct slot deletion; /* the keys that the current command deletes, if the count is not 0 */
+    unsigned n_subjects;
+    uint64_t subjects[SUBJECT_SLOTS]; /* hash set of (slot, subject); 0 is free */
+    struct slot slots[];
+};
 
-bool event_list_wants(const struct event_list *l, int64_t ms)
+struct event_list *event_list_new(unsigned limit, bool lists_keys)
 {
-    bool near = l->n < l->limit;
-    for (unsigned i = l->n > FLAPS_BACK ? l->n - FLAPS_BACK : 0; !near && i < l->n; i++) {
-        near = events_of(l)[i].first_ms - ms < NEAR_MS;
+    struct event_list *list = calloc(1, sizeof *list + limit * sizeof list->slots[0]);
+    if (list != NULL) {
+        list->limit = limit;
+        list->lists_keys = lists_keys;
     }
-    return near && buf_ok(l->events);
+    return list;
 }
 
-/* ---- who is in an event ---- */
-
-static uint64_t member_hash(unsigned at, const struct event *e)
+void event_list_free(struct event_list *list)
 {
-    uint64_t h = hash64(hash64_step(HASH64_INIT + at, 0), e->node);
-    h = hash64_mix(hash64(hash64_step(h, 0), e->instance));
-    return h != 0 ? h : 1;
-}
-
-/* The place of @hash, or where it would be. @table has room. */
-static uint64_t *member_seat(const struct buf *table, uint64_t hash)
-{
-    uint64_t *seats = (uint64_t *)(void *)table->p;
-    const size_t n = table->len / sizeof *seats; /* a power of two */
-    size_t i = hash & (n - 1);
-    while (seats[i] != 0 && seats[i] != hash) {
-        i = (i + 1) & (n - 1);
+    for (unsigned i = 0; i < list->n; i++) {
+        free(list->slots[i].texts);
     }
-    return &seats[i];
+    free(list->deletion.texts);
+    free(list);
 }
 
-static bool event_has_member(const struct event_list *l, unsigned at, const struct event *e)
+/* Replaces the event of @slot with a deep copy of @e, whose texts may point into the slot. */
+static void slot_store(struct event_list *list, struct slot *slot, struct event e)
 {
-    return e->instance.len > 0 && l->members != NULL &&
-           *member_seat(l->members, member_hash(at, e)) != 0;
-}
-
-static void members_grow(struct event_list *l, struct api_req *r)
-{
-    const struct buf *old = l->members;
-    const size_t n = old == NULL ? MEMBERS : 2 * old->len;
-    struct buf *table = api_buf(r);
-    char *room = buf_reserve(table, n);
-    if (room == NULL) {
-        l->events->failed = true;
+    struct slice *const texts[] = {&e.service, &e.instance, &e.node,       &e.previous_node,
+                                   &e.members, &e.key,      &e.object,     &e.reason,
+                                   &e.author,  &e.server,   &e.missing.raw};
+    size_t size = 0;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        size += texts[i]->len;
+    }
+    char *memory = malloc(size + 1);
+    if (memory == NULL) {
+        list->failed = true;
         return;
     }
-    memset(room, 0, n);
-    table->len = n;
-    for (size_t i = 0; old != NULL && i < old->len / sizeof(uint64_t); i++) {
-        const uint64_t hash = ((const uint64_t *)(const void *)old->p)[i];
-        if (hash != 0) {
-            *member_seat(table, hash) = hash;
+    char *next = memory;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (texts[i]->len > 0) {
+            texts[i]->p = memcpy(next, texts[i]->p, texts[i]->len);
+            next += texts[i]->len;
         }
     }
-    l->members = table;
+    free(slot->texts);
+    slot->texts = memory;
+    slot->event = e;
 }
 
-static void event_add_member(struct event_list *l,
-                             struct api_req *r,
-                             unsigned at,
-                             const struct event *e)
+/* Records that @slot contains @subject. Returns false if it already did. */
+static bool slot_add_subject(struct event_list *list, const struct slot *slot, uint64_t subject)
 {
-    if (l->members == NULL || l->n_members * 2 * sizeof(uint64_t) >= l->members->len) {
-        members_grow(l, r);
+    const uint64_t hash = hash64_mix(subject ^ hash64_mix((uint64_t)(slot - list->slots))) | 1;
+    size_t i = (hash >> 1) % SUBJECT_SLOTS;
+    while (list->subjects[i] != 0 && list->subjects[i] != hash) {
+        i = (i + 1) % SUBJECT_SLOTS;
     }
-    if (buf_ok(l->events) && e->instance.len > 0) {
-        const uint64_t hash = member_hash(at, e);
-        *member_seat(l->members, hash) = hash;
-        l->n_members++;
+    const bool is_new = list->subjects[i] == 0;
+    if (is_new && list->n_subjects < SUBJECTS_MAX) {
+        list->subjects[i] = hash;
+        list->n_subjects++;
+    }
+    return is_new;
+}
+
+/* Adds the instance of @e to the first few that the event of @slot names. */
+static void slot_name_member(struct event_list *list, struct slot *slot, const struct event *e)
+{
+    if (e->service.len == 0 || slot->named_members > MEMBERS_NAMED) {
+        return;
+    }
+    struct event named = slot->event;
+    struct buf members = BUF_INIT;
+    buf_add_slice(&members, named.members);
+    buf_add_str(&members, named.members.len > 0 ? ", " : "");
+    if (slot->named_members++ == MEMBERS_NAMED) {
+        buf_add_str(&members, "...");
+    } else {
+        buf_add_str(&members, e->shows_node ? "node " : "");
+        buf_add_slice(&members, e->shows_node ? e->node : e->instance);
+    }
+    named.members = buf_slice(&members);
+    list->failed = list->failed || !buf_ok(&members);
+    slot_store(list, slot, named);
+    buf_fini(&members);
+}
+
+static unsigned first_candidate(const struct event_list *list)
+{
+    return list->n > MERGE_CANDIDATES ? list->n - MERGE_CANDIDATES : 0;
+}
+
+static bool is_near(const struct event *newer, int64_t ms)
+{
+    return newer->first_ms - ms < MERGE_GAP_MS;
+}
+
+bool event_list_accepts(const struct event_list *list, int64_t ms)
+{
+    bool accepts = list->n < list->limit;
+    for (unsigned i = first_candidate(list); !accepts && i < list->n; i++) {
+        accepts = is_near(&list->slots[i].event, ms);
+    }
+    return accepts && !list->failed;
+}
+
+static void add_changes(struct event *newer, const struct event *older)
+{
+    newer->count += older->count;
+    newer->first_ms = older->first_ms;
+}
+
+static bool has_same_author(const struct event *a, const struct event *b)
+{
+    return slice_eq(a->author, b->author) && slice_eq(a->server, b->server) &&
+           a->is_undo == b->is_undo;
+}
+
+/* ---- Instances and nodes ---- */
+
+static bool is_check_result(const struct event *e)
+{
+    return e->type <= EVENT_FLAPPING && e->from != REG_IS_MAINTAINED &&
+           e->to != REG_IS_MAINTAINED && e->to != REG_IS_AWAY;
+}
+
+/* Only a recovery starts a flapping event, so that a failure that still lasts stays separate. */
+static bool merge_flapping(struct event_list *list, struct slot *slot, const struct event *e)
+{
+    struct event merged = slot->event;
+    if (!is_check_result(&merged) || !is_check_result(e) || merged.subject != e->subject ||
+        merged.to != REG_IS_PASSING || e->from == REG_STATES ||
+        (merged.type == EVENT_HEALTH && merged.count > 1)) {
+        return false;
+    }
+    merged.type = EVENT_FLAPPING;
+    merged.from = e->to;
+    if (merged.reason.len == 0 || e->to == REG_IS_CRITICAL) {
+        merged.reason = e->reason;
+    }
+    add_changes(&merged, e);
+    slot_store(list, slot, merged);
+    return true;
+}
+
+static struct slice skip_non_letters(struct slice s)
+{
+    while (s.len > 0 && (slice_lower(s.p[0]) < 'a' || slice_lower(s.p[0]) > 'z')) {
+        s = slice_from(s, 1);
+    }
+    return s;
+}
+
+/* Each check's output names its own address, so only the letters are compared. */
+static bool is_same_failure(struct slice a, struct slice b)
+{
+    for (;; a = slice_from(a, 1), b = slice_from(b, 1)) {
+        a = skip_non_letters(a);
+        b = skip_non_letters(b);
+        if (a.len == 0 || b.len == 0 || a.p[0] != b.p[0]) {
+            return a.len == 0 && b.len == 0;
+        }
     }
 }
 
-/* ---- which are one ---- */
-
-static bool event_same_act(const struct event *a, const struct event *b);
-
-/* The newest of the last @back events that is about the same and near. */
-static struct event *event_near(const struct event_list *l,
-                                const struct event *e,
-                                unsigned back,
-                                bool (*same)(const struct event *a, const struct event *b))
+static bool has_same_reason(const struct event *a, const struct event *b)
 {
-    const unsigned from = l->n > back ? l->n - back : 0;
-    for (unsigned i = from; i < l->n; i++) {
-        struct event *other = &events_of(l)[i];
-        if (other->first_ms - e->ms < NEAR_MS && same(other, e) &&
-            (same != event_same_act || !event_has_member(l, i, e))) {
-            return other;
+    if (a->type != EVENT_HEALTH) {
+        return slice_eq(a->reason, b->reason);
+    }
+    const bool fails = a->to == REG_IS_CRITICAL || a->to == REG_IS_WARNING;
+    return !fails || is_same_failure(a->reason, b->reason);
+}
+
+/* Merges equal changes of different instances, and repeated changes of a node or ACL object. */
+static bool merge_equal(struct event_list *list, struct slot *slot, const struct event *e)
+{
+    struct event *newer = &slot->event;
+    if (newer->type != e->type || newer->to != e->to || newer->action != e->action ||
+        newer->moved > 0 || !slice_eq(newer->service, e->service) ||
+        !slice_eq(newer->object, e->object) || !has_same_author(newer, e) ||
+        !has_same_reason(newer, e)) {
+        return false;
+    }
+    if (e->service.len > 0 ? !slot_add_subject(list, slot, e->subject)
+                           : newer->subject != e->subject) {
+        return false;
+    }
+    add_changes(newer, e);
+    slot_name_member(list, slot, e);
+    return true;
+}
+
+static bool is_server_failure(const struct event *e)
+{
+    return e->type == EVENT_HEALTH && e->service.len == 0 && e->to == REG_IS_AWAY;
+}
+
+/* Returns the oldest listed event about the health of @node or a move from it, if it is near. */
+static struct slot *find_server_event(struct event_list *list, struct slice node, int64_t ms)
+{
+    for (unsigned i = list->n; i-- > 0;) {
+        const struct event *e = &list->slots[i].event;
+        const bool is_about_node = e->type <= EVENT_FLAPPING && e->service.len == 0;
+        if (is_about_node ? slice_ieq(e->node, node)
+                          : e->type == EVENT_MOVED && slice_ieq(e->previous_node, node)) {
+            return is_near(e, ms) ? &list->slots[i] : NULL;
         }
     }
     return NULL;
 }
 
-static bool by_hand(const struct event *e)
+/* A move with an author is a client's new registration, and not part of a failover. */
+static bool merge_move(struct event_list *list, const struct event *e)
 {
-    return e->from == REG_IS_MAINTAINED || e->to == REG_IS_MAINTAINED || e->to == REG_IS_AWAY;
+    struct slot *slot = find_server_event(list, e->previous_node, e->ms);
+    if (slot == NULL || !has_same_author(&slot->event, e)) {
+        return false;
+    }
+    struct event *newer = &slot->event;
+    if (is_server_failure(newer)) {
+        newer->moved++;
+        return true;
+    }
+    if (newer->type != EVENT_MOVED || !slot_add_subject(list, slot, e->subject)) {
+        return false;
+    }
+    if (!slice_eq(newer->service, e->service)) {
+        newer->service.len = newer->instance.len = 0;
+        newer->node = newer->previous_node;
+    } else if (!slice_eq(newer->node, e->node)) {
+        newer->node.len = 0;
+    }
+    add_changes(newer, e);
+    slot_name_member(list, slot, e);
+    return true;
 }
 
-/* It failed and came back, before @a did so again. Where the last change is a failure that is told
- * by itself: since then it has not been back. */
-static bool event_same_instance(const struct event *a, const struct event *b)
+/* Replaces the moves that followed a server's failure with the failure itself. */
+static bool merge_server_failure(struct event_list *list, const struct event *e)
 {
-    return a->kind <= EVENT_FLAPS && a->to == REG_IS_PASSING && b->from != REG_STATES &&
-           b->kind == EVENT_HEALTH && !by_hand(a) && !by_hand(b) && slice_eq(a->node, b->node) &&
-           slice_eq(a->instance, b->instance) && (a->kind == EVENT_FLAPS || a->count == 1);
+    struct slot *slot = find_server_event(list, e->node, e->ms);
+    if (slot == NULL || slot->event.type != EVENT_MOVED || !has_same_author(&slot->event, e)) {
+        return false;
+    }
+    struct event failure = *e;
+    failure.index = slot->event.index; /* keeps the list sorted */
+    failure.ms = slot->event.ms;
+    failure.moved = slot->event.count;
+    slot_store(list, slot, failure);
+    return true;
 }
 
-static bool is_letter(char c)
+/* ---- Keys ---- */
+
+/* Returns the longest prefix of @a that ends with a slash and is also a prefix of @b. */
+static struct slice common_folder(struct slice a, struct slice b)
 {
-    return slice_lower(c) >= 'a' && slice_lower(c) <= 'z';
+    size_t len = 0;
+    for (size_t i = 0; i < a.len && i < b.len && a.p[i] == b.p[i]; i++) {
+        len = a.p[i] == '/' ? i + 1 : len;
+    }
+    return slice_of(a.p, len);
 }
 
-/* Do checks complain of the same? Each names its own address, so only letters are compared. */
-static bool event_same_complaint(struct slice a, struct slice b)
+static bool merge_key(struct event_list *list, struct slot *slot, const struct event *e)
 {
-    size_t i = 0;
-    size_t k = 0;
-    for (;; i++, k++) {
-        while (i < a.len && !is_letter(a.p[i])) {
-            i++;
+    struct event *newer = &slot->event;
+    if (newer->type != EVENT_KEY || slot->is_bulk_delete || newer->action != e->action ||
+        !has_same_author(newer, e) || !has_same_reason(newer, e)) {
+        return false;
+    }
+    if (newer->keys > 1 || newer->subject != e->subject) {
+        const struct slice folder = common_folder(newer->key, e->key);
+        const bool is_routine = folder.len > 0 && e->reason.len == 0;
+        if (list->lists_keys || (!is_routine && slot->oldest_index != e->index)) {
+            return false;
         }
-        while (k < b.len && !is_letter(b.p[k])) {
-            k++;
-        }
-        if (i == a.len || k == b.len || a.p[i] != b.p[k]) {
-            return i == a.len && k == b.len;
+        newer->key = folder;
+        newer->keys += slot_add_subject(list, slot, e->subject) ? 1 : 0;
+    }
+    slot->oldest_index = e->index;
+    newer->is_approximate = newer->is_approximate || e->is_approximate;
+    add_changes(newer, e);
+    return true;
+}
+
+/* ---- Adding events ---- */
+
+typedef bool (*merge_fn)(struct event_list *list, struct slot *slot, const struct event *e);
+
+static bool merge_with(struct event_list *list, const struct event *e, merge_fn merge)
+{
+    for (unsigned i = first_candidate(list); i < list->n; i++) {
+        if (is_near(&list->slots[i].event, e->ms) && merge(list, &list->slots[i], e)) {
+            return true;
         }
     }
+    return false;
 }
 
-static bool event_same_act(const struct event *a, const struct event *b)
+static bool try_merge(struct event_list *list, const struct event *e)
 {
-    const bool complains = a->to == REG_IS_CRITICAL || a->to == REG_IS_WARNING;
-    return a->kind == b->kind && slice_eq(a->service, b->service) && a->to == b->to &&
-           slice_eq(a->by, b->by) && slice_eq(a->server, b->server) && slice_eq(a->text, b->text) &&
-           ((a->key.len == 0 && a->kind != EVENT_VERSION) || slice_eq(a->why, b->why)) &&
-           (a->kind != EVENT_HEALTH || !complains || event_same_complaint(a->why, b->why)) &&
-           (b->service.len > 0 || slice_eq(a->node, b->node));
+    if (e->type == EVENT_KEY) {
+        return e->keys == 1 && merge_with(list, e, merge_key);
+    }
+    if (e->type == EVENT_MOVED) {
+        return merge_move(list, e);
+    }
+    return e->type < EVENT_LEADER &&
+           ((is_server_failure(e) && merge_server_failure(list, e)) ||
+            merge_with(list, e, merge_flapping) || merge_with(list, e, merge_equal));
 }
 
-static void event_join(struct event *to, const struct event *e)
+static void merge_or_append(struct event_list *list, const struct event *e)
 {
-    to->count += e->count;
-    to->first_ms = e->ms;
-}
-
-void event_list_add(struct event_list *l, struct api_req *r, const struct event *e)
-{
-    struct event *flaps = event_near(l, e, FLAPS_BACK, event_same_instance);
-    if (flaps != NULL) {
-        const bool failed = e->to == REG_IS_CRITICAL;
-        flaps->kind = EVENT_FLAPS;
-        flaps->from = e->to; /* what it was in between */
-        flaps->why = flaps->why.len == 0 || failed ? api_copy(r, e->why) : flaps->why;
-        event_join(flaps, e);
+    if (try_merge(list, e) || e->count == 0 || list->n == list->limit) {
         return;
     }
-    struct event *same = event_near(l, e, SAME_BACK, event_same_act);
-    if (same != NULL) {
-        event_join(same, e);
-        event_add_member(l, r, (unsigned)(same - events_of(l)), e);
-        return;
-    }
-    if (l->n == l->limit) {
-        return;
-    }
-    struct event copy = *e;
-    copy.service = api_copy(r, e->service);
-    copy.instance = api_copy(r, e->instance);
-    copy.node = api_copy(r, e->node);
-    copy.key = api_copy(r, e->key);
-    copy.why = api_copy(r, e->why);
-    copy.server = api_copy(r, e->server);
-    buf_add(l->events, &copy, sizeof copy);
-    if (buf_ok(l->events)) {
-        event_add_member(l, r, l->n++, e);
-    }
+    struct slot *slot = &list->slots[list->n++];
+    slot->oldest_index = e->index;
+    slot->is_bulk_delete = e->keys > 1;
+    slot_store(list, slot, *e);
+    slot_name_member(list, slot, e);
+    (void)slot_add_subject(list, slot, e->subject); /* the slot is new */
 }
 
-static void event_put(struct json *j, const char *key, struct slice s)
+static void finish_deletion(struct event_list *list)
 {
-    if (s.len > 0) {
-        json_key(j, key);
-        json_str(j, s);
+    if (list->deletion.event.count > 0) {
+        merge_or_append(list, &list->deletion.event);
+        list->deletion.event.count = 0;
     }
 }
 
-static void event_put_state(struct json *j, const char *key, enum reg_state s)
+void event_list_add(struct event_list *list, const struct event *e)
 {
-    if (s != REG_STATES) {
-        json_put_cstr(j, key, reg_state_name(s));
+    struct event *deletion = &list->deletion.event;
+    if (deletion->index != e->index) {
+        finish_deletion(list);
+    }
+    if (e->type != EVENT_KEY || e->action != EVENT_DELETED) {
+        merge_or_append(list, e);
+    } else if (deletion->count == 0) {
+        slot_store(list, &list->deletion, *e);
+    } else {
+        deletion->key = common_folder(deletion->key, e->key);
+        deletion->is_approximate = e->is_approximate;
+        deletion->count += e->count;
+        deletion->keys = deletion->count;
     }
 }
 
-static void event_put_date(struct json *j, const char *key, int64_t ms)
-{
-    json_key(j, key);
-    json_date(j, ms * 1000000);
-}
-
-static void event_write(struct json *j, const struct event *e)
-{
-    static const char *const kinds[] = {"health", "flaps", "version", "note"};
-    json_obj(j);
-    json_put_u64(j, "Index", e->index);
-    event_put_date(j, "Time", e->ms);
-    if (e->count > 1) {
-        event_put_date(j, "First", e->first_ms);
-    }
-    json_put_cstr(j, "Kind", kinds[e->kind]);
-    event_put(j, "Service", e->service);
-    event_put(j, "Instance", e->instance);
-    event_put(j, "Node", e->node);
-    event_put_state(j, "From", e->from);
-    event_put_state(j, "To", e->to);
-    event_put(j, "Text", e->text);
-    event_put(j, "Why", e->why);
-    event_put(j, "By", e->by);
-    event_put(j, "Server", e->server);
-    if (e->key.len > 0) {
-        json_key(j, "Go");
-        json_arr(j);
-        json_cstr(j, "keys");
-        json_str(j, e->key);
-        json_arr_end(j);
-    }
-    json_put_u64(j, "Count", e->count);
-    json_obj_end(j);
-}
-
-void event_list_write(const struct event_list *l, struct buf *out)
+void event_list_write(struct event_list *list, struct buf *out)
 {
     struct json j = json_to(out);
+    finish_deletion(list);
     json_arr(&j);
-    for (unsigned i = 0; i < l->n; i++) {
-        event_write(&j, &events_of(l)[i]);
+    for (unsigned i = 0; i < list->n; i++) {
+        event_write(&j, &list->slots[i].event);
     }
     json_arr_end(&j);
+    out->failed = out->failed || list->failed;
 }

@@ -1,202 +1,280 @@
-/* How an instance is follows from all its checks, and from those of its node. So it is looked at as
- * of before the change and after it. */
+/* Converts changes to events. The state of an instance depends on all its checks and on those of
+ * its node, so it is computed from the tables before and after the change. */
 #include "api/history/event_of.h"
 
 #include "api/endpoints/common.h"
 #include "api/explain/deregistered.h"
 #include "api/history/revision.h"
-#include "registry/catalog/condition.h"
+#include "base/hash.h"
 
-static enum reg_state event_state(struct api_req *r, const struct reg_service *s, struct slice *why)
+static uint64_t hash_pair(struct slice a, struct slice b)
 {
-    struct reg_condition c;
-    reg_condition(r->reader, s, &c);
-    *why = api_copy(r, c.why);
-    return c.state;
+    return hash64(hash64_step(hash64(HASH64_INIT, a), 0), b);
 }
 
-/* ---- checks ---- */
+/* A cluster-owned instance keeps its identity when it moves to another server. */
+static void set_instance(struct event *e, const struct reg_service *s)
+{
+    const bool is_cluster_owned = s->origin == REG_ORIGIN_CLUSTER;
+    e->service = s->name;
+    e->instance = s->id;
+    e->node = s->node;
+    e->subject = hash_pair(is_cluster_owned ? s->address : s->node, s->id);
+    e->shows_node = !is_cluster_owned && slice_eq(s->id, s->name);
+}
 
-/* How many instances of the service that is asked for are on the node: @first is one of them. */
-static unsigned event_hosted(const struct event_source *from,
-                             struct slice node,
-                             struct reg_service *first)
+static struct reg_condition condition_of(const struct event_source *source,
+                                         const struct reg_service *s)
+{
+    struct reg_condition condition;
+    reg_condition(source->r->reader, s, &condition);
+    return condition;
+}
+
+/* Returns the number of instances of the requested service on @node, and the first in @first. */
+static unsigned count_instances(const struct event_source *source,
+                                struct slice node,
+                                struct reg_service *first)
 {
     struct reg_iter it;
     struct reg_service s;
     unsigned n = 0;
-    reg_node_services(from->r->reader, &it, node);
+    reg_node_services(source->r->reader, &it, node);
     while (reg_node_services_next(&it, &s)) {
-        if (slice_ieq(s.name, from->service)) {
-            *first = n == 0 ? s : *first;
-            n++;
+        if (slice_ieq(s.name, source->service) && n++ == 0) {
+            *first = s;
         }
     }
     reg_iter_end(&it);
     return n;
 }
 
-/* A check of a whole node. Who asks for a service is told what that did to its instances there. */
-static bool event_of_machine(const struct event_source *from,
-                             const struct reg_change *c,
-                             struct event *e)
+/* Sets the states of @s around the change. Returns false if they are equal. */
+static bool set_transition(const struct event_source *source,
+                           const struct reg_service *s,
+                           struct event *e)
 {
-    struct reg_service s;
-    struct slice before;
-    if (from->service.len == 0) {
-        e->from = c->existed ? reg_state_of_check(&c->before.check) : REG_IS_PASSING;
-        e->to = c->exists ? reg_state_of_check(&c->after.check) : REG_IS_PASSING;
-        e->why = c->exists ? reg_check_line(&c->after.check) : slice_of(NULL, 0);
-        return e->from != e->to;
-    }
-    reg_changelog_read_after(from->story);
-    e->count = event_hosted(from, e->node, &s);
-    if (e->count == 0) {
-        return false;
-    }
-    e->service = s.name;
-    e->instance = s.id;
-    e->to = event_state(from->r, &s, &e->why);
-    reg_changelog_read_before(from->story);
-    e->from = event_state(from->r, &s, &before);
+    const struct reg_condition after = condition_of(source, s);
+    reg_changelog_read_before(source->log);
+    set_instance(e, s);
+    e->from = condition_of(source, s).state;
+    e->to = after.state;
+    e->reason = after.why;
     return e->from != e->to;
 }
 
-/* An instance whose check changed: did that change how the instance is? */
-static bool event_of_check(const struct event_source *from,
+static bool event_of_node_check(const struct event_source *source,
+                                const struct reg_change *c,
+                                struct slice node,
+                                struct event *e)
+{
+    struct reg_service s;
+    if (source->service.len > 0) {
+        reg_changelog_read_after(source->log);
+        e->count = count_instances(source, node, &s);
+        const bool changed = e->count > 0 && set_transition(source, &s, e);
+        e->shows_node = true;
+        return changed;
+    }
+    e->node = node;
+    e->subject = hash_pair(node, SLICE_LIT(""));
+    e->from = c->existed ? reg_state_of_check(&c->before.check) : REG_IS_PASSING;
+    e->to = c->exists ? reg_state_of_check(&c->after.check) : REG_IS_PASSING;
+    if (c->exists) {
+        e->reason = reg_check_line(&c->after.check);
+        return e->from != e->to;
+    }
+    /* A failed node that is deregistered has not recovered. */
+    struct reg_node record;
+    reg_changelog_read_after(source->log);
+    return e->from != e->to && reg_node_find(source->r->reader, node, &record);
+}
+
+static bool event_of_check(const struct event_source *source,
                            const struct reg_change *c,
                            struct event *e)
 {
     const struct reg_check *check = c->exists ? &c->after.check : &c->before.check;
-    struct api_req *r = from->r;
     struct reg_service s;
-    struct slice before;
-    if (c->existed && c->exists && slice_eq(c->before.check.status, c->after.check.status)) {
+    if (c->existed && c->exists && slice_eq(c->before.check.status, check->status)) {
         return false;
     }
-    e->node = check->node;
-    e->kind = EVENT_HEALTH;
     if (check->service_id.len == 0) {
-        return event_of_machine(from, c, e);
+        return event_of_node_check(source, c, check->node, e);
     }
-    reg_changelog_read_before(from->story);
-    if (!reg_service_find(r->reader, check->node, check->service_id, &s)) {
-        return false; /* it came with its instance */
-    }
-    e->from = event_state(r, &s, &before);
-    reg_changelog_read_after(from->story);
-    if (!reg_service_find(r->reader, check->node, check->service_id, &s)) {
+    /* A check that is created or deleted with its instance is part of that event. */
+    reg_changelog_read_before(source->log);
+    if (!reg_service_find(source->r->reader, check->node, check->service_id, &s)) {
         return false;
     }
-    e->to = event_state(r, &s, &e->why);
-    e->service = s.name;
-    e->instance = s.id;
-    const bool changed = e->from != e->to;
-    const bool is_first = c->existed && c->before.check.output.len == 0;
-    e->from = is_first && e->from == REG_IS_CRITICAL ? REG_STATES : e->from;
-    return changed;
-}
-
-/* ---- instances ---- */
-
-/* What the instance was before: it may have been on another node. NULL: it was not there. */
-static const struct reg_service *event_before(const struct event_source *from,
-                                              const struct reg_change *c,
-                                              struct reg_service *other)
-{
-    if (c->existed) {
-        return &c->before.service;
+    reg_changelog_read_after(source->log);
+    if (!reg_service_find(source->r->reader, check->node, check->service_id, &s) ||
+        !set_transition(source, &s, e)) {
+        return false;
     }
-    reg_changelog_read_before(from->story);
-    return deregistered_has_moved(from->r->reader, &c->after.service, other) ? other : NULL;
+    if (e->from == REG_IS_CRITICAL && c->existed && reg_check_has_not_run(&c->before.check)) {
+        e->from = REG_STATES;
+    }
+    return true;
 }
 
-/* An instance that came, or is registered otherwise. */
-static bool event_of_registration(const struct event_source *from,
+static bool event_of_registration(const struct event_source *source,
                                   const struct reg_change *c,
                                   struct event *e)
 {
     const struct reg_service *s = &c->after.service;
-    struct buf *why = from->room;
-    struct reg_service other;
-    struct slice unused;
-    const struct reg_service *before = event_before(from, c, &other);
-    buf_reset(why);
-    revision_tell(why, before, s);
-    if (why->len == 0 && before == &other) {
-        buf_printf(why, "owning server changed from %.*s to %.*s", (int)other.node.len,
-                   other.node.p, (int)s->node.len, s->node.p);
+    const struct reg_service *before = c->existed ? &c->before.service : NULL;
+    struct reg_service elsewhere;
+    reg_changelog_read_before(source->log);
+    if (before == NULL && deregistered_has_moved(source->r->reader, s, &elsewhere)) {
+        before = &elsewhere;
+        e->previous_node = elsewhere.node;
     }
-    if (why->len == 0) {
+    buf_reset(source->text);
+    revision_describe(source->text, before, s);
+    e->reason = buf_slice(source->text);
+    if (e->reason.len > 0) {
+        e->type = before == NULL ? EVENT_REGISTERED : EVENT_UPDATED;
+    } else if (before == &elsewhere) {
+        e->type = EVENT_MOVED;
+    } else {
         return false;
     }
-    e->kind = EVENT_VERSION;
+    set_instance(e, s);
+    reg_changelog_read_after(source->log);
     e->from = c->existed ? REG_STATES : REG_IS_AWAY;
-    reg_changelog_read_after(from->story);
-    e->to = event_state(from->r, s, &unused);
-    e->why = buf_slice(why);
+    e->to = condition_of(source, s).state;
     return true;
 }
 
-static bool event_of_instance(const struct event_source *from,
-                              const struct reg_change *c,
-                              struct event *e)
+static bool event_of_deregistration(const struct event_source *source,
+                                    const struct reg_change *c,
+                                    struct event *e)
 {
-    const struct reg_service *s = c->exists ? &c->after.service : &c->before.service;
-    struct reg_service other;
-    struct slice unused;
-    e->service = s->name;
-    e->instance = s->id;
-    e->node = s->node;
-    if (c->exists) {
-        return event_of_registration(from, c, e);
+    const struct reg_service *s = &c->before.service;
+    struct reg_service elsewhere;
+    reg_changelog_read_after(source->log);
+    if (deregistered_has_moved(source->r->reader, s, &elsewhere)) {
+        e->type = EVENT_MOVED;
+        e->previous_node = s->node;
+        set_instance(e, &elsewhere);
+        return source->reports_departures;
     }
-    reg_changelog_read_after(from->story);
-    if (deregistered_has_moved(from->r->reader, s, &other)) {
-        return false; /* that is told of where it is */
-    }
-    const enum deregistered_cause way = deregistered_cause(from->r->reader, from->story, &c->by, s);
-    e->kind = EVENT_HEALTH;
-    e->why = slice_str(deregistered_cause_texts[way]);
-    e->from = event_state(from->r, s, &unused);
+    const enum deregistered_cause cause =
+        deregistered_cause(source->r->reader, source->log, &c->by, s);
+    reg_changelog_read_before(source->log);
+    e->type = EVENT_DEREGISTERED;
+    set_instance(e, s);
+    e->reason = slice_str(deregistered_cause_texts[cause]);
+    e->from = condition_of(source, s).state;
     e->to = REG_IS_AWAY;
     return true;
 }
 
-/* ---- keys ---- */
-
 static bool event_of_key(struct api_req *r, const struct reg_change *c, struct event *e)
 {
-    struct buf *text = api_buf(r);
+    e->type = EVENT_KEY;
     e->key = c->exists ? c->after.kv.key : c->before.kv.key;
-    if (!handler_lists_key(r, e->key)) {
-        return false;
-    }
-    e->kind = EVENT_NOTE;
-    e->why = c->by.note;
-    buf_add_str(text, !c->exists ? "deleted " : c->existed ? "changed " : "created ");
-    buf_add_slice(text, e->key);
-    e->text = buf_slice(text);
-    return true;
+    e->keys = 1;
+    e->subject = hash64(HASH64_INIT, e->key);
+    e->action = event_action_of(c->existed, c->exists);
+    return handler_lists_key(r, e->key);
 }
 
-bool event_of(const struct event_source *from, const struct reg_change *c, struct event *e)
+bool event_of_change(const struct event_source *source, const struct reg_change *c, struct event *e)
 {
-    *e = (struct event){.index = c->index,
-                        .ms = c->ms,
-                        .first_ms = c->ms,
-                        .count = 1,
-                        .from = REG_STATES,
-                        .to = REG_STATES};
+    *e = event_at(EVENT_HEALTH, c->index, c->ms);
     switch (c->kind) {
         case REG_KIND_NODE:
-            return false; /* what is on it tells more */
+            return false; /* the node's instances and checks have the events */
         case REG_KIND_SERVICE:
-            return event_of_instance(from, c, e);
+            return c->exists ? event_of_registration(source, c, e)
+                             : event_of_deregistration(source, c, e);
         case REG_KIND_CHECK:
-            return event_of_check(from, c, e);
+            return event_of_check(source, c, e);
         case REG_KIND_KV:
-            return event_of_key(from->r, c, e);
+            return event_of_key(source->r, c, e);
     }
     return false;
+}
+
+/* ---- ACL objects ---- */
+
+/* Appends "@verb policy NAME" for each ID in @ids that @except lacks. A deleted policy or role is
+ * shown by its ID. */
+static void add_links(struct api_req *r,
+                      struct buf *out,
+                      const char *verb,
+                      enum reg_acl_kind kind,
+                      struct reg_list ids,
+                      struct reg_list except)
+{
+    struct rd it = reg_list_iter(ids);
+    struct slice id;
+    struct reg_acl linked;
+    while (reg_list_next(&it, &id)) {
+        if (!reg_list_has(except, id, true)) {
+            buf_printf(out, "%s%s %s ", out->len > 0 ? ", " : "", verb,
+                       kind == REG_ACL_ROLE ? "role" : "policy");
+            buf_add_slice(out, reg_acl_find(r->reader, kind, id, &linked) ? linked.name : id);
+        }
+    }
+}
+
+static void add_acl_name(struct buf *out, const struct reg_acl *object)
+{
+    static const char *const kinds[REG_ACL_KINDS] = {[REG_ACL_TOKEN] = "token ",
+                                                     [REG_ACL_POLICY] = "policy ",
+                                                     [REG_ACL_ROLE] = "role ",
+                                                     [REG_ACL_METHOD] = "auth method ",
+                                                     [REG_ACL_BINDING] = "a binding rule"};
+    buf_add_str(out, kinds[object->kind] == NULL ? "the ACL settings" : kinds[object->kind]);
+    if (object->kind == REG_ACL_TOKEN) {
+        buf_add_slice(out, object->description.len > 0 ? object->description : object->id);
+    } else if (object->kind == REG_ACL_METHOD) {
+        buf_add_slice(out, object->id);
+    } else if (object->kind != REG_ACL_BINDING) {
+        buf_add_slice(out, object->name);
+    }
+}
+
+struct event event_of_acl(struct api_req *r, const struct reg_acl_change *c)
+{
+    struct event e = event_at(EVENT_ACL, c->index, c->ms);
+    struct buf *name = api_buf(r);
+    struct buf *difference = api_buf(r);
+    add_acl_name(name, c->exists ? &c->after : &c->before);
+    if (c->existed && c->exists) {
+        add_links(r, difference, "removed", REG_ACL_POLICY, c->before.policies, c->after.policies);
+        add_links(r, difference, "removed", REG_ACL_ROLE, c->before.roles, c->after.roles);
+        add_links(r, difference, "added", REG_ACL_POLICY, c->after.policies, c->before.policies);
+        add_links(r, difference, "added", REG_ACL_ROLE, c->after.roles, c->before.roles);
+        buf_add_str(difference, slice_eq(c->before.rules, c->after.rules) ? "" : "rules changed");
+    }
+    e.action = event_action_of(c->existed, c->exists);
+    e.object = buf_slice(name);
+    e.reason = buf_slice(difference);
+    return e;
+}
+
+/* ---- The cluster ---- */
+
+struct event event_of_cluster(const struct reg_cluster_event *c)
+{
+    const struct reg_election *election = &c->election;
+    struct event e = event_at(EVENT_RESTORE, c->index, c->ms);
+    if (c->kind == REG_EVENT_LEADER) {
+        e.type = EVENT_LEADER;
+        e.node = election->leader;
+        e.previous_node = election->previous;
+    } else if (c->kind == REG_EVENT_QUORUM) {
+        e.type = EVENT_QUORUM;
+        e.missing = election->missing;
+        e.is_approximate = election->finding == REG_QUORUM_LOST_UNOBSERVED;
+    }
+    if (election->finding >= REG_QUORUM_KEPT) {
+        e.duration_ms = election->duration_ms;
+        e.start_ms = c->ms - (int64_t)(election->age_ms + election->duration_ms);
+    }
+    return e;
 }

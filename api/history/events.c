@@ -1,48 +1,69 @@
-/* GET /v1/x/events: what happened to services, newest first, as people would tell it. */
+/* GET /v1/x/events: recent events, newest first.
+ *
+ * The change log is the main source, and its index serves the service, node and key filters. ACL
+ * changes are interleaved by index. Cluster events are interleaved by time, because a restored
+ * history has the indexes of another cluster. */
 #include "api/console/handlers.h"
+#include "api/console/listing.h"
 #include "api/endpoints/common.h"
-#include "api/history/acl_events.h"
+#include "api/endpoints/undo_note.h"
 #include "api/history/author_name.h"
+#include "api/history/event_list.h"
 #include "api/history/event_of.h"
 #include "base/date.h"
 #include "base/text/moment.h"
 
 enum {
-    EVENTS = 40,
-    EVENTS_MAX = 500,
-    CHANGES_MAX = 50000, /* that are looked at for them */
-    KV_PLAIN = 440       /* bytes of a key that reg_changelog_filter_prefix() looks at */
+    LIMIT_DEFAULT = 40,
+    LIMIT_MAX = 500,
+    SCAN_MAX = 50000,           /* changes that one scan examines, and that one command adds */
+    TIME_FILTER_KEEP_MS = 1000, /* a time such as -2h moves, so the cached response expires */
+    CATALOG_KINDS = 1U << REG_KIND_SERVICE | 1U << REG_KIND_CHECK,
+    KEY_KINDS = 1U << REG_KIND_KV,
 };
 
-/* What is asked for. Texts that are empty say nothing. */
-struct events_ask {
+/* Empty texts and times of 0 match everything. */
+struct event_query {
     uint64_t limit;
-    struct slice service, node, key, by;
-    int64_t from_ms, to_ms; /* 0: any */
+    struct slice service;
+    struct slice node;
+    struct slice key;
+    struct slice by;
+    int64_t from_ms;
+    int64_t to_ms;
 };
 
-static const char *events_parse(struct api_req *r, struct events_ask *ask)
+struct event_scan {
+    struct api_req *r;
+    struct event_query query;
+    struct event_list *list;
+    struct reg_acl_changelog *acl_log; /* NULL if ACL changes are not listed */
+    uint64_t cluster_position;
+    struct reg_cluster_event cluster_event; /* the next one, if @has_cluster_event */
+    bool has_cluster_event;
+    uint64_t author_index; /* the change whose author is @author */
+    struct slice author;
+    unsigned examined;
+    unsigned examined_keys;
+    uint64_t resume_index; /* the first change that the scan limit excluded; 0 if there is none */
+    int64_t resume_ms;
+};
+
+/* Returns an error message, or NULL. */
+static const char *parse_query(struct api_req *r, struct event_query *query)
 {
-    static const struct {
-        const char *name;
-        size_t at;
-    } texts[] = {{"service", offsetof(struct events_ask, service)},
-                 {"node", offsetof(struct events_ask, node)},
-                 {"key", offsetof(struct events_ask, key)},
-                 {"by", offsetof(struct events_ask, by)}};
-    struct slice s;
-    *ask = (struct events_ask){.limit = EVENTS};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        if (api_param(r, texts[i].name, &s)) {
-            *(struct slice *)(void *)((char *)ask + texts[i].at) = s;
-        }
-    }
-    if (api_param(r, "limit", &s) && !handler_uint(s, &ask->limit)) {
+    struct slice value;
+    *query = (struct event_query){.limit = LIMIT_DEFAULT,
+                                  .service = listing_param(r, "service"),
+                                  .node = listing_param(r, "node"),
+                                  .key = listing_param(r, "key"),
+                                  .by = listing_param(r, "by")};
+    if (api_param(r, "limit", &value) && !handler_uint(value, &query->limit)) {
         return "Invalid value for ?limit: must be a number of events";
     }
-    ask->limit = ask->limit < EVENTS_MAX ? ask->limit : EVENTS_MAX;
-    if ((api_param(r, "from", &s) && !api_moment(r, s, &ask->from_ms)) ||
-        (api_param(r, "to", &s) && !api_moment(r, s, &ask->to_ms))) {
+    query->limit = query->limit < LIMIT_MAX ? query->limit : LIMIT_MAX;
+    if ((api_param(r, "from", &value) && !api_moment(r, value, &query->from_ms)) ||
+        (api_param(r, "to", &value) && !api_moment(r, value, &query->to_ms))) {
         return "Invalid value for ?from or ?to: must be " MOMENT_FORMS ", or an index";
     }
     return NULL;
@@ -50,131 +71,218 @@ static const char *events_parse(struct api_req *r, struct events_ask *ask)
 
 void events_find(struct api_req *r, struct api_resource *res)
 {
-    struct events_ask ask;
-    const char *fault = events_parse(r, &ask);
-    if (fault != NULL) {
+    static const enum reg_watch_kind sources[] = {
+        REG_W_INSTANCES,    REG_W_CHECKS,    REG_W_KVS,         REG_W_ACL_TOKENS,
+        REG_W_ACL_POLICIES, REG_W_ACL_ROLES, REG_W_ACL_METHODS, REG_W_ACL_BINDINGS};
+    struct event_query query;
+    struct reg_cluster_event newest;
+    uint64_t position = UINT64_MAX;
+    res->error = parse_query(r, &query);
+    if (res->error != NULL) {
         res->status = 400;
-        res->error = fault;
         return;
     }
-    handler_depend(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
-    handler_depend(r, res, REG_W_CHECKS, slice_of(NULL, 0));
-    handler_depend(r, res, REG_W_KVS, slice_of(NULL, 0));
-    res->is_long = true; /* it may have to look far back */
-}
-
-/* ---- which are asked for ---- */
-
-static bool same_or_any(struct slice asked, struct slice s)
-{
-    return asked.len == 0 || slice_ieq(asked, s);
-}
-
-static bool is_within_word(char c)
-{
-    c = slice_lower(c);
-    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == ':' || c == '-';
-}
-
-/* "alice" is in "Alice's laptop", and 10.0.0.1 not in 10.0.0.12. */
-static bool names_person(struct slice asked, struct slice by)
-{
-    bool found = asked.len == 0;
-    for (size_t i = 0; !found && i + asked.len <= by.len; i++) {
-        found = slice_ieq(slice_of(by.p + i, asked.len), asked) &&
-                (i == 0 || !is_within_word(by.p[i - 1])) &&
-                (i + asked.len == by.len || !is_within_word(by.p[i + asked.len]));
+    res->index = reg_cluster_event_next(r->reader, &position, &newest) ? newest.index : 0;
+    for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
+        const uint64_t index = reg_index(r->reader, sources[i], SLICE_LIT(""));
+        res->index = index > res->index ? index : res->index;
     }
-    return found;
+    /* Cluster events and the expiry of history touch no watch key. */
+    handler_watch(res, REG_W_ANY, SLICE_LIT(""));
+    res->keep_ms = query.from_ms != 0 || query.to_ms != 0 ? TIME_FILTER_KEEP_MS : 0;
+    res->is_long = true;
 }
 
-static bool event_is_asked(const struct events_ask *ask, const struct event *e, struct slice by)
+/* Sets the author and the note of @e, and adds it to the list if it matches the query. */
+static void add_event(struct event_scan *scan, struct event *e, const struct reg_author *by)
 {
-    return same_or_any(ask->service, e->service) && same_or_any(ask->node, e->node) &&
-           (ask->key.len == 0 || (e->key.len > 0 && slice_starts(e->key, ask->key))) &&
-           names_person(ask->by, by);
-}
-
-/* ---- the answer ---- */
-
-/* Nobody but who asks for a service or a node can be told of keys, and the other way round. */
-static unsigned events_kinds(const struct events_ask *ask)
-{
-    const unsigned health = 1U << REG_KIND_SERVICE | 1U << REG_KIND_CHECK;
-    if (ask->key.len > 0) {
-        return 1U << REG_KIND_KV;
+    const struct event_query *query = &scan->query;
+    struct slice note = by->note;
+    if (scan->author_index != e->index) {
+        scan->author_index = e->index;
+        scan->author = author_name(scan->r, by);
     }
-    return ask->service.len > 0 || ask->node.len > 0 ? health
-           : ask->by.len > 0                         ? health | 1U << REG_KIND_KV
-                                                     : health | REG_CHANGELOG_NOTED;
+    e->author = scan->author;
+    if (slice_eq(e->author, by->address)) {
+        e->server = author_visible_server(scan->r, by);
+    }
+    e->is_undo = undo_note_strip(&note);
+    if (e->type >= EVENT_KEY && note.len > 0) {
+        e->reason = note;
+    }
+    /* The ID of an instance can pass from one service to another. */
+    if ((query->service.len == 0 || slice_ieq(query->service, e->service)) &&
+        e->ms >= query->from_ms && (query->to_ms == 0 || e->ms <= query->to_ms) &&
+        (author_matches(e->author, query->by) || author_matches(by->accessor, query->by))) {
+        event_list_add(scan->list, e);
+    }
 }
 
-/* What was done to the ACLs after the change @index, and before those that were told. */
-static void events_add_acls(struct api_req *r,
-                            const struct events_ask *ask,
-                            struct reg_acl_changelog *acls,
-                            uint64_t index,
-                            struct event_list *list)
+/* A restore needs operator:read. For the other events, read access to all their nodes is enough. */
+static bool cluster_event_is_visible(const struct acl *acl, const struct reg_cluster_event *c)
 {
-    struct event e;
-    while (acl_events_next(r, acls, index, &e) && e.ms >= ask->from_ms &&
-           event_list_wants(list, e.ms)) {
-        if ((ask->to_ms == 0 || e.ms <= ask->to_ms) && event_is_asked(ask, &e, e.by)) {
-            event_list_add(list, r, &e);
+    const struct reg_election *election = &c->election;
+    struct rd missing = reg_list_iter(election->missing);
+    struct slice name;
+    bool reads_nodes =
+        c->kind != REG_EVENT_RESTORE && acl_may(acl, ACL_NODE, election->leader, ACL_READ) &&
+        (election->previous.len == 0 || acl_may(acl, ACL_NODE, election->previous, ACL_READ));
+    while (reads_nodes && reg_list_next(&missing, &name)) {
+        reads_nodes = acl_may(acl, ACL_NODE, name, ACL_READ);
+    }
+    return reads_nodes || acl_may(acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ);
+}
+
+/* Adds the cluster events that are newer than the change at @index and @ms. */
+static void add_cluster_events(struct event_scan *scan, uint64_t index, int64_t ms)
+{
+    struct reg_cluster_event *c = &scan->cluster_event;
+    const struct slice node = scan->query.node;
+    while (scan->has_cluster_event && (c->ms > ms || (c->ms == ms && c->index >= index))) {
+        struct event e = event_of_cluster(c);
+        if (!cluster_event_is_visible(scan->r->acl, c)) {
+            reg_read_hide(scan->r->reader);
+        } else if (node.len == 0 || slice_ieq(node, e.node) || slice_ieq(node, e.previous_node) ||
+                   reg_list_has(e.missing, node, true)) {
+            add_event(scan, &e, &c->by);
         }
+        scan->has_cluster_event =
+            reg_cluster_event_next(scan->r->reader, &scan->cluster_position, c);
     }
 }
 
-static void events_gather(struct api_req *r, const struct events_ask *ask, struct event_list *list)
+/* Adds the ACL changes and cluster events that are newer than the change at @index and @ms. */
+static void add_other_sources(struct event_scan *scan, uint64_t index, int64_t ms)
+{
+    struct reg_acl_change c;
+    while (scan->acl_log != NULL && reg_acl_changelog_peek(scan->acl_log) > index &&
+           reg_acl_changelog_next(scan->acl_log, &c)) {
+        struct event e = event_of_acl(scan->r, &c);
+        add_cluster_events(scan, c.index, c.ms);
+        add_event(scan, &e, &c.by);
+    }
+    add_cluster_events(scan, index, ms);
+}
+
+static struct reg_changelog *filter_log(struct reg_changelog *log,
+                                        const struct event_query *query,
+                                        unsigned kinds)
+{
+    reg_changelog_filter_kinds(log, kinds);
+    if (query->service.len > 0) {
+        reg_changelog_filter_service(log, query->service, true);
+    }
+    if (query->node.len > 0) {
+        reg_changelog_filter_node(log, query->node);
+    } else if (query->key.len > 0) {
+        reg_changelog_filter_prefix(log, query->key);
+    }
+    return log;
+}
+
+/* Adds the first key of the command @index without counting it. Keys are sorted, so the event's
+ * common prefix then covers the keys that were skipped. */
+static void add_skipped_keys(struct event_scan *scan, uint64_t index)
 {
     struct reg_change c;
     struct event e;
-    unsigned looked = 0;
-    struct reg_acl_changelog *acls =
-        ask->service.len + ask->node.len + ask->key.len == 0 ? acl_events_begin(r) : NULL;
-    const uint64_t from = ask->to_ms != 0 ? reg_index_at(r->reader, ask->to_ms) : UINT64_MAX;
-    struct reg_changelog *story = reg_changelog_backward(r->reader, from);
+    struct reg_changelog *log =
+        filter_log(reg_changelog_forward(scan->r->reader, index - 1), &scan->query, KEY_KINDS);
+    const struct event_source source = {.r = scan->r, .log = log};
+    if (reg_changelog_next(log, &c) && c.index == index && event_of_change(&source, &c, &e)) {
+        e.count = 0;
+        e.is_approximate = true;
+        add_event(scan, &e, &c.by);
+    }
+    reg_changelog_end(log);
+}
+
+/* Adds the events from the change @start back. The limit applies only between two timestamps, so
+ * that ?to= can continue exactly there. Returns true if it reached the start of the history. */
+static bool scan_changes(struct event_scan *scan, uint64_t start, unsigned kinds)
+{
     const struct event_source source = {
-        .r = r, .story = story, .service = ask->service, .room = api_buf(r)};
-    reg_changelog_filter_kinds(story, events_kinds(ask));
-    reg_changelog_filter_prefix(
-        story, slice_of(ask->key.p, ask->key.len < KV_PLAIN ? ask->key.len : KV_PLAIN));
+        .r = scan->r,
+        .log = filter_log(reg_changelog_backward(scan->r->reader, start), &scan->query, kinds),
+        .service = scan->query.service,
+        .reports_departures = scan->query.node.len > 0,
+        .text = api_buf(scan->r)};
+    struct reg_change c;
+    struct reg_change previous = {.index = 0};
+    unsigned command_keys = 0;
     bool more;
-    while ((more = reg_changelog_next(story, &c)) && c.ms >= ask->from_ms &&
-           event_list_wants(list, c.ms)) {
-        if (++looked > CHANGES_MAX) {
-            struct buf *text = api_buf(r);
-            date_format(text, c.ms * 1000000);
-            api_set_header(r, "X-Rollcall-Cut", buf_slice(text));
+    scan->examined = 0;
+    while ((more = reg_changelog_next(source.log, &c)) && c.ms >= scan->query.from_ms &&
+           event_list_accepts(scan->list, c.ms)) {
+        if (scan->examined++ >= SCAN_MAX && c.ms != previous.ms) {
+            scan->resume_index = c.index;
+            scan->resume_ms = c.ms;
             break;
         }
-        events_add_acls(r, ask, acls, c.index, list);
-        if (!event_of(&source, &c, &e)) {
+        command_keys = (c.index == previous.index ? command_keys : 0) + (c.kind == REG_KIND_KV);
+        scan->examined_keys += c.kind == REG_KIND_KV;
+        previous.index = c.index;
+        previous.ms = c.ms;
+        if (command_keys > SCAN_MAX) {
+            add_skipped_keys(scan, c.index);
+            reg_changelog_skip(source.log);
             continue;
         }
-        reg_changelog_read_after(story);
-        e.by = author_name(r, &c.by);
-        e.server =
-            slice_eq(e.by, c.by.address) ? author_visible_server(r, &c.by) : slice_of(NULL, 0);
-        if (event_is_asked(ask, &e, e.by) ||
-            (ask->by.len > 0 && event_is_asked(ask, &e, c.by.accessor))) {
-            event_list_add(list, r, &e);
+        struct event e;
+        add_other_sources(scan, c.index, c.ms);
+        if (event_of_change(&source, &c, &e)) {
+            reg_changelog_read_after(source.log); /* the author's name at that time */
+            add_event(scan, &e, &c.by);
         }
     }
-    reg_changelog_end(story);
-    events_add_acls(r, ask, acls, 0, list);
-    acl_events_end(acls);
-    if (!more) {
+    reg_changelog_end(source.log);
+    add_other_sources(scan, more ? c.index : 0, more ? c.ms + 1 : 0);
+    return !more;
+}
+
+static void scan_events(struct event_scan *scan)
+{
+    struct api_req *r = scan->r;
+    const struct event_query *query = &scan->query;
+    const unsigned kinds = (query->key.len == 0 ? CATALOG_KINDS : 0) |
+                           (query->service.len + query->node.len == 0 ? KEY_KINDS : 0);
+    const uint64_t start = query->to_ms != 0 ? reg_index_at(r->reader, query->to_ms) : UINT64_MAX;
+    if (kinds != 0 && scan_changes(scan, start, kinds)) {
         api_tell_since(r);
+    }
+    if (scan->resume_index == 0) {
+        return;
+    }
+    struct buf *time = api_buf(r);
+    date_format(time, scan->resume_ms * 1000000);
+    api_set_header(r, "X-Rollcall-Cut", buf_slice(time));
+    /* Frequent KV writes must not hide an earlier incident, or a change with a note. */
+    if (kinds != KEY_KINDS && scan->examined_keys > SCAN_MAX / 2) {
+        (void)scan_changes(scan, scan->resume_index, CATALOG_KINDS | REG_CHANGELOG_NOTED);
     }
 }
 
 void events_render(struct api_req *r, struct buf *out)
 {
-    struct events_ask ask;
-    (void)events_parse(r, &ask); /* find has looked */
-    struct event_list list;
-    event_list_init(&list, api_buf(r), (unsigned)ask.limit);
-    events_gather(r, &ask, &list);
-    event_list_write(&list, out);
+    struct event_scan scan = {.r = r, .cluster_position = UINT64_MAX};
+    const struct event_query *query = &scan.query;
+    (void)parse_query(r, &scan.query); /* events_find() has validated it */
+    scan.list = event_list_new((unsigned)query->limit, query->key.len + query->by.len > 0);
+    if (scan.list == NULL) {
+        out->failed = true;
+        return;
+    }
+    if (query->service.len + query->key.len == 0) {
+        scan.has_cluster_event =
+            reg_cluster_event_next(r->reader, &scan.cluster_position, &scan.cluster_event);
+        if (query->node.len == 0 && r->acl != NULL && author_tokens_are_visible(r)) {
+            scan.acl_log = reg_acl_changelog(r->reader);
+        }
+    }
+    scan_events(&scan);
+    if (scan.acl_log != NULL) {
+        reg_acl_changelog_end(scan.acl_log);
+    }
+    event_list_write(scan.list, out);
+    event_list_free(scan.list);
 }

@@ -1,7 +1,11 @@
-/* x/feed: everything that changes, as it changes (feed.h says what is told).
+/* GET /v1/x/feed: connects the change log to the channels of api/http/read/channel.h.
  *
- * The name of a channel is its query: a byte of what is asked for, then the service and the prefix
- * of keys. So what a client gets first can be written from the name alone, on any thread. */
+ * A channel's name encodes its query: a byte of flags, the service and the key prefix. Any thread
+ * can therefore render a subscriber's initial output from the name alone.
+ *
+ * Small changes are written on the event loop, once for all channels. A subscriber that reconnects,
+ * or meets a command that is too large for the loop, replays the change log on a thread. If that is
+ * too large as well, the subscriber is reset. */
 #include "api/history/feed.h"
 
 #include <assert.h>
@@ -12,250 +16,278 @@
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/service_names.h"
 
+enum { NAME_AS_EVENTS = 1, NAME_CATALOG = 2, NAME_KEYS = 4 };
 enum {
-    FEED_EVENTS = 1,
-    FEED_CATALOG = 2,
-    FEED_KEYS = 4,
-    FEED_LOOK = 256, /* changes that are told in one look on a loop */
-    FEED_AWAY =
-        20000, /* ... and to who was away; behind more of them it is quicker to begin anew */
-    FEED_NAME_MAX = 4096
+    QUERY_SIZE_MAX = 4096,
+    WATCHES_MAX = 4,
+    INDEX_DIGITS_MAX = 19,
+    /* Beyond these limits a reset is cheaper than a replay. */
+    REPLAY_INDEXES_MAX = 20000,
+    REPLAY_ROWS_MAX = 200000,
+    REPLAY_BYTES_MAX = 8 * 1024 * 1024,
 };
 
-/* ---- queries and names ---- */
+static const struct feed_limits loop_limits = {.batch_rows = 256, .command_rows = 2000};
+static const struct feed_limits thread_limits = {REPLAY_ROWS_MAX, REPLAY_ROWS_MAX};
 
-static void name_put(struct buf *b, const struct feed_query *q)
+static void name_encode(struct buf *b, const struct feed_query *q)
 {
-    buf_put_u8(b, (uint8_t)((q->events ? FEED_EVENTS : 0) | (q->catalog ? FEED_CATALOG : 0) |
-                            (q->keys ? FEED_KEYS : 0)));
+    buf_put_u8(b, (uint8_t)((q->as_events ? NAME_AS_EVENTS : 0) | (q->catalog ? NAME_CATALOG : 0) |
+                            (q->keys ? NAME_KEYS : 0)));
     buf_put_u32(b, (uint32_t)q->service.len);
-    for (size_t i = 0; i < q->service.len; i++) { /* in any case of letters it is the same */
+    for (size_t i = 0; i < q->service.len; i++) { /* service names ignore case */
         buf_add_char(b, slice_lower(q->service.p[i]));
     }
     buf_add_slice(b, q->prefix);
 }
 
-static struct feed_query name_read(struct slice name)
+static struct feed_query name_decode(struct slice name)
 {
     struct rd in = rd_of(name);
-    const uint8_t what = rd_u8(&in);
+    const uint8_t flags = rd_u8(&in);
     const struct slice service = rd_bytes(&in);
-    return (struct feed_query){.events = (what & FEED_EVENTS) != 0,
-                               .catalog = (what & FEED_CATALOG) != 0,
-                               .keys = (what & FEED_KEYS) != 0,
+    return (struct feed_query){.as_events = (flags & NAME_AS_EVENTS) != 0,
+                               .catalog = (flags & NAME_CATALOG) != 0,
+                               .keys = (flags & NAME_KEYS) != 0,
                                .service = service,
                                .prefix = rd_raw(&in, rd_left(&in))};
 }
 
-/* ---- channels ---- */
-
-struct feed_sub {
-    struct reg_sub sub;
-    struct feed *feed;
-};
+/* ---- Channels ---- */
 
 struct feed {
     struct feed_target target;
     struct api_channel *channel;
     struct reg_watch *watch;
-    char *name; /* what the query points into; behind the subscriptions */
-    unsigned n_subs, subs_max;
-    struct feed_sub subs[];
+    bool is_invalidated; /* buffered lines may contain a purged value */
+    unsigned n_watches;
+    struct feed_watch {
+        struct reg_sub sub;
+        struct feed *feed;
+    } watches[WATCHES_MAX];
+    char name[]; /* the memory of target.query */
 };
 
 static void on_touched(struct reg_sub *sub)
 {
-    api_channel_touch(container_of(sub, struct feed_sub, sub)->feed->channel);
+    api_channel_touch(container_of(sub, struct feed_watch, sub)->feed->channel);
 }
 
-static void on_mark(struct feed_target *t, uint64_t index)
+static void on_invalidated(struct reg_sub *sub)
 {
-    struct api_channel *c = container_of(t, struct feed, target)->channel;
-    api_channel_mark(c, index);
-    t->full = api_channel_is_full(c);
+    container_of(sub, struct feed_watch, sub)->feed->is_invalidated = true;
+    on_touched(sub);
 }
 
-static void on_add(struct feed_target *t, struct slice object)
+static void on_channel_mark(struct feed_target *t, uint64_t index)
+{
+    struct api_channel *channel = container_of(t, struct feed, target)->channel;
+    api_channel_mark(channel, index);
+    t->is_full = api_channel_is_full(channel);
+}
+
+static void on_channel_add(struct feed_target *t, struct slice object)
 {
     api_channel_add(container_of(t, struct feed, target)->channel, object);
 }
 
-static bool feed_watch(struct feed *f, enum reg_watch_kind kind, struct slice name)
+static bool add_watch(struct feed *f, enum reg_watch_kind kind, struct slice name)
 {
-    assert(f->n_subs < f->subs_max);
-    struct reg_sub *sub = &f->subs[f->n_subs].sub;
-    f->subs[f->n_subs++].feed = f;
-    list_init(&sub->link);
-    sub->touched = on_touched;
-    return reg_watch_add(f->watch, sub, kind, name) == 0;
+    assert(f->n_watches < WATCHES_MAX);
+    struct feed_watch *watch = &f->watches[f->n_watches++];
+    watch->feed = f;
+    watch->sub.touched = kind == REG_W_KEY ? on_invalidated : on_touched;
+    list_init(&watch->sub.link);
+    return reg_watch_add(f->watch, &watch->sub, kind, name) == 0;
 }
 
-static void feed_close(void *own)
+static bool add_watches(struct feed *f)
 {
-    struct feed *f = own;
-    for (unsigned i = 0; i < f->n_subs; i++) {
-        reg_watch_remove(f->watch, &f->subs[i].sub);
+    const struct slice none = {NULL, 0};
+    const struct feed_query *q = &f->target.query;
+    if (q->catalog) {
+        return add_watch(f, REG_W_NODES, none) && add_watch(f, REG_W_INSTANCES, none) &&
+               add_watch(f, REG_W_CHECKS, none);
+    }
+    if (q->service.len > 0 && !add_watch(f, REG_W_SERVICE, q->service)) {
+        return false;
+    }
+    /* No key has an empty name, so only a purge or a restore, which touch all keys, touches it. */
+    return !q->keys || (add_watch(f, REG_W_PREFIX, q->prefix) && add_watch(f, REG_W_KEY, none));
+}
+
+static void feed_close(void *feed)
+{
+    struct feed *f = feed;
+    for (unsigned i = 0; i < f->n_watches; i++) {
+        reg_watch_remove(f->watch, &f->watches[i].sub);
     }
     free(f);
 }
 
-/* How many keys a channel of this name watches. */
-static unsigned feed_subs(struct slice name)
+static void *feed_open(struct api_channel *channel, struct api_req *r, struct slice name)
 {
-    const struct feed_query q = name_read(name);
-    return (q.catalog ? 3U : 0) + (q.service.len > 0 ? 1U : 0) + (q.keys ? 1U : 0);
-}
-
-static void *feed_open(struct api_channel *c, struct api_req *r, struct slice name)
-{
-    const struct slice none = {NULL, 0};
-    const unsigned subs = feed_subs(name);
-    struct feed *f = calloc(1, sizeof *f + subs * sizeof f->subs[0] + name.len);
+    struct feed *f = calloc(1, sizeof *f + name.len);
     if (f == NULL) {
         return NULL;
     }
-    f->subs_max = subs;
-    f->name = (char *)&f->subs[subs];
     memcpy(f->name, name.p, name.len);
-    f->channel = c;
+    const struct feed_query q = name_decode(slice_of(f->name, name.len));
+    const struct acl *acl = api_channel_acl(channel);
+    f->channel = channel;
     f->watch = reg_reader_watch(r->reader);
-    f->target.query = name_read(slice_of(f->name, name.len));
-    f->target.acl = api_channel_acl(c);
-    f->target.listing = key_listing_of(r->server, f->target.acl, f->target.query.prefix);
-    f->target.out = api_channel_out(c);
-    f->target.mark = on_mark;
-    f->target.add = on_add;
-    const struct feed_query *q = &f->target.query;
-    bool good = true;
-    if (q->catalog) {
-        good = feed_watch(f, REG_W_NODES, none) && feed_watch(f, REG_W_INSTANCES, none) &&
-               feed_watch(f, REG_W_CHECKS, none);
-    } else if (q->service.len > 0) {
-        api_channel_reads(c, DEMAND_SERVICE, q->service);
-        good = feed_watch(f, REG_W_SERVICE, q->service);
-    } else {
-        api_channel_reads(c, DEMAND_KEYS, q->prefix);
+    f->target = (struct feed_target){.query = q,
+                                     .acl = acl,
+                                     .listing = key_listing_of(r->server, acl, q.prefix),
+                                     .out = api_channel_out(channel),
+                                     .mark = on_channel_mark,
+                                     .add = on_channel_add};
+    if (q.service.len > 0) {
+        api_channel_reads(channel, DEMAND_SERVICE, q.service);
+    } else if (q.keys) {
+        api_channel_reads(channel, DEMAND_KEYS, q.prefix);
     }
-    if (good && q->keys) {
-        good = feed_watch(f, REG_W_PREFIX, q->prefix);
-    }
-    if (!good) {
+    if (!add_watches(f)) {
         feed_close(f);
         return NULL;
     }
     return f;
 }
 
-static void feed_add_target(void *own, void *arg)
-{
-    struct feed *f = own;
-    f->target.open = f->target.full = false;
-    list_push(arg, &f->target.link);
-}
-
-static int feed_look(struct api_channels *all, struct reg_reader *rd, uint64_t from, uint64_t *upto)
-{
+struct feed_poll {
     struct list targets;
-    list_init(&targets);
-    api_channels_each(all, feed_add_target, &targets);
-    return feed_tell(&targets, rd, from, FEED_LOOK, upto);
-}
+    bool is_invalidated;
+};
 
-static void feed_sign(void *own, uint64_t index)
+static void collect_target(void *feed, void *arg)
 {
-    feed_end(&((struct feed *)own)->target, index);
+    struct feed *f = feed;
+    struct feed_poll *poll = arg;
+    poll->is_invalidated = poll->is_invalidated || f->is_invalidated;
+    f->is_invalidated = f->target.line_is_open = f->target.is_full = false;
+    list_push(&poll->targets, &f->target.link);
 }
 
-/* ---- what a client gets first ---- */
+static int feed_poll(struct api_channels *all, struct reg_reader *rd, uint64_t from, uint64_t *upto)
+{
+    struct feed_poll poll = {.is_invalidated = false};
+    list_init(&poll.targets);
+    api_channels_each(all, collect_target, &poll);
+    if (poll.is_invalidated) {
+        return E_AGAIN;
+    }
+    const int rc = feed_write_changes(&poll.targets, rd, from, loop_limits, upto);
+    return rc == E_TOOBIG ? E_AGAIN : rc;
+}
 
-struct feed_starting {
+static void feed_heartbeat(void *feed, uint64_t index)
+{
+    struct feed *f = feed;
+    f->target.line_is_open = false; /* a failed poll leaves it set, and discards the line */
+    feed_end(&f->target, index);
+}
+
+/* ---- Initial output ---- */
+
+struct feed_replay {
     struct feed_target target;
     struct api_start *start;
 };
 
-static void on_start_mark(struct feed_target *t, uint64_t index)
+static void on_replay_mark(struct feed_target *t, uint64_t index)
 {
-    api_start_mark(container_of(t, struct feed_starting, target)->start, index, t->out->len);
+    api_start_mark(container_of(t, struct feed_replay, target)->start, index, t->out->len);
 }
 
-/* What it has missed. False: it must begin anew. */
-static bool start_missed(struct api_req *r, struct api_start *s, struct feed_target *t)
+static void on_replay_add(struct feed_target *t, struct slice object)
+{
+    t->is_full = t->is_full || t->out->len + object.len > REPLAY_BYTES_MAX;
+    if (!t->is_full) {
+        buf_add_slice(t->out, object);
+    }
+}
+
+/* Writes the changes that the subscriber has missed. Returns false if it needs a reset instead. */
+static bool replay_changes(struct api_req *r, struct api_start *start, struct feed_target *t)
 {
     struct list targets;
     const uint64_t newest = reg_read_index(r->reader);
-    const unsigned most = api_is_long_read(r) ? FEED_AWAY : FEED_LOOK;
-    if (s->from == 0 || s->from > newest || newest - s->from > FEED_AWAY) {
+    const bool on_thread = api_is_long_read(r);
+    if (start->from == 0 || start->from > newest || newest - start->from > REPLAY_INDEXES_MAX) {
         return false;
     }
     list_init(&targets);
     list_push(&targets, &t->link);
-    const int rc = feed_tell(&targets, r->reader, s->from, most, &s->upto);
-    const bool told = rc == 0 || rc == E_AGAIN;
-    if (told && s->upto < newest && !api_is_long_read(r)) {
-        t->out->failed = true; /* too long for the loop: it begins anew on a thread */
+    (void)reg_read_as(r->reader, NULL); /* so that hidden changes count toward the limits */
+    const int rc = feed_write_changes(&targets, r->reader, start->from,
+                                      on_thread ? thread_limits : loop_limits, &start->upto);
+    (void)reg_read_as(r->reader, r->acl);
+    if (rc == 0 && start->upto == newest && !t->is_full) {
+        return true;
     }
-    return told;
+    if (rc == E_NOTFOUND || on_thread) {
+        return false;
+    }
+    t->out->failed = true; /* the request is rendered again on a thread */
+    return true;
 }
 
 static void feed_start(struct api_req *r, struct buf *out)
 {
-    struct api_start *s = r->user;
-    struct feed_starting x = {
-        .target = {.query = name_read(s->name), .acl = r->acl, .out = out, .mark = on_start_mark},
-        .start = s};
-    struct feed_target *t = &x.target;
-    t->listing = key_listing_of(r->server, r->acl, t->query.prefix);
-    api_start_unmark(s);
-    (void)reg_read_as(r->reader, NULL); /* so that hidden changes count towards the limit */
-    if (start_missed(r, s, t)) {
-        feed_end(t, s->upto);
+    struct api_start *start = r->user;
+    struct feed_target target = {.query = name_decode(start->name), .acl = r->acl, .out = out};
+    target.listing = key_listing_of(r->server, r->acl, target.query.prefix);
+    struct feed_replay replay = {.target = target, .start = start};
+    replay.target.mark = on_replay_mark;
+    replay.target.add = on_replay_add;
+    api_start_unmark(start);
+    if (replay_changes(r, start, &replay.target)) {
+        feed_end(&replay.target, start->upto);
         return;
     }
-    api_start_unmark(s);
+    api_start_unmark(start);
     buf_reset(out);
-    t->open = false;
-    t->mark = NULL;
     (void)reg_read_as(r->reader, r->acl);
-    feed_tell_all(t, r->reader);
-    s->upto = reg_read_index(r->reader);
-    feed_end(t, s->upto);
+    feed_write_state(&target, r->reader);
+    start->upto = reg_read_index(r->reader);
+    feed_end(&target, start->upto);
 }
 
 static const struct api_source feed_source = {.open = feed_open,
                                               .close = feed_close,
-                                              .look = feed_look,
-                                              .sign = feed_sign,
+                                              .look = feed_poll,
+                                              .sign = feed_heartbeat,
                                               .start = feed_start};
 
-/* ---- the endpoint ---- */
+/* ---- The endpoint ---- */
 
-/* May the caller see other things now than after the change @index? Then what it has is not what it
- * would have been told. */
-static bool rights_changed(struct api_req *r, uint64_t index)
+/* Returns false if the subscriber's copy at @index is not a valid base for further changes. */
+static bool can_resume(struct api_req *r, uint64_t index)
 {
     const struct slice none = {NULL, 0};
     struct reg_acl token;
-    if (r->who == NULL) {
-        return false;
-    }
     reg_read_begin(r->reader);
-    const bool changed =
-        reg_index(r->reader, REG_W_ACL_POLICIES, none) > index ||
-        reg_index(r->reader, REG_W_ACL_ROLES, none) > index ||
-        (reg_acl_find(r->reader, REG_ACL_TOKEN, slice_str(r->who->accessor), &token) &&
-         token.modify_index > index);
+    /* After the read barrier, a higher index belongs to another cluster. A stale server may only
+     * be behind, so its channel waits for that index for a few seconds. */
+    const bool is_foreign = api_consistency(r) != API_STALE && index > reg_read_index(r->reader);
+    const bool permissions_changed =
+        r->who != NULL &&
+        (reg_index(r->reader, REG_W_ACL_POLICIES, none) > index ||
+         reg_index(r->reader, REG_W_ACL_ROLES, none) > index ||
+         (reg_acl_find(r->reader, REG_ACL_TOKEN, slice_str(r->who->accessor), &token) &&
+          token.modify_index > index));
     reg_read_end(r->reader);
-    return changed;
+    return !is_foreign && !permissions_changed;
 }
 
-/* Where the caller goes on: a browser that comes again says so in a header. */
-static bool asked_from(struct api_req *r, uint64_t *from)
+/* Reads the index to resume from. A browser that reconnects sends it in a header. */
+static bool parse_from(struct api_req *r, uint64_t *from)
 {
     const struct slice header = api_header(r, "Last-Event-ID");
     const struct slice text = header.len > 0 ? header : listing_param(r, "from");
     *from = 0;
     for (size_t i = 0; i < text.len; i++) {
-        if (text.p[i] < '0' || text.p[i] > '9' || i > 18) {
+        if (text.p[i] < '0' || text.p[i] > '9' || i >= INDEX_DIGITS_MAX) {
             return false;
         }
         *from = *from * 10 + (uint64_t)(text.p[i] - '0');
@@ -263,38 +295,36 @@ static bool asked_from(struct api_req *r, uint64_t *from)
     return true;
 }
 
-/* False: there is no such form. */
-static bool asked_events(struct api_req *r, bool *events)
+static bool parse_format(struct api_req *r, bool *as_events)
 {
     const struct slice as = listing_param(r, "as");
     const struct slice accept = api_header(r, "Accept");
-    *events =
-        slice_is(as, "events") || (as.len == 0 && accept.len > 0 &&
-                                   memmem(accept.p, accept.len, "text/event-stream", 17) != NULL);
-    return as.len == 0 || *events || slice_is(as, "lines");
+    const struct slice type = SLICE_LIT("text/event-stream");
+    *as_events = slice_is(as, "events") || (as.len == 0 && accept.len > 0 &&
+                                            memmem(accept.p, accept.len, type.p, type.len) != NULL);
+    return as.len == 0 || *as_events || slice_is(as, "lines");
 }
 
-static bool may_follow(struct api_req *r, const struct feed_query *q)
+/* Returns the error message if the caller lacks a permission for @q, and otherwise NULL. */
+static const char *find_denial(struct api_req *r, const struct feed_query *q)
 {
-    const char *text = q->catalog           ? api_denial_any(r, ACL_SERVICE)
-                       : q->service.len > 0 ? api_denial(r, ACL_SERVICE, q->service, ACL_READ)
-                                            : NULL;
-    text = text == NULL && q->keys ? api_denial_any(r, ACL_KEY) : text;
-    text = text == NULL && q->keys ? key_listing_denial(r, q->prefix) : text;
-    if (text != NULL) {
-        api_reply_denied(r, text);
+    const char *denial = NULL;
+    if (q->catalog) {
+        denial = api_denial_any(r, ACL_SERVICE);
+    } else if (q->service.len > 0) {
+        denial = api_denial(r, ACL_SERVICE, q->service, ACL_READ);
     }
-    return text == NULL;
+    denial = denial == NULL && q->keys ? api_denial_any(r, ACL_KEY) : denial;
+    return denial == NULL && q->keys ? key_listing_denial(r, q->prefix) : denial;
 }
 
-static void feed_begin(struct api_req *r)
+static void feed_subscribe(struct api_req *r)
 {
     struct feed_query q = {.service = listing_param(r, "service")};
-    struct buf *name = api_buf(r);
     uint64_t from;
     q.keys = api_param(r, "key", &q.prefix);
     q.catalog = q.service.len == 0 && !q.keys;
-    if (!asked_events(r, &q.events) || !asked_from(r, &from)) {
+    if (!parse_format(r, &q.as_events) || !parse_from(r, &from)) {
         api_reply_error(r, 400,
                         "Invalid value for ?as or ?from: ?as must be events or lines, and ?from "
                         "must be an index");
@@ -304,19 +334,23 @@ static void feed_begin(struct api_req *r)
         api_reply_error(r, 400, "The feed does not support ?at: use ?from to start after an index");
         return;
     }
-    if (q.service.len + q.prefix.len > FEED_NAME_MAX) {
+    if (q.service.len + q.prefix.len > QUERY_SIZE_MAX) {
         api_reply_error(r, 400, "?service or ?key is too long");
         return;
     }
-    if (may_follow(r, &q)) {
-        name_put(name, &q);
-        api_follow(r, &feed_source, buf_slice(name),
-                   q.events ? "text/event-stream" : "application/x-ndjson",
-                   from != 0 && rights_changed(r, from) ? 0 : from);
+    const char *denial = find_denial(r, &q);
+    if (denial != NULL) {
+        api_reply_denied(r, denial);
+        return;
     }
+    struct buf *name = api_buf(r);
+    name_encode(name, &q);
+    api_follow(r, &feed_source, buf_slice(name),
+               q.as_events ? "text/event-stream" : "application/x-ndjson",
+               from != 0 && can_resume(r, from) ? from : 0);
 }
 
 void feed_get(struct api_req *r)
 {
-    api_await_read(r, feed_begin);
+    api_await_read(r, feed_subscribe);
 }

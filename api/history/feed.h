@@ -1,77 +1,73 @@
-/* For api/console/ only: what /v1/x/feed tells, line by line.
+/* The parts of GET /v1/x/feed. docs/reference/feed.md describes the stream.
  *
- * A *line* is a JSON object: an instance, a node or a key as it is now, or that it is gone. The
- * last line of a change has its index, which makes it a mark (api/http/endpoint.h): a reader that
- * has it knows all up to there. A line that begins anew says so ({"Reset":true}): what came before
- * counts for nothing; all there is follows, up to a line with nothing but the index.
- *
- * A line follows from the index of its change alone, so all servers write the same. */
+ * A line is a JSON object with the state of an instance, node or key, or with its deletion. The
+ * last line of a change has the change's index, which is a channel mark (api/http/endpoint.h). The
+ * lines depend only on the change, so all servers write the same ones. */
 #ifndef API_HISTORY_FEED_H_
 #define API_HISTORY_FEED_H_
 
 #include "api/endpoints/key_listing.h"
 #include "base/list.h"
-#include "base/text/json.h"
 #include "registry/catalog/condition.h"
 
-/* What a reader asks for. */
 struct feed_query {
-    bool events;          /* as server-sent events, not as lines */
+    bool as_events;       /* server-sent events instead of JSON lines */
     bool catalog;         /* all instances and nodes */
-    struct slice service; /* the instances of this one; empty: of none */
-    bool keys;            /* the keys that begin with the next */
+    struct slice service; /* the instances of this service, if it is not empty */
+    bool keys;            /* the keys that start with @prefix */
     struct slice prefix;
 };
 
-/* Where lines go: to all who ask for the same and may see the same. */
+/* The output for all subscribers with the same query and permissions. */
 struct feed_target {
     struct list link;
     struct feed_query query;
-    const struct acl *acl; /* what they may see; NULL: everything */
+    const struct acl *acl;      /* NULL allows everything */
     struct key_listing listing; /* of query.prefix */
     struct buf *out;
-    /* All up to @index is in @out; may be NULL. */
+    /* Called when @out has all changes up to @index. May be NULL. */
     void (*mark)(struct feed_target *t, uint64_t index);
-    /* Append an object to @out; NULL: copy it there. */
+    /* Appends an object to @out. If it is NULL, the object is copied. */
     void (*add)(struct feed_target *t, struct slice object);
-    bool full; /* set by @mark: no further change may be told now */
-    bool open; /* a line has no end yet, as it may be the last of its change */
+    bool is_full;      /* set by @mark to stop after the current change */
+    bool line_is_open; /* the last line is not terminated, because it may need the index */
 };
 
-/* Add the line @object, a JSON object without its last bracket. */
-void feed_add(struct feed_target *t, struct slice object);
-/* All up to @index was told. With nothing but that to say, if there is no line. */
+/* Starts a line with @object, which lacks its closing brace. Fails t->out if @object has failed. */
+void feed_add(struct feed_target *t, const struct buf *object);
+/* Ends a change with @index, on a line of its own if no line is open. */
 void feed_end(struct feed_target *t, uint64_t index);
-/* ... the same if there is a line; else nothing. */
-void feed_end_if_open(struct feed_target *t, uint64_t index);
 
-/* Lines without their last bracket. */
-void feed_put_instance(struct buf *b,
-                       struct reg_reader *rd,
-                       const struct reg_service *s,
-                       const struct reg_condition *c);
-void feed_put_instance_gone(struct buf *b, const struct reg_service *s);
-void feed_put_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n);
-void feed_put_node_gone(struct buf *b, struct slice name);
-void feed_put_key(struct buf *b, const struct reg_kv *e);
-void feed_put_key_gone(struct buf *b, struct slice key);
+/* These replace the content of @b with an object that lacks its closing brace. A NULL @condition
+ * or a false @exists gives the object's deletion. */
+void feed_format_instance(struct buf *b,
+                          struct reg_reader *rd,
+                          const struct reg_service *s,
+                          const struct reg_condition *condition);
+void feed_format_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n, bool exists);
+void feed_format_key(struct buf *b, const struct reg_kv *kv, bool exists);
 
-/* Does @t get this? */
+/* These return true if the query of @t selects the object and its permissions allow it. */
 bool feed_wants_instance(const struct feed_target *t, const struct reg_service *s);
 bool feed_wants_node(const struct feed_target *t, struct slice name);
 bool feed_wants_key(const struct feed_target *t, struct slice key);
 
-/* Tell the @targets what came behind the index @from: at most some @changes more than the last one
- * takes, and up to *@upto. In a bracket of @rd that shows everything, and now. E_AGAIN: it is done,
- * and more is to come (reg_changelog_lag()). E_NOTFOUND: that is not remembered; E_TOOBIG: one
- * change concerns too many. Some was told then. */
-int feed_tell(struct list *targets,
-              struct reg_reader *rd,
-              uint64_t from,
-              unsigned changes,
-              uint64_t *upto);
+/* Writes a reset and the whole state to @t. @rd must be filtered by t->acl. */
+void feed_write_state(struct feed_target *t, struct reg_reader *rd);
 
-/* Tell @t everything there is, within a bracket of @rd that shows what it may see. */
-void feed_tell_all(struct feed_target *t, struct reg_reader *rd);
+/* Limits of feed_write_changes(), in rows that it reads. */
+struct feed_limits {
+    unsigned batch_rows;   /* it stops at the end of the command that reaches this total */
+    unsigned command_rows; /* it fails at a command with more rows */
+};
+
+/* Writes the changes after the index @from to @targets, and sets *@upto to the last index that it
+ * covers. @rd must be unfiltered and at the current index. Returns 0, E_NOTFOUND if history does
+ * not reach back to @from, or E_TOOBIG. After an error the output is incomplete. */
+int feed_write_changes(struct list *targets,
+                       struct reg_reader *rd,
+                       uint64_t from,
+                       struct feed_limits limits,
+                       uint64_t *upto);
 
 #endif

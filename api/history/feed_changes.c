@@ -1,202 +1,158 @@
-/* Each change is told as it was then: the reader goes back to it (reg_changelog_read_after()). */
+/* Converts the change log to feed lines. Each object is formatted once for all targets, with the
+ * state that it had after its change. */
 #include "api/history/feed.h"
+#include "base/hash.h"
 #include "registry/acl/visibility.h"
-#include "registry/catalog/maintenance.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/snapshot/snapshot.h"
 
-enum {
-    TOLD = 32,        /* instances that are told once for a change, whatever it wrote of them */
-    LINES_MAX = 2000, /* of one change, and instances of its node: some 20 ms each */
-    ROWS_MAX = 10000
-};
+enum { WRITTEN_MAX = 32 }; /* further objects of a command can be repeated, which is harmless */
 
-struct teller {
+struct feed_writer {
     struct list *targets;
-    struct reg_reader *rd; /* shows what was after the change that is told */
-    uint64_t index;        /* of the change that is told; 0: none */
-    uint64_t told[TOLD];
-    unsigned n_told;
-    unsigned lines;
-    bool full; /* a target takes no further change */
+    struct reg_reader *rd;
     struct buf object;
-    int rc;
+    /* The current command: */
+    uint64_t index;
+    unsigned rows;
+    uint64_t written[WRITTEN_MAX]; /* hashes of its instances and nodes */
+    unsigned n_written;
 };
 
-/* ---- one change ---- */
-
-static void teller_end(struct teller *x)
+static struct feed_target *target_of(struct list *link)
 {
-    if (x->index == 0) {
-        return;
-    }
-    for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
-        struct feed_target *t = container_of(l, struct feed_target, link);
-        feed_end_if_open(t, x->index);
-        x->full = x->full || t->full;
-    }
-    x->index = 0;
+    return container_of(link, struct feed_target, link);
 }
 
-/* What follows belongs to the change @index. */
-static void teller_begin(struct teller *x, uint64_t index)
+/* Ends the current command. Returns false if a target accepts no further changes. */
+static bool end_command(struct feed_writer *w)
 {
-    if (x->index == index) {
-        return;
+    bool has_space = true;
+    for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
+        if (target_of(l)->line_is_open) {
+            feed_end(target_of(l), w->index);
+        }
+        has_space = has_space && !target_of(l)->is_full;
     }
-    teller_end(x);
-    x->index = index;
-    x->n_told = x->lines = 0;
+    w->rows = w->n_written = 0;
+    return has_space;
 }
 
-/* False: the change has told of this already. */
-static bool teller_note(struct teller *x, struct slice node, struct slice id)
+/* Returns true the first time that the command writes this instance, or node if @id is empty. */
+static bool is_first_write(struct feed_writer *w, struct slice node, struct slice id)
 {
-    uint64_t hash = 14695981039346656037u; /* FNV-1a; one that is equal by chance is told twice */
-    for (size_t i = 0; i < node.len; i++) {
-        hash = (hash ^ (unsigned char)slice_lower(node.p[i])) * 1099511628211u;
-    }
-    hash = hash * 1099511628211u;
-    for (size_t i = 0; i < id.len; i++) {
-        hash = (hash ^ (unsigned char)id.p[i]) * 1099511628211u;
-    }
-    for (unsigned i = 0; i < x->n_told; i++) {
-        if (x->told[i] == hash) {
+    const uint64_t hash = hash64(hash64_step(hash64(HASH64_INIT, node), 0), id);
+    for (unsigned i = 0; i < w->n_written; i++) {
+        if (w->written[i] == hash) {
             return false;
         }
     }
-    if (x->n_told < TOLD) {
-        x->told[x->n_told++] = hash;
+    if (w->n_written < WRITTEN_MAX) {
+        w->written[w->n_written++] = hash;
     }
     return true;
 }
 
-/* ---- instances ---- */
-
-/* Send @t a line of its own, based only on the checks that it can see. */
-static void tell_instance_filtered(struct teller *x,
-                                   struct feed_target *t,
-                                   const struct reg_service *s)
+/* Writes a line for @t alone, based only on the checks that it can read. */
+static void write_filtered_instance(struct feed_writer *w,
+                                    struct feed_target *t,
+                                    const struct reg_service *s)
 {
     struct buf object = BUF_INIT;
-    struct reg_condition c;
-    const struct acl *as = reg_read_as(x->rd, t->acl);
-    reg_condition(x->rd, s, &c);
-    feed_put_instance(&object, x->rd, s, &c);
-    (void)reg_read_as(x->rd, as);
-    feed_add(t, buf_slice(&object));
-    t->out->failed = t->out->failed || !buf_ok(&object);
+    struct reg_condition condition;
+    const struct acl *previous = reg_read_as(w->rd, t->acl);
+    reg_condition(w->rd, s, &condition);
+    feed_format_instance(&object, w->rd, s, &condition);
+    (void)reg_read_as(w->rd, previous);
+    feed_add(t, &object);
     buf_fini(&object);
 }
 
-static void tell_instance(struct teller *x, const struct reg_service *s, bool exists)
+static void write_instance(struct feed_writer *w, const struct reg_service *s, bool exists)
 {
-    struct reg_condition c = {.checked = false};
-    buf_reset(&x->object);
-    for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
-        struct feed_target *t = container_of(l, struct feed_target, link);
+    struct reg_condition condition = {.checked = false};
+    buf_reset(&w->object);
+    for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
+        struct feed_target *t = target_of(l);
         if (!feed_wants_instance(t, s)) {
             continue;
         }
-        if (x->object.len == 0 && exists) {
-            reg_condition(x->rd, s, &c);
-            feed_put_instance(&x->object, x->rd, s, &c);
-        } else if (x->object.len == 0) {
-            feed_put_instance_gone(&x->object, s);
+        if (w->object.len == 0) {
+            if (exists) {
+                reg_condition(w->rd, s, &condition);
+            }
+            feed_format_instance(&w->object, w->rd, s, exists ? &condition : NULL);
         }
-        x->lines++;
         /* A check keeps its service name when another service reuses the instance ID. */
-        if (c.checked && !reg_check_is_visible(t->acl, &c.by)) {
-            tell_instance_filtered(x, t, s);
-            continue;
+        if (condition.checked && !reg_check_is_visible(t->acl, &condition.by)) {
+            write_filtered_instance(w, t, s);
+        } else {
+            feed_add(t, &w->object);
         }
-        feed_add(t, buf_slice(&x->object));
-        t->out->failed = t->out->failed || !buf_ok(&x->object);
     }
 }
 
-static void on_instance_id(struct teller *x, struct slice node, struct slice id)
+static void write_node(struct feed_writer *w, const struct reg_node *node, bool exists)
 {
-    struct reg_service s;
-    if (teller_note(x, node, id) && reg_service_find(x->rd, node, id, &s)) {
-        tell_instance(x, &s, true);
+    buf_reset(&w->object);
+    for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
+        if (feed_wants_node(target_of(l), node->name)) {
+            if (w->object.len == 0) {
+                feed_format_node(&w->object, w->rd, node, exists);
+            }
+            feed_add(target_of(l), &w->object);
+        }
     }
 }
 
-static void on_service(struct teller *x, const struct reg_change *c)
+static void write_key(struct feed_writer *w, const struct reg_kv *kv, bool exists)
 {
-    const struct reg_service *was = &c->before.service;
-    const struct reg_service *is = &c->after.service;
-    if (c->existed && (!c->exists || !slice_ieq(was->name, is->name))) {
-        tell_instance(x, was, false);
-    }
-    if (c->exists) {
-        on_instance_id(x, is->node, is->id);
+    buf_reset(&w->object);
+    for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
+        if (feed_wants_key(target_of(l), kv->key)) {
+            if (w->object.len == 0) {
+                feed_format_key(&w->object, kv, exists);
+            }
+            feed_add(target_of(l), &w->object);
+        }
     }
 }
 
-/* All on the node, for which something of the node itself has changed: @living: whether it lives;
- * @address: where it is. */
-static void on_all_of_node(struct teller *x, struct slice node, bool living, bool address)
+/* Writes the instance @id of @node, or the node itself if @id is empty, if it exists. */
+static void write_current(struct feed_writer *w, struct slice node, struct slice id)
+{
+    struct reg_record record;
+    if (!is_first_write(w, node, id)) {
+        return;
+    }
+    if (id.len > 0 && reg_service_find(w->rd, node, id, &record.service)) {
+        write_instance(w, &record.service, true);
+    } else if (id.len == 0 && reg_node_find(w->rd, node, &record.node)) {
+        write_node(w, &record.node, true);
+    }
+}
+
+/* Writes the instances of a node that a change of its address, or else of its @check, affects. */
+static void write_node_instances(struct feed_writer *w,
+                                 struct slice node,
+                                 const struct reg_check *check,
+                                 unsigned rows_max)
 {
     struct reg_iter it;
     struct reg_service s;
-    unsigned rows = 0;
-    reg_node_services(x->rd, &it, node);
-    while (reg_node_services_next(&it, &s) && x->rc == 0) {
-        const bool concerned =
-            address ? s.address.len == 0 : living || s.origin != REG_ORIGIN_CLUSTER;
-        if (concerned) {
-            tell_instance(x, &s, true);
+    const bool is_liveness = check != NULL && slice_is(check->check_id, "serfHealth");
+    reg_node_services(w->rd, &it, node);
+    while (reg_node_services_next(&it, &s) && ++w->rows <= rows_max) {
+        if (check == NULL ? s.address.len == 0 : is_liveness || s.origin != REG_ORIGIN_CLUSTER) {
+            write_instance(w, &s, true);
         }
-        x->rc = x->lines > LINES_MAX || ++rows > ROWS_MAX ? E_TOOBIG : 0;
     }
     reg_iter_end(&it);
 }
 
-/* ---- nodes, checks, keys ---- */
-
-static void on_node_name(struct teller *x, struct slice name)
-{
-    struct reg_node n;
-    if (!teller_note(x, name, slice_of(NULL, 0)) || !reg_node_find(x->rd, name, &n)) {
-        return;
-    }
-    buf_reset(&x->object);
-    for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
-        struct feed_target *t = container_of(l, struct feed_target, link);
-        if (feed_wants_node(t, name)) {
-            if (x->object.len == 0) {
-                feed_put_node(&x->object, x->rd, &n);
-            }
-            feed_add(t, buf_slice(&x->object));
-        }
-    }
-}
-
-static void on_node(struct teller *x, const struct reg_change *c)
-{
-    if (c->exists) {
-        on_node_name(x, c->after.node.name);
-        if (c->existed && !slice_eq(c->before.node.address, c->after.node.address)) {
-            on_all_of_node(x, c->after.node.name, false, true);
-        }
-        return;
-    }
-    buf_reset(&x->object);
-    feed_put_node_gone(&x->object, c->before.node.name);
-    for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
-        struct feed_target *t = container_of(l, struct feed_target, link);
-        if (feed_wants_node(t, c->before.node.name)) {
-            feed_add(t, buf_slice(&x->object));
-        }
-    }
-}
-
-/* Does a check that says @b instead of @a make any difference? Most changes are of outputs that
- * nobody is shown. */
-static bool says_the_same(const struct reg_check *a, const struct reg_check *b)
+/* Most changes of a check only replace output that the feed does not show. */
+static bool has_same_effect(const struct reg_check *a, const struct reg_check *b)
 {
     const enum reg_state state = reg_state_of_check(b);
     return reg_state_of_check(a) == state && slice_eq(a->service_id, b->service_id) &&
@@ -204,106 +160,103 @@ static bool says_the_same(const struct reg_check *a, const struct reg_check *b)
            (state == REG_IS_PASSING || slice_eq(reg_check_line(a), reg_check_line(b)));
 }
 
-static void on_check(struct teller *x, const struct reg_change *c)
+static void write_check(struct feed_writer *w, const struct reg_check *check, unsigned rows_max)
 {
-    const struct reg_check *k = c->exists ? &c->after.check : &c->before.check;
-    if (c->existed && c->exists && says_the_same(&c->before.check, k)) {
-        return;
-    }
-    if (c->existed && c->exists && !slice_eq(c->before.check.service_id, k->service_id)) {
-        on_instance_id(x, k->node, c->before.check.service_id);
-    }
-    if (k->service_id.len > 0) {
-        on_instance_id(x, k->node, k->service_id);
-    } else {
-        on_node_name(x, k->node);
-        on_all_of_node(x, k->node, slice_is(k->check_id, "serfHealth"), false);
+    write_current(w, check->node, check->service_id);
+    if (check->service_id.len == 0) {
+        write_node_instances(w, check->node, check, rows_max);
     }
 }
 
-static void on_key(struct teller *x, const struct reg_change *c)
+static void write_change(struct feed_writer *w, const struct reg_change *c, unsigned rows_max)
 {
-    const struct reg_kv *e = c->exists ? &c->after.kv : &c->before.kv;
-    buf_reset(&x->object);
-    for (struct list *l = x->targets->next; l != x->targets; l = l->next) {
-        struct feed_target *t = container_of(l, struct feed_target, link);
-        if (!feed_wants_key(t, e->key)) {
-            continue;
-        }
-        if (x->object.len == 0 && c->exists) {
-            feed_put_key(&x->object, e);
-        } else if (x->object.len == 0) {
-            feed_put_key_gone(&x->object, e->key);
-        }
-        feed_add(t, buf_slice(&x->object));
-        t->out->failed = t->out->failed || !buf_ok(&x->object);
-    }
-}
-
-static void on_change(struct teller *x, const struct reg_change *c)
-{
+    const struct reg_record *before = &c->before;
+    const struct reg_record *last = c->exists ? &c->after : before;
+    const bool is_update = c->existed && c->exists;
     switch (c->kind) {
         case REG_KIND_NODE:
-            on_node(x, c);
+            if (!c->exists || is_first_write(w, last->node.name, SLICE_LIT(""))) {
+                write_node(w, &last->node, c->exists);
+            }
+            if (is_update && !slice_eq(before->node.address, last->node.address)) {
+                write_node_instances(w, last->node.name, NULL, rows_max);
+            }
             break;
         case REG_KIND_SERVICE:
-            on_service(x, c);
+            if (!c->exists || (is_update && !slice_ieq(before->service.name, last->service.name))) {
+                write_instance(w, &before->service, false);
+            }
+            if (c->exists) {
+                write_current(w, last->service.node, last->service.id);
+            }
             break;
         case REG_KIND_CHECK:
-            on_check(x, c);
+            if (is_update && !slice_eq(before->check.service_id, last->check.service_id)) {
+                write_check(w, &before->check, rows_max);
+            }
+            if (!is_update || !has_same_effect(&before->check, &last->check)) {
+                write_check(w, &last->check, rows_max);
+            }
             break;
         case REG_KIND_KV:
-            on_key(x, c);
+            write_key(w, &last->kv, c->exists);
             break;
     }
 }
 
-/* ---- all of them ---- */
-
-/* What somebody among them follows. */
-static unsigned feed_kinds(const struct list *targets)
+/* Restricts @log to the kinds that the targets need, and to the key prefix of a sole target. */
+static void filter_log(struct reg_changelog *log, struct list *targets)
 {
     unsigned kinds = 0;
-    for (const struct list *l = targets->next; l != targets; l = l->next) {
-        const struct feed_query *q =
-            &container_of((struct list *)(uintptr_t)l, struct feed_target, link)->query;
-        kinds |= q->keys ? 1u << REG_KIND_KV : 0;
-        kinds |= q->catalog || q->service.len > 0
-                     ? 1u << REG_KIND_NODE | 1u << REG_KIND_SERVICE | 1u << REG_KIND_CHECK
-                     : 0;
+    for (struct list *l = targets->next; l != targets; l = l->next) {
+        const struct feed_query *query = &target_of(l)->query;
+        kinds |= query->keys ? 1U << REG_KIND_KV : 0;
+        if (query->catalog || query->service.len > 0) {
+            kinds |= 1U << REG_KIND_NODE | 1U << REG_KIND_SERVICE | 1U << REG_KIND_CHECK;
+        }
+        if (targets->next == targets->prev && query->prefix.len > 0) {
+            reg_changelog_filter_prefix(log, query->prefix);
+        }
     }
-    return kinds;
+    reg_changelog_filter_kinds(log, kinds);
 }
 
-int feed_tell(struct list *targets,
-              struct reg_reader *rd,
-              uint64_t from,
-              unsigned changes,
-              uint64_t *upto)
+int feed_write_changes(struct list *targets,
+                       struct reg_reader *rd,
+                       uint64_t from,
+                       struct feed_limits limits,
+                       uint64_t *upto)
 {
-    struct teller x = {.targets = targets, .rd = rd, .object = BUF_INIT};
-    struct reg_history h;
+    struct feed_writer w = {.targets = targets, .rd = rd, .object = BUF_INIT, .index = from};
+    struct reg_history history;
     struct reg_change c;
-    unsigned n = 0;
-    reg_history(rd, &h);
-    *upto = reg_read_index(rd);
-    if (h.from_index == 0 || from < h.from_index || from < reg_restored_index(rd)) {
+    uint64_t last = reg_read_index(rd);
+    unsigned batch_rows = 0;
+    reg_history(rd, &history);
+    if (history.from_index == 0 || from < history.from_index || from < reg_restored_index(rd)) {
         return E_NOTFOUND;
     }
-    struct reg_changelog *s = reg_changelog_forward(rd, from);
-    reg_changelog_filter_kinds(s, feed_kinds(targets));
-    while (x.rc == 0 && reg_changelog_next(s, &c)) {
-        const uint64_t previous = x.index;
-        teller_begin(&x, c.index);
-        if ((n++ >= changes || x.full) && c.index != previous) {
-            *upto = previous; /* all of that change was told */
-            break;
+    struct reg_changelog *log = reg_changelog_forward(rd, from);
+    filter_log(log, targets);
+    while (w.rows <= limits.command_rows && reg_changelog_next(log, &c)) {
+        if (c.index != w.index && w.rows > 0) {
+            batch_rows += w.rows;
+            if (!end_command(&w) || batch_rows >= limits.batch_rows) {
+                last = w.index;
+                break;
+            }
         }
-        reg_changelog_read_after(s);
-        on_change(&x, &c);
+        w.index = c.index;
+        w.rows++;
+        reg_changelog_read_after(log);
+        write_change(&w, &c, limits.command_rows);
     }
-    teller_end(&x);
-    reg_changelog_end(s);
-    buf_fini(&x.object);
-    return x.rc == 0 && reg_changelog_lag(rd) ? E_AGAIN : x.rc;
+    reg_changelog_end(log);
+    buf_fini(&w.object);
+    if (w.rows > limits.command_rows) {
+        return E_TOOBIG;
+    }
+    (void)end_command(&w); /* nothing follows */
+    *upto = last;
+    return 0;
 }

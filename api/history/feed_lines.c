@@ -1,91 +1,83 @@
+/* Formats the lines of the feed, and writes the whole state for a reset. */
 #include "api/history/feed.h"
 #include "api/json/render.h"
 #include "registry/acl/visibility.h"
-
-/* ---- lines ---- */
+#include "registry/history/history_purge.h"
 
 static void close_line(struct feed_target *t)
 {
-    if (t->open) {
-        buf_add_str(t->out, t->query.events ? "}\n\n" : "}\n");
-        t->open = false;
+    if (t->line_is_open) {
+        buf_add_str(t->out, t->query.as_events ? "}\n\n" : "}\n");
+        t->line_is_open = false;
     }
 }
 
-void feed_add(struct feed_target *t, struct slice object)
+void feed_add(struct feed_target *t, const struct buf *object)
 {
     close_line(t);
-    buf_add_str(t->out, t->query.events ? "data: " : "");
+    buf_add_str(t->out, t->query.as_events ? "data: " : "");
     if (t->add != NULL) {
-        t->add(t, object);
+        t->add(t, buf_slice(object));
     } else {
-        buf_add_slice(t->out, object);
+        buf_add_slice(t->out, buf_slice(object));
     }
-    t->open = true;
+    t->out->failed = t->out->failed || !buf_ok(object);
+    t->line_is_open = true;
 }
 
 void feed_end(struct feed_target *t, uint64_t index)
 {
-    if (t->open) {
+    if (t->line_is_open) {
         buf_add_str(t->out, ",\"Index\":");
     } else {
-        buf_add_str(t->out, t->query.events ? "data: {\"Index\":" : "{\"Index\":");
+        buf_add_str(t->out, t->query.as_events ? "data: {\"Index\":" : "{\"Index\":");
     }
     buf_add_u64(t->out, index);
     buf_add_str(t->out, "}\n");
-    if (t->query.events) { /* the browser sends it when it comes again */
+    if (t->query.as_events) { /* a browser sends the ID when it reconnects */
         buf_add_str(t->out, "id: ");
         buf_add_u64(t->out, index);
         buf_add_str(t->out, "\n\n");
     }
-    t->open = false;
+    t->line_is_open = false;
     if (t->mark != NULL) {
         t->mark(t, index);
     }
 }
 
-void feed_end_if_open(struct feed_target *t, uint64_t index)
+static struct json begin_object(struct buf *b, const char *kind)
 {
-    if (t->open) {
-        feed_end(t, index);
-    }
-}
-
-/* ---- what is told ---- */
-
-static struct json line_begin(struct buf *b, const char *kind)
-{
+    buf_reset(b);
     struct json j = json_to(b);
     json_obj(&j);
     json_put_cstr(&j, "Kind", kind);
     return j;
 }
 
-static void put_condition(struct json *j, const struct reg_condition *c)
+static void put_condition(struct json *j, const struct reg_condition *condition)
 {
-    json_put_cstr(j, "State", reg_state_name(c->state));
-    if (c->why.len > 0) {
-        json_put_str(j, "Why", c->why);
+    json_put_cstr(j, "State", reg_state_name(condition->state));
+    if (condition->why.len > 0) {
+        json_put_str(j, "Why", condition->why);
     }
 }
 
-static void put_instance_id(struct json *j, const struct reg_service *s)
+void feed_format_instance(struct buf *b,
+                          struct reg_reader *rd,
+                          const struct reg_service *s,
+                          const struct reg_condition *condition)
 {
-    json_put_str(j, "Service", s->name);
-    json_put_str(j, "ID", s->id);
-    json_put_str(j, "Node", s->node);
-}
-
-void feed_put_instance(struct buf *b,
-                       struct reg_reader *rd,
-                       const struct reg_service *s,
-                       const struct reg_condition *c)
-{
-    struct json j = line_begin(b, "instance");
-    struct reg_node n;
-    const bool own = s->address.len > 0;
-    put_instance_id(&j, s);
-    json_put_str(&j, "Address", !own && reg_node_find(rd, s->node, &n) ? n.address : s->address);
+    struct json j = begin_object(b, "instance");
+    struct reg_node node;
+    json_put_str(&j, "Service", s->name);
+    json_put_str(&j, "ID", s->id);
+    json_put_str(&j, "Node", s->node);
+    if (condition == NULL) {
+        json_put_bool(&j, "Gone", true);
+        return;
+    }
+    const bool uses_node_address = s->address.len == 0 && reg_node_find(rd, s->node, &node);
+    json_put_str(&j, "Address", uses_node_address ? node.address : s->address);
     json_put_i64(&j, "Port", s->port);
     json_key(&j, "Tags");
     render_strings(&j, s->tags);
@@ -96,61 +88,51 @@ void feed_put_instance(struct buf *b,
     json_put_i64(&j, "Passing", s->weight_passing);
     json_put_i64(&j, "Warning", s->weight_warning);
     json_obj_end(&j);
-    put_condition(&j, c);
+    put_condition(&j, condition);
 }
 
-void feed_put_instance_gone(struct buf *b, const struct reg_service *s)
+void feed_format_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n, bool exists)
 {
-    struct json j = line_begin(b, "instance");
-    put_instance_id(&j, s);
-    json_put_bool(&j, "Gone", true);
-}
-
-void feed_put_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n)
-{
-    struct json j = line_begin(b, "node");
-    struct reg_condition c;
+    struct json j = begin_object(b, "node");
+    struct reg_condition condition;
     json_put_str(&j, "Node", n->name);
+    if (!exists) {
+        json_put_bool(&j, "Gone", true);
+        return;
+    }
     json_put_str(&j, "Address", n->address);
     json_key(&j, "Meta");
     render_map(&j, n->meta);
-    reg_node_condition(rd, n->name, &c);
-    put_condition(&j, &c);
+    reg_node_condition(rd, n->name, &condition);
+    put_condition(&j, &condition);
 }
 
-void feed_put_node_gone(struct buf *b, struct slice name)
+void feed_format_key(struct buf *b, const struct reg_kv *kv, bool exists)
 {
-    struct json j = line_begin(b, "node");
-    json_put_str(&j, "Node", name);
-    json_put_bool(&j, "Gone", true);
-}
-
-void feed_put_key(struct buf *b, const struct reg_kv *e)
-{
-    struct json j = line_begin(b, "key");
-    json_put_str(&j, "Key", e->key);
+    struct json j = begin_object(b, "key");
+    json_put_str(&j, "Key", kv->key);
+    if (!exists) {
+        json_put_bool(&j, "Gone", true);
+        return;
+    }
     json_key(&j, "Value");
-    json_base64(&j, e->value);
-    json_put_u64(&j, "Flags", e->flags);
-    if (e->session.len > 0) {
-        json_put_str(&j, "Session", e->session);
+    if (reg_kv_is_purged(kv)) {
+        json_nil(&j);
+        json_put_bool(&j, "Purged", true);
+    } else {
+        json_base64(&j, kv->value);
+    }
+    json_put_u64(&j, "Flags", kv->flags);
+    if (kv->session.len > 0) {
+        json_put_str(&j, "Session", kv->session);
     }
 }
 
-void feed_put_key_gone(struct buf *b, struct slice key)
-{
-    struct json j = line_begin(b, "key");
-    json_put_str(&j, "Key", key);
-    json_put_bool(&j, "Gone", true);
-}
-
-/* ---- who gets it ---- */
-
 bool feed_wants_instance(const struct feed_target *t, const struct reg_service *s)
 {
-    const bool asked =
+    const bool selected =
         t->query.catalog || (t->query.service.len > 0 && slice_ieq(t->query.service, s->name));
-    return asked && reg_instance_is_visible(t->acl, s->name, s->node);
+    return selected && reg_instance_is_visible(t->acl, s->name, s->node);
 }
 
 bool feed_wants_node(const struct feed_target *t, struct slice name)
@@ -164,71 +146,63 @@ bool feed_wants_key(const struct feed_target *t, struct slice key)
            key_listing_includes(&t->listing, key);
 }
 
-/* ---- everything ---- */
-
-static void tell_object(struct feed_target *t, struct buf *object)
-{
-    feed_add(t, buf_slice(object));
-    t->out->failed = t->out->failed || !buf_ok(object);
-    buf_reset(object);
-}
-
-static void tell_nodes(struct feed_target *t, struct reg_reader *rd, struct buf *object)
+static void write_nodes(struct feed_target *t, struct reg_reader *rd, struct buf *object)
 {
     struct reg_iter it;
-    struct reg_node n;
+    struct reg_node node;
     reg_nodes(rd, &it);
-    while (reg_nodes_next(&it, &n)) {
-        feed_put_node(object, rd, &n);
-        tell_object(t, object);
+    while (reg_nodes_next(&it, &node)) {
+        feed_format_node(object, rd, &node, true);
+        feed_add(t, object);
     }
     reg_iter_end(&it);
 }
 
-static void tell_instances(struct feed_target *t, struct reg_reader *rd, struct buf *object)
+static void write_instances(struct feed_target *t, struct reg_reader *rd, struct buf *object)
 {
     struct reg_iter it;
     struct reg_service s;
+    struct reg_condition condition;
     if (t->query.catalog) {
         reg_all_instances(rd, &it);
     } else {
         reg_instances(rd, &it, t->query.service);
     }
     while (reg_instances_next(&it, &s)) {
-        struct reg_condition c;
-        reg_condition(rd, &s, &c);
-        feed_put_instance(object, rd, &s, &c);
-        tell_object(t, object);
+        reg_condition(rd, &s, &condition);
+        feed_format_instance(object, rd, &s, &condition);
+        feed_add(t, object);
     }
     reg_iter_end(&it);
 }
 
-static void tell_keys(struct feed_target *t, struct reg_reader *rd, struct buf *object)
+static void write_keys(struct feed_target *t, struct reg_reader *rd, struct buf *object)
 {
     struct reg_iter it;
-    struct reg_kv e;
+    struct reg_kv kv;
     reg_kvs(rd, &it, t->query.prefix, slice_of(NULL, 0));
-    while (reg_kvs_next(&it, &e)) {
-        if (feed_wants_key(t, e.key)) {
-            feed_put_key(object, &e);
-            tell_object(t, object);
+    while (reg_kvs_next(&it, &kv)) {
+        if (feed_wants_key(t, kv.key)) {
+            feed_format_key(object, &kv, true);
+            feed_add(t, object);
         }
     }
     reg_iter_end(&it);
 }
 
-void feed_tell_all(struct feed_target *t, struct reg_reader *rd)
+void feed_write_state(struct feed_target *t, struct reg_reader *rd)
 {
     struct buf object = BUF_INIT;
-    feed_add(t, SLICE_LIT("{\"Reset\":true"));
+    buf_add_str(&object, "{\"Reset\":true");
+    feed_add(t, &object);
     if (t->query.catalog) {
-        tell_nodes(t, rd, &object);
+        write_nodes(t, rd, &object);
     }
     if (t->query.catalog || t->query.service.len > 0) {
-        tell_instances(t, rd, &object);
+        write_instances(t, rd, &object);
     }
     if (t->query.keys) {
-        tell_keys(t, rd, &object);
+        write_keys(t, rd, &object);
     }
     close_line(t);
     buf_fini(&object);

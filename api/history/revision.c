@@ -1,37 +1,38 @@
-/* In the order of what people look for first when something broke. */
+/* Compares the fields of two registrations, in the order of their use during an incident. */
 #include "api/history/revision.h"
 
-enum { REVISION_TEXT = 200 /* bytes of a value that are shown */ };
+enum { VALUE_SHOWN_MAX = 200 /* bytes */ };
 
-static void revision_add(struct buf *out, struct slice s)
+static void add_value(struct buf *out, struct slice s)
 {
-    buf_add(out, s.p, s.len < REVISION_TEXT ? s.len : REVISION_TEXT);
-    buf_add_str(out, s.len > REVISION_TEXT ? "..." : "");
+    buf_add(out, s.p, s.len < VALUE_SHOWN_MAX ? s.len : VALUE_SHOWN_MAX);
+    buf_add_str(out, s.len > VALUE_SHOWN_MAX ? "..." : "");
 }
 
-/* Appends "@what changed from @then to @now". Returns false if both are equal. */
-static bool revision_differs(struct buf *out, const char *what, struct slice now, struct slice then)
+/* Appends "@field changed from @old_value to @new_value". Returns false if both are equal. */
+static bool describe_field(struct buf *out,
+                           const char *field,
+                           struct slice new_value,
+                           struct slice old_value)
 {
-    if (slice_eq(now, then)) {
+    if (slice_eq(new_value, old_value)) {
         return false;
     }
-    buf_printf(out, "%s changed from ", what);
-    revision_add(out, then.len > 0 ? then : SLICE_LIT("(none)"));
+    buf_printf(out, "%s changed from ", field);
+    add_value(out, old_value.len > 0 ? old_value : SLICE_LIT("(none)"));
     buf_add_str(out, " to ");
-    revision_add(out, now.len > 0 ? now : SLICE_LIT("(none)"));
+    add_value(out, new_value.len > 0 ? new_value : SLICE_LIT("(none)"));
     return true;
 }
 
-static struct slice revision_version(const struct reg_service *s)
+static struct slice version_of(const struct reg_service *s)
 {
     struct slice v = slice_of(NULL, 0);
-    (void)reg_map_get(s->meta, "version", &v); /* it may have none */
+    (void)reg_map_get(s->meta, "version", &v); /* it is optional */
     return v;
 }
 
-static bool revision_of_port(struct buf *out,
-                             const struct reg_service *a,
-                             const struct reg_service *b)
+static bool describe_port(struct buf *out, const struct reg_service *a, const struct reg_service *b)
 {
     if (a->port == b->port) {
         return false;
@@ -40,7 +41,7 @@ static bool revision_of_port(struct buf *out,
     return true;
 }
 
-static void revision_join(struct buf *out, struct reg_list list)
+static void join_list(struct buf *out, struct reg_list list)
 {
     struct rd it = reg_list_iter(list);
     struct slice s;
@@ -50,28 +51,27 @@ static void revision_join(struct buf *out, struct reg_list list)
     }
 }
 
-static bool revision_of_tags(struct buf *out,
-                             const struct reg_service *a,
-                             const struct reg_service *b)
+static bool describe_tags(struct buf *out, const struct reg_service *a, const struct reg_service *b)
 {
-    struct buf then = BUF_INIT;
-    struct buf now = BUF_INIT;
-    revision_join(&then, a->tags);
-    revision_join(&now, b->tags);
-    const bool differs = buf_ok(&then) && buf_ok(&now) &&
-                         revision_differs(out, "tags", buf_slice(&now), buf_slice(&then));
-    buf_fini(&then);
-    buf_fini(&now);
+    struct buf old_value = BUF_INIT;
+    struct buf new_value = BUF_INIT;
+    join_list(&old_value, a->tags);
+    join_list(&new_value, b->tags);
+    const bool differs = buf_ok(&old_value) && buf_ok(&new_value) &&
+                         describe_field(out, "tags", buf_slice(&new_value), buf_slice(&old_value));
+    buf_fini(&old_value);
+    buf_fini(&new_value);
     return differs;
 }
 
-/* The first member of @of that @other has not, or has otherwise. */
-static bool revision_of_meta(struct buf *out,
-                             struct reg_list of,
-                             struct reg_list other,
-                             bool is_new)
+/* Describes the first entry of @meta that is absent from @other or differs there. @is_new says that
+ * @meta belongs to the newer registration. */
+static bool describe_metadata(struct buf *out,
+                              struct reg_list meta,
+                              struct reg_list other,
+                              bool is_new)
 {
-    struct rd it = reg_list_iter(of);
+    struct rd it = reg_list_iter(meta);
     struct slice key;
     struct slice value;
     while (reg_list_next(&it, &key) && reg_list_next(&it, &value)) {
@@ -87,8 +87,8 @@ static bool revision_of_meta(struct buf *out,
         }
         const struct slice old = found ? v : slice_of(NULL, 0);
         buf_add_str(out, "metadata ");
-        revision_add(out, key);
-        if (!revision_differs(out, "", is_new ? value : old, is_new ? old : value)) {
+        add_value(out, key);
+        if (!describe_field(out, "", is_new ? value : old, is_new ? old : value)) {
             buf_add_str(out, is_new ? " added" : " removed"); /* with an empty value */
         }
         return true;
@@ -96,21 +96,21 @@ static bool revision_of_meta(struct buf *out,
     return false;
 }
 
-void revision_tell(struct buf *out,
-                   const struct reg_service *before,
-                   const struct reg_service *after)
+void revision_describe(struct buf *out,
+                       const struct reg_service *before,
+                       const struct reg_service *after)
 {
-    const struct slice version = revision_version(after);
+    const struct slice version = version_of(after);
     if (before == NULL) {
         buf_add_str(out, version.len > 0 ? "registered with version " : "registered");
-        revision_add(out, version);
+        add_value(out, version);
         return;
     }
-    if (revision_differs(out, "version", version, revision_version(before)) ||
-        revision_differs(out, "address", after->address, before->address) ||
-        revision_of_port(out, before, after) || revision_of_tags(out, before, after) ||
-        revision_of_meta(out, after->meta, before->meta, true) ||
-        revision_of_meta(out, before->meta, after->meta, false)) {
+    if (describe_field(out, "version", version, version_of(before)) ||
+        describe_field(out, "address", after->address, before->address) ||
+        describe_port(out, before, after) || describe_tags(out, before, after) ||
+        describe_metadata(out, after->meta, before->meta, true) ||
+        describe_metadata(out, before->meta, after->meta, false)) {
         return;
     }
     if (after->weight_passing != before->weight_passing) {

@@ -1,14 +1,13 @@
-/* For api/console/ only: what a registration changed, as people say it. Pure. */
+/* Describes the difference between two registrations of an instance. Pure. */
 #ifndef API_HISTORY_REVISION_H_
 #define API_HISTORY_REVISION_H_
 
 #include "registry/model.h"
 
-/* Append what @after has that @before had not, the most telling only: "runs 2.0 instead of 1.0",
- * "has port 81 instead of 80". @before: NULL if it was not there. Nothing: they differ in nothing
- * that anybody follows. */
-void revision_tell(struct buf *out,
-                   const struct reg_service *before,
-                   const struct reg_service *after);
+/* Appends the most significant difference, such as "version changed from 1.0 to 2.0". @before is
+ * NULL for a new instance. Appends nothing if no field of interest differs. */
+void revision_describe(struct buf *out,
+                       const struct reg_service *before,
+                       const struct reg_service *after);
 
 #endif

@@ -22,6 +22,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/http/request_author.h"
 #include "api/snapshot/snapshot_report.h"
 #include "api/snapshot/snapshot_undo.h"
 #include "base/clock.h"
@@ -51,6 +52,7 @@ struct restoring {
     const struct api_server *server;
     uint8_t options; /* REG_RESTORE_* */
     bool skip_save;
+    struct reg_author by;
     int64_t undoes; /* the number of the undo copy to restore; 0: the request's body */
     struct undo_copy copy;
     uint64_t copy_index; /* the registry index at which the copy was saved */
@@ -138,6 +140,9 @@ static int restoring_propose(struct restoring *w,
     struct reg_result result = {.status = 0};
     uint64_t until_ms = clock_mono_ms() + LEADER_MS;
     reg_command_restore(&cmd, type, c);
+    if (type == REG_CMD_RESTORE_END && reg_rules(w->server->store) >= FEATURE_CLUSTER_EVENTS) {
+        reg_command_sign(&cmd, &w->by);
+    }
     int rc = buf_ok(&cmd) ? propose_once(w, &cmd, &result) : E_NOMEM;
     while (may_repeat(w, rc) && clock_mono_ms() < until_ms) {
         log_warn("agent", "Resending a snapshot chunk: chunk=%llu error=%s",
@@ -577,6 +582,10 @@ static void start_restore(struct api_req *r, uint8_t options)
     w->fd = r->body_fd;
     w->skip_save = api_flag(r, "skip-save");
     w->options = options;
+    w->by = api_author(r);
+    if (w->by.note.len == 0 && (options & REG_RESTORE_KV_ONLY) != 0) {
+        w->by.note = SLICE_LIT("KV store only");
+    }
     if (options != 0 && reg_rules(r->server->store) < FEATURE_RESTORE_MERGE) {
         api_reply_error(r, 400,
                         "a restore of only the KV store, or with ?trust-health, needs this version "

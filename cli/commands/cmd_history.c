@@ -1,16 +1,12 @@
-/* history: what happened, and who did it. */
+/* rollcall history: lists the events of /v1/x/events. */
 #include <string.h>
 
-#include "base/date.h"
-#include "base/duration.h"
 #include "cli/absent.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/moment.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
-
-#define SECOND_NS INT64_C(1000000000)
 
 enum { HISTORY_USUAL = 40 /* events, without -limit */ };
 
@@ -40,68 +36,46 @@ static const struct flag history_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Whom it is about: "web (web-1)", "3 instances of web", a node. */
-static void history_add_subject(struct buf *out, const json_t *e)
+/* Describes an event of an older server, which sends no Summary. */
+static void add_legacy_summary(struct buf *out, const json_t *e)
 {
     const char *service = answer_str(e, "Service");
-    const char *instance = answer_str(e, "Instance");
-    const long long count = answer_int(e, "Count");
-    if (*service == '\0') {
-        buf_printf(out, "node %s", answer_str(e, "Node"));
-    } else if (count > 1 && strcmp(answer_str(e, "Kind"), "flaps") != 0) {
-        buf_printf(out, "%lld instances of %s", count, service);
-    } else {
-        buf_printf(out, strcmp(service, instance) == 0 ? "%s" : "%s (%s)", service, instance);
-    }
-}
-
-/* It is well again; an odd number of changes begins within a failure. */
-static void history_add_flaps(struct buf *out, const json_t *e)
-{
-    const long long count = answer_int(e, "Count");
-    int64_t from_ns = 0;
-    int64_t to_ns = 0;
-    (void)date_parse(slice_str(answer_str(e, "First")), &from_ns); /* they are the server's */
-    (void)date_parse(slice_str(answer_str(e, "Time")), &to_ns);
-    if (count > 2) {
-        buf_printf(out, " failed %lld times within ", (count + 1) / 2);
-    } else {
-        buf_add_str(out, " failed for ");
-    }
-    duration_format(out, (to_ns - from_ns) / SECOND_NS * SECOND_NS);
-}
-
-/* The API reports both a deregistered instance and an unreachable node as "away". */
-static const char *history_new_status(const json_t *e)
-{
     const char *to = answer_str(e, "To");
-    if (strcmp(to, "away") != 0) {
-        return to;
+    const bool is_flapping = strcmp(answer_str(e, "Kind"), "flaps") == 0;
+    if (*answer_str(e, "Text") != '\0') {
+        buf_add_str(out, answer_str(e, "Text"));
+    } else if (*service == '\0') {
+        buf_printf(out, "node %s", answer_str(e, "Node"));
+    } else if (answer_int(e, "Count") > 1 && !is_flapping) {
+        buf_printf(out, "%lld instances of %s", answer_int(e, "Count"), service);
+    } else {
+        buf_printf(out, "%s (%s)", service, answer_str(e, "Instance"));
     }
-    return slice_starts(slice_str(answer_str(e, "Why")), SLICE_LIT("deregistered")) ? "deregistered"
-                                                                                    : "unreachable";
+    if (is_flapping) {
+        buf_printf(out, " changed its status %lld times", answer_int(e, "Count"));
+    } else if (strcmp(answer_str(e, "Kind"), "health") == 0) {
+        if (strcmp(to, "away") == 0) {
+            const struct slice reason = slice_str(answer_str(e, "Why"));
+            to = slice_starts(reason, SLICE_LIT("deregistered")) ? "deregistered" : "unreachable";
+        }
+        buf_printf(out, " -> %s", to);
+    }
 }
 
-static void history_add_what(struct buf *out, const json_t *e)
+/* Adds the reason. For a loss of quorum it starts with the time at which the outage began. */
+static void add_reason(struct table *t, const json_t *e)
 {
-    const char *kind = answer_str(e, "Kind");
-    if (strcmp(kind, "note") == 0) {
-        buf_add_str(out, answer_str(e, "Text"));
-        return;
+    const char *why = answer_str(e, "Why");
+    struct buf text = BUF_INIT;
+    char start[MOMENT_TYPED_MAX];
+    if (json_is_true(json_object_get(e, "Undo"))) {
+        buf_add_str(&text, *why == '\0' ? "undo" : "undo: ");
+    } else if (json_array_size(json_object_get(e, "Missing")) > 0) {
+        buf_printf(&text, "from %s, ", moment_text(answer_str(e, "Start"), start));
     }
-    history_add_subject(out, e);
-    if (strcmp(kind, "flaps") == 0) {
-        history_add_flaps(out, e);
-    } else if (strcmp(kind, "version") != 0) {
-        const char *from = answer_str(e, "From");
-        const bool plural = *answer_str(e, "Service") != '\0' && answer_int(e, "Count") > 1;
-        if (*from != '\0') {
-            buf_printf(out, " %s ->", strcmp(from, "away") == 0 ? "unavailable" : from);
-        } else {
-            buf_add_str(out, plural ? " are" : " is");
-        }
-        buf_printf(out, " %s", history_new_status(e));
-    }
+    buf_add_str(&text, why);
+    table_add(t, buf_slice(&text));
+    buf_fini(&text);
 }
 
 static void history_pretty(struct buf *out, const json_t *root)
@@ -114,13 +88,16 @@ static void history_pretty(struct buf *out, const json_t *root)
     table_add_str(&t, "By");
     for (size_t i = 0; i < json_array_size(root); i++) {
         const json_t *e = json_array_get(root, i);
-        struct buf what = BUF_INIT;
-        history_add_what(&what, e);
+        struct buf summary = BUF_INIT;
+        buf_add_str(&summary, answer_str(e, "Summary"));
+        if (summary.len == 0) {
+            add_legacy_summary(&summary, e);
+        }
         moment_add(&t, answer_str(e, "Time"));
-        table_add(&t, buf_slice(&what));
-        table_add_str(&t, answer_str(e, "Why"));
+        table_add(&t, buf_slice(&summary));
+        add_reason(&t, e);
         answer_add_by(&t, e);
-        buf_fini(&what);
+        buf_fini(&summary);
     }
     table_fit(&t, terminal_width(), 1U << 1 | 1U << 2 | 1U << 3);
     table_print(&t, out);
@@ -168,9 +145,10 @@ const struct cli_command cli_history = {
     .synopsis = "List recent changes with their causes and authors",
     .help =
         "Lists events from the history, newest first: health changes and their causes, "
-        "registrations, deregistrations, maintenance, and KV changes that have a note. If your "
-        "token can read ACLs, the list includes ACL changes. With SERVICE, it is limited to that "
-        "service.",
+        "registrations, deregistrations, maintenance, KV changes, leader changes, losses of "
+        "quorum and snapshot restores. Related changes, such as the keys of a recursive delete, "
+        "are one entry. If your token can read ACLs, the list includes ACL changes. With SERVICE, "
+        "it is limited to that service.",
     .example =
         "rollcall history\n"
         "# One service in the last two hours\n"

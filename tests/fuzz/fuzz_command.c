@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
+#include "registry/cluster_event.h"
 #include "registry/command.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -80,6 +81,13 @@ static void try_one(uint8_t type, struct slice body)
                 reg_command_move(&again, &move);
             }
             break;
+        case REG_CMD_ELECTION: {
+            struct reg_election election;
+            if (reg_election_decode(body, &election) == 0) {
+                reg_command_election(&again, &election);
+            }
+            break;
+        }
         case REG_CMD_KV:
             if (reg_kv_op_decode(body, &kv) == 0) {
                 reg_command_kv(&again, &kv);

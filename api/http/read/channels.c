@@ -102,14 +102,17 @@ static uint64_t channel_wake(struct api_channel *c)
     return n;
 }
 
-/* What is new cannot be told: everybody whom it concerns gets everything. */
-static void channel_renew(struct api_channel *c)
+/* Discard the log of @c, which cannot be continued. With @replay each client then gets the changes
+ * after its position through a start. Otherwise it gets the whole state. */
+static void channel_renew(struct api_channel *c, bool replay)
 {
     struct api_channels *all = c->all;
     channel_reset(c, all->tail);
     follow_retire_starts(c, UINT64_MAX);
     for (const struct list *l = c->clients.next; l != &c->clients; l = l->next) {
-        container_of((struct list *)(uintptr_t)l, struct follower, all)->anew = true;
+        struct follower *f = container_of((struct list *)(uintptr_t)l, struct follower, all);
+        f->missed = true;
+        f->anew = f->anew || !replay;
     }
     list_splice(&all->ready, &c->idle);
 }
@@ -117,8 +120,8 @@ static void channel_renew(struct api_channel *c)
 /* A look had the result @rc, and told all up to @upto. */
 static void channels_take(struct api_channels *all, int rc, uint64_t upto)
 {
-    const bool told = rc == 0 || rc == E_AGAIN;
-    const bool partial = rc == E_AGAIN || upto < reg_reader_seen(all->loop->reader);
+    const bool told = rc == 0;
+    const bool partial = upto < reg_reader_seen(all->loop->reader);
     uint64_t n = 0;
     all->tail = upto;
     all->pending_shared = 0;
@@ -128,7 +131,7 @@ static void channels_take(struct api_channels *all, int rc, uint64_t upto)
             n += channel_cut(c, uv_now(all->loop->uv)) ? channel_wake(c) : 0;
         } else if (c->touched || c->behind || c->out.len > 0 || c->inserts.len > 0 ||
                    !buf_ok(&c->out)) {
-            channel_renew(c);
+            channel_renew(c, rc == E_AGAIN);
         }
         c->behind = partial && (c->behind || c->touched);
         c->touched = false;
@@ -136,10 +139,10 @@ static void channels_take(struct api_channels *all, int rc, uint64_t upto)
     channels_trim(all);
     uint64_t wait_ms = n / CHANNEL_PACE_CLIENTS;
     wait_ms = wait_ms < CHANNEL_PACE_MS ? wait_ms : CHANNEL_PACE_MS;
-    if (rc == E_AGAIN && wait_ms < CHANNEL_AGAIN_MS) {
-        wait_ms = CHANNEL_AGAIN_MS;
+    if (!told) {
+        wait_ms = rc == E_AGAIN ? CHANNEL_AGAIN_MS : CHANNEL_RENEW_MS;
     }
-    all->next_look_ms = uv_now(all->loop->uv) + (told ? wait_ms : CHANNEL_RENEW_MS);
+    all->next_look_ms = uv_now(all->loop->uv) + wait_ms;
 }
 
 void channels_look(struct api_channels *all, bool at_once)
@@ -160,9 +163,9 @@ void channels_look(struct api_channels *all, bool at_once)
     reg_read_begin(a->reader);
     const int rc = all->source->look(all, a->reader, all->tail, &upto);
     reg_read_end(a->reader);
-    const bool told = rc == 0 || rc == E_AGAIN;
-    channels_take(all, rc, told || upto > seen ? upto : seen);
-    all->touched = all->touched || rc == E_AGAIN || all->tail < seen; /* that was a part of it */
+    /* After an error, only changes up to @seen are known to have touched their channels. */
+    channels_take(all, rc, rc == 0 || all->tail > seen ? upto : seen);
+    all->touched = all->touched || all->tail < seen; /* that was a part of it */
 }
 
 /* ---- the loop ---- */

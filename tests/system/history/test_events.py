@@ -2,6 +2,7 @@
 
 import random
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -14,9 +15,12 @@ from tests.system.console.helpers import (
     add_instance,
     create_policy,
     create_token,
+    index_of,
     run_in_shell,
+    set_node_check,
     status_of,
 )
+from tests.system.history.bulk_keys import put_keys
 from tests.system.history.terminal import run_on_terminal
 
 pytestmark = pytest.mark.release
@@ -323,3 +327,116 @@ def test_any_server_explains_and_a_failover_is_not_a_deregistration(cluster):
         assert "deregistered" not in output and "unreachable" not in output
     assert "Deregistered" not in others[0].output("explain", "web")
     wait_for_output(others[0], "batch (batch-1) critical -> unreachable", "history", "batch")
+
+
+def summaries(node, query=""):
+    return [event["Summary"] for event in node.get(f"/v1/x/events?{query}")]
+
+
+def test_server_failure_is_one_entry_and_instances_keep_their_identity(cluster):
+    servers = cluster()
+    owner, survivor = servers.followers()
+    register_web(owner, Check={"CheckID": "beat", "TTL": "10m", "Status": "passing"})
+    for number in range(12):
+        owner.put(REGISTER, {"Name": f"job{number}", "Address": f"10.0.1.{number}", "Port": 80})
+    for status in ("fail", "pass"):
+        owner.put(f"/v1/agent/check/{status}/beat?note=refused")
+    before = survivor.get("/v1/x/events?limit=1")[0]["Index"]
+
+    def since_failure(query=""):
+        return [e for e in survivor.get(f"/v1/x/events?{query}") if e["Index"] > before]
+
+    owner.kill()
+    until("the failover", lambda: any(e.get("Moved") == 13 for e in since_failure()), 30)
+    expected = [f"node {owner.name} passing -> unreachable, 13 instances moved"]
+    assert [event["Summary"] for event in since_failure()] == expected
+    assert [event["Summary"] for event in since_failure(f"node={owner.name}")] == expected
+
+    survivor.put("/v1/agent/check/fail/beat?note=refused")
+    event = latest_event(survivor)
+    assert (event["Summary"], event["Count"]) == ("web (web-1) passing -> critical", 1)
+
+
+def test_large_delete_is_one_entry_at_its_own_index(server):
+    node = server(config=HISTORY)
+    put_keys(node, "app/", 5000)
+    node.put("/v1/kv/other", "1")
+    assert summaries(node, "key=app/4999") == ["created app/4999"]  # fills the response cache
+    index = index_of(node, "/v1/kv/other") + 1
+    node.delete("/v1/kv/app/?recurse")
+    [event] = node.get("/v1/x/events?limit=1")
+    assert (event["Text"], event["Index"]) == ("deleted 5000 keys below app/", index)
+    assert (event["Kind"], event["Go"], event["By"]) == ("note", ["keys", "app/"], "127.0.0.1")
+    assert summaries(node, "key=app/4999") == ["deleted app/4999", "created app/4999"]
+    output = node.output("history")
+    assert "deleted 5000 keys below app/" in output and "created other" in output
+
+
+def test_scan_limit_does_not_hide_a_service_and_can_be_continued(server):
+    node = server(config=HISTORY)
+    node.put("/v1/kv/first", "1")
+    add_instance(node, "web-1")
+    put_keys(node, "app/", 51000)
+    for query in ("service=web", "node=n1", "key=first"):
+        response = node.request("GET", f"/v1/x/events?{query}")
+        assert len(response.json()) == 1 and "X-Rollcall-Cut" not in response.headers, query
+
+    response = node.request("GET", "/v1/x/events?by=nobody")
+    cut = response.headers["X-Rollcall-Cut"]
+    assert f"use -to={cut}" in node.output("history", "-by=nobody")
+    rest = node.request("GET", f"/v1/x/events?to={cut}&limit=500")
+    assert "X-Rollcall-Cut" not in rest.headers and "created first" in rest.text
+    assert "web (web-1)" in node.output("history")
+
+    node.delete("/v1/kv/app/?recurse")
+    assert summaries(node, "limit=1") == ["deleted more than 50000 keys below app/"]
+
+
+def test_service_is_found_after_many_changes_to_other_services(server):
+    node = server(config=HISTORY)
+    add_instance(node, "web-1")
+    for port in range(1, 821):
+        services = ({"Service": "db", "ID": f"db-{n}", "Port": port} for n in range(64))
+        node.put(
+            "/v1/txn", [{"Service": {"Verb": "set", "Node": "n1", "Service": s}} for s in services]
+        )
+    response = node.request("GET", "/v1/x/events?service=web")
+    assert [event["Instance"] for event in response.json()] == ["web-1"]
+    assert "X-Rollcall-Cut" not in response.headers
+
+
+def test_entries_name_their_subject_and_their_real_cause(server):
+    node = server(config=HISTORY)
+    add_instance(node, "web-1")
+    set_node_check(node, "n1", "10.0.0.1", "ping", "critical", Output="100% packet loss")
+    assert summaries(node, "limit=1") == ["node n1 passing -> critical"]
+    assert latest_event(node)["Summary"] == "web (web-1) passing -> critical (node n1)"
+    node.put("/v1/catalog/deregister", {"Node": "n1"})
+    assert summaries(node, "limit=2") == [
+        "web (web-1) critical -> deregistered",
+        "node n1 passing -> critical",
+    ]
+
+    register_passing(node, 2, "10.0.0.2")
+    check = {"Name": "Disk", "Notes": "call ops", "TTL": "10m", "ServiceID": "web-2"}
+    node.put("/v1/agent/check/register", check)
+    assert (latest_event(node)["To"], latest_event(node)["Why"]) == ("critical", "not run yet")
+
+
+def test_undo_is_marked(server):
+    node = server(config=HISTORY)
+    node.put("/v1/kv/limit", "1")
+    node.put("/v1/kv/limit", "2")
+    node.put("/v1/x/kv-undo/limit?note=typo")
+    undo, change = node.get("/v1/x/events?limit=2")
+    assert (undo["Undo"], undo["Why"]) == (True, "typo") and "Undo" not in change
+    assert re.search(r"changed limit +undo: typo", node.output("history"))
+
+
+def test_acl_change_wakes_a_blocking_query(server):
+    node = server(acl=True)
+    index = index_of(node, "/v1/x/events")
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(summaries, node, f"index={index}&limit=1")
+        create_policy(node, "writer", 'service "web" { policy = "write" }')
+        assert waiting.result() == ["created policy writer"]

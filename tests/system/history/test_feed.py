@@ -16,6 +16,7 @@ import pytest
 from tests.support.feed_client import FeedRejected, Subscriber
 from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY, create_policy, create_token, set_node_check
+from tests.system.history.bulk_keys import put_keys
 
 pytestmark = pytest.mark.release
 
@@ -414,3 +415,47 @@ def test_server_sent_events_resume_from_the_last_event_id(server):
     index = node.get("/v1/catalog/service/web")[1]["ModifyIndex"]
     events = server_sent_events(node, last_event_id, index)
     assert [data["ID"] for _, data in events if "ID" in data] == ["web-2"]
+
+
+@pytest.mark.parametrize("count", [500, 5000])
+def test_large_delete_is_one_change_at_its_own_index(server, subscribe, count):
+    node = server()
+    put_keys(node, "app/", count)
+    node.put("/v1/kv/other", "1")
+    before = node.get("/v1/kv/other")[0]["ModifyIndex"]
+    live, resumed, unrelated = (subscribe(node, f"key={key}") for key in ("app/", "app/", "other"))
+    for replica in (live, resumed, unrelated):
+        replica.read_until(lambda replica=replica: replica.items)
+    resumed.close()
+    node.delete("/v1/kv/app/?recurse")
+    node.put("/v1/kv/other", "2")
+    resumed.connect(node)
+    for replica in (live, resumed):
+        replica.read_until(lambda replica=replica: not replica.items)
+        assert (replica.changes[1:], replica.resets) == ([before + 1], 1)
+    unrelated.read_until(lambda: unrelated.values() == {"other": "Mg=="})
+    assert unrelated.resets == 1
+
+
+def test_resumed_feed_does_not_return_a_purged_value(server, subscribe):
+    node = server(config={"serving_threads": 1})
+    live = subscribe(node, "key=app/")  # its channel buffers the recent lines
+    live.read_until(lambda: live.resets == 1)
+    index = live.index
+    for value in ("leak", "safe"):
+        node.put("/v1/kv/app/password", value)
+    live.read_until(lambda: live.values() == {"app/password": "c2FmZQ=="})
+    node.delete("/v1/x/kv-history/app/password")
+    line = json.loads(subscribe(node, "key=app/", index=index).response.readline())
+    assert (line["Value"], line["Purged"]) == (None, True)
+
+
+def test_index_of_another_cluster_causes_a_reset_although_the_cluster_reaches_it(server, subscribe):
+    node = server()
+    node.put("/v1/kv/app/0", "x")
+    replica = subscribe(node, "key=app/", index=node.get("/v1/kv/app/0")[0]["ModifyIndex"] + 3)
+    replica.index = 0  # the reset goes back to this cluster's index
+    for number in range(1, 10):
+        node.put(f"/v1/kv/app/{number}", "x")
+    replica.read_until_has("app/9")
+    assert len(replica.items) == 10 and replica.resets == 1
