@@ -56,10 +56,11 @@ static void show_progress(void *arg)
 
 static void report_failure(const struct undo_request *request, int status, const char *text)
 {
-    const bool was_sent = status != 0 || strstr(text, "dial ") == NULL;
+    const bool is_refusal = (status >= 400 && status < 500) || status == 507 ||
+                            strstr(text, status == 0 ? ": dial " : "(No cluster leader)") != NULL;
     if (strstr(text, "(Partially applied: ") != NULL) {
         (void)cli_error("Error! The undo is incomplete: %s", text);
-    } else if (request->dry_run || !was_sent || (status >= 400 && status < 500) || status == 507) {
+    } else if (request->dry_run || is_refusal) {
         (void)cli_error("Error! %s: %s", request->refusal_prefix, text);
     } else {
         (void)cli_error(

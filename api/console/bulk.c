@@ -226,7 +226,7 @@ void bulk_render_preview(struct api_req *r,
         healthy_after += result == BULK_UNCHANGED ? healthy : result == BULK_MAKES_HEALTHY;
     }
     reg_iter_end(&it);
-    if (reg_read_hid(r->reader) && r->who->anonymous && !bulk->write.filtered) {
+    if (reg_read_hid(r->reader) && r->who->anonymous) {
         /* api_reply_render() adds the header only for other tokens. */
         api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
     }

@@ -36,6 +36,7 @@ struct bulk {
     struct json listed; /* the visible instances, as elements of the array @list_name */
     const char *list_name;
     uint64_t n_restored_healthy;
+    bool preview_filtered;
 };
 
 /* The effect of an action on a selected instance. */

@@ -272,6 +272,7 @@ static void plan_all(struct restore *p)
     struct reg_change change;
     struct reg_changelog *log = reg_changelog_backward(p->history, UINT64_MAX);
     reg_changelog_filter_kinds(log, 1U << REG_KIND_SERVICE);
+    reg_changelog_filter_service(log, bulk->in.service, false);
     while (bulk->write.status == 0 && reg_changelog_next(log, &change) &&
            change.index > bulk->since_index) {
         const struct reg_service *s = &change.before.service;

@@ -26,6 +26,9 @@ static enum bulk_effect deregistration_effect(struct api_req *r, const struct re
 
 static void render_preview(struct api_req *r, struct buf *out)
 {
+    if (bulk_of(r)->preview_filtered) {
+        reg_read_hide(r->reader);
+    }
     bulk_render_preview(r, out, bulk_of(r)->in.undo ? NULL : deregistration_effect);
 }
 
@@ -45,6 +48,9 @@ static void on_restore_planned(struct api_req *r, void *arg)
 {
     struct bulk *bulk = arg;
     bulk->list_name = "Restored";
+    /* A preview sets the header for filtered results itself, and it must not appear twice. */
+    bulk->preview_filtered = bulk->write.filtered && bulk->dry_run && bulk->write.status == 0;
+    bulk->write.filtered &= !bulk->preview_filtered;
     if (!bulk->dry_run) {
         bulk_apply(r, "Restored deregistered service");
     } else if (stepped_write_validate(r)) {

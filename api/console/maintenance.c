@@ -83,14 +83,20 @@ static bool plan_resume(struct api_req *r, const struct reg_service *s, bool vis
     return resumes;
 }
 
-/* An agent's own maintenance check can have another ID, so this examines all checks of @s. */
+/* An agent's own maintenance check can have another ID, so callers examine all checks. */
+static bool is_disabled_by_request(const struct api_req *r, const struct reg_check *check)
+{
+    return reg_is_maintenance(check) && check->create_index > bulk_of(r)->since_index &&
+           reg_check_is_visible_on_any_node(r->acl, check);
+}
+
 static bool plan_disable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct reg_iter it;
     struct reg_txn_op op = {.kind = REG_TXN_CHECK, .verb = REG_TXN_DELETE};
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (reg_checks_next(&it, &op.check)) {
-        if (reg_is_maintenance(&op.check) && reg_check_is_visible_on_any_node(r->acl, &op.check)) {
+        if (is_disabled_by_request(r, &op.check)) {
             op.check.notes = slice_of(NULL, 0); /* it can be long, and a deletion ignores it */
             bulk_plan_delete(bulk_of(r), &op, visible);
         }
@@ -111,8 +117,8 @@ static enum bulk_effect maintenance_effect(struct api_req *r, const struct reg_s
     bool healthy = !reg_checks_bar(&it, false);
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (healthy && reg_checks_next(&it, &check)) {
-        healthy =
-            reg_is_maintenance(&check) || !reg_status_bars(reg_status_of(check.status), false);
+        healthy = is_disabled_by_request(r, &check) ||
+                  !reg_status_bars(reg_status_of(check.status), false);
     }
     reg_iter_end(&it);
     return healthy ? BULK_MAKES_HEALTHY : BULK_MAKES_UNHEALTHY;

@@ -99,8 +99,8 @@ static void reply(struct api_req *r)
     api_reply_json(r, buf_slice(undo_of(r)->response));
 }
 
-/* The plan holds copies of the values, and check-and-set does not detect the purge of an absent
- * key. This check keeps a running undo from writing a value that was purged after the planning. */
+/* The plan holds copies of the values, and check-and-set does not detect a purge. This check
+ * keeps a running undo from writing a value that was purged after the planning. */
 static void refuse_purged_values(struct api_req *r, struct slice command)
 {
     struct kv_undo *undo = undo_of(r);
@@ -110,7 +110,8 @@ static void refuse_purged_values(struct api_req *r, struct slice command)
     const bool retained = reg_read_at(r->reader, undo->target) == 0;
     for (unsigned i = 0; retained && i < n; i++) {
         const struct reg_kv_op *op = &undo->step_ops[i].kv;
-        if (op->index == 0 && reg_kv_find(r->reader, op->key, &kv) && reg_kv_is_purged(&kv)) {
+        if (op->verb == REG_KV_CAS && reg_kv_find(r->reader, op->key, &kv) &&
+            reg_kv_is_purged(&kv)) {
             stepped_write_refuse(&undo->write, 409, "A key was purged during the request: %.*s",
                                  (int)op->key.len, op->key.p);
         }

@@ -68,30 +68,19 @@ static void block_key(struct kv_undo *undo, struct slice key, enum kv_undo_actio
     }
 }
 
-/* Returns whether @key was written or deleted after the ?cas index. */
-static bool violates_cas(struct comparison *c, struct slice key, const struct reg_kv *current)
+static void refuse_modified_key(struct kv_undo *undo, struct slice key)
 {
-    if (c->undo->cas >= c->undo->index) {
-        return false;
-    }
-    if (current != NULL) {
-        return current->modify_index > c->undo->cas;
-    }
-    struct reg_change deletion;
-    struct reg_changelog *log = reg_changelog_of(c->now, REG_KIND_KV, key, slice_of(NULL, 0));
-    const bool violates = reg_changelog_next(log, &deletion) && deletion.index > c->undo->cas;
-    reg_changelog_end(log);
-    return violates;
+    stepped_write_refuse(&undo->write, 409, "Key modified after the ?cas index: %.*s", (int)key.len,
+                         key.p);
 }
 
 /* Plans one key. At least one of @target and @current is not NULL. */
-static void plan_key(struct comparison *c,
+static void plan_key(struct kv_undo *undo,
                      const struct reg_kv *target,
                      const struct reg_kv *current)
 {
     static const char *const verbs[] = {
         [KV_UNDO_CREATE] = "create", [KV_UNDO_CHANGE] = "change", [KV_UNDO_DELETE] = "delete"};
-    struct kv_undo *undo = c->undo;
     const struct slice key = target != NULL ? target->key : current->key;
     const enum kv_undo_action action = kv_undo_decide(target, current, undo->force);
     if (action == KV_UNDO_NONE || !key_listing_includes(&undo->listing, key)) {
@@ -102,9 +91,8 @@ static void plan_key(struct comparison *c,
         block_key(undo, key, action);
         return;
     }
-    if (violates_cas(c, key, current)) {
-        stepped_write_refuse(&undo->write, 409, "Key modified after the ?cas index: %.*s",
-                             (int)key.len, key.p);
+    if (current != NULL && current->modify_index > undo->cas) {
+        refuse_modified_key(undo, key);
     }
     struct reg_txn_op op = {.kind = REG_TXN_KV, .kv = {.verb = REG_KV_DELETE_CAS, .key = key}};
     if (target != NULL) {
@@ -129,14 +117,14 @@ static void plan_through(struct comparison *c, const struct reg_kv *target)
         if (order > 0) {
             break;
         }
-        plan_key(c, order == 0 ? target : NULL, &c->current);
+        plan_key(c->undo, order == 0 ? target : NULL, &c->current);
         c->has_current = reg_kvs_next(&c->current_keys, &c->current);
         if (order == 0) {
             return;
         }
     }
     if (target != NULL) {
-        plan_key(c, target, NULL);
+        plan_key(c->undo, target, NULL);
     }
 }
 
@@ -147,6 +135,30 @@ static void begin_target_read(struct comparison *c)
     if (reg_read_at(c->then, c->undo->target) != 0) {
         stepped_write_refuse(&c->undo->write, 410, "History is no longer retained for that time");
     }
+}
+
+/* Applies ?cas to deleted keys, which have no ModifyIndex to compare. */
+static void check_deletions(struct comparison *c)
+{
+    struct kv_undo *undo = c->undo;
+    struct reg_change change;
+    struct reg_kv target;
+    struct reg_changelog *log = reg_changelog_forward(c->now, undo->cas);
+    reg_changelog_filter_kinds(log, 1U << REG_KIND_KV);
+    if (undo->recurse) {
+        reg_changelog_filter_prefix(log, undo->key);
+    } else {
+        reg_changelog_filter_row(log, REG_KIND_KV, undo->key, SLICE_LIT(""));
+    }
+    begin_target_read(c);
+    while (undo->write.status == 0 && reg_changelog_next(log, &change)) {
+        if (!change.exists && key_listing_includes(&undo->listing, change.before.kv.key) &&
+            reg_kv_find(c->then, change.before.kv.key, &target)) {
+            refuse_modified_key(undo, target.key);
+        }
+    }
+    reg_read_end(c->then);
+    reg_changelog_end(log);
 }
 
 static void plan_prefix(struct comparison *c)
@@ -186,7 +198,7 @@ static void plan_single_key(struct comparison *c)
     const bool existed = reg_kv_find(c->then, c->undo->key, &target);
     const bool exists = reg_kv_find(c->now, c->undo->key, &c->current);
     if (existed || exists) {
-        plan_key(c, existed ? &target : NULL, exists ? &c->current : NULL);
+        plan_key(c->undo, existed ? &target : NULL, exists ? &c->current : NULL);
     }
     reg_read_end(c->then);
 }
@@ -202,6 +214,9 @@ void kv_undo_plan(void *arg)
         reg_read_begin(c.now);
         (void)reg_read_as(c.now, undo->listing.acl);
         undo->index = reg_read_index(c.now);
+        if (undo->cas < undo->index) {
+            check_deletions(&c);
+        }
         if (undo->recurse) {
             plan_prefix(&c);
         } else {

@@ -82,6 +82,10 @@ def test_service_write_ends_and_resumes_maintenance(node):
 def test_undo_warns_about_instances_on_hidden_nodes(node):
     token = node.create_token(WEB_ON_OPEN)
     node.put("/v1/x/deregister", ALL_OF_WEB)
+    body = {**UNDO, "IDs": ["web-1", "web-2"]}
+    plan = node.request("PUT", "/v1/x/deregister?dry-run", body, token=token)
+    assert plan.json()["Instances"] == [{"ID": "web-1", "Node": "open"}]
+    assert plan.headers.get_all(FILTERED) == ["true"]
     result = node.cli("services", "undo", "web", "web-1", "web-2", token=token)
     assert (result.returncode, result.stdout) == (0, b"Restored instance: web-1\n")
     assert registered(node) == ["web-1"]
