@@ -170,6 +170,7 @@ def populate(node):
         "type": "agent",
         "format": "nginx",
         "kind": "services",
+        "index": "1",
     }
 
 

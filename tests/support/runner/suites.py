@@ -99,6 +99,8 @@ SLOWEST = [
     "e2e-scenarios",
     "console-ui_screens",
     "console-ui_actions",
+    "console-ui_cluster",
+    "console-ui_acl",
     "cluster-operations",
     "storage-disk_usage",
 ]
