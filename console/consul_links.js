@@ -13,8 +13,8 @@ const ACL_PARAMETERS = new Map([
 function aclTarget([list, id]) {
   const parameter = ACL_PARAMETERS.get(list);
   if (!parameter) return id === 'create' ? { path: ['access'], query: { create: '1' } } : { path: ['access', id || ''] };
-  const selection = id === 'create' && parameter !== 'method' ? { create: '1' } : id && { [parameter]: id };
-  return { path: ['access'], query: { tab: list, ...selection } };
+  const [name, value] = id === 'create' && parameter !== 'method' ? ['create', '1'] : [parameter, id];
+  return { path: ['access'], query: { tab: list, ...(value && { [name]: value }) } };
 }
 
 /** @param {string[]} parts the path after "kv" @returns {Target} */

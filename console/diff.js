@@ -1,5 +1,6 @@
 /** What changed between two texts, line by line. */
 
+import { highlighter } from './code.js';
 import { count } from './time.js';
 import { html } from './view.js';
 
@@ -60,9 +61,17 @@ export function tally(before, after) {
 }
 
 const AROUND = 3;
-/** The changes, each with some lines around it. @param {string} before @param {string} after */
-export function changes(before, after) {
+const HIGHLIGHTED_LINES_MAX = 500;
+/**
+ * Renders the changed lines with their context.
+ * @param {string} before @param {string} after @param {import('./syntax.js').Format} [format]
+ */
+export function changes(before, after, format = 'text') {
   const lines = compare(before, after);
+  const highlightOld = highlighter(before.split('\n'), format);
+  const highlightNew = highlighter(after.split('\n'), format);
+  let oldIndex = 0;
+  let highlighted = 0;
   const near = lines.map((_, i) => lines.slice(Math.max(0, i - AROUND), i + AROUND + 1).some((l) => l.op !== ' '));
   /** @type {unknown[]} */
   const out = [];
@@ -71,13 +80,16 @@ export function changes(before, after) {
     while (end < lines.length && !near[end]) end++;
     if (end - i >= 5) {
       out.push(html`<div class="same">${count(end - i, 'unchanged line')}</div>`);
+      oldIndex += end - i;
       i = end;
       continue;
     }
     for (end = Math.max(end, i + 1); i < end; i++) {
       const { op, text, line } = lines[i];
       const kind = { '+': 'added', '-': 'gone', ' ': '' }[op];
-      out.push(html`<div class=${kind}><span class="line">${line || ''}</span><span class="op">${op}</span><span>${text}</span></div>`);
+      const content = ++highlighted > HIGHLIGHTED_LINES_MAX ? text : op === '-' ? highlightOld(oldIndex) : highlightNew(line - 1);
+      if (op !== '+') oldIndex++;
+      out.push(html`<div class=${kind}><span class="line">${line || ''}</span><span class="op">${op}</span><span>${content}</span></div>`);
     }
   }
   return html`<div class="diff" role="group" tabindex="0" aria-label="Changes">${out}</div>`;

@@ -1,60 +1,11 @@
-/** Rules of policies: what they mean in words, where one is wrong, and help while somebody writes them. */
+/** The editor for ACL rules, with completion. Only the server interprets rules: see permissions.js. */
 
-import { request, writeBlocked } from './server.js';
+import { codeEditor, LINE_HEIGHT_PX } from './code.js';
+import { request } from './server.js';
 import { draw, html, own } from './view.js';
 
-const NAMED = 'key service node session event query agent identity intention'.split(' ');
-const WHOLE = ['acl', 'operator', 'keyring', 'mesh', 'peering'];
-const LEVELS = ['read', 'write', 'deny', 'list'];
-
-/** @typedef {{ kind: string, prefix: boolean, name: string, level: string }} Rule name: '' with prefix is all of them */
-
-/** All rules of a text, and the line of the first thing that is none; 0: all is well. @param {string} text @returns {{ rules: Rule[], wrong: number }} */
-export function parse(text) {
-  /** @type {Rule[]} */
-  const rules = [];
-  if (text.trim()[0] === '{') return { rules, wrong: 0 }; // JSON: the server judges it
-  /** @param {string} all */
-  const blank = (all) => all.replace(/[^\n]/g, ' ');
-  const rest = text
-    .replace(/(#|\/\/).*|\/\*[\s\S]*?\*\//g, blank)
-    .replace(/(\w+?)(_prefix)?\s*"([^"\n]*)"\s*\{([^{}]*)\}/g, (all, kind, prefix, name, inner) => {
-      const level = inner.match(/policy\s*=\s*"(\w+)"/)?.[1];
-      if (!NAMED.includes(kind) || !LEVELS.includes(level)) return all;
-      rules.push({ kind, prefix: !!prefix, name, level });
-      return blank(all);
-    })
-    .replace(/(\w+)\s*=\s*"(\w+)"/g, (all, kind, level) => {
-      if (!WHOLE.includes(kind) || !LEVELS.includes(level)) return all;
-      rules.push({ kind, prefix: true, name: '', level });
-      return blank(all);
-    });
-  const at = rest.search(/\S/);
-  return { rules, wrong: at < 0 ? 0 : text.slice(0, at).split('\n').length };
-}
-
-const VERBS = { write: 'Write access', list: 'List access', read: 'Read access', deny: 'Denied' };
-/** @type {Record<string, string>} */
-const THINGS = { acl: 'tokens and policies', operator: 'cluster operations', keyring: 'cluster encryption key', query: 'querie' };
-/** Rules as sentences: what may be changed, what may be read. @param {string} text @returns {[string, unknown][]} */
-export function inWords(text) {
-  const { rules } = parse(text);
-  /** @param {string} kind @param {Rule[]} some */
-  const thing = (kind, some) => {
-    if (WHOLE.includes(kind)) return THINGS[kind] || kind;
-    const names = some.map((r) => (r.prefix ? `${r.name}…` : r.name));
-    const many = `${THINGS[kind] || kind}s`;
-    return names.includes('…') ? `all ${many}` : `${many} ${[...new Set(names)].join(', ')}`;
-  };
-  return Object.entries(VERBS).map(([level, verb]) => {
-    const some = rules.filter((r) => r.level === level);
-    const kinds = [...new Set(some.map((r) => r.kind))];
-    const lines = kinds.map((k) => thing(k, some.filter((r) => r.kind === k)));
-    return [verb, lines.length > 0 && lines.map((l) => html`<div>${l}</div>`)];
-  });
-}
-
-// ---- completion ----
+/** Resources whose rules have no name. */
+export const UNNAMED_RESOURCES = ['acl', 'operator', 'keyring', 'mesh', 'peering'];
 
 /** @type {[string, string][]} */
 const BEGINNINGS = [
@@ -95,7 +46,7 @@ async function hints(text, at) {
   const word = line.match(/^\s*(\w*)$/);
   if (word && free && (word[1] || at)) {
     return BEGINNINGS.filter(([s]) => s.startsWith(word[1])).map(([s, note]) => {
-      const whole = WHOLE.includes(s);
+      const whole = UNNAMED_RESOURCES.includes(s);
       const insert = whole ? `${s} = "read"` : `${s} "" { policy = "read" }`;
       return { text: s, note, from: at - word[1].length, insert, caret: whole ? insert.length : s.length + 2 };
     });
@@ -119,10 +70,11 @@ async function hints(text, at) {
 }
 
 /**
- * A field for rules that helps while one writes.
+ * Renders the editor.
  * @param {string} label @param {string} text @param {(text: string) => void} change
+ * @param {{ readonly: boolean, errorLine: number }} options
  */
-export function rulesField(label, text, change) {
+export function rulesField(label, text, change, { readonly, errorLine }) {
   const me = own(`rules ${label}`, () => ({ hints: /** @type {Hint[]} */ ([]), on: 0, x: 0, y: 0, asked: 0 }));
   /** @param {HTMLTextAreaElement} field */
   const look = async (field) => {
@@ -134,7 +86,7 @@ export function rulesField(label, text, change) {
     me.hints = document.activeElement === field ? found : [];
     me.on = 0;
     me.x = Math.min(40, lines[lines.length - 1].length);
-    me.y = lines.length * 20 + 10 - field.scrollTop;
+    me.y = lines.length * LINE_HEIGHT_PX + 10 - field.scrollTop;
     draw();
   };
   /** @param {HTMLTextAreaElement} field @param {Hint} h */
@@ -149,7 +101,7 @@ export function rulesField(label, text, change) {
   /** @param {KeyboardEvent} e */
   const key = (e) => {
     const field = /** @type {HTMLTextAreaElement} */ (e.currentTarget);
-    if (e.key === ' ' && e.ctrlKey) void look(field);
+    if (e.key === ' ' && e.ctrlKey && !readonly) void look(field);
     const n = me.hints.length;
     const act = {
       ArrowDown: () => (me.on = (me.on + 1) % n),
@@ -177,12 +129,11 @@ export function rulesField(label, text, change) {
   const shown = me.hints.length > 0 && [
     { ...html`<ul class="hints" role="listbox" aria-label="Suggestions" use=${place}>${me.hints.map(option)}</ul>`, key: me.asked },
   ];
-  return html`<div class="code">
-    <textarea spellcheck="false" aria-label=${label} readonly=${!!writeBlocked('acl')} rows=${Math.max(8, text.split('\n').length + 2)} value=${text}
-      @input=${(/** @type {any} */ e) => {
-        change(e.target.value);
-        void look(e.target);
-      }}
-      @keydown=${key} @blur=${() => (me.hints = [])}></textarea>${shown}
-  </div>`;
+  /** @param {HTMLTextAreaElement} field */
+  const input = (field) => {
+    change(field.value);
+    void look(field);
+  };
+  const format = text.trimStart().startsWith('{') ? 'json' : 'hcl';
+  return codeEditor({ label, text, format, readonly, errorLine, input, keydown: key, blur: () => (me.hints = []), overlay: shown });
 }

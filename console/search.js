@@ -4,7 +4,7 @@ import { logOut } from './login.js';
 import { go, place, set, wish, wishes } from './place.js';
 import { atMoment, hasToken, request } from './server.js';
 import { jump, sign, STATES, WORDS } from './signs.js';
-import { ask, closeDialog, dialog, typed } from './talk.js';
+import { ask, closeDialog, dialog, mayBeHidden, typed } from './talk.js';
 import { clock, DAY, iso, past } from './time.js';
 import { draw, html, own } from './view.js';
 
@@ -29,6 +29,11 @@ function acts(all) {
   /** @type {(Hit | 0 | '' | undefined | false)[]} */
   const more = [
     service && { kind: 'action', name: `Explain query results for ${service}`, keys: 'E', run: () => go(['explain', service]) },
+    { kind: 'screen', name: 'Lock sessions', run: () => go(['keys']) },
+    { kind: 'screen', name: 'Policies', run: () => go(['access'], { tab: 'policies' }) },
+    { kind: 'screen', name: 'Roles', run: () => go(['access'], { tab: 'roles' }) },
+    { kind: 'screen', name: 'Auth methods and binding rules', run: () => go(['access'], { tab: 'auth-methods' }) },
+    !past() && { kind: 'action', name: 'Create key', run: () => go(['keys'], { create: '1' }) },
     past() && { kind: 'action', name: 'Back to now', keys: 'N', run: () => set({ at: '' }) },
     { kind: 'action', name: wishes.clock ? 'Show relative times' : 'Show absolute times', keys: 'T', run: () => wish({ clock: !wishes.clock }) },
     { kind: 'action', name: 'Use the light theme', run: () => wish({ theme: 'light' }) },
@@ -54,7 +59,7 @@ function found(h) {
   return { kind: h.Kind, name: h.Name, detail: h.Detail, state: h.State, run: () => go([screen, thing], query) };
 }
 
-/** @typedef {{ text: string, hits: Hit[], on: number, asked: number, answered: number, enter: boolean }} Search */
+/** @typedef {{ text: string, hits: Hit[], on: number, asked: number, answered: number, enter: boolean, error?: string }} Search */
 /** @param {Search} me */
 async function look(me) {
   const asked = ++me.asked;
@@ -62,6 +67,7 @@ async function look(me) {
   const a = text ? await request('GET', atMoment(`x/search?q=${encodeURIComponent(text)}`)) : null;
   if (asked !== me.asked) return;
   me.hits = Array.isArray(a?.body) ? a.body.map(found) : [];
+  me.error = a?.error?.Message;
   me.on = 0;
   me.answered = asked;
   if (me.enter) choose(everything(me)[0]);
@@ -105,13 +111,13 @@ function searching() {
   return dialog(
     'Search',
     html`<input type="text" role="combobox" aria-expanded="true" aria-controls="hits" aria-activedescendant="hit${me.on}" autofocus
-        spellcheck="false" autocomplete="off" placeholder="Service, node, address, key, route, or a time such as 14:03"
+        spellcheck="false" autocomplete="off" placeholder="Service, tag, node, address, key, route, or a time such as 14:03"
         aria-label="Search" value=${me.text} @keydown=${key} @input=${typed((v) => {
           me.text = v;
           void look(me);
         })}>
       <ul id="hits" role="listbox" aria-label="Results">${all.map(row)}</ul>
-      ${me.text && !waits && !all.length && html`<p class="none">No results for “${me.text}”.</p>`}`,
+      ${me.text && !waits && !all.length && html`<p class="none">No results for “${me.text}”.</p><div class="search-note">${me.error || mayBeHidden('some entries')}</div>`}`,
     { kind: 'search' },
   );
 }

@@ -6,7 +6,7 @@
 
 import { asked, set } from './place.js';
 import { read } from './server.js';
-import { trouble, typed } from './talk.js';
+import { accessNote, trouble, typed } from './talk.js';
 import { count } from './time.js';
 import { draw, html, own } from './view.js';
 
@@ -18,9 +18,10 @@ const ALL = 120; // so many rows are drawn without looking at what can be seen
  *             more?: (row: any) => unknown }} Column
  * sort: the field to sort by. hide: on small and middle screens. more: a second line, on small screens only.
  * @typedef {{ url: string, columns: Column[], key: (row: any) => string, what: string, id?: string, href?: (row: any) => string,
- *             chosen?: string, empty?: unknown, tools?: unknown, find?: string, plural?: string }} Table
+ *             chosen?: string, empty?: string | ((data: any) => unknown), note?: (data: any) => unknown, tools?: unknown,
+ *             find?: string, plural?: string }} Table
  * id: where a screen has several tables, what their settings begin with. find: what one can filter by; without it there
- * is no filter.
+ * is no filter. empty: the text for a list without rows. note: a remark above the rows. Both receive the response.
  */
 
 /** @param {Table} t @param {number} page */
@@ -123,25 +124,33 @@ export function table(t) {
   const total = first.data?.Total;
   const text = asked(`${id}q`);
   if (first.error && !first.data) return html`<div class="list">${tools(t, total)}${trouble(first.error)}</div>`;
+  const hidden = accessNote(first.data);
+  if (total === 0 && (first.data.Access === 'none' || first.error)) {
+    // Only the main table of a screen, which has no ID, shows the missing rule and a login form.
+    return html`<div class="list">${first.error && !id ? trouble(first.error) : hidden || trouble(first.error)}</div>`;
+  }
+  const note = first.data && t.note?.(first.data);
+  const notes = (hidden || note) && html`<div class="list-note">${hidden}${note}</div>`;
   if (total === 0) {
+    const empty = typeof t.empty === 'function' ? t.empty(first.data) : hidden ? `No visible ${t.plural || `${t.what}s`}.` : t.empty;
     const none = text
       ? html`No results for “${text}”. <button type="button" class="plain" @click=${() => set({ [`${id}q`]: '' })}>Clear filter</button>`
-      : t.empty || 'No entries.';
-    return html`<div class="list">${tools(t, total)}<div class="none">${none}</div>${first.error && trouble(first.error)}</div>`;
+      : empty || 'No entries.';
+    return html`<div class="list">${tools(t, total)}${notes}<div class="none">${none}</div></div>`;
   }
   const n = total || 0;
   const from = n > ALL ? Math.min(v.from, Math.max(0, n - 40)) : 0;
-  const to = n > ALL ? Math.min(n, v.to) : n;
+  const end = n > ALL ? Math.min(n, v.to) : n;
   /** @type {any[]} */
   const rows = [gap('above', from * v.height)];
-  for (let i = from; i < to; i++) {
+  for (let i = from; i < end; i++) {
     const row = read(pageUrl(t, Math.floor(i / PAGE))).data?.Rows?.[i % PAGE];
     const wait = html`<tr aria-rowindex=${i + 2} class="wait"><td>…</td></tr>`;
     rows.push(row ? rowOf(t, row, i) : { ...wait, key: `wait ${i}` });
   }
-  rows.push(gap('below', (n - to) * v.height));
+  rows.push(gap('below', (n - end) * v.height));
   return html`<div class="list">
-    ${tools(t, total)}
+    ${tools(t, total)}${notes}
     <table aria-label="${t.what}s" aria-rowcount=${n + 1} use=${watching(v)}>
       <colgroup>${columns.map((c) => html`<col class="${c.width || ''} ${c.hide ? `not-${c.hide}` : ''}">`)}</colgroup>
       ${heads(columns, id)}

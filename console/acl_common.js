@@ -1,0 +1,89 @@
+/** Parts that the pages of tokens, roles, policies and auth methods share. */
+
+import { asked, go, to } from './place.js';
+import { read, request, stir, writeBlocked } from './server.js';
+import { button, confirmByName, told, typed } from './talk.js';
+import { names } from './time.js';
+import { html } from './view.js';
+
+/** @typedef {'token' | 'role' | 'policy'} AclKind */
+
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+/** The value of ?tab for each kind. */
+export const TABS = { token: '', policy: 'policies', role: 'roles', method: 'auth-methods' };
+
+/** Reads a policy or a role. Consul's URLs use the ID, and the console's URLs use the name. @param {'policy' | 'role'} kind @param {string} nameOrId */
+export function readByNameOrId(kind, nameOrId) {
+  const byName = read(`acl/${kind}/name/${encodeURIComponent(nameOrId)}`);
+  return byName.error && UUID.test(nameOrId) ? read(`acl/${kind}/${nameOrId}`) : byName;
+}
+
+/** Returns a button that requires acl:write. @param {string} label @param {() => unknown} click @param {unknown} [blocked] @param {string} [style] */
+export const aclButton = (label, click, blocked, style) => button(label, click, writeBlocked('acl') || blocked, style);
+
+/** @param {string} title @param {keyof TABS} kind */
+export const detailHeader = (title, kind) =>
+  html`<header><h2>${title}</h2>${button('Close', () => go(['access'], { tab: TABS[kind], q: asked('q') }), false, 'plain only-s')}</header>`;
+
+/** @param {string} label @param {string} value @param {(value: string) => void} change @param {{ required?: boolean, placeholder?: string }} [options] */
+export const textField = (label, value, change, { required = false, placeholder } = {}) => html`<label class="field"><span>${label}</span>
+  <input name=${label} required=${required} placeholder=${placeholder} spellcheck="false" autocomplete="off" value=${value} @input=${typed(change)}></label>`;
+
+/** Splits "dc1, dc2" into names. @param {string} text */
+export const splitNames = (text) => text.split(/[\s,]+/).filter(Boolean);
+
+/**
+ * Returns the fields of `edited` that differ from `original`.
+ * @param {Record<string, unknown>} original @param {Record<string, unknown>} edited
+ */
+export const changedFields = (original, edited) =>
+  Object.fromEntries(Object.entries(edited).filter(([field, value]) => JSON.stringify(value) !== JSON.stringify(original[field])));
+
+/**
+ * Changes some fields of an object. The API replaces whole objects, so this function reads the object again and sends
+ * all other fields back, including fields that the console does not know and fields that another client has just changed.
+ * @param {AclKind} kind @param {string} id @param {Record<string, unknown>} fields
+ */
+export async function updateFields(kind, id, fields) {
+  const path = `acl/${kind}/${encodeURIComponent(id)}`;
+  const current = await request('GET', path);
+  return current.status === 200 ? request('PUT', path, { ...current.body, ...fields }) : current;
+}
+
+/** @param {AclKind} kind @param {string} id @param {string} name @param {string} consequence @param {unknown} [blocked] */
+export function deleteButton(kind, id, name, consequence, blocked) {
+  const act = async () => {
+    const response = await request('DELETE', `acl/${kind}/${encodeURIComponent(id)}`);
+    if (told(response, `Deleted ${kind} ${name}.`)) go(['access'], { tab: TABS[kind] });
+    stir();
+  };
+  return aclButton('Delete…', () => confirmByName({ title: `Delete ${name}`, text: consequence, name, verb: 'Delete', act }), blocked);
+}
+
+/** Returns "web (dc1 and dc2)" for a service identity, a node identity or a templated policy. @param {any} identity */
+export function describeIdentity({ ServiceName, NodeName, TemplateName, TemplateVariables, Datacenter, Datacenters = [] }) {
+  const datacenters = names(Datacenter ? [Datacenter] : Datacenters);
+  return [ServiceName, NodeName, TemplateName, TemplateVariables?.Name, datacenters && `(${datacenters})`].filter(Boolean).join(' ');
+}
+
+/** Returns the rows that describe the grants of a token or a role. @param {any} object @returns {[string, unknown][]} */
+export function grantFacts(object) {
+  /** @param {string} kind @param {any[]} [list] */
+  const links = (kind, list) => list?.map(({ Name }, i) => html`${i > 0 && ', '}<a href=${to(['access'], { [kind]: Name })}>${Name}</a>`);
+  /** @param {any[]} [list] */
+  const identities = (list) => list?.map((identity) => html`<div>${describeIdentity(identity)}</div>`);
+  return [
+    ['Policies', links('policy', object.Policies)],
+    ['Roles', links('role', object.Roles)],
+    ['Service identities', identities(object.ServiceIdentities)],
+    ['Node identities', identities(object.NodeIdentities)],
+    ['Templated policies', identities(object.TemplatedPolicies)],
+  ];
+}
+
+/** Renders links to some of the tokens that use an object. @param {any[]} tokens @param {number} [total] */
+export function tokenLinks(tokens, total = tokens.length) {
+  const shown = tokens.slice(0, 10);
+  const links = shown.map((token, i) => html`${i > 0 && ', '}<a href=${to(['access', token.AccessorID])}>${token.Description || token.AccessorID}</a>`);
+  return total ? html`${links}${total > shown.length && ` and ${total - shown.length} more`}` : 'none';
+}

@@ -1,0 +1,147 @@
+/** The form that creates or edits a token or a role. Both have policies, identities and templated policies. */
+
+import { changedFields, describeIdentity, splitNames, textField, updateFields } from './acl_common.js';
+import { read, request, stir, writeBlocked } from './server.js';
+import { cancel, choose, submit, typed } from './talk.js';
+import { draw, html, own } from './view.js';
+
+/**
+ * One list of the form. `entry` holds the inputs for the next item, and `build` converts them into an item, or returns
+ * a falsy value while they are empty.
+ * @typedef {{ name: string, datacenters: string, template: string }} Entry
+ * @typedef {{ field: string, label: string, build: (entry: Entry) => unknown, suggestions?: (typed: string) => string[],
+ *             datacenters?: string, templates?: boolean }} GrantList
+ */
+
+/** @param {string} path @returns {any[]} */
+function readList(path) {
+  const { data } = read(path, { now: true });
+  return Array.isArray(data) ? data : [];
+}
+/** @param {string} resource */
+const completions = (resource) => (/** @type {string} */ prefix) => readList(`x/complete?${new URLSearchParams({ resource, q: prefix })}`);
+/** @param {Entry} entry */
+const datacenterLimit = ({ datacenters }) => splitNames(datacenters).length > 0 && { Datacenters: splitNames(datacenters) };
+
+/** @param {'token' | 'role'} kind @returns {GrantList[]} */
+function grantLists(kind) {
+  const [localDatacenter = ''] = readList('catalog/datacenters');
+  /** @param {string} field @returns {GrantList} */
+  const links = (field) => ({
+    field,
+    label: field,
+    build: ({ name }) => name && { Name: name },
+    suggestions: () => readList(`acl/${field.toLowerCase()}`).map(({ Name }) => Name),
+  });
+  return [
+    links('Policies'),
+    ...(kind === 'token' ? [links('Roles')] : []),
+    {
+      field: 'ServiceIdentities',
+      label: 'Service identities',
+      build: (entry) => entry.name && { ServiceName: entry.name, ...datacenterLimit(entry) },
+      suggestions: completions('service'),
+      datacenters: 'All datacenters',
+    },
+    {
+      field: 'NodeIdentities',
+      label: 'Node identities',
+      build: ({ name, datacenters }) => name && { NodeName: name, Datacenter: datacenters.trim() || localDatacenter },
+      suggestions: completions('node'),
+      datacenters: localDatacenter,
+    },
+    {
+      field: 'TemplatedPolicies',
+      label: 'Templated policies',
+      build: (entry) =>
+        (entry.template || entry.name) && {
+          TemplateName: entry.template,
+          ...(entry.name && { TemplateVariables: { Name: entry.name } }),
+          ...datacenterLimit(entry),
+        },
+      datacenters: 'All datacenters',
+      templates: true,
+    },
+  ];
+}
+
+/** @param {any} item */
+const itemLabel = (item) => item.Name || describeIdentity(item);
+
+/** Moves the pending inputs of a list into its items. @param {GrantList} list @param {Entry} entry @param {any} values */
+function addEntry({ field, build }, entry, values) {
+  const item = build({ ...entry, name: entry.name.trim() });
+  if (item && !values[field].some((/** @type {any} */ other) => itemLabel(other) === itemLabel(item))) values[field] = [...values[field], item];
+  Object.assign(entry, { name: '', datacenters: '', template: '' });
+}
+
+/** @param {GrantList} list @param {Entry} entry @param {any} values */
+function listField(list, entry, values) {
+  const { field, label } = list;
+  const add = () => addEntry(list, entry, values);
+  /** @param {KeyboardEvent} e */
+  const addOnEnter = (e) => {
+    if (e.key !== 'Enter' || /** @type {Element} */ (e.target).tagName !== 'INPUT') return false;
+    e.preventDefault(); // Enter would submit the form.
+    add();
+    return true;
+  };
+  /** @param {any} item */
+  const chip = (item) => html`<li>${itemLabel(item)} <button type="button" class="plain" aria-label="Remove ${itemLabel(item)}"
+    @click=${() => (values[field] = values[field].filter((/** @type {any} */ other) => other !== item))}>×</button></li>`;
+  const templates = list.templates && Object.keys(read('acl/templated-policies', { now: true, still: true }).data || {});
+  const datacenters = html`<input class="datacenters" aria-label="${label}: datacenters" placeholder=${list.datacenters} spellcheck="false"
+    autocomplete="off" value=${entry.datacenters} @input=${typed((text) => (entry.datacenters = text))}>`;
+  return html`<fieldset class="grant-list" name=${field}><legend>${label}</legend>
+    ${values[field].length > 0 && html`<ul class="chips">${values[field].map(chip)}</ul>`}
+    <div class="grant-entry" @keydown=${addOnEnter}>
+      ${templates && choose('Template', entry.template, [['', 'Template'], ...templates], (template) => (entry.template = template))}
+      <input aria-label="${label}: name" placeholder="Name" list="suggested-${field}" spellcheck="false" autocomplete="off"
+        value=${entry.name} @input=${typed((name) => (entry.name = name))}>
+      ${list.datacenters !== undefined && datacenters}
+      <button type="button" aria-label="Add to ${label.toLowerCase()}" @click=${add}>Add</button>
+    </div>
+    <datalist id="suggested-${field}">${list.suggestions?.(entry.name).map((name) => html`<option value=${name}></option>`)}</datalist>
+  </fieldset>`;
+}
+
+/**
+ * Renders the form.
+ * @param {'token' | 'role'} kind @param {any} stored the object to edit, or null to create one
+ * @param {(saved: any) => void} done receives the saved object
+ */
+export function aclForm(kind, stored, done) {
+  const lists = grantLists(kind);
+  const form = own(`edit ${kind}`, () => {
+    /** @type {any} */
+    const original = {
+      ...(kind === 'role' ? { Name: stored?.Name || '' } : { Local: !!stored?.Local, ExpirationTTL: '' }),
+      Description: stored?.Description || '',
+      ...Object.fromEntries(lists.map(({ field }) => [field, stored?.[field] || []])),
+    };
+    return { original, values: { ...original }, entries: lists.map(() => ({ name: '', datacenters: '', template: '' })), error: '' };
+  });
+  const { values } = form;
+  const save = async () => {
+    lists.forEach((list, i) => addEntry(list, form.entries[i], values)); // A name that was typed but not added is not lost.
+    const fields = changedFields(form.original, values);
+    const response = await (stored ? updateFields(kind, stored.AccessorID || stored.ID, fields) : request('PUT', `acl/${kind}`, fields));
+    form.error = response.error?.Message || '';
+    if (response.status === 200) done(response.body);
+    stir();
+    draw();
+  };
+  const creationOptions = () => html`${textField('Expiration TTL', values.ExpirationTTL, (ttl) => (values.ExpirationTTL = ttl), {
+      placeholder: 'For example 8h; empty for no expiration',
+    })}
+    <label class="check"><input type="checkbox" checked=${values.Local} @change=${(/** @type {any} */ e) => (values.Local = e.target.checked)}> Local token</label>`;
+  const blocked = writeBlocked('acl');
+  return html`<form class="acl-form" @submit=${submit(save)} use=${(/** @type {HTMLElement} */ node) => node.querySelector('input')?.focus()}>
+    ${kind === 'role' && textField('Name', values.Name, (name) => (values.Name = name), { required: true })}
+    ${textField('Description', values.Description, (description) => (values.Description = description))}
+    ${lists.map((list, i) => listField(list, form.entries[i], values))}
+    ${kind === 'token' && !stored && creationOptions()}
+    ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}
+    <footer>${cancel()}<button class="main" disabled=${!!blocked} data-tip=${blocked}>${stored ? 'Save' : 'Create'}</button></footer>
+  </form>`;
+}

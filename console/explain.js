@@ -1,0 +1,94 @@
+/** The Explain screen: which instances a query returns, and which filter stage excludes each of the others. */
+
+import { closeDetail, instanceKey, share } from './instances.js';
+import { asked, here, place, set, to } from './place.js';
+import { read } from './server.js';
+import { sign } from './signs.js';
+import { choose, copy, mayBeHidden, trouble } from './talk.js';
+import { amount, clock } from './time.js';
+import { each, html } from './view.js';
+
+/** @type {[string, string][]} */
+const QUERY_TYPES = [
+  ['http', 'An HTTP query'],
+  ['dns', 'A DNS query'],
+  ['gateway', 'A gateway lookup'],
+];
+
+/** @param {any} result a response of x/explain @param {any} instance */
+const exclusionLabel = (result, instance) => (instance.Pending ? 'check pending' : result.Stages[instance.Stage]?.Else || 'excluded');
+
+/** Renders the stages that an instance passes, up to the stage that excludes it. @param {any} x @param {any} chosen */
+const stageRow = (x, chosen) => (/** @type {any} */ r) => {
+  const { Stages } = x;
+  /** @param {any} _ @param {number} i */
+  const cell = (_, i) => {
+    if (i < r.Stage) {
+      const end = r.In && i === Stages.length - 1 && sign('passing', true);
+      return html`<td class="number through"><span class="unseen">passed</span>${end}</td>`;
+    }
+    if (i > r.Stage) return html`<td></td>`;
+    return html`<td class="number out">${sign(r.State === 'passing' ? 'warning' : r.State, true)}<span class="unseen">excluded at this stage</span></td>`;
+  };
+  const on = r === chosen;
+  const id = instanceKey(r);
+  const more = r.In ? 'included' : `${exclusionLabel(x, r)}: ${r.Why}`;
+  /** @param {MouseEvent} e */
+  const pick = (e) => void (/** @type {Element} */ (e.target).closest('a') || set({ i: id }));
+  return html`<tr class="${on ? 'on' : ''} ${r.In ? 'in' : ''}" @click=${pick}>
+    <td><a data-row href=${here({ i: id })} aria-current=${on ? 'true' : null}>${r.ID}</a><div class="more">${more}</div></td>
+    ${Stages.map(cell)}
+  </tr>`;
+};
+/** @param {any} x */
+function stages(x) {
+  /** @param {any} s @param {number} i */
+  const head = (s, i) => {
+    const before = i ? x.Stages[i - 1].Left : x.Total;
+    const kind = s.Left === 0 ? 'bad' : s.Left < before ? 'fewer' : '';
+    return html`<th scope="col" class="number">${s.Name}<b class=${kind}>${amount(s.Left)}</b></th>`;
+  };
+  return x.Stages.map(head);
+}
+/** @param {any} x @param {any} r @param {string} name */
+function detail(x, r, name) {
+  const why = html`<p>Excluded${r.Since && ` since ${clock(r.Since)}`}: <b>${exclusionLabel(x, r)}</b></p>
+    <pre class="output critical" tabindex="0" aria-label="Reason">${r.Why}</pre>
+    ${r.Fix && html`<h3>Suggested fix</h3><p>${r.Fix}</p>`}${r.Command && html`<pre>${copy(r.Command)}</pre>`}`;
+  return html`<header><h2>${r.ID}</h2>${closeDetail()}</header>
+    ${r.In ? html`<p>Included in the response with the address <b>${r.Address}</b>.</p>` : why}
+    <div class="acts"><a class="button" href=${to(['service', name], { i: instanceKey(r) })}>View health checks</a></div>`;
+}
+
+export function explain() {
+  const [name] = place.args;
+  const as = asked('as') || 'http';
+  const tag = asked('tag');
+  const { data: x, error } = read(`x/explain?service=${encodeURIComponent(name)}&as=${as}&tag=${encodeURIComponent(tag)}`);
+  const crumb = html`<p class="crumb"><a href=${to(['service', name])}>${name}</a></p>`;
+  if (!x) return html`<div class="head">${crumb}<h1>Explain</h1></div>${trouble(error)}`;
+  const list = x.Instances || [];
+  const id = asked('i');
+  const chosen = list.find((/** @type {any} */ r) => instanceKey(r) === id) || list.find((/** @type {any} */ r) => !r.In) || list[0];
+  const tags = [...new Set([...(x.Tags || []), tag])].filter(Boolean);
+  const all = /** @type {[string, string][]} */ ([['', 'without a tag filter'], ...tags.map((t) => [t, `for the tag ${t}`])]);
+  return html`<div class="head">
+      ${crumb}
+      <h1 class="question">${choose('Query type', as, QUERY_TYPES, (v) => set({ as: v }))} ${choose('Tag filter', tag, all, (v) => set({ tag: v }))} returns <b class=${x.In ? '' : 'bad'}>${share(x.In, x.Total)}</b>.</h1>
+      <p class="lead">${x.Ask && copy(x.Ask)}</p>
+    </div>
+    <div class="split ${id ? 'open' : ''}">
+      <div class="list">
+        <ol class="funnel">${x.Stages.map(
+          (/** @type {any} */ s) => html`<li><span>${s.Name}</span><b class=${s.Left ? '' : 'bad'}>${amount(s.Left)}</b></li>`,
+        )}</ol>
+        <table class="sieve" aria-label="Instances by filter stage">
+          <colgroup><col class="w-address">${x.Stages.map(() => html`<col>`)}</colgroup>
+          <thead><tr><th scope="col">Instance</th>${stages(x)}</tr></thead>
+          <tbody>${each(list, instanceKey, stageRow(x, chosen))}</tbody>
+        </table>
+        ${!list.length && mayBeHidden('instances')}
+      </div>
+      <aside class="detail">${chosen && detail(x, chosen, name)}</aside>
+    </div>`;
+}

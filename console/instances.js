@@ -1,0 +1,130 @@
+/** The instances of a service or a node: their table, and the details of the selected instance. */
+
+import { acts } from './acts.js';
+import { checkList } from './checks.js';
+import { asked, here, set, to } from './place.js';
+import { read } from './server.js';
+import { age, axis, lane, sign, STATES, WORDS } from './signs.js';
+import { firstRow, table } from './table.js';
+import { button, copy, facts, mayBeHidden, trouble } from './talk.js';
+import { amount, clock, count, full, iso, past, SECOND, span } from './time.js';
+import { html } from './view.js';
+
+const STATUS_CHANGES_MAX = 12;
+const narrowScreen = matchMedia('(max-width: 899px)');
+
+/** Identifies an instance within its service. An ID is unique only on its node. @param {any} row */
+export const instanceKey = (row) => `${row.Node}/${row.ID}`;
+/** Returns "2 of 3 instances". @param {number} some @param {number} all */
+export const share = (some, all) => `${amount(some)} of ${count(all, 'instance')}`;
+export const closeDetail = () => button('Close', () => set({ i: '' }), false, 'plain only-s');
+
+/** @param {string[] | null | undefined} tags */
+export const tagList = (tags) => !!tags?.length && html`<ul class="chips tags" aria-label="Tags">${tags.map((tag) => html`<li>${tag}</li>`)}</ul>`;
+
+/** Renders a map sorted by key, or returns false if it is empty. @param {Record<string, unknown> | null | undefined} map */
+export function pairs(map) {
+  const entries = Object.entries(map || {}).sort(([a], [b]) => a.localeCompare(b));
+  /** @param {[string, unknown]} entry */
+  const row = ([key, value]) => html`<dt>${key}</dt><dd>${value || html`<span class="dim">(empty)</span>`}</dd>`;
+  return entries.length > 0 && html`<dl class="facts pairs">${entries.map(row)}</dl>`;
+}
+
+/** @param {'service' | 'node'} scope @param {string} name @returns {import('./table.js').Table} */
+function instanceTable(scope, name) {
+  /** @type {(row: any) => string} */
+  const key = scope === 'node' ? (row) => `${row.Service}/${row.ID}` : instanceKey;
+  return {
+    url: `x/list/instances?${scope}=${encodeURIComponent(name)}&from=${iso(span().from)}`,
+    what: 'instance',
+    find: 'Filter by ID, address, tag or metadata',
+    key,
+    href: (row) => here({ i: key(row) }),
+    empty: 'No instances.',
+    columns: [
+      {
+        sort: 'ID',
+        title: 'Instance',
+        width: 'w-instance',
+        cell: (row) => html`${sign(row.State)} ${row.ID}`,
+        more: (row) => html`${row.Address}${row.Why && html`<br>${row.Why}`}${narrowScreen.matches && lane(row.History || [])}`,
+      },
+      { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (row) => copy(row.Address) },
+      { sort: 'Zone', title: 'Zone', width: 'w-zone', hide: 'm', cell: (row) => row.Zone },
+      { title: 'Tags', width: 'w-tags', hide: 'm', cell: (row) => (row.Tags || []).join(', ') },
+      { sort: 'Weight', title: 'Weight', width: 'w-number', number: true, hide: 'm', cell: (row) => row.Weight },
+      { title: axis(), hide: 's', cell: (row) => lane(row.History || []) },
+      { sort: 'Since', title: 'Since', width: 'w-age', number: true, cell: (row) => age(row.Since) },
+    ],
+  };
+}
+
+/** @param {any} row */
+function statusChanges(row) {
+  /** @param {[number, number, string, string?]} change */
+  const item = ([time, state, reason, author]) => {
+    const url = to(['service', row.Service], { at: iso(time + SECOND - 1), i: instanceKey(row) });
+    return html`<li><a href=${url} data-tip=${`${full(time)}\nView the state at this time`}>${clock(time)}</a>
+      <span>${sign(STATES[state], true)} ${reason || WORDS[STATES[state]]}${author && html` <span class="dim">${author}</span>`}</span></li>`;
+  };
+  return html`<h3>Status changes</h3><ol class="changes">${(row.History || []).slice(-STATUS_CHANGES_MAX).reverse().map(item)}</ol>`;
+}
+
+/** Renders the parts of the registration that the list does not have. @param {any} row */
+function registration(row) {
+  const filter = `ID == ${JSON.stringify(row.ID)}`;
+  const { data, error } = read(`catalog/node-services/${encodeURIComponent(row.Node)}?${new URLSearchParams({ filter })}`);
+  const service = data?.Services?.[0];
+  if (!service) return trouble(error);
+  const tagged = Object.entries(service.TaggedAddresses || {}).map(([tag, { Address, Port }]) => [
+    tag,
+    `${Address.includes(':') ? `[${Address}]` : Address}:${Port}`,
+  ]);
+  return html`<h3>Metadata</h3>${pairs(service.Meta) || html`<p class="dim">No metadata.</p>`}
+    ${tagged.length > 0 && html`<h3>Tagged addresses</h3>${pairs(Object.fromEntries(tagged))}`}`;
+}
+
+/** @param {string} service @param {string} id an instance ID, or NODE/ID */
+function instanceDetail(service, id) {
+  const terms = id.split(/[\s/]+/).filter((term) => term[0] !== '-'); // A leading "-" would negate the term.
+  const query = new URLSearchParams({ service, from: iso(span().from), q: terms.join(' '), limit: '100' });
+  const { data, error } = read(`x/list/instances?${query}`, { exact: true });
+  const row = data?.Rows?.find((/** @type {any} */ candidate) => candidate.ID === id || instanceKey(candidate) === id);
+  const header = html`<header><h2>${row?.ID || id}</h2>${closeDetail()}</header>`;
+  if (!row) {
+    const missing = html`<p class="none">Instance ${id} was not found${past() > 0 && ' at this time'}.</p>${mayBeHidden('this instance')}`;
+    return html`${header}${error ? trouble(error) : data && missing}`;
+  }
+  const filter = `ServiceID == ${JSON.stringify(row.ID)} or ServiceID == ""`;
+  const checks = read(`health/node/${encodeURIComponent(row.Node)}?${new URLSearchParams({ filter })}`);
+  return html`${header}
+    ${checkList(Array.isArray(checks.data) ? checks.data : [])}${trouble(checks.error)}
+    ${facts([
+      ['Service', html`<a href=${to(['service', row.Service], { i: instanceKey(row) })}>${row.Service}</a>`],
+      ['Address', copy(row.Address)],
+      ['Node', html`<a href=${to(['node', row.Node])}>${row.Node}</a>${row.Zone && `, zone ${row.Zone}`}`],
+      ['Tags', tagList(row.Tags)],
+      ['Weight', row.Weight],
+    ])}
+    <div class="acts">
+      <a class="button" href=${to(['explain', service], { i: instanceKey(row) })}>Explain</a>
+      ${acts({ service, ids: [row.ID], node: row.Node, held: row.State === 'maintenance' })}
+    </div>
+    ${registration(row)}${statusChanges(row)}`;
+}
+
+/**
+ * Renders the table and, beside it, the instance that the URL selects, or else the first instance.
+ * @param {'service' | 'node'} scope @param {string} name @param {unknown} [below] content below the table
+ */
+export function instanceBrowser(scope, name, below) {
+  const instances = instanceTable(scope, name);
+  const first = firstRow(instances);
+  const chosen = asked('i') || (first ? instances.key(first) : '');
+  const slash = chosen.indexOf('/');
+  const detail = () => (scope === 'node' ? instanceDetail(chosen.slice(0, slash), name + chosen.slice(slash)) : instanceDetail(name, chosen));
+  return html`<div class="split ${asked('i') ? 'open' : ''}">
+    <div>${table({ ...instances, chosen })}${below}</div>
+    <aside class="detail">${chosen && [{ ...detail(), key: chosen }]}</aside>
+  </div>`;
+}

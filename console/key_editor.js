@@ -1,0 +1,219 @@
+/** The page of one key: the editor, the review of a change before it is saved, and the key's history. */
+
+import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from './code.js';
+import { changes, tally } from './diff.js';
+import { revertKeys } from './key_revert.js';
+import { baseOf, decodeBytes, decodeText, keyPath, putKey } from './key_values.js';
+import { read, request, stir, writeBlocked } from './server.js';
+import { lockHolder } from './sessions.js';
+import { age, sign } from './signs.js';
+import { detectFormat } from './syntax.js';
+import { button, confirmByName, say, told, trouble, typed } from './talk.js';
+import { clock, count, full, ms, past } from './time.js';
+import { draw, each, html, own } from './view.js';
+
+/** @typedef {import('./key_values.js').Base} Base */
+/** @typedef {import('./syntax.js').Format} Format */
+/**
+ * The inputs of one drawing. `entry` is null if the key does not exist. `selected` is the index of a version, or 0.
+ * @typedef {{ key: string, entry: any, stored: Base, base: Base, text: string, format: Format, history: any[],
+ *             blocked: string | null, conflict: boolean,
+ *             state: { reviewing: boolean, note: string, selected: number, format: Format | null } }} Editor
+ */
+
+/** The server recognizes this note, and marks the version as an undo. */
+const UNDO_NOTE = 'undo';
+
+/** Unsaved edits by key. They survive navigation within the console. @type {Map<string, { text: string, base: Base }>} */
+const drafts = new Map();
+addEventListener('beforeunload', (e) => {
+  if (drafts.size) e.preventDefault();
+});
+
+/**
+ * Restores the exact bytes and flags of `previous`, or deletes the key if `previous` is null.
+ * @param {string} key @param {any} previous @param {number} index the ModifyIndex that the key must have
+ */
+async function restore(key, previous, index) {
+  const response = previous
+    ? await putKey(key, new Blob([decodeBytes(previous.Value)]), { index, flags: previous.Flags, note: UNDO_NOTE })
+    : await request('DELETE', `${keyPath(key)}?cas=${index}&note=${UNDO_NOTE}`);
+  const success = !previous ? `Deleted ${key}.` : index ? 'Reverted to the previous value.' : `Restored ${key}.`;
+  told(response, response.body === false ? 'Not reverted: another client modified the key.' : success);
+  stir();
+}
+
+/** Undoes a save, unless another client has since changed or locked the key. @param {string} key @param {any} previous @param {string} saved */
+async function undoSave(key, previous, saved) {
+  const response = await request('GET', keyPath(key));
+  const current = response.body?.[0];
+  if (!current && response.status !== 404) told(response, '');
+  else if (!current || decodeText(current.Value) !== saved || current.Session !== previous?.Session) {
+    say('Not reverted: another client modified the key.');
+  } else await restore(key, previous, current.ModifyIndex);
+}
+
+/** @param {Editor} editor */
+async function save({ key, entry, base, text, state }) {
+  const value = base.crlf ? text.replaceAll('\n', '\r\n') : text;
+  const response = await putKey(key, value, { ...base, note: state.note });
+  if (response.body === false) {
+    state.reviewing = false; // The conflict banner appears when the new value has been read.
+  } else if (told(response, 'Saved.', () => undoSave(key, entry, value))) {
+    drafts.delete(key);
+    Object.assign(state, { reviewing: false, note: '' });
+  }
+  stir();
+  draw();
+}
+
+/** @param {Editor} editor */
+function deleteButton({ key, entry, blocked }) {
+  const act = async () => {
+    const response = await request('DELETE', `${keyPath(key)}?cas=${entry.ModifyIndex}`);
+    // Undo cannot give a lock back to its session.
+    const undo = entry.Session ? undefined : () => restore(key, entry, 0);
+    if (response.body === false) say('Not deleted: another client modified the key.');
+    else if (told(response, `Deleted ${key}.`, undo)) drafts.delete(key);
+    stir();
+  };
+  const text = `Requests for this key will return 404.${entry.Session ? ' A session holds a lock on this key, and will lose it.' : ''}`;
+  return button('Delete…', () => confirmByName({ title: `Delete ${key}`, text, name: key, verb: 'Delete', act }), blocked);
+}
+
+/** @param {Editor} editor */
+function editView(editor) {
+  const { key, entry, base, text, format, blocked, state } = editor;
+  const flags = entry?.Flags ? ` · Flags: ${entry.Flags}` : '';
+  if (entry && decodeText(entry.Value) === null) {
+    return html`<p class="none">Binary value: ${count(decodeBytes(entry.Value).length, 'byte')}.${flags}</p><footer>${deleteButton(editor)}</footer>`;
+  }
+  const modified = drafts.has(key);
+  const problem = checkSyntax(text, format);
+  /** @param {HTMLTextAreaElement} field */
+  const input = ({ value }) => (value === base.text ? drafts.delete(key) : drafts.set(key, { text: value, base }));
+  const review = () => {
+    drafts.set(key, { text, base });
+    state.reviewing = true;
+  };
+  return html`${codeEditor({ label: `Value of ${key}`, text, format, readonly: !!blocked, errorLine: problem?.line, input })}
+    ${syntaxWarning(problem, format)}
+    <footer>
+      ${formatSelector(format, (chosen) => (state.format = chosen))}
+      <span class="dim">${count(new TextEncoder().encode(text).length, 'byte')}${flags}</span><span class="push"></span>
+      ${modified ? button('Discard changes', () => void drafts.delete(key)) : entry && deleteButton(editor)}
+      ${button(html`Review and save… <kbd>Ctrl S</kbd>`, review, blocked || (!modified && !!entry), 'main')}
+    </footer>`;
+}
+
+/** @param {Editor} editor */
+function reviewView(editor) {
+  const { base, text, format, blocked, conflict, state } = editor;
+  const problem = checkSyntax(text, format);
+  return html`<div class="compare">
+    ${changes(base.text, text, format)}${syntaxWarning(problem, format)}
+    <label class="field"><span>Note</span><input value=${state.note} use=${(/** @type {HTMLElement} */ field) => field.focus()}
+      @input=${typed((note) => (state.note = note))} placeholder="Optional; stored in the history of the key"></label>
+    <footer>
+      ${button('Continue editing', () => void (state.reviewing = false))}
+      ${button(html`${problem ? 'Save anyway' : 'Save'} <kbd>Ctrl ↵</kbd>`, () => save(editor), blocked || conflict, 'main')}
+    </footer>
+  </div>`;
+}
+
+/** @param {Editor} editor @param {number} position the position of the version in the history, which is newest first */
+function versionView({ key, stored, history, format, blocked, state }, position) {
+  const version = history[position];
+  const previous = history[position + 1];
+  const close = () => void (state.selected = 0);
+  const revert = () => revertKeys(key, String(version.Index), { diff: changes(stored.text, baseText(version), format), done: close });
+  const content = version.Purged
+    ? html`<p class="none">Purged. The value of this version was erased and cannot be restored.</p>`
+    : html`${previous?.Purged && html`<p class="hint">The preceding version was purged, so all lines are shown as added.</p>`}
+      ${changes(baseText(previous), baseText(version), format)}`;
+  return html`<div class="compare">
+    <p>${version.By && html`<b>${version.By}</b>, `}${full(ms(version.Time))}${version.Note && `: ${version.Note}`} ${versionLabels(version)}</p>
+    ${content}
+    <footer>${button('Close', close)}${position > 0 && version.Value !== null && button('Revert to this value…', revert, blocked, 'main')}</footer>
+  </div>`;
+}
+/** Returns the text of a version with the line endings of the editor. @param {any} version @returns {string} */
+const baseText = (version) => (version?.Value ?? '').replace(/\r\n?/g, '\n');
+
+/** @param {any} version */
+const versionLabels = (version) =>
+  [version.Undo && 'undo', version.Purged ? 'purged' : version.Value === null && 'deleted'].map((label) => label && html`<span class="badge">${label}</span>`);
+
+/** @param {Editor} editor */
+function historyList({ history, state }) {
+  /** @param {any} version @param {number} position */
+  const item = (version, position) => {
+    const previous = history[position + 1];
+    const selected = state.selected === version.Index;
+    return html`<li><button type="button" class="plain" aria-pressed=${selected} data-tip=${full(ms(version.Time))}
+        @click=${() => (state.selected = selected ? 0 : version.Index)}>${clock(version.Time)}</button>
+      <span>${version.By} ${versionLabels(version)} <span class="dim">${version.Note}</span></span>
+      ${!version.Purged && !previous?.Purged && tally(previous?.Value ?? '', version.Value ?? '')}</li>`;
+  };
+  return html`<h3>History</h3><ol class="changes history">${each(history, (version) => version.Index, item)}</ol>`;
+}
+
+/** @param {Editor} editor */
+function conflictBanner({ key, stored, text, history: [latest], state }) {
+  const compare = () => {
+    drafts.set(key, { text, base: stored });
+    state.reviewing = true;
+  };
+  const discard = () => {
+    drafts.delete(key);
+    state.reviewing = false;
+  };
+  return html`<div class="banner warns">${sign('warning', true)}<p>
+    <b>${latest?.By || 'Another client'} modified this key${latest && ` at ${clock(latest.Time)}`} while you were editing.</b> Your draft is kept.
+    ${button('Compare with my draft', compare)}${button('Discard my draft', discard)}</p></div>`;
+}
+
+/** @param {Editor} editor */
+function header({ key, entry, blocked, history: [latest] }) {
+  const folderLength = key.lastIndexOf('/') + 1;
+  const status = entry
+    ? latest && html`Modified ${age(latest.Time)} ago${latest.By && ` by ${latest.By}`}${latest.Note && `: ${latest.Note}`}.`
+    : `This key ${past() ? 'did not exist at this time' : 'does not exist'}.${blocked ? '' : ' Save a value to create it.'}`;
+  return html`<header>
+    <h2><span class="dim">${key.slice(0, folderLength)}</span>${key.slice(folderLength)}</h2>
+    <p class="dim">${status}${entry?.Session && html` <b>Locked by a session.</b>`}</p>
+  </header>`;
+}
+
+/** @param {string} key */
+export function keyEditor(key) {
+  const state = own(`key ${key}`, () => /** @type {Editor['state']} */ ({ reviewing: false, note: '', selected: 0, format: null }));
+  const { data, error } = read(keyPath(key));
+  const versions = read(`x/kv-history/${encodeURIComponent(key)}`).data;
+  const entry = error?.Status === 404 ? null : data?.[0];
+  if (entry === undefined) return trouble(error);
+  const stored = baseOf(entry);
+  const draft = past() ? undefined : drafts.get(key);
+  const { text, base } = draft || { text: stored.text, base: stored };
+  const format = state.format || detectFormat(key, base.text || text);
+  const history = Array.isArray(versions) ? versions : [];
+  const blocked = writeBlocked('key', key);
+  const editor = { key, entry, stored, base, text, format, history, blocked, conflict: stored.index !== base.index, state };
+
+  /** @param {KeyboardEvent} e */
+  const shortcut = (e) => {
+    if (!e.ctrlKey && !e.metaKey) return false;
+    if (e.key === 's') {
+      e.preventDefault();
+      state.reviewing = drafts.has(key);
+    } else if (e.key === 'Enter' && state.reviewing && !editor.conflict && !blocked) void save({ ...editor, ...drafts.get(key) });
+    return true;
+  };
+  const position = history.findIndex((version) => version.Index === state.selected);
+  const view = position >= 0 ? versionView(editor, position) : state.reviewing && draft ? reviewView(editor) : editView(editor);
+  const lock = entry?.Session && lockHolder(entry.Session);
+  return html`<div class="editor" @keydown=${shortcut}>
+    <div>${header(editor)}${editor.conflict && conflictBanner(editor)}${view}</div>
+    ${(lock || history.length > 0) && html`<aside>${lock && html`<section class="lock-holder">${lock}</section>`}${history.length > 0 && historyList(editor)}</aside>`}
+  </div>`;
+}

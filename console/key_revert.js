@@ -1,0 +1,102 @@
+/** The dialog that previews and then reverts a key or a folder to an earlier state, through x/kv-undo. */
+
+import { request, stir } from './server.js';
+import { sign } from './signs.js';
+import { ask, button, closeDialog, dialog, say } from './talk.js';
+import { amount, count, full, ms, SECOND } from './time.js';
+import { draw, html } from './view.js';
+
+const LISTED_KEYS_MAX = 20;
+/** @type {Record<string, string>} */
+const SKIP_REASONS = { locked: 'locked by a session', purged: 'the earlier value was purged' };
+
+/** @param {any[]} keys @param {(entry: any) => string} remark */
+function keyList(keys, remark) {
+  const omitted = keys.length - LISTED_KEYS_MAX;
+  return html`<ul class="revert-keys">
+    ${keys.slice(0, LISTED_KEYS_MAX).map((entry) => html`<li>${entry.Key} <span class="dim">${remark(entry)}</span></li>`)}
+    ${omitted > 0 && html`<li>and ${count(omitted, 'more key')}</li>`}
+  </ul>`;
+}
+
+/** Returns "Restored 2 keys and deleted 1 key. Skipped 1 key." @param {any} result */
+function resultText({ Keys, Skipped }) {
+  const deleted = Keys.filter((/** @type {any} */ entry) => entry.Act === 'delete').length;
+  const restored = Keys.length - deleted;
+  const changes = [restored && `Restored ${count(restored, 'key')}.`, deleted && `Deleted ${count(deleted, 'key')}.`];
+  return [...changes, Skipped?.length && `Skipped ${count(Skipped.length, 'key')}.`].filter(Boolean).join(' ') || 'No keys changed.';
+}
+
+/**
+ * Opens the dialog.
+ * @param {string} key a key, or with `recurse` a prefix
+ * @param {string} target an index, a time or an age
+ * @param {{ recurse?: boolean, diff?: unknown, done?: () => void }} options
+ */
+export function revertKeys(key, target, { recurse = false, diff, done }) {
+  const state = { plan: /** @type {any} */ (null), filtered: false, force: false, busy: false, progress: '', error: '' };
+  /** @param {Record<string, string>} parameters */
+  const send = async (parameters) => {
+    const query = new URLSearchParams({ ...parameters, 'skip-blocked': '', ...(recurse && { recurse: '' }), ...(state.force && { force: '' }) });
+    Object.assign(state, { busy: true, error: '' });
+    const response = await request('PUT', `x/kv-undo/${encodeURIComponent(key)}?${query}`);
+    Object.assign(state, { busy: false, progress: '', error: response.error?.Message || '', filtered: !!response.filtered });
+    draw();
+    return response.status === 200 ? response.body : null;
+  };
+  const preview = async () => {
+    state.plan = await send({ to: target, 'dry-run': '' });
+  };
+  /** @param {string} id */
+  const showProgress = async (id) => {
+    const { body } = await request('GET', `x/progress/${id}`);
+    if (!state.busy) return;
+    if (body) state.progress = `${amount(body.Applied)} of ${count(body.Total, 'key')} done`;
+    setTimeout(showProgress, SECOND, id);
+  };
+  const apply = async () => {
+    const progress = Math.random().toString(16).slice(2);
+    if (state.plan.Steps > 1) setTimeout(showProgress, SECOND, progress);
+    // An age such as -10m moves while the dialog is open, so the request names the index that was previewed.
+    const result = await send({ to: state.plan.To, cas: state.plan.Index, progress });
+    stir();
+    if (result) {
+      closeDialog();
+      say(resultText(result));
+      done?.();
+    } else {
+      state.plan = null;
+      ask(render); // The error may describe a partial result, so it is shown even if the dialog was closed.
+    }
+  };
+  /** @param {any} e */
+  const toggleForce = (e) => {
+    state.force = e.target.checked;
+    void preview();
+  };
+  /** @param {any} plan */
+  const planView = ({ Keys, Skipped = [], Steps, To, ToTime }) => {
+    const transactions = Steps > 1 ? `${amount(Steps)} transactions` : 'one transaction';
+    const hasLocks = state.force || Skipped.some((/** @type {any} */ entry) => entry.Reason === 'locked');
+    const changes = html`<h3>Changes to ${count(Keys.length, 'key')}</h3>${keyList(Keys, (entry) => entry.Act)}${diff}
+      <p class="hint">The changes are applied in ${transactions}. The revert stops if another client modifies one of the keys first.</p>`;
+    return html`<p>Target: <b>${ms(ToTime) ? full(ms(ToTime)) : `index ${To}`}</b></p>
+      ${Keys.length ? changes : !Skipped.length && html`<p class="none">No keys have changed since that time.</p>`}
+      ${Skipped.length > 0 && html`<h3>${sign('warning', true)}Skipped: ${count(Skipped.length, 'key')}</h3>${keyList(Skipped, (entry) => SKIP_REASONS[entry.Reason] || entry.Reason)}`}
+      ${state.filtered && html`<p class="hint">Keys that your token cannot read are not reverted.</p>`}
+      ${hasLocks && html`<label class="check field"><input type="checkbox" checked=${state.force} disabled=${state.busy} @change=${toggleForce}> Also revert locked keys</label>`}`;
+  };
+  const render = () =>
+    dialog(
+      `Revert ${key}`,
+      html`${state.plan && planView(state.plan)}${state.error && html`<p class="bad" role="alert">${state.error}</p>`}
+        <footer>
+          <span class="dim" role="status">${state.progress}</span>
+          ${button(state.error || state.busy ? 'Close' : 'Cancel', closeDialog)}
+          ${state.error ? button('Preview again', preview) : button('Revert', apply, state.busy || !state.plan?.Keys.length, 'main')}
+        </footer>`,
+      { kind: diff ? 'wide' : '', firm: true },
+    );
+  void preview();
+  ask(render);
+}

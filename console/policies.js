@@ -1,0 +1,115 @@
+/** The editor of an ACL policy: its name, description, datacenters and rules. */
+
+import { aclButton, changedFields, deleteButton, detailHeader, readByNameOrId, splitNames, textField, tokenLinks, updateFields } from './acl_common.js';
+import { changes } from './diff.js';
+import { permissionsOf, permissionSummary } from './permissions.js';
+import { go } from './place.js';
+import { rulesField } from './rules.js';
+import { read, request, stir, writeBlocked } from './server.js';
+import { sign } from './signs.js';
+import { ask, button, cancel, closeDialog, copy, dialog, facts, told, trouble } from './talk.js';
+import { count } from './time.js';
+import { draw, html, own } from './view.js';
+
+/** The fields of a policy as the form shows them. @typedef {{ Name: string, Description: string, Datacenters: string, Rules: string }} Fields */
+
+const VALIDATION_DELAY_MS = 250;
+const BUILTIN_ID = /^00000000-0000-0000-0000-0{10}/;
+
+/** @param {any} policy @returns {Fields} */
+const formFields = (policy) => ({
+  Name: policy?.Name || '',
+  Description: policy?.Description || '',
+  Datacenters: (policy?.Datacenters || []).join(', '),
+  Rules: policy?.Rules || '',
+});
+/** Converts fields of the form into fields of the API. @param {Partial<Fields>} fields */
+const apiFields = (fields) => ({ ...fields, ...(fields.Datacenters !== undefined && { Datacenters: splitNames(fields.Datacenters) }) });
+
+/** Sends draft rules to the server after a pause in typing, and returns its latest summary of them, or null. @param {string} rules */
+function evaluateDraft(rules) {
+  const state = own('draft rules', () => ({ rules: '', timer: 0, summary: /** @type {any} */ (null) }));
+  const evaluate = async () => {
+    const response = await request('PUT', 'x/permissions', { Rules: rules }, { local: true });
+    if (state.rules === rules) state.summary = response.body;
+    draw();
+  };
+  if (state.rules !== rules) {
+    clearTimeout(state.timer);
+    Object.assign(state, { rules, timer: setTimeout(evaluate, VALIDATION_DELAY_MS) });
+  }
+  return state.summary;
+}
+
+/** Shows the changes, and saves them after confirmation. @param {any} policy @param {Partial<Fields>} edits @param {number} tokens @param {() => void} done */
+function review(policy, edits, tokens, done) {
+  const before = formFields(policy);
+  const fields = /** @type {(keyof Fields)[]} */ (Object.keys(edits));
+  /** @param {Partial<Fields>} values @param {string} message @param {() => unknown} [undo] */
+  const write = async (values, message, undo) => {
+    const response = await updateFields('policy', policy.ID, apiFields(values));
+    if (told(response, message, undo)) {
+      done();
+      go(['access'], { policy: response.body.Name });
+    }
+    stir();
+  };
+  const undo = () => write(Object.fromEntries(fields.map((field) => [field, before[field]])), 'Reverted the policy.');
+  const save = () => {
+    closeDialog();
+    return write(edits, `Saved policy ${edits.Name || policy.Name}.`, undo);
+  };
+  /** @param {keyof Fields} field @returns {[string, string]} */
+  const change = (field) => {
+    const empty = field === 'Datacenters' ? 'all' : '(empty)';
+    return [field, `${before[field] || empty} → ${edits[field] || empty}`];
+  };
+  const content = html`${facts(fields.filter((field) => field !== 'Rules').map(change))}
+    ${edits.Rules !== undefined && changes(before.Rules, edits.Rules, 'hcl')}
+    <p class="preview">${count(tokens, 'token uses', 'tokens use')} this policy. The change takes effect immediately.</p>
+    <footer>${cancel()}<button type="button" class="main" autofocus @click=${save}>Save</button></footer>`;
+  ask(() => dialog(`Save ${policy.Name}`, content, { kind: 'wide' }));
+}
+
+/** @param {Fields} values */
+async function create(values) {
+  const response = await request('PUT', 'acl/policy', apiFields(values));
+  if (told(response, `Created policy ${values.Name}.`)) go(['access'], { policy: values.Name });
+  stir();
+}
+
+/** @param {string} nameOrId the policy to edit, or '' to create one */
+export function policyDetail(nameOrId) {
+  const { data: policy, error } = nameOrId ? readByNameOrId('policy', nameOrId) : { data: null, error: undefined };
+  if (nameOrId && !policy) return html`${detailHeader(nameOrId, 'policy')}${trouble(error)}`;
+  const form = own(`policy ${policy?.ID}`, () => ({ edits: /** @type {Partial<Fields>} */ ({}) }));
+  const stored = formFields(policy);
+  const values = { ...stored, ...form.edits };
+  const edits = changedFields(stored, values);
+  const modified = Object.keys(edits).length > 0;
+  const tokens = read(policy && `x/list/tokens?policy=${encodeURIComponent(policy.Name)}&limit=10`).data;
+  const builtin = BUILTIN_ID.test(policy?.ID) && 'A built-in policy cannot be changed';
+  const readonly = !!(builtin || writeBlocked('acl'));
+  const draft = 'Rules' in edits ? evaluateDraft(values.Rules) : null;
+  const errorLine = +(/(?:line|At) (\d+)/i.exec(draft?.Error)?.[1] ?? 0);
+
+  /** @param {keyof Fields} field */
+  const edit = (field) => (/** @type {string} */ value) => (form.edits[field] = value);
+  const discard = () => void (form.edits = {});
+  const actions = () => html`${modified && button('Discard changes', discard)}
+    ${deleteButton('policy', policy.ID, policy.Name, `${count(tokens?.Total, 'token')} will lose the permissions of this policy.`, builtin)}
+    ${aclButton('Review and save…', () => review(policy, edits, tokens?.Total, discard), builtin || !modified || !values.Name || !tokens || !!draft?.Error, 'main')}`;
+  const summary = draft ? !draft.Error && permissionSummary(draft) : policy && permissionsOf('policy', policy.ID);
+  return html`${detailHeader(policy?.Name || 'New policy', 'policy')}
+    ${policy && facts([['ID', copy(policy.ID)], ['Tokens', tokens && tokenLinks(tokens.Rows, tokens.Total)]])}
+    <fieldset class="policy-fields" disabled=${readonly}>
+      ${textField('Name', values.Name, edit('Name'), { required: true })}
+      ${textField('Description', values.Description, edit('Description'))}
+      ${textField('Datacenters', values.Datacenters, edit('Datacenters'), { placeholder: 'All datacenters' })}
+    </fieldset>
+    <p>Rules</p>${rulesField('Rules', values.Rules, edit('Rules'), { readonly, errorLine })}
+    <p class="syntax-warning" role="status">${draft?.Error && html`${sign('warning', true)}${draft.Error}`}</p>
+    <footer><span class="dim">${!readonly && 'Suggestions appear as you type.'}</span><span class="push"></span>
+      ${policy ? actions() : aclButton('Create', () => create(values), !values.Name || !!draft?.Error, 'main')}</footer>
+    ${summary}`;
+}
