@@ -9,9 +9,8 @@
 #include "registry/history/changelog.h"
 
 #include "registry/acl/visibility.h"
-#include "registry/catalog/condition.h"
-#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
+#include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog_private.h"
 #include "registry/history/mvcc_rows.h"
 #include "registry/reader.h"
@@ -19,11 +18,6 @@
 enum { KEY_KINDS = 1 << REG_KIND_KV, CATALOG_KINDS = KEY_KINDS - 1 };
 
 static const struct slice none = {NULL, 0};
-
-static const enum table kind_tables[] = {[REG_KIND_NODE] = T_NODES,
-                                         [REG_KIND_SERVICE] = T_SERVICES,
-                                         [REG_KIND_CHECK] = T_CHECKS,
-                                         [REG_KIND_KV] = T_KV};
 
 struct candidate {
     enum reg_kind kind;
@@ -63,99 +57,6 @@ struct reg_changelog {
     VECTOR(struct candidate) candidates; /* the remaining rows; the next one is last */
     struct buf keys;
 };
-
-/* ---- Records ---- */
-
-bool changelog_kind_of(enum table table, enum reg_kind *out)
-{
-    for (*out = REG_KIND_NODE; *out < REG_KIND_KV && kind_tables[*out] != table;) {
-        ++*out;
-    }
-    return kind_tables[*out] == table;
-}
-
-struct slice changelog_first_part(struct slice key)
-{
-    const char *end = key.len > 0 ? memchr(key.p, '\0', key.len) : NULL;
-    return end != NULL ? slice_of(key.p, (size_t)(end - key.p)) : key;
-}
-
-struct slice changelog_service_of(enum reg_kind kind, const struct reg_record *record)
-{
-    if (kind == REG_KIND_CHECK && record->check.service_id.len > 0) {
-        return record->check.service_name;
-    }
-    return kind == REG_KIND_SERVICE ? record->service.name : none;
-}
-
-static bool read_record(struct tx *tx,
-                        enum reg_kind kind,
-                        struct slice key,
-                        struct slice *value,
-                        struct reg_record *out)
-{
-    if (!live_get(tx, kind_tables[kind], key, value)) {
-        return false;
-    }
-    stored_must(kind == REG_KIND_NODE      ? reg_node_decode(*value, &out->node)
-                : kind == REG_KIND_SERVICE ? reg_service_decode(*value, &out->service)
-                : kind == REG_KIND_CHECK   ? reg_check_decode(*value, &out->check)
-                                           : reg_kv_decode(*value, &out->kv),
-                "record");
-    struct range_tombstone tombstone;
-    return kind != REG_KIND_KV || dead_session_view_key(tx, &out->kv, &tombstone);
-}
-
-bool changelog_read_row(struct tx *tx,
-                        enum reg_kind kind,
-                        struct slice key,
-                        uint64_t index,
-                        bool lazy_before,
-                        bool lazy_after,
-                        struct reg_change *out)
-{
-    struct slice before;
-    struct slice after;
-    const bool lags = tx_lags(tx);
-    out->kind = kind;
-    tx_read_at(tx, index);
-    tx_set_lag(tx, lazy_after);
-    out->exists = read_record(tx, kind, key, &after, &out->after);
-    tx_read_at(tx, index - 1);
-    tx_set_lag(tx, lazy_before);
-    out->existed = read_record(tx, kind, key, &before, &out->before);
-    tx_set_lag(tx, lags);
-    if (!out->existed || !out->exists) {
-        return out->existed != out->exists;
-    }
-    if (kind != REG_KIND_KV) {
-        return !slice_eq(before, after);
-    }
-    /* If a dead session held the key, the record already shows the release that is stored later. */
-    const uint64_t modified = out->before.kv.modify_index;
-    return modified != out->after.kv.modify_index ||
-           (!slice_eq(before, after) && modified == mvcc_stamps(T_KV, before).modified);
-}
-
-bool changelog_is_transition(const struct reg_change *change)
-{
-    const struct reg_record *before = &change->before;
-    const struct reg_record *after = &change->after;
-    if (!change->existed || !change->exists) {
-        return change->existed != change->exists;
-    }
-    /* The index ignores tombstones, so a new creation index is its only sign of a new record. */
-    if (change->kind == REG_KIND_SERVICE) {
-        return before->service.create_index != after->service.create_index ||
-               !slice_ieq(before->service.name, after->service.name);
-    }
-    return change->kind == REG_KIND_CHECK &&
-           (before->check.create_index != after->check.create_index ||
-            !slice_eq(before->check.status, after->check.status) ||
-            reg_state_of_check(&before->check) != reg_state_of_check(&after->check) ||
-            !slice_eq(before->check.service_id, after->check.service_id) ||
-            !slice_ieq(before->check.service_name, after->check.service_name));
-}
 
 static struct reg_author decode_author(struct slice encoded)
 {
@@ -308,12 +209,6 @@ void reg_changelog_end(struct reg_changelog *log)
     free(log);
 }
 
-bool reg_changelog_lag(const struct reg_reader *rd)
-{
-    (void)rd;
-    return false;
-}
-
 /* ---- Step 1: the next index ---- */
 
 /* Write to @out the key or prefix "service, @rest" of T_BY_NAME and T_BY_SERVICE. */
@@ -405,7 +300,7 @@ static void add_sources(struct reg_changelog *log)
 static uint64_t last_row_write(struct reg_changelog *log, uint64_t index)
 {
     struct tx *tx = log->rd->tx;
-    const enum table table = kind_tables[log->row_kind];
+    const enum table table = changelog_tables[log->row_kind];
     const struct slice key = key_slice(&log->rows.from);
     struct slice value;
     tx_read_at(tx, index);
@@ -542,7 +437,7 @@ static bool next_index(struct reg_changelog *log)
     log->command =
         mvcc_read_command(tx, index, log->scope != SCOPE_ROW ? add_candidate : NULL, log);
     if (log->scope == SCOPE_ROW && index == written) {
-        add_candidate(log, kind_tables[log->row_kind], key_slice(&log->rows.from));
+        add_candidate(log, changelog_tables[log->row_kind], key_slice(&log->rows.from));
     }
     if (index == lazy) {
         struct row_filter rows = log->rows;

@@ -78,8 +78,6 @@ void reg_changelog_skip(struct reg_changelog *log);
  * reg_changelog_next() or reg_changelog_end(). */
 void reg_changelog_read_before(struct reg_changelog *log);
 void reg_changelog_read_after(struct reg_changelog *log);
-/* Return false. The change log is always complete. */
-bool reg_changelog_lag(const struct reg_reader *rd);
 
 /* Find the change that gave @check its status. @out stays valid as long as @check. Returns false if
  * the change is not retained; @out then has only its index and time, if known (reg_since_of()). */

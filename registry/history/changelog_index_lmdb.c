@@ -19,7 +19,8 @@
 #include "registry/history/history_writer.h"
 #include "registry/history/mvcc_lmdb.h"
 
-#define INDEX_TABLE ((enum table)254)
+/* A table number that no table has. */
+#define INDEX_TABLE ((enum table)254) /* NOLINT(clang-analyzer-optin.core.EnumCastOutOfRange) */
 
 enum {
     BATCH_CHANGES = 256, /* readers scan the journal for up to this many unindexed changes */

@@ -7,6 +7,8 @@
 #include "registry/history/mvcc.h"
 #include "registry/storage/keys.h"
 
+/* The table of each enum reg_kind. */
+extern const enum table changelog_tables[];
 /* Return in @out the kind of the records in @table, or false if the change log omits the table. */
 bool changelog_kind_of(enum table table, enum reg_kind *out);
 /* Fill the kind and both states of @out for the change @index of the row @key. @lazy_before and

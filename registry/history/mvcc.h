@@ -10,6 +10,7 @@
 #ifndef REGISTRY_HISTORY_MVCC_H_
 #define REGISTRY_HISTORY_MVCC_H_
 
+#include "base/log/log.h"
 #include "registry/storage/tables.h"
 
 #define MVCC_NUMBER_MAX ((UINT64_MAX >> 8) - 1) /* keys have 7 bytes for a number */
@@ -35,7 +36,12 @@ uint64_t tx_read_index(const struct tx *tx);
 const void *tx_mvcc_mark(const struct tx *tx);
 void tx_mvcc_release(struct tx *tx, const void *mark);
 /* Exit the process unless @ok, the result of an allocation. */
-void mvcc_require_memory(bool ok);
+static inline void mvcc_require_memory(bool ok)
+{
+    if (!ok) {
+        log_fatal("registry", "Out of memory for the history");
+    }
+}
 
 /* The numbers and the time of a journal row, which holds changes of one log entry. */
 struct mvcc_moment {
@@ -57,6 +63,12 @@ typedef void (*mvcc_row_fn)(void *arg, enum table table, struct slice key);
  * that the change wrote. */
 struct mvcc_command mvcc_read_command(struct tx *tx, uint64_t number, mvcc_row_fn each, void *arg);
 
+/* As tx_get(), for a record that had the value @next one change later. This is faster. */
+bool mvcc_get_previous(struct tx *tx,
+                       enum table t,
+                       struct slice key,
+                       struct slice next,
+                       struct slice *value);
 /* Return the last change up to @number that stored a version of the row in T_VERSIONS, or 0. */
 uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64_t number);
 /* The same, but ignore versions that say that the row did not exist. If the row is absent after

@@ -173,8 +173,8 @@ struct mvcc_command mvcc_read_command(struct tx *tx, uint64_t number, mvcc_row_f
             each(arg, item.table, item.key);
         }
     }
-    /* A lazy delete without an author has no item. Garbage collection starts in the same log entry,
-     * so the next row has its time. */
+    /* Older versions wrote no item for a lazy delete without an author. Garbage collection starts
+     * in the same log entry, so the next row has its time. */
     if (it.row.first <= number || mvcc_items_from(tx, number, &it.row, &it.items) ||
         mvcc_moment_of(tx, number, &it.row)) {
         command.ms = it.row.ms;

@@ -10,19 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log/log.h"
-
 enum { NUMBER_SIZE = 7 };
 static_assert(1 + MVCC_KEY_MAX + NUMBER_SIZE == sizeof(((struct mvcc_key *)0)->p), "a key fits");
 
 static const MDB_val no_key = {0, NULL};
-
-void mvcc_require_memory(bool ok)
-{
-    if (!ok) {
-        log_fatal("registry", "Out of memory for the history");
-    }
-}
 
 /* ---- Keys ---- */
 
@@ -78,6 +69,7 @@ bool mvcc_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry
     }
     tables_must(rc == 0 && v.mv_size == 0 ? MDB_CORRUPTED : rc, "read (history)");
     const char *const p = k.mv_data;
+    assert(p != NULL);
     out->number = mvcc_number(slice_of(p, k.mv_size));
     out->table = (enum table)(unsigned char)p[0];
     out->key = slice_of(p + 1, k.mv_size - 1 - NUMBER_SIZE);
@@ -260,6 +252,18 @@ bool mvcc_get(struct tx *tx, enum table t, struct slice key, struct slice *value
         mvcc_cache_put(tx, t, key, exists ? *value : slice_of(NULL, 0));
     }
     return exists;
+}
+
+bool mvcc_get_previous(struct tx *tx,
+                       enum table t,
+                       struct slice key,
+                       struct slice next,
+                       struct slice *value)
+{
+    struct mvcc_entry entry;
+    const bool versioned =
+        mvcc_entry_find(tx, t, key, tx->at + 1, false, &entry) && entry.number == tx->at + 1;
+    return mvcc_resolve(tx, t, key, versioned ? &entry : NULL, &next, value);
 }
 
 uint64_t mvcc_size(struct tx *tx)

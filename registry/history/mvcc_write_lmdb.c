@@ -205,6 +205,9 @@ static void store_row(struct tx *tx,
         add_item(p, MVCC_AUTHOR, CHANGE_CREATED, p->by);
         p->by = slice_of(NULL, 0);
     }
+    if (t == T_RANGE_TOMBSTONES && before == NULL) { /* The item gives a lazy delete its time. */
+        add_item(p, (uint8_t)t, CHANGE_CREATED, key);
+    }
     if (strategy == MVCC_RECORD) {
         const struct mvcc_stamps stamps =
             after != NULL ? mvcc_stamps(t, *after) : (struct mvcc_stamps){0, 0};
@@ -287,6 +290,9 @@ static void finish_journal_row(struct tx *tx)
         struct slice existing;
         mvcc_write(tx);
         if (may_exist && tx_get(tx, T_JOURNAL, key, &existing)) {
+            if (p->last == 0) { /* The command keeps its time. */
+                memcpy(p->value.p, existing.p, JOURNAL_HEAD);
+            }
             buf_add_slice(&p->value, slice_from(existing, JOURNAL_HEAD));
             mvcc_require_memory(buf_ok(&p->value));
             tx_put(tx, T_JOURNAL, key, buf_slice(&p->value));

@@ -40,6 +40,9 @@ struct hold_took hold_flush(void)
     const double cpu = cpu_ms();
     reg_apply(hold_store, ++hold_raft_index, 1, buf_slice(&hold_batch), results, HOLD_BATCH, &n);
     reg_commit(hold_store);
+    if (hold_history != 0) { /* A server indexes the change log between entries. */
+        (void)reg_tidy(hold_store, 2000000);
+    }
     t.cpu_ms = cpu_ms() - cpu;
     t.wall_ms = (double)(clock_mono_ns() - begin) / 1e6;
     t.ok = n > 0 && results[n - 1].ok;
