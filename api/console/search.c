@@ -176,6 +176,11 @@ static void search_routes(struct search *s)
         }
         struct hit *h = add_hit(s, HIT_ROUTE, x->path);
         if (h != NULL) {
+            struct buf *name = api_buf(s->r); /* as the CLI prints the path */
+            buf_add_str(name, x->match == ROUTE_REGEX ? "~" : "");
+            buf_add_slice(name, x->path);
+            buf_add_str(name, x->match == ROUTE_PREFIX ? "*" : "");
+            h->name = buf_slice(name);
             h->detail = x->service;
             h->path[1] = x->path;
         }

@@ -273,7 +273,7 @@ static void builder_read_node(struct builder *b, struct reg_reader *rd, struct s
 static struct health_service *derive_nodes(const struct derivation *d)
 {
     struct builder b = {0};
-    if (d->diff != NULL && !d->diff->has_node_checks) {
+    if (d->base != NULL && d->diff != NULL && !d->diff->has_node_checks) {
         const struct health_service *old = d->base->nodes;
         for (uint32_t i = 0; i < old->n; i++) {
             builder_read_node(&b, d->rd, health_instance_node(old, &old->instances[i]));

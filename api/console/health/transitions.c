@@ -261,7 +261,7 @@ static bool copy_range(struct transitions *out,
                        const struct transition_query *q)
 {
     const uint64_t service = health_name_hash(q->service);
-    const size_t end = range_count_upto(range, q->upto);
+    const size_t end = range->list.items != NULL ? range_count_upto(range, q->upto) : 0;
     for (size_t i = range_count_upto(range, q->after); i < end; i++) {
         const struct transition *from = &range->list.items[i];
         if (!is_selected(q, service, from)) {

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.long
 ROUTE_TOMBS_MAX = 4096
 DNS_CACHE_ENTRIES_MAX = 4096
 DEMAND_PAIRS_MAX = 16384
-TRAIL_MAX = 500_000
+TRANSITIONS_MAX = 500_000
 SERVICES = max(ROUTE_TOMBS_MAX, DNS_CACHE_ENTRIES_MAX) + 100
 
 
@@ -146,9 +146,9 @@ def test_health_history_longer_than_its_index(server):
         for index, name, status in (versions[1], versions[6], versions[130], *versions[-2:]):
             assert main.get(f"/v1/x/service/{name}?at={index}")["State"] == status, index
 
-    for _ in range(TRAIL_MAX // (2 * checks) + 5):
+    for _ in range(TRANSITIONS_MAX // (2 * checks) + 5):
         rename()
-    # The first request fills the index backwards. The second trims it, with no new health change.
+    # The first request fills the cache backwards. A later health change trims it.
     check_timeline(1)
     main.put("/v1/kv/unrelated")
     check_timeline(2)
