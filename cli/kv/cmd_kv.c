@@ -173,8 +173,6 @@ static int get_run(struct cli_call *call)
         status = answer_tell_hidden(&call->client, &a.rights, "keys");
     } else if (a.status == 404) {
         status = cli_error("Error! No key exists at: %s", key);
-    } else if (a.status == 410) {
-        status = cli_error("Error! The value of %s at that time was purged", key);
     } else if (a.status != 200) {
         status = cli_error("Error querying agent: Unexpected response code: %d (%.*s)%s", a.status,
                            (int)a.body.len, a.body.p, http_cure(&a));

@@ -29,7 +29,7 @@ static const char undo_marker_name[] = "erased-undo";
 static struct rd read_row(struct tx *tx, struct slice key)
 {
     struct slice value;
-    return rd_of(tx_get(tx, T_META, key, &value) ? value : slice_of(NULL, 0));
+    return rd_of(tx_get(tx, T_META, key, &value) ? value : SLICE_LIT(""));
 }
 
 void reg_erasure(struct reg *reg, struct reg_erasure *out)
@@ -117,11 +117,16 @@ static int delete_snapshots_in(const char *path, struct errmsg *error)
         if (strstr(entry->d_name, ".snap") == NULL) {
             continue;
         }
-        if (unlinkat(dirfd(dir), entry->d_name, 0) == 0) {
+        char file[FILE_PATH_SIZE];
+        rc = file_join(file, path, entry->d_name, error);
+        if (rc != 0) {
+            break;
+        }
+        if (unlink(file) == 0) {
             log_warn("registry", "Deleted the undo copy of a restore because of a purge: file=%s",
                      entry->d_name);
         } else if (errno != ENOENT) {
-            rc = file_fail(error, "delete an undo copy in", path);
+            rc = file_fail(error, "delete", file);
         }
     }
     (void)closedir(dir); /* only read */

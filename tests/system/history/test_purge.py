@@ -232,7 +232,8 @@ def test_key_write_permission_suffices_and_reveals_no_node_name(server, secret):
     assert "403" in node.output("kv", "purge", "password", token=None, status=1)
     node.output("kv", "purge", "password", token=token)
     assert files_with([node], secret) == []
-    for caller, name in [(token, node.server_address), (None, node.server_address), (..., node.name)]:
+    address = node.server_address
+    for caller, name in [(token, address), (None, address), (node.token, node.name)]:
         assert [e["Name"] for e in node.get("/v1/x/erasure/1", token=caller)["Servers"]] == [name]
 
 
@@ -255,6 +256,30 @@ def test_no_cached_response_has_the_value(server, secret):
     node.output("kv", "purge", "app/password")
     node.delete(f"/v1/x/who/{author['AccessorID']}")
     assert paths_with_secret() == []
+
+
+def test_feed_does_not_replay_the_value(server, secret):
+    node = server(config={"serving_threads": 1})
+    start = put(node, "app/start", "1")
+
+    with contextlib.ExitStack() as connections:
+
+        def subscribe():
+            connection = connections.enter_context(contextlib.closing(node.connect()))
+            connection.request("GET", f"/v1/x/feed?key=app/&from={start}")
+            return connection.getresponse()
+
+        def has_secret(stream):
+            encoded = base64.b64encode(secret.encode())
+            lines = itertools.takewhile(lambda line: b"app/zz-end" not in line, stream)
+            return any(encoded in line for line in lines)
+
+        earlier = subscribe()
+        node.put("/v1/kv/app/password", secret)
+        node.put("/v1/kv/app/zz-end", "1")
+        assert has_secret(earlier) and has_secret(subscribe())
+        node.output("kv", "purge", "app/password")
+        assert not has_secret(subscribe())
 
 
 def test_routes_of_a_key_leave_history(server, secret):
