@@ -155,8 +155,9 @@ static void on_encoded(uv_work_t *work, int status)
 
 void lookup_merge_call(struct repl *repl, struct peer_call *call)
 {
-    struct lookup_export *outgoing = repl->lookups.outgoing;
-    if (outgoing == NULL && (outgoing = calloc(1, sizeof *outgoing)) != NULL) {
+    const bool idle = repl->lookups.outgoing == NULL;
+    struct lookup_export *outgoing = idle ? calloc(1, sizeof *outgoing) : repl->lookups.outgoing;
+    if (idle && outgoing != NULL) {
         outgoing->repl = repl;
         repl->lookups.outgoing = outgoing;
         /* This fails only without a work function. */

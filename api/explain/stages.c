@@ -279,9 +279,10 @@ struct explain_reason explain_evaluate(const struct explain *x,
     reg_condition(x->r->reader, s, &c.condition);
     *condition = c.condition;
     struct explain_reason out = {.stage = first_failed_stage(x, &c)};
-    switch (with_text ? out.stage : STAGE_REGISTERED) {
-        case STAGE_REGISTERED:
-            break;
+    if (!with_text) {
+        return out;
+    }
+    switch (out.stage) {
         case STAGE_ALIVE:
         case STAGE_MAINTENANCE:
         case STAGE_CHECKS:
@@ -303,6 +304,7 @@ struct explain_reason explain_evaluate(const struct explain *x,
         case STAGE_GATEWAY:
             describe_gateway(x->r, c.gateway, &out);
             break;
+        case STAGE_REGISTERED: /* no instance fails it */
         case STAGE_RETURNED:
             describe_returned(x, &c, &out);
             break;

@@ -486,9 +486,9 @@ struct api_source {
     void *(*open)(struct api_channel *c, struct api_req *r, struct slice name);
     void (*close)(void *own);
     /* Write to each channel what came behind the index @from, and mark it. *@upto: up to where that
-     * was. In a bracket of @rd. E_AGAIN: that is done, and more is to come of which
-     * nothing will tell. Other errors: what came is not remembered, or too much, so all clients of
-     * channels that were touched get everything anew. */
+     * was. In a bracket of @rd. E_AGAIN: the clients of channels that were touched must
+     * catch up through a start, and the logs are discarded. After other errors these clients get
+     * the whole state. */
     int (*look)(struct api_channels *all, struct reg_reader *rd, uint64_t from, uint64_t *upto);
     /* Write a sign of life, and mark it: all up to @index was told. */
     void (*sign)(void *own, uint64_t index);
