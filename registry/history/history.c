@@ -2,8 +2,10 @@
  * from the journal (mvcc.h). They never decrease, even if the leader's clock does. */
 #include "registry/history/history_writer.h"
 
+#include <stdlib.h>
+
 #include "base/clock.h"
-#include "registry/history/history_private.h"
+#include "registry/history/history_state.h"
 #include "registry/history/mvcc.h"
 #include "registry/history/mvcc_purge.h"
 #include "registry/history/mvcc_rewind.h"
@@ -20,6 +22,47 @@ enum {
 #define DISK_FREE_MIN (UINT64_C(512) << 20) /* with fewer free bytes, history shrinks */
 
 static const struct slice floor_key = {"past", 4};
+
+/* The fields belong to the writer thread, unless they are atomic. */
+struct history_state {
+    uint64_t size_max;               /* in bytes; 0 disables history */
+    int64_t retention_ms;            /* the age limit */
+    bool has_garbage;                /* expired rows may await deletion */
+    bool disk_low;                   /* the disk is nearly full, so every entry checks the size */
+    int64_t checked_ms;              /* the time of the last check of the limits */
+    atomic_uint_fast64_t next_floor; /* the floor that the leader should propose, or 0 */
+};
+
+struct history_state *history_state_new(const struct reg_options *options)
+{
+    struct history_state *history = calloc(1, sizeof *history);
+    if (history == NULL) {
+        return NULL;
+    }
+    history->size_max = options->history_bytes;
+    history->retention_ms = options->history_ms;
+    return history;
+}
+
+void history_state_free(struct history_state *history)
+{
+    free(history);
+}
+
+uint64_t history_size_max(const struct reg *reg)
+{
+    return reg->history->size_max;
+}
+
+bool history_has_garbage(const struct reg *reg)
+{
+    return reg->history->has_garbage;
+}
+
+void history_on_new_tables(struct reg *reg)
+{
+    reg->history->has_garbage = reg->history->size_max == 0;
+}
 
 bool history_floor(struct tx *tx, uint64_t *index, int64_t *ms)
 {

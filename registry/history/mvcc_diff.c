@@ -1,5 +1,6 @@
 /* A delta is an LZ4 block whose dictionary is the newer value. LZ4's encoder clears 16 KiB for each
- * block, so the common cases are encoded here. The last sequence has at least 8 literal bytes,
+ * block, which makes it 3 to 9 times slower for small records, so the common cases are encoded
+ * here. The last sequence has at least 8 literal bytes,
  * because LZ4's decoder requires 5. */
 #include "registry/history/mvcc_diff.h"
 

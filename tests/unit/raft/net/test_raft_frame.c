@@ -381,6 +381,23 @@ static void a_status_comes_back_and_every_part_of_it_is_refused(void **state)
     }
 }
 
+static void the_erasure_progress_of_a_status_is_optional(void **state)
+{
+    (void)state;
+    enum { ERASURE_SIZE = 9 };
+    struct wire_status sent = some_status(1);
+    struct wire_status got;
+    struct buf b = BUF_INIT;
+    sent.erasure = (struct reg_erasure_status){4711, REG_ERASURE_NO_SPACE};
+    wire_status_encode(&b, &sent);
+    assert_int_equal(decode_status(buf_slice(&b), &got), 0);
+    assert_int_equal(got.erasure.erased_index, 4711);
+    assert_int_equal(got.erasure.state, REG_ERASURE_NO_SPACE);
+    assert_int_equal(decode_status(slice_of(b.p, b.len - ERASURE_SIZE), &got), 0);
+    assert_int_equal(got.erasure.state, REG_ERASURE_UNSUPPORTED);
+    buf_fini(&b);
+}
+
 static void a_status_with_too_many_servers_is_refused(void **state)
 {
     (void)state;
@@ -415,6 +432,7 @@ int main(void)
         cmocka_unit_test(the_largest_hello_opens_a_connection),
         cmocka_unit_test(a_text_that_is_too_long_or_holds_a_nul_is_refused),
         cmocka_unit_test(a_status_comes_back_and_every_part_of_it_is_refused),
+        cmocka_unit_test(the_erasure_progress_of_a_status_is_optional),
         cmocka_unit_test(a_status_with_too_many_servers_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
