@@ -1,12 +1,18 @@
-/* x/list/instances: the instances of a service, of a node, or of the whole catalog. */
+/* x/list/instances: the instances of a service, of a node, or of the whole catalog, with their
+ * timelines. */
 #include "api/console/health/health_request.h"
-#include "api/console/health/timeline.h"
+#include "api/console/health/intervals.h"
 #include "api/console/health/view.h"
 #include "api/console/listings.h"
 #include "api/console/location.h"
 #include "api/endpoints/common.h"
+#include "api/history/author_name.h"
 #include "api/json/render.h"
 #include "base/text/moment.h"
+#include "registry/history/changelog.h"
+
+/* A timeline has the newest steps, and follows a limited number of moves. */
+enum { TIMELINE_STEPS_MAX = 40, MOVES_MAX = 40 };
 
 struct instance_row {
     struct slice node, id;
@@ -35,45 +41,41 @@ static void instances_find(struct api_req *r, struct api_resource *res)
     res->is_long = from_ms != 0; /* timelines read the change log */
 }
 
-struct scan {
-    struct listing *listing;
-    const struct transitions *transitions;
-    struct reg_node node; /* of the previous instance */
-    bool has_node;
-    struct buf *address;
-};
-
-static void add_row(struct api_req *r, struct scan *scan, const struct reg_service *s)
+/* @address is scratch space. */
+static void add_row(struct api_req *r,
+                    struct listing *l,
+                    const struct reg_service *s,
+                    const struct transitions *transitions,
+                    struct buf *address)
 {
-    if (!scan->has_node || !slice_eq(scan->node.name, s->node)) {
-        scan->has_node = reg_node_find(r->reader, s->node, &scan->node);
-    }
-    if (!scan->has_node) {
+    struct reg_node node;
+    if (!reg_node_find(r->reader, s->node, &node)) {
         return; /* the node is being deleted */
     }
     struct reg_condition condition;
     reg_condition(r->reader, s, &condition);
-    buf_reset(scan->address);
-    location_address(scan->address, s, &scan->node);
+    buf_reset(address);
+    location_address(address, s, &node);
     const struct listing_cell cells[] = {
         {.text = s->id},
         {.text = s->name},
         {.text = s->node},
-        {.text = s->address.len > 0 ? s->address : scan->node.address},
-        {.text = location_zone(s, &scan->node)},
+        {.text = s->address.len > 0 ? s->address : node.address},
+        {.text = location_zone(s, &node)},
         {.text = slice_str(reg_state_name(condition.state)), .number = view_rank(condition.state)},
         {.number = (int64_t)condition.index}, /* indexes increase with time */
         {.text = condition.why},
         {.number = s->weight_passing},
         {.text = s->tags.raw}, /* an encoded list contains each of its strings */
         {.text = s->meta.raw},
-        {.text = buf_slice(scan->address)}};
-    listing_add(scan->listing, cells, &(struct instance_row){s->node, s->id, scan->transitions});
+        {.text = buf_slice(address)}};
+    listing_add(l, cells, &(struct instance_row){s->node, s->id, transitions});
 }
 
 static void instances_each(struct api_req *r, struct listing *l)
 {
-    struct scan scan = {.listing = l, .address = api_buf(r)};
+    const struct transitions *transitions = NULL;
+    struct buf *address = api_buf(r);
     const struct slice service = listing_param(r, "service");
     const struct slice node = listing_param(r, "node");
     struct reg_iter it;
@@ -81,7 +83,7 @@ static void instances_each(struct api_req *r, struct listing *l)
     int64_t from_ms = 0;
     if (request_time_param(r, "from", &from_ms) && from_ms != 0 &&
         (service.len > 0 || node.len > 0)) {
-        scan.transitions = health_request_transitions(r, from_ms, service);
+        transitions = health_request_transitions(r, from_ms, service);
     }
     if (service.len > 0) {
         reg_instances(r->reader, &it, service);
@@ -92,10 +94,121 @@ static void instances_each(struct api_req *r, struct listing *l)
     }
     while (reg_instances_next(&it, &s)) {
         if (service.len == 0 || node.len == 0 || slice_ieq(s.node, node)) {
-            add_row(r, &scan, &s);
+            add_row(r, l, &s, transitions, address);
         }
     }
     reg_iter_end(&it);
+}
+
+struct step {
+    struct interval interval; /* the oldest of adjacent intervals that have the same state */
+    struct slice node;
+};
+
+/* Collect the steps, newest first. Returns their number. */
+static unsigned collect_steps(struct reg_reader *rd,
+                              const struct transitions *all,
+                              const struct reg_service *s,
+                              struct step steps[TIMELINE_STEPS_MAX])
+{
+    struct interval_source source = {s->node, s->id, s->origin == REG_ORIGIN_CLUSTER, false};
+    struct intervals it;
+    struct interval interval;
+    uint64_t before = UINT64_MAX; /* the instance was on source.node only before this index */
+    unsigned n = 0;
+    intervals_begin(&it, all, rd, &source);
+    for (unsigned moves = 0; intervals_next(&it, &interval);) {
+        if (interval.index >= before) {
+            continue;
+        }
+        if (n > 0 && steps[n - 1].interval.state == interval.state) {
+            n--;
+        } else if (n == TIMELINE_STEPS_MAX) {
+            break;
+        }
+        steps[n++] = (struct step){interval, source.node};
+        if (interval.registration != NULL) {
+            const struct transition *from = transitions_moved_from(all, interval.registration);
+            if (from == NULL || ++moves > MOVES_MAX) {
+                break;
+            }
+            before = from->index;
+            source.node = transition_node(from);
+            intervals_begin(&it, all, rd, &source);
+        }
+    }
+    return n;
+}
+
+static void put_element(struct json *j,
+                        int64_t ms,
+                        enum reg_state state,
+                        struct slice reason,
+                        struct slice author)
+{
+    json_arr(j);
+    json_i64(j, ms);
+    json_u64(j, state);
+    json_str(j, reason);
+    json_str(j, author);
+    json_arr_end(j);
+}
+
+static void put_step(struct api_req *r,
+                     struct json *j,
+                     const struct step *step,
+                     struct slice id,
+                     bool is_registration)
+{
+    struct slice reason = {NULL, 0};
+    struct slice author = {NULL, 0};
+    struct reg_change c;
+    struct reg_service s;
+    struct reg_condition condition;
+    struct reg_changelog *log = reg_changelog_forward(r->reader, step->interval.index - 1);
+    if (reg_changelog_next(log, &c) && c.index == step->interval.index) {
+        author = author_name(r, &c.by);
+        reg_changelog_read_after(log);
+        if (is_registration && step->interval.state == REG_IS_PASSING) {
+            reason = SLICE_LIT("registered");
+        } else if (reg_service_find(r->reader, step->node, id, &s)) {
+            reg_condition(r->reader, &s, &condition);
+            /* After a check was removed, an unrelated passing check decides. */
+            const bool applies = condition.state != REG_IS_PASSING ||
+                                 (condition.checked && condition.by.modify_index == c.index);
+            reason = applies ? reg_check_line(&condition.by) : reason;
+        }
+    }
+    put_element(j, step->interval.from_ms, step->interval.state, reason, author);
+    reg_changelog_end(log);
+}
+
+/* Write an array of [Unix ms, enum reg_state, reason, author], oldest first. It starts with the
+ * registration of @s or the start of @all, and ends with the condition @now. If @all is NULL, it
+ * has only that last element. */
+static void put_timeline(struct api_req *r,
+                         const struct transitions *all,
+                         const struct reg_service *s,
+                         const struct reg_condition *now,
+                         struct json *j)
+{
+    const struct slice none = {NULL, 0};
+    struct step steps[TIMELINE_STEPS_MAX];
+    const unsigned n = all != NULL ? collect_steps(r->reader, all, s, steps) : 0;
+    json_arr(j);
+    if (n == 0 || steps[0].interval.index == 0) {
+        put_element(j, reg_condition_since(r->reader, now), now->state, now->why, none);
+    } else {
+        for (unsigned i = n; i-- > 0;) {
+            const struct interval *interval = &steps[i].interval;
+            if (interval->index == 0) {
+                put_element(j, interval->from_ms, interval->state, none, none);
+            } else {
+                put_step(r, j, &steps[i], s->id, i == n - 1 && interval->registration != NULL);
+            }
+        }
+    }
+    json_arr_end(j);
 }
 
 static void instances_write(struct api_req *r, const void *data, struct json *j)
@@ -124,7 +237,7 @@ static void instances_write(struct api_req *r, const void *data, struct json *j)
     json_put_ms(j, "Since", reg_condition_since(r->reader, &condition));
     json_put_str(j, "Why", condition.why);
     json_key(j, "History");
-    timeline_write(r, row->transitions, &s, &condition, j);
+    put_timeline(r, row->transitions, &s, &condition, j);
     json_obj_end(j);
 }
 

@@ -143,7 +143,7 @@ static void measure_transitions(uint64_t first, uint64_t last)
         .after = first, .upto = last, .decode_max = TRANSITIONS_MAX};
     struct transitions all;
     const double start = cpu_ms();
-    if (!health_cache_transitions(cache, hold_store, &query, &all)) {
+    if (!transitions_load(&all, health_cache_transitions(cache), hold_store, &query)) {
         log_fatal("bench", "Out of memory");
     }
     printf("loading %zu transitions: %.0f ms\n", all.list.len, cpu_ms() - start);

@@ -2,9 +2,7 @@
  * so that concurrent requests for one snapshot build it once. */
 #include "api/console/health/health_cache.h"
 
-#include <pthread.h>
-
-#include "api/console/health/flapping.h"
+#include "api/console/health/intervals.h"
 #include "base/clock.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
@@ -22,21 +20,17 @@ struct health_cache {
     struct health_snapshot *snapshots[1 + HISTORICAL_MAX]; /* the current snapshot is the first */
     unsigned next_historical;                              /* the slot to replace */
     _Atomic uint64_t used_ms;
-    struct transition_cache *transitions;
+    struct transition_cache transitions;
 };
 
 struct health_cache *health_cache_new(void)
 {
     struct health_cache *cache = calloc(1, sizeof *cache);
-    struct transition_cache *transitions = transition_cache_new();
-    if (cache == NULL || transitions == NULL) {
-        free(cache);
-        transition_cache_free(transitions);
-        return NULL;
+    if (cache != NULL) {
+        pthread_mutex_init(&cache->lock, NULL);
+        pthread_mutex_init(&cache->build_lock, NULL);
+        pthread_mutex_init(&cache->transitions.lock, NULL);
     }
-    cache->transitions = transitions;
-    pthread_mutex_init(&cache->lock, NULL);
-    pthread_mutex_init(&cache->build_lock, NULL);
     return cache;
 }
 
@@ -51,27 +45,24 @@ void health_cache_expire(struct health_cache *cache, uint64_t now_ms)
         cache->snapshots[i] = NULL;
     }
     pthread_mutex_unlock(&cache->lock);
-    transition_cache_clear(cache->transitions);
+    transition_cache_clear(&cache->transitions);
 }
 
 void health_cache_free(struct health_cache *cache)
 {
     if (cache != NULL) {
         health_cache_expire(cache, UINT64_MAX);
-        transition_cache_free(cache->transitions);
+        pthread_mutex_destroy(&cache->transitions.lock);
         pthread_mutex_destroy(&cache->lock);
         pthread_mutex_destroy(&cache->build_lock);
         free(cache);
     }
 }
 
-bool health_cache_transitions(struct health_cache *cache,
-                              struct reg *store,
-                              const struct transition_query *query,
-                              struct transitions *out)
+struct transition_cache *health_cache_transitions(struct health_cache *cache)
 {
     cache->used_ms = clock_mono_ms();
-    return transitions_load(out, cache->transitions, store, query);
+    return &cache->transitions;
 }
 
 /* Return a reference to the usable snapshot that is nearest to the index of @rd, or NULL. *@exact
@@ -117,7 +108,7 @@ static bool add_flapping(struct health_cache *cache,
         .upto = snapshot->index,
         .decode_max = FLAPPING_DECODE_MAX};
     struct transitions transitions;
-    const bool ok = health_cache_transitions(cache, q->store, &window, &transitions);
+    const bool ok = transitions_load(&transitions, &cache->transitions, q->store, &window);
     if (ok) {
         flapping_find(&transitions, &snapshot->flapping);
     }
@@ -138,7 +129,8 @@ static struct health_snapshot *build(struct health_cache *cache,
         const struct transition_query between = {.after = MIN(base->index, index),
                                                  .upto = MAX(base->index, index),
                                                  .decode_max = DIFF_DECODE_MAX};
-        has_diff = health_cache_transitions(cache, q->store, &between, &diff) && diff.complete;
+        has_diff =
+            transitions_load(&diff, &cache->transitions, q->store, &between) && diff.complete;
     }
     struct health_snapshot *snapshot =
         health_snapshot_new(q->rd, base, has_diff ? &diff : NULL, rough);

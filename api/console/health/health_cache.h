@@ -23,11 +23,8 @@ struct health_snapshot *health_cache_get(struct health_cache *cache,
                                          const struct health_query *query,
                                          bool may_build);
 
-/* Load transitions through the cache; see transitions_load(). */
-bool health_cache_transitions(struct health_cache *cache,
-                              struct reg *store,
-                              const struct transition_query *query,
-                              struct transitions *out);
+/* Return the cache for transitions_load(). */
+struct transition_cache *health_cache_transitions(struct health_cache *cache);
 
 /* Free the cached data after a minute without requests. Call it periodically with the monotonic
  * time. */

@@ -76,7 +76,8 @@ const struct transitions *health_request_transitions(struct api_req *r,
     struct transitions *all = api_alloc(r, sizeof *all);
     api_at_end(r, release_transitions, all);
     if (r->server->pictures == NULL ||
-        !health_cache_transitions(r->server->pictures, r->server->store, &query, all)) {
+        !transitions_load(all, health_cache_transitions(r->server->pictures), r->server->store,
+                          &query)) {
         return NULL;
     }
     all->start_ms = MAX(all->start_ms, from_ms);

@@ -1,4 +1,5 @@
-/* Turns transitions into the state intervals of one instance, for timelines and the histogram.
+/* Turns transitions into the state intervals of one instance, for timelines and the histogram, and
+ * finds flapping instances.
  *
  * The iterator starts with the checks that the reader shows, and reverts the transitions from the
  * newest to the oldest. It covers one ID on one node. To follow an instance to its previous owning
@@ -37,5 +38,19 @@ void intervals_begin(struct intervals *it,
                      const struct interval_source *source);
 /* Return the next interval, newest first. */
 bool intervals_next(struct intervals *it, struct interval *out);
+
+/* An instance is flapping if its checks changed state at least five times in ten minutes. */
+enum { FLAPPING_CHANGES = 5, FLAPPING_WINDOW_MS = 10 * 60 * 1000 };
+
+struct flapping {
+    uint64_t service;  /* health_name_hash() */
+    uint64_t instance; /* health_instance_hash() */
+    uint32_t changes;
+    int64_t until_ms; /* when the fifth newest change leaves the window */
+};
+
+/* Append a struct flapping to @out for each flapping instance. @window holds the transitions of
+ * ten minutes. The result can include instances that are no longer registered. */
+void flapping_find(const struct transitions *window, struct buf *out);
 
 #endif

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "api/console/consumers.h"
-#include "api/console/health/flapping.h"
 #include "api/console/health/health_request.h"
+#include "api/console/health/intervals.h"
 #include "api/console/listing.h"
 #include "api/console/search_terms.h"
 #include "registry/routes/route.h"

@@ -3,25 +3,11 @@
  * The cache is read without ACLs and keeps the names, so that each copy can be filtered. */
 #include "api/console/health/transitions.h"
 
-#include <pthread.h>
-
 #include "base/hash.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/snapshot/snapshot.h"
-
-/* All transitions with after < index <= upto, oldest first. */
-struct range {
-    VECTOR(struct transition) list;
-    uint64_t after, upto;
-    bool failed; /* memory was exhausted */
-};
-
-struct transition_cache {
-    pthread_mutex_t lock;
-    struct range range;
-};
 
 uint64_t health_name_hash(struct slice name)
 {
@@ -47,7 +33,7 @@ enum check_scope check_scope_of(const struct reg_check *c)
 
 /* ---- decoding ---- */
 
-static void append(struct range *to,
+static void append(struct transition_range *to,
                    struct transition t,
                    struct slice service,
                    struct slice node,
@@ -71,7 +57,7 @@ static void append(struct range *to,
 }
 
 /* Append the creation or deletion of the record on one side of @c. */
-static void decode_side(struct range *to, const struct reg_change *c, bool created)
+static void decode_side(struct transition_range *to, const struct reg_change *c, bool created)
 {
     const struct reg_record *record = created ? &c->after : &c->before;
     struct transition t = {.index = c->index, .ms = c->ms};
@@ -96,7 +82,7 @@ static bool keeps_identity(const struct reg_change *c)
            slice_eq(c->before.check.service_id, c->after.check.service_id);
 }
 
-static void decode(struct range *to, const struct reg_change *c)
+static void decode(struct transition_range *to, const struct reg_change *c)
 {
     if (!c->existed || !c->exists || !keeps_identity(c)) {
         if (c->existed) {
@@ -129,7 +115,7 @@ static struct reg_changelog *filter_log(struct reg_changelog *log)
 /* ---- the cached range ---- */
 
 /* Return the number of transitions up to and including @index. */
-static size_t range_count_upto(const struct range *range, uint64_t index)
+static size_t range_count_upto(const struct transition_range *range, uint64_t index)
 {
     size_t low = 0;
     for (size_t high = range->list.len; low < high;) {
@@ -151,15 +137,15 @@ static void free_names(struct transition *items, size_t n)
 }
 
 /* Make @range the empty range at @index. */
-static void range_reset(struct range *range, uint64_t index)
+static void range_reset(struct transition_range *range, uint64_t index)
 {
     free_names(range->list.items, range->list.len);
     vector_fini(&range->list);
-    *range = (struct range){.after = index, .upto = index};
+    *range = (struct transition_range){.after = index, .upto = index};
 }
 
 /* Extend @range to the present. At the limit its older half is dropped, which keeps moves rare. */
-static void range_extend_forward(struct range *range, struct reg_reader *rd)
+static void range_extend_forward(struct transition_range *range, struct reg_reader *rd)
 {
     struct reg_change c;
     struct reg_changelog *log = filter_log(reg_changelog_forward(rd, range->upto));
@@ -181,7 +167,7 @@ static void range_extend_forward(struct range *range, struct reg_reader *rd)
 }
 
 /* Extend @range back to @after, by at most @decode_max changes and the rest of the last index. */
-static void range_extend_backward(struct range *range,
+static void range_extend_backward(struct transition_range *range,
                                   struct reg_reader *rd,
                                   uint64_t after,
                                   size_t decode_max)
@@ -189,7 +175,7 @@ static void range_extend_backward(struct range *range,
     if (after >= range->after || range->list.len >= TRANSITIONS_MAX / 10 * 9) {
         return;
     }
-    struct range older = {.after = after, .upto = range->upto, .failed = range->failed};
+    struct transition_range older = {.after = after, .upto = range->upto, .failed = range->failed};
     struct reg_change c;
     struct reg_changelog *log = filter_log(reg_changelog_backward(rd, range->after));
     uint64_t previous = 0;
@@ -218,29 +204,11 @@ static void range_extend_backward(struct range *range,
     *range = older;
 }
 
-struct transition_cache *transition_cache_new(void)
-{
-    struct transition_cache *cache = calloc(1, sizeof *cache);
-    if (cache != NULL) {
-        pthread_mutex_init(&cache->lock, NULL);
-    }
-    return cache;
-}
-
 void transition_cache_clear(struct transition_cache *cache)
 {
     pthread_mutex_lock(&cache->lock);
     range_reset(&cache->range, 0);
     pthread_mutex_unlock(&cache->lock);
-}
-
-void transition_cache_free(struct transition_cache *cache)
-{
-    if (cache != NULL) {
-        range_reset(&cache->range, 0);
-        pthread_mutex_destroy(&cache->lock);
-        free(cache);
-    }
 }
 
 /* ---- queries ---- */
@@ -257,7 +225,7 @@ static bool is_selected(const struct transition_query *q,
 }
 
 static bool copy_range(struct transitions *out,
-                       const struct range *range,
+                       const struct transition_range *range,
                        const struct transition_query *q)
 {
     const uint64_t service = health_name_hash(q->service);
@@ -318,7 +286,7 @@ static bool link_transitions(struct transitions *all)
 }
 
 static bool load(struct transitions *out,
-                 struct range *cached,
+                 struct transition_range *cached,
                  struct reg_reader *rd,
                  struct transition_query q)
 {
@@ -327,15 +295,20 @@ static bool load(struct transitions *out,
     const uint64_t requested = q.after;
     const uint64_t floor = history.from_index != 0 ? history.from_index : reg_read_index(rd);
     q.after = MAX(q.after, floor);
-    if (cached->failed || cached->upto < floor || cached->upto < reg_restored_index(rd)) {
+    /* The correction of a clock that ran ahead lowers the times of the newest changes. */
+    const struct transition *newest =
+        cached->list.len > 0 ? &cached->list.items[cached->list.len - 1] : NULL;
+    const bool retimed = newest != NULL && newest->ms > reg_time_of(rd, newest->index);
+    if (retimed || cached->failed || cached->upto < floor ||
+        cached->upto < reg_restored_index(rd)) {
         range_reset(cached, reg_read_index(rd));
     }
     range_extend_forward(cached, rd);
     range_extend_backward(cached, rd, q.after, q.decode_max);
 
     /* A range far before the cached range is decoded for this query alone. */
-    struct range uncached = {.after = q.upto, .upto = q.upto};
-    const struct range *range = cached;
+    struct transition_range uncached = {.after = q.upto, .upto = q.upto};
+    const struct transition_range *range = cached;
     if (cached->after > q.upto) {
         range_extend_backward(&uncached, rd, q.after, q.decode_max);
         range = &uncached;

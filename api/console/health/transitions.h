@@ -8,6 +8,8 @@
 #ifndef API_CONSOLE_HEALTH_TRANSITIONS_H_
 #define API_CONSOLE_HEALTH_TRANSITIONS_H_
 
+#include <pthread.h>
+
 #include "api/console/health/hash_index.h"
 #include "base/vector.h"
 #include "registry/catalog/condition.h"
@@ -55,9 +57,16 @@ struct transition_query {
     size_t decode_max;     /* of changes that precede the cached range */
 };
 
-struct transition_cache;
-struct transition_cache *transition_cache_new(void); /* NULL if memory is exhausted */
-void transition_cache_free(struct transition_cache *cache);
+/* Initialize `lock`, and set the rest to zero. The fields are private. */
+struct transition_cache {
+    pthread_mutex_t lock;
+    struct transition_range {
+        VECTOR(struct transition) list; /* all with after < index <= upto, oldest first */
+        uint64_t after, upto;
+        bool failed; /* memory was exhausted */
+    } range;
+};
+/* Free the cached transitions. */
 void transition_cache_clear(struct transition_cache *cache);
 
 /* Load the transitions that match @query. Returns false if memory or readers

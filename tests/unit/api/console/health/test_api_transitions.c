@@ -6,12 +6,11 @@
 
 #include <cmocka.h>
 
-#include "api/console/health/flapping.h"
 #include "api/console/health/intervals.h"
 #include "tests/support/store.h"
 
 static struct test_store store;
-static struct transition_cache *cache;
+static struct transition_cache cache = {.lock = PTHREAD_MUTEX_INITIALIZER};
 static struct transitions all;
 static uint64_t start;
 
@@ -21,8 +20,6 @@ static int setup(void **state)
     test_store_open(&store);
     store.history_bytes = 1 << 24;
     test_store_reopen(&store, true);
-    cache = transition_cache_new();
-    assert_non_null(cache);
     (void)test_node(&store, "n", "10.0.0.1");
     (void)test_put(&store, "start", "");
     start = reg_published_index(store.reg);
@@ -34,7 +31,7 @@ static int teardown(void **state)
     (void)state;
     transitions_fini(&all);
     all = (struct transitions){0};
-    transition_cache_free(cache);
+    transition_cache_clear(&cache);
     test_store_close(&store);
     return 0;
 }
@@ -55,7 +52,7 @@ static void load(uint64_t after, uint64_t upto, size_t decode_max)
 {
     const struct transition_query query = {.after = after, .upto = upto, .decode_max = decode_max};
     transitions_fini(&all);
-    assert_true(transitions_load(&all, cache, store.reg, &query));
+    assert_true(transitions_load(&all, &cache, store.reg, &query));
 }
 
 static void test_cache_grows_in_both_directions(void **state)
@@ -87,6 +84,33 @@ static void test_range_far_before_the_cache_is_complete(void **state)
     load(start, early, 4);
     assert_true(all.complete);
     assert_int_equal(all.list.len, 3);
+}
+
+static void set_node_check_at(const char *status, int64_t wall_s)
+{
+    struct buf command = BUF_INIT;
+    const struct reg_check check = {.check_id = SLICE_LIT("disk"), .status = slice_str(status)};
+    reg_command_register(
+        &command,
+        &(struct reg_register){.node = {.name = SLICE_LIT("n")}, .checks = &check, .n_checks = 1});
+    assert_int_equal(
+        test_store_apply_after(&store, &command, wall_s * 1000000000, 1000000000).status, 0);
+    buf_fini(&command);
+}
+
+static void test_cached_times_follow_a_corrected_clock(void **state)
+{
+    (void)state;
+    set_node_check_at("critical", 1);
+    set_node_check_at("passing", 7200);
+    load(start, UINT64_MAX, 100);
+    assert_int_equal(all.list.items[1].ms, 7200000);
+    for (int64_t s = 3; s < 8; s++) {
+        set_node_check_at(s % 2 != 0 ? "critical" : "passing", s);
+    }
+    load(start, UINT64_MAX, 100);
+    assert_int_equal(all.list.len, 7);
+    assert_in_range(all.list.items[1].ms, 1000, 7000);
 }
 
 static void test_intervals_omit_the_time_without_a_registration(void **state)
@@ -137,6 +161,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_cache_grows_in_both_directions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_range_far_before_the_cache_is_complete, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_cached_times_follow_a_corrected_clock, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_intervals_omit_the_time_without_a_registration, setup,
                                         teardown),
