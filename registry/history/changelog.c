@@ -163,7 +163,11 @@ void reg_changelog_filter_row(struct reg_changelog *log,
 {
     log->scope = SCOPE_ROW;
     log->row_kind = kind;
-    (kind == REG_KIND_KV ? key_kv : key_name)(&log->rows.from, node_or_key);
+    if (kind == REG_KIND_KV) {
+        key_kv(&log->rows.from, node_or_key);
+    } else {
+        key_name(&log->rows.from, node_or_key);
+    }
     if (kind == REG_KIND_SERVICE || kind == REG_KIND_CHECK) {
         key_id(&log->rows.from, id);
     }
@@ -211,16 +215,20 @@ void reg_changelog_end(struct reg_changelog *log)
 
 /* ---- Step 1: the next index ---- */
 
+/* Append stored bytes to @key, leaving space for two separators. A snapshot can contain any key. */
+static void append(struct key *key, struct slice bytes)
+{
+    for (size_t i = 0; i < bytes.len && key->len + 2 < sizeof key->p; i++) {
+        key->p[key->len++] = bytes.p[i];
+    }
+}
+
 /* Write to @out the key or prefix "service, @rest" of T_BY_NAME and T_BY_SERVICE. */
 static struct slice service_key(const struct reg_changelog *log, struct slice rest, struct key *out)
 {
     *out = log->service;
     key_separator(out);
-    rest.len = MIN(rest.len, sizeof out->p - 1 - out->len); /* A snapshot can contain any key. */
-    if (rest.len > 0) {
-        memcpy(out->p + out->len, rest.p, rest.len);
-    }
-    out->len += rest.len;
+    append(out, rest);
     return key_slice(out);
 }
 
@@ -341,9 +349,8 @@ static uint64_t next_write(struct reg_changelog *log)
         return last_row_write(log, from);
     }
     if (log->scope == SCOPE_ROW) {
-        size_t *len = &log->row_indexes.len;
-        *len -= *len > 0 && log->row_indexes.items[*len - 1] < from;
-        return *len > 0 ? log->row_indexes.items[*len - 1] : 0;
+        const size_t n = log->row_indexes.len;
+        return n > 0 ? log->row_indexes.items[n - 1] : 0;
     }
     uint64_t next = 0;
     for (size_t i = 0; i < log->sources.len; i++) {
@@ -378,10 +385,10 @@ static bool may_concern_service(struct reg_changelog *log, enum reg_kind kind, s
         return log->with_nodes && kind == REG_KIND_NODE;
     }
     /* In T_BY_INSTANCE, a node check has an empty service ID between the node and the check ID. */
-    storage.len = MIN(key.len + 1, sizeof storage.p);
-    memcpy(storage.p + 1, key.p, storage.len - 1);
-    memcpy(storage.p, node.p, MIN(node.len, storage.len - 1));
-    storage.p[MIN(node.len, storage.len - 1)] = '\0';
+    storage.len = 0;
+    append(&storage, node);
+    key_separator(&storage);
+    append(&storage, slice_from(key, node.len));
     return mvcc_ever_existed(tx, T_BY_INSTANCE, key_slice(&storage));
 }
 
@@ -433,11 +440,18 @@ static bool next_index(struct reg_changelog *log)
     }
     log->index = index;
     buf_reset(&log->keys);
-    *(log->backward ? &log->last : &log->first) = log->backward ? index - 1 : index + 1;
+    if (log->backward) {
+        log->last = index - 1;
+    } else {
+        log->first = index + 1;
+    }
     log->command =
         mvcc_read_command(tx, index, log->scope != SCOPE_ROW ? add_candidate : NULL, log);
     if (log->scope == SCOPE_ROW && index == written) {
         add_candidate(log, changelog_tables[log->row_kind], key_slice(&log->rows.from));
+        if (!log->backward) {
+            log->row_indexes.len--;
+        }
     }
     if (index == lazy) {
         struct row_filter rows = log->rows;

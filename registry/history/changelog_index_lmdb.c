@@ -23,9 +23,10 @@
 #define INDEX_TABLE ((enum table)254) /* NOLINT(clang-analyzer-optin.core.EnumCastOutOfRange) */
 
 enum {
-    BATCH_CHANGES = 256, /* readers scan the journal for up to this many unindexed changes */
-    ROW_SIZE = 200,      /* a row below this size is extended; otherwise a new row starts */
-    DIRECTORY_DEPTH = 3, /* the levels of a key that are subjects */
+    BATCH_CHANGES = 256,   /* readers scan the journal for up to this many unindexed changes */
+    BATCH_POSTINGS = 1024, /* the work between two checks of the time limit */
+    ROW_SIZE = 200,        /* a row below this size is extended; otherwise a new row starts */
+    DIRECTORY_DEPTH = 3,   /* the levels of a key that are subjects */
 };
 
 static const struct slice none = {NULL, 0};
@@ -137,9 +138,8 @@ static void add_record(struct batch *batch, struct slice row, struct slice servi
     }
 }
 
-static void add_row(void *arg, enum table table, struct slice key)
+static void add_row(struct batch *batch, enum table table, struct slice key)
 {
-    struct batch *batch = arg;
     struct reg_change change;
     enum reg_kind kind;
     if (!changelog_kind_of(table, &kind)) {
@@ -213,26 +213,49 @@ static const struct posting *write_subject(struct batch *batch, const struct pos
     return next;
 }
 
-/* Index one batch of the changes in (@from, @last]. Returns the number that it reached. */
-static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last, uint64_t until_ns)
+/* Add the postings of the changes after @from, up to @last or until the batch is full. Returns the
+ * number up to which they are complete. */
+static uint64_t read_journal(struct batch *batch, uint64_t from, uint64_t last)
 {
-    struct batch batch = {.tx = tx, .number = from};
-    for (unsigned n = 0; n < BATCH_CHANGES && batch.number < last; n++) {
-        const uint64_t next = mvcc_journal_seek(tx, batch.number + 1, false);
-        if (next == 0 || next > last) {
-            batch.number = last;
+    struct mvcc_moment row;
+    struct rd items;
+    struct mvcc_item item;
+    struct reg_author author;
+    bool more =
+        mvcc_items(batch->tx, from, &row, &items) || mvcc_items_from(batch->tx, from, &row, &items);
+    for (; more && row.first <= last;
+         more = mvcc_items_from(batch->tx, row.first + 1, &row, &items)) {
+        if (batch->postings.len >= BATCH_POSTINGS && row.first > from + 1) {
+            last = row.first - 1;
             break;
         }
-        batch.number = next;
-        struct reg_author author;
-        if (reg_author_decode(mvcc_read_command(tx, next, add_row, &batch).author, &author) == 0 &&
-            author.note.len > 0) {
-            add_posting(&batch, changelog_subject(SUBJECT_NOTED, none));
-        }
-        if (batch.postings.len > BATCH_CHANGES && clock_mono_ns() >= until_ns) {
-            break;
+        while (mvcc_items_next(&items, &item)) {
+            batch->number = row.first + item.offset;
+            if (batch->number <= from) {
+                continue;
+            }
+            if ((unsigned)item.table != MVCC_AUTHOR) {
+                add_row(batch, item.table, item.key);
+            } else if (reg_author_decode(item.key, &author) == 0 && author.note.len > 0) {
+                add_posting(batch, changelog_subject(SUBJECT_NOTED, none));
+            }
         }
     }
+    size_t kept = 0;
+    for (size_t i = 0; i < batch->postings.len; i++) { /* A row can extend beyond @last. */
+        if (batch->postings.items[i].number <= last) {
+            batch->postings.items[kept++] = batch->postings.items[i];
+        }
+    }
+    batch->postings.len = kept;
+    return last;
+}
+
+/* Index one batch of the changes in (@from, @last]. Returns the number that it reached. */
+static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last)
+{
+    struct batch batch = {.tx = tx};
+    last = read_journal(&batch, from, last);
     if (batch.postings.len > 0) {
         const struct posting *next = batch.postings.items;
         qsort(batch.postings.items, batch.postings.len, sizeof *next, compare_postings);
@@ -240,11 +263,11 @@ static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last, uint64_
             next = write_subject(&batch, next);
         }
     }
-    buf_put_u64(&batch.value, batch.number);
+    buf_put_u64(&batch.value, last);
     put_row(&batch, none, MVCC_NUMBER_MAX);
     vector_fini(&batch.postings);
     buf_fini(&batch.value);
-    return batch.number;
+    return last;
 }
 
 bool changelog_index_update(struct reg *r, uint64_t until_ns)
@@ -264,7 +287,7 @@ bool changelog_index_update(struct reg *r, uint64_t until_ns)
     uint64_t done =
         history_floor(r->tx, &floor, &floor_ms) ? MAX(floor, changelog_indexed_until(r->tx)) : last;
     for (bool in_time = true; done < last && in_time; in_time = clock_mono_ns() < until_ns) {
-        done = index_batch(r->tx, done, last, until_ns);
+        done = index_batch(r->tx, done, last);
     }
     r->tables->history.index_due = done < last ? 0 : r->state.index + BATCH_CHANGES;
     reg_commit(r);

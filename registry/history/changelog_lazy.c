@@ -104,8 +104,11 @@ bool tombstone_events_pending(const struct tombstone_events *events, uint64_t in
 
 uint64_t tombstone_events_seek(const struct tombstone_events *events, uint64_t index, bool backward)
 {
-    const size_t i = backward ? count_until(events, index) - 1 : count_until(events, index - 1);
-    return i < events->list.len ? events->list.items[i].index : 0;
+    const size_t n = count_until(events, backward ? index : index - 1);
+    if (backward) {
+        return n > 0 ? events->list.items[n - 1].index : 0;
+    }
+    return n < events->list.len ? events->list.items[n].index : 0;
 }
 
 struct expansion {

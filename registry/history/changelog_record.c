@@ -12,10 +12,13 @@ const enum table changelog_tables[] = {[REG_KIND_NODE] = T_NODES,
 
 bool changelog_kind_of(enum table table, enum reg_kind *out)
 {
-    for (*out = REG_KIND_NODE; *out < REG_KIND_KV && changelog_tables[*out] != table;) {
-        ++*out;
+    for (unsigned kind = REG_KIND_NODE; kind <= REG_KIND_KV; kind++) {
+        if (changelog_tables[kind] == table) {
+            *out = (enum reg_kind)kind;
+            return true;
+        }
     }
-    return changelog_tables[*out] == table;
+    return false;
 }
 
 struct slice changelog_first_part(struct slice key)

@@ -71,9 +71,6 @@ bool mvcc_get_previous(struct tx *tx,
                        struct slice *value);
 /* Return the last change up to @number that stored a version of the row in T_VERSIONS, or 0. */
 uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64_t number);
-/* The same, but ignore versions that say that the row did not exist. If the row is absent after
- * the change @number, the result is its deletion. */
-uint64_t mvcc_deleted_at(struct tx *tx, enum table t, struct slice key, uint64_t number);
 /* Return whether the row exists now or has a version in T_VERSIONS. */
 bool mvcc_ever_existed(struct tx *tx, enum table t, struct slice key);
 

@@ -130,18 +130,6 @@ uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64
     return mvcc_entry_find(tx, t, key, number, true, &entry) ? entry.number : 0;
 }
 
-uint64_t mvcc_deleted_at(struct tx *tx, enum table t, struct slice key, uint64_t number)
-{
-    struct mvcc_entry entry;
-    while (number > 0 && mvcc_entry_find(tx, t, key, number, true, &entry) && entry.number > 0) {
-        if (entry.value.p[0] != VERSION_ABSENT) {
-            return entry.number;
-        }
-        number = entry.number - 1;
-    }
-    return 0;
-}
-
 void mvcc_versions(struct tx *tx,
                    enum table t,
                    struct slice prefix,

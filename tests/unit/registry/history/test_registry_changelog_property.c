@@ -321,8 +321,8 @@ static void read_filtered(const struct query *q, struct buf *out)
 {
     struct reg_change change;
     reg_read_begin(lazy.rd);
-    struct reg_changelog *log =
-        (q->backward ? reg_changelog_backward : reg_changelog_forward)(lazy.rd, q->from);
+    struct reg_changelog *log = q->backward ? reg_changelog_backward(lazy.rd, q->from)
+                                            : reg_changelog_forward(lazy.rd, q->from);
     reg_changelog_filter_kinds(log, q->kinds);
     reg_changelog_filter_prefix(log, q->prefix);
     if (q->service != ANY) {
