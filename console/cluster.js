@@ -83,8 +83,13 @@ function statusOf(member, health) {
 /** Returns the servers as this server sees them, with the autopilot health or the error that prevents reading it. */
 export function serverRows() {
   const { data: health, error } = read('operator/autopilot/health', { now: true });
+  /** @param {any} server */
+  const asMember = ({ Name, Address, Voter, SerfStatus }) => ({ Name, Address, Voter, Self: false, Reachable: SerfStatus === 'alive' });
+  // During an upgrade, a load balancer can send the request for the cluster status to a server that lacks that endpoint.
+  /** @type {import('./server.js').Member[]} */
+  const members = cluster?.Servers || health?.Servers?.map(asMember) || [];
   /** @type {ServerRow[]} */
-  const rows = (cluster?.Servers || []).map((member) => {
+  const rows = members.map((member) => {
     const entry = health?.Servers?.find((/** @type {any} */ server) => server.Address === member.Address);
     const leader = Boolean(entry?.Leader) && member.Reachable && !leaderMissing();
     return { ...member, ...statusOf(member, entry), label: nameOf(member), leader, health: entry };

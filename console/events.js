@@ -58,7 +58,7 @@ function describe(event) {
   const changesRegistration = event.Kind === 'version' || isDeregistration(event);
   if (event.Summary && (event.Type === 'moved' || (changesRegistration && !event.Service))) return sentence(event.Summary);
   if (changesRegistration) return html`${subjectOf(event)}: ${event.Why}`;
-  return html`${subjectOf(event)} ${statusChange(event)}${(event.To !== 'passing' || event.Kind === 'flaps') && reason(event.Why)}`;
+  return html`${subjectOf(event)} ${statusChange(event)}${(event.To !== 'passing' || event.Kind === 'flaps') && reason(event.ShortWhy || event.Why)}`;
 }
 /** @param {any} event */
 function iconOf(event) {

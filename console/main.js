@@ -2,15 +2,17 @@
 
 import { access } from './access.js';
 import { liveIndicator, outageBanner, unreachableServers } from './cluster.js';
+import { explain } from './explain.js';
 import { keys, keysRead } from './keys.js';
 import { login } from './login.js';
+import { node, nodes } from './nodes.js';
 import { alarms, overview } from './overview.js';
 import { place, to } from './place.js';
 import { routes } from './routes.js';
 import { help, search, SCREENS } from './search.js';
 import { follow, hasAcls, hasToken, leaderMissing, read, self, watch } from './server.js';
 import { serversScreen } from './servers.js';
-import { explain, node, nodes, service, services } from './services.js';
+import { service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
 import { dialogs, messages } from './talk.js';
 import { count, full, past, SECOND } from './time.js';

@@ -2,7 +2,7 @@
 
 import { hideTip, showTip, sign } from './signs.js';
 import { to } from './place.js';
-import { hasAcls, hasToken, self, useToken } from './server.js';
+import { cluster, hasAcls, hasToken, self, useToken } from './server.js';
 import { names } from './time.js';
 import { draw, drawNow, html, own } from './view.js';
 
@@ -198,20 +198,22 @@ export function accessNote(data) {
 
 /** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean }} Lookups */
 
+/** Lists the servers without lookup data. `Missing` has the address of a server that has never connected. @param {Lookups} lookups */
+const missingServers = (lookups) => names(lookups.Missing.map((id) => cluster?.Servers.find((s) => s.Address === id)?.Name || id));
 /** Returns the text for an empty list of consumers. @param {Lookups | undefined} lookups */
 export function noConsumers(lookups) {
   if (!lookups) return 'No lookups seen on this server';
   if (!lookups.Available) return 'Lookup data is not available for past times';
   if (lookups.Complete) return 'No lookups seen on any server';
   const seenOn = lookups.Servers.length ? names(lookups.Servers) : 'the servers that responded';
-  return `No lookups seen on ${seenOn}${lookups.Missing.length ? ` (no data from ${names(lookups.Missing)})` : ''}`;
+  return `No lookups seen on ${seenOn}${lookups.Missing.length ? ` (no data from ${missingServers(lookups)})` : ''}`;
 }
 /** Returns a note that the consumer data is incomplete, or null if it is complete. @param {Lookups | undefined} lookups */
 export function lookupScope(lookups) {
   if (!lookups || (lookups.Available && lookups.Complete && !lookups.Truncated)) return null;
   if (!lookups.Available) return html`<p class="hint scope">Consumers are not available for past times.</p>`;
   const cause = lookups.Missing.length
-    ? `there is no lookup data from ${names(lookups.Missing)}`
+    ? `there is no lookup data from ${missingServers(lookups)}`
     : lookups.Truncated
       ? 'a server sent only its most recent lookups'
       : 'not every server sent its lookup data';

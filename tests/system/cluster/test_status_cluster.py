@@ -1,0 +1,40 @@
+"""/v1/status/cluster and stale token lookups, which the console uses while there is no leader."""
+
+from tests.support.harness import until
+
+
+def status(server, **options):
+    return server.get("/v1/status/cluster", **options)
+
+
+def reachability(server, **options):
+    return sorted((s["Name"], s["Reachable"]) for s in status(server, **options)["Servers"])
+
+
+def test_server_without_a_leader_reports_its_state_and_checks_tokens_locally(cluster):
+    # With this timeout, a request that waits for a leader outlasts the client's timeout.
+    servers = cluster(acl=True, config={"performance": {"rpc_hold_timeout": "10m"}})
+    survivor, *others = servers
+    reader = survivor.create_token('node "node2" { policy = "read" }')
+    deleted = survivor.put("/v1/acl/token", {})
+    survivor.delete(f"/v1/acl/token/{deleted['AccessorID']}")
+    until("contact with the leader", lambda: status(survivor)["Contact"] == "ok")
+    assert reachability(survivor) == [("node1", True), ("node2", True), ("node3", True)]
+
+    for server in others:
+        server.kill()
+    until("the loss of the leader", lambda: status(survivor)["Contact"] == "lost")
+    state = status(survivor)
+    assert (state["Reason"], state["Quorum"]) == ("No cluster leader", False)
+    assert state["Readable"] and state["DataAgeMs"] > 0
+    assert reachability(survivor) == [("node1", True), ("node2", False), ("node3", False)]
+    assert reachability(survivor, token=reader) == [("", False), ("", True), ("node2", False)]
+    for token in (None, deleted["SecretID"]):
+        assert reachability(survivor, token=token) == [("", False), ("", False), ("", True)]
+
+    assert survivor.get("/v1/acl/token/self?stale", token=reader)["SecretID"] == reader
+    rejected = survivor.request("GET", "/v1/acl/token/self?stale", token=deleted["SecretID"])
+    assert rejected.status == 403
+    # The token might be newer than this server's data, so the response is not a denial.
+    unknown = survivor.request("GET", "/v1/catalog/nodes?stale", token=deleted["SecretID"])
+    assert (unknown.status, unknown.text) == (500, "No cluster leader")
