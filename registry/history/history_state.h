@@ -7,14 +7,14 @@
 
 /* Return the initial state, or NULL if memory is exhausted. */
 struct history_state *history_state_new(const struct reg_options *options);
-/* Free @s, which may be NULL. */
-void history_state_free(struct history_state *s);
+/* Free @history, which may be NULL. */
+void history_state_free(struct history_state *history);
 
 /* Return the size limit of the history in bytes, or 0 if history is disabled. Any thread. */
-uint64_t history_size_max(const struct reg *r);
+uint64_t history_size_max(const struct reg *reg);
 /* Return whether expired rows may await deletion. */
-bool history_has_garbage(const struct reg *r);
+bool history_has_garbage(const struct reg *reg);
 /* Note that the tables were opened or replaced. They may hold history that is now disabled. */
-void history_on_new_tables(struct reg *r);
+void history_on_new_tables(struct reg *reg);
 
 #endif
