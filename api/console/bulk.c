@@ -50,7 +50,6 @@ struct bulk *bulk_begin(struct api_req *r)
     struct bulk *bulk = api_alloc(r, sizeof *bulk);
     *bulk = (struct bulk){.write = {.unit = "instances", .done = reply},
                           .server = r->server,
-                          .acl = r->acl,
                           .dry_run = api_flag(r, "dry-run"),
                           .listed = json_to(api_buf(r))};
     stepped_write_init(r, &bulk->write);
@@ -203,9 +202,7 @@ static unsigned count_enabled_routes(struct api_req *r, struct slice service)
     return n;
 }
 
-void bulk_render_preview(struct api_req *r,
-                         struct buf *out,
-                         enum bulk_effect (*effect)(struct api_req *r, const struct reg_service *s))
+static void render_preview(struct api_req *r, struct buf *out)
 {
     const struct bulk *bulk = bulk_of(r);
     struct reg_iter it;
@@ -218,14 +215,17 @@ void bulk_render_preview(struct api_req *r,
     while (reg_instances_next(&it, &s)) {
         struct reg_condition condition;
         reg_condition(r->reader, &s, &condition);
-        const bool healthy = condition.state <= REG_IS_WARNING;
+        const bool healthy = reg_state_is_healthy(condition.state);
         const enum bulk_effect result =
-            effect != NULL && bulk_selects(bulk, &s) ? effect(r, &s) : BULK_UNCHANGED;
+            bulk->effect != NULL && bulk_selects(bulk, &s) ? bulk->effect(r, &s) : BULK_UNCHANGED;
         changes += result != BULK_UNCHANGED;
         healthy_now += healthy;
         healthy_after += result == BULK_UNCHANGED ? healthy : result == BULK_MAKES_HEALTHY;
     }
     reg_iter_end(&it);
+    if (bulk->preview_filtered) {
+        reg_read_hide(r->reader);
+    }
     if (reg_read_hid(r->reader) && r->who->anonymous) {
         /* api_reply_render() adds the header only for other tokens. */
         api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
@@ -237,8 +237,25 @@ void bulk_render_preview(struct api_req *r,
     write_consumers(r, &j, bulk->in.service);
     json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : count_enabled_routes(r, bulk->in.service));
     json_put_bool(&j, "Risky", healthy_now > 0 && healthy_after == 0);
-    if (effect == NULL) {
+    if (bulk->effect == NULL) {
         json_put_array(&j, "Instances", &bulk->listed);
     }
     json_obj_end(&j);
+}
+
+static void reply_preview(struct api_req *r)
+{
+    api_reply_render(r, render_preview);
+}
+
+void bulk_preview(struct api_req *r, bulk_effect_fn effect)
+{
+    struct bulk *bulk = bulk_of(r);
+    bulk->effect = effect;
+    /* The rendering sets the header for filtered results, and it must not appear twice. */
+    bulk->preview_filtered = bulk->write.filtered && bulk->write.status == 0;
+    bulk->write.filtered &= !bulk->preview_filtered;
+    if (stepped_write_validate(r)) {
+        api_await_lookups(r, reply_preview);
+    }
 }

@@ -19,11 +19,14 @@ struct bulk_request {
     struct slice since; /* with @undo: reverts only the changes after this time or index */
 };
 
+/* The effect of an action on a selected instance, for a dry run. */
+enum bulk_effect { BULK_UNCHANGED, BULK_MAKES_HEALTHY, BULK_MAKES_UNHEALTHY };
+typedef enum bulk_effect (*bulk_effect_fn)(struct api_req *r, const struct reg_service *s);
+
 struct bulk {
     struct stepped_write write;
     struct bulk_request in;
     const struct api_server *server;
-    const struct acl *acl;
     struct slice *ids; /* of the request, sorted */
     unsigned n_ids;
     int64_t until_ns;
@@ -36,11 +39,9 @@ struct bulk {
     struct json listed; /* the visible instances, as elements of the array @list_name */
     const char *list_name;
     uint64_t n_restored_healthy;
+    bulk_effect_fn effect;
     bool preview_filtered;
 };
-
-/* The effect of an action on a selected instance. */
-enum bulk_effect { BULK_UNCHANGED, BULK_MAKES_HEALTHY, BULK_MAKES_UNHEALTHY };
 
 static inline struct bulk *bulk_of(const struct api_req *r)
 {
@@ -71,10 +72,7 @@ void bulk_plan_restore(void *arg);
 
 /* Validates and applies the plan. @log_sentence is a literal. */
 void bulk_apply(struct api_req *r, const char *log_sentence);
-/* Renders the response of a dry run. Without @effect, it describes the planned restore. */
-void bulk_render_preview(struct api_req *r,
-                         struct buf *out,
-                         enum bulk_effect (*effect)(struct api_req *r,
-                                                    const struct reg_service *s));
+/* Responds to a dry run. Without @effect, the response describes the planned restore. */
+void bulk_preview(struct api_req *r, bulk_effect_fn effect);
 
 #endif

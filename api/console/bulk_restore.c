@@ -47,26 +47,22 @@ static bool has_fact(struct restore *p,
                      struct slice id,
                      bool record)
 {
-    struct buf key = BUF_INIT;
-    buf_put_u8(&key, (uint8_t)fact);
-    buf_put_bytes(&key, id);
-    for (size_t i = 0; i < scope.len; i++) {
-        buf_add_char(&key, slice_lower(scope.p[i]));
-    }
-    const bool known = tfind(&key, &p->facts, compare_facts) != NULL;
-    p->out_of_memory |= !buf_ok(&key);
-    if (!known && record) {
-        struct buf *stored = calloc(1, sizeof *stored);
-        if (stored != NULL) {
-            *stored = key;
-        }
-        if (stored != NULL && tsearch(stored, &p->facts, compare_facts) != NULL) {
-            return false;
-        }
+    struct buf *key = calloc(1, sizeof *key);
+    if (key == NULL) {
         p->out_of_memory = true;
-        free(stored);
+        return false;
     }
-    buf_fini(&key);
+    buf_put_u8(key, (uint8_t)fact);
+    buf_put_bytes(key, id);
+    for (size_t i = 0; i < scope.len; i++) {
+        buf_add_char(key, slice_lower(scope.p[i]));
+    }
+    const bool known = tfind(key, &p->facts, compare_facts) != NULL;
+    const bool stored = !known && record && tsearch(key, &p->facts, compare_facts) != NULL;
+    p->out_of_memory |= !buf_ok(key) || (record && !known && !stored);
+    if (!stored) {
+        free_fact(key);
+    }
     return known;
 }
 
@@ -130,7 +126,7 @@ static void plan_node(struct restore *p, struct slice name, uint64_t index)
     const bool exists = reg_node_find(p->now, name, &node);
     /* A restored node check is critical, and would make the node's current instances unhealthy. */
     if (exists &&
-        (!acl_may(p->bulk->acl, ACL_NODE, name, ACL_WRITE) || has_instances(p->now, name))) {
+        (!acl_may(p->bulk->write.acl, ACL_NODE, name, ACL_WRITE) || has_instances(p->now, name))) {
         return;
     }
     struct reg_changelog *log = reg_changelog_of(p->history, REG_KIND_NODE, name, SLICE_LIT(""));
@@ -226,7 +222,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
         (is_owned && has_fact(p, OWNED_SEEN, s.address, s.id, true))) {
         return;
     }
-    if (!reg_instance_is_visible(bulk->acl, s.name, s.node)) {
+    if (!reg_instance_is_visible(bulk->write.acl, s.name, s.node)) {
         bulk->write.filtered = true;
         return;
     }
@@ -247,7 +243,7 @@ static void require_all_ids(struct restore *p)
     struct bulk *bulk = p->bulk;
     struct reg_iter it;
     struct reg_service s;
-    (void)reg_read_as(p->now, bulk->acl);
+    (void)reg_read_as(p->now, bulk->write.acl);
     reg_instances(p->now, &it, bulk->in.service);
     while (reg_instances_next(&it, &s)) {
         (void)has_fact(p, ID_FOUND, SLICE_LIT(""), s.id, bulk_selects(bulk, &s));

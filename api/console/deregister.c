@@ -24,19 +24,6 @@ static enum bulk_effect deregistration_effect(struct api_req *r, const struct re
     return s->origin == REG_ORIGIN_SYSTEM ? BULK_UNCHANGED : BULK_MAKES_UNHEALTHY;
 }
 
-static void render_preview(struct api_req *r, struct buf *out)
-{
-    if (bulk_of(r)->preview_filtered) {
-        reg_read_hide(r->reader);
-    }
-    bulk_render_preview(r, out, bulk_of(r)->in.undo ? NULL : deregistration_effect);
-}
-
-static void preview(struct api_req *r)
-{
-    api_reply_render(r, render_preview);
-}
-
 static void deregister(struct api_req *r)
 {
     bulk_of(r)->list_name = "Removed";
@@ -48,13 +35,10 @@ static void on_restore_planned(struct api_req *r, void *arg)
 {
     struct bulk *bulk = arg;
     bulk->list_name = "Restored";
-    /* A preview sets the header for filtered results itself, and it must not appear twice. */
-    bulk->preview_filtered = bulk->write.filtered && bulk->dry_run && bulk->write.status == 0;
-    bulk->write.filtered &= !bulk->preview_filtered;
-    if (!bulk->dry_run) {
+    if (bulk->dry_run) {
+        bulk_preview(r, NULL);
+    } else {
         bulk_apply(r, "Restored deregistered service");
-    } else if (stepped_write_validate(r)) {
-        api_await_lookups(r, preview);
     }
 }
 
@@ -74,7 +58,7 @@ void deregister_put(struct api_req *r)
     if (bulk->in.undo && bulk->n_ids == 0 && bulk->in.since.len == 0) {
         api_reply_error(r, 400, "Missing IDs: list the instances to restore, or specify Since");
     } else if (bulk->dry_run && !bulk->in.undo) {
-        api_await_lookups(r, preview);
+        bulk_preview(r, deregistration_effect);
     } else {
         api_await_fresh(r, false, bulk->in.undo ? restore : deregister);
     }

@@ -10,15 +10,15 @@
 #include "registry/acl/visibility.h"
 #include "registry/history/changelog.h"
 
-#define CHECK_ID_PREFIX "_service_maintenance:"
 #define DEFAULT_REASON                                                                             \
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default " \
     "message."
 
-/* Returns the ID of the maintenance check of @s, which is stored in @id. */
-static struct slice check_id_of(struct buf *id, const struct reg_service *s)
+/* Returns the ID of the maintenance check of @s. It lives as long as @r. */
+static struct slice check_id_of(struct api_req *r, const struct reg_service *s)
 {
-    buf_add_str(id, CHECK_ID_PREFIX);
+    struct buf *id = api_buf(r);
+    buf_add_str(id, "_service_maintenance:");
     buf_add_slice(id, s->id);
     return buf_slice(id);
 }
@@ -36,27 +36,24 @@ static void plan_check(struct api_req *r, const struct reg_check *check, bool vi
 static bool plan_enable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct bulk *bulk = bulk_of(r);
-    struct buf id = BUF_INIT;
-    struct buf definition = BUF_INIT;
+    struct buf *definition = api_buf(r);
     if (bulk->until_ns != 0) {
-        reg_maintenance_define(&definition, bulk->until_ns);
+        reg_maintenance_define(definition, bulk->until_ns);
     }
     const struct reg_check check = {
         .node = s->node,
-        .check_id = check_id_of(&id, s),
+        .check_id = check_id_of(r, s),
         .name = SLICE_LIT("Service Maintenance Mode"),
         .status = SLICE_LIT("critical"),
         .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON),
         .type = SLICE_LIT("maintenance"),
-        .definition = buf_slice(&definition),
+        .definition = buf_slice(definition),
         .service_id = s->id,
         .origin = reg_origin_is_agent(s->origin) ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
     plan_check(r, &check, visible);
-    if (!buf_ok(&id) || !buf_ok(&definition)) {
+    if (check.check_id.len <= s->id.len || !buf_ok(definition)) {
         stepped_write_refuse(&bulk->write, 503, "Out of memory while planning the maintenance");
     }
-    buf_fini(&id);
-    buf_fini(&definition);
     return true;
 }
 
@@ -65,10 +62,9 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
 static bool plan_resume(struct api_req *r, const struct reg_service *s, bool visible)
 {
     const struct bulk *bulk = bulk_of(r);
-    struct buf id = BUF_INIT;
     struct reg_change change;
     struct reg_changelog *log =
-        reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, check_id_of(&id, s));
+        reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, check_id_of(r, s));
     bool resumes = reg_changelog_next(log, &change) && change.index > bulk->since_index;
     if (resumes && !change.exists) {
         const int64_t until_ns = reg_maintenance_until(&change.before.check);
@@ -79,7 +75,6 @@ static bool plan_resume(struct api_req *r, const struct reg_service *s, bool vis
         }
     }
     reg_changelog_end(log);
-    buf_fini(&id);
     return resumes;
 }
 
@@ -124,19 +119,6 @@ static enum bulk_effect maintenance_effect(struct api_req *r, const struct reg_s
     return healthy ? BULK_MAKES_HEALTHY : BULK_MAKES_UNHEALTHY;
 }
 
-static void render_preview(struct api_req *r, struct buf *out)
-{
-    bulk_render_preview(r, out, maintenance_effect);
-}
-
-static void preview(struct api_req *r)
-{
-    bulk_parse_since(r);
-    if (stepped_write_validate(r)) {
-        api_reply_render(r, render_preview);
-    }
-}
-
 static void change_maintenance(struct api_req *r)
 {
     const struct bulk_request *in = &bulk_of(r)->in;
@@ -157,7 +139,8 @@ void maintenance_put(struct api_req *r)
         return;
     }
     if (bulk->dry_run) {
-        api_await_lookups(r, preview);
+        bulk_parse_since(r);
+        bulk_preview(r, maintenance_effect);
     } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= clock_wall_ns()) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
     } else if (bulk->until_ns != 0 && reg_rules(r->server->store) < FEATURE_HISTORY) {

@@ -16,9 +16,10 @@
 
 struct stepped_write {
     struct write_plan plan;
-    int64_t growth; /* estimate of the bytes that the plan adds to the state */
-    bool filtered;  /* ACLs hid something from the plan or the response */
-    int status;     /* of the refusal, or 0 */
+    const struct acl *acl; /* of the caller */
+    int64_t growth;        /* estimate of the bytes that the plan adds to the state */
+    bool filtered;         /* ACLs hid something from the plan or the response */
+    int status;            /* of the refusal, or 0 */
 
     /* The handler sets these before stepped_write_run(). */
     const char *unit;     /* "keys" */
@@ -28,7 +29,6 @@ struct stepped_write {
     api_call_fn done; /* sends the response */
 
     /* Private. */
-    const struct acl *acl;
     struct buf *refusal; /* its text; with status 403, the name of the resource */
     enum acl_resource denied;
     struct buf *error_prefix;

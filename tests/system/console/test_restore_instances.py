@@ -177,7 +177,9 @@ def test_writes_reject_unknown_parameters_and_respect_false(server):
 
     own = ("/v1/x/", "/v1/routes/service/", "/v1/routes/gateways/", "/v1/snapshot/kv")
     for path, operations in node.get("/v1/openapi.json")["paths"].items():
-        for method in {"put", "delete"} & set(operations) if path.startswith(own) else ():
+        if not path.startswith(own) or path == "/v1/x/permissions":  # its PUT writes nothing
+            continue
+        for method in {"put", "delete"} & set(operations):
             url = path.replace("{", "").replace("}", "")
             response = node.request(method.upper(), f"{url}?typo")
             assert response.text.startswith('Unknown query parameter "typo"'), (method, path)
