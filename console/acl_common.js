@@ -25,9 +25,13 @@ export const aclButton = (label, click, blocked, style) => button(label, click, 
 export const detailHeader = (title, kind) =>
   html`<header><h2>${title}</h2>${button('Close', () => go(['access'], { tab: TABS[kind], q: asked('q') }), false, 'plain only-s')}</header>`;
 
-/** @param {string} label @param {string} value @param {(value: string) => void} change @param {{ required?: boolean, placeholder?: string }} [options] */
-export const textField = (label, value, change, { required = false, placeholder } = {}) => html`<label class="field"><span>${label}</span>
-  <input name=${label} required=${required} placeholder=${placeholder} spellcheck="false" autocomplete="off" value=${value} @input=${typed(change)}></label>`;
+/**
+ * @param {string} label @param {string} value @param {(value: string) => void} change
+ * @param {{ required?: boolean, autofocus?: boolean, placeholder?: string }} [options]
+ */
+export const textField = (label, value, change, { required, autofocus, placeholder } = {}) => html`<label class="field"><span>${label}</span>
+  <input name=${label} required=${required} autofocus=${autofocus} placeholder=${placeholder}
+    spellcheck="false" autocomplete="off" value=${value} @input=${typed(change)}></label>`;
 
 /** Splits "dc1, dc2" into names. @param {string} text */
 export const splitNames = (text) => text.split(/[\s,]+/).filter(Boolean);
@@ -46,7 +50,7 @@ export const changedFields = (original, edited) =>
  */
 export async function updateFields(kind, id, fields) {
   const path = `acl/${kind}/${encodeURIComponent(id)}`;
-  const current = await request('GET', path);
+  const current = await request('GET', path, undefined, { current: true });
   return current.status === 200 ? request('PUT', path, { ...current.body, ...fields }) : current;
 }
 

@@ -136,9 +136,9 @@ export function aclForm(kind, stored, done) {
     })}
     <label class="check"><input type="checkbox" checked=${values.Local} @change=${(/** @type {any} */ e) => (values.Local = e.target.checked)}> Local token</label>`;
   const blocked = writeBlocked('acl');
-  return html`<form class="acl-form" @submit=${submit(save)} use=${(/** @type {HTMLElement} */ node) => node.querySelector('input')?.focus()}>
-    ${kind === 'role' && textField('Name', values.Name, (name) => (values.Name = name), { required: true })}
-    ${textField('Description', values.Description, (description) => (values.Description = description))}
+  return html`<form class="acl-form" @submit=${submit(save)}>
+    ${kind === 'role' && textField('Name', values.Name, (name) => (values.Name = name), { required: true, autofocus: true })}
+    ${textField('Description', values.Description, (description) => (values.Description = description), { autofocus: kind === 'token' })}
     ${lists.map((list, i) => listField(list, form.entries[i], values))}
     ${kind === 'token' && !stored && creationOptions()}
     ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}

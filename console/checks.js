@@ -18,10 +18,10 @@ function renderCheck(check, withInstance) {
   const instanceUrl = to(['service', check.ServiceName], { i: `${check.Node}/${check.ServiceID}` });
   const summary = html`<summary class="check-row">
     ${sign(isMaintenance(check) ? 'maintenance' : check.Status)}<b>${check.Name || check.CheckID}</b>
-    <span class="dim">${withInstance ? check.ServiceID : interval}</span><span class="push"></span>${age(check.LastChange, { never: '' })}
+    <span class="dim">${withInstance ? [check.ServiceID, check.Output?.slice(0, 200)].filter(Boolean).join(': ') : interval}</span><span class="push"></span>${age(check.LastChange, { never: '' })}
   </summary>`;
   const output = check.Output || check.Notes;
-  return html`<details class="health-check" open=${check.Status !== 'passing'}>${summary}
+  return html`<details class="health-check" open=${check.Status !== 'passing' && !withInstance}>${summary}
     ${output && html`<pre class="output ${check.Status}" tabindex="0" aria-label="Check output">${output}</pre>`}
     ${facts([
       ['Instance', withInstance && html`<a href=${instanceUrl}>${check.ServiceID}</a>`],
@@ -34,7 +34,7 @@ function renderCheck(check, withInstance) {
 
 /**
  * Renders checks in order of severity. Passing checks are collapsed.
- * @param {any[]} checks @param {boolean} [withInstance] whether to name the instance of each check
+ * @param {any[]} checks @param {boolean} [withInstance] whether to show each check as one collapsed line that names its instance
  */
 export function checkList(checks, withInstance = false) {
   const sorted = [...checks].sort((a, b) => SEVERITY_ORDER.indexOf(a.Status) - SEVERITY_ORDER.indexOf(b.Status));

@@ -45,7 +45,7 @@ async function restore(key, previous, index) {
 
 /** Undoes a save, unless another client has since changed or locked the key. @param {string} key @param {any} previous @param {string} saved */
 async function undoSave(key, previous, saved) {
-  const response = await request('GET', keyPath(key));
+  const response = await request('GET', keyPath(key), undefined, { current: true });
   const current = response.body?.[0];
   if (!current && response.status !== 404) told(response, '');
   else if (!current || decodeText(current.Value) !== saved || current.Session !== previous?.Session) {

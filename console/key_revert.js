@@ -49,7 +49,7 @@ export function revertKeys(key, target, { recurse = false, diff, done }) {
   };
   /** @param {string} id */
   const showProgress = async (id) => {
-    const { body } = await request('GET', `x/progress/${id}`);
+    const { body } = await request('GET', `x/progress/${id}`, undefined, { local: true });
     if (!state.busy) return;
     if (body) state.progress = `${amount(body.Applied)} of ${count(body.Total, 'key')} done`;
     setTimeout(showProgress, SECOND, id);

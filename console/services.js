@@ -11,9 +11,6 @@ import { lookupScope, noConsumers, trouble } from './talk.js';
 import { amount, clock, minute, past, sentence } from './time.js';
 import { html } from './view.js';
 
-export { explain } from './explain.js';
-export { node, nodes } from './nodes.js';
-
 export function services() {
   const bad = asked('state') === 'bad';
   return html`<div class="head"><h1>Services</h1></div>${table({

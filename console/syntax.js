@@ -110,7 +110,8 @@ function blockValueLines(lines) {
   let parent = Infinity;
   return lines.map((line) => {
     const indent = line.search(/\S/);
-    if (indent < 0 || indent > parent) return true;
+    if (indent < 0) return false;
+    if (indent > parent) return true;
     const header = line.length <= LINE_LENGTH_MAX && /^( *(?:- +)*)(?:[^#\s][^#]*: +)?[|>][+\-\d]* *(?:#.*)?$/.exec(line);
     parent = !header ? Infinity : line.includes(':') ? header[1].length : indent;
     return false;

@@ -19,9 +19,10 @@ const ALL = 120; // so many rows are drawn without looking at what can be seen
  * sort: the field to sort by. hide: on small and middle screens. more: a second line, on small screens only.
  * @typedef {{ url: string, columns: Column[], key: (row: any) => string, what: string, id?: string, href?: (row: any) => string,
  *             chosen?: string, empty?: string | ((data: any) => unknown), note?: (data: any) => unknown, tools?: unknown,
- *             find?: string, plural?: string }} Table
+ *             find?: string, unit?: string }} Table
  * id: where a screen has several tables, what their settings begin with. find: what one can filter by; without it there
  * is no filter. empty: the text for a list without rows. note: a remark above the rows. Both receive the response.
+ * unit: the noun of the row count, if it differs from `what`.
  */
 
 /** @param {Table} t @param {number} page */
@@ -107,12 +108,12 @@ const gap = (key, height) => ({
 
 /** @param {Table} t @param {number | undefined} total */
 function tools(t, total) {
-  const { id = '', what, plural } = t;
+  const { id = '', what, unit = what } = t;
   const text = asked(`${id}q`);
   if (!t.find && !t.tools) return null;
   const field = html`<input type="search" class="filter" data-filter placeholder=${t.find} aria-label="Filter ${what}s"
     value=${text} @input=${typed((v) => set({ [`${id}q`]: v }))}>`;
-  const found = total !== undefined && (text ? count(total, 'match', 'matches') : count(total, what, plural));
+  const found = total !== undefined && (text ? count(total, 'match', 'matches') : count(total, unit));
   return html`<div class="tools">${t.find && field}<span class="dim" role="status">${found}</span><span class="push"></span>${t.tools}</div>`;
 }
 
@@ -132,7 +133,7 @@ export function table(t) {
   const note = first.data && t.note?.(first.data);
   const notes = (hidden || note) && html`<div class="list-note">${hidden}${note}</div>`;
   if (total === 0) {
-    const empty = typeof t.empty === 'function' ? t.empty(first.data) : hidden ? `No visible ${t.plural || `${t.what}s`}.` : t.empty;
+    const empty = typeof t.empty === 'function' ? t.empty(first.data) : hidden ? `No visible ${t.what}s.` : t.empty;
     const none = text
       ? html`No results for “${text}”. <button type="button" class="plain" @click=${() => set({ [`${id}q`]: '' })}>Clear filter</button>`
       : empty || 'No entries.';

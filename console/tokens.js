@@ -48,9 +48,9 @@ function cloneToken(token) {
     stir();
     draw();
   };
-  const content = () => html`<form @submit=${submit(clone)} use=${(/** @type {HTMLElement} */ node) => node.querySelector('input')?.focus()}>
+  const content = () => html`<form @submit=${submit(clone)}>
     <p>The clone has the same permissions and expiration time, and a new secret ID.</p>
-    ${textField('Description', form.description, (description) => (form.description = description))}
+    ${textField('Description', form.description, (description) => (form.description = description), { autofocus: true })}
     ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}
     <footer>${cancel()}<button class="main">Clone</button></footer>
   </form>`;

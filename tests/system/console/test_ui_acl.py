@@ -70,7 +70,7 @@ def test_login_names_the_missing_rule_and_does_not_store_the_token(ui, browser):
     stored = browser.run("""[location.href, document.cookie, JSON.stringify(localStorage),
         JSON.stringify(sessionStorage), document.documentElement.outerHTML].join()""")
     assert MANAGEMENT_TOKEN not in stored
-    browser.send("Page.reload")
+    ui.load("#/keys")
     ui.wait_text(missing_rule)
     assert [error for error in browser.errors() if MANAGEMENT_TOKEN in error] == []
 
@@ -112,7 +112,8 @@ def test_disabled_buttons_name_the_missing_permission(ui, browser):
     ui.log_in()
     for screen, label, _ in WRITE_BUTTONS:
         ui.navigate(screen)
-        ui.wait_button(label, permitted)
+        # Without a leader, the console saves a snapshot of the server's local state.
+        ui.wait_button(label, "enabled" if label == "Save snapshot" else permitted)
     ui.assert_no_errors()
 
 
@@ -339,8 +340,8 @@ def test_missing_permission_is_not_shown_as_missing_data(ui, browser):
     rules = 'service "open" { policy = "read" } node "open" { policy = "read" }'
     ui.log_in(ui.server.create_token(rules + ' key_prefix "open/" { policy = "read" }'))
     for route, text in (
-        ("#/keys", "lacks session:read"),
-        ("#/node/open", "lacks session:read"),
+        ("#/keys", "session:read, so no entries are shown"),
+        ("#/node/open", "session:read, so no entries are shown"),
         ("#/keys?find=secret", "may lack permission"),
         ("#/keys/secret/", "may lack permission"),
         ("#/keys/secret/a", "Permission denied"),

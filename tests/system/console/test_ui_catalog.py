@@ -102,7 +102,7 @@ def test_all_sessions_are_listed_and_one_is_invalidated(ui, browser):
     ui.load("#/keys/app/leader")
     ui.wait_text("holder", ".lock-holder")
     ui.navigate("#/keys")
-    for text in ("2 sessions", HTML, "host-2", "app/leader", "delete", "7s", "1h"):
+    for text in ("2 rows", HTML, "host-2", "app/leader", "delete", "7s", "1h"):
         ui.wait_text(text, ".pane")
     assert_text_only(ui)
     ui.fill(".pane [data-filter]", "host-2")

@@ -87,7 +87,9 @@ def is_valid_yaml(text):
 @pytest.fixture
 def call(shared_ui, browser):
     """Return a function that evaluates an expression of `text` and `syntax` for each text."""
-    shared_ui.load()
+    # Any page of the server can import the module, and this one loads faster than the console.
+    browser.open(f"http://{shared_ui.server.http_address}/v1/status/cluster")
+    browser.wait('location.pathname === "/v1/status/cluster" && document.body')
 
     def evaluate(expression, texts):
         body = f"{json.dumps(texts)}.map((text) => {expression})"
