@@ -240,6 +240,9 @@ void event_write(struct json *j, const struct event *e)
     put_state(j, "From", e->from);
     put_state(j, "To", e->to);
     put_texts(j, e);
+    if (!slice_eq(e->short_reason, e->reason)) {
+        put_text(j, "ShortWhy", e->short_reason);
+    }
     put_text(j, "By", e->author);
     put_text(j, "Server", e->server);
     if (e->type == EVENT_KEY) {

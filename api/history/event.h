@@ -43,6 +43,7 @@ struct event {
     enum event_action action;
     struct slice object; /* the ACL object, as in "policy readers" */
     struct slice reason;
+    struct slice short_reason; /* summary_of_check() */
     struct slice author;
     struct slice server; /* author_server() */
     bool is_undo;

@@ -61,9 +61,9 @@ void event_list_free(struct event_list *list)
 /* Replaces the event of @slot with a deep copy of @e, whose texts may point into the slot. */
 static void slot_store(struct event_list *list, struct slot *slot, struct event e)
 {
-    struct slice *const texts[] = {&e.service, &e.instance, &e.node,       &e.previous_node,
-                                   &e.members, &e.key,      &e.object,     &e.reason,
-                                   &e.author,  &e.server,   &e.missing.raw};
+    struct slice *const texts[] = {&e.service, &e.instance, &e.node,        &e.previous_node,
+                                   &e.members, &e.key,      &e.object,      &e.reason,
+                                   &e.author,  &e.server,   &e.missing.raw, &e.short_reason};
     size_t size = 0;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         size += texts[i]->len;
@@ -175,6 +175,7 @@ static bool merge_flapping(struct event_list *list, struct slot *slot, const str
     merged.from = e->to;
     if (merged.reason.len == 0 || e->to == REG_IS_CRITICAL) {
         merged.reason = e->reason;
+        merged.short_reason = e->short_reason;
     }
     add_changes(&merged, e);
     slot_store(list, slot, merged);

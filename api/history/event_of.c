@@ -2,6 +2,7 @@
  * its node, so it is computed from the tables before and after the change. */
 #include "api/history/event_of.h"
 
+#include "api/console/health/summary.h"
 #include "api/endpoints/common.h"
 #include "api/explain/deregistered.h"
 #include "api/history/revision.h"
@@ -60,6 +61,10 @@ static bool set_transition(const struct event_source *source,
     e->from = condition_of(source, s).state;
     e->to = after.state;
     e->reason = after.why;
+    if (after.why.len > 0) {
+        buf_reset(source->text);
+        e->short_reason = summary_of_check(&after.by, source->text);
+    }
     return e->from != e->to;
 }
 

@@ -13,6 +13,7 @@
 
 #include "api/console/handlers.h"
 #include "api/console/listing.h"
+#include "api/endpoints/common.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/service_names.h"
 
@@ -20,7 +21,6 @@ enum { NAME_AS_EVENTS = 1, NAME_CATALOG = 2, NAME_KEYS = 4 };
 enum {
     QUERY_SIZE_MAX = 4096,
     WATCHES_MAX = 4,
-    INDEX_DIGITS_MAX = 19,
     /* Beyond these limits a reset is cheaper than a replay. */
     REPLAY_INDEXES_MAX = 20000,
     REPLAY_ROWS_MAX = 200000,
@@ -286,13 +286,7 @@ static bool parse_from(struct api_req *r, uint64_t *from)
     const struct slice header = api_header(r, "Last-Event-ID");
     const struct slice text = header.len > 0 ? header : listing_param(r, "from");
     *from = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.p[i] < '0' || text.p[i] > '9' || i >= INDEX_DIGITS_MAX) {
-            return false;
-        }
-        *from = *from * 10 + (uint64_t)(text.p[i] - '0');
-    }
-    return true;
+    return text.len == 0 || handler_uint(text, from);
 }
 
 static bool parse_format(struct api_req *r, bool *as_events)

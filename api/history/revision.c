@@ -32,13 +32,12 @@ static struct slice version_of(const struct reg_service *s)
     return v;
 }
 
-static bool describe_port(struct buf *out, const struct reg_service *a, const struct reg_service *b)
+static bool describe_number(struct buf *out, const char *field, int new_value, int old_value)
 {
-    if (a->port == b->port) {
-        return false;
+    if (new_value != old_value) {
+        buf_printf(out, "%s changed from %d to %d", field, old_value, new_value);
     }
-    buf_printf(out, "port changed from %d to %d", (int)a->port, (int)b->port);
-    return true;
+    return new_value != old_value;
 }
 
 static void join_list(struct buf *out, struct reg_list list)
@@ -106,18 +105,12 @@ void revision_describe(struct buf *out,
         add_value(out, version);
         return;
     }
-    if (describe_field(out, "version", version, version_of(before)) ||
-        describe_field(out, "address", after->address, before->address) ||
-        describe_port(out, before, after) || describe_tags(out, before, after) ||
-        describe_metadata(out, after->meta, before->meta, true) ||
-        describe_metadata(out, before->meta, after->meta, false)) {
-        return;
-    }
-    if (after->weight_passing != before->weight_passing) {
-        buf_printf(out, "weight changed from %d to %d", (int)before->weight_passing,
-                   (int)after->weight_passing);
-    } else if (after->weight_warning != before->weight_warning) {
-        buf_printf(out, "warning weight changed from %d to %d", (int)before->weight_warning,
-                   (int)after->weight_warning);
-    }
+    (void)(describe_field(out, "version", version, version_of(before)) ||
+           describe_field(out, "address", after->address, before->address) ||
+           describe_number(out, "port", after->port, before->port) ||
+           describe_tags(out, before, after) ||
+           describe_metadata(out, after->meta, before->meta, true) ||
+           describe_metadata(out, before->meta, after->meta, false) ||
+           describe_number(out, "weight", after->weight_passing, before->weight_passing) ||
+           describe_number(out, "warning weight", after->weight_warning, before->weight_warning));
 }

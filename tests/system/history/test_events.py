@@ -423,6 +423,15 @@ def test_entries_name_their_subject_and_their_real_cause(server):
     assert (latest_event(node)["To"], latest_event(node)["Why"]) == ("critical", "not run yet")
 
 
+def test_json_check_output_has_a_short_form(server):
+    node = server(config=HISTORY)
+    register_passing(node, 1, "10.0.0.1")
+    output = '{"error": "database is down"}'
+    node.put("/v1/agent/check/update/c1", {"Status": "critical", "Output": output})
+    event = latest_event(node)
+    assert (event["Why"], event["ShortWhy"]) == (output, "database is down")
+
+
 def test_undo_is_marked(server):
     node = server(config=HISTORY)
     node.put("/v1/kv/limit", "1")
