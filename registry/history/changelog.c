@@ -49,8 +49,8 @@ struct reg_changelog {
     bool started;
     uint64_t indexed_until;
     struct tombstone_events tombstones;
-    VECTOR(struct source) sources;
-    VECTOR(uint64_t) row_indexes; /* SCOPE_ROW, forward: the remaining changes, newest first */
+    VECTOR(struct source) sources; /* a heap: a service can have thousands of nodes */
+    VECTOR(uint64_t) row_indexes;  /* SCOPE_ROW, forward: the remaining changes, newest first */
 
     uint64_t index; /* the current change */
     struct mvcc_command command;
@@ -319,6 +319,31 @@ static uint64_t last_row_write(struct reg_changelog *log, uint64_t index)
     return modified <= index ? MAX(modified, versioned) : versioned;
 }
 
+/* Return the index that the iterator reaches first. 0 stands for none. */
+static uint64_t nearer(const struct reg_changelog *log, uint64_t a, uint64_t b)
+{
+    return log->backward || a == 0 || b == 0 ? MAX(a, b) : MIN(a, b);
+}
+
+/* Move the source @i down the heap, below the sources that the iterator reaches earlier. */
+static void sift_down(struct reg_changelog *log, size_t i)
+{
+    struct source *heap = log->sources.items;
+    const struct source moved = heap[i];
+    for (size_t child = 2 * i + 1; child < log->sources.len; child = 2 * i + 1) {
+        if (child + 1 < log->sources.len &&
+            nearer(log, heap[child].next, heap[child + 1].next) != heap[child].next) {
+            child++;
+        }
+        if (nearer(log, moved.next, heap[child].next) == moved.next) {
+            break;
+        }
+        heap[i] = heap[child];
+        i = child;
+    }
+    heap[i] = moved;
+}
+
 static void start(struct reg_changelog *log)
 {
     log->started = true;
@@ -326,18 +351,15 @@ static void start(struct reg_changelog *log)
     if (log->scope != SCOPE_ROW) {
         log->indexed_until = changelog_indexed_until(log->rd->tx);
         add_sources(log);
+        for (size_t i = log->sources.len / 2; i > 0; i--) {
+            sift_down(log, i - 1);
+        }
     } else if (!log->backward) {
         for (uint64_t index = last_row_write(log, log->last); index >= log->first;
              index = last_row_write(log, index - 1)) {
             mvcc_require_memory(vector_push(&log->row_indexes, &index));
         }
     }
-}
-
-/* Return the index that the iterator reaches first. 0 stands for none. */
-static uint64_t nearer(const struct reg_changelog *log, uint64_t a, uint64_t b)
-{
-    return log->backward || a == 0 || b == 0 ? MAX(a, b) : MIN(a, b);
 }
 
 /* Return the next index at which a command may have written a selected row, or 0. */
@@ -352,14 +374,12 @@ static uint64_t next_write(struct reg_changelog *log)
         const size_t n = log->row_indexes.len;
         return n > 0 ? log->row_indexes.items[n - 1] : 0;
     }
-    uint64_t next = 0;
-    for (size_t i = 0; i < log->sources.len; i++) {
-        struct source *source = &log->sources.items[i];
-        if (source->next != 0 && (log->backward ? source->next > from : source->next < from)) {
-            source->next = changelog_index_seek(tx, source->subject, from, log->backward);
-        }
-        next = nearer(log, next, source->next);
+    struct source *top = log->sources.items;
+    while (top != NULL && top->next != 0 && (log->backward ? top->next > from : top->next < from)) {
+        top->next = changelog_index_seek(tx, top->subject, from, log->backward);
+        sift_down(log, 0);
     }
+    uint64_t next = top != NULL ? top->next : 0;
     if (log->backward ? from > log->indexed_until : next == 0) {
         const uint64_t unindexed =
             mvcc_journal_seek(tx, MAX(from, log->indexed_until + 1), log->backward);

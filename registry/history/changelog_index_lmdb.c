@@ -23,7 +23,7 @@
 #define INDEX_TABLE ((enum table)254) /* NOLINT(clang-analyzer-optin.core.EnumCastOutOfRange) */
 
 enum {
-    BATCH_CHANGES = 256,   /* readers scan the journal for up to this many unindexed changes */
+    UNINDEXED_MAX = 256,   /* records; readers scan the journal for them */
     BATCH_POSTINGS = 1024, /* the work between two checks of the time limit */
     ROW_SIZE = 200,        /* a row below this size is extended; otherwise a new row starts */
     DIRECTORY_DEPTH = 3,   /* the levels of a key that are subjects */
@@ -273,7 +273,7 @@ static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last)
 bool changelog_index_update(struct reg *r, uint64_t until_ns)
 {
     turn_take(&r->turn); /* A compaction can replace the tables. */
-    const bool due = history_size_max(r) != 0 && r->state.index >= r->tables->history.index_due;
+    const bool due = history_size_max(r) != 0 && r->tables->history.index_slack == 0;
     turn_give(&r->turn);
     if (!due) {
         return false;
@@ -289,7 +289,8 @@ bool changelog_index_update(struct reg *r, uint64_t until_ns)
     for (bool in_time = true; done < last && in_time; in_time = clock_mono_ns() < until_ns) {
         done = index_batch(r->tx, done, last);
     }
-    r->tables->history.index_due = done < last ? 0 : r->state.index + BATCH_CHANGES;
+    struct mvcc_pending *p = &r->tables->history;
+    p->index_slack = done < last ? 0 : UNINDEXED_MAX - MIN(p->records, UNINDEXED_MAX);
     reg_commit(r);
     return done < last;
 }

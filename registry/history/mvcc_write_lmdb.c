@@ -209,6 +209,8 @@ static void store_row(struct tx *tx,
         add_item(p, (uint8_t)t, CHANGE_CREATED, key);
     }
     if (strategy == MVCC_RECORD) {
+        p->records++;
+        p->index_slack -= MIN(p->index_slack, 1);
         const struct mvcc_stamps stamps =
             after != NULL ? mvcc_stamps(t, *after) : (struct mvcc_stamps){0, 0};
         if (is_update && stamps.modified == p->number && stamps.created < p->number &&
@@ -330,6 +332,7 @@ void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice b
         p->newest_row = last.first;
     }
     p->number_reused = p->number == 0 || number == p->number;
+    p->records = p->number_reused ? p->records : 0;
     p->number = tx->change = number;
     p->ms = MAX(ms, p->ms);
     p->first = p->items.len == 0 ? number : p->first;

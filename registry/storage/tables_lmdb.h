@@ -34,7 +34,8 @@ struct mvcc_pending {
     struct buf deferred; /* full versions that wait for mvcc_write() */
     struct mvcc_key expiry_position; /* where mvcc_expire() continues */
     uint64_t expired_until;          /* no version up to this number is left */
-    uint64_t index_due;              /* changelog_index_update() has work from this number on */
+    size_t records;                  /* the records that the current change has written */
+    size_t index_slack; /* the records that can be written before changelog_index_update() is due */
 };
 
 struct tables {

@@ -87,14 +87,24 @@ def register_instances(bench: Bench, server: Server, name: str, count: int, stat
     bench.seed(server, count, "/v1/catalog/register", json.dumps(body), "true")
 
 
+def update_in_transactions(server: Server, changes: int) -> None:
+    """Write about that many changes to another service, 100 in each transaction."""
+    for port in range(1, changes // 100 + 1):
+        instances = [{"ID": f"batch-{n}", "Service": "batch", "Port": port} for n in range(100)]
+        operations = [{"Verb": "set", "Node": "batch-host", "Service": s} for s in instances]
+        server.put("/v1/txn", [{"Service": operation} for operation in operations])
+
+
 def service_read_costs(bench: Bench, other_changes: int) -> list[float]:
     """Return the CPU time in microseconds of each of SERVICE_READS, after that many changes."""
     with bench.server() as server:
         for status in ("passing", "critical", "passing", "critical"):
             register_instances(bench, server, "web", 20, status)
-        for n in range(other_changes // OTHER_INSTANCES):
+        for n in range(other_changes // 2 // OTHER_INSTANCES):
             status = "critical" if n // 2 % 2 else "passing"
             register_instances(bench, server, f"other{n % 2}", OTHER_INSTANCES, status)
+        server.put("/v1/catalog/register", {"Node": "batch-host", "Address": "10.0.0.2"})
+        update_in_transactions(server, other_changes // 2)
         costs = []
         for path, expected in SERVICE_READS.values():
             # The counter makes each URL unique, which bypasses the response cache.

@@ -84,6 +84,29 @@ static void a_subject_lists_only_its_own_changes_until_they_expire(void **state)
     assert_int_equal(indexed(SUBJECT_SERVICE, "db"), 0);
 }
 
+static void large_transactions_are_indexed_promptly(void **state)
+{
+    enum { OPERATIONS = 64, TRANSACTIONS = 20 };
+    struct buf cmd = BUF_INIT;
+    (void)state;
+    finish_background_work();
+    for (int txn = 0; txn < TRANSACTIONS; txn++) {
+        char keys[OPERATIONS][16];
+        struct reg_txn_op ops[OPERATIONS];
+        for (int i = 0; i < OPERATIONS; i++) {
+            assert_true(snprintf(keys[i], sizeof keys[i], "a/%d-%d", txn, i) > 0);
+            ops[i] = (struct reg_txn_op){.kind = REG_TXN_KV,
+                                         .kv = {.verb = REG_KV_SET, .key = slice_str(keys[i])}};
+        }
+        reg_command_txn(&cmd, &(struct reg_txn){.ops = ops, .n = OPERATIONS});
+        test_store_apply(&store, &cmd, 0);
+        finish_background_work();
+    }
+    buf_fini(&cmd);
+    assert_in_range(indexed(SUBJECT_DIRECTORY, "a/"), TRANSACTIONS - 256 / OPERATIONS,
+                    TRANSACTIONS);
+}
+
 static void install_fixture(void)
 {
     char block[4096];
@@ -159,6 +182,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_subject_lists_only_its_own_changes_until_they_expire,
                                         open_store, close_store),
+        cmocka_unit_test_setup_teardown(large_transactions_are_indexed_promptly, open_store,
+                                        close_store),
         cmocka_unit_test_setup_teardown(the_history_of_316b969_is_readable_and_indexed, open_store,
                                         close_store),
     };

@@ -435,7 +435,7 @@ static void delete_and_restore(void)
 
 static void update_index(void)
 {
-    lazy.reg->tables->history.index_due = 0;
+    lazy.reg->tables->history.index_slack = 0;
     while (reg_tidy(lazy.reg, 0)) {
     }
 }
