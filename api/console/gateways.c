@@ -42,17 +42,11 @@ const char *gateways_problem(struct api_req *r,
     }
     struct buf *text = api_buf(r);
     struct rj_value value;
-    struct slice key;
-    buf_add_str(text, "rejected the new configuration: ");
-    if (rj_parse(gateway->raw[REPORT_REFUSED], &value) && value.type == RJ_OBJECT) {
-        for (struct rj_iter it = rj_iter(&value); rj_next(&it, &key, &value);) {
-            if (slice_is(key, "Error") && value.type == RJ_STRING) {
-                rj_text(&value, text);
-            }
-        }
+    if (rj_member(gateway->raw[REPORT_REFUSED], "Error", &value) && value.type == RJ_STRING) {
+        rj_text(&value, text);
     }
-    buf_add_char(text, '\0');
-    return buf_ok(text) ? text->p : "rejected the new configuration";
+    return handler_printf(r, "rejected the new configuration: %.*s", (int)text->len,
+                          text->len > 0 ? text->p : "");
 }
 
 void gateways_find(struct api_req *r, struct api_resource *res)

@@ -46,7 +46,7 @@ static void load_sources(struct api_req *r, const struct reg_acl *token, struct 
 static bool next_token(struct api_req *r, struct reg_iter *it, struct reg_acl *t, struct sources *s)
 {
     while (reg_acls_next(it, t)) {
-        if (t->expires_ns == 0 || t->expires_ns > clock_wall_ns()) {
+        if (!acl_is_expired(t, clock_wall_ns())) {
             load_sources(r, t, s);
             return true;
         }

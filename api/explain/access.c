@@ -73,7 +73,7 @@ static struct grants load_grants(struct api_req *r)
     (void)find_holder(r, &holder); /* permissions_find() has checked that it exists */
     const int rc =
         acl_grant_sources(r->reader, &holder, handler_datacenter(r), &g.rules, g.sources, &g.error);
-    g.expired = holder.expires_ns != 0 && holder.expires_ns <= clock_wall_ns();
+    g.expired = acl_is_expired(&holder, clock_wall_ns());
     if (rc != 0 || g.expired) {
         acl_rules_fini(&g.rules);
     }

@@ -8,7 +8,6 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "base/clock.h"
-#include "base/text/moment.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/history/history.h"
@@ -24,14 +23,9 @@ static void free_authorizer(void *acl)
 
 const struct acl *explain_authorizer(struct api_req *r, const struct reg_acl *token)
 {
-    struct acl_rules rules = ACL_RULES_INIT;
-    struct acl *acl = NULL;
-    if (token != NULL && (token->expires_ns == 0 || token->expires_ns > clock_wall_ns()) &&
-        acl_grant(r->reader, token, handler_datacenter(r), &rules, NULL) == 0) {
-        acl = acl_new(&rules, acl_mode(r->reader, r->server->acl).allow);
-        api_at_end(r, free_authorizer, acl);
-    }
-    acl_rules_fini(&rules);
+    struct acl *acl = acl_of_token(r->reader, token, handler_datacenter(r),
+                                   acl_mode(r->reader, r->server->acl).allow, clock_wall_ns());
+    api_at_end(r, free_authorizer, acl);
     return acl != NULL ? acl : api_no_rights(r);
 }
 
@@ -52,8 +46,8 @@ bool explain_dns_token(struct api_req *r, struct reg_acl *token, const char **pr
     } else if (reg_acl_find(r->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
         unsigned char hash[REG_ACL_HASH];
         acl_secret_hash(system.secret, secret, hash);
-        found = reg_acl_find_secret(r->reader, hash, token) &&
-                (token->expires_ns == 0 || token->expires_ns > clock_wall_ns());
+        found =
+            reg_acl_find_secret(r->reader, hash, token) && !acl_is_expired(token, clock_wall_ns());
     }
     explicit_bzero(copy, sizeof copy);
     if (!found && *problem == NULL) {
@@ -62,26 +56,6 @@ bool explain_dns_token(struct api_req *r, struct reg_acl *token, const char **pr
                        : "The DNS token of this server was deleted or has expired" DNS_TOKEN_ADVICE;
     }
     return found;
-}
-
-/* Sets @index from ?at, and moves the reader there. Returns an error text and its status, or NULL.
- */
-static const char *parse_moment(struct api_req *r, uint64_t *index, int *status)
-{
-    struct slice at;
-    int64_t ms;
-    if (!api_param(r, "at", &at)) {
-        return NULL;
-    }
-    if (!handler_uint(at, index)) {
-        if (!api_moment(r, at, &ms)) {
-            *status = 400;
-            return "Invalid value for ?at: must be " MOMENT_FORMS ", or an index";
-        }
-        *index = reg_index_at(r->reader, ms);
-    }
-    *status = 410;
-    return reg_read_at(r->reader, *index) == 0 ? NULL : api_forgotten(r, *index);
 }
 
 /* Returns a warning if clients receive another response than @shown, or "". The warning reveals
@@ -124,15 +98,16 @@ static void resolve(struct api_req *r)
     const struct acl *dns_acl = NULL;
     const char *problem = NULL;
     struct reg_acl token;
-    int status;
+    struct api_resource error;
+    int64_t ms;
     reg_read_begin(r->reader);
     if (r->acl != NULL) { /* the server's token has no history, so the present one is used */
         dns_acl = explain_authorizer(r, explain_dns_token(r, &token, &problem) ? &token : NULL);
     }
-    const char *error = parse_moment(r, &query.index, &status);
+    const bool ok = !api_flag(r, "at") || api_read_at(r, &error, &query.index, &ms);
     reg_read_end(r->reader);
-    if (error != NULL) {
-        api_reply_error(r, status, "%s", error);
+    if (!ok) {
+        api_reply_error(r, error.status, "%s", error.error);
         return;
     }
     struct json j = json_to(api_buf(r));

@@ -156,16 +156,16 @@ static void collect_tags(struct summary *out, struct reg_list tags)
 
 static void summarize(const struct explain *x, struct summary *out)
 {
-    struct reg_condition condition;
     struct reg_service s;
     struct reg_iter it;
     reg_instances(x->r->reader, &it, x->service);
     while (reg_instances_next(&it, &s)) {
-        const struct row row = {s.node, s.id, explain_evaluate(x, &s, &condition, false).stage};
+        const struct explain_result result = explain_evaluate(x, &s);
+        const struct row row = {s.node, s.id, result.stage};
         for (unsigned i = 0; i < (unsigned)row.stage; i++) {
             out->passed[i]++;
         }
-        out->healthy += reg_state_is_healthy(condition.state);
+        out->healthy += reg_state_is_healthy(result.condition.state);
         collect_tags(out, s.tags);
         buf_add(out->rows, &row, sizeof row);
     }
@@ -219,14 +219,12 @@ static void put_instance(const struct explain *x,
                          unsigned position)
 {
     struct reg_reader *reader = x->r->reader;
-    struct reg_condition c;
-    const struct explain_reason reason = explain_evaluate(x, s, &c, true);
-    const bool unhealthy = reason.stage <= STAGE_CHECKS;
+    struct explain_result result = explain_evaluate(x, s);
+    const struct reg_condition c = result.condition;
+    explain_describe(x, &result);
+    const bool unhealthy = result.stage <= STAGE_CHECKS;
     struct buf *address = api_buf(x->r);
-    struct reg_node node;
-    if (reg_node_find(reader, s->node, &node)) {
-        location_address(address, s, &node);
-    }
+    location_address(address, s, &(struct reg_node){.address = result.address});
     /* A status has an author only if a client, and not a probe, has set it. */
     struct reg_change change;
     const bool has_author =
@@ -235,16 +233,16 @@ static void put_instance(const struct explain *x,
     json_put_str(j, "ID", s->id);
     json_put_str(j, "Node", s->node);
     json_put_str(j, "Address", buf_slice(address));
-    json_put_bool(j, "In", reason.stage == STAGE_RETURNED);
+    json_put_bool(j, "In", result.stage == STAGE_RETURNED);
     json_put_u64(j, "Stage", position);
     json_put_cstr(j, "State", reg_state_name(c.state));
-    json_put_bool(j, "Pending", reason.stage == STAGE_CHECKS && reg_check_has_not_run(&c.by));
-    json_put_str(j, "Why", reason.why);
+    json_put_bool(j, "Pending", result.stage == STAGE_CHECKS && reg_check_has_not_run(&c.by));
+    json_put_str(j, "Why", result.why);
     json_put_str(j, "By", has_author ? author_name(x->r, &change.by) : none);
-    json_put_cstr(j, "Fix", reason.fix != NULL ? reason.fix : "");
-    json_put_cstr(j, "Command", reason.command != NULL ? reason.command : "");
+    json_put_cstr(j, "Fix", result.fix);
+    json_put_cstr(j, "Command", result.command);
     json_put_ms(j, "Since",
-                unhealthy || reason.stage == STAGE_RETURNED ? reg_condition_since(reader, &c)
+                unhealthy || result.stage == STAGE_RETURNED ? reg_condition_since(reader, &c)
                                                             : reg_time_of(reader, s->modify_index));
     json_obj_end(j);
 }

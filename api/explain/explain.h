@@ -53,24 +53,25 @@ struct explain {
     unsigned n_gateways;
 };
 
-/* The first stage that an instance fails, and the details. */
-struct explain_reason {
-    enum explain_stage stage;
+/* The evaluation of one instance. */
+struct explain_result {
+    const struct reg_service *service;
+    struct slice address; /* of the instance, or otherwise of its node */
+    struct reg_condition condition;
+    enum explain_stage stage;             /* the first stage that the instance fails */
+    const struct gateway_record *gateway; /* for STAGE_GATEWAY */
+    /* Set by explain_describe(): */
     struct slice why;
-    const char *fix, *command; /* may be NULL */
+    const char *fix, *command;
 };
 
 /* ---- stages.c ---- */
 
 /* Loads the routes of the service and the gateways that are out of date. */
 void explain_load_gateways(struct explain *x);
-/* Evaluates the stages for @s, and sets @condition to its health. Without @with_text, only the
- * stage is returned. The text of a returned instance is empty, or names a problem for its clients.
- */
-struct explain_reason explain_evaluate(const struct explain *x,
-                                       const struct reg_service *s,
-                                       struct reg_condition *condition,
-                                       bool with_text);
+struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s);
+/* Adds the texts to @out. Those of a returned instance are empty, or name a problem for clients. */
+void explain_describe(const struct explain *x, struct explain_result *out);
 
 /* ---- remedy.c: commands for a shell on a server ---- */
 
@@ -78,8 +79,8 @@ struct explain_reason explain_evaluate(const struct explain *x,
 const char *remedy_quote(struct api_req *r, struct slice text);
 /* Returns a curl command for @path on this server. */
 const char *remedy_get(struct api_req *r, struct slice path);
-/* Suggests how to fix the failing check in @c. Commands omit the credentials in a check's URL. */
-void remedy_for_check(struct api_req *r, const struct reg_condition *c, struct explain_reason *out);
+/* Suggests how to fix the failing check of @out. Commands omit the credentials in a check's URL. */
+void remedy_for_check(struct api_req *r, struct explain_result *out);
 
 /* ---- dns.c, not_found.c ---- */
 

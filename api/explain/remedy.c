@@ -40,19 +40,14 @@ static struct slice local_host(const struct api_req *r)
     return slice_str(r->server->here.host != NULL ? r->server->here.host : "127.0.0.1");
 }
 
-/* Returns the base URL of this server: the caller's from ?here, if it needs no quoting, and
- * otherwise the URL for a shell on this host. */
+/* Returns the base URL of this server: the caller's from ?here, or that for a shell on this host.
+ */
 static const char *own_url(struct api_req *r)
 {
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~:/[]%";
     struct slice here;
     if (api_param(r, "here", &here) && here.len <= BASE_URL_MAX &&
         (slice_starts(here, SLICE_LIT("http://")) || slice_starts(here, SLICE_LIT("https://")))) {
-        const char *url = handler_printf(r, "%.*s", SLICE_ARGS(here));
-        if (strspn(url, plain) == here.len) {
-            return url;
-        }
+        return handler_printf(r, "%.*s", SLICE_ARGS(here));
     }
     return base_url(r, local_host(r), r->server->here.port);
 }
@@ -61,7 +56,7 @@ static const char *own_url(struct api_req *r)
  * cluster owns, and otherwise the server of its node. Extends the fix if the URL has conditions. */
 static const char *agent_url(struct api_req *r,
                              const struct reg_check *check,
-                             struct explain_reason *out)
+                             struct explain_result *out)
 {
     struct reg_service s;
     if (slice_ieq(check->node, handler_node(r)) ||
@@ -152,13 +147,13 @@ static const char *connect_command(struct api_req *r, const struct reg_check *ch
     const char *slash = target.len == 0 ? NULL : memchr(target.p, '/', target.len);
     target.len = slash == NULL ? target.len : (size_t)(slash - target.p);
     if (url_hostport_split(target, &host, &port, NULL) != 0) {
-        return NULL;
+        return "";
     }
     return handler_printf(r, "nc -vz%s %s %u", check->probe.kind == REG_PROBE_UDP ? "u" : "",
                           remedy_quote(r, host), (unsigned)port);
 }
 
-static void fix_probe(struct api_req *r, const struct reg_check *check, struct explain_reason *out)
+static void fix_probe(struct api_req *r, const struct reg_check *check, struct explain_result *out)
 {
     struct buf *text = api_buf(r);
     out->fix = describe_recovery(r, check);
@@ -193,7 +188,7 @@ static void fix_probe(struct api_req *r, const struct reg_check *check, struct e
 /* No server runs @check: it follows a session, or its client sets the status. */
 static void fix_external(struct api_req *r,
                          const struct reg_check *check,
-                         struct explain_reason *out)
+                         struct explain_result *out)
 {
     const char *node = json_quote(r, check->node);
     if (slice_is(check->type, "session")) {
@@ -220,7 +215,7 @@ static void fix_external(struct api_req *r,
                        json_quote(r, check->service_id)));
 }
 
-static void fix_node(struct api_req *r, struct slice node, struct explain_reason *out)
+static void fix_node(struct api_req *r, struct slice node, struct explain_result *out)
 {
     struct reg_service server;
     const struct acl *acl = reg_read_as(r->reader, NULL); /* agent/members shows this too */
@@ -239,7 +234,7 @@ static void fix_node(struct api_req *r, struct slice node, struct explain_reason
 
 static void fix_maintenance(struct api_req *r,
                             const struct reg_check *check,
-                            struct explain_reason *out)
+                            struct explain_result *out)
 {
     if (check->service_id.len > 0) {
         out->fix = "Disable maintenance mode for the instance.";
@@ -263,8 +258,9 @@ static void fix_maintenance(struct api_req *r,
     }
 }
 
-void remedy_for_check(struct api_req *r, const struct reg_condition *c, struct explain_reason *out)
+void remedy_for_check(struct api_req *r, struct explain_result *out)
 {
+    const struct reg_condition *c = &out->condition;
     if (c->state == REG_IS_AWAY) {
         fix_node(r, c->by.node, out);
     } else if (c->state == REG_IS_MAINTAINED) {

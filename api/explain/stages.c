@@ -17,14 +17,6 @@
 
 enum { ADDRESS_SHOWN_MAX = 128 };
 
-/* One instance under evaluation. */
-struct candidate {
-    const struct reg_service *service;
-    struct slice address; /* of the instance, or otherwise of its node */
-    struct reg_condition condition;
-    const struct gateway_record *gateway; /* set for STAGE_GATEWAY */
-};
-
 /* ---- evaluation ---- */
 
 void explain_load_gateways(struct explain *x)
@@ -88,34 +80,34 @@ static const char *route_obstacle(const struct explain_route *entry,
 
 /* An instance needs a route with a usable address, and no gateway may still run a configuration
  * from before the last change of the instance or its health. */
-static enum explain_stage gateway_stage(const struct explain *x, struct candidate *c)
+static enum explain_stage gateway_stage(const struct explain *x, struct explain_result *out)
 {
-    struct route_backend backend = {.address = c->address, .port = c->service->port};
+    struct route_backend backend = {.address = out->address, .port = out->service->port};
     enum explain_stage stage = route_backend_is_reachable(&backend) ? STAGE_ROUTE : STAGE_ADDRESS;
     for (unsigned i = 0; i < x->n_routes && stage != STAGE_RETURNED; i++) {
-        if (route_obstacle(&x->routes[i], c->service, &backend.port) == NULL) {
+        if (route_obstacle(&x->routes[i], out->service, &backend.port) == NULL) {
             stage = route_backend_is_reachable(&backend) ? STAGE_RETURNED : STAGE_ADDRESS;
         }
     }
     for (unsigned i = 0; i < x->n_gateways && stage == STAGE_RETURNED; i++) {
         uint64_t index;
-        c->gateway = &x->gateways[i];
-        if (handler_uint(c->gateway->raw[REPORT_INDEX], &index) &&
-            (index < c->condition.index || index < c->service->modify_index)) {
+        out->gateway = &x->gateways[i];
+        if (handler_uint(out->gateway->raw[REPORT_INDEX], &index) &&
+            (index < out->condition.index || index < out->service->modify_index)) {
             stage = STAGE_GATEWAY;
         }
     }
     return stage;
 }
 
-static enum explain_stage first_failed_stage(const struct explain *x, struct candidate *c)
+static enum explain_stage first_failed_stage(const struct explain *x, struct explain_result *out)
 {
-    const struct reg_service *s = c->service;
+    const struct reg_service *s = out->service;
     uint8_t labels[LABELS_MAX + 1];
     if (checks_exclude(x, s)) {
-        return c->condition.state == REG_IS_AWAY         ? STAGE_ALIVE
-               : c->condition.state == REG_IS_MAINTAINED ? STAGE_MAINTENANCE
-                                                         : STAGE_CHECKS;
+        return out->condition.state == REG_IS_AWAY         ? STAGE_ALIVE
+               : out->condition.state == REG_IS_MAINTAINED ? STAGE_MAINTENANCE
+                                                           : STAGE_CHECKS;
     }
     if (x->tag.len > 0 && !reg_list_has(s->tags, x->tag, x->interface != EXPLAIN_GATEWAY)) {
         return STAGE_TAG;
@@ -124,25 +116,37 @@ static enum explain_stage first_failed_stage(const struct explain *x, struct can
         return STAGE_ACL;
     }
     if (x->interface == EXPLAIN_DNS &&
-        (!is_dns_label(x->service) || labels_encode(c->address, labels, LABELS_MAX) == 0)) {
+        (!is_dns_label(x->service) || labels_encode(out->address, labels, LABELS_MAX) == 0)) {
         return STAGE_ADDRESS;
     }
-    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, c) : STAGE_RETURNED;
+    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, out) : STAGE_RETURNED;
+}
+
+struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s)
+{
+    struct explain_result out = {.service = s, .address = s->address, .fix = "", .command = ""};
+    struct reg_node node;
+    if (out.address.len == 0 && reg_node_find(x->r->reader, s->node, &node)) {
+        out.address = node.address;
+    }
+    reg_condition(x->r->reader, s, &out.condition);
+    out.stage = first_failed_stage(x, &out);
+    return out;
 }
 
 /* ---- descriptions ---- */
 
-static void describe(struct explain_reason *out, const char *why, const char *fix)
+static void describe(struct explain_result *out, const char *why, const char *fix)
 {
     out->why = slice_str(why);
     out->fix = fix;
 }
 
-static void describe_tags(const struct explain *x, struct reg_list tags, struct explain_reason *out)
+static void describe_tags(const struct explain *x, struct explain_result *out)
 {
     struct buf *why = api_buf(x->r);
     struct slice tag;
-    for (struct rd it = reg_list_iter(tags); reg_list_next(&it, &tag);) {
+    for (struct rd it = reg_list_iter(out->service->tags); reg_list_next(&it, &tag);) {
         buf_printf(why, "%s%.*s", why->len == 0 ? "the instance has the tags " : ", ",
                    SLICE_ARGS(tag));
     }
@@ -152,10 +156,9 @@ static void describe_tags(const struct explain *x, struct reg_list tags, struct 
         SLICE_ARGS(x->tag), x->interface == EXPLAIN_GATEWAY ? " (case-sensitive)" : "");
 }
 
-static void describe_denial(const struct explain *x,
-                            const struct reg_service *s,
-                            struct explain_reason *out)
+static void describe_denial(const struct explain *x, struct explain_result *out)
 {
+    const struct reg_service *s = out->service;
     const bool service_allowed = acl_may(x->acl, ACL_SERVICE, s->name, ACL_READ);
     const struct acl_rule rule = {.resource = service_allowed ? ACL_NODE : ACL_SERVICE,
                                   .name = service_allowed ? s->node : s->name,
@@ -175,31 +178,27 @@ static void describe_denial(const struct explain *x,
     out->command = handler_printf(x->r, "%.*s", SLICE_ARGS(*text));
 }
 
-static void describe_address(const struct explain *x,
-                             const struct candidate *c,
-                             struct explain_reason *out)
+static void describe_address(const struct explain *x, struct explain_result *out)
 {
     if (x->interface == EXPLAIN_DNS && !is_dns_label(x->service)) {
         describe(
             out, "DNS cannot resolve a service name that contains dots or is longer than 63 bytes",
             "Register the service with a name of letters, digits and \"-\", or use the HTTP API.");
-    } else if (c->address.len == 0) {
+    } else if (out->address.len == 0) {
         describe(out, NO_ADDRESS, "Register the instance with an Address.");
-    } else if (x->interface == EXPLAIN_GATEWAY && c->service->port <= 0) {
+    } else if (x->interface == EXPLAIN_GATEWAY && out->service->port <= 0) {
         describe(out, "the instance has no port", "Register the instance with a Port.");
     } else {
         const int shown =
-            c->address.len < ADDRESS_SHOWN_MAX ? (int)c->address.len : ADDRESS_SHOWN_MAX;
+            out->address.len < ADDRESS_SHOWN_MAX ? (int)out->address.len : ADDRESS_SHOWN_MAX;
         describe(out,
                  handler_printf(x->r, "address \"%.*s\" is neither an IP address nor a host name",
-                                shown, c->address.p),
+                                shown, out->address.p),
                  "Register the instance with an Address such as 10.0.0.5.");
     }
 }
 
-static void describe_route(const struct explain *x,
-                           const struct reg_service *s,
-                           struct explain_reason *out)
+static void describe_route(const struct explain *x, struct explain_result *out)
 {
     if (x->n_routes == 0) {
         describe(out, "the service publishes no route",
@@ -211,20 +210,19 @@ static void describe_route(const struct explain *x,
     describe(out,
              handler_printf(x->r, "route %.*s%s cannot be used: %s", SLICE_ARGS(route->path),
                             route->match == ROUTE_PREFIX ? "*" : "",
-                            route_obstacle(&x->routes[0], s, &port)),
+                            route_obstacle(&x->routes[0], out->service, &port)),
              "Change the route, or the options that generate the gateway configuration.");
     out->command =
         handler_printf(x->r, "rollcall routes list -service=%s", remedy_quote(x->r, x->service));
 }
 
-static void describe_gateway(struct api_req *r,
-                             const struct gateway_record *gateway,
-                             struct explain_reason *out)
+static void describe_gateway(const struct explain *x, struct explain_result *out)
 {
+    const struct gateway_record *gateway = out->gateway;
     const enum gateway_state state = gateway_record_state(gateway, clock_wall_ns());
     describe(out,
-             handler_printf(r, "%.*s %s", SLICE_ARGS(gateway->name),
-                            gateways_problem(r, gateway, state)),
+             handler_printf(x->r, "%.*s %s", SLICE_ARGS(gateway->name),
+                            gateways_problem(x->r, gateway, state)),
              "Check that the gateway is running.");
     out->command = "rollcall routes gateways";
     if (state == GATEWAY_REFUSED) {
@@ -235,7 +233,7 @@ static void describe_gateway(struct api_req *r,
             "The gateway applies the configuration after the delay. To apply it immediately, "
             "release the gateway.";
         out->command =
-            handler_printf(r, "rollcall routes release %s", remedy_quote(r, gateway->name));
+            handler_printf(x->r, "rollcall routes release %s", remedy_quote(x->r, gateway->name));
     }
 }
 
@@ -244,19 +242,17 @@ static bool is_local(struct slice address)
     return url_is_loopback(address) || slice_is(address, "0.0.0.0") || slice_is(address, "::");
 }
 
-static void describe_returned(const struct explain *x,
-                              const struct candidate *c,
-                              struct explain_reason *out)
+static void describe_returned(const struct explain *x, struct explain_result *out)
 {
-    const unsigned step = reg_warmup_step(x->r->reader, c->service);
-    if (c->address.len == 0) {
+    const unsigned step = reg_warmup_step(x->r->reader, out->service);
+    if (out->address.len == 0) {
         describe(out, "clients cannot connect: " NO_ADDRESS,
                  "Register the instance with an Address.");
-    } else if (is_local(c->address) && !is_local(slice_str(x->r->server->address))) {
+    } else if (is_local(out->address) && !is_local(slice_str(x->r->server->address))) {
         describe(
             out,
             handler_printf(x->r, "address %.*s is local, so each client connects to its own host",
-                           SLICE_ARGS(c->address)),
+                           SLICE_ARGS(out->address)),
             "Register the instance with an address that other hosts can reach.");
     } else if (x->interface != EXPLAIN_HTTP && step < WARMUP_STEPS) {
         describe(out,
@@ -266,48 +262,16 @@ static void describe_returned(const struct explain *x,
     }
 }
 
-struct explain_reason explain_evaluate(const struct explain *x,
-                                       const struct reg_service *s,
-                                       struct reg_condition *condition,
-                                       bool with_text)
+void explain_describe(const struct explain *x, struct explain_result *out)
 {
-    struct candidate c = {.service = s, .address = s->address};
-    struct reg_node node;
-    if (c.address.len == 0 && reg_node_find(x->r->reader, s->node, &node)) {
-        c.address = node.address;
+    if (out->stage <= STAGE_CHECKS) {
+        out->why = out->condition.why;
+        remedy_for_check(x->r, out);
+        return;
     }
-    reg_condition(x->r->reader, s, &c.condition);
-    *condition = c.condition;
-    struct explain_reason out = {.stage = first_failed_stage(x, &c)};
-    if (!with_text) {
-        return out;
-    }
-    switch (out.stage) {
-        case STAGE_ALIVE:
-        case STAGE_MAINTENANCE:
-        case STAGE_CHECKS:
-            out.why = c.condition.why;
-            remedy_for_check(x->r, &c.condition, &out);
-            break;
-        case STAGE_TAG:
-            describe_tags(x, s->tags, &out);
-            break;
-        case STAGE_ACL:
-            describe_denial(x, s, &out);
-            break;
-        case STAGE_ADDRESS:
-            describe_address(x, &c, &out);
-            break;
-        case STAGE_ROUTE:
-            describe_route(x, s, &out);
-            break;
-        case STAGE_GATEWAY:
-            describe_gateway(x->r, c.gateway, &out);
-            break;
-        case STAGE_REGISTERED: /* no instance fails it */
-        case STAGE_RETURNED:
-            describe_returned(x, &c, &out);
-            break;
-    }
-    return out;
+    static void (*const describers[])(const struct explain *x, struct explain_result *out) = {
+        [STAGE_TAG] = describe_tags,        [STAGE_ACL] = describe_denial,
+        [STAGE_ADDRESS] = describe_address, [STAGE_ROUTE] = describe_route,
+        [STAGE_GATEWAY] = describe_gateway, [STAGE_RETURNED] = describe_returned};
+    describers[out->stage](x, out);
 }

@@ -13,17 +13,8 @@ static const enum rj_type report_types[REPORT_MEMBERS] = {
 struct slice gateway_record_member(struct slice o, enum report_member m)
 {
     struct rj_value v;
-    struct slice key;
-    if (!rj_parse(o, &v) || v.type != RJ_OBJECT) {
-        return slice_of(NULL, 0);
-    }
-    struct rj_iter it = rj_iter(&v);
-    while (rj_next(&it, &key, &v)) {
-        if (slice_is(key, report_members[m])) {
-            return v.type == report_types[m] ? v.raw : slice_of(NULL, 0);
-        }
-    }
-    return slice_of(NULL, 0);
+    const bool found = rj_member(o, report_members[m], &v) && v.type == report_types[m];
+    return found ? v.raw : slice_of(NULL, 0);
 }
 
 bool gateway_record_date(struct slice raw, int64_t *ns)

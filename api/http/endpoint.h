@@ -349,6 +349,9 @@ struct api_resource {
 typedef void (*api_find_fn)(struct api_req *r, struct api_resource *res);
 typedef void (*api_render_fn)(struct api_req *r, struct buf *out);
 typedef void (*api_call_fn)(struct api_req *r);
+/* Moves the reader to ?at, and sets its @index and Unix time @ms. Otherwise sets the error in @res
+ * and returns false. Inside a read transaction. A read with API_META needs no such call. */
+bool api_read_at(struct api_req *r, struct api_resource *res, uint64_t *index, int64_t *ms);
 /* For find: with a @denial, which may be NULL, @res becomes that; false then. */
 bool api_find_allowed(struct api_resource *res, const char *denial);
 

@@ -196,15 +196,16 @@ static uint64_t index_of_all(struct reg_reader *rd)
     return max;
 }
 
-/* NULL without memory. */
-static struct acl *compile(struct reg_reader *rd,
-                           const struct reg_acl *token,
-                           struct slice datacenter,
-                           bool allow)
+struct acl *acl_of_token(struct reg_reader *rd,
+                         const struct reg_acl *token,
+                         struct slice datacenter,
+                         bool allow,
+                         int64_t now_ns)
 {
     struct acl_rules rules = ACL_RULES_INIT;
     struct errmsg e;
-    bool good = token != NULL && acl_grant(rd, token, datacenter, &rules, &e) == 0;
+    bool good = token != NULL && !acl_is_expired(token, now_ns) &&
+                acl_grant(rd, token, datacenter, &rules, &e) == 0;
     if (!good) {
         acl_rules_fini(&rules);
         rules = (struct acl_rules)ACL_RULES_INIT;
@@ -223,7 +224,7 @@ const struct acl *acl_of_accessor(struct reg_reader *rd,
     struct reg_acl token;
     struct reader_rights now = {.index = index_of_all(rd), .restored = reg_restored_index(rd)};
     bool counts = accessor.len <= UUID_LEN && reg_acl_find(rd, REG_ACL_TOKEN, accessor, &token) &&
-                  (token.expires_ns == 0 || token.expires_ns > now_ns);
+                  !acl_is_expired(&token, now_ns);
     if (counts) {
         memcpy(now.accessor, accessor.p, accessor.len);
     }
@@ -234,7 +235,7 @@ const struct acl *acl_of_accessor(struct reg_reader *rd,
             return r->acl;
         }
     }
-    now.acl = compile(rd, counts ? &token : NULL, datacenter, allow);
+    now.acl = acl_of_token(rd, counts ? &token : NULL, datacenter, allow, now_ns);
     if (now.acl != NULL) {
         struct reader_rights *to = &rd->rights[rd->next_rights++ % READER_RIGHTS];
         acl_free(to->acl);

@@ -46,6 +46,19 @@ int acl_grant_sources(struct reg_reader *rd,
                       struct buf *sources,
                       struct errmsg *e);
 
+static inline bool acl_is_expired(const struct reg_acl *token, int64_t now_ns)
+{
+    return token->expires_ns != 0 && token->expires_ns <= now_ns;
+}
+
+/* Compiles the rules of @token. The result denies everything if @token is NULL, has expired or has
+ * an invalid policy. The caller frees it with acl_free(). Returns NULL without memory. */
+struct acl *acl_of_token(struct reg_reader *rd,
+                         const struct reg_acl *token,
+                         struct slice datacenter,
+                         bool allow,
+                         int64_t now_ns);
+
 /* The compiled rights of the token with this accessor; of one that is not there, does not count any
  * more at @now_ns or cannot be used: none at all. They are kept with the reader, since anybody may
  * run a query that has such a token: borrowed until the bracket ends. @datacenter and @allow, as

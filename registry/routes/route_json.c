@@ -198,3 +198,17 @@ void rj_text(const struct rj_value *v, struct buf *out)
         }
     }
 }
+
+bool rj_member(struct slice object, const char *name, struct rj_value *out)
+{
+    struct slice key;
+    if (!rj_parse(object, out) || out->type != RJ_OBJECT) {
+        return false;
+    }
+    for (struct rj_iter it = rj_iter(out); rj_next(&it, &key, out);) {
+        if (slice_is(key, name)) {
+            return true;
+        }
+    }
+    return false;
+}

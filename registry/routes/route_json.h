@@ -29,6 +29,8 @@ struct rj_iter {
 struct rj_iter rj_iter(const struct rj_value *v);
 /* @key: of an object's member, raw, between its quotes. */
 bool rj_next(struct rj_iter *it, struct slice *key, struct rj_value *out);
+/* Finds the first member @name of the JSON text @object. Returns false if there is none. */
+bool rj_member(struct slice object, const char *name, struct rj_value *out);
 
 /* Append a string without its escapes; anything else as written. What is escaped and not ASCII
  * becomes a byte that no text of a route may hold. Never longer than it was. */

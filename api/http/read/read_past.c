@@ -88,9 +88,25 @@ const char *api_forgotten(struct api_req *r, uint64_t index)
     return buf_ok(text) ? text->p : "History is not retained for that time";
 }
 
-bool read_past_go(struct request *r, struct api_resource *res)
+bool api_read_at(struct api_req *r, struct api_resource *res, uint64_t *index, int64_t *ms)
 {
     struct slice at;
+    if (!api_param(r, "at", &at) || !parse_at(r->reader, at, index)) {
+        res->status = 400;
+        res->error = "Invalid value for ?at: must be " MOMENT_FORMS ", or an index";
+        return false;
+    }
+    *ms = reg_time_of(r->reader, *index);
+    if (reg_read_at(r->reader, *index) != 0) {
+        res->status = 410;
+        res->error = api_forgotten(r, *index);
+        return false;
+    }
+    return true;
+}
+
+bool read_past_go(struct request *r, struct api_resource *res)
+{
     uint64_t index;
     if (!read_past_asked(r)) {
         return true;
@@ -100,16 +116,8 @@ bool read_past_go(struct request *r, struct api_resource *res)
         res->error = "?at is not supported: this endpoint has no history";
         return false;
     }
-    (void)api_param(&r->pub, "at", &at); /* it is there */
-    if (!parse_at(r->pub.reader, at, &index)) {
-        res->status = 400;
-        res->error = "Invalid value for ?at: must be " MOMENT_FORMS ", or an index";
-        return false;
-    }
-    const int64_t ms = reg_time_of(r->pub.reader, index);
-    if (reg_read_at(r->pub.reader, index) != 0) {
-        res->status = 410;
-        res->error = api_forgotten(&r->pub, index);
+    int64_t ms;
+    if (!api_read_at(&r->pub, res, &index, &ms)) {
         return false;
     }
     buf_printf(&r->extra, "X-Rollcall-At: %llu\r\nX-Rollcall-At-Time: ", (unsigned long long)index);

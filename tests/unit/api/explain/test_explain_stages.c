@@ -52,10 +52,9 @@ static void test_an_instance_is_omitted_at_its_first_failing_stage(void **state)
                                       .tag = slice_str(cases[i].tag),
                                       .acl = acl};
         const struct slice id = slice_str(cases[i].id);
-        struct reg_condition condition;
         struct reg_service s;
         assert_true(reg_service_find(store.rd, SLICE_LIT("n1"), id, &s));
-        const enum explain_stage stage = explain_evaluate(&query, &s, &condition, false).stage;
+        const enum explain_stage stage = explain_evaluate(&query, &s).stage;
         if (stage != cases[i].stage) {
             fail_msg("case %zu (%s): stage %d instead of %d", i, cases[i].id, stage,
                      cases[i].stage);
