@@ -153,7 +153,7 @@ static void range_extend_forward(struct transition_range *range, struct reg_read
         if (c.index > range->after) {
             decode(range, &c);
         }
-        if (range->list.len > TRANSITIONS_MAX) {
+        if (range->list.items != NULL && range->list.len > TRANSITIONS_MAX) {
             struct transition *items = range->list.items;
             range->after = items[TRANSITIONS_MAX / 2].index;
             const size_t dropped = range_count_upto(range, range->after);
