@@ -112,8 +112,8 @@ def test_disabled_buttons_name_the_missing_permission(ui, browser):
     ui.log_in()
     for screen, label, _ in WRITE_BUTTONS:
         ui.navigate(screen)
-        # Without a leader, the console saves a snapshot of the server's local state.
-        ui.wait_button(label, "enabled" if label == "Save snapshot" else permitted)
+        # Saving a snapshot and joining a cluster need no leader.
+        ui.wait_button(label, "enabled" if screen == "#/servers" else permitted)
     ui.assert_no_errors()
 
 
