@@ -1,7 +1,7 @@
 /** The health of the cluster as the page shows it: the indicator in the header, the banner and the rows of the server tables. */
 
 import { to } from './place.js';
-import { cluster, leaderMissing, link, read, responseAgeMs } from './server.js';
+import { cluster, dataCurrentAt, leaderMissing, link, read, responseAgeMs } from './server.js';
 import { sign } from './signs.js';
 import { clock, duration, names, past, SECOND } from './time.js';
 import { html } from './view.js';
@@ -18,9 +18,8 @@ export const unreachableServers = () => (cluster?.Servers || []).filter((member)
 
 /** Returns the age of the data on the page in milliseconds: 0 if the data is live, and Infinity if its age is unknown. */
 function dataAgeMs() {
-  const serverAge = leaderMissing() ? (cluster?.DataAgeMs ?? Infinity) : 0;
-  if (!link.up) return serverAge + Date.now() - link.heard;
-  if (leaderMissing()) return Math.max(1, serverAge);
+  if (leaderMissing()) return Math.max(1, Date.now() - dataCurrentAt);
+  if (!link.up) return Math.max(1, Date.now() - link.heard);
   const age = responseAgeMs();
   if (age >= UNKNOWN_AGE_MS) return Infinity;
   return age >= STALE_MS ? age : 0;

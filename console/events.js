@@ -47,7 +47,9 @@ function describeNote(event) {
   const target = CLUSTER_TYPES.includes(event.Type) ? ['servers'] : event.Go;
   // These texts start with a server name, whose case must not change.
   const text = event.Type === 'leader' ? event.Text : sentence(event.Text);
-  const details = event.Missing?.length ? `${names(event.Missing)} unreachable` : event.Why;
+  let details = event.Why;
+  if (event.Missing?.length) details = `${names(event.Missing)} unreachable`;
+  else if (event.Type === 'leader' && event.PreviousNode) details = `the previous leader was ${event.PreviousNode}`;
   return html`${target ? html`<a href=${to(target)}>${text}</a>` : text}${event.By && ` (${event.By})`}${reason(details)}`;
 }
 /** @param {string | undefined} text */

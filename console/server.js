@@ -36,6 +36,8 @@ export let self = null;
 export const link = { up: true, heard: Date.now() };
 /** The latest cluster status, or null until the server has reported it. @type {Cluster | null} */
 export let cluster = null;
+/** The time at which the server's data was last known to be current, or -Infinity if that time is unknown. */
+export let dataCurrentAt = -Infinity;
 
 /**
  * Returns NO_LEADER if the server cannot accept writes, and otherwise null. An election among a reachable quorum is
@@ -302,6 +304,7 @@ async function loadStatus() {
   /** @param {Cluster} status */
   const withoutAge = (status) => JSON.stringify({ ...status, DataAgeMs: 0 });
   cluster = answer.body;
+  dataCurrentAt = Date.now() - (answer.body.DataAgeMs ?? Infinity);
   if (before && withoutAge(before) === withoutAge(answer.body)) return;
   if (before) {
     blockingQuery.abort(); // Its next response carries the new age of the data.

@@ -199,7 +199,7 @@ export function accessNote(data) {
 /** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean }} Lookups */
 
 /** Lists the servers without lookup data. `Missing` has the address of a server that has never connected. @param {Lookups} lookups */
-const missingServers = (lookups) => names(lookups.Missing.map((id) => cluster?.Servers.find((s) => s.Address === id)?.Name || id));
+const missingServers = (lookups) => names(lookups.Missing.map((id) => cluster?.Servers.find((s) => s.Address === id)?.Name || id).sort());
 /** Returns the text for an empty list of consumers. @param {Lookups | undefined} lookups */
 export function noConsumers(lookups) {
   if (!lookups) return 'No lookups seen on this server';

@@ -1,13 +1,16 @@
-"""The cluster's state in the console: the banner, the Servers screen and logins without a leader."""
+"""The cluster's state in the console: the banner, the Servers screen and the login."""
 
 import json
 import signal
+from datetime import datetime
+from urllib.parse import quote
 
 import pytest
 
 from tests.support.browser import TIMEOUT_S, element
 from tests.support.harness import MANAGEMENT_TOKEN, until
-from tests.system.console.ui import NO_LEADER, UI_ENABLED, Console
+from tests.system.console.helpers import timestamp
+from tests.system.console.ui import NO_LEADER, UI_ENABLED, Console, register
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
@@ -27,7 +30,7 @@ SCREEN_DATA = {
     "#/routes": "/web/{id}",
     "#/keys/app/": "web.json",
     "#/keys/app/binary": "256 bytes",
-    "#/servers": "this server",
+    "#/servers": "Last log index",
 }
 
 
@@ -58,9 +61,10 @@ def test_every_screen_shows_data_and_its_age(shared_ui, browser):
     ui = shared_ui
     missing = [server["Name"] for server in unreachable(ui.server)]
     assert all(missing) and len(missing) == STATUSES[ui.mode].count("Unreachable")
+    ui.load()
     for screen, text in SCREEN_DATA.items():
-        ui.load(screen)
-        ui.wait_text(text)
+        ui.navigate(screen, text)
+        browser.wait_idle()
         if ui.no_leader:
             for part in ("No cluster leader.", *missing, "The data is from", " ago."):
                 ui.wait_text(part, ".outage")
@@ -95,7 +99,8 @@ def cluster_ui(open_console, cluster, browser, mode):
     """The Console of a follower, or of the only running server, in a cluster of three."""
     if mode != "healthy":
         return open_console()
-    return Console(browser, cluster(config=UI_ENABLED).followers()[0])
+    servers = cluster(config=UI_ENABLED)
+    return Console(browser, servers.followers()[0], servers=servers)
 
 
 def test_leadership_is_transferred(cluster_ui, browser):
@@ -201,6 +206,39 @@ def test_data_from_a_server_without_a_leader_is_not_called_live(shared_ui, brows
     assert browser.text(".live").endswith(" old")
 
 
+def test_overview_shows_the_events_of_the_cluster(cluster_ui):
+    ui = cluster_ui
+    register(ui.server, "host-1", "web", 1, "passing")
+    ui.server.put("/v1/snapshot", ui.server.request("GET", "/v1/snapshot").body)
+    ui.server.call("POST", "/v1/operator/raft/transfer-leader")
+    until(
+        "the election in history",
+        lambda: any(event["Type"] == "leader" for event in ui.server.get("/v1/x/events")),
+    )
+    ui.load()
+    ui.wait_text("Snapshot restored", ".events")
+    ui.wait_text("elected leader", ".events")
+    if ui.mode != "healthy":
+        [dead] = (s["Node"] for s in ui.server.get("/v1/health/state/critical"))
+        ui.wait_text(f"Node {dead} is unreachable", ".events")
+
+
+def test_consumers_of_other_servers_are_shown_or_reported_as_missing(cluster_ui, browser):
+    ui = cluster_ui
+    register(ui.server, "host-1", "mail", 1, "critical")
+    other = next(s for s in ui.servers if s.running and s.name != ui.server.name)
+    other.get("/v1/health/service/mail", source="127.0.0.77")
+    ui.load()
+    if not ui.no_leader:
+        ui.wait_text("127.0.0.77", ".needs")
+    for server in unreachable(ui.server):
+        ui.wait_text(server["Name"], ".scope")
+    assert browser.run(f"!{element('.scope')}") == (ui.mode == "healthy")
+    moment = ui.server.get("/v1/x/events?service=mail")[0]["Time"]
+    ui.navigate(f"#/?at={quote(timestamp(datetime.fromisoformat(moment).timestamp() + 1))}")
+    ui.wait_text("Consumers are not available for past times.")
+
+
 def test_login_uses_the_local_tokens(acl_ui, browser):
     ui = acl_ui
     ui.server.put("/v1/kv/visible", "x")
@@ -228,7 +266,6 @@ def test_login_is_remembered_for_the_tab_on_request(acl_ui, browser):
             : JSON.stringify(sessionStorage).includes(SECRET)""".replace("SECRET", repr(secret)))
 
     def log_in_and_reload(remember):
-        ui.load("#/login")
         if remember:
             ui.click("Remember for this tab", ".login")
         ui.submit_token(secret)
@@ -239,6 +276,7 @@ def test_login_is_remembered_for_the_tab_on_request(acl_ui, browser):
     ui = acl_ui
     token = ui.server.put("/v1/acl/token", {"Description": "alice"})
     secret = token["SecretID"]
+    ui.load("#/login")
     log_in_and_reload(remember=False)
     ui.wait_text("Token secret ID")
 

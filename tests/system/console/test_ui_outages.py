@@ -43,6 +43,7 @@ def test_leader_loses_its_frozen_followers(cluster, start_browser):
 
     ui = Console(start_browser(), leader)
     check_outage(ui, followers, lambda server: server.signal(signal.SIGSTOP), resume)
+    ui.navigate("#/", "Quorum lost for")
 
 
 def test_follower_is_cut_off(network, start_browser):

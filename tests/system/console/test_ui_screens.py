@@ -23,12 +23,19 @@ SCREENS = [
     "#/node/host-1",
     "#/routes?url=/web/1",
     "#/keys",
+    "#/keys?create=1",
     "#/keys/app/",
     "#/keys/app/web.json",
     "#/access",
     "#/servers",
     "#/login",
 ]
+# The width and color scheme of each pass. A pass is slow, so a degraded mode has only one.
+AXE_WINDOWS = {
+    "healthy": [(1440, "light"), (1024, "dark"), (390, "light")],
+    "one_down": [(1440, "dark")],
+    "no_leader": [(390, "light")],
+}
 AXE_VIOLATIONS = """
     axe.run(document, { runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] })
     .then((result) => result.violations.map((v) =>
@@ -49,28 +56,40 @@ def column(browser, table, title):
     }})({element(f'table[aria-label="{table}"]')})""")
 
 
-@pytest.mark.parametrize("width", [390, 768, 1024, 1440])
-def test_screens_fit_the_window(shared_ui, browser, width):
+def test_screens_fit_the_window(shared_ui, browser):
     shared_ui.load()
-    browser.resize(width)
-    for screen in SCREENS:
-        shared_ui.navigate(screen)
-        assert_rendered(browser, screen, width)
-        shared_ui.assert_no_errors()
+    for width in (390, 768, 1024, 1440) if shared_ui.mode == "healthy" else (390, 1024):
+        browser.resize(width)
+        for screen in SCREENS:
+            shared_ui.navigate(screen)
+            assert_rendered(browser, screen, width)
+            shared_ui.assert_no_errors()
 
 
-@pytest.mark.parametrize(("width", "scheme"), [(1440, "light"), (1024, "dark"), (390, "light")])
-def test_screens_have_no_accessibility_violations(shared_ui, browser, width, scheme):
-    axe = Path(npm_tool("AXE")).read_text()
-    shared_ui.load()
-    browser.run(axe + "; 0")
-    browser.resize(width)
-    browser.set_color_scheme(scheme)
+def accessibility_violations(ui, screens):
+    """Check the screens of the loaded page with axe."""
+    ui.browser.run(Path(npm_tool("AXE")).read_text() + "; 0")
     violations = []
-    for screen in SCREENS:
-        shared_ui.navigate(screen)
-        violations += [f"{screen}: {violation}" for violation in browser.run(AXE_VIOLATIONS)]
-    assert not violations, "\n".join(violations[:20])
+    for width, scheme in AXE_WINDOWS[ui.mode]:
+        ui.browser.resize(width)
+        ui.browser.set_color_scheme(scheme)
+        for screen in screens:
+            ui.navigate(screen)
+            assert_rendered(ui.browser, screen, width)
+            found = ui.browser.run(AXE_VIOLATIONS)
+            violations += [f"{screen} at {width}, {scheme}: {violation}" for violation in found]
+    return "\n".join(violations[:20])
+
+
+def test_screens_have_no_accessibility_violations(shared_ui):
+    shared_ui.load()
+    assert accessibility_violations(shared_ui, SCREENS) == ""
+
+
+def test_acl_screens_have_no_accessibility_violations(acl_ui):
+    acl_ui.log_in()
+    screens = ["#/access", "#/access?tab=policies", "#/access?tab=auth-methods"]
+    assert accessibility_violations(acl_ui, screens) == ""
 
 
 def test_counts_match_the_api(shared_ui, browser):
@@ -175,7 +194,7 @@ def test_durations_omit_zero_units(ui, browser):
     ui.wait_text("Interval:", ".detail")
     assert sorted(re.findall(r"Interval: (.*)", browser.text(".detail"))) == sorted(intervals)
     ui.navigate("#/keys")
-    assert column(browser, "sessions", "Session TTL") == ["10m"]
+    assert column(browser, "sessions", "TTL") == ["10m"]
 
 
 def test_events_have_a_subject_a_unit_and_a_matching_verb(ui):
@@ -195,6 +214,73 @@ def test_events_have_a_subject_a_unit_and_a_matching_verb(ui):
         "Node host-3 is unreachable",
     ):
         ui.wait_text(text, ".events")
+
+
+def test_overview_lists_unhealthy_nodes_and_summarizes_json_output(ui, browser):
+    body = json.dumps({"status": "DOWN", "error": "database is down", "checks": {"db": False}})
+    output = f"HTTP GET http://10.0.0.1/health: 503 Service Unavailable Output: {body}"
+    register(ui.server, "host-1", "shop", 1, "passing")
+    register(ui.server, "host-1", "shop", 1, "critical", output)
+    set_node_check(ui.server, "switch-7", "10.0.0.7", "ping", "critical", Output="packet loss")
+    ui.load()
+    nodes = 'table[aria-label="Unhealthy nodes"]'
+    for text in ("switch-7", "packet loss"):
+        ui.wait_text(text, nodes)
+    for part in (".needs", ".events"):
+        ui.wait_text("503 Service Unavailable: database is down", part)
+    assert "{" not in browser.text("main")
+    ui.click("switch-7", nodes)
+    browser.wait('location.hash === "#/node/switch-7"')
+
+
+def test_missing_permissions_are_not_shown_as_missing_data(acl_ui, browser):
+    ui = acl_ui
+    register(ui.server, "host-1", "mail", 1, "critical", Meta={"route-a": "/mail/*"})
+    rules = 'service "other" { policy = "read" } node_prefix "" { policy = "read" }'
+    secret = ui.server.create_token(rules)
+    ui.load()
+    ui.wait_text("No services are visible to your token.")
+    ui.submit_token(secret)
+    ui.wait_text("Your token lacks service:read for some names, so entries may be missing.")
+    assert "No services are registered" not in browser.text("main")
+    ui.navigate("#/routes?url=/mail/1", "Your token may lack permission to read some routes.")
+    ui.navigate("#/service/mail", "lacks permission")
+    ui.wait_text("Secret ID of another token")
+    ui.navigate("#/servers", 'operator = "read"')
+    ui.wait_text(ui.server.name, ".servers")
+    ui.assert_no_errors()
+
+
+def test_undo_of_a_deregistration_reverts_only_that_action(ui):
+    for node in ("host-1", "host-2"):
+        register(ui.server, node, "twin", 1, "passing")
+    ui.server.put("/v1/catalog/deregister", {"Node": "host-1", "ServiceID": "twin-1"})
+    ui.load("#/service/twin")
+    if ui.refuses("Deregister"):
+        return
+    ui.open_dialog("Deregister", ".head")
+    ui.wait_text("1 → 0", "dialog")
+    ui.fill("dialog input", "twin")
+    ui.click("Deregister", "dialog footer")
+    ui.click("Undo", ".notes")
+    ui.wait_notice("Restored twin. Its checks are critical until they report a new result.")
+    checks = ui.server.get("/v1/health/checks/twin")
+    assert [(check["Node"], check["Status"]) for check in checks] == [("host-2", "critical")]
+    ui.navigate("#/", "(undo)")
+
+
+def test_partial_result_stays_on_the_screen(shared_ui, browser):
+    message = "Partially applied: 128 of 300 instances were changed."
+    shared_ui.load("#/service/db?i=db-2")
+    if shared_ui.refuses("Deregister"):
+        return
+    browser.run(f"""((real) => {{
+        window.fetch = async (url, options) => url.endsWith('x/deregister')
+            ? new Response({json.dumps(message)}, {{ status: 500 }}) : real(url, options);
+    }})(fetch)""")
+    shared_ui.open_dialog("Deregister", ".detail")
+    shared_ui.click("Deregister", "dialog footer")
+    shared_ui.wait_text(message, "dialog")
 
 
 def test_routes_show_their_paths_as_the_cli_does(ui, browser):
