@@ -70,7 +70,7 @@ static struct grants load_grants(struct api_req *r)
 {
     struct grants g = {.rules = ACL_RULES_INIT, .sources = api_buf(r)};
     struct reg_acl holder;
-    (void)find_holder(r, &holder); /* permissions_find() has checked that it exists */
+    (void)find_holder(r, &holder); /* find_grants() has checked that it exists */
     const int rc =
         acl_grant_sources(r->reader, &holder, handler_datacenter(r), &g.rules, g.sources, &g.error);
     g.expired = acl_is_expired(&holder, clock_wall_ns());
@@ -103,11 +103,10 @@ static void put_rule(struct json *j, const char *key, const struct acl_rule *rul
 
 /* ---- x/permissions ---- */
 
-void permissions_find(struct api_req *r, struct api_resource *res)
+/* Finds the token, role or policy. This needs acl:read unless @own is set. */
+static void find_grants(struct api_req *r, struct api_resource *res, bool own)
 {
     struct reg_acl holder;
-    const bool own = r->who != NULL && slice_is(requested_accessor(r), r->who->accessor) &&
-                     !api_flag(r, "role") && !api_flag(r, "policy");
     if (!own && !api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ))) {
         return;
     }
@@ -121,6 +120,12 @@ void permissions_find(struct api_req *r, struct api_resource *res)
                      : api_flag(r, "policy") ? "No policy with this name or ID exists"
                                              : "No token with this accessor ID exists";
     }
+}
+
+/* A token cannot list its own rules without acl:read, because they can name hidden resources. */
+void permissions_find(struct api_req *r, struct api_resource *res)
+{
+    find_grants(r, res, false);
 }
 
 static void put_source(struct json *j, const struct acl_source *source)
@@ -245,7 +250,9 @@ void access_find(struct api_req *r, struct api_resource *res)
 {
     struct acl_rule needed;
     if (handler_params_ok(res, parse_permission(r, &needed))) {
-        permissions_find(r, res);
+        find_grants(r, res,
+                    r->who != NULL && slice_is(requested_accessor(r), r->who->accessor) &&
+                        !api_flag(r, "role") && !api_flag(r, "policy"));
     }
 }
 

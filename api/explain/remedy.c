@@ -66,8 +66,8 @@ static const char *agent_url(struct api_req *r,
     }
     struct slice host = local_host(r);
     struct reg_node node;
-    if (url_is_loopback(host) || !reg_node_find(r->reader, check->node, &node) ||
-        node.address.len == 0) {
+    const bool local_only = slice_is(host, "127.0.0.1") || slice_is(host, "::1");
+    if (local_only || !reg_node_find(r->reader, check->node, &node) || node.address.len == 0) {
         out->fix = handler_printf(r, "%s Run this command on node %.*s.", out->fix,
                                   SLICE_ARGS(check->node));
     } else {

@@ -237,6 +237,9 @@ struct slice api_header(const struct api_req *r, const char *name);
 struct rng *api_rng(struct api_req *r);
 /* Where the request came from, also when the client has gone. False: that is not known. */
 bool api_peer(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
+/* Returns the token, client address, server and ?note of @r, for a handler that proposes commands
+ * without api_propose(). The slices live as long as @r. */
+struct reg_author api_author(struct api_req *r);
 /* The host that the request comes from, as text: as in Consul the first address of X-Forwarded-For,
  * without one the connection's. Empty: that is not known. What it decides must not matter for
  * security, as clients write that header. */

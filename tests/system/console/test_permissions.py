@@ -55,7 +55,6 @@ def test_summary_has_identities_templates_roles_and_datacenter_limits(node):
     assert 'key_prefix "app/" { policy = "write" }' not in rules
     ignored = {s["Name"]: s["Datacenters"] for s in summary["Sources"] if not s["Applies"]}
     assert ignored == {"remote": ["dc2"], "far": ["dc2", "dc3"]}
-    assert node.get(PATH, token=token["SecretID"]) == summary
 
     for query in ("role=ops", f"role={role['ID']}", "policy=frozen"):
         assert 'operator = "read"' in effective(node.get(f"{PATH}?{query}")), query
@@ -76,16 +75,17 @@ def test_summary_has_identities_templates_roles_and_datacenter_limits(node):
     assert (counts["frozen"], counts["wide"], counts["global-management"]) == (1, 1, 1)
 
 
-def test_summary_needs_acl_read_except_for_the_own_token(node):
+def test_summary_needs_acl_read_even_for_the_own_token(node):
     create_policy(node, "keys", 'key_prefix "" { policy = "read" }')
     secret = create_token(node, "keys")["SecretID"]
     other = node.get("/v1/acl/token/self")["AccessorID"]
-    for query in (f"accessor={other}", "role=x", "policy=keys", "policy="):
+    for query in ("", f"accessor={other}", "role=x", "policy=keys", "policy="):
         assert status_of(node, "GET", f"{PATH}?{query}", token=secret) == 403, query
     assert status_of(node, "PUT", PATH, {"Rules": ""}, token=secret) == 403
     for query in ("accessor=x", "role=x", "policy=x", "role=", "policy=" + "x" * 2000):
         assert status_of(node, "GET", f"{PATH}?{query}") == 404, query
-    assert node.get(PATH, token=None)["Rules"] == []
+    assert status_of(node, "GET", "/v1/x/access?resource=key&policy=keys", token=secret) == 403
+    assert [source["Name"] for source in node.get(PATH)["Sources"]] == ["global-management"]
 
 
 def test_draft_is_parsed_by_the_server(node):
@@ -108,8 +108,9 @@ def test_effective_rules_predict_real_requests(node, seed):
             kinds = {(rng.choice(("key", "key_prefix")), rng.choice(names)) for _ in range(3)}
             lines = [f'{k} "{n}" {{ policy = "{rng.choice(LEVELS)}" }}' for k, n in sorted(kinds)]
             create_policy(node, policy, "\n".join(lines))
-        secret = create_token(node, *policies)["SecretID"]
-        rules = [rule for rule in node.get(PATH, token=secret)["Rules"] if rule["Effective"]]
+        token = create_token(node, *policies)
+        secret, summary = token["SecretID"], node.get(f"{PATH}?accessor={token['AccessorID']}")
+        rules = [rule for rule in summary["Rules"] if rule["Effective"]]
         for key in (*names[1:], "a/bc", "c"):
             matching = [
                 (not rule["Prefix"], len(rule["Name"]), rule["Access"])
