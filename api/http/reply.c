@@ -13,7 +13,6 @@
 #include "api/http/conn/exchange.h"
 #include "api/http/conn/overdue.h"
 #include "api/http/request.h"
-#include "api/http/request_author.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/metrics.h"

@@ -22,7 +22,6 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "api/http/request_author.h"
 #include "api/snapshot/snapshot_report.h"
 #include "api/snapshot/snapshot_undo.h"
 #include "base/clock.h"
