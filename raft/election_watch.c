@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *server_name(const struct reg_server *server)
+static const char *election_server_name(const struct reg_server *server)
 {
     return server->name[0] != '\0' ? server->name : server->address;
 }
@@ -14,7 +14,7 @@ static void copy_name(char to[ELECTION_NAME_SIZE], const char *name)
     (void)snprintf(to, ELECTION_NAME_SIZE, "%s", name); /* struct reg_server has the same size */
 }
 
-static bool is_reachable(const struct reg_server *server)
+static bool election_is_reachable(const struct reg_server *server)
 {
     const bool alive = server->status == REG_SERVER_ALIVE || server->status == REG_SERVER_LEAVING;
     return server->self || (alive && !server->refuses);
@@ -32,11 +32,12 @@ static void add_missing(struct leaderless_period *period, const char *name)
     }
 }
 
-static unsigned count_voters(const struct reg_cluster_view *view, bool only_reachable)
+static unsigned election_count_voters(const struct reg_cluster_view *view, bool only_reachable)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < view->n; i++) {
-        n += view->servers[i].voter && (!only_reachable || is_reachable(&view->servers[i]));
+        n +=
+            view->servers[i].voter && (!only_reachable || election_is_reachable(&view->servers[i]));
     }
     return n;
 }
@@ -44,13 +45,13 @@ static unsigned count_voters(const struct reg_cluster_view *view, bool only_reac
 /* Records the unreachable voters if the others are no quorum. */
 static void check_quorum(struct leaderless_period *period, const struct reg_cluster_view *view)
 {
-    if (count_voters(view, true) > count_voters(view, false) / 2) {
+    if (election_count_voters(view, true) > election_count_voters(view, false) / 2) {
         return;
     }
     period->quorum_lost = true;
     for (unsigned i = 0; i < view->n; i++) {
-        if (view->servers[i].voter && !is_reachable(&view->servers[i])) {
-            add_missing(period, server_name(&view->servers[i]));
+        if (view->servers[i].voter && !election_is_reachable(&view->servers[i])) {
+            add_missing(period, election_server_name(&view->servers[i]));
         }
     }
 }
@@ -105,8 +106,8 @@ void election_watch_step(struct election_watch *w,
         return;
     }
     w->leads = leader->self;
-    copy_name(w->leader, server_name(leader));
-    const bool is_sole_voter = count_voters(view, false) == 1;
+    copy_name(w->leader, election_server_name(leader));
+    const bool is_sole_voter = election_count_voters(view, false) == 1;
     if (term != w->term) {
         const bool is_first = w->started_empty && w->term == 0;
         end_period(w, is_first || is_sole_voter, now_ms);

@@ -92,7 +92,7 @@ bool author_matches(struct slice name, struct slice term)
     return found;
 }
 
-static void put_text(struct json *j, const char *key, struct slice s)
+static void author_put_text(struct json *j, const char *key, struct slice s)
 {
     if (s.len > 0) {
         json_put_str(j, key, s);
@@ -105,9 +105,9 @@ void author_write(struct api_req *r, const struct reg_author *by, struct json *j
     if (undo_note_strip(&note)) {
         json_put_bool(j, "Undo", true);
     }
-    put_text(j, "By", author_name(r, by));
-    put_text(j, "Address", by->address);
-    put_text(j, "Accessor", author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
-    put_text(j, "Server", visible_node(r, by->server));
-    put_text(j, "Note", note);
+    author_put_text(j, "By", author_name(r, by));
+    author_put_text(j, "Address", by->address);
+    author_put_text(j, "Accessor", author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
+    author_put_text(j, "Server", visible_node(r, by->server));
+    author_put_text(j, "Note", note);
 }

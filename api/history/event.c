@@ -69,7 +69,7 @@ static void add_state_change(struct buf *out, const struct event *e)
 }
 
 /* An odd number of changes starts within a failure. */
-static void add_flapping(struct buf *out, const struct event *e)
+static void event_add_flapping(struct buf *out, const struct event *e)
 {
     if (e->count > 2) {
         buf_printf(out, " failed %u times within ", (e->count + 1) / 2);
@@ -94,7 +94,7 @@ static void summarize_catalog(struct buf *out, const struct event *e)
         }
     }
     if (e->type == EVENT_FLAPPING) {
-        add_flapping(out, e);
+        event_add_flapping(out, e);
     } else if (e->type == EVENT_HEALTH || e->type == EVENT_DEREGISTERED) {
         add_state_change(out, e);
     }
@@ -154,7 +154,7 @@ void event_summarize(struct buf *out, const struct event *e)
 }
 
 /* Appends the reason. Some reasons are derived from fields that merging can change. */
-static void add_reason(struct buf *out, const struct event *e)
+static void event_add_reason(struct buf *out, const struct event *e)
 {
     struct rd missing = reg_list_iter(e->missing);
     struct slice name;
@@ -174,7 +174,7 @@ static void add_reason(struct buf *out, const struct event *e)
     buf_add_slice(out, e->reason);
 }
 
-static void put_text(struct json *j, const char *key, struct slice text)
+static void event_put_text(struct json *j, const char *key, struct slice text)
 {
     if (text.len > 0) {
         json_put_str(j, key, text);
@@ -201,8 +201,8 @@ static void put_texts(struct json *j, const struct event *e)
     json_put_str(j, "Summary", buf_slice(&text));
     const bool has_summary = buf_ok(&text);
     buf_reset(&text);
-    add_reason(&text, e);
-    put_text(j, "Why", buf_slice(&text));
+    event_add_reason(&text, e);
+    event_put_text(j, "Why", buf_slice(&text));
     j->b->failed = j->b->failed || !has_summary || !buf_ok(&text);
     buf_fini(&text);
 }
@@ -233,18 +233,18 @@ void event_write(struct json *j, const struct event *e)
     }
     json_put_cstr(j, "Kind", type_names[e->type].kind);
     json_put_cstr(j, "Type", type_names[e->type].type);
-    put_text(j, "Service", e->service);
-    put_text(j, "Instance", e->instance);
-    put_text(j, "Node", e->node);
-    put_text(j, "PreviousNode", e->previous_node);
+    event_put_text(j, "Service", e->service);
+    event_put_text(j, "Instance", e->instance);
+    event_put_text(j, "Node", e->node);
+    event_put_text(j, "PreviousNode", e->previous_node);
     put_state(j, "From", e->from);
     put_state(j, "To", e->to);
     put_texts(j, e);
     if (!slice_eq(e->short_reason, e->reason)) {
-        put_text(j, "ShortWhy", e->short_reason);
+        event_put_text(j, "ShortWhy", e->short_reason);
     }
-    put_text(j, "By", e->author);
-    put_text(j, "Server", e->server);
+    event_put_text(j, "By", e->author);
+    event_put_text(j, "Server", e->server);
     if (e->type == EVENT_KEY) {
         json_key(j, "Go");
         json_arr(j);

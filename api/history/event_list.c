@@ -142,7 +142,7 @@ bool event_list_accepts(const struct event_list *list, int64_t ms)
     return accepts && !list->failed;
 }
 
-static void add_changes(struct event *newer, const struct event *older)
+static void event_list_add_changes(struct event *newer, const struct event *older)
 {
     newer->count += older->count;
     newer->first_ms = older->first_ms;
@@ -177,7 +177,7 @@ static bool merge_flapping(struct event_list *list, struct slot *slot, const str
         merged.reason = e->reason;
         merged.short_reason = e->short_reason;
     }
-    add_changes(&merged, e);
+    event_list_add_changes(&merged, e);
     slot_store(list, slot, merged);
     return true;
 }
@@ -225,7 +225,7 @@ static bool merge_equal(struct event_list *list, struct slot *slot, const struct
                            : newer->subject != e->subject) {
         return false;
     }
-    add_changes(newer, e);
+    event_list_add_changes(newer, e);
     slot_name_member(list, slot, e);
     return true;
 }
@@ -270,7 +270,7 @@ static bool merge_move(struct event_list *list, const struct event *e)
     } else if (!slice_eq(newer->node, e->node)) {
         newer->node.len = 0;
     }
-    add_changes(newer, e);
+    event_list_add_changes(newer, e);
     slot_name_member(list, slot, e);
     return true;
 }
@@ -320,7 +320,7 @@ static bool merge_key(struct event_list *list, struct slot *slot, const struct e
     }
     slot->oldest_index = e->index;
     newer->is_approximate = newer->is_approximate || e->is_approximate;
-    add_changes(newer, e);
+    event_list_add_changes(newer, e);
     return true;
 }
 

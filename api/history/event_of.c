@@ -207,12 +207,12 @@ bool event_of_change(const struct event_source *source, const struct reg_change 
 
 /* Appends "@verb policy NAME" for each ID in @ids that @except lacks. A deleted policy or role is
  * shown by its ID. */
-static void add_links(struct api_req *r,
-                      struct buf *out,
-                      const char *verb,
-                      enum reg_acl_kind kind,
-                      struct reg_list ids,
-                      struct reg_list except)
+static void event_add_links(struct api_req *r,
+                            struct buf *out,
+                            const char *verb,
+                            enum reg_acl_kind kind,
+                            struct reg_list ids,
+                            struct reg_list except)
 {
     struct rd it = reg_list_iter(ids);
     struct slice id;
@@ -250,10 +250,12 @@ struct event event_of_acl(struct api_req *r, const struct reg_acl_change *c)
     struct buf *difference = api_buf(r);
     add_acl_name(name, c->exists ? &c->after : &c->before);
     if (c->existed && c->exists) {
-        add_links(r, difference, "removed", REG_ACL_POLICY, c->before.policies, c->after.policies);
-        add_links(r, difference, "removed", REG_ACL_ROLE, c->before.roles, c->after.roles);
-        add_links(r, difference, "added", REG_ACL_POLICY, c->after.policies, c->before.policies);
-        add_links(r, difference, "added", REG_ACL_ROLE, c->after.roles, c->before.roles);
+        event_add_links(r, difference, "removed", REG_ACL_POLICY, c->before.policies,
+                        c->after.policies);
+        event_add_links(r, difference, "removed", REG_ACL_ROLE, c->before.roles, c->after.roles);
+        event_add_links(r, difference, "added", REG_ACL_POLICY, c->after.policies,
+                        c->before.policies);
+        event_add_links(r, difference, "added", REG_ACL_ROLE, c->after.roles, c->before.roles);
         buf_add_str(difference, slice_eq(c->before.rules, c->after.rules) ? "" : "rules changed");
     }
     e.action = event_action_of(c->existed, c->exists);

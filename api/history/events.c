@@ -50,7 +50,7 @@ struct event_scan {
 };
 
 /* Returns an error message, or NULL. */
-static const char *parse_query(struct api_req *r, struct event_query *query)
+static const char *events_parse_query(struct api_req *r, struct event_query *query)
 {
     struct slice value;
     *query = (struct event_query){.limit = LIMIT_DEFAULT,
@@ -77,7 +77,7 @@ void events_find(struct api_req *r, struct api_resource *res)
     struct event_query query;
     struct reg_cluster_event newest;
     uint64_t position = UINT64_MAX;
-    res->error = parse_query(r, &query);
+    res->error = events_parse_query(r, &query);
     if (res->error != NULL) {
         res->status = 400;
         return;
@@ -164,9 +164,9 @@ static void add_other_sources(struct event_scan *scan, uint64_t index, int64_t m
     add_cluster_events(scan, index, ms);
 }
 
-static struct reg_changelog *filter_log(struct reg_changelog *log,
-                                        const struct event_query *query,
-                                        unsigned kinds)
+static struct reg_changelog *events_filter_log(struct reg_changelog *log,
+                                               const struct event_query *query,
+                                               unsigned kinds)
 {
     reg_changelog_filter_kinds(log, kinds);
     if (query->service.len > 0) {
@@ -186,8 +186,8 @@ static void add_skipped_keys(struct event_scan *scan, uint64_t index)
 {
     struct reg_change c;
     struct event e;
-    struct reg_changelog *log =
-        filter_log(reg_changelog_forward(scan->r->reader, index - 1), &scan->query, KEY_KINDS);
+    struct reg_changelog *log = events_filter_log(reg_changelog_forward(scan->r->reader, index - 1),
+                                                  &scan->query, KEY_KINDS);
     const struct event_source source = {.r = scan->r, .log = log};
     if (reg_changelog_next(log, &c) && c.index == index && event_of_change(&source, &c, &e)) {
         e.count = 0;
@@ -203,7 +203,8 @@ static bool scan_changes(struct event_scan *scan, uint64_t start, unsigned kinds
 {
     const struct event_source source = {
         .r = scan->r,
-        .log = filter_log(reg_changelog_backward(scan->r->reader, start), &scan->query, kinds),
+        .log =
+            events_filter_log(reg_changelog_backward(scan->r->reader, start), &scan->query, kinds),
         .service = scan->query.service,
         .reports_departures = scan->query.node.len > 0,
         .text = api_buf(scan->r)};
@@ -266,7 +267,7 @@ void events_render(struct api_req *r, struct buf *out)
 {
     struct event_scan scan = {.r = r, .cluster_position = UINT64_MAX};
     const struct event_query *query = &scan.query;
-    (void)parse_query(r, &scan.query); /* events_find() has validated it */
+    (void)events_parse_query(r, &scan.query); /* events_find() has validated it */
     scan.list = event_list_new((unsigned)query->limit, query->key.len + query->by.len > 0);
     if (scan.list == NULL) {
         out->failed = true;

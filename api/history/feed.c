@@ -68,7 +68,7 @@ struct feed {
     char name[]; /* the memory of target.query */
 };
 
-static void on_touched(struct reg_sub *sub)
+static void feed_on_touched(struct reg_sub *sub)
 {
     api_channel_touch(container_of(sub, struct feed_watch, sub)->feed->channel);
 }
@@ -76,7 +76,7 @@ static void on_touched(struct reg_sub *sub)
 static void on_invalidated(struct reg_sub *sub)
 {
     container_of(sub, struct feed_watch, sub)->feed->is_invalidated = true;
-    on_touched(sub);
+    feed_on_touched(sub);
 }
 
 static void on_channel_mark(struct feed_target *t, uint64_t index)
@@ -96,7 +96,7 @@ static bool add_watch(struct feed *f, enum reg_watch_kind kind, struct slice nam
     assert(f->n_watches < WATCHES_MAX);
     struct feed_watch *watch = &f->watches[f->n_watches++];
     watch->feed = f;
-    watch->sub.touched = kind == REG_W_KEY ? on_invalidated : on_touched;
+    watch->sub.touched = kind == REG_W_KEY ? on_invalidated : feed_on_touched;
     list_init(&watch->sub.link);
     return reg_watch_add(f->watch, &watch->sub, kind, name) == 0;
 }

@@ -20,7 +20,7 @@ struct feed_writer {
     unsigned n_written;
 };
 
-static struct feed_target *target_of(struct list *link)
+static struct feed_target *feed_writer_target_of(struct list *link)
 {
     return container_of(link, struct feed_target, link);
 }
@@ -30,17 +30,17 @@ static bool end_command(struct feed_writer *w)
 {
     bool has_space = true;
     for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
-        if (target_of(l)->line_is_open) {
-            feed_end(target_of(l), w->index);
+        if (feed_writer_target_of(l)->line_is_open) {
+            feed_end(feed_writer_target_of(l), w->index);
         }
-        has_space = has_space && !target_of(l)->is_full;
+        has_space = has_space && !feed_writer_target_of(l)->is_full;
     }
     w->rows = w->n_written = 0;
     return has_space;
 }
 
 /* Returns true the first time that the command writes this instance, or node if @id is empty. */
-static bool is_first_write(struct feed_writer *w, struct slice node, struct slice id)
+static bool feed_writer_is_first_write(struct feed_writer *w, struct slice node, struct slice id)
 {
     const uint64_t hash = hash64(hash64_step(hash64(HASH64_INIT, node), 0), id);
     for (unsigned i = 0; i < w->n_written; i++) {
@@ -74,7 +74,7 @@ static void write_instance(struct feed_writer *w, const struct reg_service *s, b
     struct reg_condition condition = {.checked = false};
     buf_reset(&w->object);
     for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
-        struct feed_target *t = target_of(l);
+        struct feed_target *t = feed_writer_target_of(l);
         if (!feed_wants_instance(t, s)) {
             continue;
         }
@@ -97,11 +97,11 @@ static void write_node(struct feed_writer *w, const struct reg_node *node, bool 
 {
     buf_reset(&w->object);
     for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
-        if (feed_wants_node(target_of(l), node->name)) {
+        if (feed_wants_node(feed_writer_target_of(l), node->name)) {
             if (w->object.len == 0) {
                 feed_format_node(&w->object, w->rd, node, exists);
             }
-            feed_add(target_of(l), &w->object);
+            feed_add(feed_writer_target_of(l), &w->object);
         }
     }
 }
@@ -110,11 +110,11 @@ static void write_key(struct feed_writer *w, const struct reg_kv *kv, bool exist
 {
     buf_reset(&w->object);
     for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
-        if (feed_wants_key(target_of(l), kv->key)) {
+        if (feed_wants_key(feed_writer_target_of(l), kv->key)) {
             if (w->object.len == 0) {
                 feed_format_key(&w->object, kv, exists);
             }
-            feed_add(target_of(l), &w->object);
+            feed_add(feed_writer_target_of(l), &w->object);
         }
     }
 }
@@ -123,7 +123,7 @@ static void write_key(struct feed_writer *w, const struct reg_kv *kv, bool exist
 static void write_current(struct feed_writer *w, struct slice node, struct slice id)
 {
     struct reg_record record;
-    if (!is_first_write(w, node, id)) {
+    if (!feed_writer_is_first_write(w, node, id)) {
         return;
     }
     if (id.len > 0 && reg_service_find(w->rd, node, id, &record.service)) {
@@ -160,7 +160,9 @@ static bool has_same_effect(const struct reg_check *a, const struct reg_check *b
            (state == REG_IS_PASSING || slice_eq(reg_check_line(a), reg_check_line(b)));
 }
 
-static void write_check(struct feed_writer *w, const struct reg_check *check, unsigned rows_max)
+static void feed_writer_write_check(struct feed_writer *w,
+                                    const struct reg_check *check,
+                                    unsigned rows_max)
 {
     write_current(w, check->node, check->service_id);
     if (check->service_id.len == 0) {
@@ -175,7 +177,7 @@ static void write_change(struct feed_writer *w, const struct reg_change *c, unsi
     const bool is_update = c->existed && c->exists;
     switch (c->kind) {
         case REG_KIND_NODE:
-            if (!c->exists || is_first_write(w, last->node.name, SLICE_LIT(""))) {
+            if (!c->exists || feed_writer_is_first_write(w, last->node.name, SLICE_LIT(""))) {
                 write_node(w, &last->node, c->exists);
             }
             if (is_update && !slice_eq(before->node.address, last->node.address)) {
@@ -192,10 +194,10 @@ static void write_change(struct feed_writer *w, const struct reg_change *c, unsi
             break;
         case REG_KIND_CHECK:
             if (is_update && !slice_eq(before->check.service_id, last->check.service_id)) {
-                write_check(w, &before->check, rows_max);
+                feed_writer_write_check(w, &before->check, rows_max);
             }
             if (!is_update || !has_same_effect(&before->check, &last->check)) {
-                write_check(w, &last->check, rows_max);
+                feed_writer_write_check(w, &last->check, rows_max);
             }
             break;
         case REG_KIND_KV:
@@ -205,11 +207,11 @@ static void write_change(struct feed_writer *w, const struct reg_change *c, unsi
 }
 
 /* Restricts @log to the kinds that the targets need, and to the key prefix of a sole target. */
-static void filter_log(struct reg_changelog *log, struct list *targets)
+static void feed_writer_filter_log(struct reg_changelog *log, struct list *targets)
 {
     unsigned kinds = 0;
     for (struct list *l = targets->next; l != targets; l = l->next) {
-        const struct feed_query *query = &target_of(l)->query;
+        const struct feed_query *query = &feed_writer_target_of(l)->query;
         kinds |= query->keys ? 1U << REG_KIND_KV : 0;
         if (query->catalog || query->service.len > 0) {
             kinds |= 1U << REG_KIND_NODE | 1U << REG_KIND_SERVICE | 1U << REG_KIND_CHECK;
@@ -237,7 +239,7 @@ int feed_write_changes(struct list *targets,
         return E_NOTFOUND;
     }
     struct reg_changelog *log = reg_changelog_forward(rd, from);
-    filter_log(log, targets);
+    feed_writer_filter_log(log, targets);
     while (w.rows <= limits.command_rows && reg_changelog_next(log, &c)) {
         if (c.index != w.index && w.rows > 0) {
             batch_rows += w.rows;

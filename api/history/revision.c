@@ -50,7 +50,9 @@ static void join_list(struct buf *out, struct reg_list list)
     }
 }
 
-static bool describe_tags(struct buf *out, const struct reg_service *a, const struct reg_service *b)
+static bool revision_describe_tags(struct buf *out,
+                                   const struct reg_service *a,
+                                   const struct reg_service *b)
 {
     struct buf old_value = BUF_INIT;
     struct buf new_value = BUF_INIT;
@@ -108,7 +110,7 @@ void revision_describe(struct buf *out,
     (void)(describe_field(out, "version", version, version_of(before)) ||
            describe_field(out, "address", after->address, before->address) ||
            describe_number(out, "port", after->port, before->port) ||
-           describe_tags(out, before, after) ||
+           revision_describe_tags(out, before, after) ||
            describe_metadata(out, after->meta, before->meta, true) ||
            describe_metadata(out, before->meta, after->meta, false) ||
            describe_number(out, "weight", after->weight_passing, before->weight_passing) ||

@@ -14,10 +14,8 @@ struct history_values {
     const char *node, *key, *by, *from, *to, *limit, *format;
 };
 
-#define ROW(flag, member, value, help)                                          \
-    {                                                                           \
-        flag, FLAG_STRING, offsetof(struct history_values, member), value, help \
-    }
+#define ROW(flag, member, value, help) \
+    {flag, FLAG_STRING, offsetof(struct history_values, member), value, help}
 
 static const struct flag history_flags[] = {
     ROW("by",
@@ -63,7 +61,7 @@ static void add_legacy_summary(struct buf *out, const json_t *e)
 }
 
 /* Adds the reason. For a loss of quorum it starts with the time at which the outage began. */
-static void add_reason(struct table *t, const json_t *e)
+static void history_add_reason(struct table *t, const json_t *e)
 {
     const char *why = answer_str(e, "Why");
     struct buf text = BUF_INIT;
@@ -95,7 +93,7 @@ static void history_pretty(struct buf *out, const json_t *root)
         }
         moment_add(&t, answer_str(e, "Time"));
         table_add(&t, buf_slice(&summary));
-        add_reason(&t, e);
+        history_add_reason(&t, e);
         answer_add_by(&t, e);
         buf_fini(&summary);
     }
