@@ -44,7 +44,7 @@ export function login() {
   if (hasToken()) {
     const name = self?.Description || self?.AccessorID;
     const storage = loginOptions.remember
-      ? 'This tab remembers the token until you log out or close the tab.'
+      ? 'The browser stores the token until you log out or close the tab.'
       : 'The token is kept in memory only. Reloading the page logs you out.';
     return html`<div class="start"><h1>You are logged in${name && ` as ${name}`}.</h1>
       <p class="lead">${self?.ExpirationTime && html`Token expiration: ${age(self.ExpirationTime, { both: true })}. `}${storage}</p>
