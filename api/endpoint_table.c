@@ -5,8 +5,8 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
-#include "api/endpoints/stepped_write.h"
 #include "api/gateways/handlers.h"
+#include "api/steps/stepped_write.h"
 
 #define READ(find_, render_) .find = (find_), .render = (render_)
 

@@ -27,12 +27,12 @@ static const struct decode_object request_object = {
     .fields = request_fields,
     .n_fields = sizeof request_fields / sizeof request_fields[0]};
 
-static int compare_ids(const void *a, const void *b)
+static int compare_instance_ids(const void *a, const void *b)
 {
     return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-static void reply(struct api_req *r)
+static void reply_applied(struct api_req *r)
 {
     const struct bulk *bulk = bulk_of(r);
     struct buf *out = api_buf(r);
@@ -48,7 +48,7 @@ static void reply(struct api_req *r)
 struct bulk *bulk_begin(struct api_req *r)
 {
     struct bulk *bulk = api_alloc(r, sizeof *bulk);
-    *bulk = (struct bulk){.write = {.unit = "instances", .done = reply},
+    *bulk = (struct bulk){.write = {.unit = "instances", .done = reply_applied},
                           .server = r->server,
                           .dry_run = api_flag(r, "dry-run"),
                           .listed = json_to(api_buf(r))};
@@ -61,7 +61,7 @@ struct bulk *bulk_begin(struct api_req *r)
     while (reg_list_next(&it, &bulk->ids[bulk->n_ids])) {
         bulk->n_ids++;
     }
-    qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_ids);
+    qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_instance_ids);
     if (bulk->in.service.len == 0) {
         api_reply_error(r, 400, "Missing Service: specify the name of the service");
     } else if (bulk->in.until.len > 0 && date_parse(bulk->in.until, &bulk->until_ns) != 0) {
@@ -88,7 +88,8 @@ bool bulk_selects(const struct bulk *bulk, const struct reg_service *s)
 {
     return (bulk->in.node.len == 0 || slice_ieq(bulk->in.node, s->node)) &&
            (reg_list_absent(bulk->in.ids) ||
-            bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_ids) != NULL);
+            bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_instance_ids) !=
+                NULL);
 }
 
 void bulk_plan_each(struct api_req *r,

@@ -3,7 +3,7 @@
 #ifndef API_CONSOLE_BULK_H_
 #define API_CONSOLE_BULK_H_
 
-#include "api/endpoints/stepped_write.h"
+#include "api/steps/stepped_write.h"
 #include "base/text/json_array.h"
 
 enum { BULK_MAX = 10000 }; /* instances in one action; restoring instances has no such limit */

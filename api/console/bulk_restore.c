@@ -73,7 +73,7 @@ static void add_op(struct restore *p, struct reg_txn_op op)
     p->out_of_memory |= !vector_push(&p->group, &op);
 }
 
-static void add_check(struct restore *p, struct reg_check check)
+static void add_restored_check(struct restore *p, struct reg_check check)
 {
     reg_check_reset_result(&check);
     check.modify_index = bulk_replaced_check(p->bulk, p->now, &check);
@@ -101,7 +101,7 @@ static void add_node_checks(struct restore *p, struct slice node)
     while (reg_checks_next(&it, &check)) {
         if (!reg_check_find(p->now, node, check.check_id, &existing)) {
             (void)has_fact(p, NODE_UNHEALTHY, node, SLICE_LIT(""), true);
-            add_check(p, check);
+            add_restored_check(p, check);
         }
     }
     reg_iter_end(&it);
@@ -118,7 +118,7 @@ static bool has_instances(struct reg_reader *rd, struct slice node)
 }
 
 /* Plans the node @name and its checks, if the node was deregistered at or after @index. */
-static void plan_node(struct restore *p, struct slice name, uint64_t index)
+static void plan_missing_node(struct restore *p, struct slice name, uint64_t index)
 {
     struct stepped_write *write = &p->bulk->write;
     struct reg_node node;
@@ -163,7 +163,7 @@ static void plan_instance(struct restore *p, struct reg_service s, struct slice 
     reg_instance_checks(p->history, &it, old_node, s.id);
     while (reg_checks_next(&it, &check)) {
         check.node = s.node;
-        add_check(p, check);
+        add_restored_check(p, check);
     }
     reg_iter_end(&it);
     reg_host_checks(p->now, &it, &s);
@@ -231,7 +231,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
         return;
     }
     if (!has_fact(p, NODE_SEEN, s.node, SLICE_LIT(""), true)) {
-        plan_node(p, s.node, change->index);
+        plan_missing_node(p, s.node, change->index);
     }
     reg_changelog_read_before(log);
     plan_instance(p, s, change->before.service.node);

@@ -24,7 +24,7 @@ static enum bulk_effect deregistration_effect(struct api_req *r, const struct re
     return s->origin == REG_ORIGIN_SYSTEM ? BULK_UNCHANGED : BULK_MAKES_UNHEALTHY;
 }
 
-static void deregister(struct api_req *r)
+static void start_deregistration(struct api_req *r)
 {
     bulk_of(r)->list_name = "Removed";
     bulk_plan_each(r, plan_deregistration);
@@ -42,7 +42,7 @@ static void on_restore_planned(struct api_req *r, void *arg)
     }
 }
 
-static void restore(struct api_req *r)
+static void start_instance_restore(struct api_req *r)
 {
     bulk_parse_since(r);
     stepped_write_use_file(r);
@@ -60,6 +60,6 @@ void deregister_put(struct api_req *r)
     } else if (bulk->dry_run && !bulk->in.undo) {
         bulk_preview(r, deregistration_effect);
     } else {
-        api_await_fresh(r, false, bulk->in.undo ? restore : deregister);
+        api_await_fresh(r, false, bulk->in.undo ? start_instance_restore : start_deregistration);
     }
 }

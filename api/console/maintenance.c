@@ -15,7 +15,7 @@
     "message."
 
 /* Returns the ID of the maintenance check of @s. It lives as long as @r. */
-static struct slice check_id_of(struct api_req *r, const struct reg_service *s)
+static struct slice maintenance_check_id(struct api_req *r, const struct reg_service *s)
 {
     struct buf *id = api_buf(r);
     buf_add_str(id, "_service_maintenance:");
@@ -42,7 +42,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     }
     const struct reg_check check = {
         .node = s->node,
-        .check_id = check_id_of(r, s),
+        .check_id = maintenance_check_id(r, s),
         .name = SLICE_LIT("Service Maintenance Mode"),
         .status = SLICE_LIT("critical"),
         .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON),
@@ -64,7 +64,7 @@ static bool plan_resume(struct api_req *r, const struct reg_service *s, bool vis
     const struct bulk *bulk = bulk_of(r);
     struct reg_change change;
     struct reg_changelog *log =
-        reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, check_id_of(r, s));
+        reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, maintenance_check_id(r, s));
     bool resumes = reg_changelog_next(log, &change) && change.index > bulk->since_index;
     if (resumes && !change.exists) {
         const int64_t until_ns = reg_maintenance_until(&change.before.check);

@@ -10,7 +10,7 @@
 enum { VERSIONS_DEFAULT = 100, VERSIONS_MAX = 1000, RESPONSE_BYTES_MAX = 4 * 1024 * 1024 };
 
 /* Returns false if ?limit is invalid. */
-static bool parse_limit(const struct api_req *r, uint64_t *limit)
+static bool parse_version_limit(const struct api_req *r, uint64_t *limit)
 {
     struct slice text;
     *limit = VERSIONS_DEFAULT;
@@ -22,7 +22,7 @@ static bool parse_limit(const struct api_req *r, uint64_t *limit)
 void kv_history_find(struct api_req *r, struct api_resource *res)
 {
     uint64_t limit;
-    if (!parse_limit(r, &limit)) {
+    if (!parse_version_limit(r, &limit)) {
         res->status = 400;
         res->error = "Invalid value for ?limit: must be a number of versions";
     } else if (api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_READ))) {
@@ -59,7 +59,7 @@ void kv_history_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     struct reg_change change;
     uint64_t limit;
-    (void)parse_limit(r, &limit); /* kv_history_find() has validated it */
+    (void)parse_version_limit(r, &limit); /* kv_history_find() has validated it */
     struct reg_changelog *log =
         reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
     bool reached_creation = false;

@@ -94,7 +94,7 @@ static void render_response(struct api_req *r, struct kv_undo *undo)
     buf_fini(undo->keys.b);
 }
 
-static void reply(struct api_req *r)
+static void reply_undo(struct api_req *r)
 {
     api_reply_json(r, buf_slice(undo_of(r)->response));
 }
@@ -129,7 +129,7 @@ static void on_planned(struct api_req *r, void *arg)
         return;
     }
     if (api_flag(r, "dry-run")) {
-        reply(r);
+        reply_undo(r);
         return;
     }
     struct buf *recovery = api_buf(r);
@@ -149,7 +149,7 @@ static void start_undo(struct api_req *r)
 {
     struct kv_undo *undo = api_alloc(r, sizeof *undo);
     *undo = (struct kv_undo){
-        .write = {.unit = "keys", .before_step = refuse_purged_values, .done = reply},
+        .write = {.unit = "keys", .before_step = refuse_purged_values, .done = reply_undo},
         .store = r->server->store,
         .listing = key_listing_of(r->server, r->acl, r->tail),
         .key = r->tail,

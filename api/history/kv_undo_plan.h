@@ -7,7 +7,7 @@
 #define API_HISTORY_KV_UNDO_PLAN_H_
 
 #include "api/endpoints/key_listing.h"
-#include "api/endpoints/stepped_write.h"
+#include "api/steps/stepped_write.h"
 #include "base/text/json_array.h"
 
 enum kv_undo_action {

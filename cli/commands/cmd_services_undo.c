@@ -42,7 +42,7 @@ static char *encode_body(const struct cli_call *call, const char *since)
     return text;
 }
 
-static int print_result(const json_t *response, bool dry_run)
+static int print_restored(const json_t *response, bool dry_run)
 {
     struct buf out = BUF_INIT;
     const json_t *instances = json_object_get(response, dry_run ? "Instances" : "Restored");
@@ -66,7 +66,7 @@ static int print_result(const json_t *response, bool dry_run)
     return status;
 }
 
-static int run_undo(struct cli_call *call)
+static int run_services_undo(struct cli_call *call)
 {
     const struct undo_flags *flags = call->values;
     const char *since = flags->since;
@@ -100,7 +100,7 @@ static int run_undo(struct cli_call *call)
             "Warning: instances on nodes that the token cannot read were not restored. "
             "Use a token with node:read on their nodes.");
     }
-    const int status = response != NULL ? print_result(response, flags->dry_run) : 1;
+    const int status = response != NULL ? print_restored(response, flags->dry_run) : 1;
     json_decref(response);
     return status;
 }
@@ -119,5 +119,5 @@ const struct cli_command cli_services_undo = {
     .flags = undo_flags,
     .values_size = sizeof(struct undo_flags),
     .http = true,
-    .run = run_undo,
+    .run = run_services_undo,
 };

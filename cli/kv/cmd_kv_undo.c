@@ -73,7 +73,7 @@ static void print_target(const json_t *response)
     }
 }
 
-static void add_changes(struct buf *out, const json_t *response, size_t max)
+static void add_key_changes(struct buf *out, const json_t *response, size_t max)
 {
     const json_t *keys = json_object_get(response, "Keys");
     const json_t *skipped = json_object_get(response, "Skipped");
@@ -90,7 +90,7 @@ static void add_changes(struct buf *out, const json_t *response, size_t max)
     }
 }
 
-static void add_count(struct buf *out, const char *verb, size_t n)
+static void add_key_count(struct buf *out, const char *verb, size_t n)
 {
     buf_printf(out, "%s %zu key%s", verb, n, n == 1 ? "" : "s");
 }
@@ -105,20 +105,20 @@ static void add_counts(struct buf *out, const json_t *response, bool done)
     }
     const size_t restored = json_array_size(keys) - deleted;
     if (restored == 0) {
-        add_count(out, done ? "Deleted" : "Delete", deleted);
+        add_key_count(out, done ? "Deleted" : "Delete", deleted);
         return;
     }
-    add_count(out, done ? "Restored" : "Restore", restored);
+    add_key_count(out, done ? "Restored" : "Restore", restored);
     if (deleted > 0) {
-        add_count(out, done ? " and deleted" : " and delete", deleted);
+        add_key_count(out, done ? " and deleted" : " and delete", deleted);
     }
 }
 
-static int print_result(const json_t *response, bool dry_run, bool filtered)
+static int print_undone_keys(const json_t *response, bool dry_run, bool filtered)
 {
     struct buf out = BUF_INIT;
     const size_t skipped = json_array_size(json_object_get(response, "Skipped"));
-    add_changes(&out, response, SIZE_MAX);
+    add_key_changes(&out, response, SIZE_MAX);
     if (json_array_size(json_object_get(response, "Keys")) == 0) {
         buf_add_str(&out,
                     skipped > 0 ? "No keys were reverted\n" : "No keys need to be reverted\n");
@@ -126,7 +126,7 @@ static int print_result(const json_t *response, bool dry_run, bool filtered)
         buf_add_str(&out, skipped > 0 || filtered ? "" : "Success! ");
         add_counts(&out, response, true);
         if (skipped > 0) {
-            add_count(&out, "; skipped", skipped);
+            add_key_count(&out, "; skipped", skipped);
         }
         buf_add_char(&out, '\n');
     }
@@ -142,7 +142,7 @@ static bool confirm(const json_t *preview)
 {
     struct buf out = BUF_INIT;
     char answer[ANSWER_SIZE];
-    add_changes(&out, preview, PREVIEW_KEYS_MAX);
+    add_key_changes(&out, preview, PREVIEW_KEYS_MAX);
     add_counts(&out, preview, false);
     buf_add_str(&out, "? Type yes to continue: ");
     const bool shown = cli_print(&out) == 0;
@@ -164,7 +164,7 @@ static json_t *send_confirmed(const struct cli_call *call,
     return send_undo(call, request, answer_int(preview, "To") > 0 ? target : to, cas);
 }
 
-static int run_undo(struct cli_call *call)
+static int run_kv_undo(struct cli_call *call)
 {
     const struct undo_flags *flags = call->values;
     const char *to = flags->to;
@@ -198,7 +198,7 @@ static int run_undo(struct cli_call *call)
         json_decref(preview);
     }
     const int status =
-        response != NULL ? print_result(response, flags->dry_run, request.filtered) : 1;
+        response != NULL ? print_undone_keys(response, flags->dry_run, request.filtered) : 1;
     json_decref(response);
     return status;
 }
@@ -221,5 +221,5 @@ const struct cli_command cli_kv_undo = {
     .flags = undo_flags,
     .values_size = sizeof(struct undo_flags),
     .http = true,
-    .run = run_undo,
+    .run = run_kv_undo,
 };

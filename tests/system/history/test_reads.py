@@ -219,7 +219,7 @@ def test_time_formats_and_their_error_messages(server):
     assert "Index 99999 does not exist yet" in get(99999, status=1)
 
     output = run("kv", "undo", f"-to={clock}", "-note=a wrong script", "app/limit")
-    assert "Reverted 1 key" in output
+    assert "Restored 1 key" in output
     assert run("kv", "get", "app/limit") == "100\n" and "wrong script" in run("history")
     assert "No keys need to be reverted" in run("kv", "undo", f"-to={clock}", "app/limit")
 

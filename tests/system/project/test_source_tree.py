@@ -29,6 +29,7 @@ LAYERS = [
     ["api/json/filter"],
     ["api/http", "api/http/audit", "api/http/conn", "api/http/read"],
     ["api/endpoints"],
+    ["api/steps"],
     ["api/snapshot"],
     ["api/acl"],
     ["api/gateways"],

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "api/endpoints/write_plan.h"
+#include "api/steps/write_plan.h"
 
 enum { OPS_MAX = 4, BYTES_MAX = 1000, GROUPS_MAX = 5 };
 

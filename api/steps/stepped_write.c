@@ -1,5 +1,5 @@
 /* Validation and execution of a write plan, and GET /v1/x/progress/ID. */
-#include "api/endpoints/stepped_write.h"
+#include "api/steps/stepped_write.h"
 
 #include <inttypes.h>
 #include <pthread.h>

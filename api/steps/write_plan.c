@@ -1,5 +1,5 @@
 /* Each step is stored as a u32 number of items and the command, prefixed with its length. */
-#include "api/endpoints/write_plan.h"
+#include "api/steps/write_plan.h"
 
 #include <stdlib.h>
 

@@ -7,11 +7,11 @@
  *
  * Applied steps are not rolled back. A rollback would need a leader and free space just as the
  * remaining steps do, and clients may already have acted on the new values. */
-#ifndef API_ENDPOINTS_STEPPED_WRITE_H_
-#define API_ENDPOINTS_STEPPED_WRITE_H_
+#ifndef API_STEPS_STEPPED_WRITE_H_
+#define API_STEPS_STEPPED_WRITE_H_
 
-#include "api/endpoints/write_plan.h"
 #include "api/http/endpoint.h"
+#include "api/steps/write_plan.h"
 #include "base/list.h"
 
 struct stepped_write {

@@ -2,8 +2,8 @@
  *
  * The caller adds groups of operations. A group is never divided, so that an instance and its
  * checks are written together. All steps are encoded before the first one is proposed. */
-#ifndef API_ENDPOINTS_WRITE_PLAN_H_
-#define API_ENDPOINTS_WRITE_PLAN_H_
+#ifndef API_STEPS_WRITE_PLAN_H_
+#define API_STEPS_WRITE_PLAN_H_
 
 #include "registry/command.h"
 
