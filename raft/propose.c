@@ -326,6 +326,12 @@ static void propose_as_leader(struct repl *repl)
     if (propose->flight.busy || !repl->guard.ready || leaving || fsm_full(&repl->machine.fsm)) {
         return;
     }
+    /* After a restart, the store has the cluster feature version only when it has applied the log.
+     * An earlier entry would lower the version for as long as another server is down. */
+    if (!status_leads_with_store(repl)) {
+        fsm_notify(&repl->machine.fsm, repl->guard.barrier.index);
+        return;
+    }
     propose_hash(repl);
     propose_sweep(repl);
     if (propose->waiting.count > 0) {
