@@ -5,6 +5,8 @@ import socket
 import time
 from dataclasses import dataclass
 
+from tests.support.harness import until
+
 
 @dataclass
 class Result:
@@ -93,6 +95,20 @@ class Queries:
         for path, result in results.items():
             self.send(path, max(result.index, 1), "60s")
         return results
+
+    def wait_until_blocked(self, server):
+        """Wait until the server holds all pending queries.
+
+        A change of permissions raises no index, so it wakes only the queries that already block.
+        """
+
+        def all_are_blocked():
+            self.receive(0)
+            gauges = server.get("/v1/agent/metrics")["Gauges"]
+            blocked = next(g["Value"] for g in gauges if g["Name"] == "consul.rpc.queries_blocking")
+            return blocked == len(self.pending)
+
+        until("the queries to block", all_are_blocked, interval_s=0.005)
 
 
 def read_all(server, paths):

@@ -175,7 +175,8 @@ def run_single_round(start, seed, acl, consul_binary):
             if consul:
                 consul_queries = stack.enter_context(Queries(consul, consul_paths))
                 consul_queries.block()
-            time.sleep(0.01)
+                time.sleep(0.01)
+            queries.wait_until_blocked(node)
             response = write.send(node)
             writer.record_ids(write, response.body)
             for question in rng.sample(dns_questions(), 10):
