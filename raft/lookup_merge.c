@@ -43,7 +43,7 @@ struct lookup_export {
 
 /* ---- merging ---- */
 
-static void release(struct list *waiting)
+static void release_round(struct list *waiting)
 {
     struct list *link;
     while ((link = list_pop(waiting)) != NULL) {
@@ -64,7 +64,7 @@ static void on_merged(uv_work_t *work, int status)
     struct lookup_round *round = container_of(work, struct lookup_round, work);
     struct repl *repl = round->repl;
     (void)status; /* the work is never canceled */
-    release(&round->waiting);
+    release_round(&round->waiting);
     free(round);
     repl->lookups.round = NULL;
     lookup_merge_step(repl);
@@ -115,7 +115,7 @@ void lookup_merge_step(struct repl *repl)
     }
     struct lookup_round *round = stopping ? NULL : calloc(1, sizeof *round);
     if (round == NULL) {
-        release(&waiting); /* the requests show the previous data, with its time */
+        release_round(&waiting); /* the requests show the previous data, with its time */
         return;
     }
     round->repl = repl;
@@ -134,7 +134,7 @@ void lookup_merge_step(struct repl *repl)
 /* ---- reports for other servers ---- */
 
 /* Runs on the thread pool. */
-static void encode_report(uv_work_t *work)
+static void encode_lookup_report(uv_work_t *work)
 {
     struct lookup_export *outgoing = container_of(work, struct lookup_export, work);
     demand_report(outgoing->repl->options.store, &outgoing->report);
@@ -161,7 +161,7 @@ void lookup_merge_call(struct repl *repl, struct peer_call *call)
         outgoing->repl = repl;
         repl->lookups.outgoing = outgoing;
         /* This fails only without a work function. */
-        (void)uv_queue_work(&repl->loop, &outgoing->work, encode_report, on_encoded);
+        (void)uv_queue_work(&repl->loop, &outgoing->work, encode_lookup_report, on_encoded);
     }
     if (outgoing == NULL || outgoing->n_calls == PEERS_MAX) {
         peers_answer(call, E_FULL, slice_of(NULL, 0));
@@ -187,6 +187,6 @@ void lookup_merge_fini(struct repl *repl)
     struct list waiting;
     list_init(&waiting);
     (void)queue_take(&repl->lookups.in, &waiting); /* the count is not needed */
-    release(&waiting);
+    release_round(&waiting);
     queue_fini(&repl->lookups.in);
 }

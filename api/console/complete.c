@@ -78,7 +78,9 @@ static const struct resource {
                  {"node", REG_W_NODES, complete_nodes}};
 
 /* Returns an error text, or NULL. */
-static const char *parse_query(struct api_req *r, const struct resource **out, uint64_t *limit)
+static const char *parse_completion_query(struct api_req *r,
+                                          const struct resource **out,
+                                          uint64_t *limit)
 {
     for (size_t i = 0; i < sizeof resources / sizeof *resources; i++) {
         *out = &resources[i];
@@ -93,7 +95,7 @@ void complete_find(struct api_req *r, struct api_resource *res)
 {
     const struct resource *resource;
     uint64_t limit;
-    if (handler_params_ok(res, parse_query(r, &resource, &limit))) {
+    if (handler_params_ok(res, parse_completion_query(r, &resource, &limit))) {
         handler_depend(r, res, resource->watch, slice_of(NULL, 0));
     }
 }
@@ -103,7 +105,8 @@ void complete_render(struct api_req *r, struct buf *out)
     const struct resource *resource;
     uint64_t limit = 0;
     struct json j = json_to(out);
-    (void)parse_query(r, &resource, &limit); /* complete_find() has validated the parameters */
+    (void)parse_completion_query(r, &resource,
+                                 &limit); /* complete_find() has validated the parameters */
     json_arr(&j);
     resource->complete(r, listing_param(r, "q"), limit, &j);
     json_arr_end(&j);

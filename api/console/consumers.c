@@ -31,7 +31,10 @@ static bool name_is_visible(const struct api_req *r, const struct demand_row *ro
            acl_may(r->acl, resources[row->by], slice_str(row->name), ACL_READ);
 }
 
-static void add_row(struct buf *rows, const struct demand_row *row, struct slice name, bool service)
+static void add_consumer(struct buf *rows,
+                         const struct demand_row *row,
+                         struct slice name,
+                         bool service)
 {
     const struct consumer_row out = {.name = name,
                                      .is_service = service,
@@ -54,11 +57,11 @@ static void add_consumers(struct api_req *r, uint64_t subject, struct buf *rows)
     const size_t n = view == NULL ? 0 : demand_find(view, subject, &row);
     for (size_t i = 0; i < n && i < CONSUMERS_SHOWN_MAX; i++) {
         if (name_is_visible(r, &row[i])) {
-            add_row(rows, &row[i], slice_str(row[i].name), row[i].by == DEMAND_BY_SERVICE);
+            add_consumer(rows, &row[i], slice_str(row[i].name), row[i].by == DEMAND_BY_SERVICE);
         } else {
             struct buf *address = api_buf(r);
             demand_add_address(address, row[i].address);
-            add_row(rows, &row[i], buf_slice(address), false);
+            add_consumer(rows, &row[i], buf_slice(address), false);
         }
     }
 }
@@ -101,7 +104,7 @@ unsigned dependencies_of(struct api_req *r, struct slice service, const struct c
         const struct demand_row *row = &view->rows[positions[i]];
         if (row->by == DEMAND_BY_SERVICE && row->service != NULL &&
             acl_may(r->acl, ACL_SERVICE, slice_str(row->service), ACL_READ)) {
-            add_row(rows, row, slice_str(row->service), true);
+            add_consumer(rows, row, slice_str(row->service), true);
         }
     }
     return finish_rows(rows, out);
@@ -109,7 +112,7 @@ unsigned dependencies_of(struct api_req *r, struct slice service, const struct c
 
 /* Writes the names of the included or the missing servers. As in agent/members, a name needs
  * node:read. Returns the number of such servers, with the hidden ones. */
-static unsigned put_servers(struct api_req *r, struct json *j, const char *key, bool included)
+static unsigned put_server_names(struct api_req *r, struct json *j, const char *key, bool included)
 {
     const struct demand_view *view = lookups_of(r);
     unsigned n = 0;
@@ -134,8 +137,8 @@ void consumers_put_scope(struct api_req *r, struct json *j)
     json_key(j, "Lookups");
     json_obj(j);
     json_put_bool(j, "Available", view != NULL);
-    (void)put_servers(r, j, "Servers", true);
-    const unsigned missing = put_servers(r, j, "Missing", false);
+    (void)put_server_names(r, j, "Servers", true);
+    const unsigned missing = put_server_names(r, j, "Missing", false);
     json_put_bool(j, "Complete", view != NULL && view->merged && missing == 0 && !view->truncated);
     json_put_bool(j, "Truncated", view != NULL && view->truncated);
     json_put_ms(j, "Updated", view != NULL ? view->updated_s * 1000 : 0);

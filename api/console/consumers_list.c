@@ -11,7 +11,7 @@ static void lookups_find(struct api_req *r, struct api_resource *res)
 }
 
 /* Gets the health of the service that @row names. Returns false if there is no visible one. */
-static bool health_of(struct api_req *r, const struct consumer_row *row, struct view *out)
+static bool consumer_health(struct api_req *r, const struct consumer_row *row, struct view *out)
 {
     const struct health_service *service =
         row->is_service ? health_snapshot_find(health_request_snapshot(r), row->name) : NULL;
@@ -25,7 +25,7 @@ static void add_rows(struct api_req *r,
 {
     for (size_t i = 0; i < n; i++) {
         struct view health;
-        const bool known = health_of(r, &rows[i], &health);
+        const bool known = consumer_health(r, &rows[i], &health);
         const struct listing_cell cells[] = {
             {.text = rows[i].name},
             {.text = slice_str(rows[i].how)},
@@ -36,12 +36,12 @@ static void add_rows(struct api_req *r,
     }
 }
 
-static void write_row(struct api_req *r, const void *data, struct json *j)
+static void write_consumer(struct api_req *r, const void *data, struct json *j)
 {
     const struct consumer_row *row = data;
     const bool dependency = slice_is(r->tail, listing_dependencies.name);
     struct view health;
-    const bool known = health_of(r, row, &health);
+    const bool known = consumer_health(r, row, &health);
     json_obj(j);
     json_put_str(j, dependency ? "Service" : "Reader", row->name);
     json_put_cstr(j, "How", row->how);
@@ -84,7 +84,7 @@ const struct listing_kind listing_consumers = {
     .row_size = sizeof(struct consumer_row),
     .find = lookups_find,
     .each = consumers_each,
-    .write = write_row,
+    .write = write_consumer,
 };
 
 const struct listing_kind listing_dependencies = {
@@ -97,5 +97,5 @@ const struct listing_kind listing_dependencies = {
     .row_size = sizeof(struct consumer_row),
     .find = lookups_find,
     .each = dependencies_each,
-    .write = write_row,
+    .write = write_consumer,
 };

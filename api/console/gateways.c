@@ -69,7 +69,8 @@ static int64_t synced_ns(const struct gateway_record *gateway)
 }
 
 /* Counts the enabled routes that have not changed since the index that the gateway runs. */
-static uint64_t count_routes(const struct route_table *table, const struct gateway_record *gateway)
+static uint64_t count_gateway_routes(const struct route_table *table,
+                                     const struct gateway_record *gateway)
 {
     uint64_t index = 0;
     uint64_t n = 0;
@@ -96,7 +97,7 @@ void gateways_render(struct api_req *r, struct buf *out)
         json_raw(&j, gateways[i].raw[REPORT_FORMAT]);
         json_put_cstr(&j, "State", gateway_state_names[state]);
         json_put_ms(&j, "Synced", synced_ns(&gateways[i]) / 1000000);
-        json_put_u64(&j, "Routes", count_routes(table, &gateways[i]));
+        json_put_u64(&j, "Routes", count_gateway_routes(table, &gateways[i]));
         json_put_cstr(&j, "Error", gateways_problem(r, &gateways[i], state));
         json_obj_end(&j);
     }

@@ -42,11 +42,11 @@ static void instances_find(struct api_req *r, struct api_resource *res)
 }
 
 /* @address is scratch space. */
-static void add_row(struct api_req *r,
-                    struct listing *l,
-                    const struct reg_service *s,
-                    const struct transitions *transitions,
-                    struct buf *address)
+static void add_instance_row(struct api_req *r,
+                             struct listing *l,
+                             const struct reg_service *s,
+                             const struct transitions *transitions,
+                             struct buf *address)
 {
     struct reg_node node;
     if (!reg_node_find(r->reader, s->node, &node)) {
@@ -94,7 +94,7 @@ static void instances_each(struct api_req *r, struct listing *l)
     }
     while (reg_instances_next(&it, &s)) {
         if (service.len == 0 || node.len == 0 || slice_ieq(s.node, node)) {
-            add_row(r, l, &s, transitions, address);
+            add_instance_row(r, l, &s, transitions, address);
         }
     }
     reg_iter_end(&it);
@@ -220,7 +220,7 @@ static void instances_write(struct api_req *r, const void *data, struct json *j)
     struct buf *address = api_buf(r);
     if (!reg_service_find(r->reader, row->node, row->id, &s) ||
         !reg_node_find(r->reader, row->node, &node)) {
-        return; /* add_row() found both in the same transaction */
+        return; /* add_instance_row() found both in the same transaction */
     }
     reg_condition(r->reader, &s, &condition);
     location_address(address, &s, &node);

@@ -29,7 +29,7 @@ void kv_search_find(struct api_req *r, struct api_resource *res)
 }
 
 /* Returns the first occurrence of the non-empty @query in @text, or NULL. */
-static const char *find_text(struct slice text, struct slice query)
+static const char *find_search_text(struct slice text, struct slice query)
 {
     const char first = slice_lower(query.p[0]);
     for (size_t i = 0; i + query.len <= text.len; i++) {
@@ -85,8 +85,8 @@ void kv_search_render(struct api_req *r, struct buf *out)
         }
         searched++;
         bytes += entry.value.len;
-        const bool in_key = find_text(entry.key, query) != NULL;
-        const char *match = in_key ? NULL : find_text(entry.value, query);
+        const bool in_key = find_search_text(entry.key, query) != NULL;
+        const char *match = in_key ? NULL : find_search_text(entry.value, query);
         if (in_key || match != NULL) {
             limit--;
             json_obj(&j);

@@ -78,11 +78,11 @@ static bool parse_sort(const struct api_req *r, struct listing *l, struct buf *e
     return sort.len == 0 || l->column >= 0;
 }
 
-static bool parse_number(const struct api_req *r,
-                         const char *name,
-                         unsigned max,
-                         uint64_t *out,
-                         struct buf *error)
+static bool parse_listing_number(const struct api_req *r,
+                                 const char *name,
+                                 unsigned max,
+                                 uint64_t *out,
+                                 struct buf *error)
 {
     const struct slice value = listing_param(r, name);
     buf_reset(error);
@@ -96,8 +96,8 @@ static bool parse_request(const struct api_req *r, struct listing *l, struct buf
     *l = (struct listing){.column = -1, .limit = LISTING_LIMIT};
     search_terms_parse(&l->terms, listing_param(r, "q"));
     return parse_kind(r, l, error) && parse_sort(r, l, error) &&
-           parse_number(r, "limit", LISTING_LIMIT_MAX, &l->limit, error) &&
-           parse_number(r, "offset", INT32_MAX, &l->offset, error);
+           parse_listing_number(r, "limit", LISTING_LIMIT_MAX, &l->limit, error) &&
+           parse_listing_number(r, "offset", INT32_MAX, &l->offset, error);
 }
 
 void listing_find(struct api_req *r, struct api_resource *res)
@@ -140,7 +140,7 @@ static bool is_digit(struct slice s, size_t i)
 }
 
 /* Advance *@i over leading zeros, and return the end of the number. */
-static size_t scan_number(struct slice s, size_t *i)
+static size_t scan_digit_run(struct slice s, size_t *i)
 {
     while (s.p[*i] == '0' && is_digit(s, *i + 1)) {
         (*i)++;
@@ -159,8 +159,8 @@ static int compare_natural(struct slice a, struct slice b)
     size_t k = 0;
     while (i < a.len && k < b.len) {
         if (is_digit(a, i) && is_digit(b, k)) {
-            const size_t i_end = scan_number(a, &i);
-            const size_t k_end = scan_number(b, &k);
+            const size_t i_end = scan_digit_run(a, &i);
+            const size_t k_end = scan_digit_run(b, &k);
             if (i_end - i != k_end - k) {
                 return i_end - i < k_end - k ? -1 : 1;
             }

@@ -89,7 +89,7 @@ static struct slice node_meta(const struct reg_node *n, const char *key)
     return value;
 }
 
-static void add_row(const struct api_req *r, struct listing *l, const struct node_row *n)
+static void add_node_row(const struct api_req *r, struct listing *l, const struct node_row *n)
 {
     const struct listing_cell cells[] = {
         {.text = n->node.name},
@@ -130,7 +130,7 @@ static void nodes_each(struct api_req *r, struct listing *l)
         }
         join_snapshot(r, rows.items, &by_name);
         for (size_t i = 0; i < rows.len; i++) {
-            add_row(r, l, &rows.items[i]);
+            add_node_row(r, l, &rows.items[i]);
         }
     }
     hash_index_fini(&by_name);

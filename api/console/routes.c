@@ -45,7 +45,7 @@ static struct slice search_text(const struct reg_route *route, struct buf *text)
 }
 
 /* Gets the health of the route's service. Returns false if the caller can see no instance. */
-static bool health_of(struct api_req *r, const struct reg_route *route, struct view *out)
+static bool route_service_health(struct api_req *r, const struct reg_route *route, struct view *out)
 {
     const struct health_service *service =
         health_snapshot_find(health_request_snapshot(r), route->service);
@@ -72,7 +72,7 @@ static void routes_each(struct api_req *r, struct listing *l)
             continue;
         }
         struct view health;
-        const bool counted = listing_is_by(r, "Healthy") && health_of(r, route, &health);
+        const bool counted = listing_is_by(r, "Healthy") && route_service_health(r, route, &health);
         row.route = route;
         row.order = i + 1;
         row.conflict = conflicts[i];
@@ -94,7 +94,7 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
     const struct route_row *row = data;
     const uint64_t changed = row->route->modify_index;
     struct view health;
-    const bool visible = health_of(r, row->route, &health);
+    const bool visible = route_service_health(r, row->route, &health);
     const struct reg_author author = reg_author_of(r->reader, changed);
     json_obj(j);
     route_members_json(j, row->route);

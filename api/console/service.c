@@ -79,7 +79,7 @@ static void services_find(struct api_req *r, struct api_resource *res)
     res->keep_ms = LOOKUPS_KEEP_MS;
 }
 
-static void add_row(struct api_req *r, struct listing *l, const struct view *v)
+static void add_service_row(struct api_req *r, struct listing *l, const struct view *v)
 {
     const struct service_row row = {*v, service_matching_tags(r, v->service->name)};
     struct service_consumers consumers = {0};
@@ -115,7 +115,7 @@ static void services_each(struct api_req *r, struct listing *l)
     }
     for (const struct view *v = views; v < views + n; v++) {
         if (!only_bad || v->state != REG_IS_PASSING || service_flaps(r, v, now_ms) > 0) {
-            add_row(r, l, v);
+            add_service_row(r, l, v);
         }
     }
     free(views);

@@ -19,10 +19,10 @@ static void sessions_find(struct api_req *r, struct api_resource *res)
     handler_depend(r, res, REG_W_KVS, none);
 }
 
-static void add_row(struct api_req *r,
-                    struct listing *l,
-                    struct slice key,
-                    const struct reg_session *s)
+static void add_session_row(struct api_req *r,
+                            struct listing *l,
+                            struct slice key,
+                            const struct reg_session *s)
 {
     const struct slice node = listing_param(r, "node");
     const struct session_row row = {key, *s};
@@ -53,7 +53,7 @@ static void add_sessions_without_lock(struct api_req *r, struct listing *l, cons
     reg_sessions(r->reader, &it);
     while (reg_sessions_next(&it, &s)) {
         if (n == 0 || bsearch(&s.id, held->p, n, sizeof(struct slice), compare_ids) == NULL) {
-            add_row(r, l, slice_of(NULL, 0), &s);
+            add_session_row(r, l, slice_of(NULL, 0), &s);
         }
     }
     reg_iter_end(&it);
@@ -69,7 +69,7 @@ static void sessions_each(struct api_req *r, struct listing *l)
     reg_held(r->reader, &it);
     while (reg_held_next(&it, &e)) {
         if (key_listing_includes(&listing, e.key) && reg_session_find(r->reader, e.session, &s)) {
-            add_row(r, l, e.key, &s);
+            add_session_row(r, l, e.key, &s);
             buf_add(held, &s.id, sizeof s.id);
         }
     }

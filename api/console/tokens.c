@@ -13,7 +13,7 @@
 
 static const struct slice none = {NULL, 0};
 
-static void acl_list_find(struct api_req *r, struct api_resource *res)
+static void acl_listing_find(struct api_req *r, struct api_resource *res)
 {
     handler_depend(r, res, REG_W_ACL_TOKENS, none);
     handler_depend(r, res, REG_W_ACL_POLICIES, none);
@@ -63,7 +63,9 @@ struct token_row {
 };
 
 /* Returns a text such as "on-call, role billing, service web", which lives as long as @r. */
-static struct slice summarize(struct api_req *r, const struct sources *sources, struct buf *text)
+static struct slice summarize_permissions(struct api_req *r,
+                                          const struct sources *sources,
+                                          struct buf *text)
 {
     static const char *const labels[] = {"", "role ", "service ", "node ", ""};
     buf_reset(text);
@@ -100,7 +102,7 @@ static void tokens_each(struct api_req *r, struct listing *l)
             continue;
         }
         row.description = t->description.len > 0 ? t->description : t->name;
-        row.summary = summarize(r, &sources, text);
+        row.summary = summarize_permissions(r, &sources, text);
         row.used_s =
             reg_read_is_historical(r->reader) ? 0 : acl_used_last(r->server->acl->used, t->id);
         const struct listing_cell cells[] = {{.text = row.description}, {.text = t->id},
@@ -148,7 +150,7 @@ const struct listing_kind listing_tokens = {
                 {"AuthMethod", false}},
     .sort = "Description",
     .row_size = sizeof(struct token_row),
-    .find = acl_list_find,
+    .find = acl_listing_find,
     .each = tokens_each,
     .write = tokens_write,
 };
@@ -241,7 +243,7 @@ const struct listing_kind listing_policies = {
     .columns = {{"Name", false}, {"Description", false}, {"", false}, {"Tokens", true}},
     .sort = "Name",
     .row_size = sizeof(struct policy_row),
-    .find = acl_list_find,
+    .find = acl_listing_find,
     .each = policies_each,
     .write = policies_write,
 };

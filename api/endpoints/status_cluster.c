@@ -48,7 +48,7 @@ static bool is_server_at(struct reg_reader *reader,
 
 /* Returns the name of @server, or an empty slice. The name of a server that has not connected since
  * this server started comes from the catalog, and is valid until the open read ends. */
-static struct slice server_name(struct reg_reader *reader, const struct reg_server *server)
+static struct slice visible_server_name(struct reg_reader *reader, const struct reg_server *server)
 {
     struct slice name = slice_str(server->name);
     if (name.len > 0) {
@@ -78,7 +78,7 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
         if (!server->configured && !server->self) {
             continue;
         }
-        const struct slice name = server_name(r->reader, server);
+        const struct slice name = visible_server_name(r->reader, server);
         const bool visible = is_operator || acl_may(r->acl, ACL_NODE, name, ACL_READ);
         json_obj(j);
         json_put_str(j, "Name", visible ? name : SLICE_LIT(""));

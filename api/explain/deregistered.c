@@ -61,10 +61,10 @@ enum deregistered_cause deregistered_cause(struct reg_reader *rd,
 }
 
 /* Returns true if @s is among the first @n of @found, or is registered again. */
-static bool is_known(struct reg_reader *rd,
-                     const struct instance *found,
-                     unsigned n,
-                     const struct reg_service *s)
+static bool deregistered_is_known(struct reg_reader *rd,
+                                  const struct instance *found,
+                                  unsigned n,
+                                  const struct reg_service *s)
 {
     struct reg_service current;
     for (unsigned i = 0; i < n; i++) {
@@ -92,7 +92,7 @@ static unsigned find_instances(struct api_req *r,
     for (unsigned i = 0;
          i < CHANGES_MAX && n < FOUND_MAX && reg_changelog_next(log, &c) && c.ms >= since_ms; i++) {
         const struct reg_service *s = &c.before.service;
-        if (c.exists || is_known(r->reader, (const void *)list->p, n, s)) {
+        if (c.exists || deregistered_is_known(r->reader, (const void *)list->p, n, s)) {
             continue;
         }
         reg_changelog_read_after(log); /* the author has the name of that time */

@@ -87,7 +87,7 @@ static const char *compare_with_dns(struct api_req *r,
                  "records.";
 }
 
-static void resolve(struct api_req *r)
+static void resolve_test_query(struct api_req *r)
 {
     struct api_dns_query query = {.acl = r->acl};
     (void)api_param(r, "type", &query.type); /* optional */
@@ -126,5 +126,5 @@ static void resolve(struct api_req *r)
 
 void console_dns_get(struct api_req *r)
 {
-    api_await_read(r, resolve);
+    api_await_read(r, resolve_test_query);
 }

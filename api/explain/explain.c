@@ -37,7 +37,7 @@ static bool select_gateway(struct explain *x, struct slice name)
 }
 
 /* Returns an error text, or NULL. */
-static const char *parse_query(struct api_req *r, struct explain *x)
+static const char *parse_explain_query(struct api_req *r, struct explain *x)
 {
     struct slice value;
     *x = (struct explain){.r = r, .format = SLICE_LIT("nginx")};
@@ -84,7 +84,7 @@ void explain_find(struct api_req *r, struct api_resource *res)
     struct explain *x = r->user = api_alloc(r, sizeof *x);
     struct slice accessor = none;
     (void)api_param(r, "accessor", &accessor); /* optional */
-    if (!handler_params_ok(res, parse_query(r, x)) ||
+    if (!handler_params_ok(res, parse_explain_query(r, x)) ||
         !api_find_allowed(res, api_denial(r, ACL_SERVICE, x->service, ACL_READ)) ||
         (accessor.len > 0 && !api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ)))) {
         return;
@@ -126,7 +126,7 @@ struct summary {
     unsigned n_tags;
 };
 
-static int compare_tags(const void *a, const void *b)
+static int compare_tag_names(const void *a, const void *b)
 {
     return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
@@ -147,14 +147,14 @@ static void collect_tags(struct summary *out, struct reg_list tags)
     struct slice tag;
     for (struct rd it = reg_list_iter(tags);
          out->n_tags < TAGS_SHOWN && reg_list_next(&it, &tag);) {
-        if (bsearch(&tag, out->tags, out->n_tags, sizeof tag, compare_tags) == NULL) {
+        if (bsearch(&tag, out->tags, out->n_tags, sizeof tag, compare_tag_names) == NULL) {
             out->tags[out->n_tags++] = tag;
-            qsort(out->tags, out->n_tags, sizeof tag, compare_tags);
+            qsort(out->tags, out->n_tags, sizeof tag, compare_tag_names);
         }
     }
 }
 
-static void summarize(const struct explain *x, struct summary *out)
+static void summarize_explanation(const struct explain *x, struct summary *out)
 {
     struct reg_service s;
     struct reg_iter it;
@@ -306,7 +306,7 @@ void explain_render(struct api_req *r, struct buf *out)
     if (x->interface == EXPLAIN_GATEWAY) {
         explain_load_gateways(x);
     }
-    summarize(x, &summary);
+    summarize_explanation(x, &summary);
     out->failed = out->failed || !buf_ok(summary.rows);
     json_obj(&j);
     json_put_str(&j, "Service", x->service);

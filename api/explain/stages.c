@@ -136,7 +136,7 @@ struct explain_result explain_evaluate(const struct explain *x, const struct reg
 
 /* ---- descriptions ---- */
 
-static void describe(struct explain_result *out, const char *why, const char *fix)
+static void describe_stage(struct explain_result *out, const char *why, const char *fix)
 {
     out->why = slice_str(why);
     out->fix = fix;
@@ -167,51 +167,54 @@ static void describe_denial(const struct explain *x, struct explain_result *out)
                                       acl_resource_name(rule.resource), SLICE_ARGS(rule.name));
     if (x->dns_problem != NULL) {
         /* A rule for the anonymous or default token would also apply to HTTP clients. */
-        describe(out, handler_printf(x->r, "DNS has no valid token and %s", lack), x->dns_problem);
+        describe_stage(out, handler_printf(x->r, "DNS has no valid token and %s", lack),
+                       x->dns_problem);
         out->command = "rollcall acl set-agent-token dns \"$DNS_TOKEN\"";
         return;
     }
     struct buf *text = api_buf(x->r);
     acl_rule_format(&rule, text);
-    describe(out, handler_printf(x->r, "token \"%.*s\" %s", SLICE_ARGS(x->token_name), lack),
-             "Add this rule to a policy of that token.");
+    describe_stage(out, handler_printf(x->r, "token \"%.*s\" %s", SLICE_ARGS(x->token_name), lack),
+                   "Add this rule to a policy of that token.");
     out->command = handler_printf(x->r, "%.*s", SLICE_ARGS(*text));
 }
 
 static void describe_address(const struct explain *x, struct explain_result *out)
 {
     if (x->interface == EXPLAIN_DNS && !is_dns_label(x->service)) {
-        describe(
+        describe_stage(
             out, "DNS cannot resolve a service name that contains dots or is longer than 63 bytes",
             "Register the service with a name of letters, digits and \"-\", or use the HTTP API.");
     } else if (out->address.len == 0) {
-        describe(out, NO_ADDRESS, "Register the instance with an Address.");
+        describe_stage(out, NO_ADDRESS, "Register the instance with an Address.");
     } else if (x->interface == EXPLAIN_GATEWAY && out->service->port <= 0) {
-        describe(out, "the instance has no port", "Register the instance with a Port.");
+        describe_stage(out, "the instance has no port", "Register the instance with a Port.");
     } else {
         const int shown =
             out->address.len < ADDRESS_SHOWN_MAX ? (int)out->address.len : ADDRESS_SHOWN_MAX;
-        describe(out,
-                 handler_printf(x->r, "address \"%.*s\" is neither an IP address nor a host name",
-                                shown, out->address.p),
-                 "Register the instance with an Address such as 10.0.0.5.");
+        describe_stage(
+            out,
+            handler_printf(x->r, "address \"%.*s\" is neither an IP address nor a host name", shown,
+                           out->address.p),
+            "Register the instance with an Address such as 10.0.0.5.");
     }
 }
 
 static void describe_route(const struct explain *x, struct explain_result *out)
 {
     if (x->n_routes == 0) {
-        describe(out, "the service publishes no route",
-                 "Add a route to the service metadata, such as \"route-web\": \"GET /web/*\".");
+        describe_stage(
+            out, "the service publishes no route",
+            "Add a route to the service metadata, such as \"route-web\": \"GET /web/*\".");
         return;
     }
     int32_t port;
     const struct reg_route *route = &x->routes[0].route;
-    describe(out,
-             handler_printf(x->r, "route %.*s%s cannot be used: %s", SLICE_ARGS(route->path),
-                            route->match == ROUTE_PREFIX ? "*" : "",
-                            route_obstacle(&x->routes[0], out->service, &port)),
-             "Change the route, or the options that generate the gateway configuration.");
+    describe_stage(out,
+                   handler_printf(x->r, "route %.*s%s cannot be used: %s", SLICE_ARGS(route->path),
+                                  route->match == ROUTE_PREFIX ? "*" : "",
+                                  route_obstacle(&x->routes[0], out->service, &port)),
+                   "Change the route, or the options that generate the gateway configuration.");
     out->command =
         handler_printf(x->r, "rollcall routes list -service=%s", remedy_quote(x->r, x->service));
 }
@@ -220,10 +223,10 @@ static void describe_gateway(const struct explain *x, struct explain_result *out
 {
     const struct gateway_record *gateway = out->gateway;
     const enum gateway_state state = gateway_record_state(gateway, clock_wall_ns());
-    describe(out,
-             handler_printf(x->r, "%.*s %s", SLICE_ARGS(gateway->name),
-                            gateways_problem(x->r, gateway, state)),
-             "Check that the gateway is running.");
+    describe_stage(out,
+                   handler_printf(x->r, "%.*s %s", SLICE_ARGS(gateway->name),
+                                  gateways_problem(x->r, gateway, state)),
+                   "Check that the gateway is running.");
     out->command = "rollcall routes gateways";
     if (state == GATEWAY_REFUSED) {
         out->fix =
@@ -237,7 +240,7 @@ static void describe_gateway(const struct explain *x, struct explain_result *out
     }
 }
 
-static bool is_local(struct slice address)
+static bool stage_is_local(struct slice address)
 {
     return url_is_loopback(address) || slice_is(address, "0.0.0.0") || slice_is(address, "::");
 }
@@ -246,19 +249,19 @@ static void describe_returned(const struct explain *x, struct explain_result *ou
 {
     const unsigned step = reg_warmup_step(x->r->reader, out->service);
     if (out->address.len == 0) {
-        describe(out, "clients cannot connect: " NO_ADDRESS,
-                 "Register the instance with an Address.");
-    } else if (is_local(out->address) && !is_local(slice_str(x->r->server->address))) {
-        describe(
+        describe_stage(out, "clients cannot connect: " NO_ADDRESS,
+                       "Register the instance with an Address.");
+    } else if (stage_is_local(out->address) && !stage_is_local(slice_str(x->r->server->address))) {
+        describe_stage(
             out,
             handler_printf(x->r, "address %.*s is local, so each client connects to its own host",
                            SLICE_ARGS(out->address)),
             "Register the instance with an address that other hosts can reach.");
     } else if (x->interface != EXPLAIN_HTTP && step < WARMUP_STEPS) {
-        describe(out,
-                 handler_printf(x->r, "warming up: the instance has %u/%d of its weight", step,
-                                (int)WARMUP_STEPS),
-                 "No action is needed: the weight increases automatically.");
+        describe_stage(out,
+                       handler_printf(x->r, "warming up: the instance has %u/%d of its weight",
+                                      step, (int)WARMUP_STEPS),
+                       "No action is needed: the weight increases automatically.");
     }
 }
 

@@ -36,7 +36,7 @@ static const struct {
     {"unsupported", "runs a release that cannot erase files"},
 };
 
-static const char *key_of(const char *arg)
+static const char *purge_key_of(const char *arg)
 {
     return arg[0] == '/' ? arg + 1 : arg;
 }
@@ -144,7 +144,8 @@ static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t 
     } else {
         struct buf out = BUF_INIT;
         for (int i = 0; i < call->n_args; i++) {
-            escape_line(&out, "Success! Purged key and its history: %s", key_of(call->args[i]));
+            escape_line(&out, "Success! Purged key and its history: %s",
+                        purge_key_of(call->args[i]));
         }
         status = cli_print(&out);
         buf_fini(&out);
@@ -159,7 +160,7 @@ static int kv_purge_run(struct cli_call *call)
     int64_t timeout_ns = TIMEOUT_DEFAULT_NS;
     bool missing = call->n_args == 0;
     for (int i = 0; i < call->n_args; i++) {
-        missing = missing || key_of(call->args[i])[0] == '\0';
+        missing = missing || purge_key_of(call->args[i])[0] == '\0';
         if (i > 0 && call->args[i][0] == '-') { /* never delete a key for a misplaced option */
             return cli_misuse(call, "Error! Options must precede the keys: %s", call->args[i]);
         }
@@ -175,7 +176,7 @@ static int kv_purge_run(struct cli_call *call)
     json_t *response = NULL;
     int status = 0;
     for (int i = 0; i < call->n_args; i++) {
-        const char *key = key_of(call->args[i]);
+        const char *key = purge_key_of(call->args[i]);
         struct errmsg error;
         if (delete_at(call, "/v1/kv/", key, &response, &error) != 0 ||
             delete_at(call, "/v1/x/kv-history/", key, &response, &error) != 0) {

@@ -57,7 +57,7 @@ static void add_text(struct grant *g, struct slice text, struct slice name)
 }
 
 /* Records @source as the origin of the rules that were added since the previous source. */
-static void add_source(struct grant *g, struct acl_source source)
+static void add_grant_source(struct grant *g, struct acl_source source)
 {
     if (g->sources != NULL) {
         source.role = g->role;
@@ -97,11 +97,11 @@ static void add_policies(struct grant *g, struct reg_list ids)
         if (applies) {
             add_text(g, p.rules, p.name);
         }
-        add_source(g, (struct acl_source){.kind = ACL_SOURCE_POLICY,
-                                          .name = p.name,
-                                          .policy = p.name,
-                                          .datacenter_list = p.datacenters,
-                                          .applies = applies});
+        add_grant_source(g, (struct acl_source){.kind = ACL_SOURCE_POLICY,
+                                                .name = p.name,
+                                                .policy = p.name,
+                                                .datacenter_list = p.datacenters,
+                                                .applies = applies});
     }
 }
 
@@ -122,7 +122,7 @@ static void add_template(struct grant *g, struct acl_source source, struct slice
         }
         buf_fini(&text);
     }
-    add_source(g, source);
+    add_grant_source(g, source);
 }
 
 /* What tokens and roles have in common. */
@@ -174,8 +174,8 @@ int acl_grant_sources(struct reg_reader *rd,
     while (reg_list_next(&it, &id)) {
         if (reg_acl_find(rd, REG_ACL_ROLE, id, &role)) {
             g.role = slice_of(NULL, 0);
-            add_source(&g, (struct acl_source){
-                               .kind = ACL_SOURCE_ROLE, .name = role.name, .applies = true});
+            add_grant_source(&g, (struct acl_source){
+                                     .kind = ACL_SOURCE_ROLE, .name = role.name, .applies = true});
             g.role = role.name;
             add_links(&g, &role);
         }

@@ -17,7 +17,7 @@ enum { SERVICES_MAX = 4000, SESSION_CHECKS_MAX = 500 };
 static const struct slice none = {NULL, 0};
 
 /* Build the prefix of all keys of @node. */
-static void node_prefix(struct key *k, struct slice node)
+static void node_key_prefix(struct key *k, struct slice node)
 {
     key_reset(k);
     key_name(k, node);
@@ -68,7 +68,7 @@ static void delete_node_checks(struct reg *r, struct slice node)
     struct buf statuses = BUF_INIT;
     struct key k;
     list_statuses(r, node, &statuses);
-    node_prefix(&k, node);
+    node_key_prefix(&k, node);
     if (range_tombstone_add(r, T_CHECKS, key_slice(&k))) {
         index_bump(r, REG_W_CHECKS, none);
         r->state.gone[REG_W_SERVICE_CHECKS] = r->state.index;
@@ -116,7 +116,7 @@ static void merge_node_routes(struct reg *r, struct slice node)
     struct reg_service s;
     const uint64_t routes = tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS);
     const unsigned max = routes < SERVICES_MAX ? (unsigned)routes : SERVICES_MAX;
-    node_prefix(&k, node);
+    node_key_prefix(&k, node);
     if (live_count(r->tx, T_SERVICES, key_slice(&k), max + 1) > max) {
         merge_routes_in(r, T_ROUTES, node);
         merge_routes_in(r, T_ROUTE_ERRORS, node);
@@ -136,7 +136,7 @@ static void delete_node_services(struct reg *r, struct slice node)
     if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
         merge_node_routes(r, node);
     }
-    node_prefix(&k, node);
+    node_key_prefix(&k, node);
     if (range_tombstone_add(r, T_SERVICES, key_slice(&k))) {
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
@@ -151,7 +151,7 @@ bool lazy_delete_node(struct reg *r, struct slice node)
 {
     struct key k;
     const unsigned max = gc_inline_count_max(r, COST_CHECK_US);
-    node_prefix(&k, node);
+    node_key_prefix(&k, node);
     if (max == UINT32_MAX) {
         return false;
     }
@@ -190,7 +190,7 @@ static void list_checks_with_sessions(struct reg *r, const struct reg_service *s
     struct slice k;
     struct slice v;
     struct reg_check c;
-    node_prefix(&prefix, s->node);
+    node_key_prefix(&prefix, s->node);
     at = prefix;
     struct live l = live_begin(r->tx, T_SESSION_BY_CHECK, key_slice(&prefix));
     for (unsigned n = 0; n < SESSION_CHECKS_MAX && live_seek(&l, key_slice(&at), &k, &v); n++) {

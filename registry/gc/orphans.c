@@ -124,7 +124,7 @@ static struct batch scan_batch(struct reg *r,
 }
 
 /* Mark @scan as pending. An empty @resume starts it from the first row. */
-static void scan_store(struct reg *r, const struct scan *scan, struct slice resume)
+static void scan_mark_pending(struct reg *r, const struct scan *scan, struct slice resume)
 {
     struct buf row = BUF_INIT;
     buf_put_bytes(&row, resume);
@@ -154,7 +154,7 @@ static unsigned scan_continue(struct reg *r, const struct scan *scan)
         index_bump(r, REG_W_QUERIES, none); /* the session can have been invalidated just now */
     }
     if (batch.examined == ROWS_PER_BATCH) {
-        scan_store(r, scan, key_slice(&resume));
+        scan_mark_pending(r, scan, key_slice(&resume));
     } else {
         scan_end(r, scan);
     }
@@ -163,7 +163,7 @@ static unsigned scan_continue(struct reg *r, const struct scan *scan)
 
 void acl_orphans_start(struct reg *r, enum reg_acl_kind kind)
 {
-    scan_store(r, kind == REG_ACL_TOKEN ? &token_scan : &binding_scan, none);
+    scan_mark_pending(r, kind == REG_ACL_TOKEN ? &token_scan : &binding_scan, none);
 }
 
 void acl_orphans_cancel(struct reg *r)
@@ -193,7 +193,7 @@ void prepared_orphans_start(struct reg *r)
             index_bump(r, REG_W_QUERIES, none);
         }
     } else {
-        scan_store(r, &query_scan, none);
+        scan_mark_pending(r, &query_scan, none);
         index_bump(r, REG_W_QUERIES, none);
     }
 }

@@ -16,7 +16,7 @@ static const char table_letters[TABLE_COUNT] = {
     [T_SERVICES] = 's', [T_SESSION_BY_CHECK] = 'x', [T_SESSION_BY_NODE] = 'y'};
 
 /* Return the table of a tombstone's key, or TABLE_COUNT if the key is malformed. */
-static enum table table_of(struct slice key)
+static enum table tombstone_table_of(struct slice key)
 {
     const char *letter =
         key.len > 0 && key.p[0] != '\0' ? memchr(table_letters, key.p[0], TABLE_COUNT) : NULL;
@@ -24,7 +24,7 @@ static enum table table_of(struct slice key)
 }
 
 /* Build the key of the tombstone that ends at @to. One more byte always fits. */
-static void tombstone_key(struct key *k, enum table t, struct slice to)
+static void range_tombstone_key(struct key *k, enum table t, struct slice to)
 {
     assert(t < TABLE_COUNT);
     stored_must(to.len + 2 <= sizeof k->p ? 0 : E_CORRUPT, "range tombstone");
@@ -38,7 +38,7 @@ static void tombstone_key(struct key *k, enum table t, struct slice to)
 void range_tombstone_decode(struct slice key, struct slice value, struct range_tombstone *out)
 {
     struct rd in = rd_of(value);
-    out->table = table_of(key);
+    out->table = tombstone_table_of(key);
     out->index = rd_u64(&in);
     out->clock_ns = (int64_t)rd_u64(&in);
     gc_key_copy(&out->from, rd_bytes(&in));
@@ -52,7 +52,7 @@ bool range_tombstone_is_valid(struct slice key, struct slice value)
     (void)rd_u64(&in);
     (void)rd_u64(&in);
     const struct slice from = rd_bytes(&in);
-    return table_of(key) != TABLE_COUNT && rd_done(&in) && from.len <= KEY_SIZE &&
+    return tombstone_table_of(key) != TABLE_COUNT && rd_done(&in) && from.len <= KEY_SIZE &&
            key.len + 1 <= KEY_SIZE;
 }
 
@@ -80,7 +80,7 @@ bool range_tombstone_next(struct tx *tx,
     struct key from;
     struct slice k;
     struct slice v;
-    tombstone_key(&from, t, key);
+    range_tombstone_key(&from, t, key);
     from.p[from.len++] = '\0'; /* a range that ends at @key does not cover it */
     if (!gc_first_row(tx, T_RANGE_TOMBSTONES, key_slice(&from), &k, &v) || k.p[0] != from.p[0]) {
         return false;
@@ -127,7 +127,7 @@ static bool tombstone_put(struct reg *r,
     buf_put_u64(&row, (uint64_t)range->clock_ns);
     buf_put_bytes(&row, from);
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "range tombstone");
-    tombstone_key(&k, range->table, to);
+    range_tombstone_key(&k, range->table, to);
     tx_put(r->tx, T_RANGE_TOMBSTONES, key_slice(&k), buf_slice(&row));
     buf_fini(&row);
     state_set_lag(r, true);
@@ -157,7 +157,7 @@ bool range_tombstone_add(struct reg *r, enum table t, struct slice prefix)
 void range_tombstone_remove(struct reg *r, const struct range_tombstone *range)
 {
     struct key k;
-    tombstone_key(&k, range->table, key_slice(&range->to));
+    range_tombstone_key(&k, range->table, key_slice(&range->to));
     (void)tx_del(r->tx, T_RANGE_TOMBSTONES, key_slice(&k)); /* the caller found it */
 }
 

@@ -27,7 +27,7 @@ struct reg_acl_changelog {
     struct acl_version versions[2 * REG_ACL_CHANGELOG_MAX];
 };
 
-static int compare_newest_first(const void *a, const void *b)
+static int compare_acl_versions(const void *a, const void *b)
 {
     const struct acl_version *x = a;
     const struct acl_version *y = b;
@@ -36,11 +36,11 @@ static int compare_newest_first(const void *a, const void *b)
 
 static void keep_newest(struct reg_acl_changelog *log)
 {
-    qsort(log->versions, log->count, sizeof *log->versions, compare_newest_first);
+    qsort(log->versions, log->count, sizeof *log->versions, compare_acl_versions);
     log->count = MIN(log->count, REG_ACL_CHANGELOG_MAX);
 }
 
-static bool add_version(void *arg, struct slice key, uint64_t number, struct slice before)
+static bool add_acl_version(void *arg, struct slice key, uint64_t number, struct slice before)
 {
     struct reg_acl_changelog *log = arg;
     struct reg_acl token;
@@ -71,7 +71,7 @@ struct reg_acl_changelog *reg_acl_changelog(struct reg_reader *rd)
         log->kind = (enum reg_acl_kind)kind;
         log->scanned = 0;
         acl_kind_key(&prefix, log->kind);
-        mvcc_versions(rd->tx, T_ACL, key_slice(&prefix), history.from_index, add_version, log);
+        mvcc_versions(rd->tx, T_ACL, key_slice(&prefix), history.from_index, add_acl_version, log);
     }
     keep_newest(log);
     return log;

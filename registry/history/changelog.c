@@ -216,7 +216,7 @@ void reg_changelog_end(struct reg_changelog *log)
 /* ---- Step 1: the next index ---- */
 
 /* Append stored bytes to @key, leaving space for two separators. A snapshot can contain any key. */
-static void append(struct key *key, struct slice bytes)
+static void append_key_part(struct key *key, struct slice bytes)
 {
     for (size_t i = 0; i < bytes.len && key->len + 2 < sizeof key->p; i++) {
         key->p[key->len++] = bytes.p[i];
@@ -224,11 +224,13 @@ static void append(struct key *key, struct slice bytes)
 }
 
 /* Write to @out the key or prefix "service, @rest" of T_BY_NAME and T_BY_SERVICE. */
-static struct slice service_key(const struct reg_changelog *log, struct slice rest, struct key *out)
+static struct slice service_index_key(const struct reg_changelog *log,
+                                      struct slice rest,
+                                      struct key *out)
 {
     *out = log->service;
     key_separator(out);
-    append(out, rest);
+    append_key_part(out, rest);
     return key_slice(out);
 }
 
@@ -260,7 +262,7 @@ static bool add_node_source(void *arg, struct slice key, uint64_t number, struct
 static void add_node_sources(struct reg_changelog *log)
 {
     struct key storage;
-    const struct slice prefix = service_key(log, none, &storage);
+    const struct slice prefix = service_index_key(log, none, &storage);
     struct slice key;
     struct slice value;
     mvcc_versions(log->rd->tx, T_BY_NAME, prefix, log->first - 1, add_node_source, log);
@@ -398,7 +400,8 @@ static bool may_concern_service(struct reg_changelog *log, enum reg_kind kind, s
     struct key storage;
     const struct slice node = changelog_first_part(key);
     const enum table table = kind == REG_KIND_CHECK ? T_BY_SERVICE : T_BY_NAME;
-    if (kind != REG_KIND_NODE && mvcc_ever_existed(tx, table, service_key(log, key, &storage))) {
+    if (kind != REG_KIND_NODE &&
+        mvcc_ever_existed(tx, table, service_index_key(log, key, &storage))) {
         return true;
     }
     if (!log->with_nodes || kind != REG_KIND_CHECK) {
@@ -406,13 +409,13 @@ static bool may_concern_service(struct reg_changelog *log, enum reg_kind kind, s
     }
     /* In T_BY_INSTANCE, a node check has an empty service ID between the node and the check ID. */
     storage.len = 0;
-    append(&storage, node);
+    append_key_part(&storage, node);
     key_separator(&storage);
-    append(&storage, slice_from(key, node.len));
+    append_key_part(&storage, slice_from(key, node.len));
     return mvcc_ever_existed(tx, T_BY_INSTANCE, key_slice(&storage));
 }
 
-static void add_candidate(void *arg, enum table table, struct slice key)
+static void add_candidate_row(void *arg, enum table table, struct slice key)
 {
     struct reg_changelog *log = arg;
     const struct row_filter *rows = &log->rows;
@@ -429,16 +432,16 @@ static void add_candidate(void *arg, enum table table, struct slice key)
     }
 }
 
-static int compare_ascending(const void *a, const void *b)
+static int compare_candidates(const void *a, const void *b)
 {
     const struct candidate *x = a;
     const struct candidate *y = b;
     return x->kind != y->kind ? (int)x->kind - (int)y->kind : slice_cmp(x->key, y->key);
 }
 
-static int compare_descending(const void *a, const void *b)
+static int compare_candidates_descending(const void *a, const void *b)
 {
-    return compare_ascending(b, a);
+    return compare_candidates(b, a);
 }
 
 /* Advance to the next index and list its candidates. Returns false at the end. */
@@ -466,9 +469,9 @@ static bool next_index(struct reg_changelog *log)
         log->first = index + 1;
     }
     log->command =
-        mvcc_read_command(tx, index, log->scope != SCOPE_ROW ? add_candidate : NULL, log);
+        mvcc_read_command(tx, index, log->scope != SCOPE_ROW ? add_candidate_row : NULL, log);
     if (log->scope == SCOPE_ROW && index == written) {
-        add_candidate(log, changelog_tables[log->row_kind], key_slice(&log->rows.from));
+        add_candidate_row(log, changelog_tables[log->row_kind], key_slice(&log->rows.from));
         if (!log->backward) {
             log->row_indexes.len--;
         }
@@ -476,7 +479,7 @@ static bool next_index(struct reg_changelog *log)
     if (index == lazy) {
         struct row_filter rows = log->rows;
         rows.kinds &= (log->kinds & REG_CHANGELOG_NOTED) != 0 ? ~0U : log->kinds;
-        tombstone_events_expand(&log->tombstones, tx, index, &rows, add_candidate, log);
+        tombstone_events_expand(&log->tombstones, tx, index, &rows, add_candidate_row, log);
     }
     struct rd keys = rd_of(buf_slice(&log->keys));
     for (size_t i = 0; i < log->candidates.len; i++) {
@@ -484,7 +487,7 @@ static bool next_index(struct reg_changelog *log)
     }
     if (log->candidates.len > 1) {
         qsort(log->candidates.items, log->candidates.len, sizeof(struct candidate),
-              log->backward ? compare_ascending : compare_descending);
+              log->backward ? compare_candidates : compare_candidates_descending);
     }
     return true;
 }
@@ -503,7 +506,7 @@ static bool concerns_service(struct reg_changelog *log,
         key_name(&key, service);
         return slice_eq(key_slice(&key), key_slice(&log->service));
     }
-    service_key(log, changelog_first_part(row->key), &key);
+    service_index_key(log, changelog_first_part(row->key), &key);
     key_separator(&key);
     move_reader(log, index);
     return log->with_nodes && live_any(log->rd->tx, T_BY_NAME, key_slice(&key));
@@ -582,7 +585,7 @@ bool reg_changelog_next(struct reg_changelog *log, struct reg_change *out)
         tx_mvcc_release(log->rd->tx, log->mark);
         if (log->candidates.len > 0) {
             const struct candidate *row = &log->candidates.items[--log->candidates.len];
-            const bool repeated = log->candidates.len > 0 && compare_ascending(row, row - 1) == 0;
+            const bool repeated = log->candidates.len > 0 && compare_candidates(row, row - 1) == 0;
             found = !repeated && read_change(log, row, out);
         }
     }

@@ -138,7 +138,7 @@ static void add_record(struct batch *batch, struct slice row, struct slice servi
     }
 }
 
-static void add_row(struct batch *batch, enum table table, struct slice key)
+static void index_add_row(struct batch *batch, enum table table, struct slice key)
 {
     struct reg_change change;
     enum reg_kind kind;
@@ -176,7 +176,7 @@ static int compare_postings(const void *a, const void *b)
                                     : (x->number < y->number) - (x->number > y->number);
 }
 
-static void put_row(struct batch *batch, struct slice subject, uint64_t number)
+static void index_put_row(struct batch *batch, struct slice subject, uint64_t number)
 {
     struct mvcc_key key;
     mvcc_key(&key, INDEX_TABLE, subject, number);
@@ -209,7 +209,7 @@ static const struct posting *write_subject(struct batch *batch, const struct pos
         mvcc_key(&key, INDEX_TABLE, subject, last.number);
         tx_del(batch->tx, T_VERSIONS, slice_of(key.p, key.len));
     }
-    put_row(batch, subject, first->number);
+    index_put_row(batch, subject, first->number);
     return next;
 }
 
@@ -235,7 +235,7 @@ static uint64_t read_journal(struct batch *batch, uint64_t from, uint64_t last)
                 continue;
             }
             if ((unsigned)item.table != MVCC_AUTHOR) {
-                add_row(batch, item.table, item.key);
+                index_add_row(batch, item.table, item.key);
             } else if (reg_author_decode(item.key, &author) == 0 && author.note.len > 0) {
                 add_posting(batch, changelog_subject(SUBJECT_NOTED, none));
             }
@@ -264,7 +264,7 @@ static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last)
         }
     }
     buf_put_u64(&batch.value, last);
-    put_row(&batch, none, MVCC_NUMBER_MAX);
+    index_put_row(&batch, none, MVCC_NUMBER_MAX);
     vector_fini(&batch.postings);
     buf_fini(&batch.value);
     return last;

@@ -36,7 +36,10 @@ struct slice changelog_service_of(enum reg_kind kind, const struct reg_record *r
 }
 
 /* Decode @value as clients see it. Returns false if it is a key that a dead session deleted. */
-static bool decode(struct tx *tx, enum reg_kind kind, struct slice value, struct reg_record *out)
+static bool decode_record(struct tx *tx,
+                          enum reg_kind kind,
+                          struct slice value,
+                          struct reg_record *out)
 {
     stored_must(kind == REG_KIND_NODE      ? reg_node_decode(value, &out->node)
                 : kind == REG_KIND_SERVICE ? reg_service_decode(value, &out->service)
@@ -62,13 +65,13 @@ bool changelog_read_row(struct tx *tx,
     out->kind = kind;
     tx_read_at(tx, index);
     tx_set_lag(tx, lazy_after);
-    out->exists = live_get(tx, table, key, &after) && decode(tx, kind, after, &out->after);
+    out->exists = live_get(tx, table, key, &after) && decode_record(tx, kind, after, &out->after);
     tx_read_at(tx, index - 1);
     tx_set_lag(tx, lazy_before);
     const bool stored = out->exists && !lazy_before
                             ? mvcc_get_previous(tx, table, key, after, &before)
                             : live_get(tx, table, key, &before);
-    out->existed = stored && decode(tx, kind, before, &out->before);
+    out->existed = stored && decode_record(tx, kind, before, &out->before);
     tx_set_lag(tx, lags);
     if (!out->existed || !out->exists) {
         return out->existed != out->exists;

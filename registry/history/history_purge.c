@@ -105,7 +105,10 @@ static void purge_routes(const struct mvcc_purge *key, struct slice name)
 }
 
 /* Describe the row of a key or token. @key provides the memory for the row's key. */
-static struct mvcc_purge row_of(struct tx *tx, bool is_token, struct slice name, struct key *key)
+static struct mvcc_purge purged_row_of(struct tx *tx,
+                                       bool is_token,
+                                       struct slice name,
+                                       struct key *key)
 {
     struct mvcc_purge row = {.tx = tx, .table = is_token ? T_ACL : T_KV};
     int64_t floor_ms;
@@ -128,7 +131,7 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
         op->verb == REG_HISTORY_PURGE_TOKEN || op->verb == REG_HISTORY_ERASE_TOKEN;
     const bool is_last = op->verb == REG_HISTORY_ERASE_KEY || op->verb == REG_HISTORY_ERASE_TOKEN;
     struct key key;
-    const struct mvcc_purge row = row_of(reg->tx, is_token, op->key, &key);
+    const struct mvcc_purge row = purged_row_of(reg->tx, is_token, op->key, &key);
     reg->all = true; /* invalidates cached responses */
     if (op->verb == REG_HISTORY_PURGE_KEY && reg->rules >= FEATURE_ERASING_PURGE) {
         /* Collect a lazily deleted row, so that the last command finds its value in history. */
@@ -165,7 +168,7 @@ int reg_purge_next(struct reg_reader *reader, struct reg_purge *purge, uint8_t f
     const uint8_t step = purge->is_token ? REG_HISTORY_PURGE_TOKEN : REG_HISTORY_PURGE_KEY;
     struct reg_history_op *op = &purge->command;
     struct key key;
-    const struct mvcc_purge row = row_of(reader->tx, purge->is_token, purge->name, &key);
+    const struct mvcc_purge row = purged_row_of(reader->tx, purge->is_token, purge->name, &key);
     if (op->verb == 0) {
         *op = (struct reg_history_op){step, mvcc_purge_newest(&row, MVCC_PURGE_ALL), purge->name};
         return (purge->is_token || !erases) && awaits_collection(&row, purge) ? E_BUSY : 0;

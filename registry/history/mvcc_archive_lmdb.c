@@ -98,10 +98,10 @@ static void export_row(struct export_walk *walk,
     } while (more && !walk->stopped);
 }
 
-static bool read_row(const struct export_walk *walk,
-                     MDB_cursor_op op,
-                     struct slice *key,
-                     struct slice *value)
+static bool read_export_row(const struct export_walk *walk,
+                            MDB_cursor_op op,
+                            struct slice *key,
+                            struct slice *value)
 {
     MDB_val k;
     MDB_val v;
@@ -121,7 +121,7 @@ static void export_table(struct export_walk *walk)
     struct mvcc_entry entry;
     struct slice key;
     struct slice value;
-    bool has_row = read_row(walk, MDB_FIRST, &key, &value);
+    bool has_row = read_export_row(walk, MDB_FIRST, &key, &value);
     bool has_versions =
         mvcc_entry_seek(walk->versions, walk->table, slice_of(NULL, 0), 0, &entry) &&
         entry.table == walk->table;
@@ -137,7 +137,7 @@ static void export_table(struct export_walk *walk)
                 entry.table == walk->table;
         }
         if (order <= 0) {
-            has_row = read_row(walk, MDB_NEXT, &key, &value);
+            has_row = read_export_row(walk, MDB_NEXT, &key, &value);
         }
     }
 }
@@ -258,7 +258,7 @@ static void group_write(struct tx *tx, struct mvcc_group *group)
  * full. */
 static bool group_add_delta(struct mvcc_group *group, struct slice value)
 {
-    char delta[MVCC_DIFF_ROOM];
+    char delta[MVCC_DELTA_SIZE_MAX];
     if (group->since == 0 || group->since >= FULL_VERSION_INTERVAL - 1 ||
         value.len > MVCC_DIFF_MAX || group->base_size > MVCC_DIFF_MAX || !buf_ok(&group->rows)) {
         return false;

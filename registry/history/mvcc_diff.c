@@ -64,7 +64,7 @@ struct encoder {
 };
 
 /* Encode the @n bytes at @at of the older value as a copy from @from of the newer value. */
-static void put_match(struct encoder *encoder, size_t at, size_t from, size_t n)
+static void put_lz4_match(struct encoder *encoder, size_t at, size_t from, size_t n)
 {
     const struct slice literals =
         slice_of(encoder->older.p + encoder->encoded, at - encoder->encoded);
@@ -95,7 +95,7 @@ static void put_moved_matches(struct encoder *encoder, size_t at, size_t end, si
                           slice_of(encoder->newer.p + from + position - (position > 0), left),
                           left < end - at ? left : end - at);
         if (same >= MATCH_MIN) {
-            put_match(encoder, at, from + position - 1, same);
+            put_lz4_match(encoder, at, from + position - 1, same);
         }
         at += same >= MATCH_MIN ? same : 1;
     }
@@ -121,11 +121,11 @@ static int encode_small_change(struct slice older, struct slice newer, char *out
         return 0;
     }
     if (prefix > 0) {
-        put_match(&encoder, 0, 0, prefix);
+        put_lz4_match(&encoder, 0, 0, prefix);
     }
     put_moved_matches(&encoder, prefix, a.len - suffix, prefix, b.len - prefix - suffix);
     if (suffix > 0) {
-        put_match(&encoder, a.len - suffix, b.len - suffix, suffix);
+        put_lz4_match(&encoder, a.len - suffix, b.len - suffix, suffix);
     }
     encoder.out = put_sequence(
         encoder.out, slice_of(older.p + encoder.encoded, older.len - encoder.encoded), 0, 0);

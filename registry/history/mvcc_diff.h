@@ -6,10 +6,10 @@
 
 enum {
     MVCC_DIFF_MAX = 4096, /* the size of the largest value that is stored as a delta */
-    MVCC_DIFF_ROOM = MVCC_DIFF_MAX + MVCC_DIFF_MAX / 4 + 16
+    MVCC_DELTA_SIZE_MAX = MVCC_DIFF_MAX + MVCC_DIFF_MAX / 4 + 16
 };
 
-/* Write the delta that turns @newer into @older to @out, whose @size is MVCC_DIFF_ROOM. Both
+/* Write the delta that turns @newer into @older to @out, whose @size is MVCC_DELTA_SIZE_MAX. Both
  * values have at most MVCC_DIFF_MAX bytes. Returns the delta's length, or 0 on failure. */
 int mvcc_diff(struct slice older, struct slice newer, char *out, int size);
 /* Apply @delta to @newer, and return the result in @out. Its pointer is NULL if @delta is invalid.

@@ -29,10 +29,10 @@ static bool find_stored(struct tx *tx,
     return found;
 }
 
-static bool decode_row(uint64_t first,
-                       struct slice value,
-                       struct mvcc_moment *row,
-                       struct rd *items)
+static bool decode_journal_row(uint64_t first,
+                               struct slice value,
+                               struct mvcc_moment *row,
+                               struct rd *items)
 {
     *items = rd_of(value);
     const uint8_t version = rd_u8(items);
@@ -49,7 +49,7 @@ bool mvcc_items(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct 
     struct slice value;
     return (mvcc_tail_find(tx, number, true, &first, &value) ||
             find_stored(tx, number, true, &first, &value)) &&
-           decode_row(first, value, row, items);
+           decode_journal_row(first, value, row, items);
 }
 
 bool mvcc_items_from(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
@@ -58,7 +58,7 @@ bool mvcc_items_from(struct tx *tx, uint64_t number, struct mvcc_moment *row, st
     struct slice value;
     return (find_stored(tx, number, false, &first, &value) ||
             mvcc_tail_find(tx, number, false, &first, &value)) &&
-           decode_row(first, value, row, items);
+           decode_journal_row(first, value, row, items);
 }
 
 bool mvcc_items_next(struct rd *items, struct mvcc_item *out)

@@ -28,7 +28,7 @@ struct mvcc_tail {
     char bytes[TAIL_SIZE];
 };
 
-static void release(struct tables *t, struct mvcc_tail **tail)
+static void release_tail(struct tables *t, struct mvcc_tail **tail)
 {
     pthread_mutex_lock(&t->tail_lock);
     if (*tail != NULL && --(*tail)->refs == 0) {
@@ -59,7 +59,7 @@ int mvcc_tail_begin(struct tx *tx)
 void mvcc_tail_end(struct tx *tx)
 {
     if (tx->tail != NULL) {
-        release(tx->t, &tx->tail);
+        release_tail(tx->t, &tx->tail);
     }
 }
 
@@ -147,11 +147,11 @@ void mvcc_tail_drop(struct tx *tx)
 void mvcc_tail_committed(struct tables *t)
 {
     if (t->tail != NULL && t->tail->closed_by != 0) {
-        release(t, &t->tail);
+        release_tail(t, &t->tail);
     }
 }
 
 void mvcc_tail_fini(struct tables *t)
 {
-    release(t, &t->tail);
+    release_tail(t, &t->tail);
 }

@@ -162,7 +162,7 @@ static bool add_delta(struct tx *tx,
                       struct slice after)
 {
     struct mvcc_pending *p = &tx->t->history;
-    char delta[MVCC_DIFF_ROOM];
+    char delta[MVCC_DELTA_SIZE_MAX];
     const int size = MAX(before.len, after.len) <= MVCC_DIFF_MAX
                          ? mvcc_diff(before, after, delta, sizeof delta)
                          : 0;

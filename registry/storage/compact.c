@@ -118,7 +118,7 @@ static int copy_table(struct compact *c, struct tx *from, enum table table, stru
     return rc;
 }
 
-static int copy_rows(struct compact *c, struct errmsg *e)
+static int compact_copy_rows(struct compact *c, struct errmsg *e)
 {
     struct tx *from = tx_read_new(c->from);
     if (from == NULL) {
@@ -159,7 +159,7 @@ static int compact_copy(struct compact *c, struct errmsg *e)
         rc = tables_open(&c->to, path, c->reg->storage->map_size,
                          c->reg->storage->readers_max + READERS_OWN, false, e);
     }
-    return rc == 0 && c->purge_index != 0 ? copy_rows(c, e) : rc;
+    return rc == 0 && c->purge_index != 0 ? compact_copy_rows(c, e) : rc;
 }
 
 /* ---- catching up ---- */

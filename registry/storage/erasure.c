@@ -26,7 +26,7 @@ static const struct slice request_key = {"erasure", 7};
 static const struct slice erased_key = {"erased", 6};
 static const char undo_marker_name[] = "erased-undo";
 
-static struct rd read_row(struct tx *tx, struct slice key)
+static struct rd read_erasure_row(struct tx *tx, struct slice key)
 {
     struct slice value;
     return rd_of(tx_get(tx, T_META, key, &value) ? value : SLICE_LIT(""));
@@ -41,7 +41,7 @@ void reg_erasure(struct reg *reg, struct reg_erasure *out)
 
 uint64_t reg_purged_index(struct reg_reader *reader)
 {
-    struct rd row = read_row(reader->tx, request_key);
+    struct rd row = read_erasure_row(reader->tx, request_key);
     return rd_u64(&row);
 }
 
@@ -75,7 +75,7 @@ void erasure_on_new_tables(struct reg *reg)
     struct tx *tx = tx_read_new(reg->tables);
     stored_must(tx != NULL ? 0 : E_NOMEM, "erasure request");
     tx_read_begin(tx);
-    struct rd row = read_row(tx, request_key);
+    struct rd row = read_erasure_row(tx, request_key);
     loaded.index = rd_u64(&row);
     loaded.raft_index = rd_u64(&row);
     tx_read_free(tx);
@@ -100,7 +100,7 @@ static bool data_file_is_erased(struct reg *reg, uint64_t index)
         return false;
     }
     tx_read_begin(tx);
-    struct rd row = read_row(tx, erased_key);
+    struct rd row = read_erasure_row(tx, erased_key);
     const bool erased = rd_u64(&row) >= index;
     tx_read_free(tx);
     return erased;

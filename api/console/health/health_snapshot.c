@@ -8,7 +8,7 @@
 
 /* ---- texts ---- */
 
-static struct slice text_at(struct slice text, uint32_t offset)
+static struct slice service_text_at(struct slice text, uint32_t offset)
 {
     struct rd in = rd_of(slice_from(text, offset));
     const uint16_t len = rd_u16(&in);
@@ -17,7 +17,8 @@ static struct slice text_at(struct slice text, uint32_t offset)
 
 static struct slice text_after(struct slice text, uint32_t offset)
 {
-    return text_at(text, offset + (uint32_t)(sizeof(uint16_t) + text_at(text, offset).len));
+    return service_text_at(
+        text, offset + (uint32_t)(sizeof(uint16_t) + service_text_at(text, offset).len));
 }
 
 /* Returns the offset. */
@@ -32,7 +33,7 @@ static uint32_t text_add(struct buf *text, struct slice s)
 
 struct slice health_instance_node(const struct health_service *s, const struct health_instance *x)
 {
-    return text_at(s->text, x->node_text);
+    return service_text_at(s->text, x->node_text);
 }
 
 struct slice health_instance_reason(const struct health_service *s, const struct health_instance *x)
@@ -42,7 +43,7 @@ struct slice health_instance_reason(const struct health_service *s, const struct
 
 struct slice health_instance_id(const struct health_service *s, const struct health_instance *x)
 {
-    return text_at(s->text, x->id_text);
+    return service_text_at(s->text, x->id_text);
 }
 
 int64_t health_instance_since(struct reg_reader *rd, const struct health_instance *x)
@@ -65,7 +66,7 @@ static void builder_add(struct builder *b,
                         struct slice reason)
 {
     const struct slice text = buf_slice(&b->text);
-    if (b->instances.len == 0 || !slice_eq(text_at(text, b->node_text), node) ||
+    if (b->instances.len == 0 || !slice_eq(service_text_at(text, b->node_text), node) ||
         !slice_eq(text_after(text, b->node_text), reason)) {
         b->node_text = text_add(&b->text, node);
         (void)text_add(&b->text, reason); /* found by text_after() */
@@ -120,8 +121,8 @@ static struct health_service *builder_finish(struct builder *b, struct slice key
         atomic_init(&s->refs, 1);
         s->n = (uint32_t)(b->instances.len / sizeof s->instances[0]);
         s->text = slice_of(text, b->text.len);
-        s->key = text_at(s->text, key_text);
-        s->name = text_at(s->text, name_text);
+        s->key = service_text_at(s->text, key_text);
+        s->name = service_text_at(s->text, name_text);
     }
     buf_fini(&b->instances);
     buf_fini(&b->text);

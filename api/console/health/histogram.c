@@ -55,7 +55,7 @@ void console_histogram_find(struct api_req *r, struct api_resource *res)
     res->keep_ms = 5000;                     /* the range moves with time */
 }
 
-static uint64_t bucket_of(const struct histogram *h, int64_t ms)
+static uint64_t histogram_bucket_of(const struct histogram *h, int64_t ms)
 {
     return MIN((uint64_t)(ms - h->from_ms) * h->n / (uint64_t)(h->to_ms - h->from_ms), h->n - 1);
 }
@@ -69,8 +69,8 @@ static void mark(struct histogram *h, enum reg_state state, int64_t from_ms, int
         return;
     }
     const uint8_t level = state == REG_IS_WARNING ? REG_IS_WARNING : REG_IS_CRITICAL;
-    const uint64_t first = bucket_of(h, from_ms);
-    const uint64_t end = bucket_of(h, to_ms) + 1;
+    const uint64_t first = histogram_bucket_of(h, from_ms);
+    const uint64_t end = histogram_bucket_of(h, to_ms) + 1;
     for (uint64_t i = first; i < end; i++) {
         h->worst[i] = level > h->worst[i] ? level : h->worst[i];
     }

@@ -2,10 +2,10 @@
  * the number of checks in each state is all that the iterator tracks. */
 #include "api/console/health/intervals.h"
 
-static void count_checks(struct intervals *it,
-                         struct reg_reader *rd,
-                         struct slice node,
-                         struct slice id)
+static void count_check_states(struct intervals *it,
+                               struct reg_reader *rd,
+                               struct slice node,
+                               struct slice id)
 {
     struct reg_iter checks;
     struct reg_check c;
@@ -43,10 +43,10 @@ void intervals_begin(struct intervals *it,
         .to_ms = INT64_MAX};
     find_registration(it, it->own);
     if (!source->passing) {
-        count_checks(it, rd, source->node, slice_of(NULL, 0));
+        count_check_states(it, rd, source->node, slice_of(NULL, 0));
     }
     if (!source->passing && it->registered) {
-        count_checks(it, rd, source->node, source->id);
+        count_check_states(it, rd, source->node, source->id);
     }
 }
 

@@ -33,11 +33,11 @@ enum check_scope check_scope_of(const struct reg_check *c)
 
 /* ---- decoding ---- */
 
-static void append(struct transition_range *to,
-                   struct transition t,
-                   struct slice service,
-                   struct slice node,
-                   struct slice id)
+static void append_transition(struct transition_range *to,
+                              struct transition t,
+                              struct slice service,
+                              struct slice node,
+                              struct slice id)
 {
     const struct slice names[] = {service, node, id};
     t.subject = id.len > 0 ? health_instance_hash(node, id) : health_name_hash(node);
@@ -64,12 +64,13 @@ static void decode_side(struct transition_range *to, const struct reg_change *c,
     if (c->kind == REG_KIND_SERVICE) {
         t.kind = created ? TRANSITION_REGISTERED : TRANSITION_DEREGISTERED;
         t.cluster_owned = record->service.origin == REG_ORIGIN_CLUSTER;
-        append(to, t, record->service.name, record->service.node, record->service.id);
+        append_transition(to, t, record->service.name, record->service.node, record->service.id);
     } else {
         t.kind = TRANSITION_CHECK_EXISTENCE;
         t.scope = (uint8_t)check_scope_of(&record->check);
         *(created ? &t.to : &t.from) = (uint8_t)reg_state_of_check(&record->check);
-        append(to, t, record->check.service_name, record->check.node, record->check.service_id);
+        append_transition(to, t, record->check.service_name, record->check.node,
+                          record->check.service_id);
     }
 }
 
@@ -82,7 +83,7 @@ static bool keeps_identity(const struct reg_change *c)
            slice_eq(c->before.check.service_id, c->after.check.service_id);
 }
 
-static void decode(struct transition_range *to, const struct reg_change *c)
+static void decode_transition(struct transition_range *to, const struct reg_change *c)
 {
     if (!c->existed || !c->exists || !keeps_identity(c)) {
         if (c->existed) {
@@ -100,7 +101,7 @@ static void decode(struct transition_range *to, const struct reg_change *c)
                                      .from = (uint8_t)reg_state_of_check(&c->before.check),
                                      .to = (uint8_t)reg_state_of_check(check)};
         if (t.from != t.to) {
-            append(to, t, check->service_name, check->node, check->service_id);
+            append_transition(to, t, check->service_name, check->node, check->service_id);
         }
     }
 }
@@ -151,7 +152,7 @@ static void range_extend_forward(struct transition_range *range, struct reg_read
     struct reg_changelog *log = filter_log(reg_changelog_forward(rd, range->upto));
     while (reg_changelog_next(log, &c)) {
         if (c.index > range->after) {
-            decode(range, &c);
+            decode_transition(range, &c);
         }
         if (range->list.items != NULL && range->list.len > TRANSITIONS_MAX) {
             struct transition *items = range->list.items;
@@ -186,7 +187,7 @@ static void range_extend_backward(struct transition_range *range,
             break;
         }
         previous = c.index;
-        decode(&older, &c);
+        decode_transition(&older, &c);
     }
     reg_changelog_end(log);
     for (size_t i = 0, n = older.list.len; i < n / 2; i++) {
@@ -285,10 +286,10 @@ static bool link_transitions(struct transitions *all)
     return true;
 }
 
-static bool load(struct transitions *out,
-                 struct transition_range *cached,
-                 struct reg_reader *rd,
-                 struct transition_query q)
+static bool load_transitions(struct transitions *out,
+                             struct transition_range *cached,
+                             struct reg_reader *rd,
+                             struct transition_query q)
 {
     struct reg_history history;
     reg_history(rd, &history);
@@ -333,7 +334,7 @@ bool transitions_load(struct transitions *out,
     }
     pthread_mutex_lock(&cache->lock);
     reg_read_begin(rd);
-    const bool ok = load(out, &cache->range, rd, *query);
+    const bool ok = load_transitions(out, &cache->range, rd, *query);
     reg_read_end(rd);
     pthread_mutex_unlock(&cache->lock);
     reg_reader_close(rd);

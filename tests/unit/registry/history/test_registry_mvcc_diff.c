@@ -38,7 +38,7 @@ static void an_older_version_is_made_of_the_newer(void **state)
 {
     static char was[MVCC_DIFF_MAX];
     static char now[MVCC_DIFF_MAX];
-    static char diff[MVCC_DIFF_ROOM];
+    static char diff[MVCC_DELTA_SIZE_MAX];
     static char again[MVCC_DIFF_MAX];
     struct rng rng;
     (void)state;
