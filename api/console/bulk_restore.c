@@ -10,12 +10,15 @@
 #include "api/explain/deregistered.h"
 #include "base/vector.h"
 #include "registry/acl/visibility.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/restored_check.h"
 #include "registry/catalog/superseded.h"
 #include "registry/history/changelog.h"
 
 #define SLICE_ARGS(s) (int)(s).len, (s).p
+
+enum { SHUTDOWN_MS = 60 * 1000 }; /* between the deregistration of a check and of its instance */
 
 /* Facts that the planning records about a name, or about an ID on a node or at an address. */
 enum fact { ID_FOUND, INSTANCE_SEEN, OWNED_SEEN, NODE_SEEN, NODE_UNHEALTHY, CHECK_PLANNED };
@@ -152,20 +155,42 @@ static void plan_missing_node(struct restore *p, struct slice name, uint64_t ind
     reg_changelog_end(log);
 }
 
-/* Plans @s with the checks that it had on @old_node in the view of the history reader. */
-static void plan_instance(struct restore *p, struct reg_service s, struct slice old_node)
+/* Plans the checks that @old has in the view of the history reader, for the node @node. */
+static void add_instance_checks(struct restore *p,
+                                const struct reg_service *old,
+                                struct slice node,
+                                bool with_maintenance)
+{
+    struct reg_iter it;
+    struct reg_check check;
+    reg_instance_checks(p->history, &it, old->node, old->id);
+    while (reg_checks_next(&it, &check)) {
+        check.node = node;
+        if (with_maintenance || !reg_is_maintenance(&check)) {
+            add_restored_check(p, check);
+        }
+    }
+    reg_iter_end(&it);
+}
+
+/* Plans @s with the checks of @old, which the current change of @log deleted. */
+static void plan_instance(struct restore *p,
+                          struct reg_changelog *log,
+                          struct reg_service s,
+                          const struct reg_service *old)
 {
     struct bulk *bulk = p->bulk;
     struct reg_iter it;
-    struct reg_check check;
     s.modify_index = 0;
     add_op(p, (struct reg_txn_op){.kind = REG_TXN_SERVICE, .service = s});
-    reg_instance_checks(p->history, &it, old_node, s.id);
-    while (reg_checks_next(&it, &check)) {
-        check.node = s.node;
-        add_restored_check(p, check);
+    reg_changelog_read_before(log);
+    add_instance_checks(p, old, s.node, true);
+    if (p->group.len == 1) {
+        /* Some clients deregister their checks first. Without them the instance would be healthy.
+         */
+        reg_changelog_read_before_check_deletions(log, old, SHUTDOWN_MS);
+        add_instance_checks(p, old, s.node, false);
     }
-    reg_iter_end(&it);
     reg_host_checks(p->now, &it, &s);
     bulk->n_restored_healthy += !reg_checks_bar(&it, false) && p->group.len == 1 &&
                                 !has_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
@@ -233,8 +258,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     if (!has_fact(p, NODE_SEEN, s.node, SLICE_LIT(""), true)) {
         plan_missing_node(p, s.node, change->index);
     }
-    reg_changelog_read_before(log);
-    plan_instance(p, s, change->before.service.node);
+    plan_instance(p, log, s, &change->before.service);
 }
 
 /* Refuses the write if a requested ID is neither in history nor registered. */

@@ -196,6 +196,35 @@ void reg_changelog_read_after(struct reg_changelog *log)
     move_reader(log, log->index);
 }
 
+static bool keep_lowest_index(void *arg, struct slice key, uint64_t number, struct slice value)
+{
+    uint64_t *lowest = arg;
+    (void)key;
+    if (value.len > 0 && number < *lowest) {
+        *lowest = number;
+    }
+    return true;
+}
+
+void reg_changelog_read_before_check_deletions(struct reg_changelog *log,
+                                               const struct reg_service *s,
+                                               int64_t window_ms)
+{
+    struct key prefix;
+    struct mvcc_moment window_start;
+    uint64_t after = MAX(s->create_index, log->first - 1);
+    uint64_t first = log->index;
+    if (mvcc_moment_at(log->rd->tx, log->command.ms - window_ms, &window_start)) {
+        after = MAX(after, window_start.last);
+    }
+    key_reset(&prefix);
+    key_name(&prefix, s->node);
+    key_id(&prefix, s->id);
+    key_separator(&prefix);
+    mvcc_versions(log->rd->tx, T_BY_INSTANCE, key_slice(&prefix), after, keep_lowest_index, &first);
+    move_reader(log, first - 1);
+}
+
 void reg_changelog_skip(struct reg_changelog *log)
 {
     log->candidates.len = 0;

@@ -78,6 +78,11 @@ void reg_changelog_skip(struct reg_changelog *log);
  * reg_changelog_next() or reg_changelog_end(). */
 void reg_changelog_read_before(struct reg_changelog *log);
 void reg_changelog_read_after(struct reg_changelog *log);
+/* Likewise, move the reader to the state before the first deletion of a check of @s in the
+ * @window_ms before the current change. Without such a deletion, move it before that change. */
+void reg_changelog_read_before_check_deletions(struct reg_changelog *log,
+                                               const struct reg_service *s,
+                                               int64_t window_ms);
 
 /* Find the change that gave @check its status. @out stays valid as long as @check. Returns false if
  * the change is not retained; @out then has only its index and time, if known (reg_since_of()). */

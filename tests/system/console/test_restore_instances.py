@@ -55,6 +55,24 @@ def test_an_id_is_restored_on_every_node(server):
     assert node.get("/v1/x/events?service=web&limit=1")[0]["Undo"]
 
 
+def test_checks_that_were_deregistered_before_their_instance_are_restored(server):
+    node = server()
+    node.put(REGISTER, {"Name": "web", "ID": "checked"})
+    for name in ("first", "second"):
+        check = {"Name": name, "ServiceID": "checked", "TTL": "10m", "Status": "passing"}
+        node.put("/v1/agent/check/register", check)
+    node.put(REGISTER, {"Name": "web", "ID": "unchecked"})
+    for enable in ("true", "false"):
+        node.put(f"/v1/agent/service/maintenance/unchecked?enable={enable}")
+    for name in ("first", "second"):
+        node.put(f"/v1/agent/check/deregister/{name}")
+    node.put(DEREGISTER, {"Service": "web"})
+
+    node.put(DEREGISTER, undo("checked", "unchecked"))
+    expected = {"serfHealth": "passing", "first": "critical", "second": "critical"}
+    assert statuses(node, node.name) == expected
+
+
 def test_undo_directly_after_the_removal_of_a_large_node_restores_everything(server):
     node = server(config=LARGE_HISTORY)
     ids = [f"web-{number}" for number in range(3000)]
