@@ -18,7 +18,10 @@
 
 #define SLICE_ARGS(s) (int)(s).len, (s).p
 
-enum { SHUTDOWN_MS = 60 * 1000 }; /* between the deregistration of a check and of its instance */
+enum {
+    SHUTDOWN_MS = 60 * 1000,     /* between the deregistration of a check and of its instance */
+    INCIDENT_MS = 10 * 60 * 1000 /* between the first and the last deregistration of one ID */
+};
 
 /* Facts that the planning records about a name, or about an ID on a node or at an address. */
 enum fact { ID_FOUND, INSTANCE_SEEN, OWNED_SEEN, NODE_SEEN, NODE_UNHEALTHY, CHECK_PLANNED };
@@ -27,46 +30,56 @@ struct restore {
     struct bulk *bulk;
     /* Both readers are unfiltered: a filter would report a reused ID as a deregistration. */
     struct reg_reader *history, *now;
-    void *facts; /* a tsearch() tree of struct buf */
+    void *facts;       /* a tsearch() tree of struct known_fact */
+    int64_t change_ms; /* the time of the current deregistration */
     VECTOR(struct reg_txn_op) group;
     bool out_of_memory;
 };
 
+struct known_fact {
+    struct buf key;
+    int64_t ms; /* the time of the change at which the fact was recorded */
+};
+
 static int compare_facts(const void *a, const void *b)
 {
-    return slice_cmp(buf_slice(a), buf_slice(b));
+    const struct known_fact *x = a;
+    const struct known_fact *y = b;
+    return slice_cmp(buf_slice(&x->key), buf_slice(&y->key));
 }
 
-static void free_fact(void *fact)
+static void free_fact(void *arg)
 {
-    buf_fini(fact);
+    struct known_fact *fact = arg;
+    buf_fini(&fact->key);
     free(fact);
 }
 
-/* Returns whether the fact was known, and with @record adds it. @scope ignores case. */
-static bool has_fact(struct restore *p,
-                     enum fact fact,
-                     struct slice scope,
-                     struct slice id,
-                     bool record)
+/* Returns the fact if it was known, or else NULL. With @record, adds it. @scope ignores case. */
+static const struct known_fact *find_fact(struct restore *p,
+                                          enum fact fact,
+                                          struct slice scope,
+                                          struct slice id,
+                                          bool record)
 {
-    struct buf *key = calloc(1, sizeof *key);
-    if (key == NULL) {
+    struct known_fact *wanted = calloc(1, sizeof *wanted);
+    if (wanted == NULL) {
         p->out_of_memory = true;
-        return false;
+        return NULL;
     }
-    buf_put_u8(key, (uint8_t)fact);
-    buf_put_bytes(key, id);
+    wanted->ms = p->change_ms;
+    buf_put_u8(&wanted->key, (uint8_t)fact);
+    buf_put_bytes(&wanted->key, id);
     for (size_t i = 0; i < scope.len; i++) {
-        buf_add_char(key, slice_lower(scope.p[i]));
+        buf_add_char(&wanted->key, slice_lower(scope.p[i]));
     }
-    const bool known = tfind(key, &p->facts, compare_facts) != NULL;
-    const bool stored = !known && record && tsearch(key, &p->facts, compare_facts) != NULL;
-    p->out_of_memory |= !buf_ok(key) || (record && !known && !stored);
+    struct known_fact *const *known = tfind(wanted, &p->facts, compare_facts);
+    const bool stored = !known && record && tsearch(wanted, &p->facts, compare_facts) != NULL;
+    p->out_of_memory |= !buf_ok(&wanted->key) || (record && !known && !stored);
     if (!stored) {
-        free_fact(key);
+        free_fact(wanted);
     }
-    return known;
+    return known != NULL ? *known : NULL;
 }
 
 /* Adds a check-and-set to the group. The record's ModifyIndex is the expected one. */
@@ -80,7 +93,7 @@ static void add_restored_check(struct restore *p, struct reg_check check)
 {
     reg_check_reset_result(&check);
     check.modify_index = bulk_replaced_check(p->bulk, p->now, &check);
-    if (has_fact(p, CHECK_PLANNED, check.node, check.check_id, true)) {
+    if (find_fact(p, CHECK_PLANNED, check.node, check.check_id, true)) {
         stepped_write_refuse(&p->bulk->write, 409,
                              "Several of the entries had the check %.*s: restore fewer instances",
                              SLICE_ARGS(check.check_id));
@@ -103,7 +116,7 @@ static void add_node_checks(struct restore *p, struct slice node)
     reg_instance_checks(p->history, &it, node, SLICE_LIT(""));
     while (reg_checks_next(&it, &check)) {
         if (!reg_check_find(p->now, node, check.check_id, &existing)) {
-            (void)has_fact(p, NODE_UNHEALTHY, node, SLICE_LIT(""), true);
+            (void)find_fact(p, NODE_UNHEALTHY, node, SLICE_LIT(""), true);
             add_restored_check(p, check);
         }
     }
@@ -193,7 +206,7 @@ static void plan_instance(struct restore *p,
     }
     reg_host_checks(p->now, &it, &s);
     bulk->n_restored_healthy += !reg_checks_bar(&it, false) && p->group.len == 1 &&
-                                !has_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
+                                !find_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
     finish_group(p, 1);
     if (bulk->dry_run) {
         json_obj(&bulk->listed);
@@ -239,12 +252,16 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     struct reg_service s = change->before.service;
     struct reg_node node;
     const bool is_owned = s.origin == REG_ORIGIN_CLUSTER;
-    (void)has_fact(p, ID_FOUND, SLICE_LIT(""), s.id, true);
+    p->change_ms = change->ms;
+    const struct known_fact *latest = find_fact(p, ID_FOUND, SLICE_LIT(""), s.id, true);
+    if (latest != NULL && bulk->in.since.len == 0 && latest->ms - change->ms > INCIDENT_MS) {
+        return; /* an instance that was retired earlier, on another node or at another address */
+    }
     if (is_owned && !reg_node_find(p->now, s.node, &node)) {
         s.node = slice_str(bulk->server->node); /* its server was removed from the cluster */
     }
-    if (has_fact(p, INSTANCE_SEEN, s.node, s.id, true) ||
-        (is_owned && has_fact(p, OWNED_SEEN, s.address, s.id, true))) {
+    if (find_fact(p, INSTANCE_SEEN, s.node, s.id, true) ||
+        (is_owned && find_fact(p, OWNED_SEEN, s.address, s.id, true))) {
         return;
     }
     if (!reg_instance_is_visible(bulk->write.acl, s.name, s.node)) {
@@ -255,7 +272,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     if (is_registered(p, &s)) {
         return;
     }
-    if (!has_fact(p, NODE_SEEN, s.node, SLICE_LIT(""), true)) {
+    if (!find_fact(p, NODE_SEEN, s.node, SLICE_LIT(""), true)) {
         plan_missing_node(p, s.node, change->index);
     }
     plan_instance(p, log, s, &change->before.service);
@@ -270,7 +287,7 @@ static void require_all_ids(struct restore *p)
     (void)reg_read_as(p->now, bulk->write.acl);
     reg_instances(p->now, &it, bulk->in.service);
     while (reg_instances_next(&it, &s)) {
-        (void)has_fact(p, ID_FOUND, SLICE_LIT(""), s.id, bulk_selects(bulk, &s));
+        (void)find_fact(p, ID_FOUND, SLICE_LIT(""), s.id, bulk_selects(bulk, &s));
     }
     reg_iter_end(&it);
     if (bulk->n_matched == 0) {
@@ -278,7 +295,7 @@ static void require_all_ids(struct restore *p)
                              "No deregistration of these instances was found in history");
     }
     for (unsigned i = 0; i < bulk->n_ids; i++) {
-        if (!has_fact(p, ID_FOUND, SLICE_LIT(""), bulk->ids[i], false)) {
+        if (!find_fact(p, ID_FOUND, SLICE_LIT(""), bulk->ids[i], false)) {
             stepped_write_refuse(&bulk->write, 410,
                                  "No deregistration of the instance %.*s was found in history",
                                  SLICE_ARGS(bulk->ids[i]));

@@ -111,8 +111,9 @@ const struct cli_command cli_services_undo = {
     .synopsis = "Restore deregistered instances",
     .help =
         "Registers deregistered instances again with their previous definitions and checks. Each "
-        "ID is restored on every node where the history has its deregistration, unless -node or "
-        "-since selects fewer. An instance that has been registered again is not changed.\n\n"
+        "ID is restored on every node where it was deregistered within 10 minutes of its latest "
+        "deregistration. -since selects another period, and -node one node. An instance that has "
+        "been registered again is not changed.\n\n"
         "Restored checks are critical until they have a new result. If an instance cannot be "
         "restored, the command changes nothing.",
     .example = "rollcall services undo web web-1",

@@ -4,6 +4,7 @@ import socket
 
 import pytest
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.system.console.helpers import (
     LARGE_HISTORY,
@@ -53,6 +54,21 @@ def test_an_id_is_restored_on_every_node(server):
     assert instances(node) == before
     assert "already registered" in node.output(*command)
     assert node.get("/v1/x/events?service=web&limit=1")[0]["Undo"]
+
+
+def test_instances_that_were_retired_earlier_are_restored_only_on_request(server, tmp_path):
+    clocks = Clocks(tmp_path)
+    node = server(env=clocks.env)
+    register_many(node, [("retired", "web"), ("n1", "web"), ("n2", "web")])
+    start = node.request("GET", "/v1/catalog/service/web").headers["X-Consul-Index"]
+    for name, minute in (("retired", 0), ("n1", 30), ("n2", 35)):
+        clocks.shift(wall_s=60 * minute)
+        node.put("/v1/catalog/deregister", {"Node": name})
+
+    node.put(DEREGISTER, undo("web"))
+    assert instances(node) == [("n1", "web"), ("n2", "web")]
+    node.put(DEREGISTER, undo("web", Since=start))
+    assert instances(node) == [("n1", "web"), ("n2", "web"), ("retired", "web")]
 
 
 def test_checks_that_were_deregistered_before_their_instance_are_restored(server):
