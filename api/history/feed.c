@@ -267,8 +267,8 @@ static bool can_resume(struct api_req *r, uint64_t index)
     const struct slice none = {NULL, 0};
     struct reg_acl token;
     reg_read_begin(r->reader);
-    /* After the read barrier, a higher index belongs to another cluster. A stale server may only
-     * be behind, so its channel waits for that index for a few seconds. */
+    /* After feed_await_index(), a higher index belongs to another cluster. A stale server may
+     * only be behind, so its channel waits for that index for a few seconds. */
     const bool is_foreign = api_consistency(r) != API_STALE && index > reg_read_index(r->reader);
     const bool permissions_changed =
         r->who != NULL &&
@@ -344,7 +344,22 @@ static void feed_subscribe(struct api_req *r)
                from != 0 && can_resume(r, from) ? from : 0);
 }
 
+/* A follower can apply an entry, and report its index, before the leader's store has it. Only a
+ * consistent read waits for all committed entries, so only it shows that an index is foreign. */
+static void feed_await_index(struct api_req *r)
+{
+    uint64_t from;
+    reg_read_begin(r->reader);
+    const bool is_ahead = parse_from(r, &from) && from > reg_read_index(r->reader);
+    reg_read_end(r->reader);
+    if (is_ahead && api_consistency(r) != API_STALE) {
+        api_await_fresh(r, true, feed_subscribe);
+    } else {
+        feed_subscribe(r);
+    }
+}
+
 void feed_get(struct api_req *r)
 {
-    api_await_read(r, feed_subscribe);
+    api_await_read(r, feed_await_index);
 }
