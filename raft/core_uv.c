@@ -188,6 +188,7 @@ void core_step(struct repl *repl)
         remote_probes_step(repl);
         lookup_merge_step(repl);
         members_step(repl);
+        erasure_step(repl);
         if (core_leads(repl) && repl->peers != NULL && !repl->propose.flight.busy) {
             guard_tell_commit(&repl->guard, core_term_of, repl);
         }

@@ -475,7 +475,6 @@ void members_step(struct repl *repl)
         }
     }
     disk_step(repl);
-    erasure_step(repl);
     certificates_step(repl);
     members_hand_over(repl);
     retire_step(repl);
