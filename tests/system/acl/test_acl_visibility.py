@@ -24,7 +24,7 @@ WRITE_ALL = " ".join(f'{resource}_prefix "" {{ policy = "write" }}' for resource
 PRIVILEGED = re.compile(r"lacks permission '(acl|agent|operator|keyring):")
 NO_DATA = re.compile(
     "Connect must be enabled|requires Consul Enterprise|ACL bootstrap no longer allowed"
-    "|the auth method does not exist|not created via login"
+    "|the auth method does not exist|not created via login|No request with this progress ID"
 )
 ANY_NODE = re.compile(r"/v1/(agent/(services?|checks?|health)|txn)")
 NODE_DATA = re.compile(r".*zon")

@@ -155,6 +155,6 @@ def test_format_is_detected_from_the_name_or_the_value(call):
         ["a", "# c\nb: 1\nc:\n", "yaml"],
         ["a", "[section]\nb = 1", "text"],
         ["a", "Note: call the team: now", "text"],
-        ["a.md", "---\ntitle: a\n---\n", "text"],
+        ["a.txt", "---\ntitle: a\n---\n", "text"],
     ]
     assert call("syntax.detectFormat(text[0], text[1])", cases) == [case[2] for case in cases]

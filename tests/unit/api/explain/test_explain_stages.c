@@ -28,7 +28,7 @@ static void test_an_instance_is_omitted_at_its_first_failing_stage(void **state)
         {"bad-address", "", NULL, EXPLAIN_HTTP, STAGE_RETURNED},
         {"bad-address", "", NULL, EXPLAIN_DNS, STAGE_ADDRESS},
     };
-    struct test_store store;
+    struct test_store store = {0};
     test_store_open(&store);
     (void)test_node(&store, "n1", "10.0.0.1");
     (void)test_service(&store, "n1", "healthy", "web", "", 80, NULL, "passing");

@@ -99,7 +99,7 @@ static void large_transactions_are_indexed_promptly(void **state)
                                          .kv = {.verb = REG_KV_SET, .key = slice_str(keys[i])}};
         }
         reg_command_txn(&cmd, &(struct reg_txn){.ops = ops, .n = OPERATIONS});
-        test_store_apply(&store, &cmd, 0);
+        free(test_store_apply(&store, &cmd, 0).payload);
         finish_background_work();
     }
     buf_fini(&cmd);

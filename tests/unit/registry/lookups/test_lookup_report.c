@@ -76,7 +76,7 @@ static void test_a_full_report_keeps_the_newest_rows(void **state)
 static void test_a_merge_adds_rates_and_marks_unusable_reports(void **state)
 {
     (void)state;
-    struct test_store store;
+    struct test_store store = {0};
     struct demand_row row = cart_row();
     struct demand_server servers[] = {
         {.name = "valid"}, {.name = "silent"}, {.name = "malformed"}, {.name = "also-valid"}};
