@@ -134,6 +134,7 @@ def test_reads_return_only_the_permitted_resource(read_server, read_targets, res
     for target in read_targets:
         response = read_server.request("GET", target, token=token)
         if response.status == 200 or "of-" not in target:  # An error may quote the request.
-            seen |= set(re.findall(r"of-([a-z]+)-\d", f"{response.text} {response.headers.items()}"))
+            returned = f"{response.text} {response.headers.items()}"
+            seen |= set(re.findall(r"of-([a-z]+)-\d", returned))
         assert seen <= permitted, (target, response.status, response.text)
     assert seen == permitted

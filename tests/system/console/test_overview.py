@@ -31,7 +31,17 @@ SORTABLE_COLUMNS = {
     "sessions": "Key Name Node ID TTL",
 }
 # These fields are known only for the present, or change as time passes.
-VOLATILE_FIELDS = "Figures Last LastRead Lookups ReaderNames Readers Reads Tidy Time".split()
+VOLATILE_FIELDS = [
+    "Figures",
+    "Last",
+    "LastRead",
+    "Lookups",
+    "ReaderNames",
+    "Readers",
+    "Reads",
+    "Tidy",
+    "Time",
+]
 
 
 def register(server, service, number, status="passing", output="", node=None, **fields):

@@ -24,7 +24,8 @@ def test_purge_erases_the_description_in_every_version_of_a_token(server):
         return token["Description"], token["Policies"]
 
     with ThreadPoolExecutor(32) as pool:
-        last = max(token["ModifyIndex"] for token in pool.map(update, range(PURGE_TOKEN_VERSIONS + 50)))
+        versions = pool.map(update, range(PURGE_TOKEN_VERSIONS + 50))
+        last = max(token["ModifyIndex"] for token in versions)
     indexes = list(range(created["ModifyIndex"], last + 1))
     assert len(indexes) > PURGE_TOKEN_VERSIONS
     before = {index: read(index) for index in indexes[:70] + indexes[70::200] + indexes[-20:]}
