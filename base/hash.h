@@ -28,5 +28,10 @@ static inline uint64_t hash64_mix(uint64_t h)
     return h ^ (h >> 32);
 }
 uint64_t hash64(uint64_t seed, struct slice s);
+/* Hash two texts, such as a node name and an ID. */
+static inline uint64_t hash64_pair(struct slice a, struct slice b)
+{
+    return hash64(hash64_step(hash64(HASH64_INIT, a), 0), b);
+}
 
 #endif

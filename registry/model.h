@@ -45,6 +45,12 @@ bool reg_list_next(struct rd *it, struct slice *s);
 bool reg_list_has(struct reg_list l, struct slice s, bool any_case);
 /* Value of @key in a map; false when it is not there. */
 bool reg_map_get(struct reg_list l, const char *key, struct slice *value);
+/* Return the value of @key in a map, or an empty slice. */
+static inline struct slice reg_map_value(struct reg_list l, const char *key)
+{
+    struct slice value;
+    return reg_map_get(l, key, &value) ? value : slice_of(NULL, 0);
+}
 /* True when every length inside is sound. */
 bool reg_list_valid(struct reg_list l);
 

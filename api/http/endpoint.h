@@ -219,6 +219,8 @@ void api_at_end(struct api_req *r, void (*end)(void *arg), void *arg);
 /* First value of a parameter; false when absent. A bare flag has the empty value. */
 bool api_param(const struct api_req *r, const char *name, struct slice *value);
 bool api_flag(const struct api_req *r, const char *name); /* by presence */
+/* Return the first value of a parameter, or an empty slice if it is absent. */
+struct slice api_value(const struct api_req *r, const char *name);
 /* Unix ms of a moment as people write it (base/text/moment.h; without a zone it is UTC), or of the
  * change with that index. In the reader's bracket. False: it is neither, or is not remembered. */
 bool api_moment(const struct api_req *r, struct slice s, int64_t *ms);

@@ -350,6 +350,12 @@ bool api_flag(const struct api_req *r, const char *name)
     return api_param(r, name, &value);
 }
 
+struct slice api_value(const struct api_req *r, const char *name)
+{
+    struct slice value;
+    return api_param(r, name, &value) ? value : slice_of(NULL, 0);
+}
+
 struct slice api_header(const struct api_req *pub, const char *name)
 {
     const struct request *r = request_of(pub);

@@ -350,6 +350,41 @@ void json_put_str(struct json *j, const char *key, struct slice value)
     json_str(j, value);
 }
 
+void json_put_strs(struct json *j, const char *key, const struct slice *values, size_t n)
+{
+    json_arr_member(j, key);
+    for (size_t i = 0; i < n; i++) {
+        json_str(j, values[i]);
+    }
+    json_arr_end(j);
+}
+
+void json_put_optional_str(struct json *j, const char *key, struct slice value)
+{
+    if (value.len > 0) {
+        json_put_str(j, key, value);
+    }
+}
+
+void json_put_optional_bool(struct json *j, const char *key, bool value)
+{
+    if (value) {
+        json_put_bool(j, key, true);
+    }
+}
+
+void json_arr_member(struct json *j, const char *key)
+{
+    json_key(j, key);
+    json_arr(j);
+}
+
+void json_obj_member(struct json *j, const char *key)
+{
+    json_key(j, key);
+    json_obj(j);
+}
+
 void json_put_ms(struct json *j, const char *key, int64_t ms)
 {
     json_key(j, key);

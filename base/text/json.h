@@ -48,6 +48,13 @@ void json_put_bool(struct json *j, const char *key, bool value);
 void json_put_u64(struct json *j, const char *key, uint64_t value);
 void json_put_i64(struct json *j, const char *key, int64_t value);
 void json_put_duration(struct json *j, const char *key, int64_t ns);
+void json_put_strs(struct json *j, const char *key, const struct slice *values, size_t n);
+/* These omit the member if its value is empty or false, like Go's omitempty. */
+void json_put_optional_str(struct json *j, const char *key, struct slice value);
+void json_put_optional_bool(struct json *j, const char *key, bool value);
+/* Start a member whose value is an array or an object. The caller ends that value. */
+void json_arr_member(struct json *j, const char *key);
+void json_obj_member(struct json *j, const char *key);
 
 /* Re-indent compact JSON by 4 spaces, as json.MarshalIndent does; appends to @out. */
 void json_pretty(struct buf *out, struct slice compact);

@@ -34,6 +34,20 @@ void key_id(struct key *k, struct slice id);
 /* Append the bare separator: what follows a complete component in a range's prefix. */
 void key_separator(struct key *k);
 
+/* Set @k to the single component @name, and return it. key_set_prefix() adds the separator. */
+static inline struct slice key_set_name(struct key *k, struct slice name)
+{
+    key_reset(k);
+    key_name(k, name);
+    return key_slice(k);
+}
+static inline struct slice key_set_prefix(struct key *k, struct slice name)
+{
+    key_set_name(k, name);
+    key_separator(k);
+    return key_slice(k);
+}
+
 void key_kv(struct key *k, struct slice kv_key);
 /* True when @stored is the key of a bucket entry (a KV key above 440 bytes). */
 bool key_kv_is_long(struct slice stored);
