@@ -114,12 +114,10 @@ void cluster_events_expire(struct reg *r)
 {
     char key[EVENT_KEY_SIZE];
     struct slice value;
-    uint64_t floor;
-    int64_t floor_ms;
-    const bool has_history = history_floor(r->tx, &floor, &floor_ms);
+    const uint64_t floor = history_floor(r->tx).from_index;
     uint64_t position = UINT64_MAX;
     for (unsigned n = 0; event_find(r->tx, &position, &value); n++) {
-        if (!has_history || n >= REG_CLUSTER_EVENTS_MAX || position / KINDS < floor) {
+        if (floor == 0 || n >= REG_CLUSTER_EVENTS_MAX || position / KINDS < floor) {
             (void)tx_del(r->tx, T_META, event_key(key, position)); /* it was just found */
         }
     }

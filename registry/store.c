@@ -22,7 +22,6 @@
 #include "registry/gc/collector.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/orphans.h"
-#include "registry/history/history_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/kv/kv_state.h"
 #include "registry/lookups/demand_parts.h"
@@ -101,7 +100,7 @@ static int open_state(struct reg *r, struct errmsg *e)
 static void free_reg(struct reg *r)
 {
     storage_state_free(r->storage); /* its reader ends before the tables */
-    history_state_free(r->history);
+    free(r->history);
     gc_state_free(r->gc);
     catalog_state_free(r->catalog);
     kv_state_free(r->kv);

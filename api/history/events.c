@@ -4,7 +4,6 @@
  * changes are interleaved by index. Cluster events are interleaved by time, because a restored
  * history has the indexes of another cluster. */
 #include "api/console/handlers.h"
-#include "api/console/listing.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/undo_note.h"
 #include "api/history/author_name.h"
@@ -37,7 +36,7 @@ struct event_scan {
     struct api_req *r;
     struct event_query query;
     struct event_list *list;
-    struct reg_acl_changelog *acl_log; /* NULL if ACL changes are not listed */
+    struct reg_acl_changelog *acl_log; /* empty if ACL changes are not listed */
     uint64_t cluster_position;
     struct reg_cluster_event cluster_event; /* the next one, if @has_cluster_event */
     bool has_cluster_event;
@@ -53,20 +52,15 @@ struct event_scan {
 static const char *events_parse_query(struct api_req *r, struct event_query *query)
 {
     struct slice value;
-    *query = (struct event_query){.limit = LIMIT_DEFAULT,
-                                  .service = listing_param(r, "service"),
-                                  .node = listing_param(r, "node"),
-                                  .key = listing_param(r, "key"),
-                                  .by = listing_param(r, "by")};
-    if (api_param(r, "limit", &value) && !handler_uint(value, &query->limit)) {
-        return "Invalid value for ?limit: must be a number of events";
-    }
-    query->limit = query->limit < LIMIT_MAX ? query->limit : LIMIT_MAX;
+    *query = (struct event_query){.service = api_value(r, "service"),
+                                  .node = api_value(r, "node"),
+                                  .key = api_value(r, "key"),
+                                  .by = api_value(r, "by")};
     if ((api_param(r, "from", &value) && !api_moment(r, value, &query->from_ms)) ||
         (api_param(r, "to", &value) && !api_moment(r, value, &query->to_ms))) {
         return "Invalid value for ?from or ?to: must be " MOMENT_FORMS ", or an index";
     }
-    return NULL;
+    return handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &query->limit);
 }
 
 void events_find(struct api_req *r, struct api_resource *res)
@@ -77,9 +71,7 @@ void events_find(struct api_req *r, struct api_resource *res)
     struct event_query query;
     struct reg_cluster_event newest;
     uint64_t position = UINT64_MAX;
-    res->error = events_parse_query(r, &query);
-    if (res->error != NULL) {
-        res->status = 400;
+    if (!handler_params_ok(res, events_parse_query(r, &query))) {
         return;
     }
     res->index = reg_cluster_event_next(r->reader, &position, &newest) ? newest.index : 0;
@@ -155,8 +147,7 @@ static void add_cluster_events(struct event_scan *scan, uint64_t index, int64_t 
 static void add_other_sources(struct event_scan *scan, uint64_t index, int64_t ms)
 {
     struct reg_acl_change c;
-    while (scan->acl_log != NULL && reg_acl_changelog_peek(scan->acl_log) > index &&
-           reg_acl_changelog_next(scan->acl_log, &c)) {
+    while (reg_acl_changelog_next(scan->acl_log, index, &c)) {
         struct event e = event_of_acl(scan->r, &c);
         add_cluster_events(scan, c.index, c.ms);
         add_event(scan, &e, &c.by);
@@ -265,7 +256,8 @@ static void scan_events(struct event_scan *scan)
 
 void events_render(struct api_req *r, struct buf *out)
 {
-    struct event_scan scan = {.r = r, .cluster_position = UINT64_MAX};
+    struct reg_acl_changelog acl_log = {.count = 0};
+    struct event_scan scan = {.r = r, .acl_log = &acl_log, .cluster_position = UINT64_MAX};
     const struct event_query *query = &scan.query;
     (void)events_parse_query(r, &scan.query); /* events_find() has validated it */
     scan.list = event_list_new((unsigned)query->limit, query->key.len + query->by.len > 0);
@@ -277,13 +269,10 @@ void events_render(struct api_req *r, struct buf *out)
         scan.has_cluster_event =
             reg_cluster_event_next(r->reader, &scan.cluster_position, &scan.cluster_event);
         if (query->node.len == 0 && r->acl != NULL && author_tokens_are_visible(r)) {
-            scan.acl_log = reg_acl_changelog(r->reader);
+            reg_acl_changelog(r->reader, &acl_log);
         }
     }
     scan_events(&scan);
-    if (scan.acl_log != NULL) {
-        reg_acl_changelog_end(scan.acl_log);
-    }
     event_list_write(scan.list, out);
     event_list_free(scan.list);
 }

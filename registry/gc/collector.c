@@ -3,6 +3,8 @@
  * with the index and time of the deleting command: tombstones of keys, and indexes of services. */
 #include "registry/gc/collector.h"
 
+#include <sys/param.h>
+
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
@@ -25,9 +27,7 @@ static unsigned inline_rows_left(const struct reg *r, enum gc_cost row_cost_us)
 unsigned gc_inline_count_max(const struct reg *r, enum gc_cost row_cost_us)
 {
     const unsigned left = inline_rows_left(r, row_cost_us);
-    return r->rules < FEATURE_LAZY_DELETE
-               ? UINT32_MAX
-               : (left > r->gc->inline_rows_min ? left : r->gc->inline_rows_min) + 1;
+    return r->rules < FEATURE_LAZY_DELETE ? UINT32_MAX : MAX(left, r->gc->inline_rows_min) + 1;
 }
 
 bool gc_inline_is_full(const struct reg *r)
@@ -64,10 +64,9 @@ uint32_t gc_tombstone_seq_peek(struct tx *tx)
 uint32_t gc_tombstone_seq_next(struct reg *r)
 {
     const uint32_t n = gc_tombstone_seq_peek(r->tx);
-    buf_reset(&r->scratch);
-    buf_put_u32(&r->scratch, n + 1);
-    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "number of a tombstone");
-    tx_put(r->tx, T_META, tombstone_seq_key, buf_slice(&r->scratch));
+    struct buf row = BUF_INIT;
+    buf_put_u32(&row, n + 1);
+    gc_put_row(r, T_META, tombstone_seq_key, &row);
     return n;
 }
 
@@ -87,7 +86,7 @@ static void persist_index(struct reg *r,
                           uint64_t observed)
 {
     const uint64_t stored = index_stored(r->tx, kind, name);
-    const uint64_t index = observed > stored ? observed : stored;
+    const uint64_t index = MAX(observed, stored);
     const bool exists = service_exists(r, kind, name);
     if (!exists && index > r->state.gone[kind]) {
         r->state.gone[kind] = index; /* an index never decreases */
@@ -120,7 +119,7 @@ static void collect_service(struct reg *r, struct slice record)
     persist_index(r, REG_W_SERVICE, s.name, n.services);
 }
 
-/* If its instance index renamed, a check can be the node's last row that names the old service. */
+/* If its instance was renamed, a check can be the node's last row that names the old service. */
 static void collect_check(struct reg *r, struct slice record)
 {
     struct reg_check c;
@@ -134,7 +133,7 @@ static void collect_check(struct reg *r, struct slice record)
     }
 }
 
-/* Account for a check of the service @name that index deleted with its instance at @index. The
+/* Account for a check of the service @name that was deleted with its instance at @index. The
  * command has notified the instance's service, but not a service whose name it had earlier. */
 static void notify_service(struct reg *r,
                            enum reg_watch_kind kind,
@@ -155,13 +154,13 @@ static void drop_unused_status(struct reg *r, struct slice status)
     uint64_t *gone = &r->state.gone[REG_W_STATE_CHECKS];
     if (reg_status_of(status) == REG_STATUS_OTHER && !rows_any_in_state(r, status)) {
         const uint64_t index = index_stored(r->tx, REG_W_STATE_CHECKS, status);
-        *gone = index > *gone ? index : *gone;
+        *gone = MAX(index, *gone);
         index_store(r, REG_W_STATE_CHECKS, status, 0);
     }
 }
 
-/* Collect the check at @key, which index deleted with its instance. Sessions can still depend on
- * it, if the instance had too many checks with sessions. */
+/* Collect the check at @key, which was deleted with its instance at @index. Sessions can still
+ * depend on it, if the instance had too many checks with sessions. */
 static void collect_instance_check(struct reg *r, struct slice key, uint64_t index)
 {
     struct reg_check c;
@@ -169,7 +168,7 @@ static void collect_instance_check(struct reg *r, struct slice key, uint64_t ind
     struct buf record = BUF_INIT;
     stored_must(reg_check_decode(copy_row(r, T_CHECKS, key, &record), &c), "check");
     deferred_index_find(r->tx, c.node, &n);
-    const uint64_t observed = n.checks > index ? n.checks : index;
+    const uint64_t observed = MAX(n.checks, index);
     rows_drop_check(r, &c);
     notify_service(r, REG_W_SERVICE, c.service_name, observed);
     notify_service(r, REG_W_SERVICE_CHECKS, c.service_name, observed);
@@ -228,58 +227,47 @@ static enum gc_cost row_cost(enum table t)
 static unsigned collect_range(struct reg *r, const struct range_tombstone *range)
 {
     struct key first;
-    struct slice k;
-    struct slice v;
-    if (!gc_first_row(r->tx, range->table, key_slice(&range->from), &k, &v) ||
-        slice_cmp(k, key_slice(&range->to)) >= 0) {
+    struct tx_scan row;
+    if (!gc_first_row(r->tx, range->table, key_slice(&range->from), &row) ||
+        slice_cmp(row.key, key_slice(&range->to)) >= 0) {
         range_tombstone_remove(r, range);
         return COST_NAME_US;
     }
-    gc_key_copy(&first, k);
+    gc_key_copy(&first, row.key);
     if (range->table == T_SESSION_BY_NODE || range->table == T_SESSION_BY_CHECK) {
         return collect_session(r, range, key_slice(&first));
     }
-    const unsigned pages = r->gc->defers_derived_data ? gc_overflow_pages(v) : 0;
+    const unsigned pages = r->gc->defers_derived_data ? gc_overflow_pages(row.value) : 0;
     gc_collect_row(r, range, key_slice(&first));
     return row_cost(range->table) + pages * COST_KEY_US;
 }
 
 /* ---- Deferred index updates ---- */
 
-/* List the next batch of service names on the node of @n, and advance its resume key. */
-static unsigned list_services(struct reg *r, struct deferred_index *n, struct buf *names)
-{
-    struct key from = n->node;
-    struct slice k;
-    struct slice v;
-    struct reg_service s;
-    unsigned count = 0;
-    key_separator(&from);
-    void *c = tx_cursor(r->tx, T_SERVICES);
-    bool more = tx_seek(c, key_slice(n->resume.len > 0 ? &n->resume : &from), &k, &v);
-    for (; more && slice_starts(k, key_slice(&from)) && count < SERVICES_PER_BATCH;
-         more = tx_next(c, &k, &v)) {
-        stored_must(reg_service_decode(v, &s), "service");
-        buf_put_bytes(names, s.name);
-        gc_key_successor(&n->resume, k);
-        count++;
-    }
-    tx_cursor_free(c);
-    stored_must(buf_ok(names) ? 0 : E_NOMEM, "list of services");
-    return count;
-}
-
+/* Write the index of @n to the next batch of services on its node. Return the cost. */
 static unsigned apply_deferred_index(struct reg *r, struct deferred_index *n)
 {
+    struct key prefix = n->node;
     struct buf names = BUF_INIT;
-    const unsigned count = list_services(r, n, &names);
+    struct reg_service s;
+    unsigned count = 0;
+    key_separator(&prefix);
+    struct tx_scan scan = tx_scan_begin(r->tx, T_SERVICES, key_slice(&prefix));
+    scan.from = key_slice(&n->resume);
+    for (; count < SERVICES_PER_BATCH && tx_scan_next(&scan); count++) {
+        stored_must(reg_service_decode(scan.value, &s), "service");
+        buf_put_bytes(&names, s.name);
+        gc_key_successor(&n->resume, scan.key);
+    }
+    tx_scan_end(&scan);
+    stored_must(buf_ok(&names) ? 0 : E_NOMEM, "list of services");
     for (struct rd it = rd_of(buf_slice(&names)); rd_left(&it) > 0;) {
         persist_index(r, REG_W_SERVICE, rd_bytes(&it), n->services);
     }
     if (count == SERVICES_PER_BATCH) {
         deferred_index_store(r, n);
     } else {
-        deferred_index_remove(r, n);
+        (void)tx_del(r->tx, T_DEFERRED_INDEXES, key_slice(&n->node)); /* the caller found it */
     }
     buf_fini(&names);
     return (count + 1) * COST_NAME_US;
@@ -298,13 +286,9 @@ static unsigned collect_next(struct reg *r)
     if (deferred_index_first(r->tx, &n)) {
         return apply_deferred_index(r, &n);
     }
-    const unsigned tokens = acl_orphans_collect(r);
-    if (tokens > 0) {
-        return tokens * COST_CHECK_US;
-    }
-    const unsigned queries = prepared_orphans_collect(r);
-    if (queries > 0) {
-        return queries * COST_NAME_US;
+    const unsigned orphans_us = orphans_collect(r);
+    if (orphans_us > 0) {
+        return orphans_us;
     }
     const unsigned routes = routes_sweep(r);
     if (routes > 0) {

@@ -9,32 +9,16 @@
 
 static const struct slice none = {NULL, 0};
 
-/* Store the tombstone that covers @key in @out, unless @found says that @out has an earlier one.
- * Return whether @out now holds a tombstone. */
-static bool find_earliest(struct tx *tx,
+/* Replace @earliest with the tombstone that covers @k, if that is older. */
+static void find_earliest(struct tx *tx,
                           enum table t,
-                          const struct key *key,
-                          bool found,
-                          struct range_tombstone *out)
+                          const struct key *k,
+                          struct range_tombstone *earliest)
 {
     struct range_tombstone range;
-    if (!range_tombstone_find(tx, t, key_slice(key), &range) ||
-        (found && range.index >= out->index)) {
-        return found;
+    if (range_tombstone_find(tx, t, key_slice(k), &range) && range.index < earliest->index) {
+        *earliest = range;
     }
-    *out = range;
-    return true;
-}
-
-static bool find_earliest_by_check(struct tx *tx,
-                                   const struct reg_session *s,
-                                   struct slice check_id,
-                                   bool found,
-                                   struct range_tombstone *out)
-{
-    struct key k;
-    session_check_key(&k, s->node, check_id, s->id);
-    return find_earliest(tx, T_SESSION_BY_CHECK, &k, found, out);
 }
 
 bool dead_session_is(struct tx *tx, const struct reg_session *s, struct range_tombstone *out)
@@ -42,17 +26,19 @@ bool dead_session_is(struct tx *tx, const struct reg_session *s, struct range_to
     struct key k;
     struct slice id;
     struct slice ns;
+    out->index = UINT64_MAX;
     session_node_key(&k, s->node, s->id);
-    bool found = find_earliest(tx, T_SESSION_BY_NODE, &k, false, out);
-    struct rd it = reg_list_iter(s->node_checks);
-    while (reg_list_next(&it, &id)) {
-        found = find_earliest_by_check(tx, s, id, found, out);
+    find_earliest(tx, T_SESSION_BY_NODE, &k, out);
+    for (struct rd it = reg_list_iter(s->node_checks); reg_list_next(&it, &id);) {
+        session_check_key(&k, s->node, id, s->id);
+        find_earliest(tx, T_SESSION_BY_CHECK, &k, out);
     }
-    it = reg_list_iter(s->service_checks);
-    while (reg_list_next(&it, &id) && reg_list_next(&it, &ns)) {
-        found = find_earliest_by_check(tx, s, id, found, out);
+    for (struct rd it = reg_list_iter(s->service_checks);
+         reg_list_next(&it, &id) && reg_list_next(&it, &ns);) {
+        session_check_key(&k, s->node, id, s->id);
+        find_earliest(tx, T_SESSION_BY_CHECK, &k, out);
     }
-    return found;
+    return out->index != UINT64_MAX;
 }
 
 bool dead_session_find(struct tx *tx,
@@ -62,12 +48,7 @@ bool dead_session_find(struct tx *tx,
 {
     struct key k;
     struct slice v;
-    if (!tx_lags(tx) || id.len == 0) {
-        return false;
-    }
-    key_reset(&k);
-    key_name(&k, id);
-    if (!tx_get(tx, T_SESSIONS, key_slice(&k), &v)) {
+    if (!tx_lags(tx) || id.len == 0 || !tx_get(tx, T_SESSIONS, key_set_name(&k, id), &v)) {
         return false;
     }
     stored_must(reg_session_decode(v, s), "session");
@@ -88,26 +69,22 @@ bool dead_session_view_key(struct tx *tx, struct reg_kv *e, struct range_tombsto
 /* Count the keys that the session @id holds and that no tombstone of T_KV covers. */
 static uint64_t count_held_keys(struct tx *tx, struct slice id)
 {
-    struct key from;
-    struct slice k;
-    struct slice v;
+    struct key prefix;
     struct slice row;
     uint64_t n = 0;
-    session_held_key(&from, id, none);
-    void *c = tx_cursor(tx, T_HELD);
-    for (bool more = tx_seek(c, key_slice(&from), &k, &v);
-         more && slice_starts(k, key_slice(&from)); more = tx_next(c, &k, &v)) {
+    struct tx_scan held = tx_scan_begin(tx, T_HELD, key_set_prefix(&prefix, id));
+    while (tx_scan_next(&held)) {
         struct key kv;
         struct reg_kv e;
         struct range_tombstone range;
-        key_kv(&kv, v);
+        key_kv(&kv, held.value);
         if (tx_get(tx, T_KV, key_slice(&kv), &row) &&
             !range_tombstone_find(tx, T_KV, key_slice(&kv), &range)) {
             stored_must(reg_kv_decode(row, &e), "key");
             n += slice_ieq(e.session, id) ? 1 : 0;
         }
     }
-    tx_cursor_free(c);
+    tx_scan_end(&held);
     return n;
 }
 
@@ -121,21 +98,16 @@ bool dead_session_any(struct tx *tx)
 uint64_t dead_session_count_keys(struct tx *tx)
 {
     struct range_tombstone range;
-    struct slice k;
-    struct slice v;
+    struct reg_session s;
     uint64_t n = 0;
-    if (!dead_session_any(tx)) {
-        return 0;
-    }
-    void *c = tx_cursor(tx, T_SESSIONS);
-    for (bool more = tx_seek(c, none, &k, &v); more; more = tx_next(c, &k, &v)) {
-        struct reg_session s;
-        stored_must(reg_session_decode(v, &s), "session");
+    struct tx_scan sessions = tx_scan_begin(tx, T_SESSIONS, none);
+    for (const bool any = dead_session_any(tx); any && tx_scan_next(&sessions);) {
+        stored_must(reg_session_decode(sessions.value, &s), "session");
         if (s.behavior == REG_SESSION_DELETE && dead_session_is(tx, &s, &range)) {
             n += count_held_keys(tx, s.id);
         }
     }
-    tx_cursor_free(c);
+    tx_scan_end(&sessions);
     return n;
 }
 
@@ -159,10 +131,9 @@ static bool release_key(struct reg *r,
     } else {
         e->session = none;
         e->modify_index = range->index;
-        buf_reset(&r->scratch);
-        reg_kv_encode(&r->scratch, e);
-        stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");
-        tx_put(r->tx, T_KV, key_slice(&k), buf_slice(&r->scratch));
+        struct buf record = BUF_INIT;
+        reg_kv_encode(&record, e);
+        gc_put_row(r, T_KV, key_slice(&k), &record);
     }
     routes_note_key(r, e->key);
     return !deleted;
@@ -203,28 +174,6 @@ void dead_session_settle_key(struct reg *r, struct slice key)
     buf_fini(&record);
 }
 
-/* Copy up to DEAD_SESSION_KEYS_MAX keys that T_HELD lists for the session. Return their number. */
-static unsigned list_held_keys(struct reg *r, struct slice id, struct buf *keys)
-{
-    struct key from;
-    struct slice k;
-    struct slice v;
-    unsigned n = 0;
-    key_reset(&from);
-    key_name(&from, id);
-    key_separator(&from);
-    void *c = tx_cursor(r->tx, T_HELD);
-    for (bool more = tx_seek(c, key_slice(&from), &k, &v);
-         more && n < DEAD_SESSION_KEYS_MAX && slice_starts(k, key_slice(&from));
-         more = tx_next(c, &k, &v)) {
-        buf_put_bytes(keys, v);
-        n++;
-    }
-    tx_cursor_free(c);
-    stored_must(buf_ok(keys) ? 0 : E_NOMEM, "list of keys");
-    return n;
-}
-
 /* Remove a session that holds no more keys, and update the checks that monitor it. */
 static void remove_session(struct reg *r, struct slice id)
 {
@@ -246,7 +195,14 @@ static void remove_session(struct reg *r, struct slice id)
 bool dead_session_collect(struct reg *r, struct slice id)
 {
     struct buf keys = BUF_INIT;
-    const unsigned n = list_held_keys(r, id, &keys);
+    struct key prefix;
+    unsigned n = 0;
+    struct tx_scan held = tx_scan_begin(r->tx, T_HELD, key_set_prefix(&prefix, id));
+    for (; n < DEAD_SESSION_KEYS_MAX && tx_scan_next(&held); n++) {
+        buf_put_bytes(&keys, held.value);
+    }
+    tx_scan_end(&held);
+    stored_must(buf_ok(&keys) ? 0 : E_NOMEM, "list of keys");
     for (struct rd it = rd_of(buf_slice(&keys)); rd_left(&it) > 0;) {
         const struct slice key = rd_bytes(&it);
         dead_session_settle_key(r, key);

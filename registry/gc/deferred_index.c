@@ -21,9 +21,7 @@ void deferred_index_store(struct reg *r, const struct deferred_index *update)
     buf_put_u64(&row, update->services);
     buf_put_u64(&row, update->checks);
     buf_put_bytes(&row, key_slice(&update->resume));
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "deferred index update");
-    tx_put(r->tx, T_DEFERRED_INDEXES, key_slice(&update->node), buf_slice(&row));
-    buf_fini(&row);
+    gc_put_row(r, T_DEFERRED_INDEXES, key_slice(&update->node), &row);
     state_set_lag(r, true);
 }
 
@@ -31,8 +29,7 @@ void deferred_index_find(struct tx *tx, struct slice node, struct deferred_index
 {
     struct slice v;
     struct key k;
-    key_reset(&k);
-    key_name(&k, node);
+    key_set_name(&k, node);
     *out = (struct deferred_index){.node = k};
     if (tx_get(tx, T_DEFERRED_INDEXES, key_slice(&k), &v)) {
         update_decode(key_slice(&k), v, out);
@@ -51,18 +48,12 @@ void deferred_index_add(struct reg *r, struct slice node, bool checks)
 
 bool deferred_index_first(struct tx *tx, struct deferred_index *out)
 {
-    struct slice k;
-    struct slice v;
-    const bool any = gc_first_row(tx, T_DEFERRED_INDEXES, slice_of(NULL, 0), &k, &v);
+    struct tx_scan row;
+    const bool any = gc_first_row(tx, T_DEFERRED_INDEXES, slice_of(NULL, 0), &row);
     if (any) {
-        update_decode(k, v, out);
+        update_decode(row.key, row.value, out);
     }
     return any;
-}
-
-void deferred_index_remove(struct reg *r, const struct deferred_index *update)
-{
-    (void)tx_del(r->tx, T_DEFERRED_INDEXES, key_slice(&update->node)); /* the caller found it */
 }
 
 /* Return whether @t has a live or dead row for @service on @node. Both are encoded as in keys. */
@@ -80,21 +71,18 @@ static bool service_has_row_on(struct tx *tx, enum table t, struct slice service
 uint64_t deferred_index_of(struct tx *tx, enum reg_watch_kind kind, struct slice service)
 {
     uint64_t index = 0;
-    struct slice k;
-    struct slice v;
-    void *c = tx_cursor(tx, T_DEFERRED_INDEXES);
-    for (bool more = tx_seek(c, slice_of(NULL, 0), &k, &v); more; more = tx_next(c, &k, &v)) {
-        struct rd in = rd_of(v);
-        const uint64_t services = rd_u64(&in);
-        const uint64_t checks = rd_u64(&in);
-        if (kind == REG_W_SERVICE && services > index &&
-            service_has_row_on(tx, T_BY_NAME, service, k)) {
-            index = services;
+    struct deferred_index update;
+    struct tx_scan scan = tx_scan_begin(tx, T_DEFERRED_INDEXES, slice_of(NULL, 0));
+    while (tx_scan_next(&scan)) {
+        update_decode(scan.key, scan.value, &update);
+        if (kind == REG_W_SERVICE && update.services > index &&
+            service_has_row_on(tx, T_BY_NAME, service, scan.key)) {
+            index = update.services;
         }
-        if (checks > index && service_has_row_on(tx, T_BY_SERVICE, service, k)) {
-            index = checks; /* deleting a check also changes its service */
+        if (update.checks > index && service_has_row_on(tx, T_BY_SERVICE, service, scan.key)) {
+            index = update.checks; /* deleting a check also changes its service */
         }
     }
-    tx_cursor_free(c);
+    tx_scan_end(&scan);
     return index;
 }

@@ -24,9 +24,8 @@ uint64_t deferred_index_of(struct tx *tx, enum reg_watch_kind kind, struct slice
 /* Get the update for @node. Its indexes are 0 if there is none. */
 void deferred_index_find(struct tx *tx, struct slice node, struct deferred_index *out);
 
-/* For the collector: get the first update, store its progress, and remove it when it is done. */
+/* For the collector: get the first update, and store its progress. */
 bool deferred_index_first(struct tx *tx, struct deferred_index *out);
 void deferred_index_store(struct reg *r, const struct deferred_index *update);
-void deferred_index_remove(struct reg *r, const struct deferred_index *update);
 
 #endif

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "registry/state.h"
+#include "registry/storage/tx_scan.h"
 
 struct gc_state {
     uint32_t inline_us;       /* the work that the entry's commands have done immediately */
@@ -43,16 +44,21 @@ static inline struct slice gc_copy(struct buf *b, struct slice s)
 }
 
 /* Find the first row of @t with a key that is not less than @from. It can be a deleted row. */
-static inline bool gc_first_row(struct tx *tx,
-                                enum table t,
-                                struct slice from,
-                                struct slice *key,
-                                struct slice *value)
+static inline bool gc_first_row(struct tx *tx, enum table t, struct slice from, struct tx_scan *row)
 {
-    void *cursor = tx_cursor(tx, t);
-    const bool found = tx_seek(cursor, from, key, value);
-    tx_cursor_free(cursor);
+    *row = tx_scan_begin(tx, t, slice_of(NULL, 0));
+    row->from = from;
+    const bool found = tx_scan_next(row);
+    tx_scan_end(row);
     return found;
+}
+
+/* Store @row under @key of @t, and free it. */
+static inline void gc_put_row(struct reg *r, enum table t, struct slice key, struct buf *row)
+{
+    stored_must(buf_ok(row) ? 0 : E_NOMEM, table_name(t));
+    tx_put(r->tx, t, key, buf_slice(row));
+    buf_fini(row);
 }
 
 #endif

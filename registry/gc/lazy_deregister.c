@@ -16,14 +16,6 @@ enum { SERVICES_MAX = 4000, SESSION_CHECKS_MAX = 500 };
 
 static const struct slice none = {NULL, 0};
 
-/* Build the prefix of all keys of @node. */
-static void node_key_prefix(struct key *k, struct slice node)
-{
-    key_reset(k);
-    key_name(k, node);
-    key_separator(k);
-}
-
 /* Return whether the index @t has a live row for @name on @node. Set @end to the key after all rows
  * for @name. */
 static bool index_has_node(struct reg *r,
@@ -33,8 +25,7 @@ static bool index_has_node(struct reg *r,
                            struct key *end)
 {
     struct key k;
-    key_reset(&k);
-    key_name(&k, name);
+    key_set_name(&k, name);
     *end = k;
     end->p[end->len++] = '\x01'; /* the separator is 0 */
     key_name(&k, node);
@@ -68,8 +59,7 @@ static void delete_node_checks(struct reg *r, struct slice node)
     struct buf statuses = BUF_INIT;
     struct key k;
     list_statuses(r, node, &statuses);
-    node_key_prefix(&k, node);
-    if (range_tombstone_add(r, T_CHECKS, key_slice(&k))) {
+    if (range_tombstone_add(r, T_CHECKS, key_set_prefix(&k, node))) {
         index_bump(r, REG_W_CHECKS, none);
         r->state.gone[REG_W_SERVICE_CHECKS] = r->state.index;
     }
@@ -116,8 +106,7 @@ static void merge_node_routes(struct reg *r, struct slice node)
     struct reg_service s;
     const uint64_t routes = tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS);
     const unsigned max = routes < SERVICES_MAX ? (unsigned)routes : SERVICES_MAX;
-    node_key_prefix(&k, node);
-    if (live_count(r->tx, T_SERVICES, key_slice(&k), max + 1) > max) {
+    if (live_count(r->tx, T_SERVICES, key_set_prefix(&k, node), max + 1) > max) {
         merge_routes_in(r, T_ROUTES, node);
         merge_routes_in(r, T_ROUTE_ERRORS, node);
         return;
@@ -136,8 +125,7 @@ static void delete_node_services(struct reg *r, struct slice node)
     if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
         merge_node_routes(r, node);
     }
-    node_key_prefix(&k, node);
-    if (range_tombstone_add(r, T_SERVICES, key_slice(&k))) {
+    if (range_tombstone_add(r, T_SERVICES, key_set_prefix(&k, node))) {
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
         r->state.gone[REG_W_SERVICE] = r->state.index;
@@ -151,7 +139,7 @@ bool lazy_delete_node(struct reg *r, struct slice node)
 {
     struct key k;
     const unsigned max = gc_inline_count_max(r, COST_CHECK_US);
-    node_key_prefix(&k, node);
+    key_set_prefix(&k, node);
     if (max == UINT32_MAX) {
         return false;
     }
@@ -180,17 +168,17 @@ static size_t check_key_length(struct slice k)
     return n - 1;
 }
 
-/* List the IDs of the checks of @s on which sessions depend. At most SESSION_CHECKS_MAX checks of
- * the node are examined. The sessions of the others are invalidated when their check is collected.
- */
-static void list_checks_with_sessions(struct reg *r, const struct reg_service *s, struct buf *ids)
+/* Invalidate the sessions that depend on checks of @s. This examines SESSION_CHECKS_MAX checks of
+ * the node. The sessions of the others are invalidated when their check is collected. */
+static void invalidate_sessions(struct reg *r, const struct reg_service *s)
 {
+    struct buf ids = BUF_INIT;
     struct key prefix;
     struct key at;
     struct slice k;
     struct slice v;
     struct reg_check c;
-    node_key_prefix(&prefix, s->node);
+    key_set_prefix(&prefix, s->node);
     at = prefix;
     struct live l = live_begin(r->tx, T_SESSION_BY_CHECK, key_slice(&prefix));
     for (unsigned n = 0; n < SESSION_CHECKS_MAX && live_seek(&l, key_slice(&at), &k, &v); n++) {
@@ -199,19 +187,13 @@ static void list_checks_with_sessions(struct reg *r, const struct reg_service *s
         if (live_get(r->tx, T_CHECKS, key_slice(&at), &v)) {
             stored_must(reg_check_decode(v, &c), "check");
             if (slice_eq(c.service_id, s->id)) {
-                buf_put_bytes(ids, c.check_id);
+                buf_put_bytes(&ids, c.check_id);
             }
         }
         at.p[at.len++] = '\x01'; /* skips this check's rows; the separator is 0 */
     }
     live_end(&l);
-    stored_must(buf_ok(ids) ? 0 : E_NOMEM, "list of checks");
-}
-
-static void invalidate_sessions(struct reg *r, const struct reg_service *s)
-{
-    struct buf ids = BUF_INIT;
-    list_checks_with_sessions(r, s, &ids);
+    stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "list of checks");
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         sessions_end_of_check(r, s->node, rd_bytes(&it));
     }
@@ -223,8 +205,7 @@ bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
     struct key k;
     struct buf statuses = BUF_INIT;
     const unsigned max = gc_inline_count_max(r, COST_CHECK_US);
-    key_reset(&k);
-    key_name(&k, s->node);
+    key_set_name(&k, s->node);
     key_id(&k, s->id);
     key_separator(&k);
     if (r->rules < FEATURE_LAZY_DERIVED_DATA ||

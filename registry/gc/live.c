@@ -10,6 +10,7 @@
 #include "registry/catalog/rows.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/orphans.h"
+#include "registry/storage/tx_scan.h"
 
 /* Return the table of the record that a row of @t refers to, or @t itself for a record. Return
  * TABLE_COUNT if no tombstone can cover that record. */
@@ -64,9 +65,7 @@ static bool query_is_dead(struct tx *tx, enum table t, struct slice value)
 {
     struct key k;
     struct slice v = value;
-    key_reset(&k);
-    key_name(&k, value);
-    if (t == T_QUERY_NAMES && !tx_get(tx, T_QUERIES, key_slice(&k), &v)) {
+    if (t == T_QUERY_NAMES && !tx_get(tx, T_QUERIES, key_set_name(&k, value), &v)) {
         return false; /* a snapshot can contain a name without a query */
     }
     return prepared_is_orphan(tx, v);
@@ -200,17 +199,16 @@ static uint64_t count_covered_rows(struct tx *tx, enum table t)
 {
     struct range_tombstone range;
     struct range_tombstone other;
-    struct slice k;
-    struct slice v;
     uint64_t n = 0;
     for (bool any = range_tombstone_next(tx, t, slice_of(NULL, 0), &range); any;
          any = range_tombstone_next(tx, t, key_slice(&range.to), &range)) {
-        void *c = tx_cursor(tx, t);
-        for (bool more = tx_seek(c, key_slice(&range.from), &k, &v);
-             more && slice_cmp(k, key_slice(&range.to)) < 0; more = tx_next(c, &k, &v)) {
-            n += t == T_BY_INSTANCE && range_tombstone_find(tx, T_CHECKS, v, &other) ? 0 : 1;
+        struct tx_scan scan = tx_scan_begin(tx, t, slice_of(NULL, 0));
+        scan.from = key_slice(&range.from);
+        scan.to = key_slice(&range.to);
+        while (tx_scan_next(&scan)) {
+            n += t != T_BY_INSTANCE || !range_tombstone_find(tx, T_CHECKS, scan.value, &other);
         }
-        tx_cursor_free(c);
+        tx_scan_end(&scan);
     }
     return n;
 }

@@ -11,19 +11,19 @@
 
 enum { ROWS_PER_BATCH = 64 };
 
-struct scan {
+struct orphan_scan {
     struct slice meta_key;
     enum table table;       /* T_ACL or T_QUERIES */
     enum reg_acl_kind kind; /* only for T_ACL */
 };
-static const struct scan token_scan = {{"orphans", 7}, T_ACL, REG_ACL_TOKEN};
-static const struct scan binding_scan = {{"orphan-rules", 12}, T_ACL, REG_ACL_BINDING};
-static const struct scan query_scan = {.meta_key = {"queries", 7}, .table = T_QUERIES};
+static const struct orphan_scan token_scan = {{"orphans", 7}, T_ACL, REG_ACL_TOKEN};
+static const struct orphan_scan binding_scan = {{"orphan-rules", 12}, T_ACL, REG_ACL_BINDING};
+static const struct orphan_scan query_scan = {.meta_key = {"queries", 7}, .table = T_QUERIES};
 
 static const struct slice none = {NULL, 0};
 
 /* Return the scan for ACL objects of @kind, or NULL if they cannot be orphans. */
-static const struct scan *acl_scan_of(enum reg_acl_kind kind)
+static const struct orphan_scan *acl_scan_of(enum reg_acl_kind kind)
 {
     return kind == REG_ACL_TOKEN ? &token_scan : kind == REG_ACL_BINDING ? &binding_scan : NULL;
 }
@@ -32,7 +32,7 @@ bool acl_is_orphan(struct tx *tx, const struct reg_acl *a)
 {
     struct reg_acl method;
     struct slice v;
-    const struct scan *scan = acl_scan_of((enum reg_acl_kind)a->kind);
+    const struct orphan_scan *scan = acl_scan_of((enum reg_acl_kind)a->kind);
     if (!tx_lags(tx) || scan == NULL || a->method.len == 0 ||
         !tx_get(tx, T_META, scan->meta_key, &v)) {
         return false;
@@ -47,13 +47,8 @@ static bool query_is_orphan(struct tx *tx, const struct reg_prepared *q)
     struct key k;
     struct slice v;
     struct reg_session s;
-    if (q->session.len == 0) {
-        return false;
-    }
-    key_reset(&k);
-    key_name(&k, q->session);
-    if (!live_get(tx, T_SESSIONS, key_slice(&k), &v)) {
-        return true;
+    if (q->session.len == 0 || !live_get(tx, T_SESSIONS, key_set_name(&k, q->session), &v)) {
+        return q->session.len > 0;
     }
     stored_must(reg_session_decode(v, &s), "session");
     return tx_lags(tx) && s.create_index > q->modify_index;
@@ -89,28 +84,24 @@ struct batch {
 };
 
 /* Delete the orphans among up to @max rows, starting at @resume, and advance @resume. */
-static struct batch scan_batch(struct reg *r,
-                               const struct scan *scan,
-                               struct key *resume,
-                               unsigned max)
+static struct batch orphans_batch(struct reg *r,
+                                  const struct orphan_scan *scan,
+                                  struct key *resume,
+                                  unsigned max)
 {
     struct key prefix = {.len = 0};
     struct buf ids = BUF_INIT;
-    struct slice k;
-    struct slice v;
     struct batch batch = {0};
     if (scan->table == T_ACL) {
         acl_id_key(&prefix, scan->kind, none);
     }
-    void *c = tx_cursor(r->tx, scan->table);
-    for (bool more = tx_seek(c, key_slice(resume->len > 0 ? resume : &prefix), &k, &v);
-         more && batch.examined < max && slice_starts(k, key_slice(&prefix));
-         more = tx_next(c, &k, &v)) {
-        add_if_orphan(r->tx, scan->table, v, &ids);
-        gc_key_successor(resume, k);
-        batch.examined++;
+    struct tx_scan rows = tx_scan_begin(r->tx, scan->table, key_slice(&prefix));
+    rows.from = key_slice(resume);
+    for (; batch.examined < max && tx_scan_next(&rows); batch.examined++) {
+        add_if_orphan(r->tx, scan->table, rows.value, &ids);
+        gc_key_successor(resume, rows.key);
     }
-    tx_cursor_free(c);
+    tx_scan_end(&rows);
     stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "list of orphans");
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0; batch.deleted++) {
         if (scan->table == T_ACL) {
@@ -124,22 +115,21 @@ static struct batch scan_batch(struct reg *r,
 }
 
 /* Mark @scan as pending. An empty @resume starts it from the first row. */
-static void scan_mark_pending(struct reg *r, const struct scan *scan, struct slice resume)
+static void orphans_mark_pending(struct reg *r, const struct orphan_scan *scan, struct slice resume)
 {
     struct buf row = BUF_INIT;
     buf_put_bytes(&row, resume);
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "orphan cursor");
-    tx_put(r->tx, T_META, scan->meta_key, buf_slice(&row));
-    buf_fini(&row);
+    gc_put_row(r, T_META, scan->meta_key, &row);
     state_set_lag(r, true);
 }
 
-static void scan_end(struct reg *r, const struct scan *scan)
+static void orphans_end(struct reg *r, const struct orphan_scan *scan)
 {
     (void)tx_del(r->tx, T_META, scan->meta_key); /* the scan need not be pending */
 }
 
-static unsigned scan_continue(struct reg *r, const struct scan *scan)
+/* Process the next batch. Return the rows examined plus one, or 0 if the scan is not pending. */
+static unsigned orphans_continue(struct reg *r, const struct orphan_scan *scan)
 {
     struct slice v;
     struct key resume;
@@ -149,33 +139,21 @@ static unsigned scan_continue(struct reg *r, const struct scan *scan)
     struct rd in = rd_of(v);
     gc_key_copy(&resume, rd_bytes(&in));
     stored_must(rd_done(&in) ? 0 : E_CORRUPT, "orphan cursor");
-    const struct batch batch = scan_batch(r, scan, &resume, ROWS_PER_BATCH);
+    const struct batch batch = orphans_batch(r, scan, &resume, ROWS_PER_BATCH);
     if (scan->table == T_QUERIES && batch.deleted > 0) {
         index_bump(r, REG_W_QUERIES, none); /* the session can have been invalidated just now */
     }
     if (batch.examined == ROWS_PER_BATCH) {
-        scan_mark_pending(r, scan, key_slice(&resume));
+        orphans_mark_pending(r, scan, key_slice(&resume));
     } else {
-        scan_end(r, scan);
+        orphans_end(r, scan);
     }
     return batch.examined + 1;
 }
 
 void acl_orphans_start(struct reg *r, enum reg_acl_kind kind)
 {
-    scan_mark_pending(r, kind == REG_ACL_TOKEN ? &token_scan : &binding_scan, none);
-}
-
-void acl_orphans_cancel(struct reg *r)
-{
-    scan_end(r, &token_scan);
-    scan_end(r, &binding_scan);
-}
-
-unsigned acl_orphans_collect(struct reg *r)
-{
-    const unsigned n = scan_continue(r, &token_scan);
-    return n > 0 ? n : scan_continue(r, &binding_scan);
+    orphans_mark_pending(r, kind == REG_ACL_TOKEN ? &token_scan : &binding_scan, none);
 }
 
 void prepared_orphans_start(struct reg *r)
@@ -189,21 +167,25 @@ void prepared_orphans_start(struct reg *r)
     if (r->rules < FEATURE_LAZY_DERIVED_DATA ||
         gc_allows_inline(r, n < max ? (unsigned)n : max, COST_NAME_US)) {
         /* The state hash includes one notification for each deleted query. */
-        for (unsigned i = scan_batch(r, &query_scan, &resume, UINT32_MAX).deleted; i > 0; i--) {
+        for (unsigned i = orphans_batch(r, &query_scan, &resume, UINT32_MAX).deleted; i > 0; i--) {
             index_bump(r, REG_W_QUERIES, none);
         }
     } else {
-        scan_mark_pending(r, &query_scan, none);
+        orphans_mark_pending(r, &query_scan, none);
         index_bump(r, REG_W_QUERIES, none);
     }
 }
 
-void prepared_orphans_cancel(struct reg *r)
+void orphans_cancel(struct reg *r)
 {
-    scan_end(r, &query_scan);
+    orphans_end(r, &token_scan);
+    orphans_end(r, &binding_scan);
+    orphans_end(r, &query_scan);
 }
 
-unsigned prepared_orphans_collect(struct reg *r)
+unsigned orphans_collect(struct reg *r)
 {
-    return scan_continue(r, &query_scan);
+    unsigned objects = orphans_continue(r, &token_scan);
+    objects = objects > 0 ? objects : orphans_continue(r, &binding_scan);
+    return objects > 0 ? objects * COST_CHECK_US : orphans_continue(r, &query_scan) * COST_NAME_US;
 }

@@ -14,18 +14,16 @@
 bool acl_is_orphan(struct tx *tx, const struct reg_acl *a);
 /* Start a scan for orphans of @kind, which is REG_ACL_TOKEN or REG_ACL_BINDING. */
 void acl_orphans_start(struct reg *r, enum reg_acl_kind kind);
-/* Cancel those scans, because a restore replaced all objects. */
-void acl_orphans_cancel(struct reg *r);
-/* Delete the orphans in the next batch. Return the rows examined plus one, or 0 without a scan. */
-unsigned acl_orphans_collect(struct reg *r);
 
 /* Return whether the stored prepared query @record is bound to an invalidated session. */
 bool prepared_is_orphan(struct tx *tx, struct slice record);
 /* If the entry invalidated a session, delete the queries that are bound to it, or start a scan if
  * there are many queries. Call it at the end of each entry. */
 void prepared_orphans_start(struct reg *r);
-/* These two do the same for prepared queries as the functions for ACL objects. */
-void prepared_orphans_cancel(struct reg *r);
-unsigned prepared_orphans_collect(struct reg *r);
+
+/* Delete the orphans in the next batch of a scan. Return the cost, or 0 if no scan is pending. */
+unsigned orphans_collect(struct reg *r);
+/* Cancel all scans, because a restore replaced all records. */
+void orphans_cancel(struct reg *r);
 
 #endif

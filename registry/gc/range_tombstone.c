@@ -78,14 +78,14 @@ bool range_tombstone_next(struct tx *tx,
                           struct range_tombstone *out)
 {
     struct key from;
-    struct slice k;
-    struct slice v;
+    struct tx_scan row;
     range_tombstone_key(&from, t, key);
     from.p[from.len++] = '\0'; /* a range that ends at @key does not cover it */
-    if (!gc_first_row(tx, T_RANGE_TOMBSTONES, key_slice(&from), &k, &v) || k.p[0] != from.p[0]) {
+    if (!gc_first_row(tx, T_RANGE_TOMBSTONES, key_slice(&from), &row) ||
+        row.key.p[0] != from.p[0]) {
         return false;
     }
-    range_tombstone_decode(k, v, out);
+    range_tombstone_decode(row.key, row.value, out);
     return true;
 }
 
@@ -99,12 +99,11 @@ bool range_tombstone_find(struct tx *tx,
 
 bool range_tombstone_first(struct tx *tx, struct range_tombstone *out)
 {
-    struct slice k;
-    struct slice v;
-    if (!gc_first_row(tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0), &k, &v)) {
+    struct tx_scan row;
+    if (!gc_first_row(tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0), &row)) {
         return false;
     }
-    range_tombstone_decode(k, v, out);
+    range_tombstone_decode(row.key, row.value, out);
     return true;
 }
 
@@ -116,20 +115,17 @@ static bool tombstone_put(struct reg *r,
                           struct slice to)
 {
     struct key k;
-    struct slice first;
-    struct slice v;
+    struct tx_scan first;
     struct buf row = BUF_INIT;
-    if (slice_cmp(from, to) >= 0 || !gc_first_row(r->tx, range->table, from, &first, &v) ||
-        slice_cmp(first, to) >= 0) {
+    if (slice_cmp(from, to) >= 0 || !gc_first_row(r->tx, range->table, from, &first) ||
+        slice_cmp(first.key, to) >= 0) {
         return false;
     }
     buf_put_u64(&row, range->index);
     buf_put_u64(&row, (uint64_t)range->clock_ns);
     buf_put_bytes(&row, from);
-    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "range tombstone");
     range_tombstone_key(&k, range->table, to);
-    tx_put(r->tx, T_RANGE_TOMBSTONES, key_slice(&k), buf_slice(&row));
-    buf_fini(&row);
+    gc_put_row(r, T_RANGE_TOMBSTONES, key_slice(&k), &row);
     state_set_lag(r, true);
     return true;
 }

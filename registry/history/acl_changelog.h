@@ -18,13 +18,22 @@ struct reg_acl_change {
 
 enum { REG_ACL_CHANGELOG_MAX = 500 };
 
-/* Iterate over the newest changes up to the reader's index, newest first. The number of token
- * versions that it examines is limited. Free the iterator before reg_read_end(). */
-struct reg_acl_changelog *reg_acl_changelog(struct reg_reader *rd);
-/* Return the index of the next change, or 0 at the end. */
-uint64_t reg_acl_changelog_peek(const struct reg_acl_changelog *log);
-/* Return the next change. It stays valid until reg_changelog_next() or reg_read_end(). */
-bool reg_acl_changelog_next(struct reg_acl_changelog *log, struct reg_acl_change *out);
-void reg_acl_changelog_end(struct reg_acl_changelog *log);
+/* The newest changes up to the reader's index. The fields are private. */
+struct reg_acl_changelog {
+    struct reg_reader *rd;
+    unsigned count, next;
+    struct acl_version {
+        uint64_t number;
+        struct slice key;
+    } versions[2 * REG_ACL_CHANGELOG_MAX];
+};
+
+/* Fill @log, which stays valid until reg_read_end(). It examines a limited number of versions. */
+void reg_acl_changelog(struct reg_reader *rd, struct reg_acl_changelog *log);
+/* Return the next older change if its index is above @after. It stays valid until
+ * reg_changelog_next() or reg_read_end(). A @log of zeros has no changes. */
+bool reg_acl_changelog_next(struct reg_acl_changelog *log,
+                            uint64_t after,
+                            struct reg_acl_change *out);
 
 #endif

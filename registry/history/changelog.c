@@ -12,8 +12,10 @@
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog_private.h"
+#include "registry/history/history_writer.h"
 #include "registry/history/mvcc_rows.h"
 #include "registry/reader.h"
+#include "registry/storage/tx_scan.h"
 
 enum { KEY_KINDS = 1 << REG_KIND_KV, CATALOG_KINDS = KEY_KINDS - 1 };
 
@@ -74,16 +76,15 @@ struct reg_author reg_author_of(struct reg_reader *rd, uint64_t index)
 
 static struct reg_changelog *changelog_new(struct reg_reader *rd, uint64_t after, uint64_t last)
 {
-    struct reg_history history;
+    const uint64_t floor = history_floor(rd->tx).from_index;
     struct reg_changelog *log = calloc(1, sizeof *log);
     mvcc_require_memory(log != NULL);
-    reg_history(rd, &history);
     log->rd = rd;
     log->reader_index = tx_read_index(rd->tx);
     log->reader_lags = tx_lags(rd->tx);
     log->mark = tx_mvcc_mark(rd->tx);
-    log->last = history.from_index != 0 ? MIN(last, rd->state.index) : 0;
-    log->first = MIN(MAX(after, history.from_index), log->last) + 1;
+    log->last = floor != 0 ? MIN(last, rd->state.index) : 0;
+    log->first = MIN(MAX(after, floor), log->last) + 1;
     log->kinds = log->rows.kinds = CATALOG_KINDS | KEY_KINDS;
     return log;
 }
@@ -117,8 +118,7 @@ void reg_changelog_filter_kinds(struct reg_changelog *log, unsigned kinds)
 
 void reg_changelog_filter_service(struct reg_changelog *log, struct slice name, bool with_nodes)
 {
-    key_reset(&log->service);
-    key_name(&log->service, name);
+    key_set_name(&log->service, name);
     log->with_nodes = with_nodes;
     log->rows.kinds &= CATALOG_KINDS;
 }
@@ -196,32 +196,24 @@ void reg_changelog_read_after(struct reg_changelog *log)
     move_reader(log, log->index);
 }
 
-static bool keep_lowest_index(void *arg, struct slice key, uint64_t number, struct slice value)
-{
-    uint64_t *lowest = arg;
-    (void)key;
-    if (value.len > 0 && number < *lowest) {
-        *lowest = number;
-    }
-    return true;
-}
-
 void reg_changelog_read_before_check_deletions(struct reg_changelog *log,
                                                const struct reg_service *s,
                                                int64_t window_ms)
 {
     struct key prefix;
-    struct mvcc_moment window_start;
+    struct journal_row window_start;
     uint64_t after = MAX(s->create_index, log->first - 1);
     uint64_t first = log->index;
-    if (mvcc_moment_at(log->rd->tx, log->command.ms - window_ms, &window_start)) {
+    if (journal_at_time(log->rd->tx, log->command.ms - window_ms, &window_start)) {
         after = MAX(after, window_start.last);
     }
-    key_reset(&prefix);
-    key_name(&prefix, s->node);
+    key_set_name(&prefix, s->node);
     key_id(&prefix, s->id);
     key_separator(&prefix);
-    mvcc_versions(log->rd->tx, T_BY_INSTANCE, key_slice(&prefix), after, keep_lowest_index, &first);
+    const struct mvcc_row checks = {T_BY_INSTANCE, key_slice(&prefix)};
+    for (struct mvcc_entry v = {.number = 0}; mvcc_next_version(log->rd->tx, checks, after, &v);) {
+        first = v.value.len > 0 ? MIN(first, v.number) : first;
+    }
     move_reader(log, first - 1);
 }
 
@@ -278,30 +270,26 @@ static void add_source(struct reg_changelog *log, uint32_t subject)
 }
 
 /* Add the node of @key, a row or version of T_BY_NAME, as a source. */
-static bool add_node_source(void *arg, struct slice key, uint64_t number, struct slice value)
+static void add_node_source(struct reg_changelog *log, struct slice key)
 {
-    struct reg_changelog *log = arg;
-    (void)number;
-    (void)value;
     key = changelog_first_part(slice_from(key, log->service.len + 1));
     add_source(log, changelog_subject(SUBJECT_NODE, key));
-    return true;
 }
 
 static void add_node_sources(struct reg_changelog *log)
 {
+    struct tx *tx = log->rd->tx;
     struct key storage;
-    const struct slice prefix = service_index_key(log, none, &storage);
-    struct slice key;
-    struct slice value;
-    mvcc_versions(log->rd->tx, T_BY_NAME, prefix, log->first - 1, add_node_source, log);
-    tx_read_at(log->rd->tx, 0);
-    void *cursor = tx_cursor(log->rd->tx, T_BY_NAME);
-    for (bool more = tx_seek(cursor, prefix, &key, &value); more && slice_starts(key, prefix);
-         more = tx_next(cursor, &key, &value)) {
-        add_node_source(log, key, 0, value);
+    const struct mvcc_row prefix = {T_BY_NAME, service_index_key(log, none, &storage)};
+    for (struct mvcc_entry v = {.number = 0}; mvcc_next_version(tx, prefix, log->first - 1, &v);) {
+        add_node_source(log, v.row.key);
     }
-    tx_cursor_free(cursor);
+    tx_read_at(tx, 0);
+    struct tx_scan current = tx_scan_begin(tx, prefix.table, prefix.key);
+    while (tx_scan_next(&current)) {
+        add_node_source(log, current.key);
+    }
+    tx_scan_end(&current);
 }
 
 /* Choose the most specific subjects that together cover the filters. */
@@ -345,7 +333,7 @@ static uint64_t last_row_write(struct reg_changelog *log, uint64_t index)
     tx_read_at(tx, index);
     const uint64_t modified =
         tx_get(tx, table, key, &value) ? mvcc_stamps(table, value).modified : 0;
-    const uint64_t versioned = mvcc_last_version(tx, table, key, index);
+    const uint64_t versioned = mvcc_last_version(tx, (struct mvcc_row){table, key}, index);
     tx_mvcc_release(tx, log->mark);
     return modified <= index ? MAX(modified, versioned) : versioned;
 }
@@ -413,7 +401,7 @@ static uint64_t next_write(struct reg_changelog *log)
     uint64_t next = top != NULL ? top->next : 0;
     if (log->backward ? from > log->indexed_until : next == 0) {
         const uint64_t unindexed =
-            mvcc_journal_seek(tx, MAX(from, log->indexed_until + 1), log->backward);
+            journal_seek(tx, MAX(from, log->indexed_until + 1), log->backward);
         next = nearer(log, next, unindexed);
     }
     return next;
@@ -430,7 +418,7 @@ static bool may_concern_service(struct reg_changelog *log, enum reg_kind kind, s
     const struct slice node = changelog_first_part(key);
     const enum table table = kind == REG_KIND_CHECK ? T_BY_SERVICE : T_BY_NAME;
     if (kind != REG_KIND_NODE &&
-        mvcc_ever_existed(tx, table, service_index_key(log, key, &storage))) {
+        mvcc_ever_existed(tx, (struct mvcc_row){table, service_index_key(log, key, &storage)})) {
         return true;
     }
     if (!log->with_nodes || kind != REG_KIND_CHECK) {
@@ -441,15 +429,16 @@ static bool may_concern_service(struct reg_changelog *log, enum reg_kind kind, s
     append_key_part(&storage, node);
     key_separator(&storage);
     append_key_part(&storage, slice_from(key, node.len));
-    return mvcc_ever_existed(tx, T_BY_INSTANCE, key_slice(&storage));
+    return mvcc_ever_existed(tx, (struct mvcc_row){T_BY_INSTANCE, key_slice(&storage)});
 }
 
-static void add_candidate_row(void *arg, enum table table, struct slice key)
+static void add_candidate_row(void *arg, struct mvcc_row written)
 {
     struct reg_changelog *log = arg;
+    const struct slice key = written.key;
     const struct row_filter *rows = &log->rows;
     struct candidate row = {.key = key};
-    if (!changelog_kind_of(table, &row.kind) || (rows->kinds >> row.kind & 1) == 0) {
+    if (!changelog_kind_of(written.table, &row.kind) || (rows->kinds >> row.kind & 1) == 0) {
         return;
     }
     const bool in_range =
@@ -500,15 +489,16 @@ static bool next_index(struct reg_changelog *log)
     log->command =
         mvcc_read_command(tx, index, log->scope != SCOPE_ROW ? add_candidate_row : NULL, log);
     if (log->scope == SCOPE_ROW && index == written) {
-        add_candidate_row(log, changelog_tables[log->row_kind], key_slice(&log->rows.from));
+        const enum table table = changelog_tables[log->row_kind];
+        add_candidate_row(log, (struct mvcc_row){table, key_slice(&log->rows.from)});
         if (!log->backward) {
             log->row_indexes.len--;
         }
     }
     if (index == lazy) {
-        struct row_filter rows = log->rows;
-        rows.kinds &= (log->kinds & REG_CHANGELOG_NOTED) != 0 ? ~0U : log->kinds;
-        tombstone_events_expand(&log->tombstones, tx, index, &rows, add_candidate_row, log);
+        struct expansion x = {tx, index, log->rows, add_candidate_row, log};
+        x.filter.kinds &= (log->kinds & REG_CHANGELOG_NOTED) != 0 ? ~0U : log->kinds;
+        tombstone_events_expand(&log->tombstones, &x);
     }
     struct rd keys = rd_of(buf_slice(&log->keys));
     for (size_t i = 0; i < log->candidates.len; i++) {
@@ -532,8 +522,7 @@ static bool concerns_service(struct reg_changelog *log,
     struct key key = {.len = 0};
     const struct slice service = changelog_service_of(row->kind, record);
     if (service.len > 0) {
-        key_name(&key, service);
-        return slice_eq(key_slice(&key), key_slice(&log->service));
+        return slice_eq(key_set_name(&key, service), key_slice(&log->service));
     }
     service_index_key(log, changelog_first_part(row->key), &key);
     key_separator(&key);
@@ -591,14 +580,12 @@ static bool read_change(struct reg_changelog *log,
                         struct reg_change *out)
 {
     out->index = log->index;
+    out->kind = row->kind;
     out->ms = log->command.ms;
     out->by = decode_author(log->command.author);
     const bool wanted = (log->kinds >> row->kind & 1) != 0 ||
                         ((log->kinds & REG_CHANGELOG_NOTED) != 0 && out->by.note.len > 0);
-    if (!wanted ||
-        !changelog_read_row(log->rd->tx, row->kind, row->key, log->index,
-                            tombstone_events_pending(&log->tombstones, log->index - 1),
-                            tombstone_events_pending(&log->tombstones, log->index), out) ||
+    if (!wanted || !changelog_read_row(log->rd->tx, row->key, &log->tombstones, out) ||
         !passes_filters(log, row, out)) {
         return false;
     }

@@ -2,25 +2,19 @@
  * Readers check every change themselves, so hash collisions and garbage collection do no harm.
  *
  *     T_VERSIONS  u8 254, u32 subject, BE u56 newest number -> varint distances, newest first
- *                 u8 254, BE u56 MVCC_NUMBER_MAX            -> u64 number up to which it is
- * complete
+ *                 u8 254, BE u56 MVCC_NUMBER_MAX            -> u64 last indexed number
  *
  * As rows of T_VERSIONS, these expire with the history, count towards its size, and are discarded
  * when a restore replaces it. Snapshots omit them. Older versions ignore and expire them.
  *
  * The index is built from the journal, in batches between log entries. The same code therefore
  * indexes new changes, restored history and the history of older versions. */
-#include "registry/history/changelog_index.h"
 
 #include "base/clock.h"
 #include "base/hash.h"
 #include "registry/history/changelog_private.h"
-#include "registry/history/history_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/history/mvcc_lmdb.h"
-
-/* A table number that no table has. */
-#define INDEX_TABLE ((enum table)254) /* NOLINT(clang-analyzer-optin.core.EnumCastOutOfRange) */
 
 enum {
     UNINDEXED_MAX = 256,   /* records; readers scan the journal for them */
@@ -30,6 +24,7 @@ enum {
 };
 
 static const struct slice none = {NULL, 0};
+static const struct mvcc_row progress = {.table = INDEX_TABLE};
 
 uint32_t changelog_subject(unsigned type, struct slice name)
 {
@@ -55,12 +50,12 @@ uint32_t changelog_prefix_subject(struct slice prefix)
     return n > 0 ? subjects[n - 1] : changelog_subject(REG_KIND_KV, none);
 }
 
-static struct slice subject_key(uint32_t subject, char out[4])
+static struct mvcc_row subject_row(uint32_t subject, char out[4])
 {
     for (int i = 0; i < 4; i++) {
         out[i] = (char)(subject >> 8 * i);
     }
-    return slice_of(out, 4);
+    return (struct mvcc_row){INDEX_TABLE, slice_of(out, 4)};
 }
 
 static void put_varint(struct buf *out, uint64_t n)
@@ -85,18 +80,17 @@ static uint64_t read_varint(struct rd *in)
 uint64_t changelog_indexed_until(struct tx *tx)
 {
     struct mvcc_entry row;
-    const bool found = mvcc_entry_find(tx, INDEX_TABLE, none, MVCC_NUMBER_MAX, false, &row);
-    struct rd in = rd_of(found ? row.value : none);
+    struct rd in = rd_of(mvcc_entry_from(tx, progress, MVCC_NUMBER_MAX, &row) ? row.value : none);
     return rd_u64(&in);
 }
 
 uint64_t changelog_index_seek(struct tx *tx, uint32_t subject, uint64_t number, bool backward)
 {
     char bytes[4];
-    const struct slice key = subject_key(subject, bytes);
+    const struct mvcc_row key = subject_row(subject, bytes);
     struct mvcc_entry row;
     uint64_t found = 0;
-    if (mvcc_entry_find(tx, INDEX_TABLE, key, number, false, &row)) {
+    if (mvcc_entry_from(tx, key, number, &row)) {
         for (struct rd in = rd_of(row.value); rd_left(&in) > 0 && row.number > number;) {
             row.number -= read_varint(&in);
             found = row.number >= number ? row.number : found;
@@ -105,7 +99,7 @@ uint64_t changelog_index_seek(struct tx *tx, uint32_t subject, uint64_t number, 
             return backward || row.number == number ? row.number : found;
         }
     }
-    return backward && mvcc_entry_find(tx, INDEX_TABLE, key, number, true, &row) ? row.number : 0;
+    return backward && mvcc_entry_upto(tx, key, number, &row) ? row.number : 0;
 }
 
 struct posting {
@@ -132,15 +126,12 @@ static void add_record(struct batch *batch, struct slice row, struct slice servi
     add_posting(batch, changelog_subject(service.len > 0 ? SUBJECT_NODE_BOUND : SUBJECT_NODE,
                                          changelog_first_part(row)));
     if (service.len > 0) {
-        key_reset(&name);
-        key_name(&name, service);
-        add_posting(batch, changelog_subject(SUBJECT_SERVICE, key_slice(&name)));
+        add_posting(batch, changelog_subject(SUBJECT_SERVICE, key_set_name(&name, service)));
     }
 }
 
 static void index_add_row(struct batch *batch, enum table table, struct slice key)
 {
-    struct reg_change change;
     enum reg_kind kind;
     if (!changelog_kind_of(table, &kind)) {
         return;
@@ -153,7 +144,8 @@ static void index_add_row(struct batch *batch, enum table table, struct slice ke
         }
         return;
     }
-    changelog_read_row(batch->tx, kind, key, batch->number, false, false, &change);
+    struct reg_change change = {.index = batch->number, .kind = kind};
+    changelog_read_row(batch->tx, key, &(struct tombstone_events){.ranges = BUF_INIT}, &change);
     if (change.existed) {
         add_record(batch, key, changelog_service_of(kind, &change.before));
     }
@@ -176,12 +168,11 @@ static int compare_postings(const void *a, const void *b)
                                     : (x->number < y->number) - (x->number > y->number);
 }
 
-static void index_put_row(struct batch *batch, struct slice subject, uint64_t number)
+static void index_put_row(struct batch *batch, struct mvcc_row subject, uint64_t number)
 {
     struct mvcc_key key;
-    mvcc_key(&key, INDEX_TABLE, subject, number);
     mvcc_require_memory(buf_ok(&batch->value));
-    tx_put(batch->tx, T_VERSIONS, slice_of(key.p, key.len), buf_slice(&batch->value));
+    tx_put(batch->tx, T_VERSIONS, mvcc_key(&key, subject, number), buf_slice(&batch->value));
     buf_reset(&batch->value);
 }
 
@@ -191,7 +182,7 @@ static const struct posting *write_subject(struct batch *batch, const struct pos
     const struct posting *end = batch->postings.items + batch->postings.len;
     const struct posting *next = first;
     char bytes[4];
-    const struct slice subject = subject_key(first->subject, bytes);
+    const struct mvcc_row subject = subject_row(first->subject, bytes);
     uint64_t oldest = first->number;
     put_varint(&batch->value, 0);
     for (; next < end && next->subject == first->subject; next++) {
@@ -201,13 +192,11 @@ static const struct posting *write_subject(struct batch *batch, const struct pos
         }
     }
     struct mvcc_entry last;
-    if (mvcc_entry_find(batch->tx, INDEX_TABLE, subject, oldest - 1, true, &last) &&
-        last.value.len < ROW_SIZE) {
+    if (mvcc_entry_upto(batch->tx, subject, oldest - 1, &last) && last.value.len < ROW_SIZE) {
         struct mvcc_key key;
         put_varint(&batch->value, oldest - last.number);
         buf_add_slice(&batch->value, slice_from(last.value, 1));
-        mvcc_key(&key, INDEX_TABLE, subject, last.number);
-        tx_del(batch->tx, T_VERSIONS, slice_of(key.p, key.len));
+        tx_del(batch->tx, T_VERSIONS, mvcc_key(&key, subject, last.number));
     }
     index_put_row(batch, subject, first->number);
     return next;
@@ -217,26 +206,21 @@ static const struct posting *write_subject(struct batch *batch, const struct pos
  * number up to which they are complete. */
 static uint64_t read_journal(struct batch *batch, uint64_t from, uint64_t last)
 {
-    struct mvcc_moment row;
-    struct rd items;
-    struct mvcc_item item;
+    struct journal_row row;
+    struct journal_item item;
     struct reg_author author;
-    bool more =
-        mvcc_items(batch->tx, from, &row, &items) || mvcc_items_from(batch->tx, from, &row, &items);
-    for (; more && row.first <= last;
-         more = mvcc_items_from(batch->tx, row.first + 1, &row, &items)) {
+    bool more = journal_at(batch->tx, from, &row) || journal_from(batch->tx, from, &row);
+    for (; more && row.first <= last; more = journal_from(batch->tx, row.first + 1, &row)) {
         if (batch->postings.len >= BATCH_POSTINGS && row.first > from + 1) {
             last = row.first - 1;
             break;
         }
-        while (mvcc_items_next(&items, &item)) {
-            batch->number = row.first + item.offset;
-            if (batch->number <= from) {
-                continue;
-            }
-            if ((unsigned)item.table != MVCC_AUTHOR) {
-                index_add_row(batch, item.table, item.key);
-            } else if (reg_author_decode(item.key, &author) == 0 && author.note.len > 0) {
+        while (journal_item_next(&row, &item)) {
+            batch->number = item.number;
+            if (item.number > from && item.row.table != AUTHOR_TABLE) {
+                index_add_row(batch, item.row.table, item.row.key);
+            } else if (item.number > from && reg_author_decode(item.row.key, &author) == 0 &&
+                       author.note.len > 0) {
                 add_posting(batch, changelog_subject(SUBJECT_NOTED, none));
             }
         }
@@ -264,7 +248,7 @@ static uint64_t index_batch(struct tx *tx, uint64_t from, uint64_t last)
         }
     }
     buf_put_u64(&batch.value, last);
-    index_put_row(&batch, none, MVCC_NUMBER_MAX);
+    index_put_row(&batch, progress, MVCC_NUMBER_MAX);
     vector_fini(&batch.postings);
     buf_fini(&batch.value);
     return last;
@@ -280,12 +264,10 @@ bool changelog_index_update(struct reg *r, uint64_t until_ns)
     }
     /* An entry without commands can still add rows to the newest change. */
     const uint64_t last = r->state.index - 1;
-    uint64_t floor;
-    int64_t floor_ms;
     store_begin(r);
     mvcc_write(r->tx); /* The deferred full versions keep the chains short. */
-    uint64_t done =
-        history_floor(r->tx, &floor, &floor_ms) ? MAX(floor, changelog_indexed_until(r->tx)) : last;
+    const uint64_t floor = history_floor(r->tx).from_index;
+    uint64_t done = floor != 0 ? MAX(floor, changelog_indexed_until(r->tx)) : last;
     for (bool in_time = true; done < last && in_time; in_time = clock_mono_ns() < until_ns) {
         done = index_batch(r->tx, done, last);
     }

@@ -3,6 +3,7 @@
  * say when each range was deleted. The rows are then read from the tables at that index. */
 #include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog_private.h"
+#include "registry/storage/tx_scan.h"
 
 struct tombstone_event {
     uint64_t index;
@@ -12,39 +13,28 @@ struct tombstone_event {
     size_t range;     /* the offset of its bounds in tombstone_events.ranges */
 };
 
-struct loader {
-    struct tombstone_events *events;
-    struct tx *tx;
-};
-
 static bool is_session_table(enum table table)
 {
     return table == T_SESSION_BY_NODE || table == T_SESSION_BY_CHECK;
 }
 
-/* Add the events of a tombstone version that the change @end replaced or removed. */
-static bool add_version(void *arg, struct slice key, uint64_t end, struct slice value)
+/* Add the creation and the removal of a tombstone. */
+static void add_version(struct tombstone_events *events, struct tx *tx, struct mvcc_entry version)
 {
-    const struct loader *loader = arg;
-    struct tombstone_events *events = loader->events;
     struct range_tombstone tombstone;
-    if (value.len == 0) {
-        return true;
-    }
-    range_tombstone_decode(key, value, &tombstone);
+    range_tombstone_decode(version.row.key, version.value, &tombstone);
     /* A later write splits a tombstone into parts that keep its index, and delete nothing new. */
     const bool is_original =
-        mvcc_last_version(loader->tx, T_RANGE_TOMBSTONES, key, end - 1) == tombstone.index;
+        mvcc_last_version(tx, version.row, version.number - 1) == tombstone.index;
     const struct tombstone_event creation = {
         tombstone.index, 1, false, is_original ? tombstone.table : TABLE_COUNT, events->ranges.len};
     const struct tombstone_event removal = {
-        end, -1, true, is_session_table(tombstone.table) ? TABLE_COUNT : tombstone.table,
+        version.number, -1, true, is_session_table(tombstone.table) ? TABLE_COUNT : tombstone.table,
         events->ranges.len};
     buf_put_bytes(&events->ranges, key_slice(&tombstone.from));
     buf_put_bytes(&events->ranges, key_slice(&tombstone.to));
     mvcc_require_memory(buf_ok(&events->ranges) && vector_push(&events->list, &creation) &&
                         vector_push(&events->list, &removal));
-    return true;
 }
 
 static int compare_events(const void *a, const void *b)
@@ -56,17 +46,19 @@ static int compare_events(const void *a, const void *b)
 
 void tombstone_events_load(struct tombstone_events *events, struct tx *tx, uint64_t from)
 {
-    struct loader loader = {events, tx};
-    struct slice key = {NULL, 0};
-    struct slice value;
-    mvcc_versions(tx, T_RANGE_TOMBSTONES, key, from, add_version, &loader);
-    tx_read_at(tx, 0);
-    void *cursor = tx_cursor(tx, T_RANGE_TOMBSTONES);
-    for (bool more = tx_seek(cursor, key, &key, &value); more;
-         more = tx_next(cursor, &key, &value)) {
-        add_version(&loader, key, MVCC_NUMBER_MAX, value);
+    const struct mvcc_row all = {.table = T_RANGE_TOMBSTONES};
+    for (struct mvcc_entry version = {.number = 0}; mvcc_next_version(tx, all, from, &version);) {
+        if (version.value.len > 0) {
+            add_version(events, tx, version);
+        }
     }
-    tx_cursor_free(cursor);
+    tx_read_at(tx, 0);
+    struct tx_scan current = tx_scan_begin(tx, all.table, all.key);
+    while (tx_scan_next(&current)) {
+        add_version(events, tx,
+                    (struct mvcc_entry){{all.table, current.key}, MVCC_NUMBER_MAX, current.value});
+    }
+    tx_scan_end(&current);
     if (events->list.len > 0) {
         qsort(events->list.items, events->list.len, sizeof *events->list.items, compare_events);
     }
@@ -111,13 +103,6 @@ uint64_t tombstone_events_seek(const struct tombstone_events *events, uint64_t i
     return n < events->list.len ? events->list.items[n].index : 0;
 }
 
-struct expansion {
-    struct tx *tx;
-    const struct row_filter *filter;
-    mvcc_row_fn each;
-    void *arg;
-};
-
 /* Report the rows of @table in [@from, @to). With @locked_only, report only keys with a session. */
 static void expand_range(const struct expansion *x,
                          enum table table,
@@ -126,7 +111,7 @@ static void expand_range(const struct expansion *x,
                          bool locked_only)
 {
     const enum table records = table == T_BY_INSTANCE ? T_CHECKS : table;
-    const struct row_filter *filter = x->filter;
+    const struct row_filter *filter = &x->filter;
     enum reg_kind kind;
     if (!changelog_kind_of(records, &kind) || (filter->kinds >> kind & 1) == 0) {
         return;
@@ -139,31 +124,25 @@ static void expand_range(const struct expansion *x,
     while (common < MIN(from.len, to.len) && from.p[common] == to.p[common]) {
         common++;
     }
-    struct slice key;
-    struct slice value;
     struct reg_kv kv;
-    void *cursor = tx_cursor_in(x->tx, table, slice_of(from.p, common));
-    bool more = slice_cmp(from, to) < 0 && tx_seek(cursor, from, &key, &value);
-    for (; more && slice_cmp(key, to) < 0; more = tx_next(cursor, &key, &value)) {
-        if (!locked_only || (reg_kv_decode(value, &kv) == 0 && kv.session.len > 0)) {
-            x->each(x->arg, records, records == table ? key : value);
+    struct tx_scan rows = tx_scan_begin(x->tx, table, slice_of(from.p, common));
+    rows.from = from;
+    rows.to = to;
+    while (slice_cmp(from, to) < 0 && tx_scan_next(&rows)) {
+        if (!locked_only || (reg_kv_decode(rows.value, &kv) == 0 && kv.session.len > 0)) {
+            x->each(x->arg, (struct mvcc_row){records, records == table ? rows.key : rows.value});
         }
     }
-    tx_cursor_free(cursor);
+    tx_scan_end(&rows);
 }
 
-void tombstone_events_expand(const struct tombstone_events *events,
-                             struct tx *tx,
-                             uint64_t index,
-                             const struct row_filter *filter,
-                             mvcc_row_fn each,
-                             void *arg)
+void tombstone_events_expand(const struct tombstone_events *events, const struct expansion *x)
 {
-    const struct expansion expansion = {tx, filter, each, arg};
+    const uint64_t index = x->index;
     /* A restore removes all tombstones, which revives the rows that it does not rewrite. */
     const bool may_revive = !tombstone_events_pending(events, index);
     bool ends_sessions = false;
-    tx_read_at(tx, index);
+    tx_read_at(x->tx, index);
     for (size_t i = count_until(events, index - 1);
          i < events->list.len && events->list.items[i].index == index; i++) {
         const struct tombstone_event *event = &events->list.items[i];
@@ -171,12 +150,12 @@ void tombstone_events_expand(const struct tombstone_events *events,
         const struct slice from = rd_bytes(&range);
         ends_sessions = ends_sessions || is_session_table(event->table);
         if (!event->is_removal || may_revive) {
-            expand_range(&expansion, event->table, from, rd_bytes(&range), false);
+            expand_range(x, event->table, from, rd_bytes(&range), false);
         }
     }
     if (ends_sessions) { /* T_HELD has no history, so every locked key is a candidate. */
         struct key end;
         range_tombstone_end(&end, slice_of(NULL, 0));
-        expand_range(&expansion, T_KV, slice_of(NULL, 0), key_slice(&end), true);
+        expand_range(x, T_KV, slice_of(NULL, 0), key_slice(&end), true);
     }
 }

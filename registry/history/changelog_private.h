@@ -2,23 +2,21 @@
 #ifndef REGISTRY_HISTORY_CHANGELOG_PRIVATE_H_
 #define REGISTRY_HISTORY_CHANGELOG_PRIVATE_H_
 
-#include "base/vector.h"
 #include "registry/history/changelog.h"
 #include "registry/history/mvcc.h"
 #include "registry/storage/keys.h"
+
+struct tombstone_events;
 
 /* The table of each enum reg_kind. */
 extern const enum table changelog_tables[];
 /* Return in @out the kind of the records in @table, or false if the change log omits the table. */
 bool changelog_kind_of(enum table table, enum reg_kind *out);
-/* Fill the kind and both states of @out for the change @index of the row @key. @lazy_before and
- * @lazy_after apply range tombstones to that state. Returns false if the row did not change. */
+/* Fill both states of @out, whose index and kind are set, for the row @key. The range tombstones in
+ * @lazy apply to them. Returns false if the row did not change. */
 bool changelog_read_row(struct tx *tx,
-                        enum reg_kind kind,
                         struct slice key,
-                        uint64_t index,
-                        bool lazy_before,
-                        bool lazy_after,
+                        const struct tombstone_events *lazy,
                         struct reg_change *out);
 /* Return the service of an instance or check. The result is empty for other records. */
 struct slice changelog_service_of(enum reg_kind kind, const struct reg_record *record);
@@ -68,11 +66,13 @@ struct row_filter {
     struct key from, to;
 };
 /* Call @each for at least the rows in @filter that tombstones deleted or revived at @index. */
-void tombstone_events_expand(const struct tombstone_events *events,
-                             struct tx *tx,
-                             uint64_t index,
-                             const struct row_filter *filter,
-                             mvcc_row_fn each,
-                             void *arg);
+struct expansion {
+    struct tx *tx;
+    uint64_t index;
+    struct row_filter filter;
+    mvcc_row_fn each;
+    void *arg;
+};
+void tombstone_events_expand(const struct tombstone_events *events, const struct expansion *x);
 
 #endif

@@ -51,25 +51,22 @@ static bool decode_record(struct tx *tx,
 }
 
 bool changelog_read_row(struct tx *tx,
-                        enum reg_kind kind,
                         struct slice key,
-                        uint64_t index,
-                        bool lazy_before,
-                        bool lazy_after,
+                        const struct tombstone_events *lazy,
                         struct reg_change *out)
 {
     struct slice before;
     struct slice after;
+    const enum reg_kind kind = out->kind;
     const enum table table = changelog_tables[kind];
     const bool lags = tx_lags(tx);
-    out->kind = kind;
-    tx_read_at(tx, index);
-    tx_set_lag(tx, lazy_after);
+    tx_read_at(tx, out->index);
+    tx_set_lag(tx, tombstone_events_pending(lazy, out->index));
     out->exists = live_get(tx, table, key, &after) && decode_record(tx, kind, after, &out->after);
-    tx_read_at(tx, index - 1);
-    tx_set_lag(tx, lazy_before);
-    const bool stored = out->exists && !lazy_before
-                            ? mvcc_get_previous(tx, table, key, after, &before)
+    tx_read_at(tx, out->index - 1);
+    tx_set_lag(tx, tombstone_events_pending(lazy, out->index - 1));
+    const bool stored = out->exists && !tx_lags(tx)
+                            ? mvcc_get_previous(tx, (struct mvcc_row){table, key}, after, &before)
                             : live_get(tx, table, key, &before);
     out->existed = stored && decode_record(tx, kind, before, &out->before);
     tx_set_lag(tx, lags);

@@ -5,10 +5,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "registry/history/history_state.h"
 #include "registry/history/mvcc.h"
 #include "registry/history/mvcc_purge.h"
-#include "registry/history/mvcc_rewind.h"
 #include "registry/passing.h"
 #include "registry/reader.h"
 #include "registry/storage/capacity.h"
@@ -36,17 +34,11 @@ struct history_state {
 struct history_state *history_state_new(const struct reg_options *options)
 {
     struct history_state *history = calloc(1, sizeof *history);
-    if (history == NULL) {
-        return NULL;
+    if (history != NULL) {
+        history->size_max = options->history_bytes;
+        history->retention_ms = options->history_ms;
     }
-    history->size_max = options->history_bytes;
-    history->retention_ms = options->history_ms;
     return history;
-}
-
-void history_state_free(struct history_state *history)
-{
-    free(history);
 }
 
 uint64_t history_size_max(const struct reg *reg)
@@ -64,57 +56,49 @@ void history_on_new_tables(struct reg *reg)
     reg->history->has_garbage = reg->history->size_max == 0;
 }
 
-bool history_floor(struct tx *tx, uint64_t *index, int64_t *ms)
+struct reg_history history_floor(struct tx *tx)
 {
     struct slice value = {NULL, 0};
     const bool found = tx_get(tx, T_META, floor_key, &value);
     struct rd in = rd_of(value);
-    *index = rd_u64(&in);
-    *ms = (int64_t)rd_u64(&in);
+    struct reg_history floor = {.from_index = rd_u64(&in)};
+    floor.from_ms = (int64_t)rd_u64(&in);
     stored_must(!found || rd_done(&in) ? 0 : E_CORRUPT, "history");
-    return found;
-}
-
-/* Return the floor and its time, or zeros without history. */
-static struct reg_history floor_of(struct tx *tx)
-{
-    struct reg_history floor = {0};
-    (void)history_floor(tx, &floor.from_index, &floor.from_ms);
     return floor;
 }
 
 void reg_history(struct reg_reader *reader, struct reg_history *out)
 {
-    *out = floor_of(reader->tx);
+    *out = history_floor(reader->tx);
     out->bytes = out->from_index != 0 ? mvcc_size(reader->tx) : 0;
 }
 
 uint64_t reg_index_at(struct reg_reader *reader, int64_t ms)
 {
-    const struct reg_history floor = floor_of(reader->tx);
-    struct mvcc_moment moment;
+    const struct reg_history floor = history_floor(reader->tx);
+    struct journal_row row;
     if (floor.from_index == 0 || ms < floor.from_ms) {
         return 0;
     }
-    const bool found = mvcc_moment_at(reader->tx, ms, &moment) && moment.last > floor.from_index;
-    return found ? moment.last : floor.from_index;
+    const bool found = journal_at_time(reader->tx, ms, &row) && row.last > floor.from_index;
+    return found ? row.last : floor.from_index;
 }
 
 int64_t reg_time_of(struct reg_reader *reader, uint64_t index)
 {
-    const struct reg_history floor = floor_of(reader->tx);
-    struct mvcc_moment moment;
+    const struct reg_history floor = history_floor(reader->tx);
+    struct journal_row row;
     if (floor.from_index == 0 || index < floor.from_index) {
         return 0;
     }
-    const bool found = mvcc_moment_of(reader->tx, index, &moment) && moment.last > floor.from_index;
-    return found ? moment.ms : floor.from_ms;
+    const bool found = journal_at(reader->tx, index, &row) && row.last > floor.from_index;
+    return found ? row.ms : floor.from_ms;
 }
 
 int reg_read_at(struct reg_reader *reader, uint64_t index)
 {
     struct state *state = &reader->state;
-    const uint64_t floor = floor_of(reader->tx).from_index;
+    const uint64_t floor = history_floor(reader->tx).from_index;
     if (floor == 0 || index < floor || index > state->index) {
         return E_NOTFOUND;
     }
@@ -123,8 +107,8 @@ int reg_read_at(struct reg_reader *reader, uint64_t index)
                state_lags(state) || tx_any(reader->tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0)));
     state->index = index;
     for (int i = 0; i < WATCH_KINDS; i++) {
-        state->wide[i] = state->wide[i] < index ? state->wide[i] : index;
-        state->gone[i] = state->gone[i] < index ? state->gone[i] : index;
+        state->wide[i] = MIN(state->wide[i], index);
+        state->gone[i] = MIN(state->gone[i], index);
     }
     return 0;
 }
@@ -152,7 +136,7 @@ void history_entry_begin(struct reg *reg, int64_t elapsed_ns)
     }
     mvcc_rewind(reg->tx, entry_time_ms(reg), elapsed_ns / 1000000);
     tx_history_begin(reg->tx, reg->state.index, entry_time_ms(reg), slice_of(NULL, 0));
-    if (floor_of(reg->tx).from_index == 0) {
+    if (history_floor(reg->tx).from_index == 0) {
         history_restart(reg);
     }
 }
@@ -196,11 +180,11 @@ static uint64_t floor_for_size(struct reg *reg, uint64_t floor, uint64_t size, u
 {
     const double share = 1 - (double)allowed / (double)size * 15 / 16;
     const uint64_t span = reg->state.index - floor;
-    struct mvcc_moment moment;
+    struct journal_row row;
     uint64_t step = (uint64_t)((double)span * share) + 1;
     do { /* the step can end among commands that left no history */
-        if (mvcc_moment_of(reg->tx, floor + step, &moment) && moment.last > floor) {
-            return moment.last;
+        if (journal_at(reg->tx, floor + step, &row) && row.last > floor) {
+            return row.last;
         }
         step *= 2;
     } while (step < span * 2);
@@ -212,7 +196,7 @@ static uint64_t floor_for_size(struct reg *reg, uint64_t floor, uint64_t size, u
 static void check_limits(struct reg *reg, bool force)
 {
     struct history_state *history = reg->history;
-    const struct reg_history floor = floor_of(reg->tx);
+    const struct reg_history floor = history_floor(reg->tx);
     const int64_t elapsed_ms = entry_time_ms(reg) - history->checked_ms;
     const uint64_t size = floor.from_index != 0 ? mvcc_size(reg->tx) : 0;
     if (floor.from_index == 0 || (!force && !history->disk_low && size <= history->size_max &&
@@ -226,10 +210,10 @@ static void check_limits(struct reg *reg, bool force)
         history->disk_low && size / 2 < history->size_max ? size / 2 : history->size_max;
     uint64_t next = size > allowed ? floor_for_size(reg, floor.from_index, size, allowed) : 0;
     const int64_t oldest_ms = clock_confirmed_ns(reg) / 1000000 - history->retention_ms;
-    struct mvcc_moment moment;
+    struct journal_row row;
     if (oldest_ms - floor.from_ms > history->retention_ms / RETENTION_STEPS &&
-        mvcc_moment_at(reg->tx, oldest_ms, &moment) && moment.last > next) {
-        next = moment.last;
+        journal_at_time(reg->tx, oldest_ms, &row) && row.last > next) {
+        next = row.last;
     }
     atomic_store(&history->next_floor, next > floor.from_index ? next : 0);
 }
@@ -267,15 +251,15 @@ int reg_history_op_decode(struct slice body, struct reg_history_op *op)
 /* Servers can retain different history, so the result is always a success. */
 void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_result *out)
 {
-    const struct reg_history floor = floor_of(reg->tx);
-    struct mvcc_moment moment;
+    const struct reg_history floor = history_floor(reg->tx);
+    struct journal_row row;
     (void)out;
     if (op->verb != REG_HISTORY_FORGET && op->verb != REG_HISTORY_NOOP) {
         history_apply_purge(reg, op);
     } else if (op->verb == REG_HISTORY_FORGET && floor.from_index != 0 &&
                op->index > floor.from_index && op->index < reg->state.index &&
-               mvcc_moment_of(reg->tx, op->index, &moment)) {
-        history_restart_at(reg, op->index, moment.ms > floor.from_ms ? moment.ms : floor.from_ms);
+               journal_at(reg->tx, op->index, &row)) {
+        history_restart_at(reg, op->index, MAX(row.ms, floor.from_ms));
     }
 }
 
@@ -298,7 +282,7 @@ void history_flush(struct reg *reg)
  * true if more remain. */
 static bool expire_rows(struct tx *tx, unsigned rows)
 {
-    const uint64_t floor = floor_of(tx).from_index;
+    const uint64_t floor = history_floor(tx).from_index;
     return !mvcc_expire(tx, floor != 0 ? floor : UINT64_MAX, rows);
 }
 

@@ -15,15 +15,11 @@ enum {
     PURGE_TOKEN_VERSIONS = 10000 /* for each command */
 };
 
-static bool erase_value(const struct mvcc_purge *purge,
-                        uint64_t index,
-                        struct slice value,
-                        struct buf *out)
+static bool erase_value(const void *arg, const struct mvcc_entry *version, struct buf *out)
 {
     struct reg_kv kv;
-    (void)purge;
-    (void)index;
-    stored_must(reg_kv_decode(value, &kv), "key");
+    (void)arg;
+    stored_must(reg_kv_decode(version->value, &kv), "key");
     const bool was_purged = reg_kv_is_purged(&kv);
     kv.value = slice_of(NULL, 0);
     kv.lock_index = REG_PURGED_LOCK_INDEX;
@@ -31,15 +27,11 @@ static bool erase_value(const struct mvcc_purge *purge,
     return !was_purged;
 }
 
-static bool erase_description(const struct mvcc_purge *purge,
-                              uint64_t index,
-                              struct slice value,
-                              struct buf *out)
+static bool erase_description(const void *arg, const struct mvcc_entry *version, struct buf *out)
 {
     struct reg_acl token;
-    (void)purge;
-    (void)index;
-    stored_must(reg_acl_decode(value, &token), "token");
+    (void)arg;
+    stored_must(reg_acl_decode(version->value, &token), "token");
     const bool had_description = token.description.len > 0;
     token.description = slice_of(NULL, 0);
     reg_acl_encode(out, &token);
@@ -50,35 +42,28 @@ static bool key_was_created_at(const struct mvcc_purge *key, uint64_t index, uin
 {
     struct slice value;
     struct reg_kv kv;
-    return mvcc_purge_read(key, index > key->floor ? index : key->floor, &value) &&
-           reg_kv_decode(value, &kv) == 0 && kv.create_index == created;
+    return mvcc_purge_read(key, MAX(index, key->floor), &value) && reg_kv_decode(value, &kv) == 0 &&
+           kv.create_index == created;
 }
 
 /* A pinned route has the indexes of its key. After a restore, those can precede the history. */
-static bool erase_route(const struct mvcc_purge *purge,
-                        uint64_t index,
-                        struct slice value,
-                        struct buf *out)
+static bool erase_route(const void *arg, const struct mvcc_entry *version, struct buf *out)
 {
     struct reg_route route;
     (void)out;
-    stored_must(reg_route_decode(value, &route), "route");
+    stored_must(reg_route_decode(version->value, &route), "route");
     return route.source == ROUTE_KV &&
-           (key_was_created_at(purge->arg, route.modify_index, route.create_index) ||
-            key_was_created_at(purge->arg, index - 1, route.create_index));
+           (key_was_created_at(arg, route.modify_index, route.create_index) ||
+            key_was_created_at(arg, version->number - 1, route.create_index));
 }
 
 /* An error can quote the value. Its location is "KV <key>", and may be truncated or extended. */
-static bool erase_route_error(const struct mvcc_purge *purge,
-                              uint64_t index,
-                              struct slice value,
-                              struct buf *out)
+static bool erase_route_error(const void *arg, const struct mvcc_entry *version, struct buf *out)
 {
-    const struct slice *key = purge->arg;
+    const struct slice *key = arg;
     struct reg_route_error error;
-    (void)index;
     (void)out;
-    stored_must(reg_route_error_decode(value, &error), "route error");
+    stored_must(reg_route_error_decode(version->value, &error), "route error");
     if (!slice_starts(error.where, SLICE_LIT("KV "))) {
         return false;
     }
@@ -95,13 +80,10 @@ static void purge_routes(const struct mvcc_purge *key, struct slice name)
     if (!route_key_split(name, &service, &id) || id.len == 0) {
         return;
     }
-    key_reset(&prefix);
-    key_name(&prefix, service);
-    key_separator(&prefix);
-    mvcc_purge_prefix(
-        &(struct mvcc_purge){key->tx, T_ROUTES, key_slice(&prefix), key->floor, erase_route, key});
-    mvcc_purge_prefix(&(struct mvcc_purge){key->tx, T_ROUTE_ERRORS, key_slice(&prefix), key->floor,
-                                           erase_route_error, &name});
+    const struct mvcc_row routes = {T_ROUTES, key_set_prefix(&prefix, service)};
+    const struct mvcc_row errors = {T_ROUTE_ERRORS, routes.key};
+    mvcc_purge_prefix(&(struct mvcc_purge){key->tx, routes, key->floor, erase_route, key});
+    mvcc_purge_prefix(&(struct mvcc_purge){key->tx, errors, key->floor, erase_route_error, &name});
 }
 
 /* Describe the row of a key or token. @key provides the memory for the row's key. */
@@ -110,19 +92,16 @@ static struct mvcc_purge purged_row_of(struct tx *tx,
                                        struct slice name,
                                        struct key *key)
 {
-    struct mvcc_purge row = {.tx = tx, .table = is_token ? T_ACL : T_KV};
-    int64_t floor_ms;
+    const uint64_t floor = history_floor(tx).from_index;
     if (is_token) {
         acl_id_key(key, REG_ACL_TOKEN, name);
     } else {
         key_kv(key, name);
     }
-    row.key = key_slice(key);
-    row.erase = is_token ? erase_description : erase_value;
-    if (!history_floor(tx, &row.floor, &floor_ms)) {
-        row.floor = MVCC_PURGE_ALL;
-    }
-    return row;
+    return (struct mvcc_purge){.tx = tx,
+                               .row = {is_token ? T_ACL : T_KV, key_slice(key)},
+                               .floor = floor != 0 ? floor : MVCC_PURGE_ALL,
+                               .erase = is_token ? erase_description : erase_value};
 }
 
 void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
@@ -136,7 +115,7 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
     if (op->verb == REG_HISTORY_PURGE_KEY && reg->rules >= FEATURE_ERASING_PURGE) {
         /* Collect a lazily deleted row, so that the last command finds its value in history. */
         dead_session_settle_key(reg, op->key);
-        range_tombstone_split(reg, T_KV, row.key);
+        range_tombstone_split(reg, T_KV, key_slice(&key));
     }
     if (is_last) {
         erasure_request(reg);
@@ -157,7 +136,7 @@ static bool awaits_collection(const struct mvcc_purge *row, const struct reg_pur
     struct slice value;
     struct reg_acl token;
     struct reg_kv kv;
-    return tx_get(row->tx, row->table, row->key, &value) &&
+    return tx_get(row->tx, row->row.table, row->row.key, &value) &&
            !(purge->is_token ? acl_get(row->tx, REG_ACL_TOKEN, purge->name, &token)
                              : kv_get_entry(row->tx, purge->name, &kv));
 }

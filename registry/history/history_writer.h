@@ -6,6 +6,15 @@
 #include "registry/history/history.h"
 #include "registry/state.h"
 
+/* Return the initial state, or NULL if memory is exhausted. free() releases it. */
+struct history_state *history_state_new(const struct reg_options *options);
+/* Return the size limit of the history in bytes, or 0 if history is disabled. Any thread. */
+uint64_t history_size_max(const struct reg *reg);
+/* Return whether expired rows may await deletion. */
+bool history_has_garbage(const struct reg *reg);
+/* Note that the tables were opened or replaced. They may hold history that is now disabled. */
+void history_on_new_tables(struct reg *reg);
+
 /* Start an entry at reg->wall_ns, @elapsed_ns after the previous one by the log clock. */
 void history_entry_begin(struct reg *reg, int64_t elapsed_ns);
 /* Start the command with the index reg->state.index. @author is encoded as in author.h. */
@@ -21,6 +30,9 @@ bool history_expire(struct reg *reg, uint64_t until_ns);
 /* Delete some expired rows, on any thread that holds the writer's turn. @restart starts a pass over
  * all rows. Returns true until that pass is complete. */
 bool history_expire_for_erasure(struct reg *reg, bool restart);
+/* Add the journal's new rows to the change log's index if enough have accumulated, between two
+ * entries and until the monotonic time @until_ns. Returns true if rows remain. */
+bool changelog_index_update(struct reg *r, uint64_t until_ns);
 /* Write the history that is only in memory, on any thread that holds the writer's turn. */
 void history_flush(struct reg *reg);
 
@@ -29,7 +41,7 @@ void history_validate(struct tables *tables);
 /* Set the floor to the current index, or to @index at the time @ms. */
 void history_restart(struct reg *reg);
 void history_restart_at(struct reg *reg, uint64_t index, int64_t ms);
-/* Read the floor and its time, in any transaction. Returns false and zeros without history. */
-bool history_floor(struct tx *tx, uint64_t *index, int64_t *ms);
+/* Return the floor and its time, or zeros without history. It works in any transaction. */
+struct reg_history history_floor(struct tx *tx);
 
 #endif

@@ -11,13 +11,24 @@
 #define REGISTRY_HISTORY_MVCC_H_
 
 #include "base/log/log.h"
+#include "base/vector.h"
 #include "registry/storage/tables.h"
 
 #define MVCC_NUMBER_MAX ((UINT64_MAX >> 8) - 1) /* keys have 7 bytes for a number */
 
+/* Identifies a row of a table. */
+struct mvcc_row {
+    enum table table;
+    struct slice key;
+};
+
 /* Start the change @number at the Unix time @ms; neither decreases. 0 disables versioning. @by is
  * the encoded author (author.h) or empty, and is borrowed until the next call or the entry ends. */
 void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice by);
+/* Repair the journal's times after a clock that ran ahead was corrected. Call it before the first
+ * tx_history_begin() of an entry at @now_ms, @passed_ms after the previous entry by the log clock.
+ */
+void mvcc_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms);
 /* End the log entry. */
 void tx_history_end(struct tx *tx);
 /* Write the history that is only in memory, so that the data file is complete. */
@@ -43,47 +54,49 @@ static inline void mvcc_require_memory(bool ok)
     }
 }
 
-/* The numbers and the time of a journal row, which holds changes of one log entry. */
-struct mvcc_moment {
+/* A row of the journal, which holds changes of one log entry. */
+struct journal_row {
     uint64_t first, last;
     int64_t ms;
+    struct rd items; /* those that journal_item_next() has not returned yet */
 };
-/* Find the last journal row that starts at or before @number, or that is not later than @ms. */
-bool mvcc_moment_of(struct tx *tx, uint64_t number, struct mvcc_moment *out);
-bool mvcc_moment_at(struct tx *tx, int64_t ms, struct mvcc_moment *out);
+/* Find the last row that starts at or before @number, or that is not later than @ms. */
+bool journal_at(struct tx *tx, uint64_t number, struct journal_row *out);
+bool journal_at_time(struct tx *tx, int64_t ms, struct journal_row *out);
+/* Find the first row that starts at or after @number. */
+bool journal_from(struct tx *tx, uint64_t number, struct journal_row *out);
 /* Return the nearest number in the journal from @number on in the given direction, or 0. */
-uint64_t mvcc_journal_seek(struct tx *tx, uint64_t number, bool backward);
+uint64_t journal_seek(struct tx *tx, uint64_t number, bool backward);
 
 struct mvcc_command {
     int64_t ms;
     struct slice author; /* encoded (author.h), or empty */
 };
-typedef void (*mvcc_row_fn)(void *arg, enum table table, struct slice key);
+typedef void (*mvcc_row_fn)(void *arg, struct mvcc_row row);
 /* Return the time and author of the change @number. Unless @each is NULL, call it for the records
  * that the change wrote. */
 struct mvcc_command mvcc_read_command(struct tx *tx, uint64_t number, mvcc_row_fn each, void *arg);
 
 /* As tx_get(), for a record that had the value @next one change later. This is faster. */
-bool mvcc_get_previous(struct tx *tx,
-                       enum table t,
-                       struct slice key,
-                       struct slice next,
-                       struct slice *value);
+bool mvcc_get_previous(struct tx *tx, struct mvcc_row row, struct slice next, struct slice *value);
 /* Return the last change up to @number that stored a version of the row in T_VERSIONS, or 0. */
-uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64_t number);
+uint64_t mvcc_last_version(struct tx *tx, struct mvcc_row row, uint64_t number);
 /* Return whether the row exists now or has a version in T_VERSIONS. */
-bool mvcc_ever_existed(struct tx *tx, enum table t, struct slice key);
+bool mvcc_ever_existed(struct tx *tx, struct mvcc_row row);
 
-/* Call @each for the versions in T_VERSIONS that a change after @after ended, of the rows that
- * start with @prefix, sorted by key and number. For a table without stamps (mvcc_rows.h) these are
- * all changes. @value is borrowed, and empty if the row did not exist. @each returns false to stop.
+/* An entry of T_VERSIONS: the state of a row before the change @number. */
+struct mvcc_entry {
+    struct mvcc_row row;
+    uint64_t number;
+    struct slice value; /* as stored (enum mvcc_form), unless a function returns it decoded */
+};
+/* Advance @entry, which is initially zero, to the next version that a change after @after ended, of
+ * a row that starts with the key of @prefix. Versions are sorted by key and number. For a table
+ * without stamps (mvcc_rows.h) they cover all changes. The decoded value of an absent row is empty.
  */
-typedef bool (*mvcc_version_fn)(void *arg, struct slice key, uint64_t number, struct slice value);
-void mvcc_versions(struct tx *tx,
-                   enum table t,
-                   struct slice prefix,
-                   uint64_t after,
-                   mvcc_version_fn each,
-                   void *arg);
+bool mvcc_next_version(struct tx *tx,
+                       struct mvcc_row prefix,
+                       uint64_t after,
+                       struct mvcc_entry *entry);
 
 #endif

@@ -12,14 +12,14 @@
 /* The state of a row before the change @number. */
 struct mvcc_version {
     enum table table;
-    struct slice key; /* see mvcc_row_key() */
+    struct slice key; /* see mvcc_short_key() */
     uint64_t number;
     bool existed;
     struct slice value;
 };
 
 /* Return the part of a row's key that history stores. It is unique: long keys end in a hash. */
-struct slice mvcc_row_key(struct slice key);
+struct slice mvcc_short_key(struct slice key);
 
 struct mvcc_export {
     uint64_t floor; /* only later changes are exported */
@@ -44,7 +44,7 @@ bool mvcc_journal_is_valid(struct slice key, struct slice value, uint64_t end);
 struct mvcc_group {
     struct mvcc_version last; /* the version added last, without its value */
     struct buf rows;          /* the keys and values for T_VERSIONS */
-    struct buf offsets;       /* a size_t for the start of each row */
+    VECTOR(size_t) offsets;   /* the start of each row */
     size_t base, base_size;   /* the latest full value in `rows` */
     unsigned since;           /* the versions from that value on; 0: there is none */
 };
@@ -54,7 +54,7 @@ struct mvcc_group {
 void mvcc_put_version(struct tx *tx, struct mvcc_group *group, const struct mvcc_version *version);
 void mvcc_group_end(struct tx *tx, struct mvcc_group *group);
 /* Record that a row did not exist before the change @number, unless it has a version there. */
-void mvcc_mark_absent(struct tx *tx, enum table table, struct slice key, uint64_t number);
+void mvcc_mark_absent(struct tx *tx, struct mvcc_row row, uint64_t number);
 /* Continue with the change @number at @ms, and the same author, after the history tables were
  * replaced. */
 void mvcc_restart(struct tx *tx, uint64_t number, int64_t ms);

@@ -48,10 +48,11 @@ static bool is_in_bounds(const struct mvcc_cursor *c, struct slice key)
 static void seek_entry(struct mvcc_cursor *c, struct slice key, uint64_t number)
 {
     do {
-        c->has_entry = c->versions != NULL &&
-                       mvcc_entry_seek(c->versions, c->table, key, number, &c->entry) &&
-                       c->entry.table == c->table && is_in_bounds(c, c->entry.key);
-        key = c->entry.key;
+        c->has_entry =
+            c->versions != NULL &&
+            mvcc_entry_seek(c->versions, (struct mvcc_row){c->table, key}, number, &c->entry) &&
+            is_in_bounds(c, c->entry.row.key);
+        key = c->entry.row.key;
         number = c->tx->at + 1;
     } while (c->has_entry && c->entry.number < number);
 }
@@ -62,12 +63,13 @@ bool mvcc_next(struct mvcc_cursor *c, struct slice *found, struct slice *value)
     while (!exists && (c->has_row || c->has_entry)) {
         const int order = !c->has_entry ? -1
                           : !c->has_row ? 1
-                                        : slice_cmp(mvcc_short_key(c->row_key), c->entry.key);
-        *found = order <= 0 ? c->row_key : c->entry.key;
-        exists = mvcc_resolve(c->tx, c->table, *found, order >= 0 ? &c->entry : NULL,
-                              order <= 0 ? &c->row_value : NULL, value);
+                                        : slice_cmp(mvcc_short_key(c->row_key), c->entry.row.key);
+        *found = order <= 0 ? c->row_key : c->entry.row.key;
+        *value = c->row_value;
+        exists = mvcc_resolve(c->tx, (struct mvcc_row){c->table, *found},
+                              order >= 0 ? &c->entry : NULL, value);
         if (order >= 0) {
-            seek_entry(c, c->entry.key, MVCC_NUMBER_MAX + 1);
+            seek_entry(c, c->entry.row.key, MVCC_NUMBER_MAX + 1);
         }
         if (order <= 0) {
             c->has_row =
@@ -86,5 +88,5 @@ bool mvcc_seek(struct mvcc_cursor *c, struct slice key, struct slice *found, str
 
 bool mvcc_find(struct mvcc_cursor *c, struct slice key, struct slice *value)
 {
-    return mvcc_get(c->tx, c->table, key, value);
+    return mvcc_get(c->tx, (struct mvcc_row){c->table, key}, value);
 }

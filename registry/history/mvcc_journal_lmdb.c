@@ -2,7 +2,7 @@
  * format. The newest rows are in the tail, and all others in T_JOURNAL. */
 #include "registry/history/mvcc_lmdb.h"
 
-struct slice mvcc_journal_key(char p[8], uint64_t number)
+struct slice journal_key(char p[8], uint64_t number)
 {
     for (int i = 0; i < 8; i++) {
         p[i] = (char)(number >> 8 * (7 - i));
@@ -10,98 +10,53 @@ struct slice mvcc_journal_key(char p[8], uint64_t number)
     return slice_of(p, 8);
 }
 
+bool journal_decode(uint64_t first, struct slice value, struct journal_row *out)
+{
+    out->items = rd_of(value);
+    const uint8_t version = rd_u8(&out->items);
+    out->first = first;
+    out->ms = (int64_t)rd_u64(&out->items);
+    out->last = first + rd_u16(&out->items);
+    return version == JOURNAL_VERSION && rd_ok(&out->items);
+}
+
 /* Find the nearest row of T_JOURNAL from @number on in the given direction. */
-static bool find_stored(struct tx *tx,
-                        uint64_t number,
-                        bool backward,
-                        uint64_t *first,
-                        struct slice *value)
+static bool find_stored(struct tx *tx, uint64_t number, bool backward, struct journal_row *out)
 {
     char storage[8];
-    struct slice key = mvcc_journal_key(storage, number);
+    struct slice key = journal_key(storage, number);
+    struct slice value;
     MDB_cursor *cursor = mvcc_cursor_get(tx, T_JOURNAL, T_JOURNAL);
     const bool found =
-        backward ? tables_seek_last(cursor, key, &key, value) : tx_seek(cursor, key, &key, value);
+        backward ? tables_seek_last(cursor, key, &key, &value) : tx_seek(cursor, key, &key, &value);
     mvcc_cursor_put(tx, cursor);
     struct rd in = rd_of(key);
-    *first = __builtin_bswap64(rd_u64(&in));
-    tables_must(rd_done(&in) ? 0 : MDB_CORRUPTED, "read (journal)");
+    const uint64_t first = __builtin_bswap64(rd_u64(&in));
+    mvcc_require_intact(!found || (rd_done(&in) && journal_decode(first, value, out)));
     return found;
 }
 
-static bool decode_journal_row(uint64_t first,
-                               struct slice value,
-                               struct mvcc_moment *row,
-                               struct rd *items)
+bool journal_at(struct tx *tx, uint64_t number, struct journal_row *out)
 {
-    *items = rd_of(value);
-    const uint8_t version = rd_u8(items);
-    row->first = first;
-    row->ms = (int64_t)rd_u64(items);
-    row->last = first + rd_u16(items);
-    tables_must(version == JOURNAL_VERSION && rd_ok(items) ? 0 : MDB_CORRUPTED, "read (journal)");
-    return true;
+    return mvcc_tail_find(tx, number, true, out) || find_stored(tx, number, true, out);
 }
 
-bool mvcc_items(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
+bool journal_from(struct tx *tx, uint64_t number, struct journal_row *out)
 {
-    uint64_t first;
-    struct slice value;
-    return (mvcc_tail_find(tx, number, true, &first, &value) ||
-            find_stored(tx, number, true, &first, &value)) &&
-           decode_journal_row(first, value, row, items);
-}
-
-bool mvcc_items_from(struct tx *tx, uint64_t number, struct mvcc_moment *row, struct rd *items)
-{
-    uint64_t first;
-    struct slice value;
-    return (find_stored(tx, number, false, &first, &value) ||
-            mvcc_tail_find(tx, number, false, &first, &value)) &&
-           decode_journal_row(first, value, row, items);
-}
-
-bool mvcc_items_next(struct rd *items, struct mvcc_item *out)
-{
-    if (rd_left(items) == 0) {
-        return false;
-    }
-    out->offset = rd_u16(items);
-    out->table = (enum table)rd_u8(items);
-    out->change = rd_u8(items);
-    out->key = rd_raw(items, rd_u16(items));
-    out->size = out->change == CHANGE_DELTA ? rd_u16(items) : 0;
-    out->diff = out->change == CHANGE_DELTA ? rd_raw(items, rd_u16(items)) : slice_of(NULL, 0);
-    tables_must(out->key.p != NULL ? 0 : MDB_CORRUPTED, "read (journal)");
-    return true;
-}
-
-struct slice mvcc_apply(const struct mvcc_item *item, struct slice later, char out[MVCC_DIFF_MAX])
-{
-    const struct slice value = mvcc_undiff(item->diff, later, out, MVCC_DIFF_MAX);
-    tables_must(value.p != NULL && value.len == item->size ? 0 : MDB_CORRUPTED, "read (journal)");
-    return value;
-}
-
-bool mvcc_moment_of(struct tx *tx, uint64_t number, struct mvcc_moment *out)
-{
-    struct rd items;
-    return mvcc_items(tx, number, out, &items);
+    return find_stored(tx, number, false, out) || mvcc_tail_find(tx, number, false, out);
 }
 
 /* Times never decrease, so this is a binary search over the numbers. */
-bool mvcc_moment_at(struct tx *tx, int64_t ms, struct mvcc_moment *out)
+bool journal_at_time(struct tx *tx, int64_t ms, struct journal_row *out)
 {
-    struct mvcc_moment row;
-    struct rd items;
-    if (!mvcc_items_from(tx, 0, out, &items) || out->ms > ms ||
-        !mvcc_moment_of(tx, UINT64_MAX, &row)) {
+    struct journal_row row;
+    if (!journal_from(tx, 0, out) || out->ms > ms || !journal_at(tx, UINT64_MAX, &row)) {
         return false;
     }
     uint64_t low = row.ms <= ms ? row.first - 1 : out->first;
     for (uint64_t too_late = row.first + 1; low + 1 < too_late;) {
         const uint64_t middle = low + (too_late - low) / 2;
-        if (mvcc_moment_of(tx, middle, &row) && row.ms <= ms) {
+        if (journal_at(tx, middle, &row) && row.ms <= ms) {
             *out = row;
             low = middle;
         } else {
@@ -111,50 +66,67 @@ bool mvcc_moment_at(struct tx *tx, int64_t ms, struct mvcc_moment *out)
     return true;
 }
 
-uint64_t mvcc_journal_seek(struct tx *tx, uint64_t number, bool backward)
+uint64_t journal_seek(struct tx *tx, uint64_t number, bool backward)
 {
-    struct mvcc_moment row;
-    struct rd items;
-    if (mvcc_items(tx, number, &row, &items) && (backward || row.last >= number)) {
-        return row.last < number ? row.last : number;
+    struct journal_row row;
+    if (journal_at(tx, number, &row) && (backward || row.last >= number)) {
+        return MIN(row.last, number);
     }
-    return !backward && mvcc_items_from(tx, number, &row, &items) ? row.first : 0;
+    return !backward && journal_from(tx, number, &row) ? row.first : 0;
 }
 
-/* The items of one change. They can be in two rows, because an entry without commands has the
- * number of the previous command. */
-struct change_items {
-    uint64_t number;
-    struct mvcc_moment row; /* the current row; initially it starts after the change */
-    struct rd items;
-};
-
-static bool next_change_item(struct tx *tx, struct change_items *it, struct mvcc_item *out)
+bool journal_item_next(struct journal_row *row, struct journal_item *out)
 {
-    for (;;) {
-        while (mvcc_items_next(&it->items, out)) {
-            if (it->row.first + out->offset == it->number) {
+    struct rd *in = &row->items;
+    if (rd_left(in) == 0) {
+        return false;
+    }
+    out->number = row->first + rd_u16(in);
+    out->row.table = (enum table)rd_u8(in);
+    out->change = rd_u8(in);
+    out->row.key = rd_raw(in, rd_u16(in));
+    out->size = out->change == CHANGE_DELTA ? rd_u16(in) : 0;
+    out->diff = out->change == CHANGE_DELTA ? rd_raw(in, rd_u16(in)) : slice_of(NULL, 0);
+    mvcc_require_intact(rd_ok(in));
+    return true;
+}
+
+struct slice mvcc_apply(struct slice diff, size_t size, struct slice later, char out[MVCC_DIFF_MAX])
+{
+    const struct slice value = mvcc_undiff(diff, later, out);
+    mvcc_require_intact(value.len == size);
+    return value;
+}
+
+/* Return the next item of the change @number. Initially, @row is empty and starts after the change.
+ * The items can be in two rows, because an entry without commands reuses the previous number. */
+static bool next_item_of(struct tx *tx,
+                         uint64_t number,
+                         struct journal_row *row,
+                         struct journal_item *out)
+{
+    for (struct journal_row previous;; *row = previous) {
+        while (journal_item_next(row, out)) {
+            if (out->number == number) {
                 return true;
             }
         }
-        struct mvcc_moment row;
-        if (it->row.first < it->number || !mvcc_items(tx, it->row.first - 1, &row, &it->items) ||
-            row.last < it->number) {
+        if (row->first < number || !journal_at(tx, row->first - 1, &previous) ||
+            previous.last < number) {
             return false;
         }
-        it->row = row;
     }
 }
 
-bool mvcc_item_find(struct tx *tx,
-                    uint64_t number,
-                    enum table t,
-                    struct slice key,
-                    struct mvcc_item *out)
+bool journal_find_item(struct tx *tx,
+                       uint64_t number,
+                       struct mvcc_row row,
+                       enum mvcc_change change,
+                       struct journal_item *out)
 {
-    struct change_items it = {.number = number, .row.first = number + 1};
-    while (next_change_item(tx, &it, out)) {
-        if (out->table == t && out->change == CHANGE_DELTA && slice_eq(out->key, key)) {
+    struct journal_row position = {.first = number + 1};
+    while (next_item_of(tx, number, &position, out)) {
+        if (out->change == change && mvcc_row_eq(out->row, row)) {
             return true;
         }
     }
@@ -163,21 +135,20 @@ bool mvcc_item_find(struct tx *tx,
 
 struct mvcc_command mvcc_read_command(struct tx *tx, uint64_t number, mvcc_row_fn each, void *arg)
 {
-    struct change_items it = {.number = number, .row.first = number + 1};
+    struct journal_row row = {.first = number + 1};
     struct mvcc_command command = {.ms = 0};
-    struct mvcc_item item;
-    while (next_change_item(tx, &it, &item)) {
-        if ((unsigned)item.table == MVCC_AUTHOR) {
-            command.author = item.key;
+    struct journal_item item;
+    while (next_item_of(tx, number, &row, &item)) {
+        if (item.row.table == AUTHOR_TABLE) {
+            command.author = item.row.key;
         } else if (each != NULL) {
-            each(arg, item.table, item.key);
+            each(arg, item.row);
         }
     }
     /* Older versions wrote no item for a lazy delete without an author. Garbage collection starts
      * in the same log entry, so the next row has its time. */
-    if (it.row.first <= number || mvcc_items_from(tx, number, &it.row, &it.items) ||
-        mvcc_moment_of(tx, number, &it.row)) {
-        command.ms = it.row.ms;
+    if (row.first <= number || journal_from(tx, number, &row) || journal_at(tx, number, &row)) {
+        command.ms = row.ms;
     }
     return command;
 }

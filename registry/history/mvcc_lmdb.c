@@ -7,25 +7,22 @@
 #include "registry/history/mvcc_lmdb.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum { NUMBER_SIZE = 7 };
 static_assert(1 + MVCC_KEY_MAX + NUMBER_SIZE == sizeof(((struct mvcc_key *)0)->p), "a key fits");
 
-static const MDB_val no_key = {0, NULL};
-
 /* ---- Keys ---- */
 
 struct slice mvcc_short_key(struct slice key)
 {
-    return slice_of(key.p, key.len > MVCC_KEY_MAX ? MVCC_KEY_MAX : key.len);
+    return slice_of(key.p, MIN(key.len, MVCC_KEY_MAX));
 }
 
-void mvcc_key(struct mvcc_key *k, enum table t, struct slice key, uint64_t number)
+struct slice mvcc_key(struct mvcc_key *k, struct mvcc_row row, uint64_t number)
 {
-    key = mvcc_short_key(key);
-    k->p[0] = (char)t;
+    const struct slice key = mvcc_short_key(row.key);
+    k->p[0] = (char)row.table;
     if (key.len > 0) {
         memcpy(k->p + 1, key.p, key.len);
     }
@@ -33,16 +30,14 @@ void mvcc_key(struct mvcc_key *k, enum table t, struct slice key, uint64_t numbe
     for (int i = NUMBER_SIZE - 1; i >= 0; i--) {
         k->p[k->len++] = (char)(number >> 8 * i);
     }
+    return slice_of(k->p, k->len);
 }
 
 uint64_t mvcc_number(struct slice key)
 {
-    uint64_t n = 0;
-    tables_must(key.len > NUMBER_SIZE ? 0 : MDB_CORRUPTED, "read (history)");
-    for (size_t i = key.len - NUMBER_SIZE; i < key.len; i++) {
-        n = n << 8 | (unsigned char)key.p[i];
-    }
-    return n;
+    mvcc_require_intact(key.len > NUMBER_SIZE);
+    struct rd in = rd_of(slice_from(key, key.len - NUMBER_SIZE));
+    return __builtin_bswap64(rd_int(&in, NUMBER_SIZE) << 8);
 }
 
 int mvcc_compare(const MDB_val *a, const MDB_val *b)
@@ -60,7 +55,8 @@ int mvcc_compare(const MDB_val *a, const MDB_val *b)
 
 /* ---- Entries of T_VERSIONS ---- */
 
-bool mvcc_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry *out)
+/* Move @c with @op. Returns false at the end of T_VERSIONS. */
+static bool move_to_entry(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry *out)
 {
     MDB_val v;
     const int rc = mdb_cursor_get(c, &k, &v, op);
@@ -68,40 +64,39 @@ bool mvcc_entry_at(MDB_cursor *c, MDB_val k, MDB_cursor_op op, struct mvcc_entry
         return false;
     }
     tables_must(rc == 0 && v.mv_size == 0 ? MDB_CORRUPTED : rc, "read (history)");
-    const char *const p = k.mv_data;
-    assert(p != NULL);
-    out->number = mvcc_number(slice_of(p, k.mv_size));
-    out->table = (enum table)(unsigned char)p[0];
-    out->key = slice_of(p + 1, k.mv_size - 1 - NUMBER_SIZE);
+    const struct slice key = slice_of(k.mv_data, k.mv_size);
+    out->number = mvcc_number(key);
+    out->row = (struct mvcc_row){(enum table)(unsigned char)key.p[0],
+                                 slice_of(key.p + 1, key.len - 1 - NUMBER_SIZE)};
     out->value = slice_of(v.mv_data, v.mv_size);
     return true;
 }
 
-bool mvcc_entry_seek(MDB_cursor *c,
-                     enum table t,
-                     struct slice key,
-                     uint64_t number,
-                     struct mvcc_entry *out)
+bool mvcc_entry_seek(MDB_cursor *c, struct mvcc_row row, uint64_t number, struct mvcc_entry *out)
 {
     struct mvcc_key k;
-    mvcc_key(&k, t, key, number);
-    return mvcc_entry_at(c, (MDB_val){k.len, k.p}, MDB_SET_RANGE, out);
+    const size_t size = mvcc_key(&k, row, number).len;
+    return move_to_entry(c, (MDB_val){size, k.p}, MDB_SET_RANGE, out) &&
+           out->row.table == row.table;
 }
 
-bool mvcc_entry_find(struct tx *tx,
-                     enum table t,
-                     struct slice key,
-                     uint64_t number,
-                     bool backward,
-                     struct mvcc_entry *out)
+bool mvcc_entry_from(struct tx *tx, struct mvcc_row row, uint64_t number, struct mvcc_entry *out)
 {
-    MDB_cursor *cursor = mvcc_cursor_get(tx, T_VERSIONS, t);
-    bool found = mvcc_entry_seek(cursor, t, key, backward ? number + 1 : number, out);
-    if (backward) {
-        found = mvcc_entry_at(cursor, no_key, found ? MDB_PREV : MDB_LAST, out);
-    }
+    MDB_cursor *cursor = mvcc_cursor_get(tx, T_VERSIONS, row.table);
+    const bool found = mvcc_entry_seek(cursor, row, number, out);
     mvcc_cursor_put(tx, cursor);
-    return found && out->table == t && slice_eq(out->key, mvcc_short_key(key));
+    return found && slice_eq(out->row.key, mvcc_short_key(row.key));
+}
+
+bool mvcc_entry_upto(struct tx *tx, struct mvcc_row row, uint64_t number, struct mvcc_entry *out)
+{
+    struct mvcc_key k;
+    const MDB_val after = {mvcc_key(&k, row, MIN(number, MVCC_NUMBER_MAX) + 1).len, k.p};
+    MDB_cursor *cursor = mvcc_cursor_get(tx, T_VERSIONS, row.table);
+    const bool has_later = move_to_entry(cursor, after, MDB_SET_RANGE, out);
+    const bool found = move_to_entry(cursor, after, has_later ? MDB_PREV : MDB_LAST, out);
+    mvcc_cursor_put(tx, cursor);
+    return found && out->row.table == row.table && slice_eq(out->row.key, mvcc_short_key(row.key));
 }
 
 struct slice mvcc_entry_value(struct tx *tx, const struct mvcc_entry *e, char out[MVCC_DIFF_MAX])
@@ -114,40 +109,41 @@ struct slice mvcc_entry_value(struct tx *tx, const struct mvcc_entry *e, char ou
     const uint16_t size = rd_u16(&in);
     struct mvcc_entry full = *e;
     for (unsigned steps = 0; full.value.p[0] != VERSION_FULL; steps++) {
-        const bool found = steps < FULL_VERSION_INTERVAL &&
-                           mvcc_entry_find(tx, e->table, e->key, full.number + 1, false, &full);
-        tables_must(found ? 0 : MDB_CORRUPTED, "read (history)");
+        mvcc_require_intact(steps < FULL_VERSION_INTERVAL &&
+                            mvcc_entry_from(tx, e->row, full.number + 1, &full));
     }
-    const struct slice value =
-        mvcc_undiff(slice_of(in.p, rd_left(&in)), slice_from(full.value, 1), out, MVCC_DIFF_MAX);
-    tables_must(value.p != NULL && value.len == size ? 0 : MDB_CORRUPTED, "read (history)");
-    return value;
+    return mvcc_apply(slice_of(in.p, rd_left(&in)), size, slice_from(full.value, 1), out);
 }
 
-uint64_t mvcc_last_version(struct tx *tx, enum table t, struct slice key, uint64_t number)
-{
-    struct mvcc_entry entry;
-    return mvcc_entry_find(tx, t, key, number, true, &entry) ? entry.number : 0;
-}
-
-void mvcc_versions(struct tx *tx,
-                   enum table t,
-                   struct slice prefix,
-                   uint64_t after,
-                   mvcc_version_fn each,
-                   void *arg)
+/* Like mvcc_entry_value(), but the result stays valid until tx_mvcc_release(). */
+static struct slice entry_value_new(struct tx *tx, const struct mvcc_entry *e)
 {
     char storage[MVCC_DIFF_MAX];
+    const struct slice value = mvcc_entry_value(tx, e, storage);
+    return value.p == storage ? mvcc_value_new(tx, value) : value;
+}
+
+uint64_t mvcc_last_version(struct tx *tx, struct mvcc_row row, uint64_t number)
+{
     struct mvcc_entry entry;
-    MDB_cursor *cursor = mvcc_open(tx, T_VERSIONS);
-    bool more = mvcc_entry_seek(cursor, t, prefix, 0, &entry);
-    while (more && entry.table == t && slice_starts(entry.key, prefix)) {
-        more = entry.number <= after
-                   ? mvcc_entry_seek(cursor, t, entry.key, after + 1, &entry)
-                   : each(arg, entry.key, entry.number, mvcc_entry_value(tx, &entry, storage)) &&
-                         mvcc_entry_at(cursor, no_key, MDB_NEXT, &entry);
+    return mvcc_entry_upto(tx, row, number, &entry) ? entry.number : 0;
+}
+
+bool mvcc_next_version(struct tx *tx,
+                       struct mvcc_row prefix,
+                       uint64_t after,
+                       struct mvcc_entry *entry)
+{
+    MDB_cursor *cursor = mvcc_cursor_get(tx, T_VERSIONS, prefix.table);
+    bool more = entry->number == 0 ? mvcc_entry_seek(cursor, prefix, 0, entry)
+                                   : mvcc_entry_seek(cursor, entry->row, entry->number + 1, entry);
+    while (more && slice_starts(entry->row.key, prefix.key) && entry->number <= after) {
+        more = mvcc_entry_seek(cursor, entry->row, after + 1, entry);
     }
-    mdb_cursor_close(cursor);
+    mvcc_cursor_put(tx, cursor);
+    more = more && slice_starts(entry->row.key, prefix.key);
+    entry->value = more ? entry_value_new(tx, entry) : slice_of(NULL, 0);
+    return more;
 }
 
 /* ---- Rows at an earlier number ---- */
@@ -166,22 +162,22 @@ uint64_t tx_read_index(const struct tx *tx)
 /* Apply the journal's deltas to @value, a later version of a record, until it is the version at
  * tx->at. Returns false if the record did not exist then. A record from a snapshot can name any
  * change as its last, so a missing delta ends the chain. */
-static bool apply_deltas(struct tx *tx, enum table t, struct slice key, struct slice *value)
+static bool apply_deltas(struct tx *tx, struct mvcc_row row, struct slice *value)
 {
     char storage[2][MVCC_DIFF_MAX];
     unsigned steps = 0;
-    struct mvcc_stamps stamps = mvcc_stamps(t, *value);
+    struct mvcc_stamps stamps = mvcc_stamps(row.table, *value);
     for (uint64_t previous = UINT64_MAX; stamps.modified > tx->at && stamps.modified < previous;) {
-        struct mvcc_item item;
+        struct journal_item item;
         if (stamps.created > tx->at) {
             return false;
         }
-        if (!mvcc_item_find(tx, stamps.modified, t, key, &item)) {
+        if (!journal_find_item(tx, stamps.modified, row, CHANGE_DELTA, &item)) {
             break;
         }
-        *value = mvcc_apply(&item, *value, storage[steps++ % 2]);
+        *value = mvcc_apply(item.diff, item.size, *value, storage[steps++ % 2]);
         previous = stamps.modified;
-        stamps = mvcc_stamps(t, *value);
+        stamps = mvcc_stamps(row.table, *value);
     }
     if (steps > 0) {
         *value = mvcc_value_new(tx, *value);
@@ -190,68 +186,56 @@ static bool apply_deltas(struct tx *tx, enum table t, struct slice key, struct s
 }
 
 bool mvcc_resolve(struct tx *tx,
-                  enum table t,
-                  struct slice key,
+                  struct mvcc_row row,
                   const struct mvcc_entry *entry,
-                  const struct slice *current,
                   struct slice *value)
 {
-    if (entry != NULL ? entry->value.p[0] == VERSION_ABSENT : current == NULL) {
+    if (entry != NULL && entry->value.p[0] == VERSION_ABSENT) {
         return false;
     }
-    char storage[MVCC_DIFF_MAX];
-    *value = entry != NULL ? mvcc_entry_value(tx, entry, storage) : *current;
-    if (value->p == storage) {
-        *value = mvcc_value_new(tx, *value);
-    }
-    const enum mvcc_strategy strategy = mvcc_strategy(t);
-    if (strategy == MVCC_INDEX ||
-        strategy == MVCC_LINK) { /* A snapshot can contain dangling links. */
+    *value = entry != NULL ? entry_value_new(tx, entry) : *value;
+    const enum mvcc_strategy strategy = mvcc_strategy(row.table);
+    if (strategy == MVCC_INDEX || strategy == MVCC_LINK) {
+        const struct mvcc_row target = {mvcc_records_of(row.table, row.key), *value};
         struct slice record;
-        return mvcc_get(tx, mvcc_records_of(t, key), *value, &record) &&
-               (strategy == MVCC_LINK || mvcc_index_has(t, key, record));
+        return mvcc_get(tx, target, &record) && /* A snapshot can contain dangling links. */
+               (strategy == MVCC_LINK || mvcc_index_has(row.table, row.key, record));
     }
-    return strategy != MVCC_RECORD || apply_deltas(tx, t, key, value);
+    return strategy != MVCC_RECORD || apply_deltas(tx, row, value);
 }
 
-bool mvcc_ever_existed(struct tx *tx, enum table t, struct slice key)
+bool mvcc_ever_existed(struct tx *tx, struct mvcc_row row)
 {
-    struct slice value;
     struct mvcc_entry entry;
-    return tables_get(tx, t, key, &value) || mvcc_entry_find(tx, t, key, 0, false, &entry);
+    return tables_get(tx, row.table, row.key, &entry.value) || mvcc_entry_from(tx, row, 0, &entry);
 }
 
-bool mvcc_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
+bool mvcc_get(struct tx *tx, struct mvcc_row row, struct slice *value)
 {
-    if (!mvcc_is_versioned(t, key)) {
-        return tables_get(tx, t, key, value);
+    if (!mvcc_is_versioned(row.table, row.key)) {
+        return tables_get(tx, row.table, row.key, value);
     }
-    const bool is_record = mvcc_strategy(t) == MVCC_RECORD;
-    if (is_record && mvcc_cache_find(tx, t, key, value)) {
+    const bool is_record = mvcc_strategy(row.table) == MVCC_RECORD;
+    if (is_record && mvcc_cache_find(tx, row, value)) {
         return value->p != NULL;
     }
     struct mvcc_entry entry;
-    struct slice current;
-    const bool versioned = mvcc_entry_find(tx, t, key, tx->at + 1, false, &entry);
-    const bool use_current = !versioned && tables_get(tx, t, key, &current);
     const bool exists =
-        mvcc_resolve(tx, t, key, versioned ? &entry : NULL, use_current ? &current : NULL, value);
+        mvcc_entry_from(tx, row, tx->at + 1, &entry)
+            ? mvcc_resolve(tx, row, &entry, value)
+            : tables_get(tx, row.table, row.key, value) && mvcc_resolve(tx, row, NULL, value);
     if (is_record) {
-        mvcc_cache_put(tx, t, key, exists ? *value : slice_of(NULL, 0));
+        mvcc_cache_put(tx, row, exists ? *value : slice_of(NULL, 0));
     }
     return exists;
 }
 
-bool mvcc_get_previous(struct tx *tx,
-                       enum table t,
-                       struct slice key,
-                       struct slice next,
-                       struct slice *value)
+bool mvcc_get_previous(struct tx *tx, struct mvcc_row row, struct slice next, struct slice *value)
 {
     struct mvcc_entry entry;
-    const bool versioned =
-        mvcc_entry_find(tx, t, key, tx->at + 1, false, &entry) && entry.number == tx->at + 1;
-    return mvcc_resolve(tx, t, key, versioned ? &entry : NULL, &next, value);
+    const bool stored = mvcc_entry_from(tx, row, tx->at + 1, &entry) && entry.number == tx->at + 1;
+    *value = next;
+    return mvcc_resolve(tx, row, stored ? &entry : NULL, value);
 }
 
 uint64_t mvcc_size(struct tx *tx)

@@ -11,21 +11,17 @@
 
 struct mvcc_purge {
     struct tx *tx;
-    enum table table;
-    struct slice key;
+    struct mvcc_row row;
     uint64_t floor;
-    /* Append the replacement for the version @value, which ended at @index, to @out. An empty
+    /* Append the replacement for @version, whose value is decoded, to @out. An empty
      * replacement means that the row did not exist. Returns false to keep the version. */
-    bool (*erase)(const struct mvcc_purge *purge,
-                  uint64_t index,
-                  struct slice value,
-                  struct buf *out);
+    bool (*erase)(const void *arg, const struct mvcc_entry *version, struct buf *out);
     const void *arg; /* for @erase */
 };
 
 /* Erase the newest @limit versions that ended at or before @from. Writer only. */
 void mvcc_purge_row(const struct mvcc_purge *purge, uint64_t from, uint64_t limit);
-/* Erase all versions of all rows whose key starts with purge->key. Writer only. */
+/* Erase all versions of all rows whose key starts with purge->row.key. Writer only. */
 void mvcc_purge_prefix(const struct mvcc_purge *purge);
 
 /* Return the newest version that ended at or before @from, or 0 if there is none. */

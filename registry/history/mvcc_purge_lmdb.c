@@ -9,46 +9,18 @@
  * an index older than the change itself. */
 #include "registry/history/mvcc_purge.h"
 
-#include <errno.h>
-
 #include "registry/history/mvcc_lmdb.h"
 
-static const MDB_val no_key = {0, NULL};
-
-static bool is_of_row(const struct mvcc_purge *purge, const struct mvcc_entry *entry)
+/* Find the newest version in T_VERSIONS that has a value, and ended in (floor, @from]. */
+static bool newest_stored(const struct mvcc_purge *purge, uint64_t from, struct mvcc_entry *entry)
 {
-    return entry->table == purge->table && slice_eq(entry->key, mvcc_short_key(purge->key));
-}
-
-/* Move @cursor back to the previous version in T_VERSIONS. With @from, start at that index. */
-static bool previous_version(const struct mvcc_purge *purge,
-                             MDB_cursor *cursor,
-                             uint64_t from,
-                             struct mvcc_entry *entry)
-{
-    const uint64_t after = (from < MVCC_NUMBER_MAX ? from : MVCC_NUMBER_MAX) + 1;
-    const bool positioned =
-        from == 0 || mvcc_entry_seek(cursor, purge->table, purge->key, after, entry);
-    MDB_cursor_op op = positioned ? MDB_PREV : MDB_LAST;
-    while (mvcc_entry_at(cursor, no_key, op, entry) && is_of_row(purge, entry)) {
-        if (entry->value.p[0] != VERSION_ABSENT) {
+    for (; from > purge->floor && mvcc_entry_upto(purge->tx, purge->row, from, entry);
+         from = entry->number - 1) {
+        if (entry->value.p[0] != VERSION_ABSENT || entry->number <= purge->floor) {
             return entry->number > purge->floor;
         }
-        op = MDB_PREV;
     }
     return false;
-}
-
-static void store_version(const struct mvcc_purge *purge, uint64_t index, struct slice value)
-{
-    struct mvcc_key key;
-    struct buf row = BUF_INIT;
-    mvcc_key(&key, purge->table, purge->key, index);
-    buf_put_u8(&row, value.len > 0 ? VERSION_FULL : VERSION_ABSENT);
-    buf_add_slice(&row, value);
-    tables_must(buf_ok(&row) ? 0 : ENOMEM, "written (history)");
-    tx_put(purge->tx, T_VERSIONS, slice_of(key.p, key.len), buf_slice(&row));
-    buf_fini(&row);
 }
 
 /* Versions from a snapshot can be diffs against the next full version. Expand the diffs that depend
@@ -56,57 +28,61 @@ static void store_version(const struct mvcc_purge *purge, uint64_t index, struct
 static void expand_older_diffs(const struct mvcc_purge *purge, uint64_t index)
 {
     struct mvcc_entry entry;
-    uint64_t indexes[FULL_VERSION_INTERVAL];
-    struct slice values[FULL_VERSION_INTERVAL];
+    struct mvcc_entry expanded[FULL_VERSION_INTERVAL];
     unsigned count = 0;
     struct mvcc_purge all = *purge;
     all.floor = 0; /* expired versions must stay decodable */
-    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
-    bool more = previous_version(&all, cursor, index - 1, &entry);
-    while (more && count < FULL_VERSION_INTERVAL && entry.value.p[0] == VERSION_DELTA) {
+    for (; count < FULL_VERSION_INTERVAL && newest_stored(&all, index - 1, &entry) &&
+           entry.value.p[0] == VERSION_DELTA;
+         index = entry.number) {
         char scratch[MVCC_DIFF_MAX];
-        indexes[count] = entry.number;
-        values[count++] = mvcc_value_new(purge->tx, mvcc_entry_value(purge->tx, &entry, scratch));
-        more = previous_version(&all, cursor, 0, &entry);
+        entry.value = mvcc_value_new(purge->tx, mvcc_entry_value(purge->tx, &entry, scratch));
+        expanded[count++] = entry;
     }
-    mdb_cursor_close(cursor);
     while (count-- > 0) {
-        store_version(purge, indexes[count], values[count]);
+        mvcc_store(purge->tx, purge->row, expanded[count].number, &expanded[count].value);
     }
 }
 
 /* Rewrite the journal item of the change @index without its diff. */
 static void remove_journal_diff(const struct mvcc_purge *purge, uint64_t index)
 {
-    struct mvcc_moment row = {.first = index + 1};
-    struct mvcc_item item;
-    struct rd items;
-    while (mvcc_items(purge->tx, row.first - 1, &row, &items) && row.last >= index) {
-        const char *start = items.p;
-        for (const char *at = start; mvcc_items_next(&items, &item); at = items.p) {
-            if (row.first + item.offset != index || item.table != purge->table ||
-                item.change != CHANGE_DELTA || !slice_eq(item.key, purge->key)) {
+    struct journal_row row = {.first = index + 1};
+    struct journal_item item;
+    while (journal_at(purge->tx, row.first - 1, &row) && row.last >= index) {
+        const char *start = row.items.p;
+        for (const char *at = start; journal_item_next(&row, &item); at = row.items.p) {
+            if (item.number != index || item.change != CHANGE_DELTA ||
+                !mvcc_row_eq(item.row, purge->row)) {
                 continue;
             }
             char key[8];
             struct buf value = BUF_INIT;
-            mvcc_journal_head(&value, &row);
+            journal_put_head(&value, &row);
             buf_add(&value, start, (size_t)(at - start));
-            mvcc_item_put(&value, item.offset, (uint8_t)item.table, CHANGE_UPDATED, item.key);
-            buf_add(&value, items.p, rd_left(&items));
-            tables_must(buf_ok(&value) ? 0 : ENOMEM, "written (journal)");
-            tx_put(purge->tx, T_JOURNAL, mvcc_journal_key(key, row.first), buf_slice(&value));
+            journal_put_item(&value, index - row.first, item.row, CHANGE_UPDATED);
+            buf_add(&value, row.items.p, rd_left(&row.items));
+            mvcc_require_memory(buf_ok(&value));
+            tx_put(purge->tx, T_JOURNAL, journal_key(key, row.first), buf_slice(&value));
             buf_fini(&value);
             return;
         }
     }
 }
 
+/* Make @value the only stored form of the version that ended at @index. */
+static void replace_version(const struct mvcc_purge *purge, uint64_t index, struct slice value)
+{
+    expand_older_diffs(purge, index);
+    mvcc_store(purge->tx, purge->row, index, value.len > 0 ? &value : NULL);
+    remove_journal_diff(purge, index);
+}
+
 bool mvcc_purge_read(const struct mvcc_purge *purge, uint64_t index, struct slice *value)
 {
     const uint64_t saved = purge->tx->at;
-    purge->tx->at = index < MVCC_NUMBER_MAX ? index : MVCC_NUMBER_MAX;
-    const bool exists = mvcc_get(purge->tx, purge->table, purge->key, value);
+    purge->tx->at = MIN(index, MVCC_NUMBER_MAX);
+    const bool exists = mvcc_get(purge->tx, purge->row, value);
     purge->tx->at = saved;
     return exists;
 }
@@ -116,13 +92,13 @@ bool mvcc_purge_read(const struct mvcc_purge *purge, uint64_t index, struct slic
 static uint64_t newest_diff(const struct mvcc_purge *purge, uint64_t index)
 {
     struct slice value;
-    struct mvcc_item item;
-    if (mvcc_strategy(purge->table) != MVCC_RECORD || !mvcc_purge_read(purge, index, &value)) {
+    struct journal_item item;
+    if (mvcc_strategy(purge->row.table) != MVCC_RECORD || !mvcc_purge_read(purge, index, &value)) {
         return 0;
     }
-    const uint64_t modified = mvcc_stamps(purge->table, value).modified;
+    const uint64_t modified = mvcc_stamps(purge->row.table, value).modified;
     const bool found = modified > purge->floor && modified <= index &&
-                       mvcc_item_find(purge->tx, modified, purge->table, purge->key, &item);
+                       journal_find_item(purge->tx, modified, purge->row, CHANGE_DELTA, &item);
     return found ? modified : 0;
 }
 
@@ -132,10 +108,8 @@ static void store_predecessor(const struct mvcc_purge *purge, uint64_t index)
     struct slice value;
     const uint64_t ended = newest_diff(purge, index);
     if (ended != 0 && mvcc_purge_read(purge, ended - 1, &value)) {
-        value = mvcc_value_new(purge->tx, value); /* writes move the mapped bytes */
-        expand_older_diffs(purge, ended);
-        store_version(purge, ended, value);
-        remove_journal_diff(purge, ended);
+        /* The value is copied, because writes move the mapped bytes. */
+        replace_version(purge, ended, mvcc_value_new(purge->tx, value));
     }
 }
 
@@ -145,64 +119,49 @@ void mvcc_purge_row(const struct mvcc_purge *purge, uint64_t from, uint64_t limi
     struct mvcc_entry entry;
     mvcc_flush(purge->tx);
     store_predecessor(purge, from);
-    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
-    for (; limit > 0 && previous_version(purge, cursor, from, &entry); limit--) {
+    for (; limit > 0 && newest_stored(purge, from, &entry); limit--, from = entry.number - 1) {
         char scratch[MVCC_DIFF_MAX];
-        const struct slice value = mvcc_entry_value(purge->tx, &entry, scratch);
-        from = 0;
+        entry.value = mvcc_entry_value(purge->tx, &entry, scratch);
         buf_reset(&replacement);
-        if (purge->erase(purge, entry.number, value, &replacement)) {
-            tables_must(buf_ok(&replacement) ? 0 : ENOMEM, "written (history)");
+        if (purge->erase(purge->arg, &entry, &replacement)) {
+            mvcc_require_memory(buf_ok(&replacement));
             store_predecessor(purge, entry.number - 1);
-            expand_older_diffs(purge, entry.number);
-            store_version(purge, entry.number, buf_slice(&replacement));
-            remove_journal_diff(purge, entry.number);
-            from = entry.number - 1; /* the writes have moved the cursor */
+            replace_version(purge, entry.number, buf_slice(&replacement));
         }
         tx_mvcc_release(purge->tx, NULL);
     }
-    mdb_cursor_close(cursor);
     tx_mvcc_release(purge->tx, NULL);
     buf_fini(&replacement);
 }
 
 void mvcc_purge_prefix(const struct mvcc_purge *purge)
 {
-    struct mvcc_purge row = *purge;
-    struct mvcc_entry entry;
-    struct buf key = BUF_INIT;
+    struct mvcc_purge one = *purge;
+    struct mvcc_entry entry = {.number = 0};
+    char key[MVCC_KEY_MAX]; /* a copy, because writes move the mapped bytes */
     mvcc_flush(purge->tx);
-    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
-    bool more = mvcc_entry_seek(cursor, row.table, row.key, 0, &entry);
-    while (more && entry.table == row.table && slice_starts(entry.key, purge->key)) {
-        buf_reset(&key);
-        buf_add_slice(&key, entry.key);
-        tables_must(buf_ok(&key) ? 0 : ENOMEM, "written (history)");
-        row.key = buf_slice(&key);
-        mvcc_purge_row(&row, MVCC_PURGE_ALL, MVCC_PURGE_ALL);
-        more = mvcc_entry_seek(cursor, row.table, row.key, MVCC_NUMBER_MAX, &entry);
+    while (mvcc_next_version(purge->tx, purge->row, purge->floor, &entry)) {
+        one.row.key = slice_of(memcpy(key, entry.row.key.p, entry.row.key.len), entry.row.key.len);
+        mvcc_purge_row(&one, MVCC_PURGE_ALL, MVCC_PURGE_ALL);
+        entry = (struct mvcc_entry){.row = one.row, .number = MVCC_NUMBER_MAX};
     }
-    mdb_cursor_close(cursor);
-    buf_fini(&key);
 }
 
 uint64_t mvcc_purge_newest(const struct mvcc_purge *purge, uint64_t from)
 {
+    struct mvcc_entry entry;
     const uint64_t diff = newest_diff(purge, from);
-    (void)mvcc_purge_skip(purge, &from, 0);
-    return diff > from ? diff : from;
+    return newest_stored(purge, from, &entry) ? MAX(diff, entry.number) : diff;
 }
 
 uint64_t mvcc_purge_skip(const struct mvcc_purge *purge, uint64_t *from, uint64_t limit)
 {
     struct mvcc_entry entry;
     uint64_t count = 0;
-    MDB_cursor *cursor = mvcc_open(purge->tx, T_VERSIONS);
-    bool more = *from != 0 && previous_version(purge, cursor, *from, &entry);
+    bool more = newest_stored(purge, *from, &entry);
     for (; more && count < limit; count++) {
-        more = previous_version(purge, cursor, 0, &entry);
+        more = newest_stored(purge, entry.number - 1, &entry);
     }
-    mdb_cursor_close(cursor);
     *from = more ? entry.number : 0;
     return count;
 }

@@ -5,7 +5,6 @@
  * a reader has a direct-mapped cache of recent records. The number is part of the cache key. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/hash.h"
 #include "registry/history/mvcc_lmdb.h"
@@ -38,9 +37,7 @@ struct mvcc_reader *mvcc_reader_new(void)
 void mvcc_reader_free(struct mvcc_reader *reader)
 {
     for (int i = 0; reader != NULL && i < TABLE_COUNT; i++) {
-        if (reader->cursors[i] != NULL) {
-            mdb_cursor_close(reader->cursors[i]);
-        }
+        tx_cursor_free(reader->cursors[i]);
     }
     free(reader);
 }
@@ -114,31 +111,30 @@ void tx_mvcc_release(struct tx *tx, const void *mark)
     }
 }
 
-static struct cached_record *cache_slot(struct mvcc_reader *reader, enum table t, struct slice key)
+static struct cached_record *cache_slot(struct mvcc_reader *reader, struct mvcc_row row)
 {
-    const struct slice suffix = slice_from(key, key.len - MIN(key.len, HASHED_SUFFIX));
-    return &reader->cache[hash64(t, suffix) % CACHE_SLOTS];
+    const struct slice suffix = slice_from(row.key, row.key.len - MIN(row.key.len, HASHED_SUFFIX));
+    return &reader->cache[hash64(row.table, suffix) % CACHE_SLOTS];
 }
 
-bool mvcc_cache_find(struct tx *tx, enum table t, struct slice key, struct slice *value)
+bool mvcc_cache_find(struct tx *tx, struct mvcc_row row, struct slice *value)
 {
     if (tx->reader == NULL) {
         return false;
     }
-    const struct cached_record *slot = cache_slot(tx->reader, t, key);
+    const struct cached_record *slot = cache_slot(tx->reader, row);
     struct mvcc_key wanted;
-    mvcc_key(&wanted, t, key, tx->at);
     *value = slot->value;
     return slot->generation == tx->reader->generation &&
-           slice_eq(slice_of(slot->key.p, slot->key.len), slice_of(wanted.p, wanted.len));
+           slice_eq(slice_of(slot->key.p, slot->key.len), mvcc_key(&wanted, row, tx->at));
 }
 
-void mvcc_cache_put(struct tx *tx, enum table t, struct slice key, struct slice value)
+void mvcc_cache_put(struct tx *tx, struct mvcc_row row, struct slice value)
 {
-    if (tx->reader != NULL && key.len < MVCC_KEY_MAX) { /* Longer keys would be truncated. */
-        struct cached_record *slot = cache_slot(tx->reader, t, key);
+    if (tx->reader != NULL && row.key.len < MVCC_KEY_MAX) { /* Longer keys would be truncated. */
+        struct cached_record *slot = cache_slot(tx->reader, row);
         slot->generation = tx->reader->generation;
         slot->value = value;
-        mvcc_key(&slot->key, t, key, tx->at);
+        mvcc_key(&slot->key, row, tx->at);
     }
 }

@@ -5,11 +5,7 @@
  * A clock that ran ahead has left a gap in the journal, at least as long as the later correction.
  * If that gap exists, the rows after it move back. Otherwise the clock may be wrong now, and the
  * rows keep their times. */
-#include "registry/history/mvcc_rewind.h"
 
-#include <errno.h>
-
-#include "base/log/log.h"
 #include "registry/history/mvcc_lmdb.h"
 
 enum {
@@ -21,17 +17,16 @@ enum {
 static void move_rows(struct tx *tx, uint64_t first, int64_t step_ms, int64_t earliest_ms)
 {
     struct buf value = BUF_INIT;
-    struct mvcc_moment row;
-    struct rd items;
+    struct journal_row row;
     mvcc_write(tx); /* rows in memory cannot change */
-    for (uint64_t next = first; mvcc_items_from(tx, next, &row, &items); next = row.first + 1) {
+    for (uint64_t next = first; journal_from(tx, next, &row); next = row.first + 1) {
         char key[8];
-        row.ms = row.ms - step_ms > earliest_ms ? row.ms - step_ms : earliest_ms;
+        row.ms = MAX(row.ms - step_ms, earliest_ms);
         buf_reset(&value);
-        mvcc_journal_head(&value, &row);
-        buf_add_slice(&value, rd_raw(&items, rd_left(&items)));
-        tables_must(buf_ok(&value) ? 0 : ENOMEM, "written (journal)");
-        tx_put(tx, T_JOURNAL, mvcc_journal_key(key, row.first), buf_slice(&value));
+        journal_put_head(&value, &row);
+        buf_add(&value, row.items.p, rd_left(&row.items));
+        mvcc_require_memory(buf_ok(&value));
+        tx_put(tx, T_JOURNAL, journal_key(key, row.first), buf_slice(&value));
     }
     buf_fini(&value);
 }
@@ -39,11 +34,11 @@ static void move_rows(struct tx *tx, uint64_t first, int64_t step_ms, int64_t ea
 void mvcc_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
 {
     struct mvcc_pending *pending = &tx->t->history;
-    struct mvcc_moment last;
+    struct journal_row last;
     const bool was_behind = pending->clock_behind;
     const bool started = pending->number != 0;
     pending->clock_behind = false;
-    if ((started && pending->ms - now_ms < STEP_MIN_MS) || !mvcc_moment_of(tx, UINT64_MAX, &last)) {
+    if ((started && pending->ms - now_ms < STEP_MIN_MS) || !journal_at(tx, UINT64_MAX, &last)) {
         return;
     }
     const int64_t previous_ms = started ? pending->ms : last.ms;
@@ -52,11 +47,10 @@ void mvcc_rewind(struct tx *tx, int64_t now_ms, int64_t passed_ms)
         return;
     }
     if (last.ms > now_ms) {
-        struct mvcc_moment before_gap;
-        struct mvcc_moment after_gap;
-        struct rd items;
-        if (!mvcc_moment_at(tx, now_ms, &before_gap) ||
-            !mvcc_items_from(tx, before_gap.first + 1, &after_gap, &items) ||
+        struct journal_row before_gap;
+        struct journal_row after_gap;
+        if (!journal_at_time(tx, now_ms, &before_gap) ||
+            !journal_from(tx, before_gap.first + 1, &after_gap) ||
             after_gap.ms - before_gap.ms < previous_ms - now_ms - STEP_MIN_MS ||
             last.first - after_gap.first > CHANGES_MAX) {
             return;

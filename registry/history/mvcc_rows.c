@@ -2,57 +2,36 @@
  * from the earlier records. */
 #include "registry/history/mvcc_rows.h"
 
+#include <assert.h>
+
 #include "registry/catalog/rows.h"
 #include "registry/storage/keys.h"
 
+static_assert(TABLE_COUNT == 36, "decide whether the new table is versioned");
+static const enum mvcc_strategy strategies[TABLE_COUNT] = {[T_NODES] = MVCC_RECORD,
+                                                           [T_SERVICES] = MVCC_RECORD,
+                                                           [T_CHECKS] = MVCC_RECORD,
+                                                           [T_KV] = MVCC_RECORD,
+                                                           [T_SESSIONS] = MVCC_RECORD,
+                                                           [T_BY_NAME] = MVCC_INDEX,
+                                                           [T_BY_INSTANCE] = MVCC_INDEX,
+                                                           [T_BY_SERVICE] = MVCC_INDEX,
+                                                           [T_SERVICE_INDEX] = MVCC_NAMES,
+                                                           [T_SESSION_BY_NODE] = MVCC_LINK,
+                                                           [T_ADDRESSES] = MVCC_LINK,
+                                                           [T_NODE_IDS] = MVCC_PLAIN,
+                                                           [T_QUERIES] = MVCC_PLAIN,
+                                                           [T_QUERY_NAMES] = MVCC_PLAIN,
+                                                           [T_ROUTES] = MVCC_PLAIN,
+                                                           [T_ROUTE_ERRORS] = MVCC_PLAIN,
+                                                           [T_ACL] = MVCC_PLAIN,
+                                                           [T_ACL_KEYS] = MVCC_PLAIN,
+                                                           [T_RANGE_TOMBSTONES] = MVCC_PLAIN,
+                                                           [T_META] = MVCC_PLAIN};
+
 enum mvcc_strategy mvcc_strategy(enum table t)
 {
-    switch (t) {
-        case T_NODES:
-        case T_SERVICES:
-        case T_CHECKS:
-        case T_KV:
-        case T_SESSIONS:
-            return MVCC_RECORD;
-        case T_BY_NAME:
-        case T_BY_INSTANCE:
-        case T_BY_SERVICE:
-            return MVCC_INDEX;
-        case T_SERVICE_INDEX:
-            return MVCC_NAMES;
-        case T_SESSION_BY_NODE:
-        case T_ADDRESSES:
-            return MVCC_LINK;
-        case T_NODE_IDS:
-        case T_QUERIES:
-        case T_QUERY_NAMES:
-        case T_ROUTES:
-        case T_ROUTE_ERRORS:
-        case T_ACL:
-        case T_ACL_KEYS:
-        case T_RANGE_TOMBSTONES:
-        case T_META: /* mvcc_is_versioned() */
-            return MVCC_PLAIN;
-        case T_INDEX:
-        case T_BY_STATE:
-        case T_TOMBS:
-        case T_TOMB_ORDER:
-        case T_SESSION_BY_CHECK:
-        case T_HELD:
-        case T_DELAYS:
-        case T_DELAY_ORDER:
-        case T_EVENTS:
-        case T_COORDS:
-        case T_MIRRORS:
-        case T_ROUTE_TOMBS:
-        case T_STAGE:
-        case T_DEFERRED_INDEXES:
-        case T_VERSIONS:
-        case T_JOURNAL:
-        case TABLE_COUNT:
-            return MVCC_NONE;
-    }
-    return MVCC_NONE;
+    return t < TABLE_COUNT ? strategies[t] : MVCC_NONE;
 }
 
 bool mvcc_is_versioned(enum table t, struct slice key)

@@ -69,11 +69,7 @@ static struct mvcc_tail *open_tail(const struct tables *t)
     return t->tail != NULL && t->tail->closed_by == 0 ? t->tail : NULL;
 }
 
-bool mvcc_tail_find(struct tx *tx,
-                    uint64_t number,
-                    bool backward,
-                    uint64_t *first,
-                    struct slice *row)
+bool mvcc_tail_find(struct tx *tx, uint64_t number, bool backward, struct journal_row *out)
 {
     const struct mvcc_tail *tail = tx->reader != NULL ? tx->tail : open_tail(tx->t);
     if (tail == NULL) {
@@ -90,11 +86,7 @@ bool mvcc_tail_find(struct tx *tx,
         }
     }
     const unsigned i = backward ? low - 1 : low;
-    if (i < n) {
-        *first = tail->rows[i].first;
-        *row = tail->rows[i].value;
-    }
-    return i < n;
+    return i < n && journal_decode(tail->rows[i].first, tail->rows[i].value, out);
 }
 
 bool mvcc_tail_add(struct tx *tx, uint64_t first, struct slice row)
@@ -129,7 +121,7 @@ void mvcc_tail_write(struct tx *tx)
     const struct mvcc_tail *tail = open_tail(tx->t);
     for (unsigned i = 0; tail != NULL && i < tail->n; i++) {
         char key[8];
-        tx_append(tx, T_JOURNAL, mvcc_journal_key(key, tail->rows[i].first), tail->rows[i].value);
+        tx_append(tx, T_JOURNAL, journal_key(key, tail->rows[i].first), tail->rows[i].value);
     }
     mvcc_tail_drop(tx);
 }

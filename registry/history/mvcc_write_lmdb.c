@@ -5,16 +5,14 @@
  *                 -> u8 version (1), i64 ms, u16 offset of the last change, items
  *     item        u16 offset of the change, u8 table, u8 enum mvcc_change, u16 + key;
  *                 for CHANGE_DELTA also u16 old size, u16 + delta.
- *                 The first item of a change can have the table MVCC_AUTHOR and the author as key
+ *                 The first item of a change can have the table AUTHOR_TABLE and the author as key
  *     T_VERSIONS  u8 table, key, BE u56 number -> u8 enum mvcc_form, value
  *
  * Appending to the journal is cheap (mvcc_tail_lmdb.c). A delta yields a record's previous version,
  * whose stamps name the change before that (mvcc_rows.h). T_VERSIONS holds the versions that such a
  * chain cannot reach: deleted rows and rows without stamps. It also holds periodic full versions
  * that keep the chains short. Those are redundant, so they are written with the journal's tail. */
-#include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/hash.h"
 #include "registry/history/mvcc_lmdb.h"
@@ -22,45 +20,12 @@
 enum {
     DELTA_ROWS_MAX = 32,     /* a larger change stores full versions: finding a delta is a scan */
     JOURNAL_ROW_SIZE = 1500, /* after this many bytes, the next change starts a new row */
-    WRITTEN_SLOTS_MIN = 64,
     DEFERRED_SIZE_MAX = 256 * 1024,
     RECORD_CHAIN_LENGTH = 12,
     KEY_CHAIN_LENGTH = 64,
 };
 
 /* ---- Recording writes ---- */
-
-/* Insert @hash into an open-addressing set, in which 0 is free. Returns false if it was there. */
-static bool set_insert(uint64_t *slots, size_t capacity, uint64_t hash)
-{
-    size_t i = hash & (capacity - 1);
-    while (slots[i] != 0 && slots[i] != hash) {
-        i = (i + 1) & (capacity - 1);
-    }
-    const bool is_new = slots[i] == 0;
-    slots[i] = hash;
-    return is_new;
-}
-
-static bool is_first_write(struct mvcc_pending *p, enum table t, struct slice key)
-{
-    if (p->n_written * 2 >= p->written_capacity) {
-        const size_t capacity = MAX(WRITTEN_SLOTS_MIN, p->written_capacity * 2);
-        uint64_t *slots = calloc(capacity, sizeof *slots);
-        mvcc_require_memory(slots != NULL);
-        for (size_t i = 0; i < p->written_capacity; i++) {
-            if (p->written[i] != 0) {
-                set_insert(slots, capacity, p->written[i]);
-            }
-        }
-        free(p->written);
-        p->written = slots;
-        p->written_capacity = capacity;
-    }
-    const bool is_first = set_insert(p->written, p->written_capacity, hash64(t + 1, key) | 1);
-    p->n_written += is_first;
-    return is_first;
-}
 
 static void put_optional(struct buf *out, const struct slice *value)
 {
@@ -76,17 +41,16 @@ static const struct slice *read_optional(struct rd *in, struct slice *storage)
 }
 
 void mvcc_before_write(struct tx *tx,
-                       enum table t,
-                       struct slice key,
+                       struct mvcc_row row,
                        const struct slice *before,
                        const struct slice *after)
 {
     struct mvcc_pending *p = &tx->t->history;
-    if (!is_first_write(p, t, key)) {
+    if (!hash_map_put(&p->written, hash64(row.table + 1, row.key), 0)) {
         p->rewritten = true;
-    } else if (mvcc_strategy(t) != MVCC_INDEX || before != NULL) {
-        buf_put_u8(&p->rows, (uint8_t)t);
-        buf_put_bytes(&p->rows, key);
+    } else if (mvcc_strategy(row.table) != MVCC_INDEX || before != NULL) {
+        buf_put_u8(&p->rows, (uint8_t)row.table);
+        buf_put_bytes(&p->rows, row.key);
         put_optional(&p->rows, before);
         put_optional(&p->rows, after);
     }
@@ -94,93 +58,74 @@ void mvcc_before_write(struct tx *tx,
 
 /* ---- Storing a change ---- */
 
-/* The journal may already list this row under the current number. @before is then the value between
- * the two writes, so return the value before the first write. */
-static const struct slice *before_first_write(struct tx *tx,
-                                              enum table t,
-                                              struct slice key,
-                                              const struct slice *before,
-                                              struct slice *result,
-                                              char storage[MVCC_DIFF_MAX])
+void mvcc_store(struct tx *tx, struct mvcc_row row, uint64_t number, const struct slice *value)
 {
-    struct mvcc_item item;
-    struct mvcc_moment row;
-    struct rd items;
-    const bool found = mvcc_items(tx, tx->change, &row, &items);
-    while (found && mvcc_items_next(&items, &item)) {
-        if (row.first + item.offset == tx->change && item.table == t && slice_eq(item.key, key)) {
-            if (item.change != CHANGE_DELTA || before == NULL) {
-                return item.change == CHANGE_CREATED ? NULL : before;
-            }
-            *result = mvcc_apply(&item, *before, storage);
-            return result;
-        }
-    }
-    return before;
+    struct buf *stored = &tx->t->history.value;
+    struct mvcc_key key;
+    buf_reset(stored);
+    buf_put_u8(stored, value == NULL ? VERSION_ABSENT : VERSION_FULL);
+    buf_add_slice(stored, value == NULL ? slice_of(NULL, 0) : *value);
+    mvcc_require_memory(buf_ok(stored));
+    tx_put(tx, T_VERSIONS, mvcc_key(&key, row, number), buf_slice(stored));
 }
 
-static void put_version(struct tx *tx, enum table t, struct slice key, const struct slice *before)
+/* Store the value that @row had before its first write with the current number. If an earlier entry
+ * had the same number, @before can be the value between two writes. */
+static void store_old_value(struct tx *tx, struct mvcc_row row, const struct slice *before)
 {
-    struct mvcc_pending *p = &tx->t->history;
-    struct mvcc_key version;
+    const uint64_t number = tx->change;
+    const bool reused = tx->t->history.number_reused;
+    struct journal_item item;
     struct slice value;
     char storage[MVCC_DIFF_MAX];
-    mvcc_key(&version, t, key, tx->change);
-    if (p->number_reused) {
-        if (tx_get(tx, T_VERSIONS, slice_of(version.p, version.len), &value)) {
-            return; /* The first write has stored the old value. */
-        }
-        before = before_first_write(tx, t, key, before, &value, storage);
+    if (reused && mvcc_last_version(tx, row, number) == number) {
+        return;
     }
-    buf_reset(&p->value);
-    buf_put_u8(&p->value, before == NULL ? VERSION_ABSENT : VERSION_FULL);
-    buf_add_slice(&p->value, before == NULL ? slice_of(NULL, 0) : *before);
-    mvcc_require_memory(buf_ok(&p->value));
-    tx_put(tx, T_VERSIONS, slice_of(version.p, version.len), buf_slice(&p->value));
+    if (reused && journal_find_item(tx, number, row, CHANGE_CREATED, &item)) {
+        before = NULL;
+    } else if (reused && before != NULL &&
+               journal_find_item(tx, number, row, CHANGE_DELTA, &item)) {
+        value = mvcc_apply(item.diff, item.size, *before, storage);
+        before = &value;
+    }
+    mvcc_store(tx, row, number, before);
 }
 
-void mvcc_item_put(struct buf *b, uint16_t offset, uint8_t table, uint8_t change, struct slice key)
+void journal_put_item(struct buf *b, uint64_t offset, struct mvcc_row row, uint8_t change)
 {
-    buf_put_u16(b, offset);
-    buf_put_u8(b, table);
+    buf_put_u16(b, (uint16_t)offset);
+    buf_put_u8(b, (uint8_t)row.table);
     buf_put_u8(b, change);
-    buf_put_u16(b, (uint16_t)key.len);
-    buf_add_slice(b, key);
+    buf_put_u16(b, (uint16_t)row.key.len);
+    buf_add_slice(b, row.key);
 }
 
-static void add_item(struct mvcc_pending *p, uint8_t table, enum mvcc_change type, struct slice key)
+static void add_item(struct mvcc_pending *p, struct mvcc_row row, enum mvcc_change change)
 {
     p->last = (uint16_t)(p->number - p->first);
-    mvcc_item_put(&p->items, p->last, table, (uint8_t)type, key);
+    journal_put_item(&p->items, p->last, row, (uint8_t)change);
 }
 
 /* Add an item with the delta from @after to @before. Returns false if the values are too large. */
-static bool add_delta(struct tx *tx,
-                      enum table t,
-                      struct slice key,
-                      struct slice before,
-                      struct slice after)
+static bool add_delta(struct tx *tx, struct mvcc_row row, struct slice before, struct slice after)
 {
     struct mvcc_pending *p = &tx->t->history;
-    char delta[MVCC_DELTA_SIZE_MAX];
-    const int size = MAX(before.len, after.len) <= MVCC_DIFF_MAX
-                         ? mvcc_diff(before, after, delta, sizeof delta)
-                         : 0;
-    if (size <= 0) {
+    char storage[MVCC_DELTA_SIZE_MAX];
+    const struct slice delta = mvcc_diff(&tx->t->lz4, before, after, storage);
+    if (delta.len == 0) {
         return false;
     }
-    add_item(p, (uint8_t)t, CHANGE_DELTA, key);
+    add_item(p, row, CHANGE_DELTA);
     buf_put_u16(&p->items, (uint16_t)before.len);
-    buf_put_u16(&p->items, (uint16_t)size);
-    buf_add(&p->items, delta, (size_t)size);
+    buf_put_u16(&p->items, (uint16_t)delta.len);
+    buf_add_slice(&p->items, delta);
     /* A query reads all records of a service, so their chains are short and even. Keys are written
      * most often and read one at a time, so a random choice is sufficient. */
-    if (t == T_KV
-            ? hash64_mix(p->number) % KEY_CHAIN_LENGTH == 0
-            : mvcc_full_version_is_due(tx->t->counts, t, key, p->number, RECORD_CHAIN_LENGTH)) {
-        struct mvcc_key version;
-        mvcc_key(&version, t, key, p->number);
-        buf_put_bytes(&p->deferred, slice_of(version.p, version.len));
+    if (row.table == T_KV ? hash64_mix(p->number) % KEY_CHAIN_LENGTH == 0
+                          : mvcc_full_version_is_due(tx->t->counts, row.table, row.key, p->number,
+                                                     RECORD_CHAIN_LENGTH)) {
+        struct mvcc_key key;
+        buf_put_bytes(&p->deferred, mvcc_key(&key, row, p->number));
         buf_put_u32(&p->deferred, (uint32_t)before.len + 1);
         buf_put_u8(&p->deferred, VERSION_FULL);
         buf_add_slice(&p->deferred, before);
@@ -189,50 +134,48 @@ static bool add_delta(struct tx *tx,
 }
 
 static void store_row(struct tx *tx,
-                      enum table t,
-                      struct slice key,
+                      struct mvcc_row row,
                       const struct slice *before,
                       const struct slice *after)
 {
     struct mvcc_pending *p = &tx->t->history;
-    const enum mvcc_strategy strategy = mvcc_strategy(t);
+    const enum mvcc_strategy strategy = mvcc_strategy(row.table);
     const bool is_update = before != NULL && after != NULL;
     if (is_update ? strategy == MVCC_NAMES || strategy == MVCC_INDEX || slice_eq(*before, *after)
                   : before == after) {
         return;
     }
     if (p->by.len > 0) {
-        add_item(p, MVCC_AUTHOR, CHANGE_CREATED, p->by);
+        add_item(p, (struct mvcc_row){AUTHOR_TABLE, p->by}, CHANGE_CREATED);
         p->by = slice_of(NULL, 0);
     }
-    if (t == T_RANGE_TOMBSTONES && before == NULL) { /* The item gives a lazy delete its time. */
-        add_item(p, (uint8_t)t, CHANGE_CREATED, key);
+    if (row.table == T_RANGE_TOMBSTONES && before == NULL) {
+        add_item(p, row, CHANGE_CREATED); /* The item gives a lazy delete its time. */
     }
     if (strategy == MVCC_RECORD) {
         p->records++;
         p->index_slack -= MIN(p->index_slack, 1);
         const struct mvcc_stamps stamps =
-            after != NULL ? mvcc_stamps(t, *after) : (struct mvcc_stamps){0, 0};
+            after != NULL ? mvcc_stamps(row.table, *after) : (struct mvcc_stamps){0, 0};
         if (is_update && stamps.modified == p->number && stamps.created < p->number &&
-            p->n_written <= DELTA_ROWS_MAX && !p->number_reused &&
-            add_delta(tx, t, key, *before, *after)) {
+            p->written.len <= DELTA_ROWS_MAX && !p->number_reused &&
+            add_delta(tx, row, *before, *after)) {
             return;
         }
-        add_item(p, (uint8_t)t,
-                 is_update ? CHANGE_UPDATED : (after != NULL ? CHANGE_CREATED : CHANGE_DELETED),
-                 key);
+        add_item(p, row,
+                 is_update ? CHANGE_UPDATED : (after != NULL ? CHANGE_CREATED : CHANGE_DELETED));
         if (before == NULL && stamps.created == p->number) {
             return; /* The stamp shows that the record did not exist before. */
         }
     }
-    put_version(tx, t, key, before);
+    store_old_value(tx, row, before);
 }
 
 /* Store the rows that the current change has written. */
 static void store_change(struct tx *tx)
 {
     struct mvcc_pending *p = &tx->t->history;
-    mvcc_require_memory(buf_ok(&p->rows));
+    mvcc_require_memory(buf_ok(&p->rows) && !p->written.failed);
     if (p->rows.len == 0) {
         return;
     }
@@ -245,15 +188,14 @@ static void store_change(struct tx *tx)
         if (p->rewritten) {
             after = tx_get(tx, t, key, &values[1]) ? &values[1] : NULL;
         }
-        store_row(tx, t, key, before, after);
+        store_row(tx, (struct mvcc_row){t, key}, before, after);
     }
     p->rewritten = false;
     buf_reset(&p->rows);
-    memset(p->written, 0, p->written_capacity * sizeof *p->written);
-    p->n_written = 0;
+    hash_map_clear(&p->written);
 }
 
-void mvcc_journal_head(struct buf *b, const struct mvcc_moment *row)
+void journal_put_head(struct buf *b, const struct journal_row *row)
 {
     buf_put_u8(b, JOURNAL_VERSION);
     buf_put_u64(b, (uint64_t)row->ms);
@@ -281,14 +223,15 @@ static void finish_journal_row(struct tx *tx)
         return;
     }
     buf_reset(&p->value);
-    mvcc_journal_head(&p->value, &(struct mvcc_moment){p->first, p->first + p->last, p->ms});
+    journal_put_head(&p->value, &(struct journal_row){
+                                    .first = p->first, .last = p->first + p->last, .ms = p->ms});
     buf_add_slice(&p->value, buf_slice(&p->items));
     mvcc_require_memory(buf_ok(&p->items) && buf_ok(&p->value));
     const bool may_exist = p->first <= p->newest_row;
     if (may_exist || p->deferred.len > DEFERRED_SIZE_MAX ||
         !mvcc_tail_add(tx, p->first, buf_slice(&p->value))) {
         char storage[8];
-        const struct slice key = mvcc_journal_key(storage, p->first);
+        const struct slice key = journal_key(storage, p->first);
         struct slice existing;
         mvcc_write(tx);
         if (may_exist && tx_get(tx, T_JOURNAL, key, &existing)) {
@@ -322,12 +265,12 @@ void mvcc_flush(struct tx *tx)
 void tx_history_begin(struct tx *tx, uint64_t number, int64_t ms, struct slice by)
 {
     struct mvcc_pending *p = &tx->t->history;
-    struct mvcc_moment last;
+    struct journal_row last;
     store_change(tx);
     if (p->items.len > JOURNAL_ROW_SIZE) {
         finish_journal_row(tx);
     }
-    if (p->number == 0 && mvcc_moment_of(tx, UINT64_MAX, &last)) {
+    if (p->number == 0 && journal_at(tx, UINT64_MAX, &last)) {
         p->ms = last.ms;
         p->newest_row = last.first;
     }
@@ -345,7 +288,7 @@ void mvcc_pending_fini(struct mvcc_pending *p)
     buf_fini(&p->items);
     buf_fini(&p->value);
     buf_fini(&p->deferred);
-    free(p->written);
+    hash_map_fini(&p->written);
 }
 
 /* ---- Expiry ---- */
@@ -380,16 +323,15 @@ static bool expire_versions(struct tx *tx, uint64_t upto, unsigned rows)
 
 bool mvcc_expire(struct tx *tx, uint64_t upto, unsigned rows)
 {
-    struct mvcc_moment row;
-    struct rd items;
+    struct journal_row row;
     if (tx->t->history.expired_until == upto) {
         return true;
     }
     unsigned deleted = 0;
-    for (; deleted < rows && mvcc_items_from(tx, 0, &row, &items) && row.first <= upto; deleted++) {
+    for (; deleted < rows && journal_from(tx, 0, &row) && row.first <= upto; deleted++) {
         char key[8];
         mvcc_write(tx); /* The row may be in the tail. */
-        tx_del(tx, T_JOURNAL, mvcc_journal_key(key, row.first));
+        tx_del(tx, T_JOURNAL, journal_key(key, row.first));
     }
     const bool done = expire_versions(tx, upto, rows) && deleted < rows;
     tx->t->history.expired_until = done ? upto : 0;

@@ -18,7 +18,6 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/orphans.h"
-#include "registry/history/history_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
@@ -285,8 +284,7 @@ void restore_drop_lag(struct reg *r)
 {
     tx_clear(r->tx, T_RANGE_TOMBSTONES);
     tx_clear(r->tx, T_DEFERRED_INDEXES);
-    acl_orphans_cancel(r);
-    prepared_orphans_cancel(r);
+    orphans_cancel(r);
     routes_forget_place(r);
     state_set_lag(r, false);
 }

@@ -18,8 +18,6 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
-#include "registry/history/changelog_index.h"
-#include "registry/history/history_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/history/mvcc.h"
 #include "registry/routes/routes_state.h"

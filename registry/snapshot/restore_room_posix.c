@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/state.h"
 

@@ -165,9 +165,7 @@ void reg_snapshot_close(struct reg_snapshot *s)
 
 bool reg_snapshot_with_past(struct reg_snapshot *s)
 {
-    uint64_t index;
-    int64_t ms;
-    s->past = history_floor(s->tx, &index, &ms);
+    s->past = history_floor(s->tx).from_index != 0;
     return s->past;
 }
 

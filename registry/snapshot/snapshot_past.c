@@ -110,15 +110,16 @@ void snapshot_each_past(struct tx *tx,
                         void *arg)
 {
     struct telling w = {.tx = tx, .each = each, .arg = arg, .pos = pos};
-    int64_t ms;
-    struct mvcc_export r = {.end = s->index + 1,
+    const struct reg_history floor = history_floor(tx);
+    struct mvcc_export r = {.floor = floor.from_index,
+                            .end = s->index + 1,
                             .stays = row_stays,
                             .version = tell_version,
                             .journal = tell_journal,
                             .arg = &w};
-    if (history_floor(tx, &r.floor, &ms)) {
+    if (r.floor != 0) {
         mvcc_read_versions(tx, &r);
-        tell_floor(&w, r.floor, ms);
+        tell_floor(&w, r.floor, floor.from_ms);
         w.over = w.over || !mvcc_read_journal(tx, &r);
     }
     buf_fini(&w.value);
@@ -136,7 +137,7 @@ static bool version_decode(struct slice value, struct mvcc_version *v)
     v->value = rd_raw(&in, rd_left(&in));
     v->table = table < TABLE_COUNT ? (enum table)table : TABLE_COUNT;
     return rd_ok(&in) && v->key.len > 0 && mvcc_is_versioned(v->table, v->key) &&
-           slice_eq(mvcc_row_key(v->key), v->key) && (v->existed || v->value.len == 0);
+           slice_eq(mvcc_short_key(v->key), v->key) && (v->existed || v->value.len == 0);
 }
 
 bool reg_snapshot_was(struct slice row, struct reg_snapshot_was *out)
@@ -192,7 +193,7 @@ static bool version_good(const struct mvcc_version *v)
         case T_ACL:
             return reg_snapshot_check_row(table_name(v->table), v->key, v->value) == 0 &&
                    record_key(v->table, v->value, &k) &&
-                   slice_eq(mvcc_row_key(key_slice(&k)), v->key);
+                   slice_eq(mvcc_short_key(key_slice(&k)), v->key);
         case T_META:
             return v->value.len == 8 + 8 + 1; /* warmup.c */
         case T_ADDRESSES:
@@ -268,7 +269,7 @@ static void restore_deny(struct reg *r, enum table t, uint64_t number)
     void *c = tx_cursor(r->tx, t);
     for (bool more = tx_seek(c, slice_of(NULL, 0), &k, &v); more; more = tx_next(c, &k, &v)) {
         if (mvcc_is_versioned(t, k)) {
-            mvcc_mark_absent(r->tx, t, k, number);
+            mvcc_mark_absent(r->tx, (struct mvcc_row){t, k}, number);
         }
     }
     tx_cursor_free(c);

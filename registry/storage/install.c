@@ -19,7 +19,7 @@
 #include "base/log/log.h"
 #include "registry/catalog/catalog_state.h"
 #include "registry/gc/gc_state.h"
-#include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
 #include "registry/reader.h"
 #include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/checkpoint.h"

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "registry/history/history_state.h"
+#include "registry/history/history_writer.h"
 #include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/mapping.h"
 #include "registry/storage/storage_private.h"

@@ -150,6 +150,7 @@ int tables_open(struct tables **out,
     }
     unsigned flags =
         MDB_NOSYNC | MDB_NOTLS | MDB_NOSUBDIR | (read_only ? MDB_RDONLY | MDB_NOLOCK : 0);
+    (void)LZ4_initStream(&t->lz4, sizeof t->lz4); /* its size and alignment are right */
     atomic_init(&t->refs, 1);
     atomic_init(&t->copies, 0);
     atomic_init(&t->written, 0);
@@ -368,7 +369,8 @@ void tx_read_end(struct tx *tx)
 
 bool tx_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
-    return tx->at != 0 && key.len > 0 ? mvcc_get(tx, t, key, value) : tables_get(tx, t, key, value);
+    return tx->at != 0 && key.len > 0 ? mvcc_get(tx, (struct mvcc_row){t, key}, value)
+                                      : tables_get(tx, t, key, value);
 }
 
 bool tables_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
@@ -424,7 +426,7 @@ void tx_put(struct tx *tx, enum table t, struct slice key, struct slice value)
     const bool exists = rc == MDB_KEYEXIST; /* nothing was written yet; @v is what is there */
     if (is_versioned(tx, t, key)) {
         const struct slice was = slice_of_val(v);
-        mvcc_before_write(tx, t, key, exists ? &was : NULL, &value);
+        mvcc_before_write(tx, (struct mvcc_row){t, key}, exists ? &was : NULL, &value);
     }
     if (exists) {
         if (counts) {
@@ -459,7 +461,7 @@ bool tx_del(struct tx *tx, enum table t, struct slice key)
         sums_take(sums_of(tx, t), t, key, was);
     }
     if (is_versioned(tx, t, key)) {
-        mvcc_before_write(tx, t, key, &was, NULL);
+        mvcc_before_write(tx, (struct mvcc_row){t, key}, &was, NULL);
     }
     MDB_val k = val_of(key);
     tables_must(mdb_del(tx->txn, tables_dbi(tx, t), &k, NULL), "written (delete)");

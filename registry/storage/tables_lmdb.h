@@ -3,9 +3,11 @@
 #define REGISTRY_TABLES_LMDB_H_
 
 #include <lmdb.h>
+#include <lz4.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/hash_map.h"
 #include "registry/history/mvcc_full_version.h"
 #include "registry/storage/sums.h"
 
@@ -19,8 +21,7 @@ struct mvcc_key {
 struct mvcc_pending {
     struct buf rows;   /* table, key, old and new value of each row's first write in this change */
     bool rewritten;    /* one of these rows was written again */
-    uint64_t *written; /* a set of their hashes, whose capacity is a power of two */
-    size_t n_written, written_capacity;
+    struct hash_map written; /* the set of their hashes */
     uint64_t number;    /* the current change */
     bool number_reused; /* the journal may already have items with this number */
     struct slice by;    /* the author (author.h), borrowed; empty once it is in `items` */
@@ -58,6 +59,7 @@ struct tables {
     bool lost;                             /* not all is noted */
     struct mvcc_pending history;              /* likewise */
     struct mvcc_count counts[MVCC_COUNTS]; /* mvcc_full_version.h */
+    LZ4_stream_t lz4; /* for mvcc_diff() */
     /* mvcc_tail_lmdb.c */
     pthread_mutex_t tail_lock;
     struct mvcc_tail *tail; /* NULL: there is none */

@@ -40,8 +40,10 @@ static void an_older_version_is_made_of_the_newer(void **state)
     static char now[MVCC_DIFF_MAX];
     static char diff[MVCC_DELTA_SIZE_MAX];
     static char again[MVCC_DIFF_MAX];
+    static LZ4_stream_t lz;
     struct rng rng;
     (void)state;
+    assert_non_null(LZ4_initStream(&lz, sizeof lz));
     rng_seed(&rng, 5);
     for (unsigned i = 0; i < ROUNDS; i++) {
         const size_t max = i % 8 == 0 ? sizeof was : 300;
@@ -51,11 +53,9 @@ static void an_older_version_is_made_of_the_newer(void **state)
         for (uint64_t n = rng_below(&rng, 4); n > 0; n--) {
             len = edit(&rng, now, len, sizeof now);
         }
-        const int n = mvcc_diff(slice_of(was, was_len), slice_of(now, len), diff, (int)sizeof diff);
-        assert_true(n > 0 && n <= (int)sizeof diff);
-        const struct slice got =
-            mvcc_undiff(slice_of(diff, (size_t)n), slice_of(now, len), again, (int)sizeof again);
-        assert_non_null(got.p);
+        const struct slice delta = mvcc_diff(&lz, slice_of(was, was_len), slice_of(now, len), diff);
+        assert_true(delta.len > 0 && delta.len <= sizeof diff);
+        const struct slice got = mvcc_undiff(delta, slice_of(now, len), again);
         assert_true(slice_eq(got, slice_of(was, was_len)));
     }
 }
