@@ -14,6 +14,9 @@ struct slice {
 /* A string literal as a slice. */
 #define SLICE_LIT(s) ((struct slice){"" s, sizeof(s) - 1})
 
+/* The two arguments for "%.*s", from a slice or a buffer. */
+#define SLICE_ARGS(s) (int)(s).len, (s).len > 0 ? (s).p : ""
+
 static inline struct slice slice_of(const char *p, size_t len)
 {
     return (struct slice){p, len};
@@ -65,12 +68,24 @@ static inline bool slice_starts(struct slice a, struct slice prefix)
     return a.len >= prefix.len && (prefix.len == 0 || memcmp(a.p, prefix.p, prefix.len) == 0);
 }
 
+/* Like slice_starts(), but ignores the case of ASCII letters. */
+static inline bool slice_istarts(struct slice a, struct slice prefix)
+{
+    return a.len >= prefix.len && slice_ieq(slice_of(a.p, prefix.len), prefix);
+}
+
 /* Order by bytes, shorter first when one is a prefix of the other. */
 static inline int slice_cmp(struct slice a, struct slice b)
 {
     size_t n = a.len < b.len ? a.len : b.len;
     int c = n == 0 ? 0 : memcmp(a.p, b.p, n);
     return c != 0 ? c : (a.len > b.len) - (a.len < b.len);
+}
+
+/* slice_cmp() for qsort() and bsearch(). An element is a slice, or a struct that starts with one. */
+static inline int slice_order(const void *a, const void *b)
+{
+    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
 
 #endif

@@ -202,11 +202,6 @@ void names_cut(struct names *n, size_t len)
     n->text.len = n->last = len;
 }
 
-static int by_name(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 void names_each(struct names *n, void (*each)(void *arg, struct slice name), void *arg)
 {
     if (n->text.len == 0) {
@@ -221,7 +216,7 @@ void names_each(struct names *n, void (*each)(void *arg, struct slice name), voi
     stored_must(buf_ok(&list) ? 0 : E_NOMEM, "list of names");
     struct slice *s = (struct slice *)(void *)list.p;
     size_t count = list.len / sizeof *s;
-    qsort(s, count, sizeof *s, by_name);
+    qsort(s, count, sizeof *s, slice_order);
     for (size_t i = 0; i < count; i++) {
         if (i == 0 || !slice_eq(s[i], s[i - 1])) {
             each(arg, s[i]);

@@ -4,12 +4,12 @@
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
+#include "api/console/health/service_row.h"
 #include "api/endpoints/common.h"
 #include "base/date.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
-#include "registry/routes/route.h"
 
 static const struct decode_field request_fields[] = {
     DECODE_FIELD("Service", STR, struct bulk_request, service),
@@ -26,11 +26,6 @@ static const struct decode_object request_object = {
     .size = sizeof(struct bulk_request),
     .fields = request_fields,
     .n_fields = sizeof request_fields / sizeof request_fields[0]};
-
-static int compare_instance_ids(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
 
 static void reply_applied(struct api_req *r)
 {
@@ -61,7 +56,7 @@ struct bulk *bulk_begin(struct api_req *r)
     while (reg_list_next(&it, &bulk->ids[bulk->n_ids])) {
         bulk->n_ids++;
     }
-    qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_instance_ids);
+    qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order);
     if (bulk->in.service.len == 0) {
         api_reply_error(r, 400, "Missing Service: specify the name of the service");
     } else if (bulk->in.until.len > 0 && date_parse(bulk->in.until, &bulk->until_ns) != 0) {
@@ -88,8 +83,7 @@ bool bulk_selects(const struct bulk *bulk, const struct reg_service *s)
 {
     return (bulk->in.node.len == 0 || slice_ieq(bulk->in.node, s->node)) &&
            (reg_list_absent(bulk->in.ids) ||
-            bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, compare_instance_ids) !=
-                NULL);
+            bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order) != NULL);
 }
 
 void bulk_plan_each(struct api_req *r,
@@ -168,9 +162,8 @@ void bulk_apply(struct api_req *r, const char *log_sentence)
     if (bulk->in.undo) {
         stepped_write_mark_undo(r);
     } else {
-        struct buf *index = api_buf(r);
-        buf_add_u64(index, bulk->index);
-        api_set_header(r, "X-Rollcall-Undo-Index", buf_slice(index));
+        const char *index = handler_printf(r, "%llu", (unsigned long long)bulk->index);
+        api_set_header(r, "X-Rollcall-Undo-Index", slice_str(index));
     }
     bulk->write.recovery = "To finish, repeat the request.";
     api_log_as(r, log_sentence, "service", bulk->in.service);
@@ -181,26 +174,12 @@ static void write_consumers(struct api_req *r, struct json *j, struct slice serv
 {
     const struct consumer_row *rows;
     const unsigned n = consumers_of(r, service, &rows);
-    json_key(j, "Readers");
-    json_arr(j);
+    json_arr_member(j, "Readers");
     for (unsigned i = 0; i < n; i++) {
         json_str(j, rows[i].name);
     }
     json_arr_end(j);
     consumers_put_scope(r, j);
-}
-
-static unsigned count_enabled_routes(struct api_req *r, struct slice service)
-{
-    struct reg_iter it;
-    struct reg_route route;
-    unsigned n = 0;
-    reg_routes(r->reader, &it, service);
-    while (reg_routes_next(&it, &route)) {
-        n += !route.disabled;
-    }
-    reg_iter_end(&it);
-    return n;
 }
 
 static void render_preview(struct api_req *r, struct buf *out)
@@ -236,7 +215,7 @@ static void render_preview(struct api_req *r, struct buf *out)
     json_put_u64(&j, "HealthyNow", healthy_now);
     json_put_u64(&j, "HealthyAfter", healthy_after);
     write_consumers(r, &j, bulk->in.service);
-    json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : count_enabled_routes(r, bulk->in.service));
+    json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : service_routes(r, bulk->in.service));
     json_put_bool(&j, "Risky", healthy_now > 0 && healthy_after == 0);
     if (bulk->effect == NULL) {
         json_put_array(&j, "Instances", &bulk->listed);

@@ -3,20 +3,17 @@
  * It reads the service's changes from the newest to the oldest, so each instance is restored as it
  * was at its latest deregistration. An instance and its checks form one group of the plan, because
  * an instance without checks would be healthy. A missing node is restored before its instances. */
-#include <search.h>
-#include <stdlib.h>
 
 #include "api/console/bulk.h"
+#include "api/console/health/transitions.h"
 #include "api/explain/deregistered.h"
-#include "base/vector.h"
+#include "base/hash.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/restored_check.h"
 #include "registry/catalog/superseded.h"
 #include "registry/history/changelog.h"
-
-#define SLICE_ARGS(s) (int)(s).len, (s).p
 
 enum {
     SHUTDOWN_MS = 60 * 1000,     /* between the deregistration of a check and of its instance */
@@ -30,56 +27,25 @@ struct restore {
     struct bulk *bulk;
     /* Both readers are unfiltered: a filter would report a reused ID as a deregistration. */
     struct reg_reader *history, *now;
-    void *facts;       /* a tsearch() tree of struct known_fact */
-    int64_t change_ms; /* the time of the current deregistration */
+    struct hash_map facts; /* the time of the deregistration at which each was recorded */
+    int64_t change_ms;     /* the time of the current deregistration */
     VECTOR(struct reg_txn_op) group;
     bool out_of_memory;
 };
 
-struct known_fact {
-    struct buf key;
-    int64_t ms; /* the time of the change at which the fact was recorded */
-};
-
-static int compare_facts(const void *a, const void *b)
+/* Returns the time of a known fact, or else NULL. With @record, adds it. @scope ignores case. */
+static const uint64_t *find_fact(struct restore *p,
+                                 enum fact fact,
+                                 struct slice scope,
+                                 struct slice id,
+                                 bool record)
 {
-    const struct known_fact *x = a;
-    const struct known_fact *y = b;
-    return slice_cmp(buf_slice(&x->key), buf_slice(&y->key));
-}
-
-static void free_fact(void *arg)
-{
-    struct known_fact *fact = arg;
-    buf_fini(&fact->key);
-    free(fact);
-}
-
-/* Returns the fact if it was known, or else NULL. With @record, adds it. @scope ignores case. */
-static const struct known_fact *find_fact(struct restore *p,
-                                          enum fact fact,
-                                          struct slice scope,
-                                          struct slice id,
-                                          bool record)
-{
-    struct known_fact *wanted = calloc(1, sizeof *wanted);
-    if (wanted == NULL) {
-        p->out_of_memory = true;
-        return NULL;
+    const uint64_t hash = hash64_mix(health_instance_hash(scope, id) + fact);
+    const uint64_t *known = hash_map_find(&p->facts, hash);
+    if (known == NULL && record) {
+        (void)hash_map_put(&p->facts, hash, (uint64_t)p->change_ms);
     }
-    wanted->ms = p->change_ms;
-    buf_put_u8(&wanted->key, (uint8_t)fact);
-    buf_put_bytes(&wanted->key, id);
-    for (size_t i = 0; i < scope.len; i++) {
-        buf_add_char(&wanted->key, slice_lower(scope.p[i]));
-    }
-    struct known_fact *const *known = tfind(wanted, &p->facts, compare_facts);
-    const bool stored = !known && record && tsearch(wanted, &p->facts, compare_facts) != NULL;
-    p->out_of_memory |= !buf_ok(&wanted->key) || (record && !known && !stored);
-    if (!stored) {
-        free_fact(wanted);
-    }
-    return known != NULL ? *known : NULL;
+    return known;
 }
 
 /* Adds a check-and-set to the group. The record's ModifyIndex is the expected one. */
@@ -253,8 +219,9 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     struct reg_node node;
     const bool is_owned = s.origin == REG_ORIGIN_CLUSTER;
     p->change_ms = change->ms;
-    const struct known_fact *latest = find_fact(p, ID_FOUND, SLICE_LIT(""), s.id, true);
-    if (latest != NULL && bulk->in.since.len == 0 && latest->ms - change->ms > INCIDENT_MS) {
+    const uint64_t *latest_ms = find_fact(p, ID_FOUND, SLICE_LIT(""), s.id, true);
+    if (latest_ms != NULL && bulk->in.since.len == 0 &&
+        (int64_t)*latest_ms - change->ms > INCIDENT_MS) {
         return; /* an instance that was retired earlier, on another node or at another address */
     }
     if (is_owned && !reg_node_find(p->now, s.node, &node)) {
@@ -336,12 +303,12 @@ void bulk_plan_restore(void *arg)
         reg_read_end(p.history);
         reg_read_end(p.now);
     }
-    if (!opened || p.out_of_memory || !buf_ok(bulk->listed.b)) {
+    if (!opened || p.out_of_memory || p.facts.failed || !buf_ok(bulk->listed.b)) {
         stepped_write_refuse(&bulk->write, 503, "Out of memory while searching the history");
     }
     bulk->write.growth = (int64_t)bulk->write.plan.steps.len;
     reg_reader_close(p.history);
     reg_reader_close(p.now);
-    tdestroy(p.facts, free_fact);
+    hash_map_fini(&p.facts);
     vector_fini(&p.group);
 }

@@ -1,16 +1,11 @@
 /* GET /v1/x/complete: the keys, services or nodes whose names start with ?q. The console uses it to
  * complete names in ACL rules and permission tests. */
 #include "api/console/handlers.h"
-#include "api/console/listing.h"
 #include "api/endpoints/common.h"
+#include "base/text/json.h"
 #include "registry/acl/visibility.h"
 
 enum { LIMIT_DEFAULT = 8, LIMIT_MAX = 100 };
-
-static bool starts_ignoring_case(struct slice name, struct slice prefix)
-{
-    return name.len >= prefix.len && slice_ieq(slice_of(name.p, prefix.len), prefix);
-}
 
 /* Completes keys up to the next "/", and skips the keys below each result. */
 static void complete_keys(struct api_req *r, struct slice prefix, uint64_t limit, struct json *j)
@@ -46,7 +41,7 @@ static void complete_services(struct api_req *r,
     struct reg_iter it;
     reg_all_instances(r->reader, &it);
     while (limit > 0 && reg_instances_next_on_any_node(&it, &s)) {
-        if (!slice_ieq(s.name, previous) && starts_ignoring_case(s.name, prefix)) {
+        if (!slice_ieq(s.name, previous) && slice_istarts(s.name, prefix)) {
             json_str(j, s.name);
             limit--;
         }
@@ -61,7 +56,7 @@ static void complete_nodes(struct api_req *r, struct slice prefix, uint64_t limi
     struct reg_iter it;
     reg_nodes(r->reader, &it);
     while (limit > 0 && reg_nodes_next(&it, &node)) {
-        if (starts_ignoring_case(node.name, prefix)) {
+        if (slice_istarts(node.name, prefix)) {
             json_str(j, node.name);
             limit--;
         }
@@ -84,7 +79,7 @@ static const char *parse_completion_query(struct api_req *r,
 {
     for (size_t i = 0; i < sizeof resources / sizeof *resources; i++) {
         *out = &resources[i];
-        if (slice_is(listing_param(r, "resource"), resources[i].name)) {
+        if (slice_is(api_value(r, "resource"), resources[i].name)) {
             return handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, limit);
         }
     }
@@ -105,9 +100,8 @@ void complete_render(struct api_req *r, struct buf *out)
     const struct resource *resource;
     uint64_t limit = 0;
     struct json j = json_to(out);
-    (void)parse_completion_query(r, &resource,
-                                 &limit); /* complete_find() has validated the parameters */
+    (void)parse_completion_query(r, &resource, &limit); /* complete_find() has validated it */
     json_arr(&j);
-    resource->complete(r, listing_param(r, "q"), limit, &j);
+    resource->complete(r, api_value(r, "q"), limit, &j);
     json_arr_end(&j);
 }

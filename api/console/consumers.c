@@ -116,8 +116,7 @@ static unsigned put_server_names(struct api_req *r, struct json *j, const char *
 {
     const struct demand_view *view = lookups_of(r);
     unsigned n = 0;
-    json_key(j, key);
-    json_arr(j);
+    json_arr_member(j, key);
     for (unsigned i = 0; view != NULL && i <= view->n_servers; i++) {
         const char *name = i == 0 ? r->server->node : view->servers[i - 1].name;
         if (included == (i == 0 || view->servers[i - 1].included)) {
@@ -134,8 +133,7 @@ static unsigned put_server_names(struct api_req *r, struct json *j, const char *
 void consumers_put_scope(struct api_req *r, struct json *j)
 {
     const struct demand_view *view = lookups_of(r);
-    json_key(j, "Lookups");
-    json_obj(j);
+    json_obj_member(j, "Lookups");
     json_put_bool(j, "Available", view != NULL);
     (void)put_server_names(r, j, "Servers", true);
     const unsigned missing = put_server_names(r, j, "Missing", false);

@@ -1,21 +1,13 @@
 /* The lists x/list/readers (consumers of a service or key) and x/list/reads (dependencies). */
 #include "api/console/consumers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/view.h"
-#include "api/console/listings.h"
+#include "api/console/health/service_row.h"
+#include "api/console/listing.h"
 
 static void lookups_find(struct api_req *r, struct api_resource *res)
 {
     (void)health_request_find(r, res); /* sets an error in @res if there is no snapshot */
     res->private_body = true;          /* lookups change no index */
-}
-
-/* Gets the health of the service that @row names. Returns false if there is no visible one. */
-static bool consumer_health(struct api_req *r, const struct consumer_row *row, struct view *out)
-{
-    const struct health_service *service =
-        row->is_service ? health_snapshot_find(health_request_snapshot(r), row->name) : NULL;
-    return service != NULL && view_of(out, service, r->acl);
 }
 
 static void add_rows(struct api_req *r,
@@ -25,7 +17,7 @@ static void add_rows(struct api_req *r,
 {
     for (size_t i = 0; i < n; i++) {
         struct view health;
-        const bool known = consumer_health(r, &rows[i], &health);
+        const bool known = rows[i].is_service && service_view(r, rows[i].name, &health);
         const struct listing_cell cells[] = {
             {.text = rows[i].name},
             {.text = slice_str(rows[i].how)},
@@ -41,7 +33,7 @@ static void write_consumer(struct api_req *r, const void *data, struct json *j)
     const struct consumer_row *row = data;
     const bool dependency = slice_is(r->tail, listing_dependencies.name);
     struct view health;
-    const bool known = consumer_health(r, row, &health);
+    const bool known = row->is_service && service_view(r, row->name, &health);
     json_obj(j);
     json_put_str(j, dependency ? "Service" : "Reader", row->name);
     json_put_cstr(j, "How", row->how);
@@ -58,19 +50,18 @@ static void write_consumer(struct api_req *r, const void *data, struct json *j)
 
 static void consumers_each(struct api_req *r, struct listing *l)
 {
-    const struct slice key = listing_param(r, "key");
+    const struct slice key = api_value(r, "key");
     const struct consumer_row *rows;
     const unsigned n = key.len > 0 ? consumers_of_key(r, key, &rows)
-                                   : consumers_of(r, listing_param(r, "service"), &rows);
+                                   : consumers_of(r, api_value(r, "service"), &rows);
     add_rows(r, l, rows, n);
 }
 
 static void dependencies_each(struct api_req *r, struct listing *l)
 {
-    const struct slice reader = listing_param(r, "reader");
+    const struct slice reader = api_value(r, "reader");
     const struct consumer_row *rows;
-    const unsigned n =
-        dependencies_of(r, reader.len > 0 ? reader : listing_param(r, "service"), &rows);
+    const unsigned n = dependencies_of(r, reader.len > 0 ? reader : api_value(r, "service"), &rows);
     add_rows(r, l, rows, n);
 }
 

@@ -3,7 +3,7 @@
 #include "api/console/health/health_request.h"
 #include "api/console/health/intervals.h"
 #include "api/console/health/view.h"
-#include "api/console/listings.h"
+#include "api/console/listing.h"
 #include "api/console/location.h"
 #include "api/endpoints/common.h"
 #include "api/history/author_name.h"
@@ -21,8 +21,8 @@ struct instance_row {
 
 static void instances_find(struct api_req *r, struct api_resource *res)
 {
-    const struct slice service = listing_param(r, "service");
-    const struct slice node = listing_param(r, "node");
+    const struct slice service = api_value(r, "service");
+    const struct slice node = api_value(r, "node");
     if (service.len > 0) {
         handler_resource(r, res, REG_W_SERVICE, service);
     } else if (node.len > 0) {
@@ -76,8 +76,8 @@ static void instances_each(struct api_req *r, struct listing *l)
 {
     const struct transitions *transitions = NULL;
     struct buf *address = api_buf(r);
-    const struct slice service = listing_param(r, "service");
-    const struct slice node = listing_param(r, "node");
+    const struct slice service = api_value(r, "service");
+    const struct slice node = api_value(r, "node");
     struct reg_iter it;
     struct reg_service s;
     int64_t from_ms = 0;

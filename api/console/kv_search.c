@@ -3,8 +3,9 @@
  * The search reads all keys on a thread, up to a limit. The header X-Rollcall-Cut marks a response
  * that does not cover all keys. */
 #include "api/console/handlers.h"
-#include "api/console/listing.h"
+#include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
+#include "base/text/json.h"
 
 enum {
     LIMIT_DEFAULT = 60,
@@ -17,7 +18,7 @@ enum {
 
 void kv_search_find(struct api_req *r, struct api_resource *res)
 {
-    const size_t length = listing_param(r, "q").len;
+    const size_t length = api_value(r, "q").len;
     uint64_t limit;
     const char *error = length == 0 || length > QUERY_MAX
                             ? "Invalid value for ?q: must be a search text of 1 to 256 bytes"
@@ -26,18 +27,6 @@ void kv_search_find(struct api_req *r, struct api_resource *res)
         handler_depend(r, res, REG_W_KVS, slice_of(NULL, 0));
         res->is_long = true; /* values are large, so a row limit does not limit the time */
     }
-}
-
-/* Returns the first occurrence of the non-empty @query in @text, or NULL. */
-static const char *find_search_text(struct slice text, struct slice query)
-{
-    const char first = slice_lower(query.p[0]);
-    for (size_t i = 0; i + query.len <= text.len; i++) {
-        if (slice_lower(text.p[i]) == first && slice_ieq(slice_of(text.p + i, query.len), query)) {
-            return text.p + i;
-        }
-    }
-    return NULL;
 }
 
 /* Returns the part of the line around @match, without surrounding white space. */
@@ -63,7 +52,7 @@ static struct slice excerpt(struct slice value, const char *match)
 void kv_search_render(struct api_req *r, struct buf *out)
 {
     const struct slice none = {NULL, 0};
-    const struct slice query = listing_param(r, "q");
+    const struct slice query = api_value(r, "q");
     struct json j = json_to(out);
     struct reg_kv entry;
     struct reg_iter it;
@@ -85,8 +74,8 @@ void kv_search_render(struct api_req *r, struct buf *out)
         }
         searched++;
         bytes += entry.value.len;
-        const bool in_key = find_search_text(entry.key, query) != NULL;
-        const char *match = in_key ? NULL : find_search_text(entry.value, query);
+        const bool in_key = search_term_find(entry.key, query) != NULL;
+        const char *match = in_key ? NULL : search_term_find(entry.value, query);
         if (in_key || match != NULL) {
             limit--;
             json_obj(&j);

@@ -1,12 +1,10 @@
 /* Search, sorting and pagination of x/list. A matching row is stored with its sort cell only. */
 #include "api/console/listing.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
 #include "api/console/handlers.h"
-#include "api/console/listings.h"
 #include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
 
@@ -33,13 +31,6 @@ struct listing {
 
 /* ---- parameters ---- */
 
-struct slice listing_param(const struct api_req *r, const char *name)
-{
-    struct slice value = {NULL, 0};
-    (void)api_param(r, name, &value); /* optional */
-    return value;
-}
-
 static struct slice column_name(struct slice sort)
 {
     return slice_starts(sort, SLICE_LIT("-")) ? slice_from(sort, 1) : sort;
@@ -47,7 +38,7 @@ static struct slice column_name(struct slice sort)
 
 bool listing_is_by(const struct api_req *r, const char *column)
 {
-    return slice_is(column_name(listing_param(r, "sort")), column);
+    return slice_is(column_name(api_value(r, "sort")), column);
 }
 
 static bool parse_kind(const struct api_req *r, struct listing *l, struct buf *error)
@@ -63,7 +54,7 @@ static bool parse_kind(const struct api_req *r, struct listing *l, struct buf *e
 static bool parse_sort(const struct api_req *r, struct listing *l, struct buf *error)
 {
     const struct listing_column *columns = l->kind->columns;
-    struct slice sort = listing_param(r, "sort");
+    struct slice sort = api_value(r, "sort");
     sort = sort.len > 0 ? sort : slice_str(l->kind->sort);
     l->descending = slice_starts(sort, SLICE_LIT("-"));
     buf_reset(error);
@@ -84,7 +75,7 @@ static bool parse_listing_number(const struct api_req *r,
                                  uint64_t *out,
                                  struct buf *error)
 {
-    const struct slice value = listing_param(r, name);
+    const struct slice value = api_value(r, name);
     buf_reset(error);
     buf_printf(error, "Invalid value for ?%s: must be a number up to %u", name, max);
     return value.len == 0 || (handler_uint(value, out) && *out <= max);
@@ -94,7 +85,7 @@ static bool parse_listing_number(const struct api_req *r,
 static bool parse_request(const struct api_req *r, struct listing *l, struct buf *error)
 {
     *l = (struct listing){.column = -1, .limit = LISTING_LIMIT};
-    search_terms_parse(&l->terms, listing_param(r, "q"));
+    search_terms_parse(&l->terms, api_value(r, "q"));
     return parse_kind(r, l, error) && parse_sort(r, l, error) &&
            parse_listing_number(r, "limit", LISTING_LIMIT_MAX, &l->limit, error) &&
            parse_listing_number(r, "offset", INT32_MAX, &l->offset, error);
@@ -108,9 +99,8 @@ void listing_find(struct api_req *r, struct api_resource *res)
         l.kind->find(r, res);
         return;
     }
-    buf_add_char(error, '\0');
     res->status = l.kind == NULL ? 404 : 400;
-    res->error = buf_ok(error) ? error->p : "Bad request";
+    res->error = handler_printf(r, "%.*s", SLICE_ARGS(*error));
 }
 
 /* ---- rows ---- */
@@ -196,7 +186,7 @@ static int compare_matches(const void *a, const void *b, void *arg)
     return l->descending ? -order : order;
 }
 
-void listing_put_access(const struct api_req *r,
+void listing_put_access(struct api_req *r,
                         struct json *j,
                         unsigned resources,
                         struct slice service,
@@ -206,8 +196,7 @@ void listing_put_access(const struct api_req *r,
         [ACL_SERVICE] = service, [ACL_NODE] = node, [ACL_SESSION] = node};
     bool partial = false;
     bool none = false;
-    json_key(j, "MissingPermissions");
-    json_arr(j);
+    json_arr_member(j, "MissingPermissions");
     for (enum acl_resource i = ACL_NAMED; r->acl != NULL && i < ACL_RESOURCES; i++) {
         const bool lists_keys = i == ACL_KEY && r->server->acl->key_list;
         const enum acl_access need = lists_keys ? ACL_LIST : ACL_READ;
@@ -216,9 +205,7 @@ void listing_put_access(const struct api_req *r,
             (named ? acl_check(r->acl, i, names[i], need) : acl_check_all(r->acl, i, need))) {
             continue;
         }
-        char text[32];
-        (void)snprintf(text, sizeof text, "%s:%s", acl_resource_name(i), acl_access_name(need));
-        json_cstr(j, text);
+        json_cstr(j, handler_printf(r, "%s:%s", acl_resource_name(i), acl_access_name(need)));
         partial = true;
         /* Sessions are listed even if the keys of their locks are hidden. */
         none = none || named || (i != ACL_KEY && !acl_check_any(r->acl, i, need));
@@ -247,8 +234,7 @@ void listing_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     json_obj(&j);
     json_put_u64(&j, "Total", n);
-    json_key(&j, "Rows");
-    json_arr(&j);
+    json_arr_member(&j, "Rows");
     for (uint64_t i = l.offset; i < n && i < l.offset + l.limit; i++) {
         l.kind->write(r, l.rows->p + matches[i].offset, &j);
     }
@@ -256,7 +242,6 @@ void listing_render(struct api_req *r, struct buf *out)
     if (l.kind->has_lookups) {
         consumers_put_scope(r, &j);
     }
-    listing_put_access(r, &j, l.kind->resources, listing_param(r, "service"),
-                       listing_param(r, "node"));
+    listing_put_access(r, &j, l.kind->resources, api_value(r, "service"), api_value(r, "node"));
     json_obj_end(&j);
 }

@@ -39,6 +39,13 @@ struct listing_kind {
     void (*write)(struct api_req *r, const void *row, struct json *j);
 };
 
+/* A new kind also needs an entry in listing.c and in docs/openapi.json. */
+extern const struct listing_kind listing_services, listing_instances, listing_nodes, listing_routes,
+    listing_tokens, listing_policies, listing_sessions, listing_consumers, listing_dependencies;
+
+/* This term finds the services that have an instance without a check. */
+#define SEARCH_TERM_UNCHECKED "unchecked"
+
 /* Add a row with one cell for each column. @row is copied for write(). */
 void listing_add(struct listing *l, const struct listing_cell *cells, const void *row);
 /* Fail the response because memory is exhausted. */
@@ -46,13 +53,11 @@ void listing_fail(struct listing *l);
 
 /* Return true if the list is sorted by @column. Otherwise an expensive cell can stay empty. */
 bool listing_is_by(const struct api_req *r, const char *column);
-/* Return the value of the parameter @name, or an empty slice. */
-struct slice listing_param(const struct api_req *r, const char *name);
 
 /* Write the members "Access" and "MissingPermissions" for the ACL @resources. They depend only on
  * the token's rules, so they reveal nothing about hidden data. A @service or @node that is not
  * empty limits the test to that name. */
-void listing_put_access(const struct api_req *r,
+void listing_put_access(struct api_req *r,
                         struct json *j,
                         unsigned resources,
                         struct slice service,

@@ -6,21 +6,11 @@
 /* A Locality is {"Region", "Zone"}. */
 static struct slice zone_of(struct slice locality, struct reg_list meta)
 {
-    struct slice zone = {NULL, 0};
-    struct slice key;
-    struct rj_value v;
-    if (rj_parse(locality, &v) && v.type == RJ_OBJECT) {
-        struct rj_iter it = rj_iter(&v);
-        while (rj_next(&it, &key, &v)) {
-            if (slice_is(key, "Zone") && v.type == RJ_STRING) {
-                zone = slice_of(v.raw.p + 1, v.raw.len - 2); /* without its quotes */
-            }
-        }
+    struct rj_value zone;
+    if (rj_member(locality, "Zone", &zone) && zone.type == RJ_STRING && zone.raw.len > 2) {
+        return slice_of(zone.raw.p + 1, zone.raw.len - 2); /* without its quotes */
     }
-    if (zone.len == 0) {
-        (void)reg_map_get(meta, "zone", &zone); /* optional */
-    }
-    return zone;
+    return reg_map_value(meta, "zone");
 }
 
 struct slice location_zone(const struct reg_service *s, const struct reg_node *n)

@@ -1,11 +1,9 @@
 /* x/list/nodes: the nodes of the catalog, each with the totals of its instances. */
-#include "api/console/health/hash_index.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
-#include "api/console/listings.h"
+#include "api/console/listing.h"
 #include "api/console/location.h"
 #include "api/endpoints/common.h"
-#include "base/vector.h"
 #include "registry/history/history.h"
 
 enum { NODE_MARKS = 120 };
@@ -40,20 +38,21 @@ static void count_instance(struct view *totals,
 /* Add the snapshot's data to @rows. @by_name maps the hash of a node's name to its row. */
 static void join_snapshot(const struct api_req *r,
                           struct node_row *rows,
-                          const struct hash_index *by_name)
+                          const struct hash_map *by_name)
 {
     const struct health_snapshot *snapshot = health_request_snapshot(r);
-    uint32_t row;
     for (uint32_t i = 0; i < snapshot->nodes->n; i++) {
-        if (hash_index_find(by_name, snapshot->nodes->instances[i].node_hash, &row)) {
-            rows[row].own = &snapshot->nodes->instances[i];
+        const uint64_t *row = hash_map_find(by_name, snapshot->nodes->instances[i].node_hash);
+        if (row != NULL) {
+            rows[*row].own = &snapshot->nodes->instances[i];
         }
     }
     for (uint32_t i = 0; i < snapshot->n; i++) {
         const struct health_service *s = snapshot->services[i];
         for (const struct health_instance *x = s->instances; x < s->instances + s->n; x++) {
-            if (hash_index_find(by_name, x->node_hash, &row) && view_includes(r->acl, s, x)) {
-                count_instance(&rows[row].totals, s, x);
+            const uint64_t *row = hash_map_find(by_name, x->node_hash);
+            if (row != NULL && view_includes(r->acl, s, x)) {
+                count_instance(&rows[*row].totals, s, x);
             }
         }
     }
@@ -82,13 +81,6 @@ static struct reg_since node_since(const struct node_row *n)
                : (struct reg_since){n->node.create_index, 0};
 }
 
-static struct slice node_meta(const struct reg_node *n, const char *key)
-{
-    struct slice value = {NULL, 0};
-    (void)reg_map_get(n->meta, key, &value); /* optional */
-    return value;
-}
-
 static void add_node_row(const struct api_req *r, struct listing *l, const struct node_row *n)
 {
     const struct listing_cell cells[] = {
@@ -100,12 +92,11 @@ static void add_node_row(const struct api_req *r, struct listing *l, const struc
         /* An unhealthy node without instances sorts before the healthy nodes. */
         {.number = 2 * (int64_t)view_failing(&n->totals) + (n->own != NULL)},
         {.text = node_reason(r, n)},
-        {.text = node_meta(&n->node, "kind")},
-        {.text = node_meta(&n->node, "version")},
+        {.text = reg_map_value(n->node.meta, "kind")},
+        {.text = reg_map_value(n->node.meta, "version")},
         {.number = (int64_t)node_since(n).index}, /* indexes increase with time */
         {.text = n->node.meta.raw}};
-    if (n->own != NULL || view_failing(&n->totals) > 0 ||
-        !slice_is(listing_param(r, "state"), "bad")) {
+    if (n->own != NULL || view_failing(&n->totals) > 0 || !slice_is(api_value(r, "state"), "bad")) {
         listing_add(l, cells, n);
     }
 }
@@ -113,27 +104,25 @@ static void add_node_row(const struct api_req *r, struct listing *l, const struc
 static void nodes_each(struct api_req *r, struct listing *l)
 {
     VECTOR(struct node_row) rows = {0};
-    struct hash_index by_name = {0};
+    struct hash_map by_name = {0};
     struct node_row row = {.totals = {.filtered = r->acl != NULL}};
     struct reg_iter it;
     bool ok = true;
     reg_nodes(r->reader, &it);
     while (ok && reg_nodes_next(&it, &row.node)) {
-        ok = vector_push(&rows, &row);
+        (void)hash_map_put(&by_name, health_name_hash(row.node.name), rows.len);
+        ok = vector_push(&rows, &row) && !by_name.failed;
     }
     reg_iter_end(&it);
-    if (!ok || !hash_index_init(&by_name, rows.len)) {
+    if (!ok) {
         listing_fail(l);
     } else if (rows.len > 0) {
-        for (uint32_t i = 0; i < rows.len; i++) {
-            hash_index_set(&by_name, health_name_hash(rows.items[i].node.name), i);
-        }
         join_snapshot(r, rows.items, &by_name);
         for (size_t i = 0; i < rows.len; i++) {
             add_node_row(r, l, &rows.items[i]);
         }
     }
-    hash_index_fini(&by_name);
+    hash_map_fini(&by_name);
     vector_fini(&rows);
 }
 
@@ -146,8 +135,8 @@ static void nodes_write(struct api_req *r, const void *row, struct json *j)
     json_put_str(j, "Node", n->node.name);
     json_put_str(j, "Address", n->node.address);
     json_put_str(j, "Zone", location_zone(NULL, &n->node));
-    json_put_str(j, "Kind", node_meta(&n->node, "kind"));
-    json_put_str(j, "Version", node_meta(&n->node, "version"));
+    json_put_str(j, "Kind", reg_map_value(n->node.meta, "kind"));
+    json_put_str(j, "Version", reg_map_value(n->node.meta, "version"));
     json_put_cstr(j, "State", reg_state_name(node_state(n)));
     json_put_u64(j, "Instances", n->totals.total);
     json_put_u64(j, "Failing", view_failing(&n->totals));

@@ -3,14 +3,14 @@
  * The response stays small for any catalog: it has full rows for the worst services, four values
  * for each of many others, and totals for the rest. */
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
-#include "api/console/listings.h"
+#include "api/console/listing.h"
+#include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
@@ -71,8 +71,7 @@ static uint32_t put_unhealthy_services(struct api_req *r,
             rows[i].cause = rows[k].view->service == cause ? cause : rows[i].cause;
         }
     }
-    json_key(j, "Needs");
-    json_arr(j);
+    json_arr_member(j, "Needs");
     put_caused_by(r, j, rows, listed, NULL);
     json_arr_end(j);
     json_put_u64(j, "NeedsTotal", total);
@@ -84,8 +83,7 @@ static uint32_t put_unhealthy_nodes(struct api_req *r, struct json *j)
 {
     const struct health_service *nodes = health_request_snapshot(r)->nodes;
     uint32_t total = 0;
-    json_key(j, "UnhealthyNodes");
-    json_arr(j);
+    json_arr_member(j, "UnhealthyNodes");
     for (const struct health_instance *x = nodes->instances; x < nodes->instances + nodes->n; x++) {
         const struct slice name = health_instance_node(nodes, x);
         if (x->state != REG_IS_MAINTAINED && acl_may(r->acl, ACL_NODE, name, ACL_READ) &&
@@ -107,8 +105,7 @@ static uint32_t put_unhealthy_nodes(struct api_req *r, struct json *j)
 
 static void put_summaries(struct json *j, const struct view *views, uint32_t n)
 {
-    json_key(j, "Roll");
-    json_arr(j);
+    json_arr_member(j, "Roll");
     for (uint32_t i = 0; i < n && i < SUMMARIES_MAX; i++) {
         json_arr(j);
         json_str(j, views[i].service->name);
@@ -152,12 +149,8 @@ static void put_suggestion(struct json *j, const char *screen, const char *query
 {
     json_obj(j);
     json_put_cstr(j, "Text", text);
-    json_key(j, "Go");
-    json_arr(j);
-    json_cstr(j, screen);
-    json_arr_end(j);
-    json_key(j, "Query");
-    json_obj(j);
+    json_put_strs(j, "Go", (const struct slice[]){slice_str(screen)}, 1);
+    json_obj_member(j, "Query");
     json_put_cstr(j, "q", query);
     json_obj_end(j);
     json_obj_end(j);
@@ -179,21 +172,21 @@ static unsigned count_route_conflicts(struct api_req *r)
 
 static void put_suggestions(struct api_req *r, struct json *j, const struct view *views, uint32_t n)
 {
-    char text[128];
     unsigned unchecked = 0;
     for (uint32_t i = 0; i < n; i++) {
         unchecked += views[i].unchecked > 0;
     }
     if (unchecked > 0) {
-        (void)snprintf(text, sizeof text, "%u %s without a health check", unchecked,
-                       unchecked == 1 ? "service has an instance" : "services have instances");
+        const char *text =
+            handler_printf(r, "%u %s without a health check", unchecked,
+                           unchecked == 1 ? "service has an instance" : "services have instances");
         put_suggestion(j, "services", SEARCH_TERM_UNCHECKED, text);
     }
     const unsigned conflicts = count_route_conflicts(r);
     if (conflicts > 0) {
-        (void)snprintf(text, sizeof text,
-                       "%u route%s in conflict: service names decide which route is used",
-                       conflicts, conflicts == 1 ? " is" : "s are");
+        const char *text =
+            handler_printf(r, "%u route%s in conflict: service names decide which route is used",
+                           conflicts, conflicts == 1 ? " is" : "s are");
         put_suggestion(j, "routes", "conflict", text);
     }
 }
@@ -233,8 +226,7 @@ static void put_metrics(struct api_req *r, struct json *j)
     if (!reg_read_is_historical(r->reader)) {
         metrics_read(clock_mono_ms(), clock_wall_ns(), &interval, on_metric, &m);
     }
-    json_key(j, "Figures");
-    json_obj(j);
+    json_obj_member(j, "Figures");
     put_metric(j, "WriteP99Ms", m.write_ms);
     put_metric(j, "ChangeToGatewayP99Ms", m.gateway_ms);
     put_metric(j, "ChecksPerSecond", m.checks / interval.seconds);
@@ -263,8 +255,7 @@ void console_overview_render(struct api_req *r, struct buf *out)
     unhealthy += put_unhealthy_nodes(r, &j);
     put_summaries(&j, views, n);
     put_last_recovery(r, &j, views, n);
-    json_key(&j, "Tidy");
-    json_arr(&j);
+    json_arr_member(&j, "Tidy");
     if (unhealthy == 0 && !reg_read_is_historical(r->reader)) {
         put_suggestions(r, &j, views, n);
     }

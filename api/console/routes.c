@@ -2,8 +2,8 @@
  * service and the gateways that run them. */
 #include "api/console/gateways.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/view.h"
-#include "api/console/listings.h"
+#include "api/console/health/service_row.h"
+#include "api/console/listing.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_table.h"
@@ -44,17 +44,9 @@ static struct slice search_text(const struct reg_route *route, struct buf *text)
     return buf_slice(text);
 }
 
-/* Gets the health of the route's service. Returns false if the caller can see no instance. */
-static bool route_service_health(struct api_req *r, const struct reg_route *route, struct view *out)
-{
-    const struct health_service *service =
-        health_snapshot_find(health_request_snapshot(r), route->service);
-    return service != NULL && view_of(out, service, r->acl);
-}
-
 static void routes_each(struct api_req *r, struct listing *l)
 {
-    const struct slice service = listing_param(r, "service");
+    const struct slice service = api_value(r, "service");
     const struct route_table *table = route_table(r);
     if (table == NULL) {
         listing_fail(l);
@@ -72,7 +64,8 @@ static void routes_each(struct api_req *r, struct listing *l)
             continue;
         }
         struct view health;
-        const bool counted = listing_is_by(r, "Healthy") && route_service_health(r, route, &health);
+        const bool counted =
+            listing_is_by(r, "Healthy") && service_view(r, route->service, &health);
         row.route = route;
         row.order = i + 1;
         row.conflict = conflicts[i];
@@ -94,7 +87,7 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
     const struct route_row *row = data;
     const uint64_t changed = row->route->modify_index;
     struct view health;
-    const bool visible = route_service_health(r, row->route, &health);
+    const bool visible = service_view(r, row->route->service, &health);
     const struct reg_author author = reg_author_of(r->reader, changed);
     json_obj(j);
     route_members_json(j, row->route);
@@ -103,8 +96,7 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
     json_put_cstr(j, "State", reg_state_name(visible ? health.state : REG_IS_CRITICAL));
     json_put_ms(j, "Changed", reg_time_of(r->reader, changed));
     json_put_str(j, "By", author_name(r, &author));
-    json_key(j, "Gateways"); /* that run the current version of the route */
-    json_arr(j);
+    json_arr_member(j, "Gateways"); /* that run the current version of the route */
     for (unsigned i = 0; i < row->n_gateways; i++) {
         uint64_t index;
         if (handler_uint(row->gateways[i].raw[REPORT_INDEX], &index) && index >= changed) {

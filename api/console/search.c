@@ -3,13 +3,11 @@
  * A lower score is better. An exact name ranks before a prefix, and a prefix before any other
  * match; then short names and the more important kinds rank first. Each kind has its own limit, so
  * that a thousand keys cannot hide one service. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
-#include "api/console/listing.h"
 #include "api/console/location.h"
 #include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
@@ -45,12 +43,9 @@ struct search {
 static int score_of(const struct search *s, enum hit_kind kind, struct slice name)
 {
     const struct slice first = s->terms.items[0].text;
-    const bool is_prefix = name.len >= first.len && slice_ieq(slice_of(name.p, first.len), first);
-    const int length = name.len < 90 ? (int)name.len : 90;
-    return hit_kinds[kind].base_score + length +
-           (!is_prefix             ? 200
-            : name.len > first.len ? 100
-                                   : 0);
+    const int inexactness = name.len > first.len ? 100 : 0;
+    return hit_kinds[kind].base_score + (int)MIN(name.len, 90) +
+           (slice_istarts(name, first) ? inexactness : 200);
 }
 
 /* Insert a hit for the caller to complete. Returns NULL if there are enough better hits. The texts
@@ -85,10 +80,8 @@ static void search_services(struct search *s)
         }
         struct hit *h = add_hit(s, HIT_SERVICE, name);
         if (h != NULL) {
-            char text[64];
-            const int n = snprintf(text, sizeof text, "%u of %u instance%s healthy", v.healthy,
-                                   v.total, v.total == 1 ? "" : "s");
-            h->detail = api_copy(s->r, slice_of(text, (size_t)n));
+            h->detail = slice_str(handler_printf(s->r, "%u of %u instance%s healthy", v.healthy,
+                                                 v.total, v.total == 1 ? "" : "s"));
             h->state = reg_state_name(v.state);
             h->path[0] = name;
         }
@@ -115,22 +108,6 @@ static void search_nodes(struct search *s)
     reg_iter_end(&it);
 }
 
-static void add_instance(struct search *s, const struct reg_service *x, const struct reg_node *n)
-{
-    struct hit *h = add_hit(s, HIT_INSTANCE, x->id);
-    if (h != NULL) {
-        struct reg_condition c;
-        struct buf address = BUF_INIT;
-        reg_condition(s->r->reader, x, &c);
-        location_address(&address, x, n);
-        h->detail = api_copy(s->r, buf_slice(&address));
-        h->state = reg_state_name(c.state);
-        h->path[0] = x->name;
-        h->path[1] = x->id;
-        buf_fini(&address);
-    }
-}
-
 static void search_instances(struct search *s)
 {
     struct reg_iter it;
@@ -139,8 +116,18 @@ static void search_instances(struct search *s)
     while (reg_instances_next(&it, &x)) {
         const struct slice texts[] = {x.id, x.address};
         struct reg_node n;
-        if (search_terms_match(&s->terms, texts, 2) && reg_node_find(s->r->reader, x.node, &n)) {
-            add_instance(s, &x, &n);
+        const bool matches =
+            search_terms_match(&s->terms, texts, 2) && reg_node_find(s->r->reader, x.node, &n);
+        struct hit *h = matches ? add_hit(s, HIT_INSTANCE, x.id) : NULL;
+        if (h != NULL) {
+            struct reg_condition c;
+            struct buf *address = api_buf(s->r);
+            reg_condition(s->r->reader, &x, &c);
+            location_address(address, &x, &n);
+            h->detail = buf_slice(address);
+            h->state = reg_state_name(c.state);
+            h->path[0] = x.name;
+            h->path[1] = x.id;
         }
     }
     reg_iter_end(&it);
@@ -176,11 +163,10 @@ static void search_routes(struct search *s)
         }
         struct hit *h = add_hit(s, HIT_ROUTE, x->path);
         if (h != NULL) {
-            struct buf *name = api_buf(s->r); /* as the CLI prints the path */
-            buf_add_str(name, x->match == ROUTE_REGEX ? "~" : "");
-            buf_add_slice(name, x->path);
-            buf_add_str(name, x->match == ROUTE_PREFIX ? "*" : "");
-            h->name = buf_slice(name);
+            /* The name is the path as the CLI prints it. */
+            h->name =
+                slice_str(handler_printf(s->r, "%s%.*s%s", x->match == ROUTE_REGEX ? "~" : "",
+                                         SLICE_ARGS(x->path), x->match == ROUTE_PREFIX ? "*" : ""));
             h->detail = x->service;
             h->path[1] = x->path;
         }
@@ -201,8 +187,7 @@ static void hit_write(struct json *j, const struct hit *h)
     json_put_str(j, "Name", h->name);
     json_put_str(j, "Detail", h->detail);
     json_put_cstr(j, "State", h->state == NULL ? "" : h->state);
-    json_key(j, "Go");
-    json_arr(j);
+    json_arr_member(j, "Go");
     json_cstr(j, hit_kinds[h->kind].screen);
     for (int i = 0; i < 2 && (h->path[i].len > 0 || h->path[1].len > 0); i++) {
         json_str(j, h->path[i]);
@@ -225,16 +210,14 @@ void console_search_render(struct api_req *r, struct buf *out)
     const struct hit *all[HIT_KINDS * HITS_MAX];
     unsigned n = 0;
     s->r = r;
-    search_terms_parse(&s->terms, listing_param(r, "q"));
+    search_terms_parse(&s->terms, api_value(r, "q"));
     for (int k = 0; s->terms.n > 0 && k < HIT_KINDS; k++) {
         kinds[k](s);
         for (unsigned i = 0; i < s->n[k]; i++) {
             all[n++] = &s->hits[(unsigned)k * HITS_MAX + i];
         }
     }
-    if (n > 1) {
-        qsort(all, n, sizeof all[0], compare_scores);
-    }
+    qsort(all, n, sizeof all[0], compare_scores);
     struct json j = json_to(out);
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {

@@ -19,15 +19,15 @@ void search_terms_parse(struct search_terms *terms, struct slice query)
     }
 }
 
-bool search_term_occurs(struct slice text, struct slice term)
+const char *search_term_find(struct slice text, struct slice term)
 {
     const char first = slice_lower(term.p[0]);
     for (size_t i = 0; i + term.len <= text.len; i++) {
         if (slice_lower(text.p[i]) == first && slice_ieq(slice_of(text.p + i, term.len), term)) {
-            return true;
+            return text.p + i;
         }
     }
-    return false;
+    return NULL;
 }
 
 bool search_terms_match(const struct search_terms *terms, const struct slice *texts, unsigned n)
@@ -35,7 +35,7 @@ bool search_terms_match(const struct search_terms *terms, const struct slice *te
     for (unsigned i = 0; i < terms->n; i++) {
         bool found = false;
         for (unsigned k = 0; !found && k < n; k++) {
-            found = search_term_occurs(texts[k], terms->items[i].text);
+            found = search_term_find(texts[k], terms->items[i].text) != NULL;
         }
         if (found == terms->items[i].negated) {
             return false;

@@ -21,8 +21,8 @@ struct search_terms {
 
 /* Split @query at spaces. The terms borrow from @query. */
 void search_terms_parse(struct search_terms *terms, struct slice query);
-/* Return true if @text contains @term, which must not be empty. */
-bool search_term_occurs(struct slice text, struct slice term);
+/* Return the first occurrence of @term, which must not be empty, in @text, or NULL. */
+const char *search_term_find(struct slice text, struct slice term);
 /* Return true if the @n @texts together satisfy all terms. */
 bool search_terms_match(const struct search_terms *terms, const struct slice *texts, unsigned n);
 

@@ -5,7 +5,9 @@
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
-#include "api/console/listings.h"
+#include "api/console/listing.h"
+#include "api/endpoints/common.h"
+#include "api/json/render.h"
 
 enum { LOOKUPS_KEEP_MS = 1000 }; /* lookup counts change without a write */
 
@@ -21,21 +23,17 @@ void console_service_find(struct api_req *r, struct api_resource *res)
     /* The message depends only on the token's rules, so it does not reveal a hidden service. */
     const bool unfiltered = r->acl == NULL || (acl_check(r->acl, ACL_SERVICE, r->tail, ACL_READ) &&
                                                acl_check_all(r->acl, ACL_NODE, ACL_READ));
-    struct buf *text = api_buf(r);
-    buf_printf(text, "Service not found%s: ",
-               unfiltered ? "" : ", or the token lacks permission to read it");
-    buf_add_slice(text, r->tail);
-    buf_add_char(text, '\0');
     res->status = 404;
-    res->error = buf_ok(text) ? text->p : "Service not found";
+    res->error = handler_printf(r, "Service not found%s: %.*s",
+                                unfiltered ? "" : ", or the token lacks permission to read it",
+                                SLICE_ARGS(r->tail));
 }
 
 static void put_dependencies(struct api_req *r, struct json *j, struct slice service)
 {
     const struct consumer_row *rows;
     const unsigned n = dependencies_of(r, service, &rows);
-    json_key(j, "Reads");
-    json_arr(j);
+    json_arr_member(j, "Reads");
     for (unsigned i = 0; i < n; i++) {
         struct view v;
         if (service_view(r, rows[i].name, &v)) {
@@ -86,7 +84,7 @@ static void add_service_row(struct api_req *r, struct listing *l, const struct v
     if (listing_is_by(r, "Readers") || listing_is_by(r, "LastRead")) {
         consumers = service_consumers(r, v);
     }
-    const bool needs_owner = listing_is_by(r, "Owner") || listing_param(r, "q").len > 0;
+    const bool needs_owner = listing_is_by(r, "Owner") || api_value(r, "q").len > 0;
     const struct listing_cell cells[] = {
         {.text = v->service->name},
         {.text = slice_str(reg_state_name(v->state)), .number = view_rank(v->state)},
@@ -97,7 +95,7 @@ static void add_service_row(struct api_req *r, struct listing *l, const struct v
         {.text = needs_owner ? service_meta(r, v, "owner") : slice_of(NULL, 0)},
         {.number = consumers.count},
         {.number = consumers.last_ms},
-        {.number = listing_is_by(r, "Routes") ? service_routes(r, v) : 0},
+        {.number = listing_is_by(r, "Routes") ? service_routes(r, v->service->name) : 0},
         {.text = slice_str(v->unchecked > 0 ? SEARCH_TERM_UNCHECKED : NULL)},
         {.text = row.matching_tags.raw}};
     listing_add(l, cells, &row);
@@ -107,7 +105,7 @@ static void services_each(struct api_req *r, struct listing *l)
 {
     uint32_t n;
     struct view *views = view_all(health_request_snapshot(r), r->acl, &n);
-    const bool only_bad = slice_is(listing_param(r, "state"), "bad");
+    const bool only_bad = slice_is(api_value(r, "state"), "bad");
     const int64_t now_ms = request_time_ms(r);
     if (views == NULL) {
         listing_fail(l);
@@ -124,15 +122,10 @@ static void services_each(struct api_req *r, struct listing *l)
 static void services_write(struct api_req *r, const void *data, struct json *j)
 {
     const struct service_row *row = data;
-    struct slice tag;
     json_obj(j);
     service_put_members(r, j, &row->view, VIEW_MARKS_MAX);
     json_key(j, "MatchedTags");
-    json_arr(j);
-    for (struct rd it = reg_list_iter(row->matching_tags); reg_list_next(&it, &tag);) {
-        json_str(j, tag);
-    }
-    json_arr_end(j);
+    render_strings(j, row->matching_tags);
     json_obj_end(j);
 }
 

@@ -1,10 +1,11 @@
 /* x/list/sessions: one row for each held lock. ?all adds the sessions without a lock, and ?node
  * limits the list to one node. */
-#include <stdlib.h>
 
-#include "api/console/listings.h"
+#include "api/console/listing.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/key_listing.h"
+#include "base/hash.h"
+#include "base/hash_map.h"
 #include "registry/kv/held.h"
 
 struct session_row {
@@ -24,7 +25,7 @@ static void add_session_row(struct api_req *r,
                             struct slice key,
                             const struct reg_session *s)
 {
-    const struct slice node = listing_param(r, "node");
+    const struct slice node = api_value(r, "node");
     const struct session_row row = {key, *s};
     const struct listing_cell cells[] = {{.text = key},
                                          {.text = s->name},
@@ -36,32 +37,9 @@ static void add_session_row(struct api_req *r,
     }
 }
 
-static int compare_ids(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
-/* Add the sessions whose IDs are not in @held. */
-static void add_sessions_without_lock(struct api_req *r, struct listing *l, const struct buf *held)
-{
-    struct reg_iter it;
-    struct reg_session s;
-    const size_t n = held->len / sizeof(struct slice);
-    if (n > 1) {
-        qsort(held->p, n, sizeof(struct slice), compare_ids);
-    }
-    reg_sessions(r->reader, &it);
-    while (reg_sessions_next(&it, &s)) {
-        if (n == 0 || bsearch(&s.id, held->p, n, sizeof(struct slice), compare_ids) == NULL) {
-            add_session_row(r, l, slice_of(NULL, 0), &s);
-        }
-    }
-    reg_iter_end(&it);
-}
-
 static void sessions_each(struct api_req *r, struct listing *l)
 {
-    struct buf *held = api_buf(r); /* struct slice: session IDs */
+    struct hash_map holders = {0}; /* the set of the listed sessions */
     struct reg_iter it;
     struct reg_kv e;
     struct reg_session s;
@@ -70,21 +48,28 @@ static void sessions_each(struct api_req *r, struct listing *l)
     while (reg_held_next(&it, &e)) {
         if (key_listing_includes(&listing, e.key) && reg_session_find(r->reader, e.session, &s)) {
             add_session_row(r, l, e.key, &s);
-            buf_add(held, &s.id, sizeof s.id);
+            (void)hash_map_put(&holders, hash64(HASH64_INIT, s.id), 0);
         }
     }
     reg_iter_end(&it);
-    if (api_flag(r, "all")) {
-        add_sessions_without_lock(r, l, held);
+    reg_sessions(r->reader, &it);
+    while (api_flag(r, "all") && reg_sessions_next(&it, &s)) {
+        if (hash_map_find(&holders, hash64(HASH64_INIT, s.id)) == NULL) {
+            add_session_row(r, l, slice_of(NULL, 0), &s);
+        }
     }
+    reg_iter_end(&it);
+    if (holders.failed) {
+        listing_fail(l);
+    }
+    hash_map_fini(&holders);
 }
 
 static void put_checks(struct json *j, const struct reg_session *s)
 {
     struct slice id;
     struct slice namespace;
-    json_key(j, "Checks");
-    json_arr(j);
+    json_arr_member(j, "Checks");
     for (struct rd it = reg_list_iter(s->node_checks); reg_list_next(&it, &id);) {
         json_str(j, id);
     }

@@ -3,7 +3,7 @@
  * The policies, roles and identities of a token come from the authorizer (acl_grant_sources()). */
 #include <stdlib.h>
 
-#include "api/console/listings.h"
+#include "api/console/listing.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
 #include "registry/acl/acl_builtin.h"
@@ -86,7 +86,7 @@ static struct slice summarize_permissions(struct api_req *r,
 
 static void tokens_each(struct api_req *r, struct listing *l)
 {
-    const struct slice policy = listing_param(r, "policy");
+    const struct slice policy = api_value(r, "policy");
     struct sources sources = {.memory = api_buf(r)};
     struct buf *text = api_buf(r);
     struct token_row row;
@@ -123,8 +123,7 @@ static void tokens_write(struct api_req *r, const void *data, struct json *j)
     json_put_str(j, "AccessorID", row->token.id);
     json_put_str(j, "Description", row->description);
     json_put_str(j, "May", row->summary);
-    json_key(j, "Policies");
-    json_arr(j);
+    json_arr_member(j, "Policies");
     for (const struct acl_source *s = sources.begin; s != sources.end; s++) {
         if (s->kind == ACL_SOURCE_POLICY && s->role.len == 0) {
             json_str(j, s->name);
@@ -158,15 +157,11 @@ const struct listing_kind listing_tokens = {
 /* ---- policies ---- */
 
 struct policy_row {
-    struct slice id, name, description, rules;
+    struct slice name; /* first, for slice_order() */
+    struct slice id, description, rules;
     int64_t tokens;      /* tokens that have the policy, directly or through a role */
     unsigned last_token; /* the number of the token that was counted last */
 };
-
-static int compare_policies(const void *a, const void *b)
-{
-    return slice_cmp(((const struct policy_row *)a)->name, ((const struct policy_row *)b)->name);
-}
 
 /* Counts the tokens of @rows, which are sorted by name. */
 static void count_tokens(struct api_req *r, struct policy_row *rows, size_t n)
@@ -177,8 +172,7 @@ static void count_tokens(struct api_req *r, struct policy_row *rows, size_t n)
     reg_acls(r->reader, &it, REG_ACL_TOKEN);
     for (unsigned number = 1; next_token(r, &it, &token, &sources); number++) {
         for (const struct acl_source *s = sources.begin; s != sources.end; s++) {
-            const struct policy_row key = {.name = s->name};
-            struct policy_row *row = bsearch(&key, rows, n, sizeof key, compare_policies);
+            struct policy_row *row = bsearch(&s->name, rows, n, sizeof *rows, slice_order);
             if (s->kind == ACL_SOURCE_POLICY && row != NULL && row->last_token != number) {
                 row->last_token = number;
                 row->tokens++;
@@ -203,8 +197,10 @@ static void policies_each(struct api_req *r, struct listing *l)
     }
     reg_acls(r->reader, &it, REG_ACL_POLICY);
     while (reg_acls_next(&it, &stored)) {
-        const struct policy_row row = {stored.id,    stored.name, stored.description,
-                                       stored.rules, 0,           0};
+        const struct policy_row row = {.name = stored.name,
+                                       .id = stored.id,
+                                       .description = stored.description,
+                                       .rules = stored.rules};
         buf_add(list, &row, sizeof row);
     }
     reg_iter_end(&it);
@@ -214,7 +210,7 @@ static void policies_each(struct api_req *r, struct listing *l)
     }
     struct policy_row *rows = (void *)list->p;
     const size_t n = list->len / sizeof *rows;
-    qsort(rows, n, sizeof *rows, compare_policies);
+    qsort(rows, n, sizeof *rows, slice_order);
     count_tokens(r, rows, n);
     for (size_t i = 0; i < n; i++) {
         const struct listing_cell cells[] = {{.text = rows[i].name},

@@ -26,11 +26,9 @@ struct grants {
 /* Returns the accessor ID in ?accessor, or otherwise that of the caller. */
 static struct slice requested_accessor(struct api_req *r)
 {
-    struct slice accessor;
-    if (api_param(r, "accessor", &accessor) && accessor.len > 0) {
-        return accessor;
-    }
-    return slice_str(r->who == NULL || r->who->anonymous ? ACL_ANONYMOUS_ID : r->who->accessor);
+    const struct slice accessor = api_value(r, "accessor");
+    const bool anonymous = r->who == NULL || r->who->anonymous;
+    return accessor.len > 0 ? accessor : slice_str(anonymous ? ACL_ANONYMOUS_ID : r->who->accessor);
 }
 
 /* Finds a role or policy by its ID or name. */
@@ -139,8 +137,7 @@ static void put_source(struct json *j, const struct acl_source *source)
     json_put_str(j, "Argument", source->argument);
     json_put_str(j, "Role", source->role);
     json_put_bool(j, "Applies", source->applies);
-    json_key(j, "Datacenters");
-    json_arr(j);
+    json_arr_member(j, "Datacenters");
     for (struct rd it = reg_list_iter(source->datacenter_list); reg_list_next(&it, &datacenter);) {
         json_str(j, datacenter);
     }
@@ -162,8 +159,7 @@ static void put_rules(struct api_req *r, struct json *j, const struct grants *g)
     }
     acl_rules_sorted(&g->rules, rules);
     unsigned total = 0;
-    json_key(j, "Rules");
-    json_arr(j);
+    json_arr_member(j, "Rules");
     for (const struct acl_rule *rule = rules; rule < rules + g->rules.n; rule++) {
         if (rule->resource == ACL_INTENTION || ++total > RULES_SHOWN_MAX) {
             continue;
@@ -200,8 +196,7 @@ void permissions_render(struct api_req *r, struct buf *out)
     json_put_cstr(&j, "Default", acl_mode(r->reader, r->server->acl).allow ? "allow" : "deny");
     json_put_bool(&j, "Expired", g.expired);
     json_put_cstr(&j, "Error", g.error.text);
-    json_key(&j, "Sources");
-    json_arr(&j);
+    json_arr_member(&j, "Sources");
     for (size_t i = 0; i < g.sources->len / sizeof *sources; i++) {
         put_source(&j, &sources[i]);
     }
@@ -226,12 +221,9 @@ void permissions_put(struct api_req *r)
 /* Parses the tested permission as the narrowest rule that grants it. Returns an error or NULL. */
 static const char *parse_permission(struct api_req *r, struct acl_rule *out)
 {
-    struct slice resource = none;
-    struct slice access = none;
-    *out = (struct acl_rule){.access = ACL_READ};
-    (void)api_param(r, "resource", &resource);
-    (void)api_param(r, "access", &access); /* optional, like the name */
-    (void)api_param(r, "name", &out->name);
+    const struct slice resource = api_value(r, "resource");
+    const struct slice access = api_value(r, "access");
+    *out = (struct acl_rule){.name = api_value(r, "name"), .access = ACL_READ};
     while (!slice_is(resource, acl_resource_name(out->resource))) {
         if (++out->resource == ACL_RESOURCES) {
             return "Missing or invalid ?resource: use a resource type such as key, service, node, "

@@ -153,8 +153,7 @@ void deregistered_put(struct api_req *r, struct json *j, struct slice service)
 {
     const struct instance *found;
     const unsigned n = find_instances(r, service, request_time_ms(r) - WINDOW_MS, &found);
-    json_key(j, "Gone");
-    json_arr(j);
+    json_arr_member(j, "Gone");
     for (unsigned i = 0; i < n && i < SHOWN_MAX; i++) {
         json_obj(j);
         json_put_str(j, "ID", found[i].id);

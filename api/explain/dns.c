@@ -89,9 +89,9 @@ static const char *compare_with_dns(struct api_req *r,
 
 static void resolve_test_query(struct api_req *r)
 {
-    struct api_dns_query query = {.acl = r->acl};
-    (void)api_param(r, "type", &query.type); /* optional */
-    if (!api_param(r, "name", &query.name) || query.name.len == 0) {
+    struct api_dns_query query = {
+        .name = api_value(r, "name"), .type = api_value(r, "type"), .acl = r->acl};
+    if (query.name.len == 0) {
         api_reply_error(r, 400, "Missing ?name: specify the DNS name to query");
         return;
     }

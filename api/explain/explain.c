@@ -39,19 +39,21 @@ static bool select_gateway(struct explain *x, struct slice name)
 /* Returns an error text, or NULL. */
 static const char *parse_explain_query(struct api_req *r, struct explain *x)
 {
-    struct slice value;
-    *x = (struct explain){.r = r, .format = SLICE_LIT("nginx")};
-    if (!api_param(r, "service", &x->service) || x->service.len == 0) {
+    const struct slice as = api_value(r, "as");
+    const struct slice gateway = api_value(r, "gateway");
+    *x = (struct explain){.r = r,
+                          .service = api_value(r, "service"),
+                          .tag = api_value(r, "tag"),
+                          .format = SLICE_LIT("nginx")};
+    if (x->service.len == 0) {
         return "Missing ?service: specify the name of the service";
     }
-    (void)api_param(r, "tag", &x->tag); /* optional */
-    while (api_param(r, "as", &value) && value.len > 0 &&
-           !slice_is(value, interface_names[x->interface])) {
+    while (as.len > 0 && !slice_is(as, interface_names[x->interface])) {
         if (x->interface++ == EXPLAIN_GATEWAY) {
             return "Invalid value for ?as: must be http, dns or gateway";
         }
     }
-    if (api_param(r, "gateway", &value) && value.len > 0 && !select_gateway(x, value)) {
+    if (gateway.len > 0 && !select_gateway(x, gateway)) {
         return "Invalid value for ?gateway: must be the name of a gateway that has reported, or a "
                "format of /v1/routes/render/";
     }
@@ -59,8 +61,7 @@ static const char *parse_explain_query(struct api_req *r, struct explain *x)
     return error != NULL ? error : route_render_fault(r);
 }
 
-/* Loads the token @accessor, or for DNS the server's token. Returns false if @accessor is unknown.
- */
+/* Loads the token @accessor, or for DNS the server's. Returns false if @accessor is unknown. */
 static bool load_token(struct explain *x, struct slice accessor)
 {
     struct api_req *r = x->r;
@@ -82,8 +83,7 @@ static bool load_token(struct explain *x, struct slice accessor)
 void explain_find(struct api_req *r, struct api_resource *res)
 {
     struct explain *x = r->user = api_alloc(r, sizeof *x);
-    struct slice accessor = none;
-    (void)api_param(r, "accessor", &accessor); /* optional */
+    const struct slice accessor = api_value(r, "accessor");
     if (!handler_params_ok(res, parse_explain_query(r, x)) ||
         !api_find_allowed(res, api_denial(r, ACL_SERVICE, x->service, ACL_READ)) ||
         (accessor.len > 0 && !api_find_allowed(res, api_denial(r, ACL_ACL, none, ACL_READ)))) {
@@ -126,11 +126,6 @@ struct summary {
     unsigned n_tags;
 };
 
-static int compare_tag_names(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 static int compare_rows(const void *a, const void *b)
 {
     const struct row *x = a;
@@ -147,9 +142,9 @@ static void collect_tags(struct summary *out, struct reg_list tags)
     struct slice tag;
     for (struct rd it = reg_list_iter(tags);
          out->n_tags < TAGS_SHOWN && reg_list_next(&it, &tag);) {
-        if (bsearch(&tag, out->tags, out->n_tags, sizeof tag, compare_tag_names) == NULL) {
+        if (bsearch(&tag, out->tags, out->n_tags, sizeof tag, slice_order) == NULL) {
             out->tags[out->n_tags++] = tag;
-            qsort(out->tags, out->n_tags, sizeof tag, compare_tag_names);
+            qsort(out->tags, out->n_tags, sizeof tag, slice_order);
         }
     }
 }
@@ -198,8 +193,7 @@ static void put_stages(const struct explain *x,
         [STAGE_ROUTE] = {"usable route", "no usable route", gateway},
         [STAGE_GATEWAY] = {"gateways updated", "gateway out of date", gateway},
     };
-    json_key(j, "Stages");
-    json_arr(j);
+    json_arr_member(j, "Stages");
     for (int i = 0; i < STAGE_RETURNED; i++) {
         positions[i + 1] = positions[i] + stages[i].applies;
         if (stages[i].applies) {
@@ -316,17 +310,11 @@ void explain_render(struct api_req *r, struct buf *out)
     json_put_u64(&j, "Total", summary.passed[STAGE_REGISTERED]);
     json_put_cstr(&j, "Ask", query_command(x));
     json_put_str(&j, "Note", x->interface == EXPLAIN_DNS ? dns_note(x, &summary) : none);
-    json_key(&j, "Tags");
-    json_arr(&j);
-    for (unsigned i = 0; i < summary.n_tags; i++) {
-        json_str(&j, summary.tags[i]);
-    }
-    json_arr_end(&j);
+    json_put_strs(&j, "Tags", summary.tags, summary.n_tags);
     /* Without this list, a response that lacks deregistered instances would look complete. */
     deregistered_put(r, &j, x->service);
     put_stages(x, &j, &summary, positions);
-    json_key(&j, "Instances");
-    json_arr(&j);
+    json_arr_member(&j, "Instances");
     const struct row *rows = (const void *)summary.rows->p;
     for (size_t i = 0; i < summary.rows->len / sizeof *rows && i < x->limit && buf_ok(out); i++) {
         struct reg_service s;

@@ -11,9 +11,6 @@
 #include "registry/catalog/condition.h"
 #include "registry/routes/route.h"
 
-/* The arguments for "%.*s". */
-#define SLICE_ARGS(s) (int)(s).len, (s).len > 0 ? (s).p : ""
-
 enum explain_interface { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
 
 /* The conditions that an instance must meet, in order. Each interface has some of them. */

@@ -68,7 +68,7 @@ static void suggest_service(struct api_req *r, const char *name, struct buf *tex
         similar.best = NULL;
         suggest_try(&similar, memcpy(word, s.name.p, s.name.len));
         if (similar.best != NULL ||
-            (best.len == 0 && search_term_occurs(s.name, slice_str(name)))) {
+            (best.len == 0 && search_term_find(s.name, slice_str(name)) != NULL)) {
             best = s.name;
         }
     }

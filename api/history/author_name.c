@@ -92,22 +92,14 @@ bool author_matches(struct slice name, struct slice term)
     return found;
 }
 
-static void author_put_text(struct json *j, const char *key, struct slice s)
-{
-    if (s.len > 0) {
-        json_put_str(j, key, s);
-    }
-}
-
 void author_write(struct api_req *r, const struct reg_author *by, struct json *j)
 {
     struct slice note = by->note;
-    if (undo_note_strip(&note)) {
-        json_put_bool(j, "Undo", true);
-    }
-    author_put_text(j, "By", author_name(r, by));
-    author_put_text(j, "Address", by->address);
-    author_put_text(j, "Accessor", author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
-    author_put_text(j, "Server", visible_node(r, by->server));
-    author_put_text(j, "Note", note);
+    json_put_optional_bool(j, "Undo", undo_note_strip(&note));
+    json_put_optional_str(j, "By", author_name(r, by));
+    json_put_optional_str(j, "Address", by->address);
+    json_put_optional_str(j, "Accessor",
+                          author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
+    json_put_optional_str(j, "Server", visible_node(r, by->server));
+    json_put_optional_str(j, "Note", note);
 }

@@ -1,7 +1,7 @@
 /* x/change: the time of the previous or next health change, for stepping through history. */
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/listing.h"
+#include "base/text/json.h"
 #include "base/text/moment.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
@@ -15,23 +15,16 @@ enum {
 /* Return ?dir, or 0 if it is neither -1 nor 1. */
 static int parse_direction(const struct api_req *r)
 {
-    const struct slice dir = listing_param(r, "dir");
+    const struct slice dir = api_value(r, "dir");
     return slice_is(dir, "-1") ? -1 : slice_is(dir, "1") ? 1 : 0;
-}
-
-static bool parse_start(struct api_req *r, int64_t *ms)
-{
-    *ms = request_time_ms(r);
-    return request_time_param(r, "from", ms);
 }
 
 void console_change_find(struct api_req *r, struct api_resource *res)
 {
     int64_t ms;
     res->index = reg_read_index(r->reader);
-    res->private_body = true;
-    res->is_long = true;
-    if (parse_direction(r) == 0 || !parse_start(r, &ms)) {
+    res->private_body = res->is_long = true;
+    if (parse_direction(r) == 0 || !request_time_param(r, "from", &ms)) {
         res->status = 400;
         res->error =
             "Invalid value for ?dir or ?from: ?dir must be -1 or 1, and ?from must "
@@ -73,14 +66,15 @@ void console_change_render(struct api_req *r, struct buf *out)
 {
     /* The request's reader can be historical, and then does not see later changes. */
     struct reg_reader *rd;
-    int64_t from_ms;
-    if (!parse_start(r, &from_ms) || reg_reader_open(r->server->store, NULL, NULL, &rd) != 0) {
+    int64_t from_ms = request_time_ms(r);
+    if (!request_time_param(r, "from", &from_ms) ||
+        reg_reader_open(r->server->store, NULL, NULL, &rd) != 0) {
         out->failed = true;
         return;
     }
     reg_read_begin(rd);
     (void)reg_read_as(rd, r->acl);
-    const int64_t ms = next_change(rd, parse_direction(r), from_ms, listing_param(r, "service"));
+    const int64_t ms = next_change(rd, parse_direction(r), from_ms, api_value(r, "service"));
     reg_read_end(rd);
     reg_reader_close(rd);
     struct json j = json_to(out);

@@ -1,6 +1,7 @@
 /* Formats events as text and JSON. Pure. */
 #include "api/history/event.h"
 
+#include "api/json/render.h"
 #include "base/duration.h"
 
 /* `Kind` has only the values that released clients know. `Type` is more specific. */
@@ -174,13 +175,6 @@ static void event_add_reason(struct buf *out, const struct event *e)
     buf_add_slice(out, e->reason);
 }
 
-static void event_put_text(struct json *j, const char *key, struct slice text)
-{
-    if (text.len > 0) {
-        json_put_str(j, key, text);
-    }
-}
-
 static void put_state(struct json *j, const char *key, enum reg_state state)
 {
     if (state != REG_STATES) {
@@ -202,24 +196,18 @@ static void put_texts(struct json *j, const struct event *e)
     const bool has_summary = buf_ok(&text);
     buf_reset(&text);
     event_add_reason(&text, e);
-    event_put_text(j, "Why", buf_slice(&text));
+    json_put_optional_str(j, "Why", buf_slice(&text));
     j->b->failed = j->b->failed || !has_summary || !buf_ok(&text);
     buf_fini(&text);
 }
 
 static void put_outage(struct json *j, const struct event *e)
 {
-    struct rd missing = reg_list_iter(e->missing);
-    struct slice name;
     json_put_ms(j, "Start", e->start_ms);
     json_put_u64(j, "DurationMs", e->duration_ms);
     if (e->type == EVENT_QUORUM) {
         json_key(j, "Missing");
-        json_arr(j);
-        while (reg_list_next(&missing, &name)) {
-            json_str(j, name);
-        }
-        json_arr_end(j);
+        render_strings(j, e->missing);
     }
 }
 
@@ -233,24 +221,20 @@ void event_write(struct json *j, const struct event *e)
     }
     json_put_cstr(j, "Kind", type_names[e->type].kind);
     json_put_cstr(j, "Type", type_names[e->type].type);
-    event_put_text(j, "Service", e->service);
-    event_put_text(j, "Instance", e->instance);
-    event_put_text(j, "Node", e->node);
-    event_put_text(j, "PreviousNode", e->previous_node);
+    json_put_optional_str(j, "Service", e->service);
+    json_put_optional_str(j, "Instance", e->instance);
+    json_put_optional_str(j, "Node", e->node);
+    json_put_optional_str(j, "PreviousNode", e->previous_node);
     put_state(j, "From", e->from);
     put_state(j, "To", e->to);
     put_texts(j, e);
     if (!slice_eq(e->short_reason, e->reason)) {
-        event_put_text(j, "ShortWhy", e->short_reason);
+        json_put_optional_str(j, "ShortWhy", e->short_reason);
     }
-    event_put_text(j, "By", e->author);
-    event_put_text(j, "Server", e->server);
+    json_put_optional_str(j, "By", e->author);
+    json_put_optional_str(j, "Server", e->server);
     if (e->type == EVENT_KEY) {
-        json_key(j, "Go");
-        json_arr(j);
-        json_cstr(j, "keys");
-        json_str(j, e->key);
-        json_arr_end(j);
+        json_put_strs(j, "Go", (const struct slice[]){SLICE_LIT("keys"), e->key}, 2);
     }
     if (e->moved > 0) {
         json_put_u64(j, "Moved", e->moved);
@@ -258,12 +242,8 @@ void event_write(struct json *j, const struct event *e)
     if (e->start_ms != 0) {
         put_outage(j, e);
     }
-    if (e->is_approximate) {
-        json_put_bool(j, "Approximate", true);
-    }
-    if (e->is_undo) {
-        json_put_bool(j, "Undo", true);
-    }
+    json_put_optional_bool(j, "Approximate", e->is_approximate);
+    json_put_optional_bool(j, "Undo", e->is_undo);
     json_put_u64(j, "Count", e->count);
     json_obj_end(j);
 }

@@ -11,13 +11,12 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/hash_map.h"
 
 enum {
     MERGE_GAP_MS = 4 * 60 * 1000, /* the longest time between two merged changes */
     MERGE_CANDIDATES = 8,         /* the last events of the list that a change can join */
     MEMBERS_NAMED = 3,
-    SUBJECT_SLOTS = 1 << 16,
-    SUBJECTS_MAX = SUBJECT_SLOTS / 8 * 7, /* further subjects are not checked for repetition */
 };
 
 struct slot {
@@ -33,9 +32,8 @@ struct event_list {
     unsigned limit;
     bool lists_keys;
     bool failed;
-    struct slot deletion; /* the keys that the current command deletes, if the count is not 0 */
-    unsigned n_subjects;
-    uint64_t subjects[SUBJECT_SLOTS]; /* hash set of (slot, subject); 0 is free */
+    struct slot deletion;     /* the keys that the current command deletes, if the count is not 0 */
+    struct hash_map subjects; /* the set of (slot, subject) */
     struct slot slots[];
 };
 
@@ -55,6 +53,7 @@ void event_list_free(struct event_list *list)
         free(list->slots[i].texts);
     }
     free(list->deletion.texts);
+    hash_map_fini(&list->subjects);
     free(list);
 }
 
@@ -88,17 +87,7 @@ static void slot_store(struct event_list *list, struct slot *slot, struct event 
 /* Records that @slot contains @subject. Returns false if it already did. */
 static bool slot_add_subject(struct event_list *list, const struct slot *slot, uint64_t subject)
 {
-    const uint64_t hash = hash64_mix(subject ^ hash64_mix((uint64_t)(slot - list->slots))) | 1;
-    size_t i = (hash >> 1) % SUBJECT_SLOTS;
-    while (list->subjects[i] != 0 && list->subjects[i] != hash) {
-        i = (i + 1) % SUBJECT_SLOTS;
-    }
-    const bool is_new = list->subjects[i] == 0;
-    if (is_new && list->n_subjects < SUBJECTS_MAX) {
-        list->subjects[i] = hash;
-        list->n_subjects++;
-    }
-    return is_new;
+    return hash_map_put(&list->subjects, subject ^ hash64_mix((uint64_t)(slot - list->slots)), 0);
 }
 
 /* Adds the instance of @e to the first few that the event of @slot names. */
@@ -399,5 +388,5 @@ void event_list_write(struct event_list *list, struct buf *out)
         event_write(&j, &list->slots[i].event);
     }
     json_arr_end(&j);
-    out->failed = out->failed || list->failed;
+    out->failed = out->failed || list->failed || list->subjects.failed;
 }

@@ -8,11 +8,6 @@
 #include "api/history/revision.h"
 #include "base/hash.h"
 
-static uint64_t hash_pair(struct slice a, struct slice b)
-{
-    return hash64(hash64_step(hash64(HASH64_INIT, a), 0), b);
-}
-
 /* A cluster-owned instance keeps its identity when it moves to another server. */
 static void set_instance(struct event *e, const struct reg_service *s)
 {
@@ -20,16 +15,15 @@ static void set_instance(struct event *e, const struct reg_service *s)
     e->service = s->name;
     e->instance = s->id;
     e->node = s->node;
-    e->subject = hash_pair(is_cluster_owned ? s->address : s->node, s->id);
+    e->subject = hash64_pair(is_cluster_owned ? s->address : s->node, s->id);
     e->shows_node = !is_cluster_owned && slice_eq(s->id, s->name);
 }
 
-static struct reg_condition condition_of(const struct event_source *source,
-                                         const struct reg_service *s)
+static enum reg_state state_of(const struct event_source *source, const struct reg_service *s)
 {
     struct reg_condition condition;
     reg_condition(source->r->reader, s, &condition);
-    return condition;
+    return condition.state;
 }
 
 /* Returns the number of instances of the requested service on @node, and the first in @first. */
@@ -55,10 +49,11 @@ static bool set_transition(const struct event_source *source,
                            const struct reg_service *s,
                            struct event *e)
 {
-    const struct reg_condition after = condition_of(source, s);
+    struct reg_condition after;
+    reg_condition(source->r->reader, s, &after);
     reg_changelog_read_before(source->log);
     set_instance(e, s);
-    e->from = condition_of(source, s).state;
+    e->from = state_of(source, s);
     e->to = after.state;
     e->reason = after.why;
     if (after.why.len > 0) {
@@ -82,7 +77,7 @@ static bool event_of_node_check(const struct event_source *source,
         return changed;
     }
     e->node = node;
-    e->subject = hash_pair(node, SLICE_LIT(""));
+    e->subject = hash64_pair(node, SLICE_LIT(""));
     e->from = c->existed ? reg_state_of_check(&c->before.check) : REG_IS_PASSING;
     e->to = c->exists ? reg_state_of_check(&c->after.check) : REG_IS_PASSING;
     if (c->exists) {
@@ -148,7 +143,7 @@ static bool event_of_registration(const struct event_source *source,
     set_instance(e, s);
     reg_changelog_read_after(source->log);
     e->from = c->existed ? REG_STATES : REG_IS_AWAY;
-    e->to = condition_of(source, s).state;
+    e->to = state_of(source, s);
     return true;
 }
 
@@ -171,7 +166,7 @@ static bool event_of_deregistration(const struct event_source *source,
     e->type = EVENT_DEREGISTERED;
     set_instance(e, s);
     e->reason = slice_str(deregistered_cause_texts[cause]);
-    e->from = condition_of(source, s).state;
+    e->from = state_of(source, s);
     e->to = REG_IS_AWAY;
     return true;
 }

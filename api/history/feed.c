@@ -12,7 +12,6 @@
 #include <stdlib.h>
 
 #include "api/console/handlers.h"
-#include "api/console/listing.h"
 #include "api/endpoints/common.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/service_names.h"
@@ -284,14 +283,14 @@ static bool can_resume(struct api_req *r, uint64_t index)
 static bool parse_from(struct api_req *r, uint64_t *from)
 {
     const struct slice header = api_header(r, "Last-Event-ID");
-    const struct slice text = header.len > 0 ? header : listing_param(r, "from");
+    const struct slice text = header.len > 0 ? header : api_value(r, "from");
     *from = 0;
     return text.len == 0 || handler_uint(text, from);
 }
 
 static bool parse_format(struct api_req *r, bool *as_events)
 {
-    const struct slice as = listing_param(r, "as");
+    const struct slice as = api_value(r, "as");
     const struct slice accept = api_header(r, "Accept");
     const struct slice type = SLICE_LIT("text/event-stream");
     *as_events = slice_is(as, "events") || (as.len == 0 && accept.len > 0 &&
@@ -314,7 +313,7 @@ static const char *find_denial(struct api_req *r, const struct feed_query *q)
 
 static void feed_subscribe(struct api_req *r)
 {
-    struct feed_query q = {.service = listing_param(r, "service")};
+    struct feed_query q = {.service = api_value(r, "service")};
     uint64_t from;
     q.keys = api_param(r, "key", &q.prefix);
     q.catalog = q.service.len == 0 && !q.keys;

@@ -9,6 +9,7 @@
 #include "api/endpoints/key_listing.h"
 #include "base/list.h"
 #include "registry/catalog/condition.h"
+#include "registry/history/changelog.h"
 
 struct feed_query {
     bool as_events;       /* server-sent events instead of JSON lines */
@@ -38,19 +39,17 @@ void feed_add(struct feed_target *t, const struct buf *object);
 /* Ends a change with @index, on a line of its own if no line is open. */
 void feed_end(struct feed_target *t, uint64_t index);
 
-/* These replace the content of @b with an object that lacks its closing brace. A NULL @condition
- * or a false @exists gives the object's deletion. */
-void feed_format_instance(struct buf *b,
-                          struct reg_reader *rd,
-                          const struct reg_service *s,
-                          const struct reg_condition *condition);
-void feed_format_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n, bool exists);
-void feed_format_key(struct buf *b, const struct reg_kv *kv, bool exists);
-
-/* These return true if the query of @t selects the object and its permissions allow it. */
-bool feed_wants_instance(const struct feed_target *t, const struct reg_service *s);
-bool feed_wants_node(const struct feed_target *t, struct slice name);
-bool feed_wants_key(const struct feed_target *t, struct slice key);
+/* The state or the deletion of an instance, node or key. Checks are part of those objects. */
+struct feed_object {
+    enum reg_kind kind;
+    const struct reg_record *record;
+    bool exists;
+};
+/* Returns true if the query of @t selects @o and its permissions allow it. */
+bool feed_wants(const struct feed_target *t, struct feed_object o);
+/* Replaces the content of @b with @o, without its closing brace. Returns the health of an instance
+ * or node that exists, and otherwise zeros. */
+struct reg_condition feed_format(struct buf *b, struct reg_reader *rd, struct feed_object o);
 
 /* Writes a reset and the whole state to @t. @rd must be filtered by t->acl. */
 void feed_write_state(struct feed_target *t, struct reg_reader *rd);

@@ -2,22 +2,20 @@
  * state that it had after its change. */
 #include "api/history/feed.h"
 #include "base/hash.h"
+#include "base/hash_map.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/service_names.h"
-#include "registry/history/changelog.h"
 #include "registry/snapshot/snapshot.h"
-
-enum { WRITTEN_MAX = 32 }; /* further objects of a command can be repeated, which is harmless */
 
 struct feed_writer {
     struct list *targets;
     struct reg_reader *rd;
     struct buf object;
-    /* The current command: */
+    unsigned rows_max; /* for one command */
+                       /* The current command: */
     uint64_t index;
     unsigned rows;
-    uint64_t written[WRITTEN_MAX]; /* hashes of its instances and nodes */
-    unsigned n_written;
+    struct hash_map written; /* the set of its instances and nodes */
 };
 
 static struct feed_target *feed_writer_target_of(struct list *link)
@@ -35,117 +33,68 @@ static bool end_command(struct feed_writer *w)
         }
         has_space = has_space && !feed_writer_target_of(l)->is_full;
     }
-    w->rows = w->n_written = 0;
+    w->rows = 0;
+    hash_map_clear(&w->written);
     return has_space;
 }
 
-/* Returns true the first time that the command writes this instance, or node if @id is empty. */
-static bool feed_writer_is_first_write(struct feed_writer *w, struct slice node, struct slice id)
-{
-    const uint64_t hash = hash64(hash64_step(hash64(HASH64_INIT, node), 0), id);
-    for (unsigned i = 0; i < w->n_written; i++) {
-        if (w->written[i] == hash) {
-            return false;
-        }
-    }
-    if (w->n_written < WRITTEN_MAX) {
-        w->written[w->n_written++] = hash;
-    }
-    return true;
-}
-
 /* Writes a line for @t alone, based only on the checks that it can read. */
-static void write_filtered_instance(struct feed_writer *w,
-                                    struct feed_target *t,
-                                    const struct reg_service *s)
+static void write_filtered(struct feed_writer *w, struct feed_target *t, struct feed_object o)
 {
     struct buf object = BUF_INIT;
-    struct reg_condition condition;
     const struct acl *previous = reg_read_as(w->rd, t->acl);
-    reg_condition(w->rd, s, &condition);
-    feed_format_instance(&object, w->rd, s, &condition);
+    (void)feed_format(&object, w->rd, o);
     (void)reg_read_as(w->rd, previous);
     feed_add(t, &object);
     buf_fini(&object);
 }
 
-static void write_instance(struct feed_writer *w, const struct reg_service *s, bool exists)
+static void write_object(struct feed_writer *w, struct feed_object o)
 {
     struct reg_condition condition = {.checked = false};
     buf_reset(&w->object);
     for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
         struct feed_target *t = feed_writer_target_of(l);
-        if (!feed_wants_instance(t, s)) {
+        if (!feed_wants(t, o)) {
             continue;
         }
         if (w->object.len == 0) {
-            if (exists) {
-                reg_condition(w->rd, s, &condition);
-            }
-            feed_format_instance(&w->object, w->rd, s, exists ? &condition : NULL);
+            condition = feed_format(&w->object, w->rd, o);
         }
         /* A check keeps its service name when another service reuses the instance ID. */
         if (condition.checked && !reg_check_is_visible(t->acl, &condition.by)) {
-            write_filtered_instance(w, t, s);
+            write_filtered(w, t, o);
         } else {
             feed_add(t, &w->object);
         }
     }
 }
 
-static void write_node(struct feed_writer *w, const struct reg_node *node, bool exists)
-{
-    buf_reset(&w->object);
-    for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
-        if (feed_wants_node(feed_writer_target_of(l), node->name)) {
-            if (w->object.len == 0) {
-                feed_format_node(&w->object, w->rd, node, exists);
-            }
-            feed_add(feed_writer_target_of(l), &w->object);
-        }
-    }
-}
-
-static void write_key(struct feed_writer *w, const struct reg_kv *kv, bool exists)
-{
-    buf_reset(&w->object);
-    for (struct list *l = w->targets->next; l != w->targets; l = l->next) {
-        if (feed_wants_key(feed_writer_target_of(l), kv->key)) {
-            if (w->object.len == 0) {
-                feed_format_key(&w->object, kv, exists);
-            }
-            feed_add(feed_writer_target_of(l), &w->object);
-        }
-    }
-}
-
-/* Writes the instance @id of @node, or the node itself if @id is empty, if it exists. */
+/* Writes the instance @id of @node, or the node itself if @id is empty, once for each command. */
 static void write_current(struct feed_writer *w, struct slice node, struct slice id)
 {
     struct reg_record record;
-    if (!feed_writer_is_first_write(w, node, id)) {
-        return;
-    }
-    if (id.len > 0 && reg_service_find(w->rd, node, id, &record.service)) {
-        write_instance(w, &record.service, true);
-    } else if (id.len == 0 && reg_node_find(w->rd, node, &record.node)) {
-        write_node(w, &record.node, true);
+    if (hash_map_put(&w->written, hash64_pair(node, id), 0) &&
+        (id.len > 0 ? reg_service_find(w->rd, node, id, &record.service)
+                    : reg_node_find(w->rd, node, &record.node))) {
+        write_object(
+            w, (struct feed_object){id.len > 0 ? REG_KIND_SERVICE : REG_KIND_NODE, &record, true});
     }
 }
 
 /* Writes the instances of a node that a change of its address, or else of its @check, affects. */
 static void write_node_instances(struct feed_writer *w,
                                  struct slice node,
-                                 const struct reg_check *check,
-                                 unsigned rows_max)
+                                 const struct reg_check *check)
 {
     struct reg_iter it;
-    struct reg_service s;
+    struct reg_record record;
+    const struct reg_service *s = &record.service;
     const bool is_liveness = check != NULL && slice_is(check->check_id, "serfHealth");
     reg_node_services(w->rd, &it, node);
-    while (reg_node_services_next(&it, &s) && ++w->rows <= rows_max) {
-        if (check == NULL ? s.address.len == 0 : is_liveness || s.origin != REG_ORIGIN_CLUSTER) {
-            write_instance(w, &s, true);
+    while (reg_node_services_next(&it, &record.service) && ++w->rows <= w->rows_max) {
+        if (check == NULL ? s->address.len == 0 : is_liveness || s->origin != REG_ORIGIN_CLUSTER) {
+            write_object(w, (struct feed_object){REG_KIND_SERVICE, &record, true});
         }
     }
     reg_iter_end(&it);
@@ -160,48 +109,48 @@ static bool has_same_effect(const struct reg_check *a, const struct reg_check *b
            (state == REG_IS_PASSING || slice_eq(reg_check_line(a), reg_check_line(b)));
 }
 
-static void feed_writer_write_check(struct feed_writer *w,
-                                    const struct reg_check *check,
-                                    unsigned rows_max)
+static void feed_writer_write_check(struct feed_writer *w, const struct reg_check *check)
 {
     write_current(w, check->node, check->service_id);
     if (check->service_id.len == 0) {
-        write_node_instances(w, check->node, check, rows_max);
+        write_node_instances(w, check->node, check);
     }
 }
 
-static void write_change(struct feed_writer *w, const struct reg_change *c, unsigned rows_max)
+static void write_change(struct feed_writer *w, const struct reg_change *c)
 {
     const struct reg_record *before = &c->before;
     const struct reg_record *last = c->exists ? &c->after : before;
     const bool is_update = c->existed && c->exists;
+    /* An instance that changes its service is deleted from the old one. */
+    if (c->kind != REG_KIND_CHECK &&
+        (!c->exists || (is_update && c->kind == REG_KIND_SERVICE &&
+                        !slice_ieq(before->service.name, last->service.name)))) {
+        write_object(w, (struct feed_object){c->kind, before, false});
+    }
+    if (c->kind != REG_KIND_CHECK && !c->exists) {
+        return;
+    }
     switch (c->kind) {
         case REG_KIND_NODE:
-            if (!c->exists || feed_writer_is_first_write(w, last->node.name, SLICE_LIT(""))) {
-                write_node(w, &last->node, c->exists);
-            }
+            write_current(w, last->node.name, SLICE_LIT(""));
             if (is_update && !slice_eq(before->node.address, last->node.address)) {
-                write_node_instances(w, last->node.name, NULL, rows_max);
+                write_node_instances(w, last->node.name, NULL);
             }
             break;
         case REG_KIND_SERVICE:
-            if (!c->exists || (is_update && !slice_ieq(before->service.name, last->service.name))) {
-                write_instance(w, &before->service, false);
-            }
-            if (c->exists) {
-                write_current(w, last->service.node, last->service.id);
-            }
+            write_current(w, last->service.node, last->service.id);
             break;
         case REG_KIND_CHECK:
             if (is_update && !slice_eq(before->check.service_id, last->check.service_id)) {
-                feed_writer_write_check(w, &before->check, rows_max);
+                feed_writer_write_check(w, &before->check);
             }
             if (!is_update || !has_same_effect(&before->check, &last->check)) {
-                feed_writer_write_check(w, &last->check, rows_max);
+                feed_writer_write_check(w, &last->check);
             }
             break;
         case REG_KIND_KV:
-            write_key(w, &last->kv, c->exists);
+            write_object(w, (struct feed_object){REG_KIND_KV, last, true});
             break;
     }
 }
@@ -229,7 +178,8 @@ int feed_write_changes(struct list *targets,
                        struct feed_limits limits,
                        uint64_t *upto)
 {
-    struct feed_writer w = {.targets = targets, .rd = rd, .object = BUF_INIT, .index = from};
+    struct feed_writer w = {
+        .targets = targets, .rd = rd, .rows_max = limits.command_rows, .index = from};
     struct reg_history history;
     struct reg_change c;
     uint64_t last = reg_read_index(rd);
@@ -251,14 +201,15 @@ int feed_write_changes(struct list *targets,
         w.index = c.index;
         w.rows++;
         reg_changelog_read_after(log);
-        write_change(&w, &c, limits.command_rows);
+        write_change(&w, &c);
     }
     reg_changelog_end(log);
-    buf_fini(&w.object);
-    if (w.rows > limits.command_rows) {
-        return E_TOOBIG;
+    const int rc = w.rows > limits.command_rows ? E_TOOBIG : 0;
+    if (rc == 0) {
+        (void)end_command(&w); /* nothing follows */
+        *upto = last;
     }
-    (void)end_command(&w); /* nothing follows */
-    *upto = last;
-    return 0;
+    buf_fini(&w.object);
+    hash_map_fini(&w.written);
+    return rc;
 }

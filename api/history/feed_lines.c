@@ -45,165 +45,133 @@ void feed_end(struct feed_target *t, uint64_t index)
     }
 }
 
-static struct json begin_object(struct buf *b, const char *kind)
+static void put_instance_fields(struct json *j, struct reg_reader *rd, const struct reg_service *s)
 {
-    buf_reset(b);
-    struct json j = json_to(b);
-    json_obj(&j);
-    json_put_cstr(&j, "Kind", kind);
-    return j;
-}
-
-static void put_condition(struct json *j, const struct reg_condition *condition)
-{
-    json_put_cstr(j, "State", reg_state_name(condition->state));
-    if (condition->why.len > 0) {
-        json_put_str(j, "Why", condition->why);
-    }
-}
-
-void feed_format_instance(struct buf *b,
-                          struct reg_reader *rd,
-                          const struct reg_service *s,
-                          const struct reg_condition *condition)
-{
-    struct json j = begin_object(b, "instance");
     struct reg_node node;
-    json_put_str(&j, "Service", s->name);
-    json_put_str(&j, "ID", s->id);
-    json_put_str(&j, "Node", s->node);
-    if (condition == NULL) {
-        json_put_bool(&j, "Gone", true);
-        return;
-    }
     const bool uses_node_address = s->address.len == 0 && reg_node_find(rd, s->node, &node);
-    json_put_str(&j, "Address", uses_node_address ? node.address : s->address);
-    json_put_i64(&j, "Port", s->port);
-    json_key(&j, "Tags");
-    render_strings(&j, s->tags);
-    json_key(&j, "Meta");
-    render_map(&j, s->meta);
-    json_key(&j, "Weights");
-    json_obj(&j);
-    json_put_i64(&j, "Passing", s->weight_passing);
-    json_put_i64(&j, "Warning", s->weight_warning);
-    json_obj_end(&j);
-    put_condition(&j, condition);
+    json_put_str(j, "Address", uses_node_address ? node.address : s->address);
+    json_put_i64(j, "Port", s->port);
+    json_key(j, "Tags");
+    render_strings(j, s->tags);
+    json_key(j, "Meta");
+    render_map(j, s->meta);
+    json_obj_member(j, "Weights");
+    json_put_i64(j, "Passing", s->weight_passing);
+    json_put_i64(j, "Warning", s->weight_warning);
+    json_obj_end(j);
 }
 
-void feed_format_node(struct buf *b, struct reg_reader *rd, const struct reg_node *n, bool exists)
+static void put_key_fields(struct json *j, const struct reg_kv *kv)
 {
-    struct json j = begin_object(b, "node");
-    struct reg_condition condition;
-    json_put_str(&j, "Node", n->name);
-    if (!exists) {
-        json_put_bool(&j, "Gone", true);
-        return;
-    }
-    json_put_str(&j, "Address", n->address);
-    json_key(&j, "Meta");
-    render_map(&j, n->meta);
-    reg_node_condition(rd, n->name, &condition);
-    put_condition(&j, &condition);
-}
-
-void feed_format_key(struct buf *b, const struct reg_kv *kv, bool exists)
-{
-    struct json j = begin_object(b, "key");
-    json_put_str(&j, "Key", kv->key);
-    if (!exists) {
-        json_put_bool(&j, "Gone", true);
-        return;
-    }
-    json_key(&j, "Value");
+    json_key(j, "Value");
     if (reg_kv_is_purged(kv)) {
-        json_nil(&j);
-        json_put_bool(&j, "Purged", true);
+        json_nil(j);
+        json_put_bool(j, "Purged", true);
     } else {
-        json_base64(&j, kv->value);
+        json_base64(j, kv->value);
     }
-    json_put_u64(&j, "Flags", kv->flags);
-    if (kv->session.len > 0) {
-        json_put_str(&j, "Session", kv->session);
-    }
+    json_put_u64(j, "Flags", kv->flags);
+    json_put_optional_str(j, "Session", kv->session);
 }
 
-bool feed_wants_instance(const struct feed_target *t, const struct reg_service *s)
+static void put_identity(struct json *j, struct feed_object o)
 {
-    const bool selected =
-        t->query.catalog || (t->query.service.len > 0 && slice_ieq(t->query.service, s->name));
-    return selected && reg_instance_is_visible(t->acl, s->name, s->node);
-}
-
-bool feed_wants_node(const struct feed_target *t, struct slice name)
-{
-    return t->query.catalog && acl_may(t->acl, ACL_NODE, name, ACL_READ);
-}
-
-bool feed_wants_key(const struct feed_target *t, struct slice key)
-{
-    return t->query.keys && slice_starts(key, t->query.prefix) &&
-           key_listing_includes(&t->listing, key);
-}
-
-static void write_nodes(struct feed_target *t, struct reg_reader *rd, struct buf *object)
-{
-    struct reg_iter it;
-    struct reg_node node;
-    reg_nodes(rd, &it);
-    while (reg_nodes_next(&it, &node)) {
-        feed_format_node(object, rd, &node, true);
-        feed_add(t, object);
-    }
-    reg_iter_end(&it);
-}
-
-static void write_instances(struct feed_target *t, struct reg_reader *rd, struct buf *object)
-{
-    struct reg_iter it;
-    struct reg_service s;
-    struct reg_condition condition;
-    if (t->query.catalog) {
-        reg_all_instances(rd, &it);
+    if (o.kind == REG_KIND_SERVICE) {
+        json_put_cstr(j, "Kind", "instance");
+        json_put_str(j, "Service", o.record->service.name);
+        json_put_str(j, "ID", o.record->service.id);
+        json_put_str(j, "Node", o.record->service.node);
+    } else if (o.kind == REG_KIND_NODE) {
+        json_put_cstr(j, "Kind", "node");
+        json_put_str(j, "Node", o.record->node.name);
     } else {
-        reg_instances(rd, &it, t->query.service);
+        json_put_cstr(j, "Kind", "key");
+        json_put_str(j, "Key", o.record->kv.key);
     }
-    while (reg_instances_next(&it, &s)) {
-        reg_condition(rd, &s, &condition);
-        feed_format_instance(object, rd, &s, &condition);
-        feed_add(t, object);
-    }
-    reg_iter_end(&it);
 }
 
-static void write_keys(struct feed_target *t, struct reg_reader *rd, struct buf *object)
+struct reg_condition feed_format(struct buf *b, struct reg_reader *rd, struct feed_object o)
 {
-    struct reg_iter it;
-    struct reg_kv kv;
-    reg_kvs(rd, &it, t->query.prefix, slice_of(NULL, 0));
-    while (reg_kvs_next(&it, &kv)) {
-        if (feed_wants_key(t, kv.key)) {
-            feed_format_key(object, &kv, true);
-            feed_add(t, object);
+    struct reg_condition condition = {.checked = false};
+    struct json j = json_to(b);
+    buf_reset(b);
+    json_obj(&j);
+    put_identity(&j, o);
+    if (!o.exists) {
+        json_put_bool(&j, "Gone", true);
+        return condition;
+    }
+    if (o.kind == REG_KIND_KV) {
+        put_key_fields(&j, &o.record->kv);
+        return condition;
+    }
+    if (o.kind == REG_KIND_SERVICE) {
+        put_instance_fields(&j, rd, &o.record->service);
+        reg_condition(rd, &o.record->service, &condition);
+    } else {
+        json_put_str(&j, "Address", o.record->node.address);
+        json_key(&j, "Meta");
+        render_map(&j, o.record->node.meta);
+        reg_node_condition(rd, o.record->node.name, &condition);
+    }
+    json_put_cstr(&j, "State", reg_state_name(condition.state));
+    json_put_optional_str(&j, "Why", condition.why);
+    return condition;
+}
+
+bool feed_wants(const struct feed_target *t, struct feed_object o)
+{
+    const struct feed_query *q = &t->query;
+    if (o.kind == REG_KIND_SERVICE) {
+        const struct reg_service *s = &o.record->service;
+        return (q->catalog || (q->service.len > 0 && slice_ieq(q->service, s->name))) &&
+               reg_instance_is_visible(t->acl, s->name, s->node);
+    }
+    if (o.kind == REG_KIND_NODE) {
+        return q->catalog && acl_may(t->acl, ACL_NODE, o.record->node.name, ACL_READ);
+    }
+    return q->keys && slice_starts(o.record->kv.key, q->prefix) &&
+           key_listing_includes(&t->listing, o.record->kv.key);
+}
+
+/* Writes the records of @kind that @it returns, and ends @it. */
+static void write_all(struct feed_target *t,
+                      struct reg_iter *it,
+                      enum reg_kind kind,
+                      struct buf *line)
+{
+    struct reg_record record;
+    const struct feed_object o = {kind, &record, true};
+    while (kind == REG_KIND_SERVICE ? reg_instances_next(it, &record.service)
+           : kind == REG_KIND_NODE  ? reg_nodes_next(it, &record.node)
+                                    : reg_kvs_next(it, &record.kv)) {
+        if (kind != REG_KIND_KV || feed_wants(t, o)) { /* the reader filters the others */
+            (void)feed_format(line, it->rd, o);
+            feed_add(t, line);
         }
     }
-    reg_iter_end(&it);
+    reg_iter_end(it);
 }
 
 void feed_write_state(struct feed_target *t, struct reg_reader *rd)
 {
-    struct buf object = BUF_INIT;
-    buf_add_str(&object, "{\"Reset\":true");
-    feed_add(t, &object);
+    struct buf line = BUF_INIT;
+    struct reg_iter it;
+    buf_add_str(&line, "{\"Reset\":true");
+    feed_add(t, &line);
     if (t->query.catalog) {
-        write_nodes(t, rd, &object);
-    }
-    if (t->query.catalog || t->query.service.len > 0) {
-        write_instances(t, rd, &object);
+        reg_nodes(rd, &it);
+        write_all(t, &it, REG_KIND_NODE, &line);
+        reg_all_instances(rd, &it);
+        write_all(t, &it, REG_KIND_SERVICE, &line);
+    } else if (t->query.service.len > 0) {
+        reg_instances(rd, &it, t->query.service);
+        write_all(t, &it, REG_KIND_SERVICE, &line);
     }
     if (t->query.keys) {
-        write_keys(t, rd, &object);
+        reg_kvs(rd, &it, t->query.prefix, slice_of(NULL, 0));
+        write_all(t, &it, REG_KIND_KV, &line);
     }
     close_line(t);
-    buf_fini(&object);
+    buf_fini(&line);
 }

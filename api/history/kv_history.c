@@ -1,5 +1,4 @@
 /* GET /v1/x/kv-history/KEY: the versions of a key, newest first, each with its author and note. */
-#include <sys/param.h>
 
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
@@ -9,23 +8,11 @@
 
 enum { VERSIONS_DEFAULT = 100, VERSIONS_MAX = 1000, RESPONSE_BYTES_MAX = 4 * 1024 * 1024 };
 
-/* Returns false if ?limit is invalid. */
-static bool parse_version_limit(const struct api_req *r, uint64_t *limit)
-{
-    struct slice text;
-    *limit = VERSIONS_DEFAULT;
-    const bool valid = !api_param(r, "limit", &text) || handler_uint(text, limit);
-    *limit = MIN(*limit, VERSIONS_MAX);
-    return valid;
-}
-
 void kv_history_find(struct api_req *r, struct api_resource *res)
 {
     uint64_t limit;
-    if (!parse_version_limit(r, &limit)) {
-        res->status = 400;
-        res->error = "Invalid value for ?limit: must be a number of versions";
-    } else if (api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_READ))) {
+    if (handler_params_ok(res, handler_limit(r, VERSIONS_DEFAULT, VERSIONS_MAX, &limit)) &&
+        api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_READ))) {
         handler_depend(r, res, REG_W_KEY, r->tail);
         res->is_long = limit > VERSIONS_DEFAULT;
     }
@@ -48,9 +35,7 @@ static void write_version(struct api_req *r, const struct reg_change *change, st
     if (change->exists) {
         json_put_u64(j, "Flags", change->after.kv.flags);
     }
-    if (purged) {
-        json_put_bool(j, "Purged", true);
-    }
+    json_put_optional_bool(j, "Purged", purged);
     json_obj_end(j);
 }
 
@@ -59,7 +44,7 @@ void kv_history_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     struct reg_change change;
     uint64_t limit;
-    (void)parse_version_limit(r, &limit); /* kv_history_find() has validated it */
+    (void)handler_limit(r, VERSIONS_DEFAULT, VERSIONS_MAX, &limit); /* it was validated */
     struct reg_changelog *log =
         reg_changelog_of(r->reader, REG_KIND_KV, r->tail, slice_of(NULL, 0));
     bool reached_creation = false;

@@ -132,13 +132,12 @@ static void on_planned(struct api_req *r, void *arg)
         reply_undo(r);
         return;
     }
-    struct buf *recovery = api_buf(r);
-    buf_printf(recovery,
-               "To finish, repeat the undo with -to=%" PRIu64
-               ". To return to the state before it, repeat it with -to=%" PRIu64
-               ". Both also revert concurrent writes, so check with -dry-run first.%c",
-               undo->target, undo->index, '\0');
-    undo->write.recovery = buf_ok(recovery) ? recovery->p : "";
+    undo->write.recovery =
+        handler_printf(r,
+                       "To finish, repeat the undo with -to=%" PRIu64
+                       ". To return to the state before it, repeat it with -to=%" PRIu64
+                       ". Both also revert concurrent writes, so check with -dry-run first.",
+                       undo->target, undo->index);
     undo->step_ops = api_alloc(r, (undo->recurse ? REG_TXN_OPS_MANY : 1) * sizeof *undo->step_ops);
     stepped_write_mark_undo(r);
     api_log_as(r, "Reverted keys", "key", r->tail);

@@ -25,13 +25,6 @@ static bool describe_field(struct buf *out,
     return true;
 }
 
-static struct slice version_of(const struct reg_service *s)
-{
-    struct slice v = slice_of(NULL, 0);
-    (void)reg_map_get(s->meta, "version", &v); /* it is optional */
-    return v;
-}
-
 static bool describe_number(struct buf *out, const char *field, int new_value, int old_value)
 {
     if (new_value != old_value) {
@@ -101,13 +94,13 @@ void revision_describe(struct buf *out,
                        const struct reg_service *before,
                        const struct reg_service *after)
 {
-    const struct slice version = version_of(after);
+    const struct slice version = reg_map_value(after->meta, "version");
     if (before == NULL) {
         buf_add_str(out, version.len > 0 ? "registered with version " : "registered");
         add_value(out, version);
         return;
     }
-    (void)(describe_field(out, "version", version, version_of(before)) ||
+    (void)(describe_field(out, "version", version, reg_map_value(before->meta, "version")) ||
            describe_field(out, "address", after->address, before->address) ||
            describe_number(out, "port", after->port, before->port) ||
            revision_describe_tags(out, before, after) ||

@@ -5,8 +5,8 @@
 #include "api/console/health/health_request.h"
 #include "api/console/health/intervals.h"
 #include "api/console/health/view.h"
-#include "api/console/listing.h"
 #include "api/endpoints/common.h"
+#include "base/text/json.h"
 
 enum {
     BUCKETS = 320,
@@ -31,7 +31,7 @@ struct histogram {
 
 static bool parse_range(struct api_req *r, struct histogram *h)
 {
-    const struct slice n = listing_param(r, "n");
+    const struct slice n = api_value(r, "n");
     h->n = BUCKETS;
     h->to_ms = request_time_ms(r);
     const bool valid = request_time_param(r, "to", &h->to_ms);
@@ -162,8 +162,7 @@ static void count_all(struct histogram *h, struct slice service)
 
 static void put_counts(struct json *j, const char *key, const uint32_t *counts, uint64_t n)
 {
-    json_key(j, key);
-    json_arr(j);
+    json_arr_member(j, key);
     for (uint64_t i = 0; i < n; i++) {
         json_u64(j, counts[i]);
     }
@@ -172,7 +171,7 @@ static void put_counts(struct json *j, const char *key, const uint32_t *counts, 
 
 void console_histogram_render(struct api_req *r, struct buf *out)
 {
-    const struct slice service = listing_param(r, "service");
+    const struct slice service = api_value(r, "service");
     struct histogram h = {.r = r, .first = BUCKETS_MAX};
     h.transitions = parse_range(r, &h) ? health_request_transitions(r, h.from_ms, service) : NULL;
     h.counted = h.transitions != NULL ? calloc(h.transitions->list.len + 1, sizeof(bool)) : NULL;

@@ -1,12 +1,12 @@
 /* Combines the view of a service with its flapping, consumers, routes and metadata. */
 #include "api/console/health/service_row.h"
 
+#include <search.h>
 #include <stdio.h>
 
 #include "api/console/consumers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/health/intervals.h"
-#include "api/console/listing.h"
 #include "api/console/search_terms.h"
 #include "registry/routes/route.h"
 
@@ -24,21 +24,15 @@ bool service_view(const struct api_req *r, struct slice name, struct view *v)
 
 struct slice service_meta(struct api_req *r, const struct view *v, const char *key)
 {
-    struct slice value = {NULL, 0};
     struct reg_service s;
-    if (reg_service_find(r->reader, health_instance_node(v->service, v->first),
-                         health_instance_id(v->service, v->first), &s)) {
-        (void)reg_map_get(s.meta, key, &value); /* optional */
-    }
-    return value;
+    const bool found = reg_service_find(r->reader, health_instance_node(v->service, v->first),
+                                        health_instance_id(v->service, v->first), &s);
+    return found ? reg_map_value(s.meta, key) : slice_of(NULL, 0);
 }
 
-static bool contains(const struct slice *tags, unsigned n, struct slice tag)
+static bool contains(const struct slice *tags, size_t n, struct slice tag)
 {
-    while (n > 0 && !slice_eq(tags[n - 1], tag)) {
-        n--;
-    }
-    return n > 0;
+    return lfind(&tag, tags, &n, sizeof tag, slice_order) != NULL;
 }
 
 struct reg_list service_matching_tags(struct api_req *r, struct slice name)
@@ -49,14 +43,14 @@ struct reg_list service_matching_tags(struct api_req *r, struct slice name)
     unsigned n = 0;
     struct reg_iter it;
     struct reg_service s;
-    search_terms_parse(&terms, listing_param(r, "q"));
+    search_terms_parse(&terms, api_value(r, "q"));
     reg_instances(r->reader, &it, name);
     while (terms.n > 0 && reg_instances_next(&it, &s)) {
         struct slice tag;
         for (struct rd list = reg_list_iter(s.tags); reg_list_next(&list, &tag);) {
             for (unsigned i = 0; i < terms.n; i++) {
-                if (found[i] < TAGS_PER_TERM && search_term_occurs(tag, terms.items[i].text) &&
-                    !contains(tags, n, tag)) {
+                if (found[i] < TAGS_PER_TERM &&
+                    search_term_find(tag, terms.items[i].text) != NULL && !contains(tags, n, tag)) {
                     found[i]++;
                     tags[n++] = tag;
                 }
@@ -112,12 +106,12 @@ bool service_is_unhealthy(struct api_req *r, const struct view *v, int64_t now_m
            (v->healthy == 0 || now_ms - health_instance_since(r->reader, v->decisive) > GRACE_MS);
 }
 
-unsigned service_routes(struct api_req *r, const struct view *v)
+unsigned service_routes(struct api_req *r, struct slice name)
 {
     struct reg_iter it;
     struct reg_route route;
     unsigned n = 0;
-    reg_routes(r->reader, &it, v->service->name);
+    reg_routes(r->reader, &it, name);
     while (reg_routes_next(&it, &route)) {
         n += !route.disabled;
     }
@@ -205,12 +199,7 @@ void service_put_members(struct api_req *r, struct json *j, const struct view *v
 
     const struct service_consumers consumers = service_consumers(r, v);
     json_put_u64(j, "Readers", consumers.count);
-    json_key(j, "ReaderNames");
-    json_arr(j);
-    for (unsigned i = 0; i < MIN(consumers.count, SERVICE_CONSUMERS_NAMED); i++) {
-        json_str(j, consumers.names[i]);
-    }
-    json_arr_end(j);
+    json_put_strs(j, "ReaderNames", consumers.names, MIN(consumers.count, SERVICE_CONSUMERS_NAMED));
     json_put_ms(j, "LastRead", consumers.last_ms);
-    json_put_u64(j, "Routes", service_routes(r, v));
+    json_put_u64(j, "Routes", service_routes(r, v->service->name));
 }

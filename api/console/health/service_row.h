@@ -22,7 +22,7 @@ struct slice service_meta(struct api_req *r, const struct view *v, const char *k
 /* Return a few tags of the service @name for each term of ?q= that they contain. */
 struct reg_list service_matching_tags(struct api_req *r, struct slice name);
 /* Return the number of enabled routes. */
-unsigned service_routes(struct api_req *r, const struct view *v);
+unsigned service_routes(struct api_req *r, struct slice name);
 
 enum { SERVICE_CONSUMERS_NAMED = 3 };
 struct service_consumers {

@@ -263,27 +263,20 @@ static uint64_t move_key(const struct transition *t)
  * service whose members changed. */
 static bool link_transitions(struct transitions *all)
 {
-    size_t keys = 0;
-    for (size_t i = 0; i < all->list.len; i++) {
-        keys += all->list.items[i].kind >= TRANSITION_REGISTERED ? 3 : 1;
-    }
-    if (!hash_index_init(&all->lookup, keys)) {
-        return false;
-    }
     for (uint32_t i = 0; i < all->list.len; i++) {
         struct transition *t = &all->list.items[i];
-        uint32_t previous;
-        t->older = hash_index_find(&all->lookup, t->subject, &previous) ? i - previous : 0;
-        hash_index_set(&all->lookup, t->subject, i);
+        const uint64_t *previous = hash_map_find(&all->lookup, t->subject);
+        t->older = previous != NULL ? i - (uint32_t)*previous : 0;
+        (void)hash_map_put(&all->lookup, t->subject, i);
         all->has_node_checks = all->has_node_checks || t->id_len == 0;
         if (t->kind >= TRANSITION_REGISTERED) {
-            hash_index_set(&all->lookup, ~t->service, i);
+            (void)hash_map_put(&all->lookup, ~t->service, i);
         }
         if (t->kind == TRANSITION_DEREGISTERED && t->cluster_owned) {
-            hash_index_set(&all->lookup, move_key(t), i);
+            (void)hash_map_put(&all->lookup, move_key(t), i);
         }
     }
-    return true;
+    return !all->lookup.failed;
 }
 
 static bool load_transitions(struct transitions *out,
@@ -345,13 +338,13 @@ void transitions_fini(struct transitions *all)
 {
     free_names(all->list.items, all->list.len);
     vector_fini(&all->list);
-    hash_index_fini(&all->lookup);
+    hash_map_fini(&all->lookup);
 }
 
 const struct transition *transitions_newest(const struct transitions *all, uint64_t subject)
 {
-    uint32_t i;
-    return hash_index_find(&all->lookup, subject, &i) ? &all->list.items[i] : NULL;
+    const uint64_t *i = hash_map_find(&all->lookup, subject);
+    return i != NULL ? &all->list.items[*i] : NULL;
 }
 
 bool transitions_change_members(const struct transitions *all, struct slice service)

@@ -10,7 +10,7 @@
 
 #include <pthread.h>
 
-#include "api/console/health/hash_index.h"
+#include "base/hash_map.h"
 #include "base/vector.h"
 #include "registry/catalog/condition.h"
 
@@ -44,7 +44,7 @@ struct transition {
 
 struct transitions {
     VECTOR(struct transition) list; /* oldest first */
-    struct hash_index lookup;
+    struct hash_map lookup;
     bool complete;    /* false if history or a limit cut off the start of the range */
     int64_t start_ms; /* if incomplete, the time from which the list has every transition */
     bool has_node_checks;

@@ -31,11 +31,6 @@ bool kong_takes_host(struct slice s)
     return route_address_is_valid(s) && (letter || route_address_is_ip(s));
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 static bool takes_host_of_route(struct slice host)
 {
     const size_t star = is_wild(host) ? 2 : 0; /* "*." */
@@ -77,7 +72,7 @@ static void find_hosts(struct rendering *g, struct kong_order *o)
     const unsigned n = buf_ok(b) ? (unsigned)(b->len / sizeof host) : 0;
     struct slice *all = (struct slice *)(void *)b->p;
     if (n > 0) {
-        qsort(all, n, sizeof *all, by_text);
+        qsort(all, n, sizeof *all, slice_order);
     }
     o->whole = distinct_hosts(g, all, n, false);
     o->wild = distinct_hosts(g, all, n, true);

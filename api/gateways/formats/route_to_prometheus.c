@@ -59,11 +59,6 @@ static void put_service(struct rendering *g, struct json *j, struct slice servic
     reg_iter_end(&it);
 }
 
-static int by_name(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 void route_to_prometheus(struct rendering *g, struct buf *out)
 {
     struct json j = json_to(out);
@@ -72,7 +67,7 @@ void route_to_prometheus(struct rendering *g, struct buf *out)
     for (unsigned i = 0; i < g->n_upstreams; i++) { /* a service may have several */
         names[i] = g->upstreams[i].service;
     }
-    qsort(names, g->n_upstreams, sizeof *names, by_name);
+    qsort(names, g->n_upstreams, sizeof *names, slice_order);
     json_arr(&j);
     for (unsigned i = 0; i < g->n_upstreams; i++) {
         if (i == 0 || !slice_eq(names[i], names[i - 1])) {
