@@ -27,6 +27,7 @@ static inline uint64_t hash64_mix(uint64_t h)
     h *= 0xd6e8feb86659fd93u;
     return h ^ (h >> 32);
 }
+/* Mix a small @seed first, or it can cancel a difference in the first byte of @s. */
 uint64_t hash64(uint64_t seed, struct slice s);
 /* Hash two texts, such as a node name and an ID. */
 static inline uint64_t hash64_pair(struct slice a, struct slice b)

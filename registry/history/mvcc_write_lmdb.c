@@ -46,7 +46,7 @@ void mvcc_before_write(struct tx *tx,
                        const struct slice *after)
 {
     struct mvcc_pending *p = &tx->t->history;
-    if (!hash_map_put(&p->written, hash64(row.table + 1, row.key), 0)) {
+    if (!hash_map_put(&p->written, hash64(hash64_mix(row.table), row.key), 0)) {
         p->rewritten = true;
     } else if (mvcc_strategy(row.table) != MVCC_INDEX || before != NULL) {
         buf_put_u8(&p->rows, (uint8_t)row.table);

@@ -299,6 +299,29 @@ static void a_check_knows_since_when(void **state)
     test_store_close(&S);
 }
 
+/* One command writes a row for the node and a row for the service, and their keys are the names. */
+static void names_that_differ_in_their_first_letter_both_have_history(void **state)
+{
+    struct reg_node node;
+    struct buf cmd = BUF_INIT;
+    (void)state;
+    S = (struct test_store){.history_bytes = 64 << 20};
+    test_store_open(&S);
+    for (char service[] = "a1"; service[0] <= 'z'; service[0]++) {
+        (void)test_node(&S, "n1", "10.0.0.1");
+        (void)test_service(&S, "n1", "id", service, "10.0.0.1", 80, NULL, "passing");
+        buf_reset(&cmd);
+        reg_command_deregister(&cmd, &(struct reg_deregister){.node = SLICE_LIT("n1")});
+        const uint64_t deleted = test_store_apply(&S, &cmd, 1000000).index;
+        reg_read_begin(S.rd);
+        assert_int_equal(reg_read_at(S.rd, deleted - 1), 0);
+        assert_true(reg_node_find(S.rd, SLICE_LIT("n1"), &node));
+        reg_read_end(S.rd);
+    }
+    buf_fini(&cmd);
+    test_store_close(&S);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -308,6 +331,7 @@ int main(void)
         cmocka_unit_test(trimming_keeps_the_state_at_the_oldest_retained_index),
         cmocka_unit_test(trimming_removes_a_journal_of_many_batches),
         cmocka_unit_test(a_check_knows_since_when),
+        cmocka_unit_test(names_that_differ_in_their_first_letter_both_have_history),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
