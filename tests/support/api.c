@@ -118,7 +118,7 @@ void test_api_init(struct test_api *t)
         .read_barrier = {.open = read_barrier_is_open,
                          .filled = read_barrier_is_filled,
                          .submit = read_barrier_submit},
-        .cluster = {cluster_view, cluster_submit},
+        .cluster = {.view = cluster_view, .submit = cluster_submit},
         .proposer = {.propose = test_api_propose},
     };
     t->server = (struct api_server){
