@@ -14,7 +14,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from tests.support.feed_client import Subscriber, checksum
-from tests.support.harness import until
 
 TXN_OPS = 128
 EVENTS_MAX = 256
@@ -79,8 +78,6 @@ class Model:
         self.applied = 0  # the newest version that the server has acknowledged
         self.config_versions = []  # (index, checksum) of each value of the key "config"
         self.history_discarded = False
-        self.filled_index = 0  # of the last write before the latest large deletes
-        self.feeds = {}  # the index and the number of items of each group's subscriber
 
     def write(self, changes, method, path, body=None):
         self.versions.append({**self.versions[-1], **changes})
@@ -143,20 +140,12 @@ class Model:
             ]
             self.add(SERVICE, [(name, b"") for name in ids], operations)
 
-    def feeds_are_empty(self):
-        """The feed reports a lazy delete late, so it would mix new rows with the deleted ones."""
-        return all(i > self.filled_index and n == 0 for i, n in list(self.feeds.values()))
-
     def fill_and_delete(self, size):
         """Create many rows, and remove them with each kind of large delete."""
-        if self.filled_index:
-            until("the feed to report the previous deletes", self.feeds_are_empty, timeout_s=300)
         self.add_keys("bulk/", size.bulk_keys)
         self.add_instances(size.instances)
         session = self.server.put("/v1/session/create", {"Behavior": "delete", "NodeChecks": []})
         self.add_keys("held/", size.held_keys, Verb="lock", Session=session["ID"])
-        held = self.server.request("GET", "/v1/kv/held/?keys&separator=/")
-        self.filled_index = int(held.headers["X-Consul-Index"])
         deletes = [
             ({"bulk/": (0, 0)}, "DELETE", "/v1/kv/bulk/?recurse"),
             ({"held/": (0, 0)}, "PUT", f"/v1/session/destroy/{session['ID']}"),
@@ -231,17 +220,11 @@ class Readers:
         subscriber, position = Subscriber(self.server, f"{query}&{resume}"), 0
         while True:
             finished = self.finished.is_set()
-            before = dict(subscriber.items)
             index = subscriber.read_change()
             seen = digest(subscriber.items)
-            self.model.feeds[group] = index, len(subscriber.items)
             expected = [version[group] for version in self.model.versions]
-            if seen in expected[position:]:
-                position = expected.index(seen, position)
-            else:  # The feed reports a lazy delete in steps, as its rows are removed.
-                deleting = (0, 0) in expected[position + 1 :]
-                added = subscriber.items.items() - before.items()
-                assert deleting and not added, (group, index, len(before), seen, subscriber.resets)
+            assert seen in expected[position:], (group, index, seen, subscriber.resets)
+            position = expected.index(seen, position)
             if finished and index >= self.final_index:
                 break
         subscriber.close()
@@ -253,10 +236,13 @@ class Readers:
             history = number % 2 == 0
             archive, versions = self.model.observe(lambda h=history: save(self.server, h))
             has_history = history and not self.model.history_discarded
-            # A restore keeps the instances that the previous snapshot brought.
+            # A restore keeps the instances, sessions and locks that the previous snapshot brought.
             spare.put("/v1/catalog/deregister", {"Node": "host"})
+            for session in spare.get("/v1/session/list"):
+                spare.put(f"/v1/session/destroy/{session['ID']}")
             spare.put("/v1/snapshot", archive)
-            assert read_all(spare) in versions, f"snapshot {number}"
+            restored = read_all(spare)
+            assert restored in versions, (number, restored, versions[0], versions[-1])
             if has_history:
                 check_old_config(spare, *self.model.config_versions[0])
 
