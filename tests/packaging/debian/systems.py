@@ -23,10 +23,10 @@ def system_root(system):
     return ROOT / "build/debian" / system
 
 
-def run_on(release, *command, system=None, prefix=()):
+def run_on(release, *command, system=None):
     """Run a command that must succeed. Skip the test if the system cannot be created."""
     result = subprocess.run(
-        [*prefix, ROOT / "deploy/on-debian", release, *command],
+        [ROOT / "deploy/on-debian", release, *command],
         env={**os.environ, "SYSTEM": system or release},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,

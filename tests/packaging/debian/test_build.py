@@ -4,7 +4,8 @@ import pytest
 
 from tests.packaging.debian.systems import other_release, run_on
 
-pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.computing]
+# Beside other suites, the builds would either disturb their timers or, under nice, hardly run.
+pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.exclusive]
 
 TARGETS = {
     "program-with-gcc": [],
@@ -15,4 +16,4 @@ TARGETS = {
 
 @pytest.mark.parametrize("targets", TARGETS.values(), ids=TARGETS)
 def test_compiles(targets):
-    run_on(other_release(), "make", "-j2", "CI=1", *targets, prefix=["nice"])
+    run_on(other_release(), "make", "-j2", "CI=1", *targets)
