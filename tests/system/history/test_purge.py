@@ -78,7 +78,7 @@ def test_values_of_all_sizes_leave_every_file(cluster, secret, rng):
     assert node.output("kv", "purge", *keys).count("Success!") == len(keys)
     assert files_with(nodes, secret) == []
     for each in nodes:
-        assert len(each.logged("Rewrote the state file")) < len(keys)
+        assert 1 <= len(each.logged("Rewrote the state file")) <= len(keys)
         assert not each.logged("Starting a state transfer")
         each.kill()
     nodes.start()

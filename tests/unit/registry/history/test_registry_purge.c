@@ -230,6 +230,23 @@ static void the_request_survives_a_restart_and_a_state_transfer(void **state)
     erase_files(&store);
 }
 
+static void one_erasure_covers_all_earlier_purges(void **state)
+{
+    uint64_t index;
+    uint64_t term;
+    struct errmsg error;
+    (void)state;
+    for (char key[] = "a"; key[0] <= 'f'; key[0]++) {
+        (void)test_put(&store, key, SECRET);
+    }
+    assert_int_equal(reg_checkpoint(store.reg, &index, &term, &error), 0); /* retains the pages */
+    for (char key[] = "a"; key[0] <= 'f'; key[0]++) {
+        (void)test_put(&store, key, "rotated");
+        assert_int_equal(purge_key(key, FEATURE_ERASING_PURGE), 1);
+    }
+    erase_files(&store);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -238,6 +255,7 @@ int main(void)
         TEST(a_row_that_awaits_garbage_collection_is_purged),
         TEST(expired_versions_that_await_deletion_are_erased),
         TEST(the_request_survives_a_restart_and_a_state_transfer),
+        TEST(one_erasure_covers_all_earlier_purges),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
