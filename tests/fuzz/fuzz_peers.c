@@ -13,6 +13,7 @@
 #include "raft/core.h"
 #include "raft/net/peers_parts.h"
 #include "tests/fuzz/quiet.h"
+#include "tests/support/store.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -21,6 +22,7 @@ enum { ASKED = 5 /* requests, in four calls */ };
 static uv_loop_t loop;
 static struct repl r;
 static struct reg_prober prober;
+static struct test_store store; /* stays empty */
 
 /* What this server asks the other one. */
 static struct queue replies;
@@ -107,10 +109,19 @@ static struct wire_hello hello_of(uint64_t id)
     return h;
 }
 
+static void remove_store(void)
+{
+    test_store_close(&store);
+}
+
 static void begin(void)
 {
     struct errmsg e;
     quiet();
+    test_store_open(&store);
+    assert(atexit(remove_store) == 0);
+    r.options.store = store.reg;
+    assert(uv_loop_init(&r.loop) == 0); /* only for work on the thread pool */
     assert(uv_loop_init(&loop) == 0);
     assert(uv_async_init(&loop, &r.wake, on_wake) == 0);
     new_keys();
@@ -382,6 +393,7 @@ static void ask(void)
 static void answer_all(void)
 {
     struct members *m = &r.members;
+    assert(uv_run(&r.loop, UV_RUN_DEFAULT) == 0);
     atomic_store(&r.stopping, true);
     r.machine.fsm.committed = UINT64_MAX;
     r.raft.state = RAFT_FOLLOWER;
