@@ -1,11 +1,15 @@
 """The console's pages for services, instances, nodes and sessions."""
 
 import json
+import math
+import time
 from urllib.parse import quote
 
 import pytest
 
 from tests.support.browser import element
+from tests.support.harness import until
+from tests.system.console.helpers import timestamp
 from tests.system.console.ui import register
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
@@ -123,8 +127,9 @@ def test_empty_consumer_list_states_its_scope(shared_ui):
     else:
         shared_ui.wait_text("(no data from ", ".related")
         shared_ui.navigate("#/services", "Consumers may be missing")
-    moment = shared_ui.browser.run("new Date().toISOString()")
-    shared_ui.navigate(f"#/service/mail?at={moment}")
+    moment = math.ceil(time.time())  # the console rounds down, possibly to before the registration
+    until("the next second", lambda: time.time() > moment)
+    shared_ui.navigate(f"#/service/mail?at={quote(timestamp(moment))}")
     shared_ui.wait_text("Lookup data is not available for past times", ".related")
 
 

@@ -227,6 +227,8 @@ def test_consumers_of_other_servers_are_shown_or_reported_as_missing(cluster_ui,
     ui = cluster_ui
     register(ui.server, "host-1", "mail", 1, "critical")
     other = next(s for s in ui.servers if s.running and s.name != ui.server.name)
+    # A server does not count lookups of a service that it does not have yet.
+    until("the registration", lambda: "mail" in other.get("/v1/catalog/services?stale"))
     other.get("/v1/health/service/mail", source="127.0.0.77")
     ui.load()
     if not ui.no_leader:
