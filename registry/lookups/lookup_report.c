@@ -40,7 +40,7 @@ void lookup_report_encode(struct demand_row *rows, size_t n, struct buf *out)
         buf_put_u8(out, row->by);
         buf_put_u8(out, row->way);
         buf_add(out, row->address, sizeof row->address);
-        buf_put_u64(out, (uint64_t)(row->per_minute * RATE_SCALE));
+        buf_put_u64(out, (uint64_t)(row->per_minute * (double)RATE_SCALE));
         buf_put_u32(out, (uint32_t)row->last_s);
         /* ACL filters need the whole name of a service or node. */
         encode_text(out, row->name,
@@ -70,7 +70,7 @@ static bool decode_row(struct rd *in, struct demand_row *row)
     for (size_t i = 0; i < sizeof row->address; i++) {
         row->address[i] = rd_u8(in);
     }
-    row->per_minute = (double)rd_u64(in) / RATE_SCALE;
+    row->per_minute = (double)rd_u64(in) / (double)RATE_SCALE;
     row->last_s = rd_u32(in);
     row->name = decode_text(in);
     const char *service = decode_text(in);
