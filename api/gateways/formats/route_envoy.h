@@ -32,9 +32,6 @@ bool envoy_resources_find(const struct envoy_resources *resources,
                           struct slice cluster,
                           struct slice *name);
 
-/* A member that is an object, or an array: left open. */
-void envoy_open(struct json *j, const char *key);
-void envoy_open_list(struct json *j, const char *key);
 void envoy_put(struct json *j, const char *key, struct slice value);
 /* Where Envoy asks for more: at this registry. */
 void envoy_put_source(struct json *j, const char *key);

@@ -26,10 +26,10 @@ static size_t envoy_count_steps(struct slice regex)
 
 static void envoy_put_regex(struct json *j, const char *key, struct slice regex)
 {
-    envoy_open(j, key);
+    json_obj_member(j, key);
     envoy_put(j, "regex", regex);
     if (envoy_count_steps(regex) > REGEX_PLAIN_MAX) {
-        envoy_open(j, "google_re2");
+        json_obj_member(j, "google_re2");
         json_put_u64(j, "max_program_size", REGEX_STEPS_MAX);
         json_obj_end(j);
     }
@@ -42,7 +42,7 @@ static void envoy_put_methods(struct json *j, uint16_t methods, struct buf *b)
     route_add_methods(b, methods, "|");
     json_obj(j);
     json_put_cstr(j, "name", ":method");
-    envoy_open(j, "string_match");
+    json_obj_member(j, "string_match");
     if ((methods & (methods - 1)) == 0) {
         envoy_put(j, "exact", buf_slice(b)); /* costs less */
     } else {
@@ -57,7 +57,7 @@ static void envoy_put_front(struct json *j, const struct reg_route *r)
 {
     json_obj(j);
     json_put_cstr(j, "name", ":path");
-    envoy_open(j, "string_match");
+    json_obj_member(j, "string_match");
     envoy_put(j, "prefix", route_encoded_front(r));
     json_obj_end(j);
     json_obj_end(j);
@@ -80,7 +80,7 @@ static void envoy_put_authority(struct json *j, struct reg_list hosts, struct bu
     buf_add_str(b, ")(:[0-9]*)?");
     json_obj(j);
     json_put_cstr(j, "name", ":authority");
-    envoy_open(j, "string_match");
+    json_obj_member(j, "string_match");
     envoy_put_regex(j, "safe_regex", buf_slice(b));
     json_obj_end(j);
     json_obj_end(j);
@@ -89,7 +89,7 @@ static void envoy_put_authority(struct json *j, struct reg_list hosts, struct bu
 static void envoy_put_match(struct json *j, const struct reg_route *r, bool hosts, struct buf *b)
 {
     const bool regex = route_encoded_needs_regex(r);
-    envoy_open(j, "match");
+    json_obj_member(j, "match");
     if (!regex) {
         envoy_put(j, r->match == ROUTE_EXACT ? "path" : "prefix", r->path);
     } else {
@@ -97,7 +97,7 @@ static void envoy_put_match(struct json *j, const struct reg_route *r, bool host
         route_encoded_regex(b, r, NULL);
         envoy_put_regex(j, "safe_regex", buf_slice(b));
     }
-    envoy_open_list(j, "headers");
+    json_arr_member(j, "headers");
     if (regex) {
         envoy_put_front(j, r);
     }
@@ -123,7 +123,7 @@ static void envoy_put_rewrite(struct json *j, const struct reg_route *r, struct 
         envoy_put(j, "prefix_rewrite", buf_slice(b));
         return;
     }
-    envoy_open(j, "regex_rewrite");
+    json_obj_member(j, "regex_rewrite");
     route_encoded_regex(b, r, "");
     envoy_put_regex(j, "pattern", buf_slice(b));
     b->len = 0;
@@ -138,7 +138,7 @@ static void envoy_put_action(struct json *j,
                              const struct route_upstream *u,
                              struct buf *b)
 {
-    envoy_open(j, "route");
+    json_obj_member(j, "route");
     envoy_put_cluster(j, "cluster", u);
     json_put_cstr(j, "timeout", "0s"); /* else an answer may take 15 seconds, however it goes on */
     if (r->timeout_ms != 0) {
@@ -158,7 +158,7 @@ static void envoy_put_action(struct json *j,
 
 void envoy_put_open(struct json *j, struct slice filter)
 {
-    envoy_open(j, "typed_per_filter_config");
+    json_obj_member(j, "typed_per_filter_config");
     json_key_slice(j, filter);
     json_raw(
         j,

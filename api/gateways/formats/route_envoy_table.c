@@ -110,7 +110,7 @@ static void envoy_put_list(struct rendering *g,
                            size_t n,
                            bool all)
 {
-    envoy_open_list(j, "routes");
+    json_arr_member(j, "routes");
     json_raw(j, SLICE_LIT(ROUTE_DOTS));
     for (size_t i = 0; i < n; i++) {
         envoy_put_route(g, j, routes[i], all);
@@ -132,9 +132,9 @@ static void envoy_put_list_action(struct rendering *g,
                                   size_t n,
                                   bool all)
 {
-    envoy_open(j, "action");
+    json_obj_member(j, "action");
     json_put_cstr(j, "name", "routes");
-    envoy_open(j, "typed_config");
+    json_obj_member(j, "typed_config");
     json_put_cstr(j, "@type", ENVOY_TYPE("config.route.v3.RouteList"));
     envoy_put_list(g, j, routes, n, all);
     json_obj_end(j);
@@ -200,19 +200,19 @@ static void envoy_put_matcher(struct rendering *g,
                               unsigned *routes,
                               bool all)
 {
-    envoy_open(j, "matcher");
-    envoy_open(j, "matcher_tree");
+    json_obj_member(j, "matcher");
+    json_obj_member(j, "matcher_tree");
     json_key(j, "input");
     json_raw(j,
              SLICE_LIT("{\"name\":\"path\",\"typed_config\":{\"@type\":\"" ENVOY_TYPE(
                  "type.matcher.v3.HttpRequestHeaderMatchInput") "\",\"header_name\":\":path\"}}"));
-    envoy_open(j, "prefix_match_map");
-    envoy_open(j, "map");
+    json_obj_member(j, "prefix_match_map");
+    json_obj_member(j, "map");
     (void)envoy_each_group(g, j, entries, n, routes, all);
     json_obj_end(j);
     json_obj_end(j);
     json_obj_end(j);
-    envoy_open(j, "on_no_match");
+    json_obj_member(j, "on_no_match");
     envoy_put_list_action(g, j, NULL, 0, all);
     json_obj_end(j);
     json_obj_end(j);
@@ -274,7 +274,7 @@ static void envoy_put_host(struct rendering *g,
     }
     json_obj(j);
     envoy_put(j, "name", host);
-    envoy_open_list(j, "domains");
+    json_arr_member(j, "domains");
     json_str(j, host);
     json_arr_end(j);
     json_key(j, "retry_policy");
@@ -338,7 +338,7 @@ void envoy_put_table(struct rendering *g, struct json *j, struct slice name, boo
     }
     envoy_put(j, "name", name);
     json_put_bool(j, "ignore_port_in_host_matching", true);
-    envoy_open_list(j, "virtual_hosts");
+    json_arr_member(j, "virtual_hosts");
     for (size_t i = 0; i < (all ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
         envoy_put_host(g, j, all ? SLICE_LIT("*") : hosts[i], routes, all);
     }

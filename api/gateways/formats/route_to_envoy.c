@@ -7,18 +7,6 @@
 #define NETWORK_FILTER "envoy.filters.network.http_connection_manager"
 #define EXTENSIONS(name) ENVOY_TYPE("extensions.filters." name)
 
-void envoy_open(struct json *j, const char *key)
-{
-    json_key(j, key);
-    json_obj(j);
-}
-
-void envoy_open_list(struct json *j, const char *key)
-{
-    json_key(j, key);
-    json_arr(j);
-}
-
 void envoy_put(struct json *j, const char *key, struct slice value)
 {
     json_key(j, key);
@@ -67,8 +55,8 @@ static void envoy_put_address(struct json *j, struct slice listen)
     if (host.len > 2 && host.p[0] == '[' && host.p[host.len - 1] == ']') {
         host = slice_of(host.p + 1, host.len - 2);
     }
-    envoy_open(j, "address");
-    envoy_open(j, "socket_address");
+    json_obj_member(j, "address");
+    json_obj_member(j, "socket_address");
     envoy_put(j, "address", host.len == 0 ? SLICE_LIT("0.0.0.0") : host);
     json_put_i64(j, "port_value", port);
     json_obj_end(j);
@@ -80,10 +68,10 @@ static void envoy_put_authentication(struct json *j, struct slice name)
 {
     json_obj(j);
     envoy_put(j, "name", name);
-    envoy_open(j, "typed_config");
+    json_obj_member(j, "typed_config");
     json_put_cstr(j, "@type", EXTENSIONS("http.ext_authz.v3.ExtAuthz"));
-    envoy_open(j, "http_service");
-    envoy_open(j, "server_uri");
+    json_obj_member(j, "http_service");
+    json_obj_member(j, "server_uri");
     json_put_cstr(j, "uri", "http://" ENVOY_REGISTRY); /* its host is not used */
     envoy_put(j, "cluster", name);
     json_put_cstr(j, "timeout", "5s");
@@ -104,12 +92,12 @@ static void envoy_put_listener(struct rendering *g, struct json *j, bool in_file
     }
     json_put_cstr(j, "name", "rollcall");
     envoy_put_address(j, g->listen);
-    envoy_open_list(j, "filter_chains");
+    json_arr_member(j, "filter_chains");
     json_obj(j);
-    envoy_open_list(j, "filters");
+    json_arr_member(j, "filters");
     json_obj(j);
     json_put_cstr(j, "name", NETWORK_FILTER);
-    envoy_open(j, "typed_config");
+    json_obj_member(j, "typed_config");
     json_put_cstr(j, "@type",
                   EXTENSIONS("network.http_connection_manager.v3.HttpConnectionManager"));
     json_put_cstr(j, "stat_prefix", "rollcall");
@@ -124,12 +112,12 @@ static void envoy_put_listener(struct rendering *g, struct json *j, bool in_file
         json_key(j, "route_config");
         envoy_put_table(g, j, SLICE_LIT(ENVOY_REGISTRY), true);
     } else {
-        envoy_open(j, "rds");
+        json_obj_member(j, "rds");
         json_put_cstr(j, "route_config_name", ENVOY_REGISTRY);
         envoy_put_source(j, "config_source");
         json_obj_end(j);
     }
-    envoy_open_list(j, "http_filters");
+    json_arr_member(j, "http_filters");
     if (g->auth.len > 0) {
         envoy_put_authentication(j, g->auth);
     }
@@ -156,11 +144,11 @@ void route_to_envoy(struct rendering *g, struct buf *out)
 {
     struct json j = json_to(out);
     json_obj(&j);
-    envoy_open(&j, "static_resources");
-    envoy_open_list(&j, "listeners");
+    json_obj_member(&j, "static_resources");
+    json_arr_member(&j, "listeners");
     envoy_put_listener(g, &j, true);
     json_arr_end(&j);
-    envoy_open_list(&j, "clusters");
+    json_arr_member(&j, "clusters");
     envoy_put_clusters(g, &j, true);
     json_arr_end(&j);
     json_obj_end(&j);

@@ -16,14 +16,15 @@ static const char bounds[] =
 
 static void envoy_put_protocol(struct json *j, const struct route_upstream *u)
 {
-    envoy_open(j, "typed_extension_protocol_options");
-    envoy_open(j, "envoy.extensions.upstreams.http.v3.HttpProtocolOptions");
+    json_obj_member(j, "typed_extension_protocol_options");
+    json_obj_member(j, "envoy.extensions.upstreams.http.v3.HttpProtocolOptions");
     json_put_cstr(j, "@type", EXTENSIONS("upstreams.http.v3.HttpProtocolOptions"));
     /* Node.js closes idle connections after 5 seconds: a request must not cross that. */
     json_key(j, "common_http_protocol_options");
     json_raw(j, SLICE_LIT("{\"idle_timeout\":\"4s\"}"));
-    envoy_open(j, "explicit_http_config");
-    envoy_open(j, u->scheme == ROUTE_GRPC ? "http2_protocol_options" : "http_protocol_options");
+    json_obj_member(j, "explicit_http_config");
+    json_obj_member(j,
+                    u->scheme == ROUTE_GRPC ? "http2_protocol_options" : "http_protocol_options");
     json_obj_end(j);
     json_obj_end(j);
     json_obj_end(j);
@@ -33,15 +34,15 @@ static void envoy_put_protocol(struct json *j, const struct route_upstream *u)
 /* Whom to expect, for Envoy by itself verifies nothing. */
 static void envoy_put_validation(const struct rendering *g, struct json *j, struct slice name)
 {
-    envoy_open(j, "common_tls_context");
-    envoy_open(j, "validation_context");
-    envoy_open(j, "trusted_ca");
+    json_obj_member(j, "common_tls_context");
+    json_obj_member(j, "validation_context");
+    json_obj_member(j, "trusted_ca");
     envoy_put(j, "filename", g->ca_file.len > 0 ? g->ca_file : slice_str(ROUTE_CA_FILE));
     json_obj_end(j);
-    envoy_open_list(j, "match_typed_subject_alt_names");
+    json_arr_member(j, "match_typed_subject_alt_names");
     json_obj(j);
     json_put_cstr(j, "san_type", route_address_is_ip(name) ? "IP_ADDRESS" : "DNS");
-    envoy_open(j, "matcher");
+    json_obj_member(j, "matcher");
     envoy_put(j, "exact", name);
     json_obj_end(j);
     json_obj_end(j);
@@ -53,9 +54,9 @@ static void envoy_put_validation(const struct rendering *g, struct json *j, stru
 static void envoy_put_transport(struct rendering *g, struct json *j, const struct route_upstream *u)
 {
     const struct slice name = route_tls_common_name(g, u);
-    envoy_open(j, "transport_socket");
+    json_obj_member(j, "transport_socket");
     json_put_cstr(j, "name", "tls");
-    envoy_open(j, "typed_config");
+    json_obj_member(j, "typed_config");
     json_put_cstr(j, "@type", EXTENSIONS("transport_sockets.tls.v3.UpstreamTlsContext"));
     if (!route_address_is_ip(name)) { /* RFC 6066, 3 */
         envoy_put(j, "sni", name);
@@ -72,9 +73,9 @@ static void envoy_put_endpoint(struct json *j, const struct route_backend *b, in
 {
     const int64_t weight = b->weight > 0 ? b->weight : 1;
     json_obj(j);
-    envoy_open(j, "endpoint");
-    envoy_open(j, "address");
-    envoy_open(j, "socket_address");
+    json_obj_member(j, "endpoint");
+    json_obj_member(j, "address");
+    json_obj_member(j, "socket_address");
     envoy_put(j, "address", b->address);
     json_put_i64(j, "port_value", b->port);
     json_obj_end(j);
@@ -97,9 +98,9 @@ static bool envoy_has_names(const struct route_upstream *u)
 /* The endpoints of a ClusterLoadAssignment; with @names, instances whose address is one, too. */
 static void envoy_put_endpoints(struct json *j, const struct route_upstream *u, bool names)
 {
-    envoy_open_list(j, "endpoints");
+    json_arr_member(j, "endpoints");
     json_obj(j);
-    envoy_open_list(j, "lb_endpoints");
+    json_arr_member(j, "lb_endpoints");
     for (unsigned i = 0; i < u->n_backends; i++) {
         if (names || route_address_is_ip(u->backends[i].address)) {
             envoy_put_endpoint(j, &u->backends[i], UINT32_MAX / u->n_backends);
@@ -116,7 +117,7 @@ static void envoy_put_instances(const struct rendering *g,
 {
     if (!g->instances) {
         json_put_cstr(j, "type", "EDS");
-        envoy_open(j, "eds_cluster_config");
+        json_obj_member(j, "eds_cluster_config");
         envoy_put_source(j, "eds_config");
         json_obj_end(j);
         return;
@@ -126,7 +127,7 @@ static void envoy_put_instances(const struct rendering *g,
     if (names) {
         json_put_cstr(j, "dns_lookup_family", "V4_PREFERRED");
     }
-    envoy_open(j, "load_assignment");
+    json_obj_member(j, "load_assignment");
     envoy_put_cluster(j, "cluster_name", u);
     envoy_put_endpoints(j, u, true);
     json_obj_end(j);

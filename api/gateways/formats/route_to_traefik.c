@@ -103,12 +103,6 @@ static void traefik_put(struct json *j, const char *key, struct slice value)
     json_str(j, value);
 }
 
-static void traefik_open_key(struct json *j, const char *key)
-{
-    json_key(j, key);
-    json_obj(j);
-}
-
 /* ---- routers ---- */
 
 static void traefik_add_service_name(struct buf *b,
@@ -234,7 +228,7 @@ static void traefik_put_rewrite(struct rendering *g, struct json *j, unsigned i,
     route_id(b, g, i);
     json_key_slice(j, buf_slice(b));
     json_obj(j);
-    traefik_open_key(j, "replacePathRegex");
+    json_obj_member(j, "replacePathRegex");
     b->len = 0;
     route_encoded_regex(b, r, "");
     traefik_put(j, "regex", buf_slice(b));
@@ -248,7 +242,7 @@ static void traefik_put_rewrite(struct rendering *g, struct json *j, unsigned i,
 
 static void traefik_put_all_middlewares(struct rendering *g, struct json *j, struct buf *b)
 {
-    traefik_open_key(j, "middlewares");
+    json_obj_member(j, "middlewares");
     json_key(j, DENIED); /* nobody has this address */
     json_raw(j, SLICE_LIT("{\"ipAllowList\":{\"sourceRange\":[\"255.255.255.255/32\"]}}"));
     json_key(j, RETRY);
@@ -299,7 +293,7 @@ static void traefik_put_balancer(struct rendering *g,
     static const char *const schemes[] = {"http://", "https://", "h2c://"};
     struct buf *b = g->scratch;
     json_obj(j);
-    traefik_open_key(j, "loadBalancer");
+    json_obj_member(j, "loadBalancer");
     if (traefik_needs_transport(u, timeout_ms)) {
         b->len = 0;
         traefik_add_service_name(b, u, timeout_ms);
@@ -344,7 +338,7 @@ static void traefik_put_service(struct rendering *g,
         return;
     }
     json_obj(j);
-    traefik_open_key(j, "weighted");
+    json_obj_member(j, "weighted");
     json_key(j, "services");
     json_arr(j);
     for (unsigned i = 0; i < u->n_backends; i++) {
@@ -394,7 +388,7 @@ static void traefik_put_transport(struct rendering *g,
     if (timeout_ms != 0) {
         char text[32];
         (void)snprintf(text, sizeof text, "%ums", timeout_ms);
-        traefik_open_key(j, "forwardingTimeouts");
+        json_obj_member(j, "forwardingTimeouts");
         json_put_cstr(j, "responseHeaderTimeout", text);
         json_obj_end(j);
     }
@@ -404,14 +398,14 @@ static void traefik_put_transport(struct rendering *g,
 static void traefik_put_all_services(struct rendering *g, struct json *j)
 {
     bool transports = false;
-    traefik_open_key(j, "services");
+    json_obj_member(j, "services");
     traefik_each_service(g, j, traefik_put_service);
     json_obj_end(j);
     for (unsigned i = 0; i < g->n; i++) {
         transports = transports || traefik_needs_transport(g->to[i], g->routes[i]->timeout_ms);
     }
     if (transports) {
-        traefik_open_key(j, "serversTransports");
+        json_obj_member(j, "serversTransports");
         traefik_each_service(g, j, traefik_put_transport);
         json_obj_end(j);
     }
@@ -423,8 +417,8 @@ void route_to_traefik(struct rendering *g, struct buf *out)
     struct buf *b = g->scratch;
     json_obj(&j);
     if (g->n > 0) { /* Traefik refuses sections that are there and empty */
-        traefik_open_key(&j, "http");
-        traefik_open_key(&j, "routers");
+        json_obj_member(&j, "http");
+        json_obj_member(&j, "routers");
         traefik_put_dots(g, &j);
         for (unsigned i = 0; i < g->n; i++) {
             traefik_put_route(g, &j, i);
