@@ -1,67 +1,187 @@
-"""Kong from its sources (lua.py), with a reduced nginx.conf and a substitute for POST /config."""
+"""Kong from its sources, started with its own command line and nginx template.
+
+KONG_SRC names a source tree that has its libraries in deps/. OPENRESTY names nginx/sbin/nginx of
+an OpenResty that has Kong's patches and modules. Kong's command line also needs its bin/resty.
+"""
 
 from __future__ import annotations
 
+import http.client
 import json
+import os
 import re
+import signal
+import subprocess
+from pathlib import Path
 
-from tests.interop.gateways.gateway import listens, snippet, with_places
+from tests.interop.gateways.gateway import snippet, with_places
 from tests.interop.gateways.lua import LuaGateway
-from tests.support.harness import until
+from tests.support.harness import Response, until
 from tests.support.ports import free_ports
 
-ZONES = (
-    "kong",
-    "kong_locks",
-    "kong_healthchecks",
-    "kong_cluster_events",
-    "kong_rate_limiting_counters",
-    "kong_secrets",
-    "kong_core_db_cache",
-    "kong_core_db_cache_miss",
-    "kong_db_cache",
-    "kong_db_cache_miss",
-)
-PLUGINS = "request-termination,request-transformer,key-auth,cors"
-CONFIG = """
-    ngx.req.read_body()
-    local text = ngx.req.get_body_data():match("\\r\\n\\r\\n(.*)\\r\\n%-%-")
-    local declarative = require("kong.db.declarative")
-    local entities, err, _, meta, hash = kong.db.declarative_config:parse_string(text)
-    if entities then
-        entities, err = declarative.load_into_cache_with_events(entities, meta, hash)
-    end
-    ngx.status = entities and 201 or 400
-    ngx.say(err or "")
-"""
-CHECK = """
-    ngx.req.read_body()
-    local entities, err = kong.db.declarative_config:parse_string(ngx.req.get_body_data())
-    ngx.say(entities and "" or err)
-"""
+PLUGINS = "request-termination,request-transformer,key-auth,cors,rate-limiting,correlation-id"
+TIMEOUT_S = 120  # Kong's commands are slow on a busy machine
+
+
+class KongNode:
+    """One Kong node on loopback ports of its own, which it keeps across restarts.
+
+    settings has the keys of kong.conf. Change self.settings before a restart to alter them.
+    """
+
+    def __init__(self, source, folder, settings):
+        self.source, self.folder = Path(source).absolute(), Path(folder).absolute()
+        self.nginx = Path(os.environ["OPENRESTY"]).absolute()
+        self.port, self.grpc_port, self.admin_port, unused_port = free_ports(4)
+        self.admin_url = f"http://127.0.0.1:{self.admin_port}"
+        self.prefix, self.log_path = self.folder / "prefix", self.folder / "kong.log"
+        self.process = None
+        self.settings = {
+            "prefix": self.prefix,
+            "proxy_listen": f"127.0.0.1:{self.port}, 127.0.0.1:{self.grpc_port} http2",
+            "admin_listen": f"127.0.0.1:{self.admin_port}",
+            "admin_gui_listen": "off",
+            "status_listen": "off",
+            "cluster_listen": "off",
+            "anonymous_reports": "off",
+            "dns_resolver": f"127.0.0.1:{unused_port}",  # no query leaves this machine
+            "plugins": PLUGINS,
+            "vaults": "off",
+            "log_level": "warn",
+            "proxy_error_log": self.log_path,
+            "admin_error_log": self.log_path,
+            "proxy_access_log": "off",
+            "nginx_main_daemon": "off",
+            "nginx_main_worker_processes": 1,
+        }
+        if os.geteuid() == 0:
+            self.settings["nginx_main_user"] = "root"  # the workers must be able to read the folder
+        self.settings.update(settings)
+        self.folder.mkdir(parents=True, exist_ok=True)
+        self.log_path.touch()
+
+    def environment(self):
+        folders = [self.source / "deps/share/lua/5.1", self.source]
+        return {
+            "PATH": f"{self.nginx.parent}:{self.nginx.parents[2] / 'bin'}:{os.environ['PATH']}",
+            "LUA_PATH": "".join(f"{d}/?.lua;{d}/?/init.lua;" for d in folders) + ";",
+            "LUA_CPATH": f"{self.source}/deps/lib/lua/5.1/?.so;;",
+        }
+
+    def command(self, *arguments):
+        """Run `kong ARGUMENTS` with this node's settings. Return the CompletedProcess."""
+        config = self.folder / "kong.conf"
+        config.write_text("".join(f"{key} = {value}\n" for key, value in self.settings.items()))
+        return subprocess.run(
+            ["resty", self.source / "bin/kong", *arguments, "-c", config],
+            check=False,
+            capture_output=True,
+            text=True,
+            cwd=self.folder,
+            env=self.environment(),
+            timeout=TIMEOUT_S,
+        )
+
+    def run(self, *arguments):
+        """Run `kong ARGUMENTS`, which must succeed."""
+        result = self.command(*arguments)
+        assert result.returncode == 0, f"kong {arguments} failed: {result.stdout}{result.stderr}"
+
+    def start(self):
+        """Start Kong as its container image does, and wait for the Admin API."""
+        (self.prefix / ".kong_env").unlink(missing_ok=True)  # the settings of the previous start
+        for stale in self.prefix.glob("sockets/*"):
+            stale.unlink()
+        self.run("prepare")
+        with self.log_path.open("ab") as log:
+            self.process = subprocess.Popen(
+                [self.nginx, "-p", self.prefix, "-c", "nginx.conf", "-e", self.log_path],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                cwd=self.folder,
+                env=self.environment(),
+                start_new_session=True,
+            )
+
+        def responds():
+            assert self.process.poll() is None, f"Kong exited: {self.log()[-2000:]}"
+            return self.admin("GET", "/status").status == 200
+
+        until("Kong's Admin API", responds, TIMEOUT_S)
+
+    def stop(self):
+        if self.process is None:
+            return
+        self.process.terminate()
+        try:
+            self.process.wait(10)
+        except subprocess.TimeoutExpired:
+            os.killpg(self.process.pid, signal.SIGKILL)
+            self.process.wait()
+        self.process = None
+
+    def restart(self):
+        self.stop()
+        self.start()
+
+    def log(self):
+        return self.log_path.read_text(errors="replace")
+
+    def admin(self, method, path, body=None):
+        """Send a request to the Admin API, with body as JSON. Return a Response of any status."""
+        if body is None:
+            return send(self.admin_port, method, path, None, {})
+        headers = {"Content-Type": "application/json"}
+        return send(self.admin_port, method, path, json.dumps(body), headers)
+
+    def entities(self, path):
+        """Return the objects on all pages of a collection, such as "/routes?tags=a"."""
+        found = []
+        while path:
+            response = self.admin("GET", path)
+            assert response.status == 200, f"GET {path}: {response.status} {response.text}"
+            page = response.json()
+            found += page["data"]
+            path = page["next"]
+        return found
+
+    def proxy(self, method, path, headers=None):
+        """Send a request to the proxy. Return a Response of any status."""
+        return send(self.port, method, path, None, headers or {})
+
+
+def send(port, method, path, body, headers):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
+    try:
+        connection.request(method, path, body, headers)
+        response = connection.getresponse()
+        return Response(response.status, response.read(), response.headers)
+    finally:
+        connection.close()
 
 
 class Driver(LuaGateway):
+    """Kong in DB-less mode, set up as its page describes."""
+
     name = "kong"
     rendering = "kong-expressions?endpoints=inline&auth_by=key-auth"
     flavor = "expressions"
-    directives = ""  # for nginx, as its settings say
+    node: KongNode | None = None
 
     def version(self) -> str:
-        found = re.search(
-            r"major = (\d+),\s+minor = (\d+),\s+patch = (\d+)", self.source("kong", "meta.lua")
-        )
-        return ".".join(found.groups()) if found else ""
+        return self.node.admin("GET", "/").json()["version"]
 
     def start(self, registry, folder: str) -> None:
         self.prepare(registry, folder)
-        self.admin, self.grpc_port = free_ports(2)
+        self.node = KongNode(self.program, self.folder, self.documented_settings())
+        self.port, self.grpc_port = self.node.port, self.node.grpc_port
         self.credentials = {"apikey": "KEY"}
         command = with_places(
             snippet("kong", "rollcall routes render -watch"),
             {
                 "/etc/kong": self.folder,
-                "127.0.0.1:8001": f"127.0.0.1:{self.admin}",
+                "http://127.0.0.1:8001": self.node.admin_url,
                 "kong-expressions": self.rendering.partition("?")[0],
             },
         )
@@ -69,81 +189,21 @@ class Driver(LuaGateway):
         watch = self.render(command)
         with open(own) as f, open(self.path("routes.json")) as g:
             self.write("kong.json", json.dumps({**json.load(f), **json.load(g)}))
-        self.write(".kong_env", self.settings(snippet("kong", "export KONG_DATABASE=off")))
-        self.nginx(self.configuration())
-        until("Kong listens", lambda: listens(self.port))
+        self.node.start()
         self.spawn(watch, "watch.log")
 
-    def settings(self, start: str) -> str:
-        """Those of the documented start, and what is only of this run."""
-        start = with_places(start, {"/etc/kong": self.folder, "expressions": self.flavor})
-        own = {k.lower(): v.strip("'") for k, v in re.findall(r"KONG_(\w+)=('.*?'|\S+)", start)}
-        self.directives = "".join(
-            f"{k[12:]} {v};\n" for k, v in own.items() if k.startswith("nginx_proxy_")
+    def documented_settings(self) -> dict[str, str]:
+        start = with_places(
+            snippet("kong", "export KONG_DATABASE=off"),
+            {"/etc/kong": self.folder, "expressions": self.flavor},
         )
-        more = {
-            "prefix": self.folder,
-            "plugins": PLUGINS,
-            "proxy_listen": f"127.0.0.1:{self.port}",
-            "vaults": "off",
-            "admin_listen": "off",
-            "anonymous_reports": "off",
-            "upstream_keepalive_pool_size": "0",
-        }
-        return "".join(f"{k} = {v}\n" for k, v in {**own, **more}.items())
+        return {k.lower(): v.strip("'") for k, v in re.findall(r"KONG_(\w+)=('.*?'|\S+)", start)}
 
-    def configuration(self) -> str:
-        template = self.source("kong", "templates", "nginx_kong.lua")
-        variables = sorted(set(re.findall(r"set \$(\w+) ", template)) - {"kong_proxy_mode"})
-        sets = "".join(f"set ${name} '';\n" for name in variables)
-        zones = "".join(f"lua_shared_dict {name} 12m;\n" for name in ZONES)
-        return f"""{zones}
-init_by_lua_block {{
-    require "resty.core"
-    Kong = require "kong"
-    Kong.init()
-}}
-init_worker_by_lua_block {{ Kong.init_worker() }}
-upstream kong_upstream {{
-    server 0.0.0.1;
-    balancer_by_lua_block {{ Kong.balancer() }}
-}}
-server {{
-    listen 127.0.0.1:{self.port};
-    listen 127.0.0.1:{self.grpc_port} http2;
-    rewrite_by_lua_block {{ Kong.rewrite() }}
-    access_by_lua_block {{ Kong.access() }}
-    header_filter_by_lua_block {{ Kong.header_filter() }}
-    body_filter_by_lua_block {{ Kong.body_filter() }}
-    log_by_lua_block {{ Kong.log() }}
-    proxy_ssl_name $upstream_host;
-    proxy_ssl_server_name on;
-    {self.directives}
-    location / {{
-        {sets}
-        set $kong_proxy_mode 'http';
-        proxy_http_version 1.1;
-        proxy_set_header Host $upstream_host;
-        proxy_set_header Upgrade $upstream_upgrade;
-        proxy_set_header Connection $upstream_connection;
-        proxy_pass $upstream_scheme://kong_upstream$upstream_uri;
-    }}
-    location @grpc {{
-        internal;
-        set $kong_proxy_mode 'grpc';
-        grpc_set_header TE $upstream_te;
-        grpc_set_header Host $upstream_host;
-        grpc_pass $upstream_scheme://kong_upstream;
-    }}
-}}
-server {{
-    listen 127.0.0.1:{self.admin};
-    client_max_body_size 64m;
-    client_body_buffer_size 64m;
-    location = /config {{ content_by_lua_block {{ {CONFIG} }} }}
-    location = /check {{ content_by_lua_block {{ {CHECK} }} }}
-}}
-server {{
-    listen unix:{self.folder}/sockets/we;
-    location / {{ content_by_lua_block {{ require("resty.events.compat").run() }} }}
-}}"""
+    def check(self, file: str) -> str | None:
+        result = self.node.command("config", "parse", file)
+        return "" if result.returncode == 0 else result.stdout + result.stderr
+
+    def stop(self) -> None:
+        super().stop()
+        if self.node:
+            self.node.stop()
