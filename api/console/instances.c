@@ -9,6 +9,7 @@
 #include "api/history/author_name.h"
 #include "api/json/render.h"
 #include "base/text/moment.h"
+#include "registry/catalog/zone.h"
 #include "registry/history/changelog.h"
 
 /* A timeline has the newest steps, and follows a limited number of moves. */
@@ -61,7 +62,7 @@ static void add_instance_row(struct api_req *r,
         {.text = s->name},
         {.text = s->node},
         {.text = s->address.len > 0 ? s->address : node.address},
-        {.text = location_zone(s, &node)},
+        {.text = zone_of_instance(s, &node)},
         {.text = slice_str(reg_state_name(condition.state)), .number = view_rank(condition.state)},
         {.number = (int64_t)condition.index}, /* indexes increase with time */
         {.text = condition.why},
@@ -229,7 +230,7 @@ static void instances_write(struct api_req *r, const void *data, struct json *j)
     json_put_str(j, "Service", s.name);
     json_put_str(j, "Node", s.node);
     json_put_str(j, "Address", buf_slice(address));
-    json_put_str(j, "Zone", location_zone(&s, &node));
+    json_put_str(j, "Zone", zone_of_instance(&s, &node));
     json_key(j, "Tags");
     render_strings(j, s.tags);
     json_put_i64(j, "Weight", s.weight_passing);

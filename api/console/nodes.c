@@ -2,8 +2,8 @@
 #include "api/console/health/health_request.h"
 #include "api/console/health/view.h"
 #include "api/console/listing.h"
-#include "api/console/location.h"
 #include "api/endpoints/common.h"
+#include "registry/catalog/zone.h"
 #include "registry/history/history.h"
 
 enum { NODE_MARKS = 120 };
@@ -86,7 +86,7 @@ static void add_node_row(const struct api_req *r, struct listing *l, const struc
     const struct listing_cell cells[] = {
         {.text = n->node.name},
         {.text = n->node.address},
-        {.text = location_zone(NULL, &n->node)},
+        {.text = zone_of_node(&n->node)},
         {.text = slice_str(reg_state_name(node_state(n))), .number = view_rank(node_state(n))},
         {.number = n->totals.total},
         /* An unhealthy node without instances sorts before the healthy nodes. */
@@ -134,7 +134,7 @@ static void nodes_write(struct api_req *r, const void *row, struct json *j)
     json_obj(j);
     json_put_str(j, "Node", n->node.name);
     json_put_str(j, "Address", n->node.address);
-    json_put_str(j, "Zone", location_zone(NULL, &n->node));
+    json_put_str(j, "Zone", zone_of_node(&n->node));
     json_put_str(j, "Kind", reg_map_value(n->node.meta, "kind"));
     json_put_str(j, "Version", reg_map_value(n->node.meta, "version"));
     json_put_cstr(j, "State", reg_state_name(node_state(n)));
