@@ -17,6 +17,7 @@
 #include "agent/config/config_load.h"
 #include "agent/config/config_recursors.h"
 #include "agent/config/config_tls.h"
+#include "agent/config/config_zones.h"
 #include "agent/config/http_access.h"
 #include "base/log/log_copy.h"
 #include "base/rand.h"
@@ -534,6 +535,7 @@ static int (*const finishers[])(struct config *c, struct errmsg *e) = {
     finish_domains,
     finish_ui,
     finish_meta,
+    config_finish_zones,
     finish_ports,
     config_finish_tls,
     config_finish_limits,

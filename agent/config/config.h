@@ -23,6 +23,7 @@
 #include "base/net/unix_socket.h"
 #include "base/slice.h"
 #include "base/tls/tls_identity.h"
+#include "registry/catalog/zone_map.h"
 
 struct config_pair {
     const char *key;
@@ -86,6 +87,10 @@ struct config {
     const char *node_name;
     const char *node_id; /* NULL: from the data directory */
     struct config_map node_meta;
+    const char *locality_region, *locality_zone;
+    const char *locality_json; /* after config_finish(): the node's Locality, or NULL */
+    struct config_map zone_subnets;
+    struct zone_map zones; /* after config_finish() */
     struct config_map tagged_addresses;
     const char *datacenter;
     const char *data_dir; /* NULL: only with dev */

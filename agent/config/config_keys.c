@@ -39,7 +39,10 @@ const struct config_key config_keys[] = {
     QUIET("version_metadata", STRING),
     QUIET("revision", STRING),
     QUIET("build_date", STRING),
-    QUIET("locality", ANY),
+    OBJECT("locality"),
+    USED("locality.region", STRING, locality_region),
+    USED("locality.zone", STRING, locality_zone),
+    USED("zone_subnets", MAP, zone_subnets),
     QUIET("partition", STRING),
     QUIET("experiments", ANY),
 

@@ -29,6 +29,7 @@ static const struct mesh_object {
      {"destination_type", "destination_namespace", "destination_partition", "destination_peer",
       "destination_name", "datacenter", "local_bind_address", "local_bind_port",
       "local_bind_socket_path", "local_bind_socket_mode", "config", "mesh_gateway"}},
+    {"locality", false, {"region", "zone"}},
     {"mesh_gateway", false, {"mode"}},
     {"transparent_proxy", false, {"outbound_listener_port", "dialed_directly"}},
     {"expose", false, {"checks", "port", "paths"}},

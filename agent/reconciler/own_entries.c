@@ -132,6 +132,7 @@ static int own_entries_fill(struct own_entries *x, const struct own_server *own)
         .id = slice_str(own->node_id),
         .name = slice_str(own->config->node_name),
         .address = slice_str(own->address),
+        .locality = slice_str(own->config->locality_json),
     };
     int rc = own_fill_tagged(x, own);
     if (rc != 0) {
