@@ -28,6 +28,7 @@ struct entry {
     struct dns_plan *plan;
     size_t size;
     uint16_t type;
+    uint16_t zone_key;
     bool plain;
     uint8_t wire_len;
     uint8_t n_subs;
@@ -57,7 +58,8 @@ static struct entry **chain_of(struct dns_cache *cache, uint64_t hash)
 static uint64_t ask_hash(const struct dns_cache *cache, const struct dns_ask *ask)
 {
     struct slice name = slice_of((const char *)ask->wire, ask->wire_len);
-    return hash64(cache->seed ^ ask->type ^ (ask->plain ? 1u << 16 : 0u), name);
+    const uint64_t zone = (uint64_t)ask->zone_key << 32;
+    return hash64(cache->seed ^ zone ^ ask->type ^ (ask->plain ? 1u << 16 : 0u), name);
 }
 
 static void entry_unsubscribe(struct entry *entry)
@@ -139,7 +141,8 @@ void dns_cache_free(struct dns_cache *cache)
 static bool entry_is(const struct entry *entry, uint64_t hash, const struct dns_ask *ask)
 {
     return entry->hash == hash && entry->type == ask->type && entry->plain == ask->plain &&
-           entry->wire_len == ask->wire_len && memcmp(entry->wire, ask->wire, ask->wire_len) == 0;
+           entry->zone_key == ask->zone_key && entry->wire_len == ask->wire_len &&
+           memcmp(entry->wire, ask->wire, ask->wire_len) == 0;
 }
 
 static struct entry *entry_find(struct dns_cache *cache, const struct dns_ask *ask)
@@ -194,6 +197,7 @@ static struct entry *cache_entry_new(struct dns_cache *cache,
     entry->size = size + plan->size;
     entry->type = ask->type;
     entry->plain = ask->plain;
+    entry->zone_key = ask->zone_key;
     entry->subs = (struct entry_sub *)(void *)(p + sizeof(*entry));
     entry->wire = (uint8_t *)p + sizeof(*entry) + subs_size;
     entry->wire_len = (uint8_t)ask->wire_len;

@@ -16,6 +16,7 @@
 #include "base/err.h"
 #include "base/tls/tls_identity.h"
 #include "registry/acl/acl_config.h"
+#include "registry/catalog/zone_map.h"
 #include "registry/query.h"
 
 struct dns;
@@ -46,6 +47,7 @@ struct dns_options {
     const char *datacenter;     /* "dc1" */
     const char *node;           /* this server's node name, for NS and SOA */
     const char *server_service; /* "consul": its instances are the name servers */
+    struct zone_map caller_zones; /* the availability zones of clients */
     uint32_t node_ttl;
     const struct dns_ttl *service_ttl;
     unsigned n_service_ttl;

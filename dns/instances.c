@@ -7,6 +7,8 @@
 
 #include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/zone.h"
+#include "registry/catalog/zone_rule.h"
 
 enum { CHASED_MAX = 256 }; /* records that aliases lead to, in one plan */
 
@@ -39,7 +41,7 @@ void instances_begin(struct lookup *lookup,
 {
     lookup_dep_add(lookup, REG_W_SERVICE, name);
     *is = (struct instances){
-        .lookup = lookup, .tag = tag, .warm_factor = warm_factor_of(lookup, name)};
+        .lookup = lookup, .service = name, .tag = tag, .warm_factor = warm_factor_of(lookup, name)};
     lookup->node_known = false;
     reg_instances(lookup->rd, &is->it, name);
 }
@@ -144,7 +146,7 @@ static int prepared_weight(const struct lookup *lookup,
     return weight >= 0 ? weight : dns_health_weight(&well, service, false);
 }
 
-bool instances_next(struct instances *is, struct instance *out)
+static bool instances_next_in_any_zone(struct instances *is, struct instance *out)
 {
     struct lookup *lookup = is->lookup;
     while (!lookup->cut && reg_instances_next(&is->it, &out->service)) {
@@ -165,6 +167,7 @@ bool instances_next(struct instances *is, struct instance *out)
             is->prepared != NULL
                 ? prepared_weight(lookup, is->prepared, &out->service, &health)
                 : dns_health_weight(&health, &out->service, lookup->zone->options.only_passing);
+        out->full_weight = out->weight;
         if (out->weight > 0 && is->warm_factor > 0) {
             const int step = (int)reg_warmup_step(lookup->rd, &out->service);
             const int64_t part = (int64_t)out->weight * is->warm_factor * step / WARMUP_STEPS;
@@ -172,6 +175,75 @@ bool instances_next(struct instances *is, struct instance *out)
         }
         if (out->weight >= 0) {
             out->node = lookup->node;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- availability zones ---- */
+
+/* Applies the zone rule to the instances that can answer the question, so that a preferred zone
+ * never empties a response. As in the response, host names count for an address question only if
+ * no instance has an address. */
+static bool instances_prefer_zone(const struct instances *is)
+{
+    struct lookup *lookup = is->lookup;
+    const struct dns_ask *ask = lookup->ask;
+    const bool by_family = ask->type == DNS_TYPE_A || ask->type == DNS_TYPE_AAAA;
+    const unsigned instances_left = lookup->instances_left;
+    struct zone_tally records = {.failed = false};
+    struct zone_tally aliases = {.failed = false};
+    struct instances all = *is;
+    struct instance in;
+    reg_instances(lookup->rd, &all.it, is->service);
+    while (instances_next_in_any_zone(&all, &in)) {
+        struct dns_place places[DNS_PLACES_MAX];
+        const unsigned n = dns_places_service(&in.service, &in.node, ask->type, ask->full, places);
+        const bool is_alias = places[0].kind == DNS_PLACE_HOST && ask->type != DNS_TYPE_SRV;
+        bool usable = !by_family && places[0].kind != DNS_PLACE_NONE;
+        for (unsigned i = 0; i < n && !usable; i++) {
+            usable = dns_place_fits(&places[i], ask->type);
+        }
+        if (usable) {
+            zone_tally_add_instance(is_alias ? &aliases : &records, lookup->rd, &in.service,
+                                    &in.node, in.full_weight);
+        }
+    }
+    reg_iter_end(&all.it);
+    lookup->instances_left = instances_left; /* the same instances are read again */
+    lookup->node_known = false;
+    const bool has_records = records.members.len > 0 || records.failed;
+    const struct zone_share of_records = zone_tally_finish(&records, ask->caller_zone);
+    const struct zone_share of_aliases = zone_tally_finish(&aliases, ask->caller_zone);
+    return has_records ? of_records.preferred : of_aliases.preferred;
+}
+
+static void instances_decide_zone(struct instances *is)
+{
+    struct lookup *lookup = is->lookup;
+    const struct slice zone = lookup->ask->caller_zone;
+    is->zone_decided = true;
+    if (zone.len == 0 && lookup->ask->zone_key == 0) {
+        return; /* no client of this server has a zone */
+    }
+    const enum zone_setting setting =
+        zone_service_setting(lookup->rd, is->service, lookup->instances_left);
+    lookup->cut = lookup->cut || setting == ZONE_SETTING_UNKNOWN;
+    lookup->deps->by_zone = lookup->deps->by_zone || setting != ZONE_SETTING_OFF;
+    if (setting == ZONE_SETTING_ON && zone.len > 0 && instances_prefer_zone(is)) {
+        is->preferred_zone = zone;
+    }
+}
+
+bool instances_next(struct instances *is, struct instance *out)
+{
+    if (!is->zone_decided) { /* not in instances_begin(): callers narrow the selection after it */
+        instances_decide_zone(is);
+    }
+    while (instances_next_in_any_zone(is, out)) {
+        if (is->preferred_zone.len == 0 ||
+            slice_eq(zone_of_instance(&out->service, &out->node), is->preferred_zone)) {
             return true;
         }
     }

@@ -8,6 +8,7 @@ struct instance {
     struct reg_service service; /* views into the map, until the bracket ends */
     struct reg_node node;
     int weight;
+    int full_weight; /* without the effect of warm-up */
 };
 
 /* Iterates over the healthy instances of a service that have a tag, if one is given. Close with
@@ -21,6 +22,9 @@ struct instances {
     bool below; /* one without the tag makes names below that one: its tag is "x.<tag>" */
     const struct reg_prepared
         *prepared;   /* not NULL: this query chooses instead of health and tag */
+    struct slice service;
+    bool zone_decided;
+    struct slice preferred_zone; /* not empty: only instances in this availability zone */
     int warm_factor; /* of all weights, as one of the instances is warming up; 0: none is */
 };
 void instances_begin(struct lookup *lookup,

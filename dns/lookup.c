@@ -600,6 +600,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     deps->n = 0;
     deps->any_change = false;
     deps->asker = false;
+    deps->by_zone = false;
     if (ask->type == DNS_TYPE_AXFR || ask->type == DNS_TYPE_IXFR) {
         dns_plan_begin(context->builder, DNS_RCODE_NOTIMP);
         return dns_plan_end(context->builder);
@@ -609,5 +610,8 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     lookup_plan(&lookup);
     reg_read_end(context->rd);
     context->builder->head.subject = lookup.subject;
+    if (deps->by_zone && context->zone->options.caller_zones.n_subnets > 0) {
+        context->builder->head.for_subnet = true; /* resolvers must not share it between subnets */
+    }
     return lookup.cut ? NULL : dns_plan_end(context->builder);
 }

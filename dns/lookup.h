@@ -16,6 +16,7 @@ struct dns_deps {
     unsigned n;
     bool any_change; /* on more than keys can say: it is good until the registry changes at all */
     bool asker;      /* on the client, or the moment: it is good for one answer */
+    bool by_zone;    /* on the client's availability zone */
     struct {
         enum reg_watch_kind kind;
         uint8_t len;

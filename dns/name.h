@@ -81,14 +81,16 @@ struct dns_ask {
     uint8_t apex;               /* where the zone begins in @wire that negative answers name */
     uint8_t from[16];           /* the client's address, if the answer may depend on it */
     uint8_t from_len;           /* 4, 16 or 0 */
+    struct slice caller_zone;   /* the client's availability zone; may be empty */
+    uint16_t zone_key;          /* in the cache key: its zone ID + 1, or 0 for all clients */
     uint8_t wire[DNS_NAME_MAX]; /* the name in lower case */
     size_t wire_len;
     char text[DNS_NAME_MAX];
 };
 
 /* Put the wire name @name of @len bytes (as dns_name_len() measured) into @ask, in lower case, with
- * @type. These two, and @ask->plain, which is false then, are the key of the cache. The other
- * fields are set by dns_ask_parse(). */
+ * @type. These two, @ask->plain and @ask->zone_key, which are 0 then, are the key of the cache.
+ * The other fields are set by dns_ask_parse(). */
 void dns_ask_init(struct dns_ask *ask, const uint8_t *name, size_t len, uint16_t type);
 
 /* Parse the name in @ask, which dns_ask_init() has set. */

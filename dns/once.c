@@ -163,6 +163,7 @@ static int once_respond(struct reg_reader *rd,
     own.acl = NULL;
     own.n_recursors = 0;
     own.limit = NULL;
+    own.caller_zones = (struct zone_map){.agent_zone = question->zone};
     int rc = dns_responder_init(&room->responder, rd, &own, clock_mono_ns(), e);
     if (rc != 0) {
         return rc;
@@ -175,6 +176,9 @@ static int once_respond(struct reg_reader *rd,
                                         .transport = DNS_TCP,
                                         .now = (uint32_t)(clock_wall_ns() / 1000000000)};
     const enum dns_outcome outcome = dns_respond(&room->responder, &request, room->answer, len);
+    if (question->by_zone != NULL) {
+        *question->by_zone = room->responder.deps.by_zone;
+    }
     dns_responder_fini(&room->responder);
     return outcome == DNS_ANSWERED
                ? 0

@@ -13,7 +13,9 @@ struct dns_once {
     struct slice name; /* as people write it: "web.service.consul" */
     struct slice type; /* "SRV", in any case; empty: "A" */
     const struct acl *as;
-    uint64_t index; /* as of this change; 0: now */
+    uint64_t index;    /* as of this change; 0: now */
+    struct slice zone; /* the client's availability zone; may be empty */
+    bool *by_zone;     /* if not NULL: set to whether the response depends on @zone */
 };
 
 enum dns_section { DNS_SECTION_ANSWER, DNS_SECTION_OTHER };

@@ -183,6 +183,40 @@ static void respond_set_from(struct dns_ask *ask,
     }
 }
 
+/* Returns the zone ID of the first @bits of the address @ip, which has @size bytes. */
+static uint16_t respond_find_zone(const struct zone_map *map,
+                                  const uint8_t *ip,
+                                  size_t size,
+                                  unsigned bits)
+{
+    uint8_t address[ZONE_ADDRESS_SIZE] = {[10] = 0xff, [11] = 0xff};
+    memcpy(address + ZONE_ADDRESS_SIZE - size, ip, size);
+    return zone_map_find(map, address, size == 4 ? ZONE_IPV4_OFFSET_BITS + bits : bits);
+}
+
+/* Sets the client's availability zone: that of its EDNS client subnet, else of the source address,
+ * else of this agent. A client subnet of length 0 withholds the address (RFC 7871 7.1.2). */
+static void respond_set_zone(struct dns_responder *responder,
+                             const struct dns_query *query,
+                             const struct sockaddr_storage *from)
+{
+    const struct zone_map *map = &responder->zone.options.caller_zones;
+    uint16_t id = ZONE_ID_AGENT;
+    if (map->n_subnets > 0) {
+        uint8_t ip[ZONE_ADDRESS_SIZE] = {0};
+        if (query->ecs_len != 0 && query->ecs[2] != 0) {
+            memcpy(ip, query->ecs + 4, query->ecs_len - 4u);
+            id = respond_find_zone(map, ip, query->ecs[1] == 1 ? 4 : 16, query->ecs[2]);
+        }
+        const uint8_t size = id == ZONE_ID_AGENT && from != NULL ? dns_sockaddr_ip(from, ip) : 0;
+        if (size != 0) {
+            id = respond_find_zone(map, ip, size, size * 8u);
+        }
+        responder->ask.zone_key = (uint16_t)(id + 1);
+    }
+    responder->ask.caller_zone = zone_map_name(map, id);
+}
+
 /* Make the plan for the question in responder->ask, which is parsed. When there is no time for
  * that, take the plan that a change outdated within the last second. NULL: no memory, or no time
  * and no such plan. */
@@ -199,6 +233,9 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder)
     };
     struct dns_plan *plan = dns_lookup(&context, &responder->ask, &responder->deps);
     dns_planning_took(&responder->planning, clock_mono_ns() - began_ns);
+    if (!responder->deps.by_zone) {
+        responder->ask.zone_key = 0; /* all zones share the plan */
+    }
     if (plan != NULL) {
         return dns_cache_put(responder->cache, &responder->ask, plan, &responder->deps);
     }
@@ -218,6 +255,12 @@ static bool respond_plan_find(struct dns_responder *responder,
                               struct dns_plan **plan)
 {
     *plan = dns_cache_find(responder->cache, &responder->ask);
+    if (*plan == NULL) {
+        respond_set_zone(responder, query, from);
+        if (responder->ask.zone_key != 0) {
+            *plan = dns_cache_find(responder->cache, &responder->ask);
+        }
+    }
     if (*plan != NULL) {
         responder->stats.answers_cached++;
     } else {
