@@ -131,6 +131,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .scripts_local = c->enable_local_script_checks || c->enable_script_checks,
         .scripts_remote = c->enable_script_checks,
         .route_imports = c->route_imports,
+        .zones = c->zones,
         .cluster_owned = strcmp(c->registration_scope, "node") != 0,
         .lists_by_host = strcmp(c->registration_scope, "host") == 0,
         .unique_service_ids = c->unique_service_ids,
@@ -196,6 +197,7 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .datacenter = c->datacenter,
         .node = c->node_name,
         .server_service = "consul",
+        .caller_zones = d->config->zones, /* a reload does not change them */
         .read_barrier = d->repl == NULL ? NULL : repl_read_barrier(d->repl),
         .limits_stale = max_stale_ms < REG_AGE_UNKNOWN_MS,
         .max_stale_ms = max_stale_ms,

@@ -33,8 +33,12 @@ int resolve_as_json(void *arg, struct api_dns_query *query, struct json *j, stru
     const struct daemon *d = container_of((struct stats *)arg, struct daemon, stats);
     const struct dns_options options =
         daemon_dns_options(d, d->fresh.blocks != NULL ? &d->fresh : d->config);
-    const struct dns_once question = {
-        .name = query->name, .type = query->type, .as = query->acl, .index = query->index};
+    const struct dns_once question = {.name = query->name,
+                                      .type = query->type,
+                                      .as = query->acl,
+                                      .index = query->index,
+                                      .zone = query->zone,
+                                      .by_zone = &query->by_zone};
     struct resolving x = {j, query, DNS_SECTION_ANSWER};
     query->status = "";
     query->n_answers = 0;

@@ -6,6 +6,8 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "registry/catalog/zone.h"
+#include "registry/catalog/zone_rule.h"
 
 /* ---- lists of checks ---- */
 
@@ -223,6 +225,43 @@ static void render_instance(struct api_req *r,
     json_obj_end(j);
 }
 
+/* Returns true if the query selects @s, and moves @row to its node. */
+static bool health_selects(struct api_req *r,
+                           const struct filter *f,
+                           struct row_node *row,
+                           const struct reg_service *s,
+                           bool passing)
+{
+    row_node(r, row, s);
+    return row->passes && handler_tags(r, s->tags) &&
+           (!passing || (row->passing && instance_passing(r, s))) &&
+           (f == NULL || instance_matches(r, f, row, s));
+}
+
+/* Returns the caller's zone if the query prefers it, or an empty slice. The passing instances
+ * decide, with or without ?passing. */
+static struct slice health_preferred_zone(struct api_req *r,
+                                          const struct filter *f,
+                                          struct row_node *row)
+{
+    const struct slice none = {NULL, 0};
+    const struct slice zone = zone_service_is_aware(r->reader, r->tail) ? api_caller_zone(r) : none;
+    if (zone.len == 0) {
+        return none;
+    }
+    struct zone_tally tally = {.failed = false};
+    struct reg_iter it;
+    struct reg_service s;
+    reg_instances(r->reader, &it, r->tail);
+    while (reg_instances_next(&it, &s)) {
+        if (health_selects(r, f, row, &s, true)) {
+            zone_tally_add_instance(&tally, r->reader, &s, &row->node.node, s.weight_passing);
+        }
+    }
+    reg_iter_end(&it);
+    return zone_tally_finish(&tally, zone).preferred ? zone : none;
+}
+
 void health_service_render(struct api_req *r, struct buf *out)
 {
     const struct filter *f = handler_filter(r, &filter_type_health, NULL);
@@ -235,13 +274,18 @@ void health_service_render(struct api_req *r, struct buf *out)
     bool passing;
     near_begin(&near, r);
     (void)wants_passing(r, &passing); /* find refused what is no boolean */
+    const struct slice zone = foreign ? slice_of(NULL, 0) : health_preferred_zone(r, f, &row);
+    if (zone.len > 0 && !passing) {
+        near_sort_by_zone(&near); /* operators and reconcilers need every instance */
+    }
     json_arr(&j);
     reg_instances(r->reader, &it, r->tail);
     while (!foreign && reg_instances_next(&it, &s)) {
-        row_node(r, &row, &s);
-        if (row.passes && handler_tags(r, s.tags) &&
-            (!passing || (row.passing && instance_passing(r, &s))) &&
-            (f == NULL || instance_matches(r, f, &row, &s))) {
+        if (!health_selects(r, f, &row, &s, passing)) {
+            continue;
+        }
+        near.remote = zone.len > 0 && !slice_eq(zone_of_instance(&s, &row.node.node), zone);
+        if (!near.remote || !passing) {
             near_row(&near, out, s.node);
             render_instance(r, &j, &row, &s);
         }

@@ -7,6 +7,7 @@
 #include "api/endpoints/common.h"
 
 struct near_row {
+    bool remote;
     double distance;
     size_t at; /* where it begins in the body, with the comma before it if it has one */
     size_t len;
@@ -23,18 +24,23 @@ void near_begin(struct near *n, struct api_req *r)
     }
 }
 
+void near_sort_by_zone(struct near *n)
+{
+    n->active = true;
+}
+
 void near_row(struct near *n, const struct buf *out, struct slice node)
 {
     if (!n->active) {
         return;
     }
-    if (n->last_node.p == NULL || !slice_eq(n->last_node, node)) {
+    if (n->from.n > 0 && (n->last_node.p == NULL || !slice_eq(n->last_node, node))) {
         struct reg_coord_set to;
         reg_coord_set_read(n->rd, node, &to);
         n->last_node = node;
         n->last_distance = reg_coord_set_distance(&n->from, &to);
     }
-    struct near_row row = {.distance = n->last_distance, .at = out->len};
+    struct near_row row = {.remote = n->remote, .distance = n->last_distance, .at = out->len};
     buf_add(&n->rows, &row, sizeof row);
 }
 
@@ -42,6 +48,9 @@ static int row_cmp(const void *a, const void *b)
 {
     const struct near_row *x = a;
     const struct near_row *y = b;
+    if (x->remote != y->remote) {
+        return x->remote ? 1 : -1;
+    }
     if (x->distance != y->distance) {
         return x->distance < y->distance ? -1 : 1;
     }

@@ -12,6 +12,7 @@
 struct near {
     struct reg_reader *rd;
     bool active;
+    bool remote; /* set before near_row(): the row follows all rows that are not remote */
     struct reg_coord_set from;
     struct buf rows; /* struct near_row each, private */
     struct slice last_node;
@@ -20,6 +21,8 @@ struct near {
 
 /* Inside a bracket of the reader, as all of them. */
 void near_begin(struct near *n, struct api_req *r);
+/* Sorts the rows by `remote` even without ?near=. Call it before the first row. */
+void near_sort_by_zone(struct near *n);
 void near_row(struct near *n, const struct buf *out, struct slice node);
 /* Frees what @n holds; marks @out as failed when there is no memory to sort. */
 void near_end(struct near *n, struct buf *out);

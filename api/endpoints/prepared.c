@@ -12,7 +12,10 @@
 #include "base/clock.h"
 #include "base/rand.h"
 #include "registry/acl/acl_grant.h"
+#include "registry/catalog/condition.h"
 #include "registry/catalog/coord.h"
+#include "registry/catalog/zone.h"
+#include "registry/catalog/zone_rule.h"
 #include "registry/prepared/prepared_run.h"
 #include "registry/prepared/prepared_token.h"
 
@@ -220,15 +223,44 @@ static void read_as_query(struct api_req *r, const struct reg_prepared *q)
     }
 }
 
-/* The rows that @q takes, shuffled. The caller frees @rows. */
-static size_t gather(struct api_req *r, const struct reg_prepared *q, struct buf *rows)
+/* Returns the caller's zone if the query prefers it, or an empty slice. */
+static struct slice query_preferred_zone(struct api_req *r, const struct reg_prepared *q)
 {
+    const struct slice none = {NULL, 0};
+    const struct slice zone =
+        zone_service_is_aware(r->reader, q->service) ? api_caller_zone(r) : none;
+    if (zone.len == 0) {
+        return none;
+    }
+    struct zone_tally tally = {.failed = false};
     struct reg_iter it;
     struct reg_service s;
     struct reg_node n;
     reg_instances(r->reader, &it, q->service);
     while (reg_instances_next(&it, &s)) {
         if (reg_prepared_takes(r->reader, q, &s, &n)) {
+            struct reg_condition condition;
+            reg_condition(r->reader, &s, &condition);
+            const bool warning = condition.state == REG_IS_WARNING;
+            zone_tally_add_instance(&tally, r->reader, &s, &n,
+                                    warning ? s.weight_warning : s.weight_passing);
+        }
+    }
+    reg_iter_end(&it);
+    return zone_tally_finish(&tally, zone).preferred ? zone : none;
+}
+
+/* The rows that @q takes, shuffled. The caller frees @rows. */
+static size_t gather(struct api_req *r, const struct reg_prepared *q, struct buf *rows)
+{
+    struct reg_iter it;
+    struct reg_service s;
+    struct reg_node n;
+    const struct slice zone = query_preferred_zone(r, q);
+    reg_instances(r->reader, &it, q->service);
+    while (reg_instances_next(&it, &s)) {
+        if (reg_prepared_takes(r->reader, q, &s, &n) &&
+            (zone.len == 0 || slice_eq(zone_of_instance(&s, &n), zone))) {
             struct row row = {.node = s.node, .service_id = s.id};
             buf_add(rows, &row, sizeof row);
         }

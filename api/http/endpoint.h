@@ -20,6 +20,7 @@
 #include "api/http/access.h"
 #include "base/buf.h"
 #include "registry/acl/acl_book.h"
+#include "registry/catalog/zone_map.h"
 #include "registry/cluster.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
@@ -89,7 +90,9 @@ struct api_dns_query {
     struct slice name, type; /* @type may be empty */
     const struct acl *acl;   /* NULL: everything is visible */
     uint64_t index;          /* of the state to use; 0: the present */
+    struct slice zone;       /* of the client; may be empty */
     /* The result: */
+    bool by_zone; /* the response depends on @zone */
     const char *status;
     unsigned n_answers;
 };
@@ -123,6 +126,7 @@ struct api_server {
     bool cluster_owned;              /* registration_scope is not "node": registry/catalog/owned.h */
     bool lists_by_host;              /* it is "host": own_lists.c */
     bool unique_service_ids;         /* a registration replaces its ID at other addresses */
+    struct zone_map zones;           /* for api_caller_zone() */
     uint64_t kv_value_max;           /* 524288 */
     uint64_t body_max;               /* other bodies: 1 MiB and more */
     uint64_t backlog_max;            /* bytes of log that a restore may leave; 0 = 256 MiB */
@@ -246,6 +250,10 @@ struct reg_author api_author(struct api_req *r);
  * without one the connection's. Empty: that is not known. What it decides must not matter for
  * security, as clients write that header. */
 struct slice api_client(struct api_req *r);
+/* Returns the caller's zone: ?zone=, else the zone of api_client() in zone_subnets, else the zone
+ * of this agent. It is empty if no zone is to be preferred. A cached read that calls this needs
+ * API_BY_ZONE, and is then cached for each zone, so call it only for a zone-aware service. */
+struct slice api_caller_zone(struct api_req *r);
 /* Is there a leader, and how long ago did this server hear of it? */
 void api_contact(const struct api_req *r, bool *known_leader, uint64_t *last_contact_ms);
 /* How fresh an answer the caller of a read asks for. */
@@ -583,6 +591,7 @@ enum api_endpoint_flags {
     API_BY_HOST = 524288,
     API_HEARTBEAT = 1048576, /* needs contact with a leader: heartbeat.h */
     API_LOOKUPS = 2097152,   /* a read that shows consumers: api/http/read/read_lookups.h */
+    API_BY_ZONE = 4194304,   /* a read that may call api_caller_zone() */
     API_SHORT_BODY = 65536 /* at most 512 KiB, as Consul's agents take for what is registered */
 };
 

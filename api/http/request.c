@@ -70,6 +70,7 @@ struct request *request_new(struct api_loop *a, struct exchange *x)
     }
     r->loop = a;
     r->exchange = x;
+    r->zone = (struct request_zone){.id = ZONE_ID_AGENT};
     r->has_client = x != NULL && x->client != NULL;
     if (r->has_client) {
         memcpy(r->client, x->client, ACCESS_ADDRESS);

@@ -24,6 +24,13 @@ struct request_reservation {
     bool granted;
 };
 
+/* The caller's zone when the request has no ?zone=: api/http/read/read_zone.h. */
+struct request_zone {
+    bool known; /* @id was looked up or restored */
+    bool used;  /* the response depends on the zone */
+    uint16_t id;
+};
+
 struct request {
     struct api_req pub;
     struct list link; /* loop->requests */
@@ -31,6 +38,7 @@ struct request {
     struct exchange *exchange; /* NULL: the client is gone, or a parked query is looked at */
     bool has_client;           /* its address is known, also when it is gone */
     unsigned char client[ACCESS_ADDRESS];
+    struct request_zone zone;
     uint8_t major, minor; /* of the version of HTTP */
     struct slice raw_path;
     struct slice raw_query;

@@ -12,6 +12,7 @@
 #include "base/duration.h"
 #include "base/net/url.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/zone.h"
 
 enum { LABEL_MAX = 63, HOST_MAX = 253, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
 
@@ -149,6 +150,22 @@ static void judge_weight(struct advice *a, const char *field, int32_t weight)
     }
 }
 
+static void judge_zone(struct advice *a, const struct reg_service *s)
+{
+    const struct slice value = reg_map_value(s->meta, ZONE_AWARE_KEY);
+    const struct reg_node no_node = {.name = {NULL, 0}};
+    if (!zone_instance_opts_in(s)) {
+        if (value.len > 0 && !slice_is(value, "false")) {
+            say(a, "Meta " ZONE_AWARE_KEY " \"%s\" has no effect: use true or false",
+                show(value).text);
+        }
+    } else if (s->origin == REG_ORIGIN_CLUSTER && zone_of_instance(s, &no_node).len == 0) {
+        say(a,
+            "This zone-aware instance has no zone of its own and uses the zone of its owning "
+            "server, which can change: set Locality.Zone or Meta zone");
+    }
+}
+
 void advise_service(struct advice *a, const struct reg_service *s)
 {
     if (!is_label(s->name)) {
@@ -166,6 +183,7 @@ void advise_service(struct advice *a, const struct reg_service *s)
         say(a, "Meta warmup \"%s\" has no effect: use a duration from 1s to 1h, such as 60s",
             show(warmup).text);
     }
+    judge_zone(a, s);
     struct rd it = reg_list_iter(s->tagged);
     struct slice name;
     struct slice packed;

@@ -19,6 +19,7 @@
 #include "api/http/read/long_read.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_lookups.h"
+#include "api/http/read/read_zone.h"
 #include "api/http/target.h"
 #include "base/err.h"
 #include "base/log/log.h"
@@ -115,7 +116,7 @@ static struct answer *read_find_kept(struct api_loop *a,
                                      struct slice key,
                                      const struct read_options *o)
 {
-    struct answer *kept = cache_find(a->cache, key);
+    struct answer *kept = read_zone_find_cached(a->cache, key);
     /* With max_stale one target may have answers of two levels. */
     return kept != NULL && kept->meta && kept->stale != o->stale ? NULL : kept;
 }
@@ -144,6 +145,7 @@ static struct slice read_shared_name(struct request *r)
     }
     buf_add_slice(key, r->raw_path);
     target_shared_query(r->raw_query, r->pub.who != NULL, key);
+    read_zone_add_suffix(r, key);
     return buf_slice(key);
 }
 

@@ -11,6 +11,7 @@
 #include "api/http/read/long_read.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_past.h"
+#include "api/http/read/read_zone.h"
 #include "api/json/filter/filter.h"
 #include "base/buf_file.h"
 #include "registry/snapshot/snapshot.h"
@@ -237,7 +238,7 @@ void read_keep(struct request *r,
         answer->metric = measure_request(r->loop->measure, r->pub.endpoint, API_GET);
         answer->subject = read_subject(r);
         answer->is_of_gateway = r->pub.endpoint->demand == DEMAND_ROUTES;
-        cache_put(r->loop->cache, key, answer, res);
+        cache_put(r->loop->cache, read_zone_cache_key(r, key), answer, res);
     }
 }
 

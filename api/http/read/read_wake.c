@@ -8,6 +8,7 @@
 #include "api/http/read/channel.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read.h"
+#include "api/http/read/read_zone.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/history/history.h"
@@ -29,7 +30,7 @@ static struct request *parked_reopen(struct api_loop *a, const struct group *g, 
 {
     struct request *r = request_new(a, NULL);
     if (r != NULL) {
-        struct slice target = group_key(g);
+        struct slice target = read_zone_restore(r, group_key(g));
         if (who != NULL) {
             target = slice_of(target.p + AUTHORIZE_VIEW, target.len - AUTHORIZE_VIEW);
             r->pub.who = acl_who_ref(who);
@@ -143,7 +144,7 @@ static void parked_resume(struct api_loop *a, struct exchange *x, struct request
  * the query came. */
 static struct answer *parked_find_cached(struct api_loop *a, const struct group *g)
 {
-    struct answer *answer = cache_find(a->cache, group_key(g));
+    struct answer *answer = read_zone_find_cached(a->cache, group_key(g));
     if (answer == NULL || !answer->meta || a->stopping) {
         return answer;
     }
