@@ -4,6 +4,7 @@
 
 #include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/zone.h"
 
 static bool backend_node_passes(struct reg_reader *rd, const struct reg_service *s)
 {
@@ -41,7 +42,7 @@ bool route_backends_next(struct route_backends *b, struct route_backend *out)
             b->node = s.node;
             b->node_owned = owned;
             bool known = reg_node_find(b->rd, s.node, &n); /* else its checks are hidden as well */
-            b->node_address = known ? n.address : slice_of(NULL, 0);
+            b->node_record = known ? n : (struct reg_node){.name = {NULL, 0}};
             b->node_passing = known && backend_node_passes(b->rd, &s);
         }
         if (!b->node_passing || (b->subset.len > 0 && !reg_list_has(s.tags, b->subset, false)) ||
@@ -53,14 +54,15 @@ bool route_backends_next(struct route_backends *b, struct route_backend *out)
         *out = (struct route_backend){
             .id = s.id,
             .node = s.node,
-            .address = s.address.len > 0 ? s.address : b->node_address,
+            .address = s.address.len > 0 ? s.address : b->node_record.address,
             .at_node = s.address.len == 0,
             .port = s.port,
             .weight = s.weight_passing,
             .full_weight = s.weight_passing,
             .warmup_ms = (uint32_t)(warmup_ns / 1000000),
             .warm_step = warmup_ns > 0 ? reg_warmup_step(b->rd, &s) : WARMUP_STEPS,
-            .tags = s.tags};
+            .tags = s.tags,
+            .zone = b->with_zones ? zone_of_instance(&s, &b->node_record) : slice_of(NULL, 0)};
         return true;
     }
     return false;

@@ -16,6 +16,7 @@ struct route_backend {
     uint32_t warmup_ms;  /* how long it warms up when it begins to pass; 0: it does not */
     unsigned warm_step;  /* of WARMUP_STEPS, now */
     struct reg_list tags;
+    struct slice zone; /* only if the walk has `with_zones` */
 };
 
 /* A walk through the instances of @service that have the tag @subset (empty: any) and a port called
@@ -27,8 +28,9 @@ struct route_backends {
     struct reg_iter it;
     struct slice subset;
     struct slice port;
+    bool with_zones;   /* set by the caller */
     struct slice node; /* of the last instance ... */
-    struct slice node_address;
+    struct reg_node node_record; /* zeros if the node is not visible */
     bool node_passing; /* ... and its own checks, as far as they count ... */
     bool node_owned;   /* ... for what the cluster owns, or for the rest: reg_host_checks() */
 };

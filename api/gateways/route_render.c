@@ -10,6 +10,7 @@
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_tls.h"
+#include "api/gateways/route_zone.h"
 #include "base/hash.h"
 #include "registry/routes/route_check.h"
 
@@ -263,7 +264,8 @@ static unsigned upstream_of(struct gathering *a, const struct reg_route *route, 
                                    .service = route->service,
                                    .subset = route->subset,
                                    .port = route->port,
-                                   .scheme = route->scheme};
+                                   .scheme = route->scheme,
+                                   .zoned = route_zone_applies(a->g.r, route->service)};
         route_tls_begin(a->g.r, &u, route);
         buf_add(a->upstreams, &u, sizeof u);
         a->numbers[place] = ++a->g.n_upstreams;
@@ -277,6 +279,7 @@ static void list_backends(struct rendering *g,
 {
     struct route_backend b;
     struct buf *list = api_buf(g->r);
+    walk->with_zones = u->zoned;
     route_backends_begin(walk, g->r->reader, u->service, u->subset, u->port);
     while (route_backends_next(walk, &b)) {
         if (!route_backend_is_reachable(&b)) {
@@ -289,6 +292,9 @@ static void list_backends(struct rendering *g,
     route_backends_end(walk);
     if (buf_ok(list)) {
         route_backends_warm((struct route_backend *)(void *)list->p, u->n_backends);
+        if (u->zoned) {
+            route_zone_split(g->r, u, (struct route_backend *)(void *)list->p);
+        }
     }
     u->backends = (const struct route_backend *)(const void *)list->p;
     g->lossy->failed = g->lossy->failed || !buf_ok(list);
@@ -544,6 +550,10 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
     } else if (route_query_parse(r, res, &q)) {
         res->content_type = f->content_type;
         route_resource(r, res, q.passing || wants_instances(r, f) || lists_some(f));
+        if (api_flag(r, "zone") || (f->render == route_to_traefik && route_zone_is_possible(r))) {
+            /* X-Route-Lossy names "zone" only for zone-aware services. */
+            handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
+        }
         const struct route_table *t = route_table(r);
         res->is_long = t != NULL && t->n > ROUTES_LONG && q.service.len == 0;
     }

@@ -28,6 +28,8 @@ struct route_upstream {
     struct slice tls_name;
     const struct route_backend *backends; /* only where `rendering.listed` */
     unsigned n_backends;
+    unsigned n_backups; /* instances in other zones, which follow @n_backends: route_zone.h */
+    bool zoned;         /* the service is zone-aware, and the request has a zone or ?zone= */
     unsigned first;    /* route to it; rendering.next leads on */
     struct slice text; /* the format's own: what it says of each route to here */
 };

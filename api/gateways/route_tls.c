@@ -42,7 +42,7 @@ struct slice route_tls_name(const struct route_upstream *u, const struct route_b
 struct slice route_tls_common_name(struct rendering *g, const struct route_upstream *u)
 {
     const struct slice first = u->n_backends > 0 ? route_tls_name(u, u->backends) : u->tls_name;
-    for (unsigned i = 1; i < u->n_backends; i++) {
+    for (unsigned i = 1; i < u->n_backends + u->n_backups; i++) {
         if (!slice_ieq(first, route_tls_name(u, &u->backends[i]))) {
             route_lossy(g, "tls_name");
             return u->tls_name;

@@ -11,6 +11,7 @@
 struct render_values {
     const char *service, *gateway, *endpoints, *listen, *auth_by, *unprotected,
         *ca_file; /* parameters */
+    const char *zone;
     const char *out, *check, *timeout, *share, *after;
     bool watch;
 };
@@ -57,6 +58,12 @@ static const struct flag render_flags[] = {
         "file",
         "CA file with which the gateway verifies HTTPS upstreams. The default is the gateway's "
         "system CAs."),
+    ROW("zone",
+        STRING,
+        zone,
+        "name",
+        "Zone of the gateway, for zone-aware services. An empty value turns the preference off. "
+        "The default is the zone that the server assigns to this host."),
     ROW("out", STRING, out, "file", "File to replace atomically. The default is standard output."),
     ROW("check",
         STRING,
@@ -106,6 +113,7 @@ static void add_question(struct buf *path, const struct cli_call *call)
     query_add(path, "auth_by", v->auth_by);
     query_add(path, "unprotected", v->unprotected);
     query_add(path, "ca_file", v->ca_file);
+    query_add(path, "zone", v->zone);
     buf_add_char(path, '\0');
 }
 

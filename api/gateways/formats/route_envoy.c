@@ -12,6 +12,7 @@
 #include "api/gateways/gateway_write.h"
 #include "api/gateways/handlers.h"
 #include "base/encoding.h"
+#include "base/hash.h"
 
 struct kind {
     const char *path;
@@ -48,8 +49,12 @@ static const struct kind *discovery_kind_of(const struct api_req *r)
 struct metadata {
     struct reg_list rollcall;
 };
+struct locality {
+    struct slice zone;
+};
 struct node {
     struct slice id;
+    const struct locality *locality;
     const struct metadata *metadata;
 };
 struct discovery {
@@ -63,11 +68,17 @@ static const struct decode_field metadata_fields[] = {
 };
 static const struct decode_object metadata = {
     "Metadata", sizeof(struct metadata), metadata_fields, 1, false, true};
+static const struct decode_field locality_fields[] = {
+    DECODE_FIELD("zone", STR, struct locality, zone),
+};
+static const struct decode_object locality = {
+    "Locality", sizeof(struct locality), locality_fields, 1, false, true};
 static const struct decode_field node_fields[] = {
+    DECODE_SUB("locality", OBJECT, struct node, locality, &locality),
     DECODE_FIELD("id", STR, struct node, id),
     DECODE_SUB("metadata", OBJECT, struct node, metadata, &metadata),
 };
-static const struct decode_object node = {"Node", sizeof(struct node), node_fields, 2, false, true};
+static const struct decode_object node = {"Node", sizeof(struct node), node_fields, 3, false, true};
 static const struct decode_field fields[] = {
     DECODE_FIELD("version_info", STR, struct discovery, version),
     DECODE_FIELD("resource_names", STRS, struct discovery, names),
@@ -183,12 +194,14 @@ static bool discovery_add_params(struct api_req *r, const struct kind *k, const 
     if (d->node != NULL) {
         fits = discovery_add_param(r, SLICE_LIT(ENVOY_NODE), d->node->id);
     }
-    if (d->node == NULL || d->node->metadata == NULL) {
-        return fits;
+    if (d->node != NULL && d->node->metadata != NULL) {
+        it = reg_list_iter(d->node->metadata->rollcall);
+        while (fits && reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
+            fits = discovery_add_param(r, name, value);
+        }
     }
-    it = reg_list_iter(d->node->metadata->rollcall);
-    while (fits && reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
-        fits = discovery_add_param(r, name, value);
+    if (fits && d->node != NULL && d->node->locality != NULL && d->node->locality->zone.len > 0) {
+        fits = discovery_add_param(r, SLICE_LIT("zone"), d->node->locality->zone);
     }
     return fits;
 }
@@ -210,6 +223,10 @@ static struct slice discovery_version_of(struct api_req *r, const struct kind *k
     buf_add_u64(b, res.index);
     buf_add_char(b, '-');
     buf_add_str(b, r->server->revision);
+    const struct slice zone = api_caller_zone(r);
+    if (k->format.inline_by_default && zone.len > 0) { /* another server may assume another zone */
+        buf_printf(b, "-%016llx", (unsigned long long)hash64(0, zone));
+    }
     return buf_slice(b);
 }
 
@@ -289,7 +306,7 @@ void routes_envoy(struct api_req *r)
     if (!discovery_add_params(r, k, &d)) {
         api_reply_error(r, 400,
                         "node.metadata.rollcall: too many entries. A request can have %d "
-                        "parameters, including its query string and up to 5 that the server adds. "
+                        "parameters, including its query string and up to 6 that the server adds. "
                         "Remove unused entries.",
                         API_PARAMS_MAX);
         return;

@@ -13,6 +13,7 @@
 #include "api/gateways/route_front.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_render.h"
+#include "api/gateways/route_zone.h"
 #include "api/json/render.h"
 
 enum { NAME_MAX = 256 }; /* of a service */
@@ -106,7 +107,7 @@ static bool apisix_is_discovered(const struct rendering *g, const struct route_u
         named =
             (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
     }
-    bool all = u->subset.len == 0 && u->port.len == 0;
+    bool all = u->subset.len == 0 && u->port.len == 0 && !u->zoned;
     for (unsigned i = 0; all && i < u->n_backends; i++) {
         all = !u->backends[i].at_node && route_address_is_ip(u->backends[i].address);
     }
@@ -125,6 +126,7 @@ static void apisix_put_target(struct rendering *g, struct json *j, const struct 
     if (apisix_is_discovered(g, u)) {
         json_put_cstr(j, "discovery_type", "consul");
         apisix_put(j, "service_name", u->service);
+        route_zone_report_dns(g, u);
         if (u->subset.len > 0) {
             route_lossy(g, "subset");
         }
@@ -140,11 +142,14 @@ static void apisix_put_target(struct rendering *g, struct json *j, const struct 
     }
     json_key(j, "nodes");
     json_arr(j);
-    for (unsigned k = 0; k < u->n_backends; k++) {
+    for (unsigned k = 0; k < u->n_backends + u->n_backups; k++) {
         json_obj(j);
         apisix_put(j, "host", u->backends[k].address);
         json_put_i64(j, "port", u->backends[k].port);
         json_put_i64(j, "weight", u->backends[k].weight);
+        if (k >= u->n_backends) {
+            json_put_i64(j, "priority", -1); /* used when all nodes of priority 0 have failed */
+        }
         json_obj_end(j);
     }
     json_arr_end(j);

@@ -8,6 +8,7 @@
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_render.h"
 #include "api/gateways/route_tls.h"
+#include "api/gateways/route_zone.h"
 #include "api/json/render.h"
 
 /* An instance that cannot be reached may have died since its last check. Draw another one, at once
@@ -208,27 +209,29 @@ static uint64_t common_divisor(uint64_t a, uint64_t b)
 
 /* Caddy draws one of the list; versions before 2.7 know no weights. So an instance stands there as
  * often as its weight says, against the others. */
-static void caddy_put_instances(struct rendering *g, struct json *j, const struct route_upstream *u)
+static void caddy_put_instances(struct rendering *g,
+                                struct json *j,
+                                const struct route_backend *backends,
+                                unsigned n)
 {
     struct buf *b = g->scratch;
     uint64_t divisor = 0;
     uint64_t sum = 0;
-    for (unsigned k = 0; k < u->n_backends; k++) {
-        divisor = common_divisor(route_backend_weight(&u->backends[k]), divisor);
-        sum += route_backend_weight(&u->backends[k]);
+    for (unsigned k = 0; k < n; k++) {
+        divisor = common_divisor(route_backend_weight(&backends[k]), divisor);
+        sum += route_backend_weight(&backends[k]);
     }
-    const bool fits =
-        u->n_backends == 0 || sum / divisor <= UPSTREAMS_MAX || sum / divisor == u->n_backends;
+    const bool fits = n == 0 || sum / divisor <= UPSTREAMS_MAX || sum / divisor == n;
     if (!fits) {
         route_lossy(g, "weight");
     }
     json_key(j, "upstreams");
     json_arr(j);
-    for (unsigned k = 0; k < u->n_backends; k++) {
-        const uint64_t weight = route_backend_weight(&u->backends[k]);
+    for (unsigned k = 0; k < n; k++) {
+        const uint64_t weight = route_backend_weight(&backends[k]);
         uint64_t times = fits ? weight / divisor : weight * UPSTREAMS_MAX / sum;
         b->len = 0;
-        route_address(b, &u->backends[k]);
+        route_address(b, &backends[k]);
         do {
             json_obj(j);
             caddy_put(j, "dial", buf_slice(b));
@@ -255,23 +258,60 @@ static void put_discovery(struct rendering *g, struct json *j, const struct rout
     caddy_put(j, "name", slice_of(b->p + 1, b->len - 1)); /* without its dot */
     json_obj_end(j);
     route_lossy(g, "weight");
+    route_zone_report_dns(g, u);
     if (!route_is_in_dns(u)) {
         route_lossy(g, "name");
     }
 }
 
-static void put_proxy(struct rendering *g, struct json *j, unsigned i)
+static void put_proxy(struct rendering *g, struct json *j, unsigned i, bool backups)
 {
+    const struct route_upstream *u = g->to[i];
     json_obj(j);
     json_put_cstr(j, "handler", "reverse_proxy");
-    if (g->instances) {
-        caddy_put_instances(g, j, g->to[i]);
+    if (backups) {
+        caddy_put_instances(g, j, u->backends + u->n_backends, u->n_backups);
+    } else if (g->instances) {
+        caddy_put_instances(g, j, u->backends, u->n_backends);
     } else {
-        put_discovery(g, j, g->to[i]);
+        put_discovery(g, j, u);
     }
     put_transport(g, j, i);
     json_key(j, "load_balancing");
     json_raw(j, SLICE_LIT(RETRIES));
+    json_obj_end(j);
+}
+
+/* Caddy has no backup upstreams, so an error route of a subroute proxies to the other zones. It
+ * matches only a failed connection, after which no instance can have received the request. */
+static void caddy_put_proxy_with_backups(struct rendering *g, struct json *j, unsigned i)
+{
+    json_obj(j);
+    json_put_cstr(j, "handler", "subroute");
+    json_arr_member(j, "routes");
+    json_obj(j);
+    json_arr_member(j, "handle");
+    put_proxy(g, j, i, false);
+    json_arr_end(j);
+    json_obj_end(j);
+    json_arr_end(j);
+    json_obj_member(j, "errors");
+    json_arr_member(j, "routes");
+    json_obj(j);
+    json_arr_member(j, "match");
+    json_obj(j);
+    put_pattern(j, "vars_regexp", "{http.error.message}", "^dial ");
+    json_obj_end(j);
+    json_arr_end(j);
+    json_arr_member(j, "handle");
+    put_proxy(g, j, i, true);
+    json_arr_end(j);
+    json_obj_end(j);
+    json_raw(j, SLICE_LIT("{\"handle\":[{\"handler\":\"error\","
+                          "\"status_code\":\"{http.error.status_code}\","
+                          "\"error\":\"{http.error.message}\"}]}"));
+    json_arr_end(j);
+    json_obj_end(j);
     json_obj_end(j);
 }
 
@@ -300,7 +340,11 @@ static void caddy_put_route(struct rendering *g, struct json *j, unsigned i)
         if (route_moves(route)) {
             put_move(g, j, route);
         }
-        put_proxy(g, j, i);
+        if (g->to[i]->n_backups > 0) {
+            caddy_put_proxy_with_backups(g, j, i);
+        } else {
+            put_proxy(g, j, i, false);
+        }
     }
     json_arr_end(j);
     json_put_bool(j, "terminal", true);

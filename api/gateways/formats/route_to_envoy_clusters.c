@@ -14,6 +14,14 @@ static const char bounds[] =
     "{\"thresholds\":[{\"max_connections\":1000000,\"max_pending_requests\":1000000,"
     "\"max_requests\":1000000,\"max_retries\":1000}]}";
 
+/* Envoy uses priority 1 only when endpoints of priority 0 are unhealthy. This ejects an endpoint
+ * that cannot be reached, but never one that responds with errors. */
+static const char ejection[] =
+    "{\"split_external_local_origin_errors\":true,\"consecutive_local_origin_failure\":2,"
+    "\"enforcing_consecutive_5xx\":0,\"enforcing_success_rate\":0,"
+    "\"enforcing_local_origin_success_rate\":0,\"max_ejection_percent\":100,"
+    "\"base_ejection_time\":\"10s\"}";
+
 static void envoy_put_protocol(struct json *j, const struct route_upstream *u)
 {
     json_obj_member(j, "typed_extension_protocol_options");
@@ -87,7 +95,7 @@ static void envoy_put_endpoint(struct json *j, const struct route_backend *b, in
 
 static bool envoy_has_names(const struct route_upstream *u)
 {
-    for (unsigned i = 0; i < u->n_backends; i++) {
+    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         if (!route_address_is_ip(u->backends[i].address)) {
             return true;
         }
@@ -95,19 +103,30 @@ static bool envoy_has_names(const struct route_upstream *u)
     return false;
 }
 
+static void envoy_put_group(struct json *j, const struct route_backend *b, unsigned n, bool names)
+{
+    json_arr_member(j, "lb_endpoints");
+    for (unsigned i = 0; i < n; i++) {
+        if (names || route_address_is_ip(b[i].address)) {
+            envoy_put_endpoint(j, &b[i], UINT32_MAX / n);
+        }
+    }
+    json_arr_end(j);
+}
+
 /* The endpoints of a ClusterLoadAssignment; with @names, instances whose address is one, too. */
 static void envoy_put_endpoints(struct json *j, const struct route_upstream *u, bool names)
 {
     json_arr_member(j, "endpoints");
     json_obj(j);
-    json_arr_member(j, "lb_endpoints");
-    for (unsigned i = 0; i < u->n_backends; i++) {
-        if (names || route_address_is_ip(u->backends[i].address)) {
-            envoy_put_endpoint(j, &u->backends[i], UINT32_MAX / u->n_backends);
-        }
-    }
-    json_arr_end(j);
+    envoy_put_group(j, u->backends, u->n_backends, names);
     json_obj_end(j);
+    if (u->n_backups > 0) {
+        json_obj(j);
+        json_put_u64(j, "priority", 1);
+        envoy_put_group(j, u->backends + u->n_backends, u->n_backups, names);
+        json_obj_end(j);
+    }
     json_arr_end(j);
 }
 
@@ -146,6 +165,10 @@ void envoy_put_clusters(struct rendering *g, struct json *j, bool in_file)
         json_put_cstr(j, "connect_timeout", "5s");
         json_key(j, "circuit_breakers");
         json_raw(j, slice_str(bounds));
+        if (u->zoned) {
+            json_key(j, "outlier_detection");
+            json_raw(j, slice_str(ejection));
+        }
         envoy_put_instances(g, j, u);
         envoy_put_protocol(j, u);
         if (u->scheme == ROUTE_HTTPS) {

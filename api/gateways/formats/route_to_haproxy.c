@@ -19,6 +19,7 @@
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_render.h"
 #include "api/gateways/route_tls.h"
+#include "api/gateways/route_zone.h"
 
 enum { WEIGHT_MAX = 256 };
 
@@ -118,7 +119,7 @@ static void haproxy_add_rule(const struct rendering *g, unsigned i, struct buf *
 static unsigned most_weight(const struct route_upstream *u)
 {
     unsigned most = 1;
-    for (unsigned i = 0; i < u->n_backends; i++) {
+    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const unsigned weight = route_backend_weight(&u->backends[i]);
         most = weight > most ? weight : most;
     }
@@ -159,6 +160,19 @@ static void add_protocol(struct rendering *g,
     buf_add_char(out, '\n');
 }
 
+/* HAProxy uses backups only when all other servers are down, and only a server with a check can be
+ * down. A failed connection marks the server down at once. The explicit port makes the check a
+ * plain TCP connection, whatever the protocol of the server. */
+static void haproxy_add_zone_role(const struct route_upstream *u, unsigned i, struct buf *out)
+{
+    if (i >= u->n_backends) {
+        buf_add_str(out, " backup");
+    } else if (u->n_backups > 0) {
+        buf_printf(out, " check port %d observe layer4 error-limit 1 on-error mark-down",
+                   u->backends[i].port);
+    }
+}
+
 static void haproxy_add_servers(struct rendering *g,
                                 const struct route_upstream *u,
                                 struct buf *out)
@@ -173,12 +187,16 @@ static void haproxy_add_servers(struct rendering *g,
         buf_add_str(out, " resolvers rollcall init-addr none");
         add_protocol(g, u, u->tls_name, out);
         route_lossy(g, "weight"); /* it divides those of SRV records by 256 */
+        route_zone_report_dns(g, u);
         if (!route_is_in_dns(u)) {
             route_lossy(g, "name");
         }
     }
+    if (u->n_backups > 0) {
+        buf_add_str(out, "    option allbackups\n");
+    }
     const unsigned most = most_weight(u);
-    for (unsigned i = 0; i < u->n_backends; i++) {
+    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const struct route_backend *b = &u->backends[i];
         buf_add_str(out, "    server ");
         route_name(out, b->id);
@@ -188,6 +206,7 @@ static void haproxy_add_servers(struct rendering *g,
         route_address(out, b);
         add_weight(g, route_backend_weight(b), most, out);
         buf_add_str(out, " init-addr last,libc,none"); /* a name that is not found stops nothing */
+        haproxy_add_zone_role(u, i, out);
         add_protocol(g, u, route_tls_name(u, b), out);
     }
 }

@@ -10,6 +10,7 @@
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_render.h"
+#include "api/gateways/route_zone.h"
 #include "api/json/render.h"
 #include "base/hash.h"
 
@@ -213,8 +214,8 @@ static bool kong_is_label(struct slice s)
 /* Does DNS find its instances? Else they are listed. */
 static bool kong_is_discovered(const struct rendering *g, const struct route_upstream *u)
 {
-    return !g->instances && kong_is_label(u->service) && kong_is_label(u->subset) &&
-           kong_is_label(u->port);
+    return !g->instances && !(u->zoned && g->listed) && kong_is_label(u->service) &&
+           kong_is_label(u->subset) && kong_is_label(u->port);
 }
 
 /* The name of an upstream of Kong, which must be a host name and no address. */
@@ -238,6 +239,7 @@ static void kong_put_host(struct rendering *g, struct json *j, const struct rout
         }
         route_name(b, u->service);
         route_domain(b, u);
+        route_zone_report_dns(g, u);
         for (unsigned i = 1; i < u->n_backends; i++) {
             if (u->backends[i].weight != u->backends[0].weight) {
                 route_lossy(g, "weight");

@@ -20,6 +20,7 @@
 
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_tls.h"
+#include "api/gateways/route_zone.h"
 #include "base/hash.h"
 
 void nginx_add_literal(struct buf *out, struct slice s)
@@ -94,11 +95,12 @@ static void note_tls(struct rendering *g)
  * addresses in the place of those that are marked here (cli/gateway/gateway_names.h). */
 static void add_servers(struct rendering *g, const struct route_upstream *u, struct buf *out)
 {
-    for (unsigned i = 0; i < u->n_backends; i++) {
+    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const struct route_backend *one = &u->backends[i];
         buf_add_slice(out, SLICE_LIT("    server "));
         route_address(out, one);
-        buf_printf(out, " weight=%d;%s\n", one->weight > 0 ? one->weight : 1,
+        buf_printf(out, " weight=%d%s;%s\n", one->weight > 0 ? one->weight : 1,
+                   i < u->n_backends ? "" : " backup",
                    route_address_is_ip(one->address) ? "" : " # name");
     }
     if (u->n_backends == 0 && g->instances) {
@@ -121,6 +123,7 @@ static void add_discovery(struct rendering *g, const struct route_upstream *u, s
     buf_add_slice(out, SLICE_LIT("._"));
     route_name(out, u->subset.len > 0 ? u->subset : SLICE_LIT("tcp"));
     buf_add_slice(out, SLICE_LIT(" resolve;\n"));
+    route_zone_report_dns(g, u);
     if (!route_is_in_dns(u)) {
         route_lossy(g, "name");
     }

@@ -4,6 +4,7 @@
 
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_render.h"
+#include "registry/catalog/zone.h"
 
 static void put(struct json *j, const char *key, struct slice s)
 {
@@ -28,6 +29,7 @@ static void put_target(struct json *j,
     put(j, "__meta_rollcall_service", s->name);
     put(j, "__meta_rollcall_service_id", s->id);
     put(j, "__meta_rollcall_node", s->node);
+    json_put_optional_str(j, "__meta_rollcall_zone", at->zone);
     b->len = 0; /* ",a,b,", as consul_sd_configs writes them */
     buf_add_char(b, ',');
     struct rd it = reg_list_iter(s->tags);
@@ -45,12 +47,13 @@ static void put_service(struct rendering *g, struct json *j, struct slice servic
 {
     struct reg_iter it;
     struct reg_service s;
-    struct reg_node n;
     reg_instances(g->r->reader, &it, service);
     while (reg_instances_next(&it, &s)) {
         struct route_backend at = {.address = s.address, .port = s.port};
-        if (at.address.len == 0 && reg_node_find(g->r->reader, s.node, &n)) {
-            at.address = n.address;
+        struct reg_node n;
+        if (reg_node_find(g->r->reader, s.node, &n)) {
+            at.address = at.address.len > 0 ? at.address : n.address;
+            at.zone = zone_of_instance(&s, &n);
         }
         if (route_address_is_valid(at.address) && at.port > 0 && at.port <= UINT16_MAX) {
             put_target(j, &s, &at, b);

@@ -153,6 +153,9 @@ static void traefik_tell_lossy(struct rendering *g, unsigned i)
     if (!g->instances && r->port.len > 0) {
         route_lossy(g, "port");
     }
+    if (!g->instances && g->to[i]->zoned && api_caller_zone(g->r).len > 0) {
+        route_lossy(g, "zone"); /* its catalog provider queries without ?passing */
+    }
     if (!g->instances && r->scheme != ROUTE_HTTP) {
         route_lossy(g, "scheme");
     }

@@ -1,0 +1,51 @@
+/* The split keeps the order within both groups, so that equal states give equal bytes. */
+#include "api/gateways/route_zone.h"
+
+#include "registry/catalog/zone.h"
+#include "registry/catalog/zone_rule.h"
+
+bool route_zone_is_possible(const struct api_req *r)
+{
+    const struct zone_map *map = &r->server->zones;
+    return map->agent_zone.len > 0 || map->n_subnets > 0 || api_flag(r, "zone");
+}
+
+bool route_zone_applies(struct api_req *r, struct slice service)
+{
+    return route_zone_is_possible(r) && zone_service_is_aware(r->reader, service) &&
+           (api_flag(r, "zone") || api_caller_zone(r).len > 0);
+}
+
+void route_zone_split(struct api_req *r, struct route_upstream *u, struct route_backend *list)
+{
+    const struct slice zone = api_caller_zone(r);
+    const unsigned count = u->n_backends;
+    struct zone_tally tally = {.failed = false};
+    for (unsigned i = 0; i < count; i++) {
+        zone_tally_add(&tally, list[i].zone, list[i].full_weight, list[i].warm_step);
+    }
+    if (!zone_tally_finish(&tally, zone).preferred || count < 2) {
+        return;
+    }
+    struct route_backend *backups = calloc(count, sizeof *backups);
+    if (backups == NULL) {
+        return; /* as in zone_tally_finish(), all zones are used */
+    }
+    u->n_backends = 0;
+    for (unsigned i = 0; i < count; i++) {
+        if (slice_eq(list[i].zone, zone)) {
+            list[u->n_backends++] = list[i];
+        } else {
+            backups[u->n_backups++] = list[i];
+        }
+    }
+    memcpy(list + u->n_backends, backups, u->n_backups * sizeof *backups);
+    free(backups);
+}
+
+void route_zone_report_dns(struct rendering *g, const struct route_upstream *u)
+{
+    if (u->zoned && api_flag(g->r, "zone")) {
+        route_lossy(g, "zone");
+    }
+}
