@@ -76,6 +76,7 @@ export function explain() {
       ${crumb}
       <h1 class="question">${choose('Query type', as, QUERY_TYPES, (v) => set({ as: v }))} ${choose('Tag filter', tag, all, (v) => set({ tag: v }))} returns <b class=${x.In ? '' : 'bad'}>${share(x.In, x.Total)}</b>.</h1>
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
+      ${x.ZoneNote && html`<p class="lead">${x.ZoneNote}</p>`}
     </div>
     <div class="split ${id ? 'open' : ''}">
       <div class="list">

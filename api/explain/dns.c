@@ -89,8 +89,10 @@ static const char *compare_with_dns(struct api_req *r,
 
 static void resolve_test_query(struct api_req *r)
 {
-    struct api_dns_query query = {
-        .name = api_value(r, "name"), .type = api_value(r, "type"), .acl = r->acl};
+    struct api_dns_query query = {.name = api_value(r, "name"),
+                                  .type = api_value(r, "type"),
+                                  .acl = r->acl,
+                                  .zone = api_caller_zone(r)};
     if (query.name.len == 0) {
         api_reply_error(r, 400, "Missing ?name: specify the DNS name to query");
         return;
@@ -118,8 +120,14 @@ static void resolve_test_query(struct api_req *r)
         api_reply_error(r, rc == E_INVAL ? 400 : 503, "%s", e.text);
         return;
     }
-    json_put_cstr(&j, "Warning",
-                  dns_acl != NULL ? compare_with_dns(r, &query, dns_acl, problem) : "");
+    const char *warning = dns_acl != NULL ? compare_with_dns(r, &query, dns_acl, problem) : "";
+    if (query.by_zone) {
+        warning = handler_printf(r,
+                                 "%s%sThe service is zone-aware, and this is the response for a "
+                                 "client in zone \"%.*s\".",
+                                 warning, warning[0] != '\0' ? " " : "", SLICE_ARGS(query.zone));
+    }
+    json_put_cstr(&j, "Warning", warning);
     json_obj_end(&j);
     api_reply_json(r, buf_slice(j.b));
 }

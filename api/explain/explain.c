@@ -191,6 +191,7 @@ static void put_stages(const struct explain *x,
         [STAGE_ACL] = {"allowed by ACLs", "denied by ACLs", !gateway || x->acl != NULL},
         [STAGE_ADDRESS] = {"valid address", "no valid address", x->interface != EXPLAIN_HTTP},
         [STAGE_ROUTE] = {"usable route", "no usable route", gateway},
+        [STAGE_ZONE] = {"preferred zone", "other zone", x->zone.len > 0},
         [STAGE_GATEWAY] = {"gateways updated", "gateway out of date", gateway},
     };
     json_arr_member(j, "Stages");
@@ -264,6 +265,10 @@ static const char *query_command(const struct explain *x)
         buf_add_str(text, "?endpoints=inline&service=");
         http_escape_query(text, x->service);
     }
+    if (x->zone_aware) {
+        buf_add_str(text, "&zone=");
+        http_escape_query(text, x->zone);
+    }
     return remedy_get(r, buf_slice(text));
 }
 
@@ -300,6 +305,7 @@ void explain_render(struct api_req *r, struct buf *out)
     if (x->interface == EXPLAIN_GATEWAY) {
         explain_load_gateways(x);
     }
+    explain_load_zone(x);
     summarize_explanation(x, &summary);
     out->failed = out->failed || !buf_ok(summary.rows);
     json_obj(&j);
@@ -309,7 +315,11 @@ void explain_render(struct api_req *r, struct buf *out)
     json_put_u64(&j, "Healthy", summary.healthy);
     json_put_u64(&j, "Total", summary.passed[STAGE_REGISTERED]);
     json_put_cstr(&j, "Ask", query_command(x));
-    json_put_str(&j, "Note", x->interface == EXPLAIN_DNS ? dns_note(x, &summary) : none);
+    const struct slice limits = x->interface == EXPLAIN_DNS ? dns_note(x, &summary) : none;
+    const char *zones = explain_zone_note(x);
+    const char *gap = zones[0] != '\0' && limits.len > 0 ? " " : "";
+    json_put_cstr(&j, "Note", handler_printf(r, "%s%s%.*s", zones, gap, SLICE_ARGS(limits)));
+    json_put_cstr(&j, "ZoneNote", zones);
     json_put_strs(&j, "Tags", summary.tags, summary.n_tags);
     /* Without this list, a response that lacks deregistered instances would look complete. */
     deregistered_put(r, &j, x->service);

@@ -9,6 +9,7 @@
 
 #include "api/console/gateways.h"
 #include "registry/catalog/condition.h"
+#include "registry/catalog/zone_rule.h"
 #include "registry/routes/route.h"
 
 enum explain_interface { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
@@ -23,6 +24,7 @@ enum explain_stage {
     STAGE_ACL,
     STAGE_ADDRESS,
     STAGE_ROUTE,
+    STAGE_ZONE,
     STAGE_GATEWAY,
     STAGE_RETURNED /* the instance has passed all stages */
 };
@@ -38,12 +40,17 @@ struct explain {
     const char *dns_problem;                /* see explain_dns_token() */
     uint64_t limit;                         /* the number of instances to describe */
     const struct reg_cluster_view *cluster; /* loaded on first use */
+    /* Set by explain_load_zone(): */
+    bool zone_aware;
+    struct slice zone; /* of the caller; empty unless the service is zone-aware */
+    struct zone_share share;
     /* Only for EXPLAIN_GATEWAY: */
     struct slice gateway; /* empty: all gateways */
     struct slice format;  /* of the gateway's configuration */
-    const struct explain_route {
+    struct explain_route {
         struct reg_route route;
         const char *objection; /* why the route passes no request, or NULL */
+        struct zone_share share;
     } *routes;
     unsigned n_routes;
     const struct gateway_record *gateways;
@@ -54,6 +61,7 @@ struct explain {
 struct explain_result {
     const struct reg_service *service;
     struct slice address; /* of the instance, or otherwise of its node */
+    struct slice zone;
     struct reg_condition condition;
     enum explain_stage stage;             /* the first stage that the instance fails */
     const struct gateway_record *gateway; /* for STAGE_GATEWAY */
@@ -69,6 +77,15 @@ void explain_load_gateways(struct explain *x);
 struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s);
 /* Adds the texts to @out. Those of a returned instance are empty, or name a problem for clients. */
 void explain_describe(const struct explain *x, struct explain_result *out);
+
+/* ---- zone_stage.c ---- */
+
+/* Decides whether the query prefers the caller's zone. Call it after explain_load_gateways(). */
+void explain_load_zone(struct explain *x);
+/* Adds the texts for an instance that fails STAGE_ZONE. */
+void explain_describe_zone(const struct explain *x, struct explain_result *out);
+/* Returns sentences about the effect of zones on the query, or "". */
+const char *explain_zone_note(const struct explain *x);
 
 /* ---- remedy.c: commands for a shell on a server ---- */
 

@@ -11,6 +11,7 @@
 #include "registry/acl/visibility.h"
 #include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/zone.h"
 #include "registry/history/history.h"
 
 #define NO_ADDRESS "neither the instance nor its node has an address"
@@ -22,7 +23,7 @@ enum { ADDRESS_SHOWN_MAX = 128 };
 void explain_load_gateways(struct explain *x)
 {
     struct buf *routes = api_buf(x->r);
-    struct explain_route each;
+    struct explain_route each = {.objection = NULL};
     struct reg_iter it;
     reg_routes(x->r->reader, &it, x->service);
     while (reg_routes_next(&it, &each.route)) {
@@ -30,7 +31,7 @@ void explain_load_gateways(struct explain *x)
         buf_add(routes, &each, sizeof each);
     }
     reg_iter_end(&it);
-    x->routes = (const void *)routes->p;
+    x->routes = (void *)routes->p;
     x->n_routes = (unsigned)(routes->len / sizeof each);
 
     /* Only the present state of gateways is known. */
@@ -78,6 +79,13 @@ static const char *route_obstacle(const struct explain_route *entry,
     return entry->objection;
 }
 
+static enum explain_stage zone_stage(const struct explain *x,
+                                     const struct zone_share *share,
+                                     const struct explain_result *out)
+{
+    return share->preferred && !slice_eq(out->zone, x->zone) ? STAGE_ZONE : STAGE_RETURNED;
+}
+
 /* An instance needs a route with a usable address, and no gateway may still run a configuration
  * from before the last change of the instance or its health. */
 static enum explain_stage gateway_stage(const struct explain *x, struct explain_result *out)
@@ -86,7 +94,11 @@ static enum explain_stage gateway_stage(const struct explain *x, struct explain_
     enum explain_stage stage = route_backend_is_reachable(&backend) ? STAGE_ROUTE : STAGE_ADDRESS;
     for (unsigned i = 0; i < x->n_routes && stage != STAGE_RETURNED; i++) {
         if (route_obstacle(&x->routes[i], out->service, &backend.port) == NULL) {
-            stage = route_backend_is_reachable(&backend) ? STAGE_RETURNED : STAGE_ADDRESS;
+            if (!route_backend_is_reachable(&backend)) {
+                stage = stage == STAGE_ZONE ? STAGE_ZONE : STAGE_ADDRESS;
+            } else {
+                stage = zone_stage(x, &x->routes[i].share, out);
+            }
         }
     }
     for (unsigned i = 0; i < x->n_gateways && stage == STAGE_RETURNED; i++) {
@@ -119,15 +131,16 @@ static enum explain_stage first_failed_stage(const struct explain *x, struct exp
         (!is_dns_label(x->service) || labels_encode(out->address, labels, LABELS_MAX) == 0)) {
         return STAGE_ADDRESS;
     }
-    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, out) : STAGE_RETURNED;
+    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, out) : zone_stage(x, &x->share, out);
 }
 
 struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s)
 {
     struct explain_result out = {.service = s, .address = s->address, .fix = "", .command = ""};
     struct reg_node node;
-    if (out.address.len == 0 && reg_node_find(x->r->reader, s->node, &node)) {
-        out.address = node.address;
+    if ((out.address.len == 0 || x->zone_aware) && reg_node_find(x->r->reader, s->node, &node)) {
+        out.address = out.address.len > 0 ? out.address : node.address;
+        out.zone = zone_of_instance(s, &node);
     }
     reg_condition(x->r->reader, s, &out.condition);
     out.stage = first_failed_stage(x, &out);
@@ -275,6 +288,7 @@ void explain_describe(const struct explain *x, struct explain_result *out)
     static void (*const describers[])(const struct explain *x, struct explain_result *out) = {
         [STAGE_TAG] = describe_tags,        [STAGE_ACL] = describe_denial,
         [STAGE_ADDRESS] = describe_address, [STAGE_ROUTE] = describe_route,
-        [STAGE_GATEWAY] = describe_gateway, [STAGE_RETURNED] = describe_returned};
+        [STAGE_GATEWAY] = describe_gateway, [STAGE_RETURNED] = describe_returned,
+        [STAGE_ZONE] = explain_describe_zone};
     describers[out->stage](x, out);
 }

@@ -7,12 +7,15 @@
 #include "cli/command.h"
 
 struct dig_values {
-    const char *format;
+    const char *format, *zone;
 };
 
 static const struct flag dig_flags[] = {
     {"format", FLAG_STRING, offsetof(struct dig_values, format), "{pretty|json}",
      "Output format: pretty (default) or json."},
+    {"zone", FLAG_STRING, offsetof(struct dig_values, zone), "name",
+     "For a zone-aware service: show the response for a client in this zone. The default is the "
+     "zone that the server assigns to this host."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -53,6 +56,7 @@ static int dig_run(struct cli_call *call)
     buf_add_str(&path, "/v1/x/dns?");
     query_add(&path, "name", call->args[0]);
     query_add(&path, "type", call->n_args == 2 ? call->args[1] : NULL);
+    query_add(&path, "zone", v->zone);
     buf_add_char(&path, '\0');
     const int status = answer_show(&call->client, v->format, "DNS records",
                                    buf_ok(&path) ? path.p : "/", dig_pretty);

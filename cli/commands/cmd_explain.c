@@ -12,7 +12,7 @@
 enum { DEGRADED_SHOWN = 5 /* services that are named before they need attention */ };
 
 struct explain_values {
-    const char *as, *tag, *accessor, *gateway, *auth_by, *format;
+    const char *as, *tag, *accessor, *gateway, *auth_by, *zone, *format;
 };
 
 #define ROW(flag, member, value, help)                                          \
@@ -37,6 +37,11 @@ static const struct flag explain_flags[] = {
         "With -as=gateway: name of a gateway, or its configuration format. The default is all "
         "gateways."),
     ROW("tag", tag, "tag", "Explain a query that filters by this tag."),
+    ROW("zone",
+        zone,
+        "name",
+        "For a zone-aware service: explain the result for a caller in this zone. The default is the "
+        "zone that the server assigns to this host."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -310,9 +315,9 @@ static int explain_all(struct cli_call *call)
 {
     const struct explain_values *v = call->values;
     if (v->as != NULL || v->tag != NULL || v->accessor != NULL || v->gateway != NULL ||
-        v->auth_by != NULL) {
-        return cli_misuse(call,
-                          "-as, -tag, -accessor, -gateway and -auth-by require a service name");
+        v->auth_by != NULL || v->zone != NULL) {
+        return cli_misuse(
+            call, "-as, -tag, -zone, -accessor, -gateway and -auth-by require a service name");
     }
     size_t ignored;
     answer_allow_stale_without_leader(&call->client);
@@ -339,6 +344,7 @@ static int explain_run(struct cli_call *call)
     query_add(&path, "accessor", v->accessor);
     query_add(&path, "gateway", v->gateway);
     query_add(&path, "auth_by", v->auth_by);
+    query_add(&path, "zone", v->zone);
     http_client_url(&call->client, &here);
     buf_add_char(&here, '\0');
     query_add(&path, "here", buf_ok(&here) && here.len > 1 ? here.p : NULL);
