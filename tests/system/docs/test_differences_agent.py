@@ -10,6 +10,7 @@ import dns.rdatatype
 import dns.reversename
 import pytest
 
+from tests.support import zones
 from tests.support.harness import MANAGEMENT_TOKEN, ROOT, until
 from tests.support.ports import free_ports
 from tests.system.docs.differences import assert_invalid_configuration, row
@@ -262,6 +263,12 @@ def test_server_cannot_be_its_own_recursor(server):
     node.start(wait=False)
     assert node.wait_exit() != 0
     assert node.logged("recursor")
+
+
+@row("Zone-aware results")
+def test_zone_aware_service_prefers_the_zone_of_the_caller(node):
+    zones.register_all(node, "a1 b1", "zoned")
+    assert zones.health(node, "passing&zone=b", "zoned") == "b1"
 
 
 @row("NSID (RFC 5001)")
