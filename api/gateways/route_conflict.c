@@ -12,11 +12,14 @@
 #include "api/gateways/route_query.h"
 #include "base/hash.h"
 
-enum { GROUP_MAX = 64 }; /* looked at for each route */
+/* The first GROUP_MAX routes of a shape are compared with all later ones, and each other route with
+ * this many. */
+enum { GROUP_MAX = 64 };
 
 struct item {
     uint64_t shape;
-    unsigned at; /* in the table */
+    unsigned at;       /* in the table */
+    unsigned position; /* among the items of its shape */
 };
 
 /* Of everything that must be equal. */
@@ -103,6 +106,23 @@ static void put_group(struct json *j, const struct route_table *t, const struct 
     }
 }
 
+/* Return true if an earlier route matches all requests of @item. The group of that route then has
+ * @item and all routes that @item conflicts with. */
+static bool is_covered(const struct route_table *t, const struct item *item)
+{
+    const struct reg_route *route = &t->routes[item->at];
+    const struct item *first = item - item->position;
+    for (unsigned i = 0; i < item->position && i < GROUP_MAX; i++) {
+        const struct reg_route *earlier = &t->routes[first[i].at];
+        const bool methods = earlier->methods == 0 ||
+                             (route->methods != 0 && (route->methods & ~earlier->methods) == 0);
+        if (!earlier->disabled && methods && slice_eq(earlier->hosts.raw, route->hosts.raw)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Call @each for the routes of each shape, if there are several that @acl lets see. False: no
  * memory. */
 static bool each_group(
@@ -118,16 +138,20 @@ static bool each_group(
     }
     for (unsigned i = 0; i < t->n; i++) {
         if (acl_may(acl, ACL_SERVICE, t->routes[i].service, ACL_READ)) {
-            items[n_items++] = (struct item){shape_of(&t->routes[i]), i};
+            items[n_items++] = (struct item){shape_of(&t->routes[i]), i, 0};
         }
     }
     qsort(items, n_items, sizeof *items, by_shape);
     for (size_t i = 0; i < n_items; i++) {
         size_t n = 1;
-        while (n < GROUP_MAX && i + n < n_items && items[i + n].shape == items[i].shape) {
+        if (i > 0 && items[i - 1].shape == items[i].shape) {
+            items[i].position = items[i - 1].position + 1;
+        }
+        while ((n < GROUP_MAX || items[i].position < GROUP_MAX) && i + n < n_items &&
+               items[i + n].shape == items[i].shape) {
             n++;
         }
-        if (n > 1) {
+        if (n > 1 && !is_covered(t, &items[i])) {
             each(to, t, &items[i], n);
         }
     }
