@@ -49,7 +49,10 @@ enum {
     FEATURE_ERASING_PURGE = 9,  /* a purge marks versions, and erases them from the data files */
     FEATURE_MERGED_LOOKUPS = 9, /* servers request each other's lookup statistics */
 
-    FEATURE_VERSION = 9 /* of this program: the highest value above */
+    FEATURE_METADATA_ROUTES = 10, /* routes from base_path, and the fields of route tables */
+    FEATURE_GATEWAY_POLICY = 10,  /* a change of the gateway policy is a change of the routes */
+
+    FEATURE_VERSION = 10 /* of this program: the highest value above */
 };
 
 #endif

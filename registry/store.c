@@ -343,9 +343,7 @@ void reg_apply(struct reg *r,
     apply_reap(r);
     acl_reap(r);
     restore_reap(r);
-    if (rules_note(r) < FEATURE_ROUTE_OPTIONS && r->rules >= FEATURE_ROUTE_OPTIONS) {
-        routes_read_again(r);
-    }
+    routes_read_again(r, rules_note(r));
     history_entry_end(r);
     r->state.raft_index = raft_index;
     r->state.raft_term = raft_term;

@@ -1,6 +1,7 @@
 /* Applies the caller's ACL filters to the merged lookup statistics (registry/lookups/demand.h). */
 #include "api/console/consumers.h"
 
+#include "api/gateways/route_table.h"
 #include "registry/history/history.h"
 #include "registry/routes/route.h"
 
@@ -74,7 +75,11 @@ unsigned consumers_of(struct api_req *r, struct slice service, const struct cons
     if (acl_may(r->acl, ACL_SERVICE, service, ACL_READ)) {
         add_consumers(r, demand_subject(DEMAND_SERVICE, service), rows);
         reg_routes(r->reader, &it, service);
-        if (reg_routes_next(&it, &route)) { /* a gateway reads the routes of all services */
+        bool routed = false;
+        while (!routed && reg_routes_next(&it, &route)) {
+            routed = route_is_active(r, &route);
+        }
+        if (routed) { /* a gateway reads the routes of all services */
             add_consumers(r, demand_subject(DEMAND_ROUTES, service), rows);
         }
         reg_iter_end(&it);

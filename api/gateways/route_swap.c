@@ -27,6 +27,7 @@ struct swap_route {
     struct buf *records;
     struct buf *one;
     struct errmsg *e;
+    bool from_base_path; /* the order and the rate limit depend on this source */
     int rc;
 };
 
@@ -35,6 +36,7 @@ static void on_route(void *arg, const struct reg_route *route)
     struct swap_route *to = arg;
     struct reg_route r = *route;
     r.service = to->service;
+    r.source = to->from_base_path ? (uint8_t)ROUTE_BASE_PATH : r.source;
     buf_reset(to->one);
     reg_route_encode(to->one, &r);
     buf_put_bytes(to->records, buf_slice(to->one));
@@ -91,6 +93,9 @@ static int read_service(struct api_req *r,
                            "routes must be objects with an ID, at most %d for each service",
                            (int)ROUTES_PER_SERVICE_MAX);
         }
+        struct rj_value source;
+        to.from_base_path =
+            rj_member(route.raw, "Source", &source) && slice_is(source.raw, "\"base_path\"");
         (void)route_text(route.raw, &about, &sink); /* it is one */
     }
     char *lower = api_alloc(r, in->service.len);

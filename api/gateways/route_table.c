@@ -126,7 +126,9 @@ struct copying {
 
 static void copy_route(struct copying *c, const struct reg_route *route)
 {
-    struct sorted s = {.rank = reg_route_rank(route), .at = c->records->len};
+    /* A route from a base path yields to an equal route that was written on purpose. */
+    const uint64_t rank = reg_route_rank(route) << 1 | (route->source == ROUTE_BASE_PATH);
+    struct sorted s = {.rank = rank, .at = c->records->len};
     reg_route_encode(c->records, route);
     s.len = c->records->len - s.at;
     buf_add(c->order, &s, sizeof s);
@@ -168,6 +170,11 @@ static bool copy_swapped(struct copying *c, const struct slice *service)
            compare_names(c->swap->services[c->next - 1].name, *service) == 0;
 }
 
+bool route_is_active(const struct api_req *r, const struct reg_route *route)
+{
+    return !reg_route_is_import(route) || r->server->route_imports;
+}
+
 /* Copy the records of the routes that are wanted; their order comes later. */
 static void copy_routes(struct api_req *r, struct copying *c)
 {
@@ -176,8 +183,7 @@ static void copy_routes(struct api_req *r, struct copying *c)
     const struct acl *as = reg_read_as(r->reader, NULL); /* the table is for everybody */
     reg_routes(r->reader, &it, slice_of(NULL, 0));
     while (reg_routes_next(&it, &route)) {
-        const bool wanted = route.source > ROUTE_TRAEFIK || r->server->route_imports;
-        if (!copy_swapped(c, &route.service) && wanted) {
+        if (!copy_swapped(c, &route.service) && route_is_active(r, &route)) {
             copy_route(c, &route);
         }
     }

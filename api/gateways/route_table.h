@@ -28,6 +28,9 @@ struct route_table {
  */
 void route_name(struct buf *b, struct slice s);
 
+/* Return false if @route is an import and the setting `route_imports` is off. */
+bool route_is_active(const struct api_req *r, const struct reg_route *route);
+
 /* As of the reader's bracket, in which this is called. A read that is done on a thread begins with
  * the loop's table; if it has to make a newer one, the loop gets that when the request ends. NULL
  * without memory, or when there are more routes than a look on the loop may read

@@ -74,6 +74,9 @@ void routes_note_key(struct reg *r, struct slice key)
     } else {
         route_judge_key(r->tx, key);
         index_bump(r, REG_W_ROUTE_USE, none);
+        if (r->rules >= FEATURE_GATEWAY_POLICY && slice_is(key, ROUTE_POLICY_KEY)) {
+            index_bump(r, REG_W_ROUTES, none);
+        }
     }
 }
 

@@ -16,7 +16,12 @@ const char *const route_verbs[ROUTE_VERBS] = {"GET",   "HEAD",    "POST",    "PU
 const char *const route_match_names[4] = {"exact", "template", "prefix", "regex"};
 const char *const route_auth_names[3] = {"none", "optional", "required"};
 const char *const route_scheme_names[3] = {"http", "https", "grpc"};
-const char *const route_source_names[6] = {"fabio", "traefik", "tag", "meta", "body", "kv"};
+const char *const route_source_names[ROUTE_SOURCES] = {"fabio", "traefik", "tag",  "meta",
+                                                       "body",  "kv",      "meta", "base_path"};
+
+/* A source after ROUTE_KV is stored as ROUTE_FABIO, with its distance from ROUTE_KV in these bits
+ * of the flags. An earlier version thus reads the route as an import, for example in a snapshot. */
+enum { SOURCE_SHIFT = 3, SOURCE_MASK = 3 };
 
 /* ---- records ---- */
 
@@ -57,6 +62,7 @@ static void take_subset(struct reg_route *r, struct slice all)
 
 void reg_route_encode(struct buf *b, const struct reg_route *r)
 {
+    const int late_source = r->source > ROUTE_KV ? r->source - ROUTE_KV : 0;
     buf_put_u8(b, VERSION);
     buf_put_bytes(b, r->service);
     buf_put_bytes(b, r->id);
@@ -64,7 +70,8 @@ void reg_route_encode(struct buf *b, const struct reg_route *r)
     buf_put_u8(b, r->match);
     buf_put_u8(b, r->auth);
     buf_put_u8(b, r->scheme);
-    buf_put_u8(b, (uint8_t)(r->websocket | r->disabled << 1 | r->verify_none << 2));
+    buf_put_u8(b, (uint8_t)(r->websocket | r->disabled << 1 | r->verify_none << 2 |
+                            late_source << SOURCE_SHIFT));
     buf_put_u32(b, (uint32_t)r->priority);
     buf_put_u32(b, r->timeout_ms);
     buf_put_bytes(b, r->path);
@@ -75,7 +82,7 @@ void reg_route_encode(struct buf *b, const struct reg_route *r)
     buf_put_bytes(b, r->scopes.raw);
     buf_put_bytes(b, r->labels.raw);
     buf_put_bytes(b, r->plugins);
-    buf_put_u8(b, r->source);
+    buf_put_u8(b, late_source > 0 ? (uint8_t)ROUTE_FABIO : r->source);
     buf_put_u64(b, r->revision);
     buf_put_u32(b, r->instances);
     buf_put_u64(b, r->create_index);
@@ -113,7 +120,11 @@ int reg_route_decode(struct slice s, struct reg_route *r)
     r->modify_index = rd_u64(&rd);
     bool good = r->match <= ROUTE_REGEX && r->auth <= ROUTE_AUTH_REQUIRED &&
                 r->scheme <= ROUTE_GRPC && r->source <= ROUTE_KV;
-    return known && good && rd_done(&rd) ? 0 : E_CORRUPT;
+    const int late_source = flags >> SOURCE_SHIFT & SOURCE_MASK;
+    if (late_source > 0) {
+        r->source = (uint8_t)(ROUTE_KV + late_source);
+    }
+    return known && good && r->source < ROUTE_SOURCES && rd_done(&rd) ? 0 : E_CORRUPT;
 }
 
 bool reg_route_same_content(struct slice a, struct slice b)

@@ -25,8 +25,22 @@ enum {
 enum route_match { ROUTE_EXACT, ROUTE_TEMPLATE, ROUTE_PREFIX, ROUTE_REGEX };
 enum route_auth { ROUTE_AUTH_NONE, ROUTE_AUTH_OPTIONAL, ROUTE_AUTH_REQUIRED };
 enum route_scheme { ROUTE_HTTP, ROUTE_HTTPS, ROUTE_GRPC };
-/* Who said it; the later wins. The first two are only read where imports are wanted. */
-enum route_source { ROUTE_FABIO, ROUTE_TRAEFIK, ROUTE_TAG, ROUTE_META, ROUTE_BODY, ROUTE_KV };
+/* The origin of a route. Up to ROUTE_KV, a later source takes precedence. The sources after it yield
+ * to all others (route_metadata.h). */
+enum route_source {
+    ROUTE_FABIO,
+    ROUTE_TRAEFIK,
+    ROUTE_TAG,
+    ROUTE_META,
+    ROUTE_BODY,
+    ROUTE_KV,
+    ROUTE_PATH_LIST, /* paths in the metadata key `routes` */
+    ROUTE_BASE_PATH,
+    ROUTE_SOURCES
+};
+
+/* The key of the gateway policy (api/gateways/gateway_policy.h). */
+#define ROUTE_POLICY_KEY "routes/_policy"
 
 struct reg_route {
     struct slice service; /* as the service spells it; in lower case where only a key defines it */
@@ -62,7 +76,13 @@ extern const char *const route_verbs[ROUTE_VERBS];
 extern const char *const route_match_names[4];
 extern const char *const route_auth_names[3];
 extern const char *const route_scheme_names[3];
-extern const char *const route_source_names[6];
+extern const char *const route_source_names[ROUTE_SOURCES];
+
+/* Return true if @r takes effect only with the setting `route_imports`. */
+static inline bool reg_route_is_import(const struct reg_route *r)
+{
+    return r->source <= ROUTE_TRAEFIK || r->source > ROUTE_KV;
+}
 
 /* The stored form; decoding: 0 or E_CORRUPT, views into @s. */
 void reg_route_encode(struct buf *b, const struct reg_route *r);

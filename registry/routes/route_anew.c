@@ -216,8 +216,20 @@ void routes_rebuild(struct reg *r)
     index_bump(r, REG_W_ROUTE_USE, none);
 }
 
-void routes_read_again(struct reg *r)
+void routes_read_again(struct reg *r, uint8_t before)
 {
+    if (before < FEATURE_METADATA_ROUTES && r->rules >= FEATURE_METADATA_ROUTES) {
+        /* An instance with a base path has published nothing so far, so all tables are read. */
+        const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES) +
+                              tx_count(r->tx, T_ROUTE_ERRORS);
+        if (rows > 0 && r->state.raft_index > 0) {
+            anew_store(r, &(struct anew){.table = 0});
+        }
+        return;
+    }
+    if (before >= FEATURE_ROUTE_OPTIONS || r->rules < FEATURE_ROUTE_OPTIONS) {
+        return;
+    }
     const struct anew begin = {.table = ANEW_PUBLISHED, .at = {.len = 0}};
     struct anew under_way;
     if (tx_count(r->tx, T_ROUTES) + tx_count(r->tx, T_ROUTE_ERRORS) > 0 &&

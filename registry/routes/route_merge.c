@@ -235,6 +235,9 @@ static int by_id_and_right(const void *a, const void *b, void *arg)
     if ((x->source == ROUTE_KV) != (y->source == ROUTE_KV)) {
         return x->source == ROUTE_KV ? -1 : 1;
     }
+    if ((x->source > ROUTE_KV) != (y->source > ROUTE_KV)) {
+        return x->source > ROUTE_KV ? 1 : -1;
+    }
     if (x->revision != y->revision) {
         return x->revision > y->revision ? -1 : 1;
     }

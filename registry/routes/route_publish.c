@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "registry/command.h"
 #include "registry/routes/route_import.h"
+#include "registry/routes/route_metadata.h"
 #include "registry/state.h"
 
 static const struct slice tag_prefix = {"route:", 6};
@@ -57,6 +58,9 @@ uint64_t route_published(const struct reg_service *s, uint8_t rules)
             h = hash64(h, value);
             routers = routers || slice_starts(value, traefik_prefix);
         }
+    }
+    if (rules >= FEATURE_METADATA_ROUTES) {
+        h = route_metadata_hash(s->meta, h);
     }
     return routers && rules >= FEATURE_ROUTE_OPTIONS ? hash_options(s, h) : h;
 }
@@ -125,10 +129,12 @@ static uint64_t revision_of(const struct reg_service *s, const struct route_sink
     return revision;
 }
 
-static void publish_meta(const struct reg_service *s,
+/* Returns true if the metadata has a key in Rollcall's own syntax. */
+static bool publish_meta(const struct reg_service *s,
                          struct route_about *about,
                          const struct route_sink *to)
 {
+    bool native = false;
     char where[ROUTE_ID_MAX + 16];
     struct buf join = BUF_INIT;
     struct rd it = reg_list_iter(s->meta);
@@ -141,9 +147,15 @@ static void publish_meta(const struct reg_service *s,
         }
         (void)snprintf(where, sizeof where, "Meta %.*s", (int)key.len, key.p); /* cut if it must */
         about->id = key.p[5] == '-' ? slice_of(key.p + 6, key.len - 6) : slice_of(NULL, 0);
-        (void)route_text(joined(s->meta, key, value, &join), about, to);
+        const struct slice text = joined(s->meta, key, value, &join);
+        if (about->rules >= FEATURE_METADATA_ROUTES && key.p[5] == 's') {
+            native = route_metadata_list(s->meta, text, about, to) || native;
+        } else {
+            native = route_text(text, about, to) > 0 || native;
+        }
     }
     buf_fini(&join);
+    return native;
 }
 
 static struct slice behind(struct slice tag, struct slice prefix)
@@ -187,7 +199,8 @@ static void publish_tags(const struct reg_service *s,
 
 bool route_where_is_import(struct slice where)
 {
-    static const char *const ends[] = {ROUTE_WHERE_FABIO, ROUTE_WHERE_TRAEFIK};
+    static const char *const ends[] = {ROUTE_WHERE_FABIO, ROUTE_WHERE_TRAEFIK,
+                                       ROUTE_WHERE_METADATA};
     for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
         const struct slice end = slice_str(ends[i]);
         if (where.len >= end.len &&
@@ -198,16 +211,32 @@ bool route_where_is_import(struct slice where)
     return false;
 }
 
+static bool has_route_tag(const struct reg_service *s)
+{
+    struct rd it = reg_list_iter(s->tags);
+    struct slice tag;
+    while (reg_list_next(&it, &tag)) {
+        if (is_tag(tag)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void route_publish(const struct reg_service *s, uint8_t rules, const struct route_sink *to)
 {
     struct route_about about = {
         .source = ROUTE_META, .rules = rules, .revision = revision_of(s, to)};
-    publish_meta(s, &about, to);
+    const bool native = publish_meta(s, &about, to);
     publish_tags(s, &about, to);
     if (s->routes.len > 0) {
         about.where = "Routes";
         about.source = ROUTE_BODY;
         (void)route_text(s->routes, &about, to);
+    }
+    /* A base path would expose paths that the instance's own routes omit or protect. */
+    if (rules >= FEATURE_METADATA_ROUTES && !native && s->routes.len == 0 && !has_route_tag(s)) {
+        route_metadata_base_path(s->meta, &about, to);
     }
 }
 

@@ -1,6 +1,6 @@
 /* What the record of a service instance publishes: in Meta under "routes" and "route-<id>", in tags
  * that begin with "route:", in the Routes of its registration, and in tags made for Fabio and
- * Traefik. Meta "routes-rev" is the revision of all of it.
+ * Traefik, and in the keys of route_metadata.h. Meta "routes-rev" is the revision of all of it.
  *
  * A Meta key that is another one with "-2", "-3" and so on behind it continues that one's value. */
 #ifndef REGISTRY_ROUTE_PUBLISH_H_

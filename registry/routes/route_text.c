@@ -23,6 +23,7 @@ void route_draft_begin(struct route_draft *d, size_t input_len, const struct rou
     d->where = about->where;
     d->r.id = about->id;
     d->r.source = about->source;
+    d->r.auth = about->auth;
     d->r.revision = about->revision;
     d->rules = about->rules;
     buf_reset(&d->text);
@@ -86,6 +87,11 @@ static int add_method(struct route_draft *d, struct slice name, struct errmsg *e
     }
     if (slice_is(name, "*") || slice_ieq(name, SLICE_LIT("any"))) {
         d->r.methods = (1U << ROUTE_VERBS) - 1;
+        return 0;
+    }
+    if (d->rules >= FEATURE_METADATA_ROUTES && slice_ieq(name, SLICE_LIT("ws"))) {
+        d->r.methods |= reg_route_method(SLICE_LIT("GET"));
+        d->r.websocket = true;
         return 0;
     }
     return err_set(e, E_INVAL, "\"%.*s\" is no method", name.len > 32 ? 32 : (int)name.len, name.p);
@@ -403,6 +409,12 @@ static const struct route_field {
     {"conflicts", pass_over},
 };
 
+/* Fields of the route tables that applications keep, since FEATURE_METADATA_ROUTES. */
+static const struct route_field table_fields[] = {
+    {"authrequired", set_auth},
+    {"description", pass_over},
+};
+
 /* Do all servers know it? */
 static bool is_known(const struct route_draft *d, const struct route_field *f)
 {
@@ -416,6 +428,11 @@ static const struct route_field *field_of(const struct route_draft *d, struct sl
     for (size_t i = 0; i < sizeof route_fields / sizeof route_fields[0]; i++) {
         if (is_field(name, route_fields[i].name) && is_known(d, &route_fields[i])) {
             return &route_fields[i];
+        }
+    }
+    for (size_t i = 0; i < sizeof table_fields / sizeof table_fields[0]; i++) {
+        if (d->rules >= FEATURE_METADATA_ROUTES && is_field(name, table_fields[i].name)) {
+            return &table_fields[i];
         }
     }
     return NULL;
@@ -488,6 +505,17 @@ static int check_tls(const struct reg_route *r, struct errmsg *e)
     return r->scheme == ROUTE_HTTPS || !said
                ? 0
                : err_set(e, E_INVAL, "tls_name and verify need scheme=https");
+}
+
+/* Reject a comma-separated list of paths, which would otherwise be one valid path. */
+static int check_single_path(const struct route_draft *d, struct errmsg *e)
+{
+    const struct slice path = d->r.path;
+    if (d->rules < FEATURE_METADATA_ROUTES || d->r.match == ROUTE_REGEX ||
+        memmem(path.p, path.len, ",/", 2) == NULL) {
+        return 0;
+    }
+    return err_set(e, E_INVAL, "path contains \",/\": separate routes with ';'");
 }
 
 static int check_strip(const struct reg_route *r, struct errmsg *e)
@@ -574,6 +602,9 @@ void route_draft_end(struct route_draft *d, const struct errmsg *bad, const stru
     d->r.methods = d->r.methods == (1U << ROUTE_VERBS) - 1 ? 0 : d->r.methods;
     if (rc == 0 && (rc = route_check_path(d->r.path, (enum route_match)d->r.match, &e)) == 0) {
         rc = check_strip(&d->r, &e);
+    }
+    if (rc == 0) {
+        rc = check_single_path(d, &e);
     }
     if (rc == 0) {
         rc = check_tls(&d->r, &e);

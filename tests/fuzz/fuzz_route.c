@@ -121,6 +121,26 @@ static void traefik(struct slice text, const struct route_about *about, const st
     buf_fini(&list);
 }
 
+/* Use @text as the value of each imported metadata key in turn. */
+static void metadata(struct slice text, const struct route_sink *to)
+{
+    static const char *const keys[] = {"routes", "api_path", "auth_required", "rate_limit"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        struct buf list = BUF_INIT;
+        struct reg_list_builder lb;
+        reg_list_begin(&lb, &list);
+        reg_list_add(&lb, slice_str(keys[i]));
+        reg_list_add(&lb, text);
+        reg_list_add(&lb, i == 0 ? SLICE_LIT("version") : SLICE_LIT("base_path"));
+        reg_list_add(&lb, SLICE_LIT("/base"));
+        const struct reg_service s = {.meta = reg_list_end(&lb)};
+        if (buf_ok(&list)) {
+            route_publish(&s, FEATURE_VERSION, to);
+        }
+        buf_fini(&list);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct route_sink sink = {on_route, on_error, NULL};
@@ -129,6 +149,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)route_text(text, &about, &sink); /* how many does not matter */
     route_fabio(text, &about, &sink);
     traefik(text, &about, &sink);
+    metadata(text, &sink);
     about.rules = FEATURE_ROUTE_OPTIONS - 1;
     route_fabio_before(text, &about, &sink);
     route_traefik_before(text, &about, &sink);

@@ -8,6 +8,7 @@
 #include "api/console/health/health_request.h"
 #include "api/console/health/intervals.h"
 #include "api/console/search_terms.h"
+#include "api/gateways/route_table.h"
 #include "registry/routes/route.h"
 
 enum {
@@ -113,7 +114,7 @@ unsigned service_routes(struct api_req *r, struct slice name)
     unsigned n = 0;
     reg_routes(r->reader, &it, name);
     while (reg_routes_next(&it, &route)) {
-        n += !route.disabled;
+        n += !route.disabled && route_is_active(r, &route);
     }
     reg_iter_end(&it);
     return n;
