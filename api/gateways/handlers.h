@@ -31,6 +31,11 @@ void routes_envoy(struct api_req *r);
 void routes_gateways_find(struct api_req *r, struct api_resource *res);
 void routes_gateways_render(struct api_req *r, struct buf *out);
 void routes_gateway_put(struct api_req *r);
+/* GET, PUT, DELETE routes/policy */
+void routes_policy_find(struct api_req *r, struct api_resource *res);
+void routes_policy_render(struct api_req *r, struct buf *out);
+void routes_policy_put(struct api_req *r);
+void routes_policy_delete(struct api_req *r);
 /* GET routes/errors */
 void routes_errors_find(struct api_req *r, struct api_resource *res);
 void routes_errors_render(struct api_req *r, struct buf *out);

@@ -60,7 +60,7 @@ static void put_deleted(struct api_req *r, struct json *j, uint64_t since)
     reg_routes_gone(r->reader, &it);
     while (reg_routes_gone_next(&it, &g)) {
         if (g.index <= since || g.service.len == 0 ||
-            reg_route_find(r->reader, g.service, g.id, &back)) {
+            (reg_route_find(r->reader, g.service, g.id, &back) && route_is_active(r, &back))) {
             continue;
         }
         json_obj(j);
@@ -142,7 +142,7 @@ void routes_service_find(struct api_req *r, struct api_resource *res)
         return;
     }
     handler_depend(r, res, REG_W_ROUTE_USE, none); /* who publishes them is shown, too */
-    if (one && !reg_route_find(r->reader, service, id, &route)) {
+    if (one && !(reg_route_find(r->reader, service, id, &route) && route_is_active(r, &route))) {
         res->status = 404;
         res->error = "No such route";
     }
@@ -295,6 +295,33 @@ static bool error_is_hidden(struct api_req *r, const struct reg_route_error *e)
     return hidden;
 }
 
+static void put_error(struct json *j, struct slice service, struct slice where, const char *text)
+{
+    json_obj(j);
+    json_put_str(j, "Service", service);
+    json_put_str(j, "Where", where);
+    json_put_cstr(j, "Error", text);
+    json_obj_end(j);
+}
+
+/* Report each service whose key `routes` takes effect only with `route_imports`. */
+static void put_ignored_path_lists(struct api_req *r, struct json *j)
+{
+    struct reg_iter it;
+    struct reg_route route;
+    struct slice previous = none;
+    reg_routes(r->reader, &it, none);
+    while (reg_routes_next(&it, &route)) {
+        if (route.source == ROUTE_PATH_LIST && !slice_eq(route.service, previous)) {
+            previous = api_copy(r, route.service);
+            put_error(j, route.service, SLICE_LIT("Meta routes"),
+                      "paths without methods or options are ignored; to publish them, rename the "
+                      "key to route-NAME or set route_imports");
+        }
+    }
+    reg_iter_end(&it);
+}
+
 void routes_errors_render(struct api_req *r, struct buf *out)
 {
     struct json j = json_to(out);
@@ -306,20 +333,23 @@ void routes_errors_render(struct api_req *r, struct buf *out)
         if (!r->server->route_imports && route_where_is_import(e.where)) {
             continue;
         }
+        if (e.service.len == 0 && slice_is(e.where, ROUTE_POLICY_KEY)) {
+            const char *error = route_policy_error(r); /* the stored text is for pinned routes */
+            if (error != NULL) {
+                put_error(&j, e.service, e.where, error);
+            }
+            continue;
+        }
         if (error_is_hidden(r, &e)) {
             reg_read_hide(r->reader);
             continue;
         }
-        json_obj(&j);
-        json_key(&j, "Service");
-        json_str(&j, e.service);
-        json_key(&j, "Where");
-        json_str(&j, e.where);
-        json_key(&j, "Error");
-        json_cstr(&j, route_message(e.text).text);
-        json_obj_end(&j);
+        put_error(&j, e.service, e.where, route_message(e.text).text);
     }
     reg_iter_end(&it);
+    if (!r->server->route_imports) {
+        put_ignored_path_lists(r, &j);
+    }
     route_refusals(r, &j);
     json_arr_end(&j);
 }

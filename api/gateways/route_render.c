@@ -9,9 +9,11 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_doubt.h"
+#include "api/gateways/route_priority.h"
 #include "api/gateways/route_tls.h"
 #include "api/gateways/route_zone.h"
 #include "base/hash.h"
+#include "base/hash_map.h"
 #include "registry/routes/route_check.h"
 
 static const struct route_format formats[] = {
@@ -40,7 +42,30 @@ static const struct route_format *format_of(struct slice name)
     return NULL;
 }
 
+/* Return the section of the gateway policy that applies to @f, or NULL. */
+static const char *policy_section(const struct route_format *f)
+{
+    if (f->render == route_to_apisix || f->render == route_to_apisix_yaml) {
+        return "APISIX";
+    }
+    return f->render == route_to_kong || f->render == route_to_kong_expressions ? "Kong" : NULL;
+}
+
 /* ---- parts of texts ---- */
+
+/* Return true if @item is an element of the comma-separated @list. */
+static bool list_has_item(struct slice list, const char *item)
+{
+    while (list.len > 0) {
+        const char *comma = memchr(list.p, ',', list.len);
+        const size_t length = comma == NULL ? list.len : (size_t)(comma - list.p);
+        if (slice_is(slice_of(list.p, length), item)) {
+            return true;
+        }
+        list = slice_from(list, comma == NULL ? length : length + strlen(", "));
+    }
+    return false;
+}
 
 void route_lossy(struct rendering *g, const char *what)
 {
@@ -48,12 +73,19 @@ void route_lossy(struct rendering *g, const char *what)
         return;
     }
     g->last_lossy = what;
-    size_t n = strlen(what);
-    if (g->lossy->len > 0 && memmem(g->lossy->p, g->lossy->len, what, n) != NULL) {
-        return; /* no name is part of another */
+    if (!buf_ok(g->lossy) || list_has_item(buf_slice(g->lossy), what)) {
+        return;
     }
     buf_add_str(g->lossy, g->lossy->len > 0 ? ", " : "");
     buf_add_str(g->lossy, what);
+}
+
+void route_upstream_id(struct buf *b, const struct route_upstream *u)
+{
+    buf_add_slice(b, u->name);
+    if (u->variant != 0) {
+        buf_printf(b, ".v%016llx", (unsigned long long)u->variant);
+    }
 }
 
 void route_domain(struct buf *b, const struct route_upstream *u)
@@ -201,7 +233,11 @@ struct gathering {
     struct buf *names;     /* struct slice */
     struct buf *denied;    /* bool */
     struct buf *upstreams; /* struct route_upstream */
-    unsigned *numbers;     /* of each place's upstream, + 1 */
+    struct buf *published; /* const struct reg_route * */
+    struct buf *settings;  /* const struct route_settings * */
+    unsigned *numbers;     /* of the upstream of each place's last route, + 1 */
+    struct hash_map variants; /* the number of the upstream for each place and its settings */
+    struct settings_cache *policy;
 };
 
 static struct route_upstream *upstreams_of(const struct gathering *a)
@@ -256,16 +292,32 @@ static struct slice upstream_name(struct api_req *r, const struct reg_route *rou
     return buf_slice(b);
 }
 
-/* The number of the upstream at @place. */
-static unsigned upstream_of(struct gathering *a, const struct reg_route *route, unsigned place)
+/* The number of the upstream at @place with @settings. */
+static unsigned upstream_of(struct gathering *a,
+                            const struct reg_route *route,
+                            unsigned place,
+                            const struct route_settings *settings)
 {
+    const unsigned last = a->numbers[place];
+    if (last > 0 && upstreams_of(a)[last - 1].settings->target_hash == settings->target_hash) {
+        return last - 1;
+    }
+    if (last > 0) {
+        const uint64_t seed = hash64_mix(place + 1);
+        const uint64_t previous = upstreams_of(a)[last - 1].settings->target_hash;
+        (void)hash_map_put(&a->variants, seed ^ previous, last); /* it may be known */
+        const uint64_t *known = hash_map_find(&a->variants, seed ^ settings->target_hash);
+        a->numbers[place] = known != NULL ? (unsigned)*known : 0;
+    }
     if (a->numbers[place] == 0) {
         struct route_upstream u = {.name = upstream_name(a->g.r, route),
                                    .service = route->service,
                                    .subset = route->subset,
                                    .port = route->port,
                                    .scheme = route->scheme,
-                                   .zoned = route_zone_applies(a->g.r, route->service)};
+                                   .zoned = route_zone_applies(a->g.r, route->service),
+                                   .settings = settings,
+                                   .variant = settings->target_hash | 1};
         route_tls_begin(a->g.r, &u, route);
         buf_add(a->upstreams, &u, sizeof u);
         a->numbers[place] = ++a->g.n_upstreams;
@@ -345,6 +397,9 @@ const char *route_render_objection(const struct api_req *r,
                                    const struct reg_route *route)
 {
     const struct route_format *f = format_of(format);
+    if (!route_is_active(r, route)) {
+        return "the route is imported, and the setting route_imports is off";
+    }
     const char *refusal = f == NULL || f->refuses == NULL ? NULL : f->refuses(route);
     return route->disabled   ? "the route is disabled: enabled=false"
            : refusal != NULL ? refusal
@@ -379,7 +434,13 @@ static bool gather(struct gathering *a)
                 continue; /* before it gets an upstream: each has a route */
             }
         }
-        const unsigned to = upstream_of(a, route, t->places[i]);
+        const struct route_settings *settings = route_settings_get(a->policy, route);
+        const unsigned to = upstream_of(a, route, t->places[i], settings);
+        if (route_has_rate_limit(route) && policy_section(a->format) == NULL) {
+            route_lossy(g, "rate_limit");
+        }
+        buf_add(a->published, &route, sizeof route);
+        buf_add(a->settings, &settings, sizeof settings);
         const bool denied = refused || is_denied(r, a->format, route);
         route = refused ? shield_of(r, route) : route;
         buf_add(a->denied, &denied, sizeof denied);
@@ -388,7 +449,16 @@ static bool gather(struct gathering *a)
         buf_add(a->names, &t->names[i], sizeof t->names[i]);
         g->n++;
     }
-    return buf_ok(a->routes) && buf_ok(a->to) && buf_ok(a->names) && buf_ok(a->denied) &&
+    /* The last route of a service is its most general one, so this upstream keeps its name when
+     * the policy changes. */
+    for (unsigned place = 0; place < t->n_places && buf_ok(a->upstreams); place++) {
+        if (a->numbers[place] > 0) {
+            upstreams_of(a)[a->numbers[place] - 1].variant = 0;
+        }
+    }
+    const bool complete = !a->variants.failed && buf_ok(a->published) && buf_ok(a->settings);
+    hash_map_fini(&a->variants);
+    return complete && buf_ok(a->routes) && buf_ok(a->to) && buf_ok(a->names) && buf_ok(a->denied) &&
            buf_ok(a->upstreams) && !route_query_is_spent(&q);
 }
 
@@ -412,6 +482,8 @@ static void link_upstreams(struct gathering *a)
     g->next = next;
     g->routes = (const struct reg_route *const *)(const void *)a->routes->p;
     g->names = (const struct slice *)(const void *)a->names->p;
+    g->published = (const struct reg_route *const *)(const void *)a->published->p;
+    g->settings = (const struct route_settings *const *)(const void *)a->settings->p;
     g->denied = (const bool *)(const void *)a->denied->p;
     g->upstreams = upstreams_of(a);
     struct route_backends walk = {.rd = NULL};
@@ -444,6 +516,8 @@ static void render_table(struct api_req *r,
                           .to = api_buf(r),
                           .names = api_buf(r),
                           .denied = api_buf(r),
+                          .published = api_buf(r),
+                          .settings = api_buf(r),
                           .upstreams = api_buf(r)};
     struct rendering *g = &a.g;
     g->r = r;
@@ -455,8 +529,12 @@ static void render_table(struct api_req *r,
     (void)api_param(r, "listen", &g->listen); /* else the default stays */
     (void)api_param(r, "auth_by", &g->auth);
     (void)api_param(r, "ca_file", &g->ca_file);
+    a.policy = route_settings_open(r, policy_section(f), g->lossy);
     if (gather(&a)) {
         link_upstreams(&a);
+        if (api_flag(r, "layout") && policy_section(f) != NULL) {
+            g->priorities = route_stable_priorities(g);
+        }
         f->render(g, out);
         if (g->lossy->len > 0) {
             api_set_header(r, "X-Route-Lossy", buf_slice(g->lossy));
@@ -520,6 +598,9 @@ const char *route_render_fault(struct api_req *r)
     if (api_param(r, "unprotected", &v) && !slice_is(v, "serve") && !slice_is(v, "deny")) {
         return "Invalid value for ?unprotected: must be serve or deny";
     }
+    if (api_param(r, "layout", &v) && !slice_is(v, "admin")) {
+        return "Invalid value for ?layout: must be admin";
+    }
     if ((api_param(r, "listen", &v) && !plain_line(v)) ||
         (api_param(r, "auth_by", &v) && !plain_line(v))) {
         return "Invalid value for ?listen or ?auth_by: quotes, '\\', '#' and line breaks are not "
@@ -545,6 +626,10 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
     } else if (fault != NULL) {
         res->status = 400;
         res->error = fault;
+    } else if (api_flag(r, "layout") &&
+               (policy_section(f) == NULL || f->render == route_to_apisix_yaml)) {
+        res->status = 400;
+        res->error = "?layout is supported only by apisix-json, kong and kong-expressions";
     } else if (wants_instances(r, f) && !api_find_allowed(res, api_denial_any(r, ACL_NODE))) {
         return; /* without nodes there are no instances: each route would lead nowhere */
     } else if (route_query_parse(r, res, &q)) {
@@ -556,6 +641,9 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
         }
         const struct route_table *t = route_table(r);
         res->is_long = t != NULL && t->n > ROUTES_LONG && q.service.len == 0;
+        /* A configuration without the policy could lack a limit or a restriction. */
+        res->error = policy_section(f) != NULL ? route_policy_error(r) : NULL;
+        res->status = res->error != NULL ? 500 : 200;
     }
 }
 

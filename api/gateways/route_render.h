@@ -12,6 +12,7 @@
 
 #include "api/gateways/route_backend.h"
 #include "api/gateways/route_query.h"
+#include "api/gateways/route_settings.h"
 #include "base/text/json.h"
 #include "registry/routes/route_json.h"
 
@@ -30,6 +31,10 @@ struct route_upstream {
     unsigned n_backends;
     unsigned n_backups; /* instances in other zones, which follow @n_backends: route_zone.h */
     bool zoned;         /* the service is zone-aware, and the request has a zone or ?zone= */
+    /* Routes with different upstream settings have upstreams with the same name. All but one of
+     * these have a variant other than 0; see route_upstream_id(). */
+    const struct route_settings *settings;
+    uint64_t variant;
     unsigned first;    /* route to it; rendering.next leads on */
     struct slice text; /* the format's own: what it says of each route to here */
 };
@@ -39,6 +44,9 @@ struct rendering {
     const struct reg_route *const *routes;
     unsigned n;
     const struct slice *names;              /* their ids by route_name() */
+    const struct reg_route *const *published; /* as @routes, but before an omitted one is replaced */
+    const struct route_settings *const *settings; /* of each route */
+    const int64_t *priorities; /* with ?layout=admin (route_priority.h); otherwise NULL */
     const bool *denied;                     /* of each route: answer 403 in its place */
     struct route_upstream *const *to;       /* of each route */
     const unsigned *next;                   /* the next route to the same upstream; @n at the end */
@@ -78,6 +86,8 @@ struct route_format {
 
 /* The name of a service in lower case, by route_name(); a very long one ends in a hash. */
 void route_service_name(struct api_req *r, struct buf *b, struct slice service);
+/* Append the name of @u and its variant. The result is unique. */
+void route_upstream_id(struct buf *b, const struct route_upstream *u);
 /* The format cannot say @what of some route: name it in X-Route-Lossy. */
 void route_lossy(struct rendering *g, const char *what);
 /* ".service[.PORT.port].consul": what follows the names of @u's service in DNS. */

@@ -3,6 +3,7 @@
 
 #include "api/gateways/route_front.h"
 #include "api/gateways/route_json.h"
+#include "api/gateways/route_priority.h"
 
 /* The front, "/a/{id}" also as "/a/:id": where the router knows names, plugins can use them. */
 static void apisix_put_fronts(struct rendering *g,
@@ -149,5 +150,8 @@ void apisix_put_match(struct rendering *g, struct json *j, unsigned i, size_t fr
         json_key(j, "hosts");
         apisix_put_hosts(j, route->hosts);
     }
-    json_put_u64(j, "priority", 2 * (uint64_t)(g->n - i) + (is_end ? 0 : 1));
+    /* APISIX stores numbers with 14 digits, so the origin is subtracted. */
+    const int64_t order =
+        g->priorities != NULL ? g->priorities[i] - ROUTE_PRIORITY_ORIGIN : (int64_t)(g->n - i);
+    json_put_i64(j, "priority", 2 * order + (is_end ? 0 : 1));
 }

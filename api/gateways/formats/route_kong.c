@@ -401,5 +401,5 @@ void kong_put_expression(struct rendering *g, struct json *j, unsigned i, uint8_
     }
     json_key(j, "expression");
     json_str(j, buf_slice(b));
-    json_put_u64(j, "priority", g->n - i);
+    json_put_i64(j, "priority", g->priorities != NULL ? g->priorities[i] : (int64_t)(g->n - i));
 }

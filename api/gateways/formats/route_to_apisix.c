@@ -24,14 +24,13 @@ static void apisix_put(struct json *j, const char *key, struct slice s)
     json_str(j, s);
 }
 
-static void apisix_put_rewrite(struct api_req *r, struct json *j, const struct reg_route *route)
+static void apisix_put_regex_uri(struct api_req *r, struct json *j, const struct reg_route *route)
 {
     struct buf *from = api_buf(r);
     struct buf *to = api_buf(r);
     route_regex(from, route, "");
     route_add_target(to, route);
     buf_add_str(to, route_moves_to_one(route) ? "" : "$1");
-    json_key(j, "proxy-rewrite");
     json_obj(j);
     json_key(j, "regex_uri");
     json_arr(j);
@@ -40,6 +39,20 @@ static void apisix_put_rewrite(struct api_req *r, struct json *j, const struct r
     json_arr_end(j);
     json_obj_end(j);
     j->b->failed = j->b->failed || !buf_ok(from) || !buf_ok(to);
+}
+
+/* Write the plugin proxy-rewrite, with the policy's settings for it, such as headers. */
+static void apisix_put_rewrite(struct rendering *g, struct json *j, unsigned i)
+{
+    struct rj_value overrides;
+    json_key(j, "proxy-rewrite");
+    if (!rj_member(g->settings[i]->plugins.raw, "proxy-rewrite", &overrides)) {
+        apisix_put_regex_uri(g->r, j, g->routes[i]);
+        return;
+    }
+    struct json generated = json_to(api_buf(g->r));
+    apisix_put_regex_uri(g->r, &generated, g->routes[i]);
+    route_settings_put_merged(j, buf_slice(generated.b), overrides.raw);
 }
 
 /* Is @name among the plugins @own of an operator? */
@@ -56,24 +69,36 @@ static bool apisix_has_plugin(const struct rj_value *own, struct slice name)
     return false;
 }
 
-/* What an operator wrote goes before what follows from the route. */
-static void apisix_put_plugins(struct rendering *g, struct json *j, const struct reg_route *route)
+/* The plugins of a pinned route take precedence over the policy's, and those over generated ones. */
+static void apisix_put_plugins(struct rendering *g, struct json *j, unsigned i)
 {
+    const struct reg_route *route = g->routes[i];
+    const struct rj_value *policy = &g->settings[i]->plugins;
     struct rj_value own;
     struct rj_value config;
     struct slice key;
     const bool any = route_plugins(route, "apisix", &own) && own.type == RJ_OBJECT;
     if (route_moves(route) && !(any && apisix_has_plugin(&own, SLICE_LIT("proxy-rewrite")))) {
-        apisix_put_rewrite(g->r, j, route);
+        apisix_put_rewrite(g, j, i);
     }
     if (route->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0) {
-        if (!any || !apisix_has_plugin(&own, g->auth)) {
+        if (!(any && apisix_has_plugin(&own, g->auth)) &&
+            !(policy->type == RJ_OBJECT && apisix_has_plugin(policy, g->auth))) {
             json_key_slice(j, g->auth);
             json_obj(j);
             json_obj_end(j);
         }
     } else if (route->auth != ROUTE_AUTH_NONE) {
         route_lossy(g, "auth");
+    }
+    if (policy->type == RJ_OBJECT) {
+        for (struct rj_iter it = rj_iter(policy); rj_next(&it, &key, &config);) {
+            const bool merged = route_moves(route) && slice_is(key, "proxy-rewrite");
+            if (!merged && !(any && apisix_has_plugin(&own, key))) {
+                json_key_slice(j, key);
+                json_raw(j, config.raw);
+            }
+        }
     }
     if (any) {
         struct rj_iter it = rj_iter(&own);
@@ -114,12 +139,20 @@ static bool apisix_is_discovered(const struct rendering *g, const struct route_u
     return named && !g->instances && (all || !g->listed);
 }
 
+static bool is_timeout(struct slice name)
+{
+    return slice_is(name, "timeout");
+}
+
 /* What is the same for all routes to an upstream: the members of the open object. */
 static void apisix_put_target(struct rendering *g, struct json *j, const struct route_upstream *u)
 {
     static const char *const schemes[] = {"http", "https", "grpc"};
-    json_put_cstr(j, "type", "roundrobin");
+    if (!route_settings_has(&u->settings->upstream, "type")) {
+        json_put_cstr(j, "type", "roundrobin");
+    }
     json_put_cstr(j, "scheme", schemes[u->scheme]);
+    route_settings_put(j, &u->settings->upstream, is_timeout);
     if (u->scheme == ROUTE_HTTPS && !u->verify_none) {
         route_lossy(g, "verify");
     }
@@ -155,10 +188,51 @@ static void apisix_put_target(struct rendering *g, struct json *j, const struct 
     json_arr_end(j);
 }
 
+/* Write the timeouts of the policy. A route's @timeout_ms, unless 0, replaces all but `connect`. */
+static void apisix_put_timeout(struct json *j, const struct route_upstream *u, uint32_t timeout_ms)
+{
+    struct rj_value policy;
+    struct rj_value connect;
+    const bool has_policy = rj_member(u->settings->upstream.raw, "timeout", &policy);
+    if (timeout_ms == 0) {
+        if (has_policy) {
+            json_key(j, "timeout");
+            json_raw(j, policy.raw);
+        }
+        return;
+    }
+    const uint64_t seconds = ((uint64_t)timeout_ms + 999) / 1000;
+    const bool has_connect = has_policy && rj_member(policy.raw, "connect", &connect);
+    json_obj_member(j, "timeout");
+    json_key(j, "connect");
+    json_raw(j, has_connect ? connect.raw : SLICE_LIT("6"));
+    json_put_u64(j, "send", seconds);
+    json_put_u64(j, "read", seconds);
+    json_obj_end(j);
+}
+
+static void apisix_put_upstream_id(struct rendering *g,
+                                   struct json *j,
+                                   const char *key,
+                                   const struct route_upstream *u)
+{
+    g->scratch->len = 0;
+    route_upstream_id(g->scratch, u);
+    route_shorten(g->scratch, 0, 64);
+    json_put_str(j, key, buf_slice(g->scratch));
+}
+
 static void apisix_put_upstream(struct rendering *g, struct json *j, unsigned i)
 {
     struct route_upstream *u = g->to[i];
     const struct reg_route *route = g->routes[i];
+    if (g->priorities != NULL) {
+        apisix_put_upstream_id(g, j, "upstream_id", u);
+        if (route->timeout_ms != 0) {
+            apisix_put_timeout(j, u, route->timeout_ms);
+        }
+        return;
+    }
     if (u->text.len == 0) {
         struct buf *b = api_buf(g->r);
         struct json once = json_to(b);
@@ -169,22 +243,14 @@ static void apisix_put_upstream(struct rendering *g, struct json *j, unsigned i)
     json_key(j, "upstream");
     json_obj(j);
     json_raw(j, u->text); /* members instead of one value: the commas are the same */
-    if (route->timeout_ms != 0) {
-        const uint64_t seconds = ((uint64_t)route->timeout_ms + 999) / 1000;
-        json_key(j, "timeout");
-        json_obj(j);
-        json_put_u64(j, "connect", 6);
-        json_put_u64(j, "send", seconds);
-        json_put_u64(j, "read", seconds);
-        json_obj_end(j);
-    }
+    apisix_put_timeout(j, u, route->timeout_ms);
     json_obj_end(j);
 }
 
-/* It takes 16 labels of 64 bytes; one is ours. */
+/* It takes 16 labels of 64 bytes; one is ours, and `routes sync` adds two. */
 static void apisix_put_labels(struct rendering *g, struct json *j, const struct reg_route *route)
 {
-    unsigned n = 1;
+    unsigned n = g->priorities != NULL ? 3 : 1;
     struct rd it = reg_list_iter(route->labels);
     struct slice k;
     struct slice v;
@@ -217,7 +283,7 @@ static void apisix_put_route(struct rendering *g, struct json *j, unsigned i, si
     if (g->denied[i]) {
         apisix_put_denial(g, j);
     } else {
-        apisix_put_plugins(g, j, route);
+        apisix_put_plugins(g, j, i);
     }
     json_obj_end(j);
     apisix_put_upstream(g, j, i);
@@ -270,9 +336,30 @@ static void put_json(struct buf *out, struct slice json)
     buf_add_slice(out, json);
 }
 
+/* With ?layout=admin, upstreams are objects of their own, so that a change of the instances
+ * changes one object. */
+static void apisix_put_upstreams(struct rendering *g, struct json *j)
+{
+    json_put_cstr(j, "layout", "admin");
+    json_arr_member(j, "upstreams");
+    for (unsigned i = 0; i < g->n_upstreams; i++) {
+        json_obj(j);
+        apisix_put_upstream_id(g, j, "id", &g->upstreams[i]);
+        apisix_put_target(g, j, &g->upstreams[i]);
+        apisix_put_timeout(j, &g->upstreams[i], 0);
+        json_obj_end(j);
+    }
+    json_arr_end(j);
+}
+
 void route_to_apisix(struct rendering *g, struct buf *out)
 {
-    buf_add_str(out, "{\"routes\":[");
+    struct json j = json_to(out);
+    json_obj(&j);
+    if (g->priorities != NULL) {
+        apisix_put_upstreams(g, &j);
+    }
+    json_arr_member(&j, "routes");
     each_route(g, out, put_json);
     buf_add_str(out, "]}");
 }

@@ -111,33 +111,75 @@ static void kong_put_denial(struct json *j)
     json_obj_end(j);
 }
 
-static void kong_put_rewrite(struct rendering *g, struct json *j, const struct reg_route *r)
+static void kong_put_new_uri(struct rendering *g, struct json *j, const struct reg_route *r)
 {
     struct buf *to = g->scratch;
     to->len = 0;
     route_add_target(to, r);
     buf_add_str(to, route_moves_to_one(r) ? "" : "$(uri_captures[1])");
-    put_plugin(j, SLICE_LIT("request-transformer"));
-    json_key(j, "config");
     json_obj(j);
     json_key(j, "replace");
     json_obj(j);
     kong_put(j, "uri", buf_slice(to));
     json_obj_end(j);
     json_obj_end(j);
+}
+
+/* Write the plugin request-transformer, with the policy's settings for it, such as headers. */
+static void kong_put_rewrite(struct rendering *g, struct json *j, unsigned i)
+{
+    struct rj_value overrides;
+    put_plugin(j, SLICE_LIT("request-transformer"));
+    json_key(j, "config");
+    if (rj_member(g->settings[i]->plugins.raw, "request-transformer", &overrides)) {
+        struct json generated = json_to(api_buf(g->r));
+        kong_put_new_uri(g, &generated, g->routes[i]);
+        route_settings_put_merged(j, buf_slice(generated.b), overrides.raw);
+    } else {
+        kong_put_new_uri(g, j, g->routes[i]);
+    }
     json_obj_end(j);
 }
 
-/* What an operator wrote goes before what follows from the route. */
-static void kong_put_plugins(struct rendering *g, struct json *j, const struct reg_route *r)
+/* Write the policy's plugins for the route @i, except those in the pinned route's list @own. Returns
+ * true if the policy has the authentication plugin. */
+static bool kong_put_policy_plugins(struct rendering *g,
+                                    struct json *j,
+                                    unsigned i,
+                                    const struct rj_value *own)
 {
+    const struct rj_value *policy = &g->settings[i]->plugins;
+    struct rj_value config;
+    struct slice name;
+    bool has_auth = false;
+    if (policy->type != RJ_OBJECT) {
+        return false;
+    }
+    for (struct rj_iter it = rj_iter(policy); rj_next(&it, &name, &config);) {
+        const bool merged = route_moves(g->routes[i]) && slice_is(name, "request-transformer");
+        has_auth = has_auth || slice_eq(name, g->auth);
+        if (!merged && !kong_has_plugin(own, name, PLUGINS_MAX)) {
+            put_plugin(j, name);
+            json_key(j, "config");
+            json_raw(j, config.raw);
+            json_obj_end(j);
+        }
+    }
+    return has_auth;
+}
+
+/* The plugins of a pinned route take precedence over the policy's, and those over generated ones. */
+static void kong_put_plugins(struct rendering *g, struct json *j, unsigned i)
+{
+    const struct reg_route *r = g->routes[i];
     struct rj_value own = {.type = RJ_NULL};
     (void)route_plugins(r, "kong", &own); /* else there are none */
     if (route_moves(r) && !kong_has_plugin(&own, SLICE_LIT("request-transformer"), PLUGINS_MAX)) {
-        kong_put_rewrite(g, j, r);
+        kong_put_rewrite(g, j, i);
     }
+    const bool has_auth = kong_put_policy_plugins(g, j, i, &own);
     if (r->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0) {
-        if (!kong_has_plugin(&own, g->auth, PLUGINS_MAX)) {
+        if (!has_auth && !kong_has_plugin(&own, g->auth, PLUGINS_MAX)) {
             put_plugin(j, g->auth);
             json_obj_end(j);
         }
@@ -176,7 +218,7 @@ static void kong_put_route(struct kong *k, unsigned i, const struct kong_way *wa
         route_lossy(g, "auth");
         kong_put_denial(j);
     } else {
-        kong_put_plugins(g, j, r);
+        kong_put_plugins(g, j, i);
     }
     json_arr_end(j);
     json_obj_end(j);
@@ -219,12 +261,15 @@ static bool kong_is_discovered(const struct rendering *g, const struct route_ups
 }
 
 /* The name of an upstream of Kong, which must be a host name and no address. */
-static void kong_add_upstream_name(struct buf *b, struct slice name)
+static void kong_add_upstream_name(struct buf *b, const struct route_upstream *u)
 {
-    if (name.len <= HOST_MAX && kong_takes_host(name) && !route_address_is_ip(name)) {
-        buf_add_slice(b, name);
-    } else {
-        buf_printf(b, "upstream-%016llx", (unsigned long long)hash64(0, name));
+    const size_t start = b->len;
+    route_upstream_id(b, u);
+    const struct slice name = slice_from(buf_slice(b), start);
+    if (name.len > HOST_MAX || !kong_takes_host(name) || route_address_is_ip(name)) {
+        const uint64_t hash = hash64(0, name);
+        b->len = start;
+        buf_printf(b, "upstream-%016llx", (unsigned long long)hash);
     }
 }
 
@@ -240,15 +285,23 @@ static void kong_put_host(struct rendering *g, struct json *j, const struct rout
         route_name(b, u->service);
         route_domain(b, u);
         route_zone_report_dns(g, u);
+        if (u->settings->upstream.type == RJ_OBJECT) {
+            route_lossy(g, "upstream");
+        }
         for (unsigned i = 1; i < u->n_backends; i++) {
             if (u->backends[i].weight != u->backends[0].weight) {
                 route_lossy(g, "weight");
             }
         }
     } else {
-        kong_add_upstream_name(b, u->name);
+        kong_add_upstream_name(b, u);
     }
     kong_put(j, "host", buf_slice(b));
+}
+
+static bool is_route_timeout(struct slice name)
+{
+    return slice_is(name, "read_timeout") || slice_is(name, "write_timeout");
 }
 
 /* A service of Kong for the routes to @u that have the timeout @timeout_ms. */
@@ -259,7 +312,7 @@ static void kong_put_service(struct kong *k, const struct route_upstream *u, uin
     struct json *j = &k->j;
     struct buf *b = g->scratch;
     b->len = 0;
-    buf_add_slice(b, u->name);
+    route_upstream_id(b, u);
     if (timeout_ms != 0) {
         buf_printf(b, "..%ums", (unsigned)timeout_ms);
     }
@@ -268,6 +321,7 @@ static void kong_put_service(struct kong *k, const struct route_upstream *u, uin
     kong_put_host(g, j, u);
     json_put_i64(j, "port", 80);
     json_put_cstr(j, "protocol", protocols[u->scheme]);
+    route_settings_put(j, &u->settings->service, timeout_ms != 0 ? is_route_timeout : NULL);
     if (timeout_ms != 0) {
         const uint32_t ms = timeout_ms > TIMEOUT_MAX ? TIMEOUT_MAX : timeout_ms;
         json_put_u64(j, "read_timeout", ms);
@@ -371,8 +425,9 @@ static void kong_put_upstream(struct rendering *g, struct json *j, const struct 
     struct buf *b = g->scratch;
     b->len = 0;
     json_obj(j);
-    kong_add_upstream_name(b, u->name);
+    kong_add_upstream_name(b, u);
     kong_put(j, "name", buf_slice(b));
+    route_settings_put(j, &u->settings->upstream, NULL);
     json_key(j, "targets");
     json_arr(j);
     kong_put_targets(g, j, u);
@@ -385,6 +440,9 @@ static void kong_render(struct kong *k)
     struct rendering *g = k->g;
     json_obj(&k->j);
     json_put_cstr(&k->j, "_format_version", "3.0");
+    if (g->priorities != NULL) {
+        json_put_cstr(&k->j, "layout", "admin");
+    }
     json_key(&k->j, "services");
     json_arr(&k->j);
     for (unsigned i = 0; i < g->n_upstreams; i++) {
