@@ -105,7 +105,7 @@ const struct cli_command cli_routes_gateways = {
     .help =
         "Shows the status that each gateway has reported: the index of its active routes, when it "
         "applied them, and the reason if it rejected or is delaying newer routes. `routes render "
-        "-watch` sends these reports.",
+        "-watch` and `routes sync` send these reports.",
     .example = "rollcall routes gateways",
     .flags = gateways_flags,
     .values_size = sizeof(struct gateways_values),

@@ -1,18 +1,18 @@
 /* routes render: once, or as long as the gateway lives (gateway_watch.h). */
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/duration.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
+#include "cli/gateway/gateway_flags.h"
 #include "cli/gateway/gateway_watch.h"
+#include "cli/gateway/own_config.h"
 #include "cli/terminal.h"
 
 struct render_values {
     const char *service, *gateway, *endpoints, *listen, *auth_by, *unprotected,
         *ca_file; /* parameters */
     const char *zone;
-    const char *out, *check, *timeout, *share, *after;
+    const char *merge, *out, *check, *timeout, *share, *after;
     bool watch;
 };
 
@@ -64,6 +64,12 @@ static const struct flag render_flags[] = {
         "name",
         "Zone of the gateway, for zone-aware services. An empty value turns the preference off. "
         "The default is the zone that the server assigns to this host."),
+    ROW("merge",
+        STRING,
+        merge,
+        "file",
+        "File with your own routes and other configuration for APISIX or Kong. The output has the "
+        "entries of both. The file is YAML for apisix-yaml, and otherwise JSON."),
     ROW("out", STRING, out, "file", "File to replace atomically. The default is standard output."),
     ROW("check",
         STRING,
@@ -129,34 +135,6 @@ static void add_list_question(struct buf *path, const struct render_values *v)
 
 /* ---- flags: false, or 0, when it was complained about ---- */
 
-/* In seconds. */
-static unsigned take_duration(const char *name, const char *text, unsigned otherwise_s)
-{
-    const int64_t s_ns = 1000000000;
-    int64_t ns = otherwise_s * s_ns;
-    if (text != NULL &&
-        (duration_parse(slice_str(text), &ns) != 0 || ns < s_ns || ns > 86400 * s_ns)) {
-        (void)cli_error("-%s must be a duration from 1s to 24h, not \"%s\"", name, text);
-        return 0;
-    }
-    return (unsigned)(ns / s_ns);
-}
-
-static bool take_share(const struct render_values *v, struct gateway_routes *r)
-{
-    char *end = NULL;
-    const unsigned long percent = v->share == NULL ? 0 : strtoul(v->share, &end, 10);
-    const bool good = v->share == NULL || (end != v->share && percent >= 1 && percent <= 99 &&
-                                           (*end == '\0' || strcmp(end, "%") == 0));
-    if (!good) {
-        (void)cli_error("-share must be from 1%% to 99%%, not \"%s\"", v->share);
-        return false;
-    }
-    r->percent = (unsigned)percent;
-    r->for_s = take_duration("after", v->after, 300);
-    return r->for_s > 0;
-}
-
 static bool take_check(const struct cli_call *call, struct gateway_file *f)
 {
     const struct render_values *v = call->values;
@@ -171,7 +149,7 @@ static bool take_check(const struct cli_call *call, struct gateway_file *f)
     }
     f->path = v->out;
     f->check = check != NULL && *check != '\0' ? check : NULL;
-    f->limit_s = take_duration("timeout", v->timeout, 120);
+    f->limit_s = gateway_flag_seconds("timeout", v->timeout, 120);
     return f->limit_s > 0;
 }
 
@@ -182,6 +160,10 @@ static int print_once(const struct cli_call *call, const char *path)
     struct http_answer a;
     struct errmsg e;
     if (gateway_rendering(&call->client, "GET", path, slice_str(""), NULL, &a, &e) != 0) {
+        return cli_error("Error rendering routes: %s", e.text);
+    }
+    if (own_config_merge(((const struct render_values *)call->values)->merge, &a.body, &e) != 0) {
+        buf_fini(&a.body);
         return cli_error("Error rendering routes: %s", e.text);
     }
     /* A gateway needs the exact bytes. */
@@ -222,7 +204,11 @@ static int render_run(struct cli_call *call)
     if (v->out == NULL && (v->watch || v->check != NULL || call->n_args > 1)) {
         return cli_misuse(call, "-watch, -check and COMMAND require -out");
     }
-    if (!take_check(call, &w.file) || !take_share(v, &w.routes)) {
+    if (v->merge != NULL && !own_config_supports(call->args[0])) {
+        return cli_misuse(call, "-merge supports only the formats for APISIX and Kong");
+    }
+    w.own_file = v->merge;
+    if (!take_check(call, &w.file) || !gateway_flag_share(v->share, v->after, &w.routes)) {
         return 1;
     }
     w.command = call->args + 1;

@@ -48,6 +48,14 @@ int gateway_routes_open(struct gateway_routes *r, const char *path, struct errms
     return gateway_file_open(&r->file, e);
 }
 
+void gateway_routes_close(struct gateway_routes *r)
+{
+    gateway_file_close(&r->file);
+    buf_fini(&r->path);
+    json_decref(r->runs);
+    json_decref(r->now);
+}
+
 /* ---- the newest ---- */
 
 /* What has changed since the index @since; 0: all there is. */
@@ -94,14 +102,16 @@ static bool proves(const struct gateway_routes *r, const json_t *gateway)
            answer_int(gateway, "Index") >= (long long)r->waits;
 }
 
-/* An operator lets go what this gateway has reported to wait. */
+/* An operator lets go what this gateway has reported to wait. Another process that updates the same
+ * gateway may have applied the change already, which removes the release from the report. */
 static bool is_released(const struct gateway_routes *r, const json_t *gateway)
 {
+    const bool current = strcmp(answer_str(gateway, "State"), "current") == 0;
     return strcmp(answer_str(gateway, "Name"), r->name) == 0 &&
-           answer_int(gateway, "Released") >= (long long)r->waits;
+           answer_int(gateway, current ? "Index" : "Released") >= (long long)r->waits;
 }
 
-static int routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
+int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
 {
     json_t *gateways = NULL;
     const int rc = answer_get(r->client, "/v1/routes/gateways", &gateways, e);
@@ -138,7 +148,7 @@ static int routes_must_wait(struct gateway_routes *r, bool *wait, struct errmsg 
         r->proven_ms = 0;
         r->loss = loss;
     }
-    rc = routes_may_go(r, &may, e);
+    rc = gateway_routes_may_go(r, &may, e);
     *wait = !may;
     return rc;
 }
@@ -201,10 +211,13 @@ int gateway_routes_keep(struct gateway_routes *r, struct errmsg *e)
         (r->runs != NULL && route_lists_same(r->runs, r->now))) {
         return 0;
     }
-    char *text = json_dumps(r->now, JSON_COMPACT);
-    const int rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-                                : gateway_file_put(&r->file, slice_str(text), e);
-    free(text);
+    int rc = 0;
+    if (r->of != NULL) {
+        char *text = json_dumps(r->now, JSON_COMPACT);
+        rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
+                          : gateway_file_put(&r->file, slice_str(text), e);
+        free(text);
+    }
     json_decref(r->runs);
     r->runs = json_incref(r->now);
     return rc;

@@ -52,8 +52,13 @@ int gateway_rendering(const struct http_client *c,
                       struct errmsg *e);
 
 /* The first six fields are set, the others zeroed; @path, which is borrowed, is that of the
- * gateway's file. */
+ * gateway's file. Without this call, the routes are kept only in memory. */
 int gateway_routes_open(struct gateway_routes *r, const char *path, struct errmsg *e);
+void gateway_routes_close(struct gateway_routes *r);
+
+/* Set @may if the change of the index @r->waits was released, or if another gateway has run it for
+ * long enough. */
+int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e);
 
 /* The rendering @a has come. If it has to be another one its body is changed, and @r->newer says
  * why. An error: that could not be done, and @a is as it was. */

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
+#include "cli/gateway/own_config.h"
 
 enum {
     GATHER_S = 1, /* changes gather meanwhile; a gateway that reloads is not told again */
@@ -70,9 +71,13 @@ enum placed { PLACED, PLACE_REFUSED, PLACE_FAILED };
 /* Let the file have the body of @a, unless it does already. */
 static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
 {
+    struct errmsg e;
+    if (own_config_merge(w->own_file, &a->body, &e) != 0) {
+        (void)watch_complain_kept(w, "Error rendering routes", &e);
+        return PLACE_FAILED;
+    }
     const struct slice text = buf_slice(&a->body);
     const bool known = w->refused.len > 0 && slice_eq(text, buf_slice(&w->refused));
-    struct errmsg e;
     if (w->any && slice_eq(text, buf_slice(&w->written))) {
         return PLACED;
     }
