@@ -156,8 +156,12 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_routes_gateways)               \
     X(cli_routes_list)                   \
     X(cli_routes_match)                  \
+    X(cli_routes_policy_delete)          \
+    X(cli_routes_policy_read)            \
+    X(cli_routes_policy_write)           \
     X(cli_routes_release)                \
     X(cli_routes_render)                 \
+    X(cli_routes_sync_apisix)            \
     X(cli_rtt)                           \
     X(cli_services_deregister)           \
     X(cli_services_register)             \

@@ -31,6 +31,7 @@ NOT_RUN = {
     "operator raft transfer-leader",
     "operator recover",
     "routes release",
+    "routes sync apisix",
     "snapshot agent",
     "troubleshoot ports",
 }
@@ -43,12 +44,14 @@ RUN_FIRST = [
     "acl token create",
     "services register",
     "kv put",
+    "routes policy write",
     "snapshot save",
 ]
 RUN_LAST = [
     "services deregister",
     "services undo",
     "kv delete",
+    "routes policy delete",
     "acl binding-rule delete",
     "acl auth-method delete",
     "acl token delete",

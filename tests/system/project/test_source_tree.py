@@ -45,6 +45,7 @@ LAYERS = [
     ["cli/kv"],
     ["cli/snapshot"],
     ["cli/gateway"],
+    ["cli/sync"],
     ["cli/commands"],
 ]
 LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in layer}

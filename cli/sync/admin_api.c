@@ -1,0 +1,197 @@
+/* Each request uses a new connection of the command line's HTTP client. */
+#include "cli/sync/admin_api.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/escape.h"
+#include "base/text.h"
+#include "base/vector.h"
+#include "cli/input.h"
+
+enum { ADMIN_TIMEOUT_S = 15, ADMIN_PATH_SIZE = 2048, REASON_MAX = 320 };
+
+static int add_key_header(struct admin_api *api,
+                          const struct admin_options *options,
+                          struct errmsg *e)
+{
+    struct buf text = BUF_INIT;
+    int rc = 0;
+    if (options->key_file != NULL) {
+        rc = input_file(options->key_file, &text, e);
+        text_to_utf8(&text);
+    } else {
+        buf_add_slice(&text, slice_str(getenv("ROLLCALL_ADMIN_KEY")));
+    }
+    struct slice key = buf_slice(&text);
+    while (key.len > 0 && (unsigned char)key.p[key.len - 1] <= ' ') {
+        key.len--;
+    }
+    for (size_t i = 0; rc == 0 && i < key.len; i++) {
+        if ((unsigned char)key.p[i] < ' ') {
+            rc = err_set(e, E_INVAL, "the admin key must be one line of text");
+        }
+    }
+    if (rc == 0 && key.len == 0 && options->key_file != NULL) {
+        rc = err_set(e, E_INVAL, "the key file %s is empty", options->key_file);
+    }
+    if (rc == 0 && key.len > 0) {
+        buf_printf(&api->headers, "%s: %.*s\r\n", options->key_header, SLICE_ARGS(key));
+    }
+    buf_fini(&text);
+    return rc;
+}
+
+/* Copy @url without trailing slashes, and with its port. The client's default is the agent's. */
+static int normalize_url(const char *url, struct buf *out, struct errmsg *e)
+{
+    const bool https = strncmp(url, "https://", strlen("https://")) == 0;
+    if (!https && strncmp(url, "http://", strlen("http://")) != 0) {
+        return err_set(e, E_INVAL, "-admin-url must begin with http:// or https://");
+    }
+    if (strpbrk(url, ", ?#") != NULL) {
+        return err_set(e, E_INVAL, "-admin-url must be one URL, without a query");
+    }
+    const char *host = strstr(url, "://") + strlen("://");
+    const char *path = host + strcspn(host, "/");
+    const char *port = path;
+    while (port > host && port[-1] >= '0' && port[-1] <= '9') {
+        port--;
+    }
+    buf_add(out, url, (size_t)(path - url));
+    if (port == path || port == host || port[-1] != ':') {
+        buf_add_str(out, https ? ":443" : ":80");
+    }
+    size_t length = strlen(path);
+    while (length > 0 && path[length - 1] == '/') {
+        length--;
+    }
+    buf_add(out, path, length);
+    buf_add_char(out, '\0');
+    return buf_ok(out) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+}
+
+static int open_client(struct admin_api *api, const struct admin_options *options, struct errmsg *e)
+{
+    const struct tls_settings tls = {.ca_file = options->ca_file,
+                                     .cert_file = options->cert_file,
+                                     .key_file = options->cert_key_file,
+                                     .verify_outgoing = true};
+    if ((tls.cert_file == NULL) != (tls.key_file == NULL)) {
+        return err_set(e, E_INVAL, "-admin-client-cert and -admin-client-key must be set together");
+    }
+    struct buf url = BUF_INIT;
+    int rc = normalize_url(options->url, &url, e);
+    if (rc == 0 && slice_starts(buf_slice(&url), SLICE_LIT("https"))) {
+        rc = tls_identity_new(&api->tls, &tls, e);
+    }
+    if (rc == 0) {
+        /* The empty token keeps the client from reading the agent's token from the environment. */
+        const struct http_flag_values flags = {
+            .address = url.p, .token = "", .plain = true, .tls = api->tls};
+        rc = http_client_init(&api->client, &flags, e);
+    }
+    buf_fini(&url);
+    free(api->client.token);
+    api->client.token = NULL;
+    return rc;
+}
+
+int admin_api_init(struct admin_api *api, const struct admin_options *options, struct errmsg *e)
+{
+    *api = (struct admin_api){.facts = json_object()};
+    int rc = add_key_header(api, options, e);
+    if (rc == 0) {
+        rc = open_client(api, options, e);
+    }
+    buf_add_str(&api->headers, "Content-Type: application/json\r\n");
+    buf_add_char(&api->headers, '\0');
+    if (rc == 0 && (!buf_ok(&api->headers) || api->facts == NULL)) {
+        rc = err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    api->client.headers = api->headers.p;
+    api->client.progress_s = ADMIN_TIMEOUT_S;
+    return rc;
+}
+
+void admin_api_fini(struct admin_api *api)
+{
+    http_client_fini(&api->client);
+    tls_identity_free(api->tls);
+    buf_fini(&api->headers);
+    json_decref(api->facts);
+}
+
+/* Convert a response with an error status. */
+static int status_error(const struct http_answer *answer, const json_t *body, struct errmsg *e)
+{
+    static const char *const members[] = {"error_msg", "message"};
+    struct slice reason = buf_slice(&answer->body);
+    for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+        if (json_is_string(json_object_get(body, members[i]))) {
+            reason = slice_str(json_string_value(json_object_get(body, members[i])));
+        }
+    }
+    int rc = E_IO;
+    const char *hint = "";
+    if (answer->status == 404) {
+        rc = E_NOTFOUND;
+    } else if (answer->status == 400 || answer->status == 409 || answer->status == 413) {
+        rc = E_INVAL;
+    } else if (answer->status == 401 || answer->status == 403) {
+        rc = E_DENIED;
+        hint =
+            "; check the key in -admin-key-file or ROLLCALL_ADMIN_KEY, and that the Admin API "
+            "allows this host";
+    }
+    struct buf text = BUF_INIT;
+    escape_add(&text, slice_of(reason.p, MIN(reason.len, (size_t)REASON_MAX)), ESCAPE_FIELD);
+    (void)err_set(e, rc, "the Admin API returned %d (%.*s)%s", answer->status, SLICE_ARGS(text),
+                  hint);
+    buf_fini(&text);
+    return rc;
+}
+
+int admin_api_call(const struct admin_api *api,
+                   const char *method,
+                   const json_t *body,
+                   json_t **response,
+                   struct errmsg *e,
+                   const char *format,
+                   ...)
+{
+    char path[ADMIN_PATH_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    const int length = vsnprintf(path, sizeof path, format, arguments);
+    va_end(arguments);
+    if (length < 0 || length >= ADMIN_PATH_SIZE) {
+        return err_set(e, E_INVAL, "the path is longer than %d bytes", ADMIN_PATH_SIZE - 1);
+    }
+    char *text = body != NULL ? json_dumps(body, JSON_COMPACT | JSON_REAL_PRECISION(15)) : NULL;
+    if (body != NULL && text == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    struct http_answer answer;
+    int rc = http_call(&api->client, method, path, slice_str(text), &answer, e);
+    free(text);
+    if (rc != 0) {
+        return E_CONN; /* the client's own codes must not read as a rejection */
+    }
+    json_t *parsed = NULL;
+    if (answer.body.len > 0) {
+        parsed = json_loadb(answer.body.p, answer.body.len, JSON_ALLOW_NUL, NULL);
+    }
+    if (answer.status / 100 != 2) {
+        rc = status_error(&answer, parsed, e);
+    } else if (answer.body.len > 0 && parsed == NULL) {
+        rc = err_set(e, E_PROTO, "the response to %s %s is not JSON; check -admin-url", method,
+                     path);
+    } else if (response != NULL) {
+        *response = json_incref(parsed);
+    }
+    json_decref(parsed);
+    buf_fini(&answer.body);
+    return rc;
+}

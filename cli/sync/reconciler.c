@@ -1,0 +1,297 @@
+/* All writes precede all removals, so that a request always finds its old or its new route. */
+#include "cli/sync/reconciler.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/escape.h"
+#include "cli/command.h"
+
+static int reconciler_no_memory(struct errmsg *e)
+{
+    return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+}
+
+int reconciler_init(struct reconciler *r, struct errmsg *e)
+{
+    r->pending = json_object();
+    r->rejected = json_object();
+    r->reasons = json_object();
+    r->surplus = json_object();
+    r->services = json_object();
+    const bool ok = r->pending != NULL && r->rejected != NULL && r->reasons != NULL &&
+                    r->surplus != NULL && r->services != NULL;
+    return ok ? 0 : reconciler_no_memory(e);
+}
+
+void reconciler_fini(struct reconciler *r)
+{
+    json_decref(r->wanted);
+    json_decref(r->pending);
+    json_decref(r->rejected);
+    json_decref(r->reasons);
+    json_decref(r->surplus);
+    json_decref(r->services);
+}
+
+size_t reconciler_pending(const struct reconciler *r)
+{
+    return json_object_size(r->pending);
+}
+
+size_t reconciler_rejected(const struct reconciler *r)
+{
+    return json_object_size(r->rejected);
+}
+
+/* ---- finding differences ---- */
+
+/* Add @key to @set, with the stage of @object. */
+static bool mark_object(const struct reconciler *r,
+                        json_t *set,
+                        const char *key,
+                        const json_t *object)
+{
+    return json_object_set_new(set, key, json_integer(r->driver->stage(key, object))) == 0;
+}
+
+/* Mark the objects of @objects that @others lacks or has in another form. */
+static bool mark_differences(struct reconciler *r, json_t *objects, const json_t *others)
+{
+    for (void *it = json_object_iter(objects); it != NULL;
+         it = json_object_iter_next(objects, it)) {
+        const char *key = json_object_iter_key(it);
+        const json_t *object = json_object_iter_value(it);
+        if (json_equal(object, json_object_get(others, key))) {
+            continue;
+        }
+        (void)json_object_del(r->rejected, key); /* it is usually absent */
+        if (!mark_object(r, r->pending, key, object)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e)
+{
+    json_t *objects = json_object();
+    int rc =
+        objects != NULL ? r->driver->split(r->api, config, objects, e) : reconciler_no_memory(e);
+    /* The new form is marked last, because its stage decides. */
+    if (rc == 0 && r->wanted != NULL &&
+        !(mark_differences(r, r->wanted, objects) && mark_differences(r, objects, r->wanted))) {
+        rc = reconciler_no_memory(e);
+    }
+    if (rc != 0) {
+        json_decref(objects);
+        return rc;
+    }
+    json_decref(r->wanted);
+    r->wanted = objects;
+    return 0;
+}
+
+struct scan {
+    struct reconciler *r;
+    json_t *matching; /* the keys of the objects that need no write */
+    void (*progress)(void *arg);
+    void *arg;
+};
+
+static bool count_route(struct reconciler *r, const char *service, bool surplus)
+{
+    const json_t *counts = json_object_get(r->services, service);
+    const json_int_t routes = json_integer_value(json_array_get(counts, 0)) + 1;
+    const json_int_t lost = json_integer_value(json_array_get(counts, 1)) + (surplus ? 1 : 0);
+    return json_object_set_new(r->services, service, json_pack("[II]", routes, lost)) == 0;
+}
+
+static int on_stored_object(void *arg, const char *key, json_t *stored, struct errmsg *e)
+{
+    struct scan *scan = arg;
+    struct reconciler *r = scan->r;
+    bool ok = true;
+    if (r->driver->owns(r->api, stored)) {
+        json_t *wanted = json_object_get(r->wanted, key);
+        const char *service = r->driver->service(key, stored);
+        if (wanted == NULL) {
+            ok = mark_object(r, r->surplus, key, stored);
+        } else if (r->driver->matches(r->api, wanted, stored)) {
+            ok = json_object_set_new(scan->matching, key, json_true()) == 0;
+        }
+        ok = ok && (service == NULL || count_route(r, service, wanted == NULL));
+    }
+    if (scan->progress != NULL) {
+        scan->progress(scan->arg);
+    }
+    return ok ? 0 : reconciler_no_memory(e);
+}
+
+int reconciler_scan(struct reconciler *r, void (*progress)(void *arg), void *arg, struct errmsg *e)
+{
+    struct scan scan = {r, json_object(), progress, arg};
+    (void)json_object_clear(r->surplus); /* both are objects */
+    (void)json_object_clear(r->services);
+    int rc = r->driver->scan(r->api, on_stored_object, &scan, e);
+    for (void *it = json_object_iter(r->wanted); rc == 0 && it != NULL;
+         it = json_object_iter_next(r->wanted, it)) {
+        const char *key = json_object_iter_key(it);
+        if (json_object_get(scan.matching, key) == NULL &&
+            json_object_get(r->rejected, key) == NULL &&
+            !mark_object(r, r->pending, key, json_object_iter_value(it))) {
+            rc = reconciler_no_memory(e);
+        }
+    }
+    json_decref(scan.matching);
+    return rc;
+}
+
+bool reconciler_loses(const struct reconciler *r, unsigned percent, char *text, size_t size)
+{
+    for (void *it = json_object_iter(r->services); it != NULL;
+         it = json_object_iter_next(r->services, it)) {
+        const json_int_t routes = json_integer_value(json_array_get(json_object_iter_value(it), 0));
+        const json_int_t lost = json_integer_value(json_array_get(json_object_iter_value(it), 1));
+        if (lost * 100 > routes * percent) {
+            (void)snprintf(text, size, "%.100s loses %lld of its %lld routes",
+                           json_object_iter_key(it), lost, routes);
+            return true;
+        }
+    }
+    return false;
+}
+
+int reconciler_prune(struct reconciler *r, struct errmsg *e)
+{
+    for (void *it = json_object_iter(r->surplus); it != NULL;
+         it = json_object_iter_next(r->surplus, it)) {
+        const char *key = json_object_iter_key(it);
+        if (json_object_get(r->wanted, key) == NULL && json_object_get(r->rejected, key) == NULL &&
+            json_object_set(r->pending, key, json_object_iter_value(it)) != 0) {
+            return reconciler_no_memory(e);
+        }
+    }
+    return 0;
+}
+
+int reconciler_retry(struct reconciler *r, struct errmsg *e)
+{
+    if (json_object_update(r->pending, r->rejected) != 0) {
+        return reconciler_no_memory(e);
+    }
+    (void)json_object_clear(r->rejected); /* it is an object */
+    return 0;
+}
+
+/* ---- writing ---- */
+
+/* Print a change with the names of the changed fields. Their values may be secret. */
+static void print_change(const char *action, const char *key, json_t *wanted, json_t *stored)
+{
+    struct buf fields = BUF_INIT;
+    struct buf line = BUF_INIT;
+    for (void *it = json_object_iter(wanted); stored != NULL && it != NULL;
+         it = json_object_iter_next(wanted, it)) {
+        const char *name = json_object_iter_key(it);
+        const bool holds_hash = strcmp(name, "labels") == 0 || strcmp(name, "tags") == 0;
+        if (!holds_hash &&
+            !sync_json_contains(json_object_get(stored, name), json_object_iter_value(it))) {
+            buf_printf(&fields, "%s%s", fields.len == 0 ? ": " : ", ", name);
+        }
+    }
+    escape_line(&line, "%s %s%.*s", action, key, SLICE_ARGS(fields));
+    (void)cli_print(&line); /* a closed output must not stop the updates */
+    buf_fini(&line);
+    buf_fini(&fields);
+}
+
+static int write_object(struct reconciler *r, const char *key, json_t *stored, struct errmsg *e)
+{
+    json_t *wanted = json_object_get(r->wanted, key);
+    if (stored != NULL && !r->driver->owns(r->api, stored)) {
+        return err_set(e, E_INVAL,
+                       "the gateway has an object with this ID that %s does not own; delete or "
+                       "rename that object",
+                       r->api->owner);
+    }
+    if (stored != NULL && r->driver->matches(r->api, wanted, stored)) {
+        return 0;
+    }
+    const int rc = r->dry_run ? 0 : r->driver->write(r->api, key, wanted, stored, e);
+    if (rc == 0 && stored == NULL) {
+        r->created++;
+        print_change(r->dry_run ? "Would create" : "Created", key, NULL, NULL);
+    } else if (rc == 0) {
+        r->updated++;
+        print_change(r->dry_run ? "Would update" : "Updated", key, wanted, stored);
+    }
+    return rc;
+}
+
+static int remove_object(struct reconciler *r, const char *key, json_t *stored, struct errmsg *e)
+{
+    if (stored == NULL || !r->driver->owns(r->api, stored)) {
+        return 0;
+    }
+    const int rc = r->dry_run ? 0 : r->driver->remove(r->api, key, stored, e);
+    if (rc == 0) {
+        r->deleted++;
+        print_change(r->dry_run ? "Would delete" : "Deleted", key, NULL, NULL);
+    }
+    return rc;
+}
+
+/* Record that the gateway rejected an object, and print a new reason. */
+static int reject_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
+{
+    err_prefix(e, "%s", key);
+    r->rejection = *e;
+    if (!slice_is(slice_str(json_string_value(json_object_get(r->reasons, key))), e->text)) {
+        (void)cli_error("Error updating %s", e->text);
+    }
+    const bool ok = json_object_set_new(r->reasons, key, json_string_nocheck(e->text)) == 0 &&
+                    json_object_set(r->rejected, key, stage) == 0;
+    return ok ? 0 : reconciler_no_memory(e);
+}
+
+static int reconcile_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
+{
+    json_t *stored = NULL;
+    int rc = r->driver->read(r->api, key, &stored, e);
+    if (rc == 0) {
+        rc = json_object_get(r->wanted, key) != NULL ? write_object(r, key, stored, e)
+                                                     : remove_object(r, key, stored, e);
+    }
+    json_decref(stored);
+    if (rc == 0) {
+        (void)json_object_del(r->reasons, key); /* it is usually absent */
+    }
+    return rc == E_INVAL ? reject_object(r, key, stage, e) : rc;
+}
+
+int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e)
+{
+    for (int step = 0; step < 2 * SYNC_STAGES; step++) {
+        const bool writing = step < SYNC_STAGES;
+        const int stage = writing ? step : (2 * SYNC_STAGES) - 1 - step;
+        void *next = NULL;
+        for (void *it = json_object_iter(r->pending); it != NULL; it = next) {
+            const char *key = json_object_iter_key(it);
+            next = json_object_iter_next(r->pending, it);
+            if (json_integer_value(json_object_iter_value(it)) != stage ||
+                (json_object_get(r->wanted, key) != NULL) != writing) {
+                continue;
+            }
+            const int rc = reconcile_object(r, key, json_object_iter_value(it), e);
+            if (rc != 0) {
+                return rc;
+            }
+            (void)json_object_del(r->pending, key); /* it is present */
+            if (clock_mono_ms() >= deadline_ms) {
+                return 0;
+            }
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,53 @@
+/* Brings the objects of a gateway into their wanted state, and prints each change.
+ *
+ * A change of the configuration or a scan of the gateway marks objects as pending. The reconciler
+ * reads a pending object again before it writes. It therefore never changes an object of another
+ * owner, and does not repeat a write that a second process has made. One thread. */
+#ifndef CLI_SYNC_RECONCILER_H_
+#define CLI_SYNC_RECONCILER_H_
+
+#include "cli/sync/sync_driver.h"
+
+struct reconciler {
+    const struct sync_driver *driver;
+    const struct admin_api *api;
+    bool dry_run;
+    unsigned created, updated, deleted; /* since the start */
+    struct errmsg rejection;            /* the latest one, with the object's key */
+    /* The other fields are private. Each is a map by key. */
+    json_t *wanted;   /* the wanted form; NULL before the first configuration */
+    json_t *pending;  /* the stage */
+    json_t *rejected; /* the stage; these objects wait for reconciler_retry() */
+    json_t *reasons;  /* the rejection that was printed last */
+    json_t *surplus;  /* the stage of each owned object that the last scan found to be unwanted */
+    json_t *services; /* by service instead: [stored routes, surplus routes] in the last scan */
+};
+
+/* The first three fields of @r are set, and the others are zero. Returns 0 or E_NOMEM. */
+int reconciler_init(struct reconciler *r, struct errmsg *e);
+void reconciler_fini(struct reconciler *r);
+
+/* Replace the wanted objects with those of @config, and mark the differences as pending. The first
+ * configuration needs a scan instead. After an error, the wanted objects are unchanged. */
+int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e);
+
+/* Compare the gateway with the wanted objects. Marks missing and differing objects as pending, and
+ * remembers surplus ones. @progress, if not NULL, is called after each object and may call the
+ * functions of this module, except for this one. */
+int reconciler_scan(struct reconciler *r, void (*progress)(void *arg), void *arg, struct errmsg *e);
+/* If a service would lose more than @percent of its routes with the surplus objects, describe the
+ * loss in @text and return true. */
+bool reconciler_loses(const struct reconciler *r, unsigned percent, char *text, size_t size);
+/* Mark the surplus objects as pending. Returns 0 or E_NOMEM. */
+int reconciler_prune(struct reconciler *r, struct errmsg *e);
+/* Mark the rejected objects as pending. Returns 0 or E_NOMEM. */
+int reconciler_retry(struct reconciler *r, struct errmsg *e);
+
+/* Process pending objects until none is left or clock_mono_ms() reaches @deadline_ms. Returns an
+ * error only if the gateway is unusable. */
+int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e);
+
+size_t reconciler_pending(const struct reconciler *r);
+size_t reconciler_rejected(const struct reconciler *r);
+
+#endif

@@ -1,0 +1,387 @@
+/* One iteration scans the gateway if that is due, waits for the configuration with a blocking
+ * query, and then writes for at most BATCH_MS. Long scans and long series of writes are thus
+ * interleaved with new configurations. */
+#include "cli/sync/sync_loop.h"
+
+#include <poll.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/vector.h"
+#include "cli/command.h"
+#include "cli/gateway/own_config.h"
+#include "cli/sync/reconciler.h"
+
+enum {
+    BATCH_MS = 400,
+    ITERATION_MIN_MS = 50, /* changes accumulate during this time */
+    WAIT_MAX_MS = 10000,
+    WAIT_HELD_MS = 1000, /* a release does not wake the blocking query */
+    REGISTRY_TIMEOUT_S = 30,
+    BACKOFF_MIN_MS = 250,
+    OUTAGE_BACKOFF_MAX_MS = 8000,
+    REJECTION_BACKOFF_MAX_MS = 60000
+};
+
+/* The retry schedule of an operation. All zero: the operation works. */
+struct backoff {
+    uint64_t until_ms;
+    unsigned pause_ms;
+    struct errmsg error; /* the one that was printed last */
+};
+
+struct sync {
+    const struct sync_options *options;
+    struct reconciler reconciler;
+    struct gateway_report report;
+    struct gateway_routes guard;       /* holds back large changes of the routes */
+    struct gateway_routes start_guard; /* holds back large removals that the first scan found */
+    const char *format;                /* NULL until the gateway has responded */
+    struct buf query;                  /* the path and parameters of the rendering */
+    struct buf config;                 /* the text of the wanted objects */
+    uint64_t index;                    /* of @config; 0 if it is unconfirmed */
+    bool scanned;
+    unsigned changes_reported;
+    uint64_t scan_at_ms;
+    uint64_t progress_at_ms;
+    struct backoff registry, gateway, rejections;
+};
+
+static void backoff_extend(struct backoff *b, unsigned max_ms)
+{
+    b->pause_ms = MIN(MAX(2 * b->pause_ms, (unsigned)BACKOFF_MIN_MS), max_ms);
+    b->until_ms = clock_mono_ms() + b->pause_ms;
+}
+
+/* Record a failure of @action, and print it unless it repeats the previous one. */
+static void backoff_fail(struct backoff *b, const char *action, const struct errmsg *e)
+{
+    backoff_extend(b, OUTAGE_BACKOFF_MAX_MS);
+    if (strcmp(b->error.text, e->text) != 0) {
+        (void)cli_error("Error %s, will retry: %s", action, e->text);
+    }
+    b->error = *e;
+}
+
+static void backoff_succeed(struct backoff *b, const char *action)
+{
+    if (b->pause_ms > 0) {
+        (void)cli_error("Resumed %s", action);
+    }
+    *b = (struct backoff){0};
+}
+
+static void sleep_until(uint64_t deadline_ms)
+{
+    const uint64_t now_ms = clock_mono_ms();
+    if (deadline_ms > now_ms) {
+        (void)poll(NULL, 0, (int)(deadline_ms - now_ms)); /* waking early is harmless */
+    }
+}
+
+/* ---- steps ---- */
+
+static int sync_open(struct sync *s, const struct sync_options *options, struct errmsg *e)
+{
+    *s = (struct sync){
+        .options = options,
+        .reconciler = {.driver = options->driver, .api = options->api, .dry_run = options->dry_run},
+        .guard = options->guard};
+    options->registry->progress_s = REGISTRY_TIMEOUT_S;
+    gateway_report_init(&s->report, options->registry, options->driver->name, options->api->owner);
+    s->guard.client = options->registry;
+    s->guard.name = s->report.name;
+    s->start_guard = s->guard;
+    return reconciler_init(&s->reconciler, e);
+}
+
+static void sync_close(struct sync *s)
+{
+    reconciler_fini(&s->reconciler);
+    gateway_report_fini(&s->report);
+    gateway_routes_close(&s->guard);
+    buf_fini(&s->query);
+    buf_fini(&s->config);
+}
+
+static int sync_connect(struct sync *s, struct errmsg *e)
+{
+    const char *format = NULL;
+    const int rc = s->options->driver->connect(s->options->api, &format, e);
+    if (rc != 0 || format == s->format) {
+        return rc;
+    }
+    buf_reset(&s->query);
+    buf_printf(&s->query, "/v1/routes/render/%s?layout=admin&%s", format, s->options->parameters);
+    buf_add_char(&s->query, '\0');
+    if (!buf_ok(&s->query)) {
+        s->format = NULL;
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    s->format = format;
+    s->report.format = format;
+    s->guard.question = s->query.p;
+    s->index = 0;
+    return 0;
+}
+
+/* Make the configuration in @text the wanted one. Takes the text on success. */
+static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
+{
+    if (s->config.len > 0 && slice_eq(buf_slice(text), buf_slice(&s->config))) {
+        return 0;
+    }
+    json_t *config = text->len > 0 ? json_loadb(text->p, text->len, 0, NULL) : NULL;
+    int rc = 0;
+    if (json_object_del(config, "layout") != 0) {
+        rc = err_set(e, E_UNSUPPORTED, "the server does not support routes sync; upgrade it");
+    } else {
+        rc = reconciler_configure(&s->reconciler, config, e);
+    }
+    json_decref(config);
+    if (rc == 0) {
+        buf_fini(&s->config);
+        s->config = *text;
+        *text = (struct buf)BUF_INIT;
+    }
+    return rc;
+}
+
+/* Read the configuration. Waits up to @wait_ms for a change. */
+static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
+{
+    struct buf path = BUF_INIT;
+    struct http_answer response = {.status = 0};
+    buf_add_str(&path, s->query.p);
+    if (s->index > 0 && wait_ms > 0) {
+        buf_printf(&path, "index=%llu&wait=%llums", (unsigned long long)s->index,
+                   (unsigned long long)wait_ms);
+    }
+    buf_add_char(&path, '\0');
+    int rc = buf_ok(&path)
+                 ? http_call_ok(s->options->registry, "GET", path.p, slice_str(""), &response, e)
+                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    if (rc == 0 && s->guard.percent > 0) {
+        rc = gateway_routes_choose(&s->guard, &response, e);
+    }
+    if (rc == 0) {
+        rc = own_config_merge(s->options->own_file, &response.body, e);
+    }
+    if (rc == 0) {
+        rc = sync_adopt(s, &response.body, e);
+    }
+    if (rc == 0) {
+        rc = gateway_routes_keep(&s->guard, e);
+    }
+    s->index = rc == 0 ? response.index : 0;
+    buf_fini(&response.body);
+    buf_fini(&path);
+    return rc;
+}
+
+static bool sync_holds_removals(const struct sync *s)
+{
+    return s->start_guard.newer == NEWER_WAITING;
+}
+
+/* Remove surplus objects after a scan, unless they are a large removal that began while this
+ * process was not running. The previous routes are unknown then, so only removals are held back. */
+static int sync_prune(struct sync *s, struct errmsg *e)
+{
+    struct gateway_routes *guard = &s->start_guard;
+    if (!s->scanned || sync_holds_removals(s)) {
+        const bool large =
+            guard->percent > 0 && reconciler_loses(&s->reconciler, guard->percent, guard->loss.text,
+                                                   sizeof guard->loss.text);
+        guard->newer = large ? NEWER_WAITING : NEWER_NONE;
+        guard->waits = guard->waits != 0 ? guard->waits : s->guard.index;
+    }
+    s->scanned = true;
+    return sync_holds_removals(s) ? 0 : reconciler_prune(&s->reconciler, e);
+}
+
+int sync_once(const struct sync_options *options)
+{
+    struct sync s;
+    struct errmsg e;
+    const struct reconciler *r = &s.reconciler;
+    const bool failed =
+        sync_open(&s, options, &e) != 0 || sync_connect(&s, &e) != 0 ||
+        sync_fetch(&s, 0, &e) != 0 || reconciler_scan(&s.reconciler, NULL, NULL, &e) != 0 ||
+        sync_prune(&s, &e) != 0 || reconciler_apply(&s.reconciler, UINT64_MAX, &e) != 0;
+    int status = 0;
+    if (failed) {
+        status = cli_error("Error synchronizing %s: %s", options->api->owner, e.text);
+    } else {
+        char summary[128];
+        (void)snprintf(summary, sizeof summary,
+                       options->dry_run ? "Dry run: %u to create, %u to update, %u to delete.\n"
+                                        : "%u created, %u updated, %u deleted.\n",
+                       r->created, r->updated, r->deleted);
+        status = cli_print_text(summary);
+    }
+    if (reconciler_rejected(r) > 0) {
+        status = cli_error("Objects that could not be updated: %zu", reconciler_rejected(r));
+    }
+    if (sync_holds_removals(&s)) {
+        status = cli_error("No object is deleted, because %s. To delete them, omit -share.",
+                           s.start_guard.loss.text);
+    }
+    sync_close(&s);
+    return status;
+}
+
+/* ---- the loop ---- */
+
+static void sync_gateway_failed(struct sync *s, const struct errmsg *e)
+{
+    backoff_fail(&s->gateway, "updating the gateway", e);
+    s->scan_at_ms = 0; /* the gateway may return with other contents or another version */
+}
+
+/* Wait up to @wait_ms for the configuration, and write a batch of pending objects. */
+static void sync_update(struct sync *s, uint64_t wait_ms)
+{
+    struct errmsg e;
+    if (sync_fetch(s, wait_ms, &e) != 0) {
+        backoff_fail(&s->registry, "reading the routes (the gateway is unchanged)", &e);
+        struct http_addresses *servers = s->options->registry->to;
+        servers->at = (servers->at + 1) % servers->n;
+        return;
+    }
+    backoff_succeed(&s->registry, "reading the routes");
+    if (!s->scanned || s->gateway.until_ms > 0) {
+        return; /* a scan comes first */
+    }
+    int rc = 0;
+    if (s->rejections.pause_ms > 0 && clock_mono_ms() >= s->rejections.until_ms) {
+        backoff_extend(&s->rejections, REJECTION_BACKOFF_MAX_MS);
+        rc = reconciler_retry(&s->reconciler, &e);
+    }
+    if (rc != 0 || reconciler_apply(&s->reconciler, clock_mono_ms() + BATCH_MS, &e) != 0) {
+        sync_gateway_failed(s, &e);
+    }
+}
+
+static void on_scan_progress(void *arg)
+{
+    struct sync *s = arg;
+    if (clock_mono_ms() >= MAX(s->progress_at_ms, s->registry.until_ms)) {
+        sync_update(s, 0);
+        s->progress_at_ms = clock_mono_ms() + BATCH_MS;
+    }
+}
+
+static void sync_scan(struct sync *s)
+{
+    struct errmsg e;
+    const uint64_t start_ms = clock_mono_ms();
+    s->progress_at_ms = start_ms + BATCH_MS;
+    if (sync_connect(s, &e) != 0) {
+        sync_gateway_failed(s, &e);
+        return;
+    }
+    if (s->index == 0) {
+        return; /* the configuration comes first */
+    }
+    if (reconciler_scan(&s->reconciler, s->scanned ? on_scan_progress : NULL, s, &e) != 0 ||
+        sync_prune(s, &e) != 0) {
+        sync_gateway_failed(s, &e);
+        return;
+    }
+    s->gateway.until_ms = 0;
+    /* Scans use at most a tenth of the time. */
+    const uint64_t end_ms = clock_mono_ms();
+    s->scan_at_ms = end_ms + MAX(s->options->scan_interval_s * 1000ULL, 9 * (end_ms - start_ms));
+}
+
+static void sync_report(struct sync *s)
+{
+    const struct reconciler *r = &s->reconciler;
+    const struct gateway_routes *held = sync_holds_removals(s) ? &s->start_guard : &s->guard;
+    const unsigned changes = r->created + r->updated + r->deleted;
+    const struct slice none = {NULL, 0};
+    if (s->gateway.pause_ms > 0) {
+        gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, s->gateway.error.text, none);
+    } else if (!s->scanned || reconciler_pending(r) > 0) {
+        return;
+    } else if (held->newer == NEWER_WAITING) {
+        if (s->report.newer != NEWER_WAITING) {
+            (void)cli_error(
+                "Holding back a change, because %s. To apply it, run: rollcall routes "
+                "release %s",
+                held->loss.text, s->report.name);
+        }
+        gateway_report_keeps(&s->report, NEWER_WAITING, held->waits, held->loss.text, none);
+    } else if (reconciler_rejected(r) > 0) {
+        gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, r->rejection.text, none);
+    } else {
+        gateway_report_runs(&s->report, s->index, changes != s->changes_reported);
+        s->changes_reported = changes;
+    }
+    (void)gateway_report_send(&s->report); /* it is called again within WAIT_MAX_MS */
+}
+
+/* Return how long the next blocking query may wait. */
+static uint64_t sync_wait_ms(const struct sync *s)
+{
+    const uint64_t now_ms = clock_mono_ms();
+    const bool held = sync_holds_removals(s) || s->guard.newer == NEWER_WAITING;
+    uint64_t until_ms = now_ms + (held ? WAIT_HELD_MS : WAIT_MAX_MS);
+    until_ms = MIN(until_ms, MAX(s->scan_at_ms, s->gateway.until_ms));
+    if (s->gateway.until_ms == 0 && reconciler_pending(&s->reconciler) > 0) {
+        return 0;
+    }
+    if (s->gateway.until_ms == 0 && s->rejections.pause_ms > 0) {
+        until_ms = MIN(until_ms, s->rejections.until_ms);
+    }
+    return until_ms > now_ms ? until_ms - now_ms : 0;
+}
+
+static void sync_iterate(struct sync *s)
+{
+    struct errmsg e;
+    const struct reconciler *r = &s->reconciler;
+    sleep_until(s->format == NULL ? s->gateway.until_ms : s->registry.until_ms);
+    if (clock_mono_ms() >= MAX(s->scan_at_ms, s->gateway.until_ms)) {
+        sync_scan(s);
+    }
+    if (s->format == NULL) {
+        return;
+    }
+    sync_update(s, sync_wait_ms(s));
+    if (s->index == 0) {
+        return;
+    }
+    if (s->scanned && s->gateway.until_ms == 0) {
+        backoff_succeed(&s->gateway, "updating the gateway");
+    }
+    if (reconciler_rejected(r) > 0 && s->rejections.pause_ms == 0) {
+        backoff_extend(&s->rejections, REJECTION_BACKOFF_MAX_MS);
+    } else if (reconciler_rejected(r) + reconciler_pending(r) == 0) {
+        s->rejections = (struct backoff){0};
+    }
+    bool released = false;
+    if (sync_holds_removals(s) && gateway_routes_may_go(&s->start_guard, &released, &e) == 0 &&
+        released) {
+        s->start_guard.newer = NEWER_NONE;
+        s->scan_at_ms = 0;
+        return;
+    }
+    sync_report(s);
+}
+
+int sync_forever(const struct sync_options *options)
+{
+    struct sync s;
+    struct errmsg e;
+    if (sync_open(&s, options, &e) != 0) {
+        sync_close(&s);
+        return cli_error("Error synchronizing %s: %s", options->api->owner, e.text);
+    }
+    for (;;) {
+        const uint64_t start_ms = clock_mono_ms();
+        sync_iterate(&s);
+        sleep_until(start_ms + ITERATION_MIN_MS);
+    }
+}

@@ -1,0 +1,29 @@
+/* Keeps a gateway up to date: watches the generated configuration, scans the gateway for drift,
+ * retries failures and reports the gateway's status.
+ *
+ * The gateway is changed only right after Rollcall has confirmed the configuration. A process that
+ * cannot reach Rollcall therefore never undoes the work of another one. One thread. */
+#ifndef CLI_SYNC_SYNC_LOOP_H_
+#define CLI_SYNC_SYNC_LOOP_H_
+
+#include "cli/gateway/gateway_routes.h"
+#include "cli/sync/sync_driver.h"
+
+/* All pointers are borrowed. */
+struct sync_options {
+    const struct sync_driver *driver;
+    struct admin_api *api;
+    struct http_client *registry;
+    const char *parameters;      /* of the rendering; each is followed by "&" */
+    const char *own_file;        /* for own_config_merge(); may be NULL */
+    struct gateway_routes guard; /* with `list`, `percent` and `for_s` set */
+    unsigned scan_interval_s;
+    bool dry_run;
+};
+
+/* Update the gateway once, and print a summary. Returns the exit status. */
+int sync_once(const struct sync_options *options);
+/* Returns only if memory is exhausted at the start, with the exit status. */
+int sync_forever(const struct sync_options *options);
+
+#endif
