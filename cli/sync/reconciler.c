@@ -272,7 +272,8 @@ static int reconcile_object(struct reconciler *r, const char *key, json_t *stage
 
 int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e)
 {
-    for (int step = 0; step < 2 * SYNC_STAGES; step++) {
+    bool deferred = false;
+    for (int step = 0; step < 2 * SYNC_STAGES && !deferred; step++) {
         const bool writing = step < SYNC_STAGES;
         const int stage = writing ? step : (2 * SYNC_STAGES) - 1 - step;
         void *next = NULL;
@@ -284,10 +285,13 @@ int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *
                 continue;
             }
             const int rc = reconcile_object(r, key, json_object_iter_value(it), e);
-            if (rc != 0) {
+            if (rc == E_AGAIN) {
+                deferred = true;
+            } else if (rc != 0) {
                 return rc;
+            } else {
+                (void)json_object_del(r->pending, key); /* it is present */
             }
-            (void)json_object_del(r->pending, key); /* it is present */
             if (clock_mono_ms() >= deadline_ms) {
                 return 0;
             }

@@ -5,7 +5,10 @@
  * configuration and the owner's name, so that several processes can write the same objects.
  *
  * A function that fails sets @e. E_INVAL means that the gateway rejected this object, and the
- * reconciler continues with the others. Any other error means that the gateway is unusable. */
+ * reconciler continues with the others. Any other error means that the gateway is unusable.
+ *
+ * `write` and `remove` can also return E_AGAIN, for a limited time, if the gateway must first load
+ * an earlier change. The object then stays pending, and later stages wait for it. */
 #ifndef CLI_SYNC_SYNC_DRIVER_H_
 #define CLI_SYNC_SYNC_DRIVER_H_
 

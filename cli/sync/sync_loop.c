@@ -200,15 +200,26 @@ static int sync_prune(struct sync *s, struct errmsg *e)
     return sync_holds_removals(s) ? 0 : reconciler_prune(&s->reconciler, e);
 }
 
+/* Process all pending objects, including those that the driver defers. */
+static int sync_apply_all(struct sync *s, struct errmsg *e)
+{
+    int rc = reconciler_apply(&s->reconciler, UINT64_MAX, e);
+    while (rc == 0 && reconciler_pending(&s->reconciler) > 0) {
+        sleep_until(clock_mono_ms() + ITERATION_MIN_MS);
+        rc = reconciler_apply(&s->reconciler, UINT64_MAX, e);
+    }
+    return rc;
+}
+
 int sync_once(const struct sync_options *options)
 {
     struct sync s;
     struct errmsg e;
     const struct reconciler *r = &s.reconciler;
-    const bool failed =
-        sync_open(&s, options, &e) != 0 || sync_connect(&s, &e) != 0 ||
-        sync_fetch(&s, 0, &e) != 0 || reconciler_scan(&s.reconciler, NULL, NULL, &e) != 0 ||
-        sync_prune(&s, &e) != 0 || reconciler_apply(&s.reconciler, UINT64_MAX, &e) != 0;
+    const bool failed = sync_open(&s, options, &e) != 0 || sync_connect(&s, &e) != 0 ||
+                        sync_fetch(&s, 0, &e) != 0 ||
+                        reconciler_scan(&s.reconciler, NULL, NULL, &e) != 0 ||
+                        sync_prune(&s, &e) != 0 || sync_apply_all(&s, &e) != 0;
     int status = 0;
     if (failed) {
         status = cli_error("Error synchronizing %s: %s", options->api->owner, e.text);
