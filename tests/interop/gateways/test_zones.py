@@ -13,6 +13,7 @@ from collections import Counter
 
 import pytest
 
+from tests.interop.gateways.apisix_etcd import ApisixEtcd
 from tests.interop.gateways.variants import REAL_VARIANTS
 from tests.interop.gateways.zone_backends import Zone
 from tests.support.harness import until
@@ -93,6 +94,33 @@ def test_gateway_uses_its_backups_before_the_registry_notices(variant, server, z
         body = "" if gateway.name == "caddy" else "-body"  # Caddy 2.6 cannot send a body again
         posted = {send(gateway.port, "POST", body=body) for _ in range(60)}
         assert posted == {"b" + body, "c" + body}
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize("source", [pytest.param(s, id=name) for name, s in ApisixEtcd.versions()])
+def test_routes_sync_writes_the_priorities_of_its_zone(source, server, zones, tmp_path):
+    if source is None:
+        pytest.skip("not installed")
+    node = server()
+    for zone in zones:
+        zone.register(node, zone_aware=True, checked=False)
+    with ApisixEtcd(source, tmp_path / "apisix") as apisix:
+        key = tmp_path / "key"
+        key.write_text(apisix.admin_key)
+        flags = ["-once", f"-admin-url={apisix.admin_url}", f"-admin-key-file={key}"]
+
+        def sync(zone, expected):
+            node.output("routes", "sync", "apisix", *flags, f"-zone={zone}")
+            until(f"{expected}", lambda: {send(apisix.port) for _ in range(30)} == expected)
+
+        sync("b", {"b"})
+        revision = apisix.revision()
+        sync("b", {"b"})
+        assert apisix.revision() == revision
+        sync("", set(ZONES))
+        sync("a", {"a"})
+        zones[0].kill()
+        assert {send(apisix.port) for _ in range(30)} == {"b", "c"}
 
 
 def crossing_share(clients):

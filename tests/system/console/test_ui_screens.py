@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.browser import element
 from tests.support.harness import until
+from tests.support.zones import register_all
 from tests.system.console.helpers import REGISTER, set_node_check
 from tests.system.console.ui import MARKUP, npm_tool, register
 
@@ -170,6 +171,12 @@ def test_explain_heading_is_a_sentence(shared_ui, browser, query, text):
         .join('')"""
     shared_ui.load(f"#/explain/{query}")
     browser.wait(f"{heading} === {json.dumps(text)}")
+
+
+def test_explain_shows_that_a_service_is_zone_aware(ui, browser):
+    register_all(ui.server, "a1 b1", "zoned")
+    ui.load("#/explain/zoned")
+    browser.wait("document.querySelector('.head')?.textContent.includes('caller has no zone')")
 
 
 def test_lookup_rate_is_rounded(shared_ui, browser):

@@ -53,7 +53,13 @@ APISIX_UPSTREAM = obj(
     discovery_type=TEXT,
     service_name={"type": "string", "minLength": 1, "maxLength": 256},
     nodes=arr(
-        obj("host port weight", host=HOST, port=PORT, weight={"type": "integer", "minimum": 0})
+        obj(
+            "host port weight",
+            host=HOST,
+            port=PORT,
+            weight={"type": "integer", "minimum": 0},
+            priority={"type": "integer"},
+        )
     ),
     timeout=obj(
         "connect send read",
@@ -261,6 +267,7 @@ def typed(name, required, /, **properties):
 ENVOY_ENDPOINTS = arr(
     obj(
         "lb_endpoints",
+        priority={"type": "integer", "minimum": 0, "maximum": 128},
         lb_endpoints=arr(
             obj(
                 "endpoint",
@@ -301,6 +308,7 @@ ENVOY = {
         eds_cluster_config=obj("eds_config", eds_config=SOURCE),
         load_assignment=obj("cluster_name endpoints", cluster_name=TEXT, endpoints=ENVOY_ENDPOINTS),
         circuit_breakers={"type": "object"},
+        outlier_detection={"type": "object"},
         transport_socket=obj(
             "name typed_config",
             name=TEXT,

@@ -6,6 +6,7 @@ import re
 import pytest
 
 from tests.support.zones import id_of, register, register_all
+from tests.system.routes import schemas
 
 CONFIG = {"locality": {"zone": "a"}, "zone_subnets": {"127.0.1.0/24": "b"}}
 ADDRESS = re.compile(r"10\.0\.\d+\.\d+")
@@ -74,6 +75,13 @@ def test_envoy_receives_priorities_for_the_zone_of_its_node(node):
     (cluster,) = render(node, "envoy").json()["static_resources"]["clusters"]
     assert priorities(cluster["load_assignment"]) == {0: "b1 b2", 1: "a1 a2 c1"}
     assert cluster["outlier_detection"]["max_ejection_percent"] == 100
+
+
+def test_configurations_with_backups_match_the_schemas(node):
+    validate = pytest.importorskip("jsonschema").validate
+    validate(render(node, "apisix-json").json(), schemas.APISIX)
+    for kind in ("clusters", "endpoints"):
+        validate(node.call("POST", f"/v3/discovery:{kind}", {}), schemas.discovery(kind))
 
 
 def test_prometheus_receives_all_instances_with_their_zones(node):
