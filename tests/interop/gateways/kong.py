@@ -47,6 +47,8 @@ class KongNode:
             "dns_resolver": f"127.0.0.1:{unused_port}",  # no query leaves this machine
             "plugins": PLUGINS,
             "vaults": "off",
+            # On a reused connection, a response of the test services waits for a delayed ACK.
+            "upstream_keepalive_pool_size": 0,
             "log_level": "warn",
             "proxy_error_log": self.log_path,
             "admin_error_log": self.log_path,
