@@ -10,6 +10,7 @@ import http.client
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -187,10 +188,8 @@ class Driver(LuaGateway):
                 "kong-expressions": self.rendering.partition("?")[0],
             },
         )
-        own = self.write("own.json", snippet("kong", "{"))
+        self.write("own.json", snippet("kong", "{"))
         watch = self.render(command)
-        with open(own) as f, open(self.path("routes.json")) as g:
-            self.write("kong.json", json.dumps({**json.load(f), **json.load(g)}))
         self.node.start()
         self.spawn(watch, "watch.log")
 
@@ -202,7 +201,8 @@ class Driver(LuaGateway):
         return {k.lower(): v.strip("'") for k, v in re.findall(r"KONG_(\w+)=('.*?'|\S+)", start)}
 
     def check(self, file: str) -> str | None:
-        result = self.node.command("config", "parse", file)
+        copy = shutil.copy(file, file + ".json")  # Kong rejects other file name extensions
+        result = self.node.command("config", "parse", copy)
         return "" if result.returncode == 0 else result.stdout + result.stderr
 
     def stop(self) -> None:
