@@ -7,7 +7,6 @@
 
 #include "base/escape.h"
 #include "base/text.h"
-#include "base/vector.h"
 #include "cli/input.h"
 
 enum { ADMIN_TIMEOUT_S = 15, ADMIN_PATH_SIZE = 2048, REASON_MAX = 320 };
@@ -38,6 +37,7 @@ static int add_key_header(struct admin_api *api,
     }
     if (rc == 0 && key.len > 0) {
         buf_printf(&api->headers, "%s: %.*s\r\n", options->key_header, SLICE_ARGS(key));
+        buf_add_slice(&api->key, key);
     }
     buf_fini(&text);
     return rc;
@@ -107,7 +107,7 @@ int admin_api_init(struct admin_api *api, const struct admin_options *options, s
     }
     buf_add_str(&api->headers, "Content-Type: application/json\r\n");
     buf_add_char(&api->headers, '\0');
-    if (rc == 0 && (!buf_ok(&api->headers) || api->facts == NULL)) {
+    if (rc == 0 && (!buf_ok(&api->headers) || !buf_ok(&api->key) || api->facts == NULL)) {
         rc = err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     api->client.headers = api->headers.p;
@@ -120,24 +120,52 @@ void admin_api_fini(struct admin_api *api)
     http_client_fini(&api->client);
     tls_identity_free(api->tls);
     buf_fini(&api->headers);
+    buf_fini(&api->key);
     json_decref(api->facts);
 }
 
-/* Convert a response with an error status. */
-static int status_error(const struct http_answer *answer, const json_t *body, struct errmsg *e)
+/* Append the reason in an error response, without the admin key. Other members of a JSON body are
+ * omitted, because they can repeat the request with its secrets. */
+static void add_reason(const struct admin_api *api,
+                       const struct http_answer *answer,
+                       const json_t *body,
+                       struct buf *out)
 {
     static const char *const members[] = {"error_msg", "message"};
     struct slice reason = buf_slice(&answer->body);
+    if (slice_starts(reason, SLICE_LIT("{"))) {
+        reason = SLICE_LIT("no readable reason");
+    }
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
         if (json_is_string(json_object_get(body, members[i]))) {
             reason = slice_str(json_string_value(json_object_get(body, members[i])));
         }
     }
+    struct buf text = BUF_INIT;
+    while (reason.len > 0 && text.len < REASON_MAX && buf_ok(&text)) {
+        const bool secret = api->key.len > 0 && slice_starts(reason, buf_slice(&api->key));
+        buf_add_slice(&text, secret ? SLICE_LIT("[hidden]") : slice_of(reason.p, 1));
+        reason = slice_from(reason, secret ? api->key.len : 1);
+    }
+    escape_add(out, buf_slice(&text), ESCAPE_FIELD);
+    buf_fini(&text);
+}
+
+/* Convert a response with an error status. */
+static int status_error(const struct admin_api *api,
+                        const char *method,
+                        const struct http_answer *answer,
+                        const json_t *body,
+                        struct errmsg *e)
+{
+    /* A plugin can raise an exception for one object. That must not block the other objects. */
+    const bool failed_write = answer->status == 500 && strcmp(method, "GET") != 0;
     int rc = E_IO;
     const char *hint = "";
     if (answer->status == 404) {
         rc = E_NOTFOUND;
-    } else if (answer->status == 400 || answer->status == 409 || answer->status == 413) {
+    } else if (answer->status == 400 || answer->status == 409 || answer->status == 413 ||
+               failed_write) {
         rc = E_INVAL;
     } else if (answer->status == 401 || answer->status == 403) {
         rc = E_DENIED;
@@ -146,7 +174,7 @@ static int status_error(const struct http_answer *answer, const json_t *body, st
             "allows this host";
     }
     struct buf text = BUF_INIT;
-    escape_add(&text, slice_of(reason.p, MIN(reason.len, (size_t)REASON_MAX)), ESCAPE_FIELD);
+    add_reason(api, answer, body, &text);
     (void)err_set(e, rc, "the Admin API returned %d (%.*s)%s", answer->status, SLICE_ARGS(text),
                   hint);
     buf_fini(&text);
@@ -184,7 +212,7 @@ int admin_api_call(const struct admin_api *api,
         parsed = json_loadb(answer.body.p, answer.body.len, JSON_ALLOW_NUL, NULL);
     }
     if (answer.status / 100 != 2) {
-        rc = status_error(&answer, parsed, e);
+        rc = status_error(api, method, &answer, parsed, e);
     } else if (answer.body.len > 0 && parsed == NULL) {
         rc = err_set(e, E_PROTO, "the response to %s %s is not JSON; check -admin-url", method,
                      path);

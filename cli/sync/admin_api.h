@@ -20,6 +20,7 @@ struct admin_api {
     struct http_client client;
     struct tls_identity *tls;
     struct buf headers;
+    struct buf key; /* to remove it from error messages */
 };
 
 /* Returns 0, or an error with @e. The caller calls admin_api_fini() in both cases. */
@@ -29,8 +30,9 @@ void admin_api_fini(struct admin_api *api);
 /* Send @body, which may be NULL, to the escaped path in @format. On success, *@response is the
  * parsed response or NULL, and belongs to the caller; @response may be NULL.
  *
- * Returns 0; E_NOTFOUND for the status 404; E_INVAL if the gateway rejects this request; and any
- * other error if the gateway is unusable. @e has the gateway's reason. */
+ * Returns 0; E_NOTFOUND for the status 404; E_INVAL if the gateway rejects this request, or fails
+ * to process a write with the status 500; and any other error if the gateway is unusable. @e has
+ * the gateway's reason. */
 int admin_api_call(const struct admin_api *api,
                    const char *method,
                    const json_t *body,

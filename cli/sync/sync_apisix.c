@@ -1,7 +1,13 @@
 /* The driver for APISIX 3 in etcd mode. Its objects are upstreams and routes.
  *
  * The label OWNER_LABEL marks an object as ours. HASH_LABEL has a hash of the wanted form, because
- * a setting that was removed from it cannot be told from a default that APISIX added. */
+ * a setting that was removed from it cannot be told from a default that APISIX added.
+ *
+ * The driver keeps these facts:
+ *   auth_by        the plugin that protects routes
+ *   adds_defaults  whether APISIX stores schema defaults, as versions up to 3.13 do
+ *   foreign        a set of the keys of wanted upstreams that belong to another owner */
+#include <poll.h>
 #include <stdio.h>
 
 #include "cli/api_call.h"
@@ -11,7 +17,7 @@
 #define HASH_LABEL "rollcall_hash"
 #define ADMIN "/apisix/admin/"
 
-enum { APISIX_PAGE_SIZE = 500, APISIX_ID_MAX = 64, APISIX_KEY_SIZE = APISIX_ID_MAX + 16 };
+enum { APISIX_ID_MAX = 64, APISIX_KEY_SIZE = APISIX_ID_MAX + 16 };
 
 /* An open route is written last and removed first, so that it never receives the requests of a
  * protected route that is missing. */
@@ -27,6 +33,27 @@ static const char *apisix_label(const json_t *object, const char *name)
 static bool apisix_is_route(const char *key)
 {
     return slice_starts(slice_str(key), SLICE_LIT("routes/"));
+}
+
+/* The fallback of a protected route, and the routes of the -merge file, lack this label. */
+static bool apisix_is_generated(const json_t *route)
+{
+    return apisix_label(route, "rollcall_auth")[0] != '\0';
+}
+
+/* Return the member of @response that has the name @v3, or @v2 with `admin_api_version: v2`. */
+static json_t *apisix_payload(const json_t *response, const char *v3, const char *v2)
+{
+    const json_t *node = json_object_get(response, "node");
+    return node != NULL ? json_object_get(node, v2) : json_object_get(response, v3);
+}
+
+/* Return the items of a list response, or NULL. An empty list can be an object. */
+static json_t *apisix_items(const json_t *response)
+{
+    json_t *list = apisix_payload(response, "list", "nodes");
+    const bool empty = json_is_object(list) && json_object_size(list) == 0;
+    return json_is_array(list) || empty ? list : NULL;
 }
 
 /* Write the key of @object. Returns false if it has no valid ID. */
@@ -51,8 +78,8 @@ static int apisix_connect(struct admin_api *api, const char **format, struct err
     if (rc == E_NOTFOUND || rc == E_INVAL) {
         err_prefix(e, "-admin-url must be the Admin API of APISIX in etcd mode");
         rc = E_UNSUPPORTED;
-    } else if (rc == 0 && json_object_get(page, "list") == NULL) {
-        rc = err_set(e, E_UNSUPPORTED, "routes sync needs the Admin API of APISIX 3.0 or later");
+    } else if (rc == 0 && apisix_items(page) == NULL) {
+        rc = err_set(e, E_UNSUPPORTED, "the response is not a list of APISIX; check -admin-url");
     }
     json_decref(page);
     *format = "apisix-json";
@@ -96,6 +123,9 @@ static int apisix_split(const struct admin_api *api,
                         struct errmsg *e)
 {
     int rc = 0;
+    if (json_object_set(api->facts, "auth_by", json_object_get(config, "auth_by")) == 0) {
+        (void)json_object_del(config, "auth_by"); /* it is present */
+    }
     for (void *it = json_object_iter(config); rc == 0 && it != NULL;
          it = json_object_iter_next(config, it)) {
         const char *kind = json_object_iter_key(it);
@@ -159,53 +189,98 @@ static bool apisix_is_default(const char *name, const json_t *value)
            strcmp(name, "update_time") == 0;
 }
 
-static bool apisix_matches(const struct admin_api *api, json_t *wanted, json_t *stored)
+/* Record whether APISIX added defaults to @stored, the stored form of @wanted. The version is no
+ * reliable sign, because `enable_server_tokens: false` hides it. */
+static void apisix_note_defaults(const struct admin_api *api,
+                                 bool is_route,
+                                 const json_t *wanted,
+                                 const json_t *stored)
 {
-    (void)api;
-    for (void *it = json_object_iter(stored); it != NULL; it = json_object_iter_next(stored, it)) {
-        const char *name = json_object_iter_key(it);
-        if (json_object_get(wanted, name) == NULL &&
-            !apisix_is_default(name, json_object_iter_value(it))) {
-            return false;
-        }
+    const char *probe = is_route ? "status" : "pass_host";
+    if (json_is_object(stored) && json_object_get(wanted, probe) == NULL) {
+        /* Without memory, the previous fact stays. */
+        (void)json_object_set(api->facts, "adds_defaults",
+                              json_boolean(json_object_get(stored, probe) != NULL));
     }
-    json_t *plugins = json_object_get(stored, "plugins");
-    for (void *it = json_object_iter(plugins); it != NULL;
-         it = json_object_iter_next(plugins, it)) {
-        const json_t *config =
-            json_object_get(json_object_get(wanted, "plugins"), json_object_iter_key(it));
-        const json_t *meta = json_object_get(json_object_iter_value(it), "_meta");
-        if (config == NULL || (meta != NULL && json_object_get(config, "_meta") == NULL)) {
-            return false;
-        }
-    }
-    return sync_json_contains(stored, wanted);
 }
 
+/* Return true if the plugin @stored runs under the same conditions as @wanted. */
+static bool apisix_same_meta(const json_t *wanted, const json_t *stored)
+{
+    json_t *ours = json_object_get(wanted, "_meta");
+    json_t *theirs = json_object_get(stored, "_meta");
+    return theirs == NULL || (ours != NULL && sync_json_contains(ours, theirs));
+}
+
+/* Return true if @stored, the top-level member @name, has an addition that cannot be a default. */
+static bool apisix_has_addition(const char *name, const json_t *wanted, json_t *stored)
+{
+    if (strcmp(name, "labels") == 0) {
+        return json_object_size(stored) != json_object_size(wanted);
+    }
+    for (void *it = json_object_iter(stored); strcmp(name, "plugins") == 0 && it != NULL;
+         it = json_object_iter_next(stored, it)) {
+        const json_t *config = json_object_get(wanted, json_object_iter_key(it));
+        if (config == NULL || !apisix_same_meta(config, json_object_iter_value(it))) {
+            return true;
+        }
+    }
+    for (size_t i = 0; strcmp(name, "nodes") == 0 && i < json_array_size(stored); i++) {
+        if (answer_int(json_array_get(stored, i), "priority") !=
+            answer_int(json_array_get(wanted, i), "priority")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool apisix_matches(const struct admin_api *api, json_t *wanted, json_t *stored)
+{
+    if (!sync_json_contains(stored, wanted)) {
+        return false;
+    }
+    /* An object without defaults proves a new version. One with defaults may predate an upgrade. */
+    if (json_object_get(api->facts, "adds_defaults") == NULL &&
+        json_object_get(stored, "status") == NULL && json_object_get(stored, "pass_host") == NULL) {
+        apisix_note_defaults(api, true, wanted, stored);
+    }
+    const bool exact = json_is_false(json_object_get(api->facts, "adds_defaults"));
+    for (void *it = json_object_iter(stored); it != NULL; it = json_object_iter_next(stored, it)) {
+        const char *name = json_object_iter_key(it);
+        json_t *ours = json_object_get(wanted, name);
+        json_t *theirs = json_object_iter_value(it);
+        if (ours == NULL) {
+            if (!apisix_is_default(name, theirs)) {
+                return false;
+            }
+        } else if (exact ? !sync_json_contains(ours, theirs)
+                         : apisix_has_addition(name, ours, theirs)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The list is not paged, because a deletion between two pages would hide another object. */
 static int apisix_scan_kind(const struct admin_api *api,
                             const char *kind,
                             sync_visit_fn *visit,
                             void *arg,
                             struct errmsg *e)
 {
-    for (unsigned page = 1; page <= SYNC_OBJECTS_MAX / APISIX_PAGE_SIZE; page++) {
-        json_t *response = NULL;
-        int rc = admin_api_call(api, "GET", NULL, &response, e, ADMIN "%s?page=%u&page_size=%d",
-                                kind, page, APISIX_PAGE_SIZE);
-        const json_t *list = json_object_get(response, "list");
-        const size_t n = json_array_size(list);
-        const long long total = answer_int(response, "total");
-        for (size_t i = 0; rc == 0 && i < n; i++) {
-            char key[APISIX_KEY_SIZE];
-            json_t *object = json_object_get(json_array_get(list, i), "value");
-            rc = apisix_key(kind, object, key) ? visit(arg, key, object, e) : 0;
-        }
-        json_decref(response);
-        if (rc != 0 || n != APISIX_PAGE_SIZE || (long long)page * APISIX_PAGE_SIZE >= total) {
-            return rc;
-        }
+    json_t *response = NULL;
+    int rc = admin_api_call(api, "GET", NULL, &response, e, ADMIN "%s?label=" OWNER_LABEL, kind);
+    const json_t *list = apisix_items(response);
+    if (rc == 0 && list == NULL) {
+        rc = err_set(e, E_PROTO, "the Admin API returned no list of %s", kind);
     }
-    return err_set(e, E_TOOBIG, "the gateway has more than %d %s", SYNC_OBJECTS_MAX, kind);
+    for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
+        char key[APISIX_KEY_SIZE];
+        json_t *object = json_object_get(json_array_get(list, i), "value");
+        rc = apisix_key(kind, object, key) ? visit(arg, key, object, e) : 0;
+    }
+    json_decref(response);
+    return rc;
 }
 
 static int apisix_scan(const struct admin_api *api,
@@ -220,6 +295,23 @@ static int apisix_scan(const struct admin_api *api,
     return rc;
 }
 
+static int apisix_note_owner(const struct admin_api *api,
+                             const char *key,
+                             const json_t *stored,
+                             struct errmsg *e)
+{
+    if (stored == NULL || apisix_owns(api, stored)) {
+        (void)json_object_del(json_object_get(api->facts, "foreign"), key); /* usually absent */
+        return 0;
+    }
+    if (json_object_get(api->facts, "foreign") == NULL) {
+        (void)json_object_set_new(api->facts, "foreign", json_object()); /* checked below */
+    }
+    return json_object_set(json_object_get(api->facts, "foreign"), key, json_true()) == 0
+               ? 0
+               : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+}
+
 static int apisix_read(const struct admin_api *api,
                        const char *key,
                        json_t **stored,
@@ -227,44 +319,125 @@ static int apisix_read(const struct admin_api *api,
 {
     json_t *response = NULL;
     int rc = admin_api_call(api, "GET", NULL, &response, e, ADMIN "%s", key);
-    *stored = json_incref(json_object_get(response, "value"));
+    *stored = json_incref(apisix_payload(response, "value", "value"));
     json_decref(response);
     if (rc == 0 && !json_is_object(*stored)) {
         rc = err_set(e, E_PROTO, "the Admin API returned no value for %s", key);
     }
-    return rc == E_NOTFOUND ? 0 : rc;
+    rc = rc == E_NOTFOUND ? 0 : rc;
+    return rc == 0 && !apisix_is_route(key) ? apisix_note_owner(api, key, *stored, e) : rc;
 }
 
+/* APISIX checks the references to an upstream in a cache, which can still have a deleted route. */
 static int apisix_remove(const struct admin_api *api,
                          const char *key,
                          json_t *stored,
                          struct errmsg *e)
 {
+    enum { PAUSE_MIN_MS = 20, PAUSE_MAX_MS = 160 };
     (void)stored;
-    const int rc = admin_api_call(api, "DELETE", NULL, NULL, e, ADMIN "%s", key);
-    return rc == E_NOTFOUND ? 0 : rc;
+    for (int pause_ms = PAUSE_MIN_MS;; pause_ms *= 2) {
+        const int rc = admin_api_call(api, "DELETE", NULL, NULL, e, ADMIN "%s", key);
+        if (rc != E_INVAL || pause_ms > PAUSE_MAX_MS || strstr(e->text, "still using") == NULL) {
+            return rc == E_NOTFOUND ? 0 : rc;
+        }
+        (void)poll(NULL, 0, pause_ms); /* waking early is harmless */
+    }
 }
 
-/* Limit the harm of a rejected update: an upstream still gets its instances, and a route that now
- * requires authentication does not stay open. Errors are left to the next attempt. */
-static void apisix_after_rejection(const struct admin_api *api,
-                                   const char *key,
-                                   json_t *wanted,
-                                   json_t *stored)
+/* Return true if @wanted requires authentication, and @stored lacks the plugin that enforces it. */
+static bool apisix_is_exposed(const struct admin_api *api,
+                              const json_t *wanted,
+                              const json_t *stored)
 {
-    struct errmsg ignored;
-    json_t *nodes = json_object_get(wanted, "nodes");
-    if (apisix_is_route(key)) {
-        if (apisix_is_open(stored) && !apisix_is_open(wanted)) {
-            (void)apisix_remove(api, key, stored, &ignored);
-        }
-    } else if (nodes != NULL && !sync_json_contains(json_object_get(stored, "nodes"), nodes) &&
-               json_object_set(stored, "nodes", nodes) == 0) {
-        (void)json_object_del(stored, "create_time"); /* APISIX sets both itself */
-        (void)json_object_del(stored, "update_time");
-        (void)json_object_del(json_object_get(stored, "labels"), HASH_LABEL);
-        (void)admin_api_call(api, "PUT", stored, NULL, &ignored, ADMIN "%s", key);
+    if (strcmp(apisix_label(wanted, "rollcall_auth"), "required") != 0) {
+        return false;
     }
+    const json_t *plugins = json_object_get(wanted, "plugins");
+    const char *name = answer_str(api->facts, "auth_by");
+    name = json_object_get(plugins, name) != NULL ? name : "fault-injection";
+    json_t *ours = json_object_get(plugins, name);
+    json_t *theirs = json_object_get(json_object_get(stored, "plugins"), name);
+    return ours != NULL && (theirs == NULL || !apisix_same_meta(ours, theirs));
+}
+
+static bool apisix_has_foreign_upstream(const struct admin_api *api, const json_t *route)
+{
+    char key[APISIX_KEY_SIZE];
+    (void)snprintf(key, sizeof key, "upstreams/%s", answer_str(route, "upstream_id"));
+    return apisix_is_generated(route) &&
+           json_object_get(json_object_get(api->facts, "foreign"), key) != NULL;
+}
+
+/* Write @base with the member @name of @wanted, unless @base has that value. The result has no
+ * hash, so that it matches no wanted form. */
+static int apisix_write_member(const struct admin_api *api,
+                               const char *key,
+                               const char *name,
+                               const json_t *wanted,
+                               json_t *base,
+                               struct errmsg *e)
+{
+    json_t *value = json_object_get(wanted, name);
+    if (value == NULL || (sync_json_contains(json_object_get(base, name), value) &&
+                          !apisix_has_addition(name, value, json_object_get(base, name)))) {
+        return 0;
+    }
+    if (json_object_set(base, name, value) != 0) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    (void)json_object_del(base, "create_time"); /* APISIX rejects both */
+    (void)json_object_del(base, "update_time");
+    (void)json_object_del(json_object_get(base, "labels"), HASH_LABEL);
+    return admin_api_call(api, "PUT", base, NULL, e, ADMIN "%s", key);
+}
+
+/* Limit the harm of a rejected write. An upstream still gets its instances, a route still follows
+ * its service to another upstream, and a protected route does not stay open. */
+static int apisix_after_rejection(const struct admin_api *api,
+                                  const char *key,
+                                  const json_t *wanted,
+                                  json_t *stored,
+                                  struct errmsg *e)
+{
+    if (!apisix_is_route(key)) {
+        json_t *base = stored != NULL ? json_incref(stored)
+                                      : json_pack("{sssO*s{ss}}", "type", "roundrobin", "scheme",
+                                                  json_object_get(wanted, "scheme"), "labels",
+                                                  OWNER_LABEL, api->owner);
+        const int rc = apisix_write_member(api, key, "nodes", wanted, base, e);
+        json_decref(base);
+        return rc;
+    }
+    if (stored == NULL || !apisix_is_generated(wanted)) {
+        return 0;
+    }
+    if (apisix_is_exposed(api, wanted, stored)) {
+        return apisix_remove(api, key, stored, e); /* its fallback route returns 503 */
+    }
+    return apisix_has_foreign_upstream(api, wanted)
+               ? 0
+               : apisix_write_member(api, key, "upstream_id", wanted, stored, e);
+}
+
+static int apisix_put(const struct admin_api *api,
+                      const char *key,
+                      json_t *wanted,
+                      struct errmsg *e)
+{
+    if (apisix_has_foreign_upstream(api, wanted)) {
+        return err_set(e, E_INVAL, "%s does not own the upstream %s", api->owner,
+                       answer_str(wanted, "upstream_id"));
+    }
+    json_t *response = NULL;
+    const int rc = admin_api_call(api, "PUT", wanted, &response, e, ADMIN "%s", key);
+    apisix_note_defaults(api, apisix_is_route(key), wanted,
+                         apisix_payload(response, "value", "value"));
+    json_decref(response);
+    /* APISIX also returns 400 if it cannot read a route's upstream because etcd is down. */
+    const bool outage = rc == E_INVAL && strstr(e->text, "(failed to fetch ") != NULL &&
+                        strstr(e->text, "response code: 404") == NULL;
+    return outage ? E_IO : rc;
 }
 
 static int apisix_write(const struct admin_api *api,
@@ -273,9 +446,15 @@ static int apisix_write(const struct admin_api *api,
                         json_t *stored,
                         struct errmsg *e)
 {
-    const int rc = admin_api_call(api, "PUT", wanted, NULL, e, ADMIN "%s", key);
-    if (rc == E_INVAL && stored != NULL) {
-        apisix_after_rejection(api, key, wanted, stored);
+    const int rc = apisix_put(api, key, wanted, e);
+    if (rc != E_INVAL) {
+        return rc;
+    }
+    struct errmsg second;
+    const int second_rc = apisix_after_rejection(api, key, wanted, stored, &second);
+    if (second_rc != 0 && second_rc != E_INVAL) {
+        *e = second;
+        return second_rc;
     }
     return rc;
 }

@@ -1,5 +1,6 @@
 /* Compares the wanted and stored forms of a gateway's objects. Pure. */
 #include <openssl/sha.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/encoding.h"
@@ -11,11 +12,25 @@ static bool is_empty_table(const json_t *value)
            (json_is_object(value) && json_object_size(value) == 0);
 }
 
+/* APISIX stores numbers with 14 significant digits. */
+static bool is_same_number(double a, double b)
+{
+    char first[32];
+    char second[32];
+    if (a == b) {
+        return true;
+    }
+    (void)snprintf(first, sizeof first, "%.14g", a);
+    (void)snprintf(second, sizeof second, "%.14g", b);
+    return strcmp(first, second) == 0;
+}
+
 /* The JSON parser limits the depth of the recursion. */
 bool sync_json_contains(json_t *stored, json_t *wanted)
 {
     if (json_is_number(wanted)) {
-        return json_is_number(stored) && json_number_value(stored) == json_number_value(wanted);
+        return json_is_number(stored) &&
+               is_same_number(json_number_value(stored), json_number_value(wanted));
     }
     if (is_empty_table(wanted) && is_empty_table(stored)) {
         return true;

@@ -144,6 +144,17 @@ static bool is_timeout(struct slice name)
     return slice_is(name, "timeout");
 }
 
+/* From version 3.15, APISIX rejects an IPv6 address without brackets. */
+static void apisix_put_host(struct rendering *g, struct json *j, struct slice address)
+{
+    if (memchr(address.p, ':', address.len) != NULL) {
+        g->scratch->len = 0;
+        buf_printf(g->scratch, "[%.*s]", SLICE_ARGS(address));
+        address = buf_slice(g->scratch);
+    }
+    apisix_put(j, "host", address);
+}
+
 /* What is the same for all routes to an upstream: the members of the open object. */
 static void apisix_put_target(struct rendering *g, struct json *j, const struct route_upstream *u)
 {
@@ -177,7 +188,7 @@ static void apisix_put_target(struct rendering *g, struct json *j, const struct 
     json_arr(j);
     for (unsigned k = 0; k < u->n_backends + u->n_backups; k++) {
         json_obj(j);
-        apisix_put(j, "host", u->backends[k].address);
+        apisix_put_host(g, j, u->backends[k].address);
         json_put_i64(j, "port", u->backends[k].port);
         json_put_i64(j, "weight", u->backends[k].weight);
         if (k >= u->n_backends) {
@@ -341,6 +352,7 @@ static void put_json(struct buf *out, struct slice json)
 static void apisix_put_upstreams(struct rendering *g, struct json *j)
 {
     json_put_cstr(j, "layout", "admin");
+    apisix_put(j, "auth_by", g->auth); /* `routes sync` checks rejected routes for this plugin */
     json_arr_member(j, "upstreams");
     for (unsigned i = 0; i < g->n_upstreams; i++) {
         json_obj(j);
