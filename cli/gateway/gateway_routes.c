@@ -2,6 +2,7 @@
  * comes in between makes the registry's index move, and is seen with the next rendering. */
 #include "cli/gateway/gateway_routes.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -92,6 +93,32 @@ static int routes_look(struct gateway_routes *r, struct errmsg *e)
     return rc;
 }
 
+int gateway_routes_resume(struct gateway_routes *r,
+                          uint64_t index,
+                          const json_t *waiting,
+                          struct errmsg *e)
+{
+    struct buf path = BUF_INIT;
+    struct http_answer response = {.status = 0};
+    buf_printf(&path, "%s0&at=%llu", r->list, (unsigned long long)index);
+    buf_add_char(&path, '\0');
+    int rc = buf_ok(&path) ? http_call(r->client, "GET", path.p, slice_str(""), &response, e)
+                           : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    if (rc == 0 && response.status >= 500) {
+        rc = err_set(e, E_IO, "the request for the previous routes returned %d", response.status);
+    } else if (rc == 0 && response.status == 200) {
+        json_t *root = json_loadb(response.body.p, response.body.len, 0, NULL);
+        json_decref(r->runs);
+        r->runs = json_incref(json_object_get(root, "Upserted"));
+        r->waits = (uint64_t)answer_int(waiting, "Index");
+        (void)snprintf(r->loss.text, sizeof r->loss.text, "%s", answer_str(waiting, "Error"));
+        json_decref(root);
+    }
+    buf_fini(&response.body);
+    buf_fini(&path);
+    return rc;
+}
+
 /* ---- may a change go? ---- */
 
 /* Does @gateway run what waits here, and hold by it? */
@@ -106,9 +133,9 @@ static bool proves(const struct gateway_routes *r, const json_t *gateway)
  * gateway may have applied the change already, which removes the release from the report. */
 static bool is_released(const struct gateway_routes *r, const json_t *gateway)
 {
-    const bool current = strcmp(answer_str(gateway, "State"), "current") == 0;
     return strcmp(answer_str(gateway, "Name"), r->name) == 0 &&
-           answer_int(gateway, current ? "Index" : "Released") >= (long long)r->waits;
+           (answer_int(gateway, "Released") >= (long long)r->waits ||
+            answer_int(gateway, "Index") >= (long long)r->waits);
 }
 
 int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)

@@ -56,6 +56,13 @@ int gateway_rendering(const struct http_client *c,
 int gateway_routes_open(struct gateway_routes *r, const char *path, struct errmsg *e);
 void gateway_routes_close(struct gateway_routes *r);
 
+/* Continue the hold that an earlier process reported as @waiting, with the routes of @index as the
+ * previous ones. Does nothing if the server's history lacks them. Fails if the server is down. */
+int gateway_routes_resume(struct gateway_routes *r,
+                          uint64_t index,
+                          const json_t *waiting,
+                          struct errmsg *e);
+
 /* Set @may if the change of the index @r->waits was released, or if another gateway has run it for
  * long enough. */
 int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e);

@@ -5,7 +5,11 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/vector.h"
+#include "cli/api_call.h"
 #include "cli/command.h"
+
+enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 60000 };
 
 static int reconciler_no_memory(struct errmsg *e)
 {
@@ -16,11 +20,10 @@ int reconciler_init(struct reconciler *r, struct errmsg *e)
 {
     r->pending = json_object();
     r->rejected = json_object();
-    r->reasons = json_object();
     r->surplus = json_object();
     r->services = json_object();
-    const bool ok = r->pending != NULL && r->rejected != NULL && r->reasons != NULL &&
-                    r->surplus != NULL && r->services != NULL;
+    const bool ok =
+        r->pending != NULL && r->rejected != NULL && r->surplus != NULL && r->services != NULL;
     return ok ? 0 : reconciler_no_memory(e);
 }
 
@@ -29,7 +32,6 @@ void reconciler_fini(struct reconciler *r)
     json_decref(r->wanted);
     json_decref(r->pending);
     json_decref(r->rejected);
-    json_decref(r->reasons);
     json_decref(r->surplus);
     json_decref(r->services);
 }
@@ -42,6 +44,22 @@ size_t reconciler_pending(const struct reconciler *r)
 size_t reconciler_rejected(const struct reconciler *r)
 {
     return json_object_size(r->rejected);
+}
+
+const char *reconciler_rejection(const struct reconciler *r)
+{
+    return answer_str(json_object_iter_value(json_object_iter(r->rejected)), "reason");
+}
+
+uint64_t reconciler_retry_at_ms(const struct reconciler *r)
+{
+    uint64_t first_ms = UINT64_MAX;
+    for (void *it = json_object_iter(r->rejected); it != NULL;
+         it = json_object_iter_next(r->rejected, it)) {
+        const uint64_t at_ms = (uint64_t)answer_int(json_object_iter_value(it), "retry_at_ms");
+        first_ms = MIN(first_ms, at_ms);
+    }
+    return first_ms;
 }
 
 /* ---- finding differences ---- */
@@ -65,7 +83,6 @@ static bool mark_differences(struct reconciler *r, json_t *objects, const json_t
         if (json_equal(object, json_object_get(others, key))) {
             continue;
         }
-        (void)json_object_del(r->rejected, key); /* it is usually absent */
         if (!mark_object(r, r->pending, key, object)) {
             return false;
         }
@@ -175,15 +192,6 @@ int reconciler_prune(struct reconciler *r, struct errmsg *e)
     return 0;
 }
 
-int reconciler_retry(struct reconciler *r, struct errmsg *e)
-{
-    if (json_object_update(r->pending, r->rejected) != 0) {
-        return reconciler_no_memory(e);
-    }
-    (void)json_object_clear(r->rejected); /* it is an object */
-    return 0;
-}
-
 /* ---- writing ---- */
 
 /* Print a change with the names of the changed fields. Their values may be secret. */
@@ -242,17 +250,20 @@ static int remove_object(struct reconciler *r, const char *key, json_t *stored, 
     return rc;
 }
 
-/* Record that the gateway rejected an object, and print a new reason. */
+/* Schedule the retry of an object that the gateway rejected, and print a new reason. */
 static int reject_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
 {
+    const json_t *previous = json_object_get(r->rejected, key);
+    json_int_t pause_ms = MIN(2 * answer_int(previous, "pause_ms"), RETRY_MAX_MS);
     err_prefix(e, "%s", key);
-    r->rejection = *e;
-    if (!slice_is(slice_str(json_string_value(json_object_get(r->reasons, key))), e->text)) {
+    if (strcmp(answer_str(previous, "reason"), e->text) != 0) {
         (void)cli_error("Error updating %s", e->text);
     }
-    const bool ok = json_object_set_new(r->reasons, key, json_string_nocheck(e->text)) == 0 &&
-                    json_object_set(r->rejected, key, stage) == 0;
-    return ok ? 0 : reconciler_no_memory(e);
+    pause_ms = MAX(pause_ms, RETRY_MIN_MS);
+    json_t *entry =
+        json_pack("{sOsosIsI}", "stage", stage, "reason", json_string_nocheck(e->text), "pause_ms",
+                  pause_ms, "retry_at_ms", (json_int_t)clock_mono_ms() + pause_ms);
+    return json_object_set_new(r->rejected, key, entry) == 0 ? 0 : reconciler_no_memory(e);
 }
 
 static int reconcile_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
@@ -265,21 +276,22 @@ static int reconcile_object(struct reconciler *r, const char *key, json_t *stage
     }
     json_decref(stored);
     if (rc == 0) {
-        (void)json_object_del(r->reasons, key); /* it is usually absent */
+        (void)json_object_del(r->rejected, key); /* it is usually absent */
     }
     return rc == E_INVAL ? reject_object(r, key, stage, e) : rc;
 }
 
-int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e)
+/* Process and remove the entries of @set, a map of stages, in the order of the stages. */
+static int apply_set(struct reconciler *r, json_t *set, uint64_t deadline_ms, struct errmsg *e)
 {
     bool deferred = false;
     for (int step = 0; step < 2 * SYNC_STAGES && !deferred; step++) {
         const bool writing = step < SYNC_STAGES;
         const int stage = writing ? step : (2 * SYNC_STAGES) - 1 - step;
         void *next = NULL;
-        for (void *it = json_object_iter(r->pending); it != NULL; it = next) {
+        for (void *it = json_object_iter(set); it != NULL; it = next) {
             const char *key = json_object_iter_key(it);
-            next = json_object_iter_next(r->pending, it);
+            next = json_object_iter_next(set, it);
             if (json_integer_value(json_object_iter_value(it)) != stage ||
                 (json_object_get(r->wanted, key) != NULL) != writing) {
                 continue;
@@ -290,7 +302,7 @@ int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *
             } else if (rc != 0) {
                 return rc;
             } else {
-                (void)json_object_del(r->pending, key); /* it is present */
+                (void)json_object_del(set, key); /* it is present */
             }
             if (clock_mono_ms() >= deadline_ms) {
                 return 0;
@@ -298,4 +310,35 @@ int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *
         }
     }
     return 0;
+}
+
+/* Retry the rejected objects that are due at @now_ms. */
+static int retry_rejected(struct reconciler *r,
+                          uint64_t now_ms,
+                          uint64_t deadline_ms,
+                          struct errmsg *e)
+{
+    json_t *due = json_object();
+    int rc = 0;
+    for (void *it = json_object_iter(r->rejected); rc == 0 && it != NULL;
+         it = json_object_iter_next(r->rejected, it)) {
+        const json_t *entry = json_object_iter_value(it);
+        if ((uint64_t)answer_int(entry, "retry_at_ms") <= now_ms &&
+            json_object_set(due, json_object_iter_key(it), json_object_get(entry, "stage")) != 0) {
+            rc = reconciler_no_memory(e);
+        }
+    }
+    rc = rc == 0 ? apply_set(r, due, deadline_ms, e) : rc;
+    json_decref(due);
+    return rc;
+}
+
+int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e)
+{
+    const uint64_t start_ms = clock_mono_ms();
+    const int rc = apply_set(r, r->pending, deadline_ms, e);
+    if (rc != 0 || reconciler_pending(r) > 0 || clock_mono_ms() >= deadline_ms) {
+        return rc;
+    }
+    return retry_rejected(r, start_ms, deadline_ms, e);
 }

@@ -13,12 +13,10 @@ struct reconciler {
     const struct admin_api *api;
     bool dry_run;
     unsigned created, updated, deleted; /* since the start */
-    struct errmsg rejection;            /* the latest one, with the object's key */
     /* The other fields are private. Each is a map by key. */
     json_t *wanted;   /* the wanted form; NULL before the first configuration */
     json_t *pending;  /* the stage */
-    json_t *rejected; /* the stage; these objects wait for reconciler_retry() */
-    json_t *reasons;  /* the rejection that was printed last */
+    json_t *rejected; /* the stage, the reason and the retry schedule */
     json_t *surplus;  /* the stage of each owned object that the last scan found to be unwanted */
     json_t *services; /* by service instead: [stored routes, surplus routes] in the last scan */
 };
@@ -40,14 +38,16 @@ int reconciler_scan(struct reconciler *r, void (*progress)(void *arg), void *arg
 bool reconciler_loses(const struct reconciler *r, unsigned percent, char *text, size_t size);
 /* Mark the surplus objects as pending. Returns 0 or E_NOMEM. */
 int reconciler_prune(struct reconciler *r, struct errmsg *e);
-/* Mark the rejected objects as pending. Returns 0 or E_NOMEM. */
-int reconciler_retry(struct reconciler *r, struct errmsg *e);
 
-/* Process pending objects until none is left or clock_mono_ms() reaches @deadline_ms. Returns an
- * error only if the gateway is unusable. */
+/* Process pending objects, and then the rejected ones whose retry is due, until none is left or
+ * clock_mono_ms() reaches @deadline_ms. Returns an error only if the gateway is unusable. */
 int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e);
 
 size_t reconciler_pending(const struct reconciler *r);
 size_t reconciler_rejected(const struct reconciler *r);
+/* Return the key and the reason of the oldest rejection, which must exist. The text is borrowed. */
+const char *reconciler_rejection(const struct reconciler *r);
+/* Return the time of the next retry, or UINT64_MAX if no object is rejected. */
+uint64_t reconciler_retry_at_ms(const struct reconciler *r);
 
 #endif

@@ -8,19 +8,19 @@
 
 #include "base/clock.h"
 #include "base/vector.h"
+#include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/gateway/own_config.h"
 #include "cli/sync/reconciler.h"
 
 enum {
-    BATCH_MS = 400,
+    BATCH_MS = 250,
     ITERATION_MIN_MS = 50, /* changes accumulate during this time */
     WAIT_MAX_MS = 10000,
     WAIT_HELD_MS = 1000, /* a release does not wake the blocking query */
     REGISTRY_TIMEOUT_S = 30,
     BACKOFF_MIN_MS = 250,
-    OUTAGE_BACKOFF_MAX_MS = 8000,
-    REJECTION_BACKOFF_MAX_MS = 60000
+    BACKOFF_MAX_MS = 8000
 };
 
 /* The retry schedule of an operation. All zero: the operation works. */
@@ -40,23 +40,20 @@ struct sync {
     struct buf query;                  /* the path and parameters of the rendering */
     struct buf config;                 /* the text of the wanted objects */
     uint64_t index;                    /* of @config; 0 if it is unconfirmed */
+    uint64_t routes_index;             /* of the latest routes that the guard let through */
+    bool watching;                     /* false with -once and -dry-run, which send no report */
     bool scanned;
     unsigned changes_reported;
     uint64_t scan_at_ms;
     uint64_t progress_at_ms;
-    struct backoff registry, gateway, rejections;
+    struct backoff registry, gateway;
 };
-
-static void backoff_extend(struct backoff *b, unsigned max_ms)
-{
-    b->pause_ms = MIN(MAX(2 * b->pause_ms, (unsigned)BACKOFF_MIN_MS), max_ms);
-    b->until_ms = clock_mono_ms() + b->pause_ms;
-}
 
 /* Record a failure of @action, and print it unless it repeats the previous one. */
 static void backoff_fail(struct backoff *b, const char *action, const struct errmsg *e)
 {
-    backoff_extend(b, OUTAGE_BACKOFF_MAX_MS);
+    b->pause_ms = MIN(MAX(2 * b->pause_ms, (unsigned)BACKOFF_MIN_MS), (unsigned)BACKOFF_MAX_MS);
+    b->until_ms = clock_mono_ms() + b->pause_ms;
     if (strcmp(b->error.text, e->text) != 0) {
         (void)cli_error("Error %s, will retry: %s", action, e->text);
     }
@@ -131,9 +128,12 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
     if (s->config.len > 0 && slice_eq(buf_slice(text), buf_slice(&s->config))) {
         return 0;
     }
-    json_t *config = text->len > 0 ? json_loadb(text->p, text->len, 0, NULL) : NULL;
+    json_error_t error = {.text = "the response is empty"};
+    json_t *config = text->len > 0 ? json_loadb(text->p, text->len, JSON_ALLOW_NUL, &error) : NULL;
     int rc = 0;
-    if (json_object_del(config, "layout") != 0) {
+    if (config == NULL) {
+        rc = err_set(e, E_PROTO, "cannot parse the generated configuration: %s", error.text);
+    } else if (json_object_del(config, "layout") != 0) {
         rc = err_set(e, E_UNSUPPORTED, "the server does not support routes sync; upgrade it");
     } else {
         rc = reconciler_configure(&s->reconciler, config, e);
@@ -143,6 +143,42 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
         buf_fini(&s->config);
         s->config = *text;
         *text = (struct buf)BUF_INIT;
+    }
+    return rc;
+}
+
+/* If the gateway's report says that a change is held back, continue to hold it back. The previous
+ * routes come from the server's history. Without them, only sync_prune() guards the gateway. */
+static int sync_resume_hold(struct sync *s, struct errmsg *e)
+{
+    json_t *reports = NULL;
+    const json_t *report = NULL;
+    int rc = answer_get(s->options->registry, "/v1/routes/gateways", &reports, e);
+    for (size_t i = 0; i < json_array_size(reports); i++) {
+        if (strcmp(answer_str(json_array_get(reports, i), "Name"), s->report.name) == 0) {
+            report = json_array_get(reports, i);
+        }
+    }
+    const json_t *waiting = json_object_get(report, "Waiting");
+    if (json_is_object(waiting) && answer_int(report, "Index") > 0) {
+        const uint64_t index = (uint64_t)answer_int(report, "Index");
+        rc = gateway_routes_resume(&s->guard, index, waiting, e);
+        s->routes_index = index;
+    }
+    json_decref(reports);
+    return rc;
+}
+
+/* Merge the operator's file into @response, and adopt the result. Reports a failure. */
+static int sync_configure(struct sync *s, struct http_answer *response, struct errmsg *e)
+{
+    int rc = own_config_merge(s->options->own_file, &response->body, e);
+    if (rc == 0) {
+        rc = sync_adopt(s, &response->body, e);
+    }
+    if (rc != 0 && s->watching) {
+        gateway_report_keeps(&s->report, NEWER_REFUSED, response->index, e->text, slice_str(""));
+        (void)gateway_report_send(&s->report); /* the next attempt calls it again */
     }
     return rc;
 }
@@ -161,17 +197,18 @@ static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
     int rc = buf_ok(&path)
                  ? http_call_ok(s->options->registry, "GET", path.p, slice_str(""), &response, e)
                  : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    if (rc == 0 && s->guard.percent > 0 && s->config.len == 0) {
+        rc = sync_resume_hold(s, e);
+    }
     if (rc == 0 && s->guard.percent > 0) {
         rc = gateway_routes_choose(&s->guard, &response, e);
     }
     if (rc == 0) {
-        rc = own_config_merge(s->options->own_file, &response.body, e);
+        rc = sync_configure(s, &response, e);
     }
-    if (rc == 0) {
-        rc = sync_adopt(s, &response.body, e);
-    }
-    if (rc == 0) {
+    if (rc == 0 && s->guard.newer == NEWER_NONE) {
         rc = gateway_routes_keep(&s->guard, e);
+        s->routes_index = s->guard.index;
     }
     s->index = rc == 0 ? response.index : 0;
     buf_fini(&response.body);
@@ -234,6 +271,10 @@ int sync_once(const struct sync_options *options)
     if (reconciler_rejected(r) > 0) {
         status = cli_error("Objects that could not be updated: %zu", reconciler_rejected(r));
     }
+    if (s.guard.newer == NEWER_WAITING) {
+        status = cli_error("A change is held back, because %s. To apply it, omit -share.",
+                           s.guard.loss.text);
+    }
     if (sync_holds_removals(&s)) {
         status = cli_error("No object is deleted, because %s. To delete them, omit -share.",
                            s.start_guard.loss.text);
@@ -264,12 +305,7 @@ static void sync_update(struct sync *s, uint64_t wait_ms)
     if (!s->scanned || s->gateway.until_ms > 0) {
         return; /* a scan comes first */
     }
-    int rc = 0;
-    if (s->rejections.pause_ms > 0 && clock_mono_ms() >= s->rejections.until_ms) {
-        backoff_extend(&s->rejections, REJECTION_BACKOFF_MAX_MS);
-        rc = reconciler_retry(&s->reconciler, &e);
-    }
-    if (rc != 0 || reconciler_apply(&s->reconciler, clock_mono_ms() + BATCH_MS, &e) != 0) {
+    if (reconciler_apply(&s->reconciler, clock_mono_ms() + BATCH_MS, &e) != 0) {
         sync_gateway_failed(s, &e);
     }
 }
@@ -312,20 +348,25 @@ static void sync_report(struct sync *s)
     const struct gateway_routes *held = sync_holds_removals(s) ? &s->start_guard : &s->guard;
     const unsigned changes = r->created + r->updated + r->deleted;
     const struct slice none = {NULL, 0};
-    if (s->gateway.pause_ms > 0) {
+    if (s->gateway.pause_ms > 0 && held->newer != NEWER_WAITING) {
         gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, s->gateway.error.text, none);
-    } else if (!s->scanned || reconciler_pending(r) > 0) {
-        return;
     } else if (held->newer == NEWER_WAITING) {
+        /* This state takes precedence, because a release and a restart both depend on it. */
         if (s->report.newer != NEWER_WAITING) {
             (void)cli_error(
                 "Holding back a change, because %s. To apply it, run: rollcall routes "
                 "release %s",
                 held->loss.text, s->report.name);
+            gateway_report_runs(&s->report, held == &s->guard ? s->routes_index : 0, false);
         }
         gateway_report_keeps(&s->report, NEWER_WAITING, held->waits, held->loss.text, none);
+    } else if (!s->scanned || reconciler_pending(r) > 0) {
+        return;
     } else if (reconciler_rejected(r) > 0) {
-        gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, r->rejection.text, none);
+        if (s->report.newer != NEWER_REFUSED) { /* other copies recognize a release by the index */
+            gateway_report_runs(&s->report, s->index, false);
+        }
+        gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, reconciler_rejection(r), none);
     } else {
         gateway_report_runs(&s->report, s->index, changes != s->changes_reported);
         s->changes_reported = changes;
@@ -343,8 +384,9 @@ static uint64_t sync_wait_ms(const struct sync *s)
     if (s->gateway.until_ms == 0 && reconciler_pending(&s->reconciler) > 0) {
         return 0;
     }
-    if (s->gateway.until_ms == 0 && s->rejections.pause_ms > 0) {
-        until_ms = MIN(until_ms, s->rejections.until_ms);
+    if (s->gateway.until_ms == 0) {
+        const uint64_t retry_at_ms = reconciler_retry_at_ms(&s->reconciler);
+        until_ms = MIN(until_ms, retry_at_ms);
     }
     return until_ms > now_ms ? until_ms - now_ms : 0;
 }
@@ -352,12 +394,12 @@ static uint64_t sync_wait_ms(const struct sync *s)
 static void sync_iterate(struct sync *s)
 {
     struct errmsg e;
-    const struct reconciler *r = &s->reconciler;
     sleep_until(s->format == NULL ? s->gateway.until_ms : s->registry.until_ms);
     if (clock_mono_ms() >= MAX(s->scan_at_ms, s->gateway.until_ms)) {
         sync_scan(s);
     }
     if (s->format == NULL) {
+        sync_report(s);
         return;
     }
     sync_update(s, sync_wait_ms(s));
@@ -367,19 +409,14 @@ static void sync_iterate(struct sync *s)
     if (s->scanned && s->gateway.until_ms == 0) {
         backoff_succeed(&s->gateway, "updating the gateway");
     }
-    if (reconciler_rejected(r) > 0 && s->rejections.pause_ms == 0) {
-        backoff_extend(&s->rejections, REJECTION_BACKOFF_MAX_MS);
-    } else if (reconciler_rejected(r) + reconciler_pending(r) == 0) {
-        s->rejections = (struct backoff){0};
-    }
+    /* The report comes first, because one from an earlier process could look like a release. */
+    sync_report(s);
     bool released = false;
     if (sync_holds_removals(s) && gateway_routes_may_go(&s->start_guard, &released, &e) == 0 &&
         released) {
         s->start_guard.newer = NEWER_NONE;
         s->scan_at_ms = 0;
-        return;
     }
-    sync_report(s);
 }
 
 int sync_forever(const struct sync_options *options)
@@ -390,6 +427,7 @@ int sync_forever(const struct sync_options *options)
         sync_close(&s);
         return cli_error("Error synchronizing %s: %s", options->api->owner, e.text);
     }
+    s.watching = true;
     for (;;) {
         const uint64_t start_ms = clock_mono_ms();
         sync_iterate(&s);
