@@ -64,13 +64,8 @@ class Driver(LuaGateway):
         if os.path.exists(default):  # of older versions
             shutil.copy(default, self.path("conf"))
         self.write("conf/own.yaml", snippet("apisix", "# conf/own.yaml"))
-        command = with_places(
-            snippet("apisix", "rollcall routes render -watch"),
-            {"conf/routes.yaml": self.path("conf/routes.yaml")},
-        )
-        watch = self.render(command)
-        with open(self.path("conf/routes.yaml")) as f:
-            self.write("conf/apisix.yaml", snippet("apisix", "# conf/own.yaml") + f.read())
+        files = {name: self.path(name) for name in ("conf/own.yaml", "conf/apisix.yaml")}
+        watch = self.render(with_places(snippet("apisix", "rollcall routes render -watch"), files))
         self.nginx(self.configuration())
         until("APISIX listens", lambda: listens(self.port))
         self.spawn(watch, "watch.log")

@@ -6,6 +6,7 @@ import pytest
 
 from tests.interop.gateways import (
     apisix,
+    apisix_sync,
     caddy,
     envoy,
     haproxy,
@@ -19,7 +20,7 @@ from tests.interop.gateways.play import plain
 from tests.interop.gateways.table import Request
 from tests.support.harness import TIMEOUT_S, until
 
-DRIVERS = [apisix, caddy, envoy, haproxy, kong, kong_fields, nginx, registry, traefik]
+DRIVERS = [apisix, apisix_sync, caddy, envoy, haproxy, kong, kong_fields, nginx, registry, traefik]
 
 
 @dataclass(frozen=True)
