@@ -36,7 +36,7 @@ TYPES = {
     "ADDRESS": "string",
 }
 FILE_SUFFIXES = (".json", ".hcl", ".log", ".pem", ".crt", ".key", ".md")
-NOT_SETTINGS = {"lan_ipv4", "wan_ipv4", "consul_agent_tls_cert_expiry"}
+NOT_SETTINGS = {"lan_ipv4", "wan_ipv4", "consul_agent_tls_cert_expiry", "base_path", "api_path"}
 
 
 def source_settings(macros):

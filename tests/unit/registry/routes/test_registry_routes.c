@@ -384,6 +384,22 @@ static void what_all_servers_know_at_last_is_read_again(void **state)
     assert_errors("");
 }
 
+static void base_paths_are_imported_when_all_servers_are_upgraded(void **state)
+{
+    (void)state;
+    S.old_rules = true;
+    web("n1", "a", "passing", META("base_path", "/b"));
+    assert_routes("");
+    S.old_rules = false;
+    test_put(&S, "any", "1");
+    struct buf cmd = BUF_INIT;
+    while (reg_gc_due(S.reg, &cmd)) {
+        test_store_apply(&S, &cmd, 0);
+    }
+    buf_fini(&cmd);
+    assert_routes("base_path /b x1, base_path-health /b/health x1, base_path-prefix /b/ x1");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, open_it, close_it)
 
 int main(void)
@@ -401,6 +417,7 @@ int main(void)
         TEST(of_what_is_published_only_so_much_is_read),
         TEST(deletions_are_remembered_for_a_while),
         TEST(what_all_servers_know_at_last_is_read_again),
+        TEST(base_paths_are_imported_when_all_servers_are_upgraded),
         TEST(a_file_that_never_had_routes_gets_them_when_it_is_opened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
