@@ -150,7 +150,8 @@ def test_metadata_supplies_a_value(node, reference, value, expected, usable):
     register(node, "a", 9, {"route-x": "/x", **({"key": value} if value else {})}, ID="newer")
     write(node, plugins(p={"list": [{"FromMeta": "key", **reference}]}))
     response = node.request("GET", f"{RENDER}apisix-json")
-    assert json.dumps(response.json()["routes"][0]["plugins"]["p"]["list"]) == json.dumps([expected])
+    [result] = response.json()["routes"][0]["plugins"]["p"]["list"]
+    assert (type(result), result) == (type(expected), expected)
     assert response.headers.get("X-Route-Lossy") == (None if usable else "meta=a/key")
 
 
