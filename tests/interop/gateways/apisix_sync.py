@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import time
 
 import yaml
 
@@ -62,6 +64,13 @@ class Driver(Gateway):
         create_consumer(apisix)
         key_file = self.write("admin.key", apisix.admin_key)
         self.spawn([self.binary, *documented_arguments(apisix.admin_url, key_file)], "sync.log")
+
+    def answer(self, request):
+        """APISIX rebuilds its router for each request that follows a write, in the worker that also
+        serves the Admin API. Requests are therefore sent less often while the command writes."""
+        if time.time() - os.path.getmtime(self.path("sync.log")) < 0.5:
+            time.sleep(1)
+        return super().answer(request)
 
     def log(self) -> str:
         return super().log() + (self.apisix.log() if self.apisix else "")

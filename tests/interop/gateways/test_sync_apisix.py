@@ -196,8 +196,10 @@ def test_latency(sync, apisix, backend, count):
     port = backend("web").port
     for number in range(count // 10):
         sync.publish(f"s{number}", {f"r{n}": f"/s{number}/r{n}/*" for n in range(10)}, port)
-    running = sync.start()
+    running, start = sync.start(), time.monotonic()
     until("all routes", lambda: running.log().count("Created routes/") == count, 600, 0.5)
+    print(f"\nFirst sync of {count} routes: {time.monotonic() - start:.1f} s")
+    sync.node.disconnect()  # the server closes an idle connection
     delays = []
     for number in range(LATENCY_SAMPLES):
         path, start = f"/new{number}", time.monotonic()

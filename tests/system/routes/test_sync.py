@@ -310,6 +310,18 @@ def test_older_api_causes_no_writes(sync, setting):
     assert "4 deleted" in sync.once()
 
 
+def test_removals_stay_held_after_a_restart_without_history(server, apisix, tmp_path):
+    with Syncer(server(config={"history": {"max_size": 0}}), apisix, tmp_path) as sync:
+        sync.publish("web", FOUR)
+        first = sync.start("-share=30%")
+        wait_state(sync.node, "apisix", "current")
+        sync.publish("web", {"a": FOUR["a"]})
+        wait_state(sync.node, "apisix", "waiting")
+        first.kill()
+        assert "No object is deleted" in sync.once("-share=30%", status=1)
+        assert set(sync.routes()) == set(FOUR_IDS)
+
+
 def test_malformed_responses_cause_no_writes(sync):
     sync.publish("web", WEB)
     cases = [
