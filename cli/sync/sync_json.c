@@ -1,9 +1,7 @@
 /* Compares the wanted and stored forms of a gateway's objects. Pure. */
-#include <openssl/sha.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "base/encoding.h"
+#include "base/hash.h"
 #include "cli/sync/sync_driver.h"
 
 static bool is_empty_table(const json_t *value)
@@ -54,19 +52,44 @@ bool sync_json_contains(json_t *stored, json_t *wanted)
     return same;
 }
 
+/* Every change hashes all objects, so this function avoids serializing them. The hashes of members
+ * are added up, which makes their order irrelevant. */
+static uint64_t hash_value(json_t *value)
+{
+    if (value == NULL) {
+        return 0;
+    }
+    uint64_t hash = hash64_step(HASH64_INIT, (unsigned char)json_typeof(value));
+    if (json_is_string(value)) {
+        return hash64_mix(
+            hash64(hash, slice_of(json_string_value(value), json_string_length(value))));
+    }
+    if (json_is_number(value)) {
+        const double number = json_number_value(value);
+        uint64_t bits;
+        memcpy(&bits, &number, sizeof bits);
+        return hash64_mix(hash ^ bits);
+    }
+    for (size_t i = 0; i < json_array_size(value); i++) {
+        hash = hash64_mix(hash ^ hash_value(json_array_get(value, i)));
+    }
+    for (void *it = json_object_iter(value); it != NULL; it = json_object_iter_next(value, it)) {
+        const uint64_t member = hash_value(json_object_iter_value(it));
+        hash += hash64_mix(hash64(member, slice_str(json_object_iter_key(it))));
+    }
+    return hash64_mix(hash);
+}
+
 int sync_json_hash(const json_t *value, char hash[SYNC_HASH_SIZE])
 {
-    unsigned char digest[SHA256_DIGEST_LENGTH];
-    char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
-    if (text == NULL) {
+    if (value == NULL) {
         return E_NOMEM;
     }
-    SHA256((const unsigned char *)text, strlen(text), digest);
-    free(text);
-    for (size_t i = 0; i < SYNC_HASH_SIZE / 2; i++) {
-        hash[2 * i] = hex_digit(digest[i] >> 4);
-        hash[(2 * i) + 1] = hex_digit(digest[i]);
-    }
-    hash[SYNC_HASH_SIZE - 1] = '\0';
+    const union { /* Jansson has no iterator for const objects */
+        const json_t *given;
+        json_t *iterable;
+    } object = {value};
+    (void)snprintf(hash, SYNC_HASH_SIZE, "%016llx",
+                   (unsigned long long)hash_value(object.iterable));
     return 0;
 }

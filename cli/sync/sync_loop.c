@@ -323,7 +323,7 @@ static void sync_scan(struct sync *s)
 {
     struct errmsg e;
     const uint64_t start_ms = clock_mono_ms();
-    s->progress_at_ms = start_ms + BATCH_MS;
+    s->progress_at_ms = start_ms; /* a change should not wait for more than one long list */
     if (sync_connect(s, &e) != 0) {
         sync_gateway_failed(s, &e);
         return;
