@@ -329,13 +329,9 @@ static int apisix_read(const struct admin_api *api,
 }
 
 /* APISIX checks the references to an upstream in a cache, which can still have a deleted route. */
-static int apisix_remove(const struct admin_api *api,
-                         const char *key,
-                         json_t *stored,
-                         struct errmsg *e)
+static int apisix_delete(const struct admin_api *api, const char *key, struct errmsg *e)
 {
     enum { PAUSE_MIN_MS = 20, PAUSE_MAX_MS = 160 };
-    (void)stored;
     for (int pause_ms = PAUSE_MIN_MS;; pause_ms *= 2) {
         const int rc = admin_api_call(api, "DELETE", NULL, NULL, e, ADMIN "%s", key);
         if (rc != E_INVAL || pause_ms > PAUSE_MAX_MS || strstr(e->text, "still using") == NULL) {
@@ -413,7 +409,7 @@ static int apisix_after_rejection(const struct admin_api *api,
         return 0;
     }
     if (apisix_is_exposed(api, wanted, stored)) {
-        return apisix_remove(api, key, stored, e); /* its fallback route returns 503 */
+        return apisix_delete(api, key, e); /* its fallback route returns 503 */
     }
     return apisix_has_foreign_upstream(api, wanted)
                ? 0
@@ -455,6 +451,23 @@ static int apisix_write(const struct admin_api *api,
     if (second_rc != 0 && second_rc != E_INVAL) {
         *e = second;
         return second_rc;
+    }
+    return rc;
+}
+
+/* An upstream that the operator's own route uses cannot be deleted. It loses its instances instead,
+ * because other services may get their addresses. */
+static int apisix_remove(const struct admin_api *api,
+                         const char *key,
+                         json_t *stored,
+                         struct errmsg *e)
+{
+    const int rc = apisix_delete(api, key, e);
+    if (rc == E_INVAL && json_object_get(stored, "nodes") != NULL) {
+        struct errmsg ignored; /* the deletion is retried */
+        json_t *empty = json_pack("{s[]}", "nodes");
+        (void)apisix_write_member(api, key, "nodes", empty, stored, &ignored);
+        json_decref(empty);
     }
     return rc;
 }

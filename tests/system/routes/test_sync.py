@@ -90,6 +90,18 @@ class Scenarios:
         sync.once()
         assert sync.contents() == foreign
 
+    def test_upstream_that_another_route_uses_loses_its_instances(self, sync):
+        sync.publish("web", WEB)
+        sync.once()
+        sync.put("routes/mine", {"uri": "/mine", "upstream_id": "web"})
+        sync.node.put("/v1/agent/service/deregister/web")
+        assert "still using" in sync.once(status=1)
+        assert set(sync.routes()) == {"mine"}
+        sync.wait_ports("web")
+        sync.publish("web", WEB, port=10)
+        sync.once()
+        sync.wait_ports("web", 10)
+
     def test_conflict_is_retried_until_it_is_resolved(self, sync):
         sync.put("upstreams/web", EMPTY_UPSTREAM)
         sync.publish("web", WEB)
