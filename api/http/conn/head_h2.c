@@ -35,6 +35,11 @@ static bool take_field(struct http_head *head, struct slice name, struct slice v
     if (name.len == 0 || (name.p[0] == ':' && !slice_is(name, ":authority"))) {
         return true;
     }
+    /* Clients send one field for each cookie (RFC 9113, section 8.2.3). No endpoint reads cookies,
+     * so they count only toward the limit on the size of the headers. */
+    if (slice_is(name, "cookie")) {
+        return true;
+    }
     if (head->n_fields == HTTP_FIELDS_MAX) {
         return false;
     }

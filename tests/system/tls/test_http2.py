@@ -35,6 +35,15 @@ def test_http2_is_used_only_if_the_client_offers_it(node, pki):
     assert http_version(node, pki, "--no-alpn") == "1.1"
 
 
+def test_cookies_do_not_count_toward_the_limit_on_header_fields(node, pki):
+    def status(name):
+        fields = [f"-H{name}: c{n}=1" for n in range(150)]
+        return curl(node, pki.ca, "--http2", "-w", "%{http_code}", "-o", os.devnull, *fields).stdout
+
+    assert status("Cookie") == "200"
+    assert status("X-Other") == "431"
+
+
 def test_reload_disables_and_enables_http2(node, pki):
     node.config["http_config"] = {"http2": False}
     node.reload()
