@@ -9,6 +9,7 @@
 #include "api/http/audit/audit.h"
 #include "api/http/authorize.h"
 #include "api/http/conn/exchange.h"
+#include "api/http/event_stream.h"
 #include "api/http/front.h"
 #include "api/http/heartbeat.h"
 #include "api/http/read/etag.h"
@@ -78,7 +79,7 @@ void request_finish(struct request *r, struct answer *answer, bool linger)
     audit_request(r->loop->server->audit, &r->pub, answer->status,
                   refused ? buf_slice(&answer->body) : SLICE_LIT(""));
     r->answered = true;
-    answer = etag_check(r, answer);
+    answer = event_stream_convert_error(r, etag_check(r, answer));
     buf_add_slice(&answer->head, buf_slice(&r->extra));
     if (refused && r->missing_rule.len > 0) {
         answer_header(&answer->head, "X-Acl-Missing-Rule", r->missing_rule);
