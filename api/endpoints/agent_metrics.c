@@ -73,6 +73,14 @@ static void add_line(struct buf *out,
     buf_add_char(out, '\n');
 }
 
+/* A total that is sampled, such as CPU time, is stored as a gauge but is a counter to Prometheus. */
+static const char *prometheus_type(const struct metric_spec *spec)
+{
+    const char *suffix = strrchr(spec->name, '_');
+    const bool is_total = suffix != NULL && strcmp(suffix, "_total") == 0;
+    return kind_text[spec->kind == METRIC_GAUGE && is_total ? METRIC_COUNTER : spec->kind];
+}
+
 static void add_prometheus(void *to, const struct metric_point *p)
 {
     static const char *const quantiles[] = {"0.5", "0.9", "0.99"};
@@ -83,7 +91,7 @@ static void add_prometheus(void *to, const struct metric_point *p)
         add_name(t->out, p->spec->name);
         buf_printf(t->out, " %s\n# TYPE ", p->spec->help);
         add_name(t->out, p->spec->name);
-        buf_printf(t->out, " %s\n", kind_text[p->spec->kind]);
+        buf_printf(t->out, " %s\n", prometheus_type(p->spec));
     }
     switch (p->spec->kind) {
         case METRIC_GAUGE:

@@ -1,6 +1,7 @@
 """The metrics, alerts and messages on the operations pages match the program."""
 
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -19,6 +20,7 @@ METRIC_NAME = re.compile(r"(consul|rollcall|process)\.[\w.]+")
 NOT_METRICS = {"rollcall.log"}
 # The test server has no CRL, so it does not export this series.
 NOT_EXPORTED = {"rollcall_tls_crl_expiry"}
+RELEASED_NAMING_EXCEPTIONS = 18
 
 
 @pytest.fixture(scope="module")
@@ -83,6 +85,22 @@ def test_metrics_page_lists_each_metric_with_its_type_and_labels(source_strings,
         del documented[name]
         exported_metrics.pop(name, None)
     assert documented == exported_metrics
+
+
+def test_only_the_listed_metrics_break_the_prometheus_conventions():
+    """The test above ties the page to the server. Give a new metric a conforming name."""
+    promtool = shutil.which("promtool") or pytest.skip("not installed: promtool")
+    page, exposition = "docs/reference/metrics.md", ""
+    for cell, kind, labels, _ in table_rows(page, "Metric"):
+        name, pairs = quoted(cell)[0], ",".join(f'{label}="x"' for label in quoted(labels))
+        sample = f"{name}_count" if kind == "summary" else name
+        exposition += f"# HELP {name} Text.\n# TYPE {name} {kind}\n{sample}{{{pairs}}} 1\n"
+    command = [promtool, "check", "metrics"]
+    result = subprocess.run(command, input=exposition, capture_output=True, text=True, check=False)
+    reported = {line.split()[0] for line in result.stderr.splitlines()}
+    listed = {name for _, names in table_rows(page, "Exception") for name in quoted(names)}
+    assert reported == listed, result.stderr
+    assert len(listed) == RELEASED_NAMING_EXCEPTIONS
 
 
 def test_monitoring_page_lists_each_alert_with_its_severity():
