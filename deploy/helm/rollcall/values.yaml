@@ -3,7 +3,7 @@ replicas: 3
 
 image:
   repository: rollcall
-  tag: "" # defaults to the chart's appVersion
+  tag: "" # defaults to the chart's appVersion; quote a tag such as "1.10", which YAML reads as the number 1.1
   pullPolicy: IfNotPresent
   pullSecrets: [] # for example [{name: registry}]
 
@@ -49,8 +49,8 @@ priorityClassName: ""
 serviceAccountName: ""
 
 podLabels: {}
-podAnnotations: {}
-env: [] # additional environment variables
+podAnnotations: {} # these override the default prometheus.io annotations
+env: [] # additional environment variables; they replace the chart's variables of the same name
 volumes: [] # additional volumes
 volumeMounts: []
 

@@ -20,9 +20,16 @@ CONDA_PACKAGES = {"helm": "kubernetes-helm", "coredns": "coredns", "prometheus":
 
 
 def load_yaml(text):
-    """Return the documents in a YAML text, or skip the test."""
+    """Return the documents in a YAML text, or skip the test. A duplicate key fails the test."""
     yaml = pytest.importorskip("yaml", reason="not installed: yaml")
-    return [document for document in yaml.safe_load_all(text) if document]
+
+    class StrictLoader(yaml.SafeLoader):
+        def construct_mapping(self, node, deep=False):
+            keys = [key.value for key, _ in node.value]
+            assert len(set(keys)) == len(keys), f"duplicate key in {keys}"
+            return super().construct_mapping(node, deep)
+
+    return [document for document in yaml.load_all(text, StrictLoader) if document]
 
 
 def manifests():

@@ -6,6 +6,7 @@ The commands of containers and pods run as plain processes, with local paths and
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 from pathlib import Path
@@ -77,6 +78,10 @@ volumeMounts: [{name: extra, mountPath: /extra}]
 serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: token}
 alerts: {enabled: true}
 """
+RESTRICTED_VOLUME_TYPES = {
+    *("configMap", "csi", "downwardAPI", "emptyDir"),
+    *("ephemeral", "persistentVolumeClaim", "projected", "secret"),
+}
 VALUES_ADDED_LATER = """
 service podDisruptionBudget serviceMonitor alerts podLabels podAnnotations env volumes volumeMounts
 topologySpread affinity priorityClassName serviceAccountName configSecret
@@ -268,6 +273,108 @@ def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
 def test_chart_rejects_an_invalid_value(name, values):
     with pytest.raises(AssertionError, match=f"(?s)Error: .*{name}"):
         render_chart(values)
+
+
+def rendered_pod(documents):
+    return by_kind(documents)["StatefulSet"]["spec"]["template"]
+
+
+@pytest.mark.parametrize("tag", [20261225, 0.2, 0, "1.10"])
+def test_chart_accepts_a_numeric_image_tag(tag):
+    [container] = rendered_pod(render_chart({"image": {"tag": tag}}))["spec"]["containers"]
+    assert container["image"] == f"rollcall:{tag}"
+
+
+def test_chart_accepts_a_numeric_image_tag_on_the_command_line():
+    """--set passes an integer, whereas a values file passes a float."""
+    command = [conda_program("helm"), "template", "rollcall", DEPLOY / "helm/rollcall"]
+    pod = rendered_pod(load_yaml(run(*command, "--set", "image.tag=20261225")))
+    assert pod["spec"]["containers"][0]["image"] == "rollcall:20261225"
+
+
+@pytest.mark.parametrize("name", ["2026", "no"])
+def test_chart_keeps_names_that_yaml_would_read_as_other_types(name):
+    values = {
+        **dict.fromkeys(["configSecret", "priorityClassName", "serviceAccountName"], name),
+        "tls": {"secret": name},
+        "storage": {"className": name},
+        "topologySpread": [{"topologyKey": name}],
+        "serviceMonitor": {"enabled": True, "tokenSecret": name},
+    }
+    documents = render_chart(values)
+    check_schemas(documents)
+    assert json.dumps(documents).count(f'"{name}"') == 8  # the TLS Secret is used twice
+
+
+def test_chart_values_replace_default_annotations_and_variables():
+    variables = [{"name": name, "value": "x"} for name in ("ROLLCALL_ENCRYPT", "CONSUL_CACERT")]
+    values = {
+        "tls": {"secret": "s"},
+        "podAnnotations": {"prometheus.io/scrape": "false"},
+        "env": variables,
+    }
+    pod = rendered_pod(render_chart(values))  # load_yaml() rejects duplicate keys
+    assert pod["metadata"]["annotations"]["prometheus.io/scrape"] == "false"
+    env = pod["spec"]["containers"][0]["env"]
+    assert env[-2:] == variables
+    assert len({variable["name"] for variable in env}) == len(env) == 7
+
+
+@pytest.mark.parametrize("enabled", [True, False])
+def test_chart_works_as_a_conditional_dependency(tmp_path, enabled):
+    shutil.copytree(DEPLOY / "helm/rollcall", tmp_path / "charts/rollcall")
+    dependency = {"name": "rollcall", "version": "*", "condition": "rollcall.enabled"}
+    chart = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(chart))
+    (tmp_path / "values.yaml").write_text(json.dumps({"rollcall": {"enabled": enabled}}))
+    documents = load_yaml(run(conda_program("helm"), "template", "rollcall", tmp_path))
+    assert documents == (manifests() if enabled else [])
+
+
+def documented_manifests():
+    pages = [*(ROOT / "docs").rglob("*.md"), *DEPLOY.rglob("*.md")]
+    for page in pages:
+        for block in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL):
+            if re.search(r"^apiVersion:", block, re.MULTILINE):
+                yield from load_yaml(block)
+
+
+def pod_specs(value):
+    """Yield every pod specification in a manifest, whatever the kind of its workload."""
+    if isinstance(value, dict) and "containers" in value:
+        yield value
+    elif isinstance(value, dict | list):
+        for child in value.values() if isinstance(value, dict) else value:
+            yield from pod_specs(child)
+
+
+def check_restricted(pod):
+    """Check the Pod Security level "restricted". Unknown security settings fail the check."""
+    assert not any(pod.get(field) for field in ("hostNetwork", "hostPID", "hostIPC"))
+    for volume in pod.get("volumes", []):
+        assert set(volume) - {"name"} <= RESTRICTED_VOLUME_TYPES
+    for container in pod["containers"] + pod.get("initContainers", []):
+        context = pod.get("securityContext", {}) | container.get("securityContext", {})
+        assert context.pop("runAsNonRoot", None) is True
+        assert context.pop("runAsUser", None) != 0
+        assert context.pop("allowPrivilegeEscalation", None) is False
+        assert context.pop("capabilities", None) == {"drop": ["ALL"]}
+        assert context.pop("seccompProfile", None) == {"type": "RuntimeDefault"}
+        assert set(context) <= {"runAsGroup", "fsGroup", "readOnlyRootFilesystem"}
+        assert not any(port.get("hostPort") for port in container.get("ports", []))
+
+
+def test_all_pods_satisfy_the_restricted_security_level():
+    [values] = load_yaml(ALL_CHART_VALUES)
+    for documents in (manifests(), render_chart(values), list(documented_manifests())):
+        pods = list(pod_specs(documents))
+        assert pods
+        for pod in pods:
+            check_restricted(pod)
+
+
+def test_documented_manifests_match_the_kubernetes_schemas():
+    check_schemas(list(documented_manifests()))
 
 
 def test_chart_enables_tls_in_steps_that_each_restart_the_pods():

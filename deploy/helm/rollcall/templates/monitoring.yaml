@@ -5,7 +5,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ quote $.Release.Name }}
   labels: {{- toYaml (merge (dict) $labels (.labels | default dict)) | nindent 4 }}
 spec:
   selector:
@@ -18,11 +18,11 @@ spec:
       {{- if not $plain }}
       scheme: https
       tlsConfig:
-        ca: {secret: {name: {{ $.Values.tls.secret }}, key: ca.crt}}
+        ca: {secret: {name: {{ quote $.Values.tls.secret }}, key: ca.crt}}
         serverName: server.{{ $.Values.datacenter }}.consul
       {{- end }}
       {{- with .tokenSecret }}
-      authorization: {credentials: {name: {{ . }}, key: token}}
+      authorization: {credentials: {name: {{ quote . }}, key: token}}
       {{- end }}
       relabelings: # a pod's name is stable, but its address is not
         - {sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
@@ -33,7 +33,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote .Release.Name }}
   labels: {{- toYaml (merge (dict) $labels (.Values.alerts.labels | default dict)) | nindent 4 }}
 spec: {{- .Files.Get "alerts.yaml" | fromYaml | toYaml | nindent 2 }}
 {{- end }}

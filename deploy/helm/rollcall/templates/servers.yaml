@@ -22,7 +22,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}
+  name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 data:
   # Optional settings, explained in docs/guides/kubernetes.md: "unique_service_ids": true if pods return with the same
@@ -48,7 +48,7 @@ stringData:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
+  name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
   {{- with $service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -107,7 +107,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ $name }}
+  name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
   maxUnavailable: {{ $budget.maxUnavailable }}
@@ -118,7 +118,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
+  name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
@@ -129,18 +129,17 @@ spec:
   template:
     metadata:
       labels: {{- toYaml (merge (dict) $labels (.Values.podLabels | default dict)) | nindent 8 }}
-      annotations:
-        checksum/config: {{ toJson (list $config .Values.config) | sha256sum }}
-        prometheus.io/scrape: "true"
-        {{- if eq $http.scheme "HTTPS" }}
-        prometheus.io/scheme: https
-        {{- end }}
-        prometheus.io/port: {{ $http.port | quote }}
-        prometheus.io/path: /v1/agent/metrics
-        prometheus.io/param_format: prometheus
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $http.port) }}
+      {{- $_ := set $annotations "prometheus.io/path" "/v1/agent/metrics" }}
+      {{- $_ := set $annotations "prometheus.io/param_format" "prometheus" }}
+      {{- if eq $http.scheme "HTTPS" }}
+      {{- $_ := set $annotations "prometheus.io/scheme" "https" }}
+      {{- end }}
+      {{- range $key, $value := .Values.podAnnotations }}
+      {{- $_ := set $annotations $key $value }}
+      {{- end }}
+      {{- $_ := set $annotations "checksum/config" (toJson (list $config .Values.config) | sha256sum) }}
+      annotations: {{- toYaml $annotations | nindent 8 }}
     spec:
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
@@ -151,10 +150,10 @@ spec:
         fsGroup: 8500
         seccompProfile: {type: RuntimeDefault}
       {{- with .Values.serviceAccountName }}
-      serviceAccountName: {{ . }}
+      serviceAccountName: {{ quote . }}
       {{- end }}
       {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      priorityClassName: {{ quote . }}
       {{- end }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
@@ -174,7 +173,7 @@ spec:
       {{- with .Values.topologySpread }}
       topologySpreadConstraints: # a zone failure should not cause a loss of quorum
         {{- range . }}
-        - topologyKey: {{ .topologyKey }}
+        - topologyKey: {{ quote .topologyKey }}
           maxSkew: {{ .maxSkew | default 1 }}
           whenUnsatisfiable: {{ .whenUnsatisfiable | default "ScheduleAnyway" }}
           labelSelector:
@@ -189,7 +188,12 @@ spec:
       {{- end }}
       containers:
         - name: rollcall
-          image: {{ printf "%s:%s" .Values.image.repository (default .Chart.AppVersion .Values.image.tag) }}
+          {{- /* A number from a values file is a float, which toString would print as 2.0261225e+07. */}}
+          {{- $tag := .Values.image.tag }}
+          {{- if not (or (kindIs "string" $tag) (kindIs "invalid" $tag)) }}
+          {{- $tag = toJson $tag }}
+          {{- end }}
+          image: {{ printf "%s:%s" .Values.image.repository (default .Chart.AppVersion $tag) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - agent
@@ -208,20 +212,39 @@ spec:
             - -retry-join={{ $name }}-0.{{ $name }}-servers
             - -retry-join={{ $name }}-servers # resolves to all pods
           env:
+            {{- /* A variable in the value `env` replaces the chart's, because server-side apply rejects a repeated name. */}}
+            {{- $replaced := dict }}
+            {{- range .Values.env }}
+            {{- $_ := set $replaced (toString .name) true }}
+            {{- end }}
+            {{- if not $replaced.POD_NAME }}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- end }}
+            {{- if not $replaced.POD_IP }}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- end }}
+            {{- if not $replaced.SERVERS }}
             - name: SERVERS
-              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: servers}}
+              valueFrom: {configMapKeyRef: {name: {{ quote $name }}, key: servers}}
+            {{- end }}
+            {{- if not $replaced.ROLLCALL_ENCRYPT }}
             # The cluster encryption key. Without it, any pod that can reach port 8300 can join as a server.
             - name: ROLLCALL_ENCRYPT
-              valueFrom: {secretKeyRef: {name: {{ $name }}, key: encrypt, optional: true}}
+              valueFrom: {secretKeyRef: {name: {{ quote $name }}, key: encrypt, optional: true}}
+            {{- end }}
             {{- if eq $http.scheme "HTTPS" }}
             # These variables configure the `rollcall` command inside the container.
+            {{- if not $replaced.ROLLCALL_HTTP_ADDR }}
             - {name: ROLLCALL_HTTP_ADDR, value: "https://127.0.0.1:8501"}
+            {{- end }}
+            {{- if not $replaced.CONSUL_CACERT }}
             - {name: CONSUL_CACERT, value: /etc/rollcall/tls/ca.crt}
+            {{- end }}
+            {{- if not $replaced.CONSUL_TLS_SERVER_NAME }}
             - {name: CONSUL_TLS_SERVER_NAME, value: server.{{ .Values.datacenter }}.consul}
+            {{- end }}
             {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
@@ -273,19 +296,19 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - configMap: {name: {{ $name }}, items: [{key: rollcall.json, path: rollcall.json}]}
+              - configMap: {name: {{ quote $name }}, items: [{key: rollcall.json, path: rollcall.json}]}
               {{- if .Values.config }}
               - secret: {name: {{ $name }}-config}
               {{- end }}
               {{- with .Values.configSecret }}
-              - secret: {name: {{ . }}}
+              - secret: {name: {{ quote . }}}
               {{- end }}
           {{- else }}
-          configMap: {name: {{ $name }}, items: [{key: rollcall.json, path: rollcall.json}]}
+          configMap: {name: {{ quote $name }}, items: [{key: rollcall.json, path: rollcall.json}]}
           {{- end }}
         {{- if .Values.tls.secret }}
         - name: tls
-          secret: {secretName: {{ .Values.tls.secret }}, defaultMode: 0440}
+          secret: {secretName: {{ quote .Values.tls.secret }}, defaultMode: 0440}
         {{- end }}
         {{- with .Values.volumes }}
         {{- toYaml . | nindent 8 }}
@@ -296,7 +319,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ quote . }}
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
