@@ -255,6 +255,8 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
     int rest = 0;
     int rc = flags_parse(groups, n, argc, argv, &rest, &e);
     int status = 1;
+    call.args = argv + rest;
+    call.n_args = argc - rest;
     if (rc == FLAGS_HELP) {
         struct buf out = BUF_INIT;
         help_command(&out, program, cmd);
@@ -265,7 +267,8 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
             "%s\n"
             "Run `%s %s --help` to list the options.",
             e.text, program, cmd->name);
-    } else if (!moment_typed("at", &http.at, at)) {
+    } else if (!moment_typed("at", &http.at, at) ||
+               (cmd->prepare != NULL && !cmd->prepare(&call, &http))) {
         status = 1; /* it has said what is wrong */
     } else if (cmd->http && http_client_init(&call.client, &http, &e) != 0) {
         (void)cli_error("Error connecting to the agent: %s", e.text);
@@ -273,8 +276,6 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
         call.client.hint =
             "; check that a server is running at this address, or set -http-addr or "
             "CONSUL_HTTP_ADDR";
-        call.args = argv + rest;
-        call.n_args = argc - rest;
         status = cmd->run(&call);
         http_client_fini(&call.client);
     }

@@ -23,6 +23,9 @@ struct cli_command {
     bool http;                /* takes the flags of the HTTP client; call->client is ready */
     bool query;               /* takes -datacenter, -stale and -at too */
     int (*run)(struct cli_call *call); /* returns the exit status */
+    /* Optional. Runs before call->client is created from @http, which it can change. Returns false
+     * after it has printed an error. */
+    bool (*prepare)(struct cli_call *call, struct http_flag_values *http);
 };
 
 /* One run of a command. */

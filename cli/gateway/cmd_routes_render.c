@@ -1,19 +1,22 @@
 /* routes render: once, or as long as the gateway lives (gateway_watch.h). */
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/gateway/gateway_watch.h"
+#include "cli/gateway/legacy_ca_file.h"
 #include "cli/gateway/own_config.h"
 #include "cli/terminal.h"
 
 struct render_values {
     const char *service, *gateway, *endpoints, *listen, *auth_by, *unprotected,
-        *ca_file; /* parameters */
+        *upstream_ca_file; /* parameters */
     const char *zone;
     const char *merge, *out, *check, *timeout, *share, *after;
     bool watch;
+    bool ca_file_ambiguous; /* not a flag: -ca-file verifies the server, but may mean upstreams */
 };
 
 #define ROW(flag, kind, member, value, help)                                   \
@@ -52,9 +55,9 @@ static const struct flag render_flags[] = {
         "Handling of routes with auth=required that the gateway cannot authenticate. deny "
         "(default) returns 403. Use serve if a proxy in front of the gateway authenticates "
         "requests."),
-    ROW("ca-file",
+    ROW("upstream-ca-file",
         STRING,
-        ca_file,
+        upstream_ca_file,
         "file",
         "CA file with which the gateway verifies HTTPS upstreams. The default is the gateway's "
         "system CAs."),
@@ -118,7 +121,9 @@ static void add_question(struct buf *path, const struct cli_call *call)
     query_add(path, "listen", v->listen);
     query_add(path, "auth_by", v->auth_by);
     query_add(path, "unprotected", v->unprotected);
-    query_add(path, "ca_file", v->ca_file);
+    if (v->upstream_ca_file != NULL && v->upstream_ca_file[0] != '\0') {
+        query_add(path, "ca_file", v->upstream_ca_file);
+    }
     query_add(path, "zone", v->zone);
     buf_add_char(path, '\0');
 }
@@ -151,6 +156,62 @@ static bool take_check(const struct cli_call *call, struct gateway_file *f)
     f->check = check != NULL && *check != '\0' ? check : NULL;
     f->limit_s = gateway_flag_seconds("timeout", v->timeout, 120);
     return f->limit_s > 0;
+}
+
+/* Returns 0, or 1 after it has printed an error. */
+static int check_usage(const struct cli_call *call)
+{
+    const struct render_values *v = call->values;
+    if (call->n_args == 0) {
+        return cli_misuse(call, "Expected a format, such as nginx or traefik");
+    }
+    if (v->out == NULL && (v->watch || v->check != NULL || call->n_args > 1)) {
+        return cli_misuse(call, "-watch, -check and COMMAND require -out");
+    }
+    if (v->merge != NULL && !own_config_supports(call->args[0])) {
+        return cli_misuse(call, "-merge supports only the formats for APISIX and Kong");
+    }
+    return 0;
+}
+
+/* Determines the use of -ca-file. With -watch, waits for a server as the watch itself does. */
+static enum ca_file_use await_ca_file_use(const struct http_flag_values *http, bool watch)
+{
+    enum { RETRY_S = 1, ATTEMPTS_PER_MESSAGE = 60 };
+    for (unsigned attempt = 0;; attempt++) {
+        struct errmsg e;
+        const enum ca_file_use use = legacy_ca_file_use(http, &e);
+        if (use == CA_FILE_UNDECIDED && attempt % ATTEMPTS_PER_MESSAGE == 0) {
+            (void)cli_error("Error rendering routes: %s", e.text);
+        }
+        if (use != CA_FILE_UNDECIDED || !watch) {
+            return use;
+        }
+        (void)sleep(RETRY_S);
+    }
+}
+
+static bool render_prepare(struct cli_call *call, struct http_flag_values *http)
+{
+    struct render_values *v = call->values;
+    if (check_usage(call) != 0) {
+        return false;
+    }
+    if (http->ca_file == NULL || v->upstream_ca_file != NULL) {
+        return true;
+    }
+    const enum ca_file_use use = await_ca_file_use(http, v->watch);
+    if (use == CA_FILE_FOR_UPSTREAMS) {
+        (void)cli_error(
+            "Warning: -ca-file=%s does not verify the Rollcall server, so it is used for the "
+            "gateway's HTTPS upstreams. This use is deprecated: rename the flag to "
+            "-upstream-ca-file.",
+            http->ca_file);
+        v->upstream_ca_file = http->ca_file;
+        http->ca_file = NULL;
+    }
+    v->ca_file_ambiguous = use == CA_FILE_FOR_SERVER;
+    return use != CA_FILE_UNDECIDED;
 }
 
 /* ---- running ---- */
@@ -198,15 +259,7 @@ static int render_run(struct cli_call *call)
     struct buf question = BUF_INIT;
     struct errmsg e;
     int status;
-    if (call->n_args == 0) {
-        return cli_misuse(call, "Expected a format, such as nginx or traefik");
-    }
-    if (v->out == NULL && (v->watch || v->check != NULL || call->n_args > 1)) {
-        return cli_misuse(call, "-watch, -check and COMMAND require -out");
-    }
-    if (v->merge != NULL && !own_config_supports(call->args[0])) {
-        return cli_misuse(call, "-merge supports only the formats for APISIX and Kong");
-    }
+    w.ca_file_ambiguous = v->ca_file_ambiguous;
     w.own_file = v->merge;
     if (!take_check(call, &w.file) || !gateway_flag_share(v->share, v->after, &w.routes)) {
         return 1;
@@ -218,6 +271,9 @@ static int render_run(struct cli_call *call)
     if (!buf_ok(&question)) {
         status = cli_error("%s", err_text(E_NOMEM));
     } else if (v->out == NULL) {
+        if (v->ca_file_ambiguous) {
+            (void)legacy_ca_file_warn_if_ambiguous(&call->client, question.p);
+        }
         status = print_once(call, question.p);
     } else if (gateway_file_open(&w.file, &e) != 0) {
         status = cli_error("Error writing routes: %s", e.text);
@@ -244,4 +300,5 @@ const struct cli_command cli_routes_render = {
     .http = true,
     .query = true,
     .run = render_run,
+    .prepare = render_prepare,
 };

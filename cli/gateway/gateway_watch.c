@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
+#include "cli/gateway/legacy_ca_file.h"
 #include "cli/gateway/own_config.h"
 
 enum {
@@ -83,6 +84,9 @@ static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
     }
     if (known && clock_mono_ms() < w->again_ms) {
         return PLACE_REFUSED;
+    }
+    if (w->ca_file_ambiguous) {
+        w->ca_file_ambiguous = !legacy_ca_file_warn_if_ambiguous(w->client, w->question);
     }
     if (gateway_file_put(&w->file, text, &e) == 0) {
         move_body(&w->written, a);

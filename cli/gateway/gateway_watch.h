@@ -15,6 +15,7 @@ struct gateway_watch {
     const char *question;             /* path and parameters, which end in "?" or "&" */
     char *const *command;             /* run when the file has changed; @n_command 0: none */
     int n_command;
+    bool ca_file_ambiguous;   /* legacy_ca_file_warn_if_ambiguous() has yet to warn */
     const char *own_file;     /* for own_config_merge(); borrowed */
     struct gateway_file file; /* open, as the next two, but for gateway_watch_once() */
     struct gateway_routes routes;

@@ -147,7 +147,7 @@ class Gateway:
         """Run the documented command once without -watch. Return its arguments with -watch."""
         argv = shlex.split(command)
         assert argv[:3] == ["rollcall", "routes", "render"] and "-watch" in argv
-        argv[:3] = [self.binary, "routes", "render", f"-ca-file={self.ca_file}"]
+        argv[:3] = [self.binary, "routes", "render", f"-upstream-ca-file={self.ca_file}"]
         kind = next(i for i, a in enumerate(argv) if i > 2 and a[0] != "-")
         once = subprocess.run(
             [a for a in argv[: kind + 1] if a != "-watch"],

@@ -57,12 +57,45 @@ static void each_command_says_what_it_does(void **state)
     }
 }
 
+static unsigned count_flag(const struct flag *flags, const char *name)
+{
+    unsigned n = 0;
+    for (const struct flag *f = flags; f != NULL && f->name != NULL; f++) {
+        n += strcmp(f->name, name) == 0;
+    }
+    return n;
+}
+
+static void no_command_defines_a_flag_twice(void **state)
+{
+    (void)state;
+    static const struct flag help_flags[] = {{.name = "h"}, {.name = "help"}, {.name = NULL}};
+    for (size_t i = 0; i < cli_commands_count; i++) {
+        const struct cli_command *c = cli_commands[i];
+        const struct flag *const groups[] = {c->flags, c->http ? http_client_flags : NULL,
+                                             c->query ? http_query_flags : NULL, help_flags};
+        const size_t n_groups = sizeof groups / sizeof groups[0];
+        for (size_t g = 0; g < n_groups; g++) {
+            for (const struct flag *f = groups[g]; f != NULL && f->name != NULL; f++) {
+                unsigned definitions = 0;
+                for (size_t other = 0; other < n_groups; other++) {
+                    definitions += count_flag(groups[other], f->name);
+                }
+                if (definitions != 1) {
+                    fail_msg("%s defines -%s %u times", c->name, f->name, definitions);
+                }
+            }
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(commands_stand_in_the_order_of_their_names),
         cmocka_unit_test(each_group_has_a_line_in_the_help),
         cmocka_unit_test(each_command_says_what_it_does),
+        cmocka_unit_test(no_command_defines_a_flag_twice),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

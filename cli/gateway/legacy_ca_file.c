@@ -1,0 +1,86 @@
+#include "cli/gateway/legacy_ca_file.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/api_call.h"
+#include "cli/command.h"
+
+enum probe_result { PROBE_FAILED, PROBE_PLAIN_HTTP, PROBE_HTTPS };
+
+/* Sends a request that needs neither a token nor a leader. Any response counts as a success. */
+static enum probe_result probe_server(const struct http_flag_values *flags, struct errmsg *e)
+{
+    struct http_client client;
+    struct http_answer response;
+    if (http_client_init(&client, flags, e) != 0) {
+        return PROBE_FAILED;
+    }
+    enum probe_result result = PROBE_FAILED;
+    client.hint = "; check that a server is running at this address, or set -http-addr";
+    if (client.tls == NULL) {
+        result = PROBE_PLAIN_HTTP;
+    } else if (http_call(&client, "GET", "/v1/status/leader", slice_str(""), &response, e) == 0) {
+        result = client.to->items[client.to->at].https ? PROBE_HTTPS : PROBE_PLAIN_HTTP;
+        buf_fini(&response.body);
+    }
+    http_client_fini(&client);
+    return result;
+}
+
+static bool is_verification_disabled(void)
+{
+    const char *text = getenv("ROLLCALL_HTTP_SSL_VERIFY");
+    bool verify;
+    if (text == NULL || text[0] == '\0') {
+        text = getenv("CONSUL_HTTP_SSL_VERIFY");
+    }
+    return text != NULL && flags_parse_bool(text, &verify) == 0 && !verify;
+}
+
+enum ca_file_use legacy_ca_file_use(const struct http_flag_values *flags, struct errmsg *e)
+{
+    if (is_verification_disabled()) {
+        return CA_FILE_FOR_UPSTREAMS;
+    }
+    struct http_flag_values only_file = *flags;
+    struct http_flag_values without_file = *flags;
+    struct errmsg ignored;
+    only_file.ca_path = ""; /* also overrides CONSUL_CAPATH */
+    without_file.ca_file = NULL;
+    const enum probe_result with_file = probe_server(&only_file, e);
+    if (with_file == PROBE_HTTPS) {
+        return CA_FILE_FOR_SERVER;
+    }
+    if (with_file == PROBE_PLAIN_HTTP || probe_server(&without_file, &ignored) != PROBE_FAILED) {
+        return CA_FILE_FOR_UPSTREAMS;
+    }
+    return CA_FILE_UNDECIDED;
+}
+
+bool legacy_ca_file_warn_if_ambiguous(const struct http_client *client, const char *render_path)
+{
+    /* The formats differ in whether and where they use the file, so render with a marker. */
+    static const char marker[] = "/rollcall-upstream-ca-marker";
+    struct buf path = BUF_INIT;
+    struct http_answer response;
+    struct errmsg ignored; /* the request for the real output reports errors */
+    bool uses_file = false;
+    buf_add_str(&path, render_path);
+    query_add(&path, "ca_file", marker);
+    buf_add_char(&path, '\0');
+    if (buf_ok(&path) &&
+        http_call_ok(client, "GET", path.p, slice_str(""), &response, &ignored) == 0) {
+        uses_file = response.body.len > 0 &&
+                    memmem(response.body.p, response.body.len, marker, sizeof marker - 1) != NULL;
+        buf_fini(&response.body);
+    }
+    buf_fini(&path);
+    if (uses_file) {
+        (void)cli_error(
+            "Warning: -ca-file verifies only the Rollcall server, and the gateway verifies HTTPS "
+            "upstreams with its system CAs. Set -upstream-ca-file to the CA file for upstreams, or "
+            "to an empty value to keep the system CAs.");
+    }
+    return uses_file;
+}
