@@ -135,9 +135,12 @@ static void add_server(struct servers *s, const struct servers_name *name, const
     }
     memcpy(&new.address, a->ai_addr, a->ai_addrlen);
     new.id = hash64_mix(hash64(s->seed, slice_of((const char *)&new.address, a->ai_addrlen)));
-    (void)snprintf(new.host, sizeof new.host, strchr(name->host, ':') != NULL ? "[%s]:%s" : "%s:%s",
-                   name->host, name->port); /* fits */
-    if (name->host[0] == '/') {             /* it has no name that a server would know */
+    /* Proxies compare the Host header as text, so it omits the scheme's default port. */
+    const bool default_port = strcmp(name->port, name->https ? "443" : "80") == 0;
+    (void)snprintf(new.host, sizeof new.host,
+                   strchr(name->host, ':') != NULL ? "[%s]%s%s" : "%s%s%s", name->host,
+                   default_port ? "" : ":", default_port ? "" : name->port); /* fits */
+    if (name->host[0] == '/') { /* it has no name that a server would know */
         (void)snprintf(new.host, sizeof new.host, "localhost");
     }
     assert(s->n < SERVERS_MAX);

@@ -42,7 +42,7 @@ struct server {
     } address;
     socklen_t address_len;
     const struct servers_name *name; /* which it came from; lives as long as the servers */
-    char host[SERVERS_HOST_SIZE];    /* "host:port" as the user wrote it; of a socket localhost */
+    char host[SERVERS_HOST_SIZE];    /* the value of the Host header */
 };
 
 struct servers {

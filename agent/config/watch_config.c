@@ -297,7 +297,9 @@ static int read_headers(const struct place *p, const char *key, json_t *v, struc
                     p, key,
                     "http_handler_config.header: expected header names with lists of values");
             }
-            buf_printf(out, "%s: %s\r\n", name, one);
+            if (strcasecmp(name, "Host") != 0) { /* as in Consul, the URL determines it */
+                buf_printf(out, "%s: %s\r\n", name, one);
+            }
         }
     }
     return 0;

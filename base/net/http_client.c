@@ -192,10 +192,10 @@ int http_client_init(struct http_client *c, const struct http_flag_values *v, st
         token = environment("HTTP_TOKEN");
         file = token == NULL ? environment("HTTP_TOKEN_FILE") : NULL;
     }
-    if (token != NULL) {
+    if (token != NULL && token[0] != '\0') { /* an empty token only overrides the environment */
         c->token = strdup(token);
         rc = c->token == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
-    } else if (file != NULL) {
+    } else if (token == NULL && file != NULL) {
         rc = read_token(c, file, e);
     }
     c->tls = https ? v->tls : NULL;
@@ -317,6 +317,11 @@ static int on_value(http_parser *p, const char *at, size_t n)
         keep(a, a->rights.cut, sizeof a->rights.cut, at, n);
     } else if (is_field(a, "X-Definition-Warnings")) {
         keep(a, a->warnings, sizeof a->warnings, at, n);
+    } else if (is_field(a, "Location") && a->transfer != NULL && a->transfer->location != NULL) {
+        if (!a->in_value) {
+            buf_reset(a->transfer->location);
+        }
+        buf_add(a->transfer->location, at, n); /* the parser limits the size of the headers */
     }
     a->in_value = true;
     return 0;
@@ -391,6 +396,8 @@ static struct http_target target_of(const struct http_client *c,
                                 .progress_s = progress_s};
 }
 
+/* Appends the value of the Host header. Proxies compare it as text, so it omits the scheme's
+ * default port. It also omits an IPv6 zone, which has no meaning on another host. */
 static void add_host(struct buf *b, const struct http_address *at)
 {
     if (at->host[0] == '/') { /* a unix socket has no name that a server would know */
@@ -398,7 +405,14 @@ static void add_host(struct buf *b, const struct http_address *at)
         return;
     }
     bool v6 = strchr(at->host, ':') != NULL;
-    buf_printf(b, "%s%s%s:%s", v6 ? "[" : "", at->host, v6 ? "]" : "", at->port);
+    if (v6) {
+        buf_printf(b, "[%.*s]", (int)strcspn(at->host, "%"), at->host);
+    } else {
+        buf_add_str(b, at->host);
+    }
+    if (strcmp(at->port, at->https ? "443" : "80") != 0) {
+        buf_printf(b, ":%s", at->port);
+    }
 }
 
 static void add_url(struct buf *b, const struct http_address *at)

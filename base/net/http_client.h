@@ -133,6 +133,8 @@ struct http_transfer {
      * such limit. */
     void (*idle)(void *arg);
     void *arg;
+    /* Receives the Location header of the response, whatever its status. May be NULL. */
+    struct buf *location;
 };
 /* Errors as http_call_ok(), and those of @t. After an error the body in @a is empty. */
 int http_transfer(const struct http_client *c,

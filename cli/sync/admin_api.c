@@ -93,8 +93,6 @@ static int open_client(struct admin_api *api, const struct admin_options *option
         rc = http_client_init(&api->client, &flags, e);
     }
     buf_fini(&url);
-    free(api->client.token);
-    api->client.token = NULL;
     return rc;
 }
 

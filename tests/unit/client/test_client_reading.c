@@ -237,10 +237,10 @@ static void addresses_are_read_in_all_their_forms(void **state)
         const char *url;   /* as which it is asked */
         const char *wrong; /* a part of the error's text */
     } rows[] = {
-        {"127.0.0.1:80", "http://127.0.0.1:80", NULL},
+        {"127.0.0.1:80", "http://127.0.0.1", NULL},
         {"127.0.0.1", "http://127.0.0.1:8500", NULL},
-        {"http://127.0.0.1:80/", "http://127.0.0.1:80", NULL},
-        {"[::1]:80", "http://[::1]:80", NULL},
+        {"http://127.0.0.1:80/", "http://127.0.0.1", NULL},
+        {"[::1]:80", "http://[::1]", NULL},
         {"127.0.0.1:1, 127.0.0.1:1,127.0.0.1:1", "http://127.0.0.1:1", NULL},
         {"https://127.0.0.1:80/", "https://127.0.0.1:80", NULL},
         {"HTTPS://[::1]", "https://[::1]:8501", NULL},
@@ -256,9 +256,9 @@ static void addresses_are_read_in_all_their_forms(void **state)
         {"127.0.0.1:8a", NULL, "host:port"},
         {":80", NULL, "host:port"},
         {"[::1]80", NULL, "host:port"},
-        {"http://127.0.0.1/team-b/consul/", "http://127.0.0.1:80/team-b/consul", NULL},
+        {"http://127.0.0.1/team-b/consul/", "http://127.0.0.1/team-b/consul", NULL},
         {"https://[::1]:1/x", "https://[::1]:1/x", NULL},
-        {"https://127.0.0.1/x", "https://127.0.0.1:443/x", NULL},
+        {"https://127.0.0.1/x", "https://127.0.0.1/x", NULL},
         {"http://a/b?c", NULL, "host:port"},
         {"a/b", NULL, "host:port"},
         {"1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17", NULL, "more than 16"},

@@ -1,0 +1,68 @@
+"""An HTTP or HTTPS server that publishes an issuer's JSON documents."""
+
+import contextlib
+import http.server
+import json
+import ssl
+import threading
+
+from tests.support.harness import TIMEOUT_S
+
+
+class IssuerHandler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        web = self.server
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        body = json.dumps(web.pages.get(self.path)).encode()
+        web.headers.append(self.headers)
+        web.requested.append(self.path)
+        web.responding.wait(TIMEOUT_S)
+        if web.failures:
+            self.send_response(web.failures.pop())
+        elif self.path in web.redirects:
+            status, location = web.redirects[self.path]
+            self.send_response(status)
+            self.send_header("Location", location)
+        else:
+            self.send_response(200 if self.path in web.pages else 404)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_POST(self):
+        self.do_GET()
+
+    def log_message(self, *_):
+        pass
+
+
+class Issuer(http.server.ThreadingHTTPServer):
+    def __init__(self, certificate=None):
+        super().__init__(("127.0.0.1", 0), IssuerHandler)
+        self.pages = {}  # the document of each path
+        self.redirects = {}  # the status and Location of each path
+        self.failures = []  # statuses for the next requests
+        self.requested, self.headers = [], []
+        self.responding = threading.Event()  # while it is clear, responses are delayed
+        self.responding.set()
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(*certificate)
+            self.socket = context.wrap_socket(self.socket, server_side=True)
+            self.url = f"https://localhost:{self.server_port}"
+
+
+@contextlib.contextmanager
+def issuers():
+    """Yield a function that starts an Issuer. All of them are stopped afterward."""
+    with contextlib.ExitStack() as stack:
+
+        def start(certificate=None):
+            web = stack.enter_context(Issuer(certificate))
+            threading.Thread(target=web.serve_forever, args=[0.05], daemon=True).start()
+            stack.callback(web.shutdown)
+            stack.callback(web.responding.set)
+            return web
+
+        yield start
