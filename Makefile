@@ -15,7 +15,7 @@ LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmd
                  libnghttp2-dev libc-ares-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
-                 python3-pytest-xdist python3-dnspython python3-h2 \
+                 python3-pytest-xdist python3-dnspython python3-h2 python3-jwt python3-cryptography \
                  e2fsprogs xz-utils procps mount jq
 # The test runner starts with these, and installs the other packages while it builds the program.
 RUNNER_PACKAGES := python3-minimal libpython3-stdlib

@@ -3,6 +3,7 @@
 #include "api/acl/acl_claims.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define OBJECT(m, o) ((o) = (m)->alloc((m)->arg, sizeof *(o)))
@@ -26,17 +27,37 @@ static struct slice copy(const struct decode_memory *m, struct slice s)
     return slice_of(p, s.len);
 }
 
-/* The claim "name", or "/a/b": b within a. */
+/* Returns the member or array element of @parent that one part of a JSON pointer names. */
+static const json_t *pointer_step(const json_t *parent, struct slice part)
+{
+    char name[256];
+    size_t n = 0;
+    if (part.len >= sizeof name) {
+        return NULL;
+    }
+    for (size_t i = 0; i < part.len; i++) {
+        char c = part.p[i];
+        if (c == '~' && i + 1 < part.len && (part.p[i + 1] == '0' || part.p[i + 1] == '1')) {
+            c = part.p[++i] == '0' ? '~' : '/';
+        }
+        name[n++] = c;
+    }
+    name[n] = '\0';
+    if (json_is_array(parent) && n > 0 && strspn(name, "0123456789") == n) {
+        return json_array_get(parent, strtoul(name, NULL, 10));
+    }
+    return json_object_get(parent, name);
+}
+
+/* Returns the claim that @path names: a top-level name, or a JSON pointer (RFC 6901). */
 static const json_t *claim(const json_t *claims, const char *path)
 {
     if (path[0] != '/') {
         return json_object_get(claims, path);
     }
     while (*path == '/' && claims != NULL) {
-        char name[256];
         size_t n = strcspn(++path, "/");
-        (void)snprintf(name, sizeof name, "%.*s", (int)n, path); /* a cut name finds nothing */
-        claims = json_object_get(claims, name);
+        claims = pointer_step(claims, slice_of(path, n));
         path += n;
     }
     return claims;
@@ -49,6 +70,9 @@ static bool as_text(const json_t *v, char room[32], struct slice *out)
         *out = slice_of(json_string_value(v), json_string_length(v));
     } else if (json_is_integer(v)) {
         (void)snprintf(room, 32, "%lld", (long long)json_integer_value(v)); /* 20 digits at most */
+        *out = slice_str(room);
+    } else if (json_is_real(v) && json_real_value(v) > -9e18 && json_real_value(v) < 9e18) {
+        (void)snprintf(room, 32, "%lld", (long long)json_real_value(v)); /* Consul truncates too */
         *out = slice_str(room);
     } else if (json_is_boolean(v)) {
         *out = json_is_true(v) ? SLICE_LIT("true") : SLICE_LIT("false");
@@ -101,12 +125,36 @@ static struct reg_list items_of(const struct decode_memory *m, const json_t *v)
     if (as_text(v, room, &text)) {
         reg_list_add(&lb, text);
     }
-    for (size_t i = 0; i < json_array_size(v) && i < 1024; i++) {
+    for (size_t i = 0; i < json_array_size(v); i++) { /* JWT_MAX limits the size */
         if (as_text(json_array_get(v, i), room, &text)) {
             reg_list_add(&lb, text);
         }
     }
     return finish(m, &b, &lb);
+}
+
+/* Rejects a mapped claim that cannot be converted to text. If it were treated as missing, a
+ * selector with != or "not in" would match. @lists allows an array of values. */
+static int check_mapped(const json_t *mappings, const json_t *claims, bool lists, struct errmsg *e)
+{
+    const char *path;
+    json_t *name;
+    char room[32];
+    struct slice text;
+    json_object_foreach((json_t *)(uintptr_t)mappings, path, name)
+    {
+        const json_t *v = claim(claims, path);
+        bool valid =
+            v == NULL || json_is_null(v) || as_text(v, room, &text) || (lists && json_is_array(v));
+        for (size_t i = 0; valid && i < json_array_size(v); i++) {
+            valid = as_text(json_array_get(v, i), room, &text);
+        }
+        if (!valid) {
+            return err_set(e, E_INVAL, "its claim \"%.64s\" is not a string, number or boolean%s",
+                           path, lists ? ", or a list of such values" : "");
+        }
+    }
+    return 0;
 }
 
 static int take_jwt(const struct decode_memory *m,
@@ -125,6 +173,10 @@ static int take_jwt(const struct decode_memory *m,
     unsigned i = 0;
     if (n > CLAIM_LISTS_MAX) {
         return err_set(e, E_INVAL, "ListClaimMappings has more than %d claims", CLAIM_LISTS_MAX);
+    }
+    if (check_mapped(json_object_get(config, "ClaimMappings"), claims, false, e) != 0 ||
+        check_mapped(mappings, claims, true, e) != 0) {
+        return E_INVAL;
     }
     json_object_foreach((json_t *)(uintptr_t)mappings, path, name)
     {

@@ -16,6 +16,7 @@
 
 #define SECOND_NS INT64_C(1000000000)
 enum {
+    WAITS_MAX = 3,  /* fetches that one login waits for */
     META_MAX = 4096 /* bytes; it stays with a token that anybody with a bearer token may make */
 };
 
@@ -25,18 +26,32 @@ struct login_body {
     struct slice method;
     struct slice bearer;
     struct reg_list meta;
-    bool fetched; /* the keys of the method's issuer, for this login */
+    uint64_t arrived_ns; /* monotonic */
+    unsigned waits;      /* fetches of the issuer's keys that this login has waited for */
 };
 
-/* A duration of the method's configuration; @otherwise if it says nothing. */
+/* Returns a leeway of the method in nanoseconds. Zero or no value selects @otherwise, and a
+ * negative value disables the leeway. */
 static int64_t leeway(const json_t *config, const char *key, int64_t otherwise)
 {
-    const char *text = json_string_value(json_object_get(config, key));
     int64_t ns = 0;
-    if (text == NULL || duration_parse(slice_str(text), &ns) != 0 || ns == 0) {
+    if (!acl_method_duration(json_object_get(config, key), &ns) || ns == 0) {
         return otherwise;
     }
     return ns < 0 ? 0 : ns;
+}
+
+/* Returns a claim, or NULL if it is missing or null. */
+static const json_t *find_claim(const json_t *claims, const char *name)
+{
+    const json_t *value = json_object_get(claims, name);
+    return json_is_null(value) ? NULL : value;
+}
+
+static bool has_issuer(const json_t *claims, const char *expected)
+{
+    const char *issuer = json_string_value(json_object_get(claims, "iss"));
+    return issuer != NULL && strcmp(issuer, expected) == 0;
 }
 
 static bool has_text(const json_t *v, const char *text)
@@ -61,7 +76,7 @@ static int64_t seconds_of(const json_t *v)
  * else whoever gets hold of it could log in for ever. */
 static int64_t end_of(const json_t *config, const json_t *claims)
 {
-    const json_t *exp = json_object_get(claims, "exp");
+    const json_t *exp = find_claim(claims, "exp");
     int64_t begins = seconds_of(json_object_get(claims, "nbf"));
     int64_t made = seconds_of(json_object_get(claims, "iat"));
     return exp != NULL ? seconds_of(exp) + leeway(config, "ExpirationLeeway", 0) / SECOND_NS
@@ -75,12 +90,13 @@ static int64_t end_of(const json_t *config, const json_t *claims)
 static bool is_for_us(const struct reg_acl *method, const json_t *config, const json_t *claims)
 {
     const json_t *bound = json_object_get(config, "BoundAudiences");
-    const json_t *aud = json_object_get(claims, "aud");
+    const json_t *aud = find_claim(claims, "aud");
     const char *issuer = json_string_value(json_object_get(claims, "iss"));
     if (json_array_size(bound) == 0) {
-        return aud == NULL || (slice_is(method->type, "kubernetes") &&
-                               ((issuer != NULL && has_text(aud, issuer)) ||
-                                has_text(aud, "https://kubernetes.default.svc")));
+        const bool has_none = aud == NULL || (json_is_array(aud) && json_array_size(aud) == 0);
+        return has_none || (slice_is(method->type, "kubernetes") &&
+                            ((issuer != NULL && has_text(aud, issuer)) ||
+                             has_text(aud, "https://kubernetes.default.svc")));
     }
     for (size_t i = 0; i < json_array_size(bound); i++) {
         const char *a = json_string_value(json_array_get(bound, i));
@@ -91,6 +107,41 @@ static bool is_for_us(const struct reg_acl *method, const json_t *config, const 
     return false;
 }
 
+/* Checks the time claims (RFC 7519, section 4.1). Returns the reason for a rejection, or NULL. */
+static const char *check_lifetime(const json_t *config, const json_t *claims, int64_t now_s)
+{
+    const json_t *exp = find_claim(claims, "exp");
+    const json_t *nbf = find_claim(claims, "nbf");
+    const json_t *iat = find_claim(claims, "iat");
+    const int64_t skew_s = leeway(config, "ClockSkewLeeway", 60 * SECOND_NS) / SECOND_NS;
+    if (exp == NULL && nbf == NULL && iat == NULL) {
+        return find_claim(claims, "kubernetes.io/serviceaccount/secret.name") != NULL
+                   ? "tokens from a Kubernetes Secret never expire and are not supported; use a "
+                     "projected service account token"
+                   : "it has none of the claims exp, nbf and iat";
+    }
+    if ((exp != NULL && !json_is_number(exp)) || (nbf != NULL && !json_is_number(nbf)) ||
+        (iat != NULL && !json_is_number(iat))) {
+        return "one of its claims exp, nbf and iat is not a number";
+    }
+    if (end_of(config, claims) + skew_s < now_s) {
+        return "it has expired";
+    }
+    /* Kubernetes extends exp of a mounted token to a year, and relies on its API to reject the
+     * token of a deleted pod. warnafter is the expiration time that was requested. */
+    const int64_t warn_after_s =
+        seconds_of(json_object_get(json_object_get(claims, "kubernetes.io"), "warnafter"));
+    if (warn_after_s != 0 &&
+        warn_after_s + leeway(config, "ExpirationLeeway", 0) / SECOND_NS + skew_s < now_s) {
+        return "it has expired (kubernetes.io.warnafter); read the pod's token file again";
+    }
+    const int64_t latest_s = now_s + skew_s + leeway(config, "NotBeforeLeeway", 0) / SECOND_NS;
+    if (seconds_of(nbf) > latest_s || seconds_of(iat) > latest_s) {
+        return "it is not valid yet";
+    }
+    return NULL;
+}
+
 /* Is the token for us, and of now? NULL, or what speaks against it. */
 static const char *judge(const struct reg_acl *method,
                          const json_t *config,
@@ -99,32 +150,16 @@ static const char *judge(const struct reg_acl *method,
 {
     const char *issuer = json_string_value(json_object_get(config, "BoundIssuer"));
     const char *discovered = json_string_value(json_object_get(config, "OIDCDiscoveryURL"));
-    const json_t *exp = json_object_get(claims, "exp");
-    const json_t *nbf = json_object_get(claims, "nbf");
-    const json_t *iat = json_object_get(claims, "iat");
-    int64_t now = now_ns / SECOND_NS;
-    int64_t skew = leeway(config, "ClockSkewLeeway", 60 * SECOND_NS) / SECOND_NS;
     if (!is_for_us(method, config, claims)) {
         return "its audience (aud) does not match BoundAudiences";
     }
-    if (issuer != NULL && issuer[0] != '\0' && !has_text(json_object_get(claims, "iss"), issuer)) {
+    if (issuer != NULL && issuer[0] != '\0' && !has_issuer(claims, issuer)) {
         return "its issuer (iss) does not match BoundIssuer";
     }
-    if (discovered != NULL && discovered[0] != '\0' &&
-        !has_text(json_object_get(claims, "iss"), discovered)) {
+    if (discovered != NULL && discovered[0] != '\0' && !has_issuer(claims, discovered)) {
         return "its issuer (iss) does not match OIDCDiscoveryURL";
     }
-    if (exp == NULL && nbf == NULL && iat == NULL) {
-        return "it has none of the claims exp, nbf and iat";
-    }
-    if (end_of(config, claims) + skew < now) {
-        return "it has expired";
-    }
-    if (nbf != NULL &&
-        seconds_of(nbf) - leeway(config, "NotBeforeLeeway", 0) / SECOND_NS - skew > now) {
-        return "it is not valid yet";
-    }
-    return NULL;
+    return check_lifetime(config, claims, now_ns / SECOND_NS);
 }
 
 /* What the binding rules give, as lists under way. */
@@ -224,8 +259,18 @@ static struct slice describe(struct api_req *r, struct reg_list meta)
     return buf_slice(b);
 }
 
+/* Returns the signature algorithms that the method accepts, as jwt_verify() expects them. The
+ * caller releases the list. Kubernetes chooses the algorithm by the type of its signing key. */
+static json_t *algorithms_of(const struct reg_acl *method, const json_t *config)
+{
+    json_t *configured = json_object_get(config, "JWTSupportedAlgs");
+    return json_array_size(configured) == 0 && slice_is(method->type, "kubernetes")
+               ? json_pack("[ssss]", "RS256", "ES256", "ES384", "ES512")
+               : json_incref(configured);
+}
+
 /* Verify the bearer and turn it into claims. The config is the caller's to release. @e says what
- * speaks against it; E_DENIED: no key knows it; E_BUSY: try again. */
+ * speaks against it; E_DENIED: no key knows it; E_BUSY: the keys are unavailable. */
 static int take_bearer(struct api_req *r,
                        const struct reg_acl *method,
                        const json_t *config,
@@ -236,9 +281,12 @@ static int take_bearer(struct api_req *r,
     struct decode_memory m = handler_memory(r);
     struct jwt_keys *keys = NULL;
     json_t *claims = NULL;
-    int rc = acl_method_keys(&keys, config, true, e);
-    rc = rc == 0 ? jwt_verify(keys, bearer, json_object_get(config, "JWTSupportedAlgs"), &claims, e)
-                 : rc;
+    if (acl_method_keys(&keys, config, true, e) != 0) {
+        return E_BUSY;
+    }
+    json_t *algorithms = algorithms_of(method, config);
+    int rc = jwt_verify(keys, bearer, algorithms, &claims, e);
+    json_decref(algorithms);
     const char *why = rc != 0 ? NULL : judge(method, config, claims, clock_wall_ns());
     rc = why != NULL ? err_set(e, E_INVAL, "%s", why) : rc;
     rc = rc == 0 ? acl_claims_take(&m, method, config, claims, c, e) : rc;
@@ -281,42 +329,45 @@ static void make_token(struct api_req *r,
 
 static void login(struct api_req *r);
 
-struct fetch {
-    struct jwks_source source;
-    struct errmsg e;
-};
-
-static void fetch_keys(void *arg)
-{
-    struct fetch *f = arg;
-    (void)jwks_fetch(&f->source, &f->e); /* the login finds out */
-}
-
-static void on_keys(struct api_req *r, void *arg)
-{
-    (void)arg; /* the arena's */
-    login(r);
-}
-
-static const char *keep_text(struct api_req *r, const char *text)
-{
-    size_t n = strlen(text) + 1;
-    return memcpy(api_alloc(r, n), text, n);
-}
-
-/* Once for each login. */
-static void login_with_new_keys(struct api_req *r, const struct jwks_source *s)
+/* Like take_bearer(), but fetches the issuer's keys if necessary. Returns E_AGAIN if the request is
+ * suspended; login() then runs again. A JWT is rejected for an unknown key only after a successful
+ * fetch that began after the request arrived, because the issuer may have just added the key. */
+static int verify_bearer(struct api_req *r,
+                         const struct reg_acl *method,
+                         const json_t *config,
+                         struct acl_claims *c,
+                         struct errmsg *e)
 {
     struct login_body *in = r->user;
-    struct fetch *f = api_alloc(r, sizeof *f);
-    *f = (struct fetch){.source = {keep_text(r, s->url), keep_text(r, s->ca), s->discovery}};
-    in->fetched = true;
-    api_work(r, fetch_keys, f, on_keys);
+    struct jwks_source source;
+    struct jwks_status keys;
+    if (!jwks_source_of(config, &source)) {
+        return take_bearer(r, method, config, in->bearer, c, e);
+    }
+    jwks_status(&source, &keys);
+    if (in->waits > 0 || !keys.refresh_due) {
+        int rc = take_bearer(r, method, config, in->bearer, c, e);
+        if (rc != E_DENIED && rc != E_BUSY) {
+            return rc;
+        }
+        if (in->waits > 0 && keys.failed) {
+            return err_set(e, E_BUSY, "cannot fetch the issuer's signing keys: %.300s",
+                           keys.error.text);
+        }
+        if (keys.fetched_ns >= in->arrived_ns && !keys.failed) {
+            return rc;
+        }
+    }
+    if (in->waits++ < WAITS_MAX && jwks_await(r, &source, &keys, login)) {
+        return E_AGAIN;
+    }
+    return err_set(e, E_BUSY, "the issuer's signing keys are being fetched; try again");
 }
 
 static void refuse_bearer(struct api_req *r, int rc, const struct errmsg *e)
 {
     if (rc == E_BUSY) {
+        api_set_header(r, "Retry-After", SLICE_LIT("1"));
         api_reply_error(r, 503, "%s", e->text);
         return;
     }
@@ -344,19 +395,13 @@ static void login(struct api_req *r)
         return;
     }
     json_t *config = acl_method_config(&method);
-    struct jwks_source source;
     struct errmsg e;
-    const bool may_fetch = !in->fetched && jwks_source_of(config, &source);
-    bool fetches = may_fetch && jwks_due(&source, false);
-    int rc = fetches ? E_BUSY : take_bearer(r, &method, config, in->bearer, &c, &e);
-    fetches = fetches || (rc == E_DENIED && may_fetch && jwks_due(&source, true));
-    if (fetches) {
-        login_with_new_keys(r, &source);
-    } else if (rc != 0) {
+    int rc = verify_bearer(r, &method, config, &c, &e);
+    if (rc != 0 && rc != E_AGAIN) {
         refuse_bearer(r, rc, &e);
     }
     json_decref(config);
-    if (fetches || rc != 0) {
+    if (rc != 0) {
         return;
     }
     for (int i = 0; i < 5; i++) {
@@ -393,6 +438,7 @@ void acl_login(struct api_req *r)
         api_reply_error(r, 400, "Meta is longer than %d bytes", META_MAX);
         return;
     }
+    in->arrived_ns = clock_mono_ns();
     r->user = in;
     api_await_fresh(r, false, login);
 }

@@ -10,6 +10,7 @@
 
 #include "api/acl/acl_claims.h"
 #include "api/acl/jwks.h"
+#include "base/duration.h"
 #include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -27,6 +28,8 @@ json_t *acl_method_config(const struct reg_acl *m)
     return json_loadb(m->config.p == NULL ? "" : m->config.p, m->config.len, 0, NULL);
 }
 
+static const char duration_noun[] = "a duration such as \"1m\"";
+
 static const struct member {
     const char *name;
     json_type type;
@@ -40,15 +43,58 @@ static const struct member {
     {"BoundAudiences", JSON_ARRAY, "a list"},
     {"ClaimMappings", JSON_OBJECT, "an object"},
     {"ListClaimMappings", JSON_OBJECT, "an object"},
-    {"ExpirationLeeway", JSON_STRING, "a duration such as \"1m\""},
-    {"NotBeforeLeeway", JSON_STRING, "a duration such as \"1m\""},
-    {"ClockSkewLeeway", JSON_STRING, "a duration such as \"1m\""},
+    {"ExpirationLeeway", JSON_STRING, duration_noun},
+    {"NotBeforeLeeway", JSON_STRING, duration_noun},
+    {"ClockSkewLeeway", JSON_STRING, duration_noun},
     {"OIDCDiscoveryURL", JSON_STRING, "a string"},
     {"OIDCDiscoveryCACert", JSON_STRING, "a string"},
     {"Host", JSON_STRING, "a string"}, /* these three of Consul's "kubernetes" are only kept */
     {"CACert", JSON_STRING, "a string"},
     {"ServiceAccountJWT", JSON_STRING, "a string"},
 };
+
+bool acl_method_duration(const json_t *value, int64_t *ns)
+{
+    if (json_is_integer(value)) {
+        *ns = json_integer_value(value);
+        return true;
+    }
+    return json_is_string(value) && duration_parse(slice_str(json_string_value(value)), ns) == 0;
+}
+
+static bool is_empty(const json_t *value)
+{
+    return json_is_null(value) || json_is_false(value) ||
+           (json_is_string(value) && json_string_length(value) == 0) ||
+           (json_is_array(value) && json_array_size(value) == 0);
+}
+
+/* Consul's Go client has one Config structure for the types jwt and oidc, and sends all of its
+ * fields. Returns true for a field that only the type oidc uses. */
+static bool is_oidc_field(const char *name)
+{
+    static const char *const names[] = {
+        "OIDCClientID", "OIDCClientSecret", "OIDCClientAssertion", "OIDCClientUsePKCE",
+        "OIDCScopes",   "OIDCACRValues",    "AllowedRedirectURIs", "VerboseOIDCLogging"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcasecmp(names[i], name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_valid_value(const struct member *member, const json_t *value)
+{
+    int64_t ns;
+    if (json_is_null(value)) {
+        return true;
+    }
+    if (member->noun == duration_noun) {
+        return acl_method_duration(value, &ns) || (json_is_string(value) && is_empty(value));
+    }
+    return json_typeof(value) == member->type;
+}
 
 static const struct member *find_member(const char *name)
 {
@@ -177,10 +223,13 @@ static int check_members(const json_t *config, struct errmsg *e)
     json_object_foreach((json_t *)(uintptr_t)config, name, value)
     {
         const struct member *member = find_member(name);
+        if (member == NULL && is_oidc_field(name) && is_empty(value)) {
+            continue;
+        }
         if (member == NULL) {
             return err_set(e, E_INVAL, "Config has an unknown field \"%.64s\"", name);
         }
-        if (json_typeof(value) != member->type && !json_is_null(value)) {
+        if (!is_valid_value(member, value)) {
             return err_set(e, E_INVAL, "Config: %s must be %s", member->name, member->noun);
         }
     }

@@ -31,4 +31,8 @@ int acl_method_keys(struct jwt_keys **out, const json_t *config, bool all, struc
 /* The name that a templated policy is to be filled in with, from BindVars. */
 struct slice acl_binding_variable(const struct decode_memory *m, const struct reg_acl *b);
 
+/* Reads a duration from a Config: a string such as "1m", or a number of nanoseconds, which is how
+ * Go encodes one. Returns false if @value is neither. */
+bool acl_method_duration(const json_t *value, int64_t *ns);
+
 #endif

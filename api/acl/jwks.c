@@ -6,28 +6,45 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/mman.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "api/http/endpoint.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/net/http_client.h"
 #include "base/net/url.h"
 
+#define MILLISECOND_NS UINT64_C(1000000)
 enum {
     SET_MAX = 256 * 1024, /* bytes */
     SETS_MAX = 32,        /* kept; the one that was asked for least lately makes room */
     FRESH_MS = 600 * 1000,
-    PAUSE_MS = 10 * 1000, /* between two tries: anybody may bring a token that no key knows */
-    PROGRESS_S = 5
+    INTERVAL_MS = 1000, /* between fetches, because any client can send a JWT with an unknown key */
+    WARNING_INTERVAL_MS = 10 * 1000,
+    WAITERS_MAX = 4096, /* logins that wait for one fetch */
+    REDIRECTS_MAX = 10,
+    PROGRESS_S = 5,
+    DOWNLOAD_MS = 30 * 1000 /* for one document, including its redirects */
+};
+
+/* A login that waits for the fetch of another login. It is allocated from its request. */
+struct waiter {
+    struct api_req *request;
+    struct waiter *next;
 };
 
 struct kept {
     char *name;        /* what it was fetched by; NULL: free */
     char *set;         /* NULL: it was never fetched */
-    struct errmsg why; /* the last try failed */
+    bool failed;       /* the last fetch failed */
+    struct errmsg why; /* the reason */
     bool under_way;
-    uint64_t tried_ms;
+    uint64_t fetched_ns; /* when the last completed fetch began */
+    uint64_t warned_ms;
     uint64_t used_ms;
+    struct waiter *waiters;
+    unsigned n_waiters;
 };
 
 static struct {
@@ -95,15 +112,19 @@ static struct kept *place_of(const struct jwks_source *s)
     return found;
 }
 
-bool jwks_due(const struct jwks_source *s, bool refused)
+void jwks_status(const struct jwks_source *s, struct jwks_status *out)
 {
+    *out = (struct jwks_status){.fetched_ns = 0};
     (void)pthread_mutex_lock(&all.lock);
     const struct kept *k = place_of(s);
-    uint64_t age = k == NULL || k->tried_ms == 0 ? UINT64_MAX : clock_mono_ms() - k->tried_ms;
-    bool due =
-        k != NULL && !k->under_way && age >= (k->set != NULL && !refused ? FRESH_MS : PAUSE_MS);
+    if (k != NULL) {
+        const uint64_t age_ms = (clock_mono_ns() - k->fetched_ns) / MILLISECOND_NS;
+        out->fetched_ns = k->fetched_ns;
+        out->refresh_due = !k->under_way && (k->set == NULL || age_ms >= FRESH_MS);
+        out->failed = k->failed;
+        out->error = k->why;
+    }
     (void)pthread_mutex_unlock(&all.lock);
-    return due;
 }
 
 int jwks_add(const struct jwks_source *s, struct jwt_keys *keys, struct errmsg *e)
@@ -115,10 +136,8 @@ int jwks_add(const struct jwks_source *s, struct jwt_keys *keys, struct errmsg *
     if (k != NULL && k->set != NULL) {
         rc = jwt_keys_add_set(keys, slice_str(k->set), &why);
         rc = rc == 0 ? 0 : err_set(e, rc, "invalid signing keys from the issuer: %.300s", why.text);
-    } else if (k == NULL || k->under_way) {
-        rc = err_set(e, E_BUSY, "the issuer's signing keys are being fetched; try again");
     } else {
-        rc = err_set(e, E_NOTFOUND, "cannot fetch the issuer's signing keys: %.300s", k->why.text);
+        rc = err_set(e, E_NOTFOUND, "the issuer's signing keys have not been fetched yet");
     }
     (void)pthread_mutex_unlock(&all.lock);
     return rc;
@@ -126,11 +145,25 @@ int jwks_add(const struct jwks_source *s, struct jwt_keys *keys, struct errmsg *
 
 /* ---- fetching ---- */
 
+struct download {
+    struct buf *body;
+    struct buf location; /* the target of a redirect; empty for any other response */
+    uint64_t deadline_ms;
+};
+
 static int take(void *arg, struct slice piece)
 {
-    struct buf *body = arg;
-    buf_add_slice(body, piece);
-    return !buf_ok(body) ? E_NOMEM : body->len > SET_MAX ? E_TOOBIG : 0;
+    struct download *d = arg;
+    buf_add_slice(d->body, piece);
+    if (clock_mono_ms() > d->deadline_ms) {
+        return E_TIMEOUT;
+    }
+    return !buf_ok(d->body) ? E_NOMEM : d->body->len > SET_MAX ? E_TOOBIG : 0;
+}
+
+static bool is_redirect(int status)
+{
+    return status == 301 || status == 302 || status == 303 || status == 307 || status == 308;
 }
 
 /* Authorities are read from files: a text gets one that lives in memory only. */
@@ -151,49 +184,54 @@ static int authorities(const char *pem, char path[64], struct errmsg *e)
 
 static int get_from(const struct http_flag_values *to,
                     const char *target,
-                    struct buf *body,
+                    struct download *d,
                     struct errmsg *e)
 {
     struct http_client client;
     struct http_answer a = {.status = 0};
-    const struct http_transfer t = {.take = take, .arg = body};
+    const struct http_transfer t = {.take = take, .arg = d, .location = &d->location};
     int rc = http_client_init(&client, to, e);
     if (rc != 0) {
         return rc;
     }
     client.progress_s = PROGRESS_S;
     rc = http_transfer(&client, "GET", target, &t, &a, e);
+    if (is_redirect(a.status) && d->location.len > 0) {
+        rc = 0;
+    } else {
+        buf_reset(&d->location);
+    }
     buf_fini(&a.body);
     http_client_fini(&client);
     return rc;
 }
 
-/* The text at @url, without following redirects. */
-static int get(const char *url, const char *ca, struct buf *body, struct errmsg *e)
+/* Sends one request. Returns 0 for a document or a redirect. */
+static int get_once(const struct url *u, const char *ca, struct download *d, struct errmsg *e)
 {
-    struct url u;
-    int rc = url_parse(slice_str(url), &u, e);
-    if (rc != 0) {
-        return rc;
-    }
     struct buf address = BUF_INIT;
     struct buf target = BUF_INIT;
     char path[64];
     int fd = authorities(ca, path, e);
     const struct tls_settings tls = {.ca_file = path, .verify_outgoing = true, .any_cipher = true};
     struct tls_identity *identity = NULL;
-    buf_printf(&address, u.ipv6 ? "%s://[%.*s]:%u" : "%s://%.*s:%u", u.tls ? "https" : "http",
-               (int)u.host.len, u.host.p, (unsigned)u.port);
+    buf_add_str(&address, u->tls ? "https://" : "http://");
+    if (u->userinfo.len > 0) {
+        buf_add_slice(&address, u->userinfo);
+        buf_add_char(&address, '@');
+    }
+    buf_printf(&address, u->ipv6 ? "[%.*s]:%u" : "%.*s:%u", (int)u->host.len, u->host.p,
+               (unsigned)u->port);
     buf_add_char(&address, '\0');
-    url_target(&target, &u);
+    url_target(&target, u);
     buf_add_char(&target, '\0');
-    rc = !buf_ok(&address) || !buf_ok(&target) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-         : u.tls                               ? tls_identity_new(&identity, &tls, e)
-                                               : 0;
+    int rc = !buf_ok(&address) || !buf_ok(&target) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
+             : u->tls                              ? tls_identity_new(&identity, &tls, e)
+                                                   : 0;
     if (rc == 0) {
         const struct http_flag_values to = {
             .address = address.p, .token = "", .plain = true, .tls = identity};
-        rc = get_from(&to, target.p, body, e);
+        rc = get_from(&to, target.p, d, e);
     }
     tls_identity_free(identity);
     if (fd >= 0) {
@@ -201,6 +239,50 @@ static int get(const char *url, const char *ca, struct buf *body, struct errmsg 
     }
     buf_fini(&address);
     buf_fini(&target);
+    return rc;
+}
+
+/* Replaces @url, into which @u points, with the target of a redirect, and parses it into @u. */
+static int follow(struct buf *url, struct url *u, const struct buf *location, struct errmsg *e)
+{
+    const bool was_tls = u->tls;
+    struct buf next = BUF_INIT;
+    url_resolve(&next, u, buf_slice(location));
+    buf_fini(url);
+    *url = next;
+    if (!buf_ok(url) || !buf_ok(location)) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    int rc = url_parse(buf_slice(url), u, e);
+    if (rc != 0) {
+        err_prefix(e, "invalid redirect");
+    } else if (was_tls && !u->tls) {
+        rc = err_set(e, E_INVAL, "refusing a redirect from HTTPS to HTTP at %.*s",
+                     (int)u->hostport.len, u->hostport.p);
+    }
+    return rc;
+}
+
+/* Appends the document at @url to @body, following redirects. */
+static int get(const char *url, const char *ca, struct buf *body, struct errmsg *e)
+{
+    struct download d = {
+        .body = body, .location = BUF_INIT, .deadline_ms = clock_mono_ms() + DOWNLOAD_MS};
+    struct buf redirected = BUF_INIT;
+    struct url u;
+    int rc = url_parse(slice_str(url), &u, e);
+    for (unsigned redirects = 0; rc == 0; redirects++) {
+        buf_reset(&d.location);
+        rc = get_once(&u, ca, &d, e);
+        if (rc != 0 || d.location.len == 0) {
+            break;
+        }
+        rc = redirects == REDIRECTS_MAX || clock_mono_ms() > d.deadline_ms
+                 ? err_set(e, E_INVAL, "stopped after %u redirects", redirects)
+                 : follow(&redirected, &u, &d.location, e);
+    }
+    buf_fini(&redirected);
+    buf_fini(&d.location);
     return rc;
 }
 
@@ -250,35 +332,127 @@ static int fetch(const struct jwks_source *s, struct buf *set, struct errmsg *e)
     return rc;
 }
 
-int jwks_fetch(const struct jwks_source *s, struct errmsg *e)
+/* ---- one fetch for all waiting logins ---- */
+
+struct fetch_job {
+    struct jwks_source source;
+    struct kept *entry; /* it is not evicted while under_way is set */
+    uint64_t not_before_ns;
+};
+
+static void warn(const struct jwks_source *s, const struct errmsg *e)
 {
-    struct buf set = BUF_INIT;
+    struct buf url = BUF_INIT;
+    url_show(&url, slice_str(s->url));
+    buf_add_char(&url, '\0');
+    log_warn("acl", "Cannot fetch the signing keys for an auth method: url=\"%s\" error=\"%s\"",
+             buf_ok(&url) ? url.p : "", e->text);
+    buf_fini(&url);
+}
+
+/* Stores the result of a fetch and resumes its waiters. Takes ownership of @set. If @set is NULL,
+ * the fetch failed with @e, and the earlier keys stay in use. */
+static void complete(const struct fetch_job *job,
+                     uint64_t began_ns,
+                     char *set,
+                     const struct errmsg *e)
+{
+    struct kept *k = job->entry;
+    const uint64_t now_ms = clock_mono_ms();
     (void)pthread_mutex_lock(&all.lock);
-    struct kept *k = place_of(s);
-    bool mine = k != NULL && !k->under_way;
-    if (mine) {
-        k->under_way = true; /* so the place stays */
-    }
-    (void)pthread_mutex_unlock(&all.lock);
-    if (!mine) {
-        return err_set(e, E_BUSY, "the issuer's signing keys are being fetched; try again");
-    }
-    int rc = fetch(s, &set, e);
-    (void)pthread_mutex_lock(&all.lock);
+    const bool warns = set == NULL && (!k->failed || now_ms - k->warned_ms >= WARNING_INTERVAL_MS);
+    struct waiter *waiter = k->waiters;
+    k->waiters = NULL;
+    k->n_waiters = 0;
     k->under_way = false;
-    k->tried_ms = clock_mono_ms();
-    if (rc == 0) { /* what was kept stays while the issuer does not answer */
+    k->fetched_ns = began_ns;
+    k->failed = set == NULL;
+    k->warned_ms = warns ? now_ms : k->warned_ms;
+    if (set != NULL) {
         free(k->set);
-        k->set = set.p;
-        set = (struct buf)BUF_INIT;
+        k->set = set;
     } else {
         k->why = *e;
     }
     (void)pthread_mutex_unlock(&all.lock);
-    if (rc != 0) {
-        log_warn("acl", "Cannot fetch the signing keys for an auth method: url=\"%s\" error=\"%s\"",
-                 s->url, e->text);
+    if (warns) {
+        warn(&job->source, e);
     }
-    buf_fini(&set);
-    return rc;
+    while (waiter != NULL) {
+        struct waiter *next = waiter->next; /* resuming may free the waiter */
+        api_resume(waiter->request);
+        waiter = next;
+    }
+}
+
+static void run_fetch(void *arg)
+{
+    const struct fetch_job *job = arg;
+    uint64_t now_ns;
+    while ((now_ns = clock_mono_ns()) < job->not_before_ns) {
+        const uint64_t rest_ns = job->not_before_ns - now_ns;
+        const struct timespec rest = {.tv_sec = (time_t)(rest_ns / (1000 * MILLISECOND_NS)),
+                                      .tv_nsec = (long)(rest_ns % (1000 * MILLISECOND_NS))};
+        (void)nanosleep(&rest, NULL); /* the loop sleeps again after a signal */
+    }
+    struct buf set = BUF_INIT;
+    struct errmsg e = {""};
+    if (fetch(&job->source, &set, &e) == 0) {
+        complete(job, now_ns, set.p, &e);
+    } else {
+        buf_fini(&set);
+        complete(job, now_ns, NULL, &e);
+    }
+}
+
+static const char *copy_text(struct api_req *r, const char *text)
+{
+    size_t n = strlen(text) + 1;
+    return memcpy(api_alloc(r, n), text, n);
+}
+
+static bool start_fetch(struct api_req *r,
+                        const struct jwks_source *s,
+                        struct kept *entry,
+                        uint64_t previous_ns,
+                        void (*done)(struct api_req *r))
+{
+    struct fetch_job *job = api_alloc(r, sizeof *job);
+    *job = (struct fetch_job){
+        .source = {copy_text(r, s->url), copy_text(r, s->ca), s->discovery},
+        .entry = entry,
+        .not_before_ns = previous_ns == 0 ? 0 : previous_ns + INTERVAL_MS * MILLISECOND_NS};
+    if (api_suspend_for_thread(r, run_fetch, job, done)) {
+        return true;
+    }
+    complete(job, clock_mono_ns(), NULL, &(struct errmsg){"cannot start a thread"});
+    return false;
+}
+
+bool jwks_await(struct api_req *r,
+                const struct jwks_source *s,
+                const struct jwks_status *seen,
+                void (*done)(struct api_req *r))
+{
+    struct waiter *waiter = api_alloc(r, sizeof *waiter);
+    bool accepted = true;
+    bool starts = false;
+    (void)pthread_mutex_lock(&all.lock);
+    struct kept *k = place_of(s);
+    if (k == NULL || k->n_waiters == WAITERS_MAX) {
+        accepted = false;
+    } else if (k->fetched_ns != seen->fetched_ns) { /* a fetch has completed in the meantime */
+        api_suspend(r, done);
+        api_resume(r);
+    } else if (k->under_way) {
+        api_suspend(r, done);
+        *waiter = (struct waiter){.request = r, .next = k->waiters};
+        k->waiters = waiter;
+        k->n_waiters++;
+    } else {
+        k->under_way = true;
+        starts = true;
+    }
+    (void)pthread_mutex_unlock(&all.lock);
+    return starts ? start_fetch(r, s, k, seen->fetched_ns, done) : accepted;
 }

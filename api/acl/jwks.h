@@ -3,7 +3,11 @@
 #ifndef API_ACL_JWKS_H_
 #define API_ACL_JWKS_H_
 
+#include <stdint.h>
+
 #include "api/acl/jwt.h"
+
+struct api_req;
 
 struct jwks_source {
     const char *url;
@@ -15,13 +19,25 @@ struct jwks_source {
  * points into @config. */
 bool jwks_source_of(const json_t *config, struct jwks_source *s);
 
-/* Is it time to fetch them? Nobody does already, and there are none, or old ones; or they did not
- * know a token (@refused), and the last try is some seconds ago. */
-bool jwks_due(const struct jwks_source *s, bool refused);
-/* Fetch and keep them. Waits, so it needs a thread that may. @e says why there are none. */
-int jwks_fetch(const struct jwks_source *s, struct errmsg *e);
-/* Add those that are kept to @keys. E_BUSY: they are being fetched; E_NOTFOUND: they could not be.
- */
+/* The state of the cached keys of a source. */
+struct jwks_status {
+    uint64_t fetched_ns; /* when the last completed fetch began (monotonic); 0 if there is none */
+    bool refresh_due;    /* the keys are missing or old, and no fetch is in progress */
+    bool failed;         /* the last completed fetch failed */
+    struct errmsg error; /* the reason, if it failed */
+};
+
+void jwks_status(const struct jwks_source *s, struct jwks_status *out);
+
+/* Suspends @r until a fetch later than the one in @seen has completed, then calls @done on the loop
+ * of @r. Concurrent requests share one fetch. @s is copied. Returns false if too many requests are
+ * waiting or no thread can be started; the caller must then respond. */
+bool jwks_await(struct api_req *r,
+                const struct jwks_source *s,
+                const struct jwks_status *seen,
+                void (*done)(struct api_req *r));
+
+/* Adds the cached keys to @keys. Returns E_NOTFOUND if no fetch has succeeded. */
 int jwks_add(const struct jwks_source *s, struct jwt_keys *keys, struct errmsg *e);
 
 #endif

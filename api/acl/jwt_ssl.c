@@ -279,7 +279,8 @@ static bool signed_by_any(const struct jwt_keys *k,
                           struct slice sig)
 {
     for (unsigned i = 0; i < k->n; i++) {
-        bool other = kid != NULL && k->keys[i].kid[0] != '\0' && strcmp(kid, k->keys[i].kid) != 0;
+        bool other = kid != NULL && kid[0] != '\0' && k->keys[i].kid[0] != '\0' &&
+                     strcmp(kid, k->keys[i].kid) != 0;
         if (!other && signed_by(a, k->keys[i].pkey, text, sig)) {
             return true;
         }

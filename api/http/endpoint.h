@@ -556,6 +556,26 @@ void api_work(struct api_req *r,
 bool api_worker_take(struct api_req *r);
 void api_worker_leave(void);
 
+/* ---- suspended calls ---- */
+
+/* These functions use none of the API_WORKERS_MAX slots, so unauthenticated requests cannot occupy
+ * the slots that operators need. The caller must limit the number of requests and threads. */
+
+/* Suspends @r without a thread. After api_resume(), @done runs on the loop of @r, even if the
+ * client has disconnected. The loop cannot stop before that. */
+void api_suspend(struct api_req *r, void (*done)(struct api_req *r));
+
+/* Resumes @r. Any thread may call it, exactly once for each api_suspend(). @r may be freed before
+ * this function returns. */
+void api_resume(struct api_req *r);
+
+/* Runs @work on a new thread, then @done on the loop of @r. @work must not use @r. Returns false
+ * if the thread cannot be started: neither function runs, and the caller must still respond. */
+bool api_suspend_for_thread(struct api_req *r,
+                            void (*work)(void *arg),
+                            void *arg,
+                            void (*done)(struct api_req *r));
+
 /* ---- the table ---- */
 
 enum api_endpoint_flags {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/durable.h"
 #include "cli/acl/acl.h"
@@ -39,6 +40,24 @@ static int keep_secret(const char *path, const char *secret)
     return good ? 0 : cli_error("Cannot write '%s': %s", path, strerror(errno));
 }
 
+/* Sends the login request. Retries after 1, 2 and 4 seconds while the server is temporarily unable
+ * to process it. Errors are those of http_call_ok(). */
+static int post_login(const struct http_client *client,
+                      struct slice body,
+                      struct http_answer *a,
+                      struct errmsg *e)
+{
+    enum { DELAY_MAX_S = 4 };
+    for (unsigned delay_s = 1;; delay_s *= 2) {
+        int rc = http_call_ok(client, "POST", "/v1/acl/login", body, a, e);
+        if (rc == 0 || (a->status != 503 && a->status != 429) || delay_s > DELAY_MAX_S) {
+            return rc;
+        }
+        (void)cli_error("Warning: login failed, retrying in %us: %s", delay_s, e->text);
+        (void)sleep(delay_s); /* a shorter delay is harmless */
+    }
+}
+
 static int login_run(struct cli_call *call)
 {
     const struct login_values *v = call->values;
@@ -58,7 +77,7 @@ static int login_run(struct cli_call *call)
     json_t *o = json_pack("{s:s,s:s}", "AuthMethod", v->method, "BearerToken", bearer.p);
     acl_set_pairs(o, "Meta", &v->meta);
     char *body = json_dumps(o, 0);
-    rc = http_call_ok(&call->client, "POST", "/v1/acl/login", slice_str(body), &a, &e);
+    rc = post_login(&call->client, slice_str(body), &a, &e);
     json_decref(o);
     free(body);
     explicit_bzero(bearer.p, bearer.len);
@@ -79,7 +98,8 @@ const struct cli_command cli_login = {
     .synopsis = "Exchange an external JWT for an ACL token",
     .help =
         "Sends an external JWT, such as a Kubernetes service account token, to an auth method and "
-        "writes the resulting ACL token to a file.",
+        "writes the resulting ACL token to a file. If the server returns 503 or 429, for example "
+        "because it cannot fetch the issuer's keys, the command retries after 1, 2 and 4 seconds.",
     .example = "rollcall login -method=ci -bearer-token-file=job.jwt -token-sink-file=token",
     .flags = login_flags,
     .values_size = sizeof(struct login_values),

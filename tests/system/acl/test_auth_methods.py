@@ -1,16 +1,14 @@
 """Login with the auth methods jwt and kubernetes, binding rules, and sources of public keys."""
 
-import http.server
 import json
 import os
-import ssl
-import threading
 from pathlib import Path
 
 import pytest
 
 from tests.support.pki import Pki
 from tests.system.acl.acl_secrets import call, request, start_bootstrapped, stop_and_check_files
+from tests.system.acl.jwt_issuer import issuers
 from tests.system.acl.jwt_login import (
     bind_service,
     check_login,
@@ -137,39 +135,15 @@ def test_kubernetes_login_checks_audience_and_namespace(node, key):
         check_login(node, "pods", sign(key, claims), succeeds)
 
 
-class IssuerHandler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.server.requested.append(self.path)
-        body = json.dumps(self.server.pages.get(self.path)).encode()
-        self.send_response(200 if self.path in self.server.pages else 404)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
-
-
 @pytest.fixture
 def issuer():
-    """A function that starts an HTTP or HTTPS server for the JSON documents in its `pages`."""
-    started = []
+    with issuers() as start:
+        yield start
 
-    def start(certificate=None):
-        web = http.server.ThreadingHTTPServer(("127.0.0.1", 0), IssuerHandler)
-        web.pages, web.requested = {}, []
-        if certificate:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(*certificate)
-            web.socket = context.wrap_socket(web.socket, server_side=True)
-        threading.Thread(target=web.serve_forever, args=[0.05], daemon=True).start()
-        started.append(web)
-        return web
 
-    yield start
-    for web in started:
-        web.shutdown()
-        web.server_close()
+def assert_keys_unavailable(node, method, jwt):
+    response = request(node, "POST", "/v1/acl/login", {"AuthMethod": method, "BearerToken": jwt})
+    assert response.status == 503, response.text
 
 
 def test_keys_from_a_jwks_url_or_oidc_discovery(node, key, issuer, tmp_path):
@@ -193,10 +167,13 @@ def test_keys_from_a_jwks_url_or_oidc_discovery(node, key, issuer, tmp_path):
     ):
         create_method(node, name, config)
         bind_service(node, name, "web")
-        for _ in range(2):
-            check_login(node, name, sign(key, {"iss": url}), succeeds)
+        if succeeds:
+            for _ in range(2):
+                check_login(node, name, sign(key, {"iss": url}), True)
+        else:
+            assert_keys_unavailable(node, name, sign(key, {"iss": url}))
     check_login(node, "oidc", sign(key, {"iss": "x"}), False)
-    assert len(plain.requested + secure.requested) == 6, "keys and failures are cached"
+    assert len(plain.requested + secure.requested) == 6, "keys are cached"
 
 
 def test_jwks_file_is_read_at_each_login(node, key, tmp_path):
@@ -204,11 +181,11 @@ def test_jwks_file_is_read_at_each_login(node, key, tmp_path):
     create_method(node, "file", {"JWKSURL": f"file://{path}"})
     bind_service(node, "file", "web")
     jwt = sign(key, {})
-    check_login(node, "file", jwt, False)
+    assert_keys_unavailable(node, "file", jwt)
     path.write_text(json.dumps(jwks(generate_key(tmp_path / "other"))))
     check_login(node, "file", jwt, False)
     path.write_text(json.dumps(jwks(key)))
     check_login(node, "file", jwt, True)
     path.unlink()
     os.mkfifo(path)  # must not block the server
-    check_login(node, "file", jwt, False)
+    assert_keys_unavailable(node, "file", jwt)
