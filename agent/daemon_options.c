@@ -99,11 +99,27 @@ void daemon_permit(struct daemon *d, const struct config *c)
 
 /* ---- what serves them ---- */
 
+/* Adds the IP addresses of @listeners to the client addresses of @server, without duplicates. */
+static void add_client_addrs(struct api_server *server, const struct addresses *listeners)
+{
+    _Static_assert(API_CLIENT_ADDRS_MAX >= 3 * ADDRESSES_MAX, "HTTP, HTTPS and DNS must fit");
+    for (size_t i = 0; i < listeners->n; i++) {
+        const char *address = listeners->text[i];
+        const char **slot = server->client_addrs;
+        while (*slot != NULL && strcmp(*slot, address) != 0) {
+            slot++;
+        }
+        if (address[0] != '/') { /* not a Unix socket */
+            *slot = address;
+        }
+    }
+}
+
 struct api_server daemon_api_server(struct daemon *d)
 {
     const struct config *c = d->config;
     const bool https = d->id->http.n == 0 && d->id->https.n > 0;
-    return (struct api_server){
+    struct api_server server = {
         .here = {.https = https,
                  .port = daemon_port(https ? c->port_https : c->port_http),
                  .host = address_from_here(https ? &d->id->https : &d->id->http),
@@ -164,6 +180,10 @@ struct api_server daemon_api_server(struct daemon *d)
         .raft = stats_raft,
         .arg = &d->stats,
     };
+    add_client_addrs(&server, &d->id->http);
+    add_client_addrs(&server, &d->id->https);
+    add_client_addrs(&server, &d->id->dns);
+    return server;
 }
 
 static unsigned threads_of(const struct daemon *d)

@@ -83,6 +83,12 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     boolean(j, "Bootstrap", self != NULL && self->expect == 1);
     str(j, "BuildDate", s->build_date);
     number(j, "CheckOutputMaxSize", s->output_max);
+    json_key(j, "ClientAddrs");
+    json_arr(j);
+    for (size_t i = 0; i < API_CLIENT_ADDRS_MAX && s->client_addrs[i] != NULL; i++) {
+        json_cstr(j, s->client_addrs[i]);
+    }
+    json_arr_end(j);
     boolean(j, "ConnectEnabled", false);
     json_key(j, "DNSAddrs");
     json_arr(j);

@@ -97,6 +97,8 @@ struct api_dns_query {
     unsigned n_answers;
 };
 
+enum { API_CLIENT_ADDRS_MAX = 24 };
+
 struct api_server {
     struct api_here here;
     const struct api_endpoint *endpoints; /* all there are: api/endpoint_table.h */
@@ -112,6 +114,8 @@ struct api_server {
     uint16_t serf_wan_port;
     uint16_t dns_port;
     uint16_t http_port;
+    /* The IP addresses of the HTTP, HTTPS and DNS listeners, each once. Unused slots are NULL. */
+    const char *client_addrs[API_CLIENT_ADDRS_MAX];
     const char *version; /* Consul version we speak for: "2.1.0" */
     const char *revision;
     const char *build_date; /* RFC 3339 */

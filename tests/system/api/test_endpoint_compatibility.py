@@ -277,6 +277,11 @@ def test_reported_version_is_that_of_the_implemented_api(node):
     assert node.get("/v1/catalog/node/node1")["Node"]["Meta"]["consul-version"] == "2.1.0"
 
 
+def test_agent_reports_each_client_address_once(server):
+    node = server(config={"addresses": {"dns": "127.0.0.1 127.0.0.2"}})
+    assert node.get("/v1/agent/self")["DebugConfig"]["ClientAddrs"] == ["127.0.0.1", "127.0.0.2"]
+
+
 def test_agent_reports_its_check_counts_and_metadata(node, node_check):
     before = {name: int(n) for name, n in node.get("/v1/agent/self")["Stats"]["agent"].items()}
     node.put("/v1/agent/check/register", {"Name": node_check, "TTL": "1h"})
