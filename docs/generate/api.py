@@ -72,8 +72,11 @@ def type_name(schema: Json) -> str:
     for keyword in ("oneOf", "anyOf"):
         if keyword in schema:
             return " or ".join(type_name(choice) for choice in schema[keyword])
-    if "enum" in schema:
-        return ", ".join(f"`{value}`" for value in schema["enum"] if value not in ("", None))
+    if "allOf" in schema:
+        base, *additions = schema["allOf"]
+        return type_name(base) + (" with additional fields" if additions else "")
+    if choices := schema.get("enum") or schema.get("x-extensible-enum"):
+        return ", ".join(f"`{value}`" for value in choices if value not in ("", None))
     if schema.get("items"):
         return f"array of {type_name(schema['items'])}"
     values = schema.get("additionalProperties")
@@ -107,6 +110,8 @@ class Reference:
         """Yield a row for each field, including the fields of unnamed nested objects."""
         if "items" in schema:
             yield from self.field_rows(schema["items"], f"{prefix[:-1]}[]." if prefix else "")
+        for part in schema.get("allOf", []):
+            yield from self.field_rows(part, prefix)
         for name, field in schema.get("properties", {}).items():
             description = self.resolve(field).get("description", "")
             if "$ref" in field:

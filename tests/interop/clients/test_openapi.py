@@ -21,6 +21,7 @@ QUERIES = (
     "/v1/agent/service/none",
     "/v1/session/info/none",
     "/v1/catalog/node/none",
+    "/v1/catalog/node-services/none",
     "/v1/agent/health/service/id/none",
     "/v1/agent/health/service/name/web?format=text",
     "/v1/query/none",
@@ -33,6 +34,7 @@ QUERIES = (
     "/v1/routes?since=1",
     "/v1/routes?auth=x",
     "/v1/routes/match?path=/x",
+    "/v1/routes/match?path=/x&method=POST",
     "/v1/routes/render/apisix-yaml",
     "/v1/routes/render/kong",
     "/v1/routes/render/none",
@@ -49,7 +51,12 @@ QUERIES = (
 
 
 class Schema:
-    """Validates values against the subset of JSON Schema that the document uses."""
+    """Validates values against the subset of JSON Schema that the document uses.
+
+    The document lets a later version add fields and values. This validator is stricter: an object
+    with `properties` has no other fields unless `additionalProperties` says so, and
+    `x-extensible-enum` is a complete list.
+    """
 
     TYPES = {
         "string": str,
@@ -69,10 +76,22 @@ class Schema:
             item = self.components[kind][name]
         return item
 
+    def merge(self, schema):
+        """Return one object schema with the fields of all parts of `allOf`."""
+        parts = [self.follow(part) for part in schema["allOf"]]
+        return {
+            "type": "object",
+            "nullable": schema.get("nullable", False),
+            "properties": {n: s for part in parts for n, s in part["properties"].items()},
+            "required": [name for part in parts for name in part.get("required", ())],
+        }
+
     def faults(self, value, schema, where="body"):
         schema = self.follow(schema)
-        if "oneOf" in schema:
-            tried = [self.faults(value, s, where) for s in schema["oneOf"]]
+        if "allOf" in schema:
+            schema = self.merge(schema)
+        if choices := schema.get("oneOf") or schema.get("anyOf"):
+            tried = [self.faults(value, s, where) for s in choices]
             return [] if [] in tried else min(tried, key=len)
         kind = schema.get("type")
         if kind is None or (value is None and schema.get("nullable")):
@@ -81,7 +100,8 @@ class Schema:
             isinstance(value, bool) and kind in ("integer", "number")
         ):
             return [f"{where} is {json.dumps(value)[:60]}, not of type {kind}"]
-        if "enum" in schema and value not in schema["enum"]:
+        values = schema.get("enum") or schema.get("x-extensible-enum")
+        if values and value not in values:
             return [f"{where} is {value!r}"]
         if kind == "array":
             return [
@@ -92,7 +112,8 @@ class Schema:
         return self.members(value, schema, where) if kind == "object" else []
 
     def members(self, value, schema, where):
-        known, more = schema.get("properties", {}), schema.get("additionalProperties", True)
+        known = schema.get("properties", {})
+        more = schema.get("additionalProperties", "properties" not in schema)
         faults = [f"{where} has no {n}" for n in schema.get("required", ()) if n not in value]
         for name, v in value.items():
             inner = known.get(name, more)
@@ -288,6 +309,9 @@ def write_requests(values):
         ("PUT", "/v1/routes/gateways/a%20b", {"Format": "nginx"}),
         ("PUT", "/v1/routes/service/web/r", {"Path": "r"}),
         ("DELETE", "/v1/routes/service/web/r?cas=1", None),
+        ("PUT", "/v1/x/maintenance?dry-run", {"Service": "web", "Enable": True}),
+        ("PUT", "/v1/x/maintenance", {"Service": "web", "Enable": True}),
+        ("PUT", "/v1/x/deregister?dry-run", {"Service": "web"}),
         ("POST", "/v3/discovery:routes", {"node": {"id": "x"}}),
         ("PUT", "/v1/acl/bootstrap", None),
         ("PUT", "/v1/agent/token/agent", {}),
@@ -313,16 +337,20 @@ def test_write_requests_and_their_responses(node):
         ({}, 1),
         ({"A": [1, "x", True]}, 2),
         ({"A": [], "B": 1}, 1),
+        ({"A": [], "State": "new"}, 1),
         ([], 1),
         (None, 1),
     ],
-    ids=["valid", "missing-field", "wrong-items", "unknown-field", "array", "null"],
+    ids=["valid", "missing-field", "wrong-items", "unknown-field", "new-value", "array", "null"],
 )
 def test_validator_finds_faults(value, count):
     schema = {
         "type": "object",
-        "properties": {"A": {"type": "array", "items": {"type": "integer"}}},
+        "properties": {
+            "A": {"type": "array", "items": {"type": "integer"}},
+            "State": {"type": "string", "x-extensible-enum": ["old"]},
+        },
         "required": ["A"],
-        "additionalProperties": False,
     }
-    assert len(Schema({"components": {}}).faults(value, schema)) == count
+    for form in (schema, {"allOf": [schema]}, {"anyOf": [schema]}):
+        assert len(Schema({"components": {}}).faults(value, form)) == count

@@ -45,6 +45,7 @@ CONDITIONS = {
     "no-namespaces": lambda: not succeeds("unshare --user --map-root-user --mount --net true"),
     "no-loop-devices": lambda: not os.access("/dev/loop-control", os.W_OK),
     "no-ipv6": lambda: not succeeds("ip -6 address show dev lo | grep -q ::1"),
+    "no-go": lambda: not shutil.which("go"),
     "no-micromamba": lambda: not shutil.which("micromamba"),
     "one-core": lambda: len(os.sched_getaffinity(0)) < 2,
 }
