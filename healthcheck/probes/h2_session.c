@@ -94,7 +94,15 @@ int hc_h2_begin(struct hc_probe *probe, const struct hc_h2_events *events)
     nghttp2_session_callbacks_set_on_frame_recv_callback(cb, on_frame);
     nghttp2_session_callbacks_set_on_stream_close_callback(cb, on_stream_close);
     probe->h2.events = events;
-    int rc = nghttp2_session_client_new(&probe->h2.session, cb, probe);
+    nghttp2_option *option;
+    int rc = nghttp2_option_new(&option);
+    if (rc == 0) {
+        /* nghttp2 would reset a response that Go accepts, such as one with a Connection header or
+         * a repeated Content-Length. The probes validate the fields that they use. */
+        nghttp2_option_set_no_http_messaging(option, 1);
+        rc = nghttp2_session_client_new2(&probe->h2.session, cb, probe, option);
+        nghttp2_option_del(option);
+    }
     nghttp2_session_callbacks_del(cb);
     if (rc != 0) {
         probe->h2.session = NULL;

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "healthcheck/probes/h2_session.h"
+#include "healthcheck/probes/http_body.h"
+#include "healthcheck/probes/http_head.h"
 
 /* ---- the request ---- */
 
@@ -75,7 +77,11 @@ static void http2_begin_response(struct hc_probe *probe, struct slice status)
 {
     struct hc_http *http = &probe->http;
     http->status = 0;
-    for (size_t i = 0; i < status.len && i < 3; i++) { /* nghttp2 has seen to it that it has 3 */
+    for (size_t i = 0; status.len == 3 && i < 3; i++) {
+        if (status.p[i] < '0' || status.p[i] > '9') {
+            http->status = 0;
+            break;
+        }
         http->status = http->status * 10 + (unsigned)(status.p[i] - '0');
     }
     const char *reason = http_status_str((enum http_status)http->status);
@@ -83,6 +89,7 @@ static void http2_begin_response(struct hc_probe *probe, struct slice status)
     buf_add_str(&probe->reason, reason[0] == '<' ? "" : reason); /* "<unknown>" */
     buf_reset(&probe->text);
     http->has_location = false;
+    http->gzip = false;
 }
 
 static void http2_take_field(struct hc_probe *probe, struct slice name, struct slice value)
@@ -95,6 +102,8 @@ static void http2_take_field(struct hc_probe *probe, struct slice name, struct s
     } else if (slice_is(name, "location") && !probe->http.has_location) {
         probe->http.has_location = true;
         buf_add_slice(&probe->text, value);
+    } else if (slice_is(name, "content-encoding")) {
+        probe->http.gzip = hc_http_is_gzip(value);
     }
 }
 
@@ -105,10 +114,8 @@ static void http2_end_fields(struct hc_probe *probe)
 
 static bool http2_take_part(struct hc_probe *probe, struct slice bytes)
 {
-    if (!probe->http.complete) {
-        hc_tail_add(&probe->tail, bytes);
-        probe->http.body_bytes += bytes.len;
-        probe->http.complete = probe->http.body_bytes > HC_HTTP_BODY_MAX;
+    if (probe->http.headers_done && !probe->http.complete) {
+        probe->http.complete = !hc_http_body_add(probe, bytes);
     }
     return true;
 }
@@ -146,6 +153,9 @@ int hc_http2_take(struct hc_probe *probe, struct slice data, struct errmsg *e)
     }
     if (probe->http.complete) {
         return 0;
+    }
+    if (h2->closed && h2->reset_code == NGHTTP2_NO_ERROR) {
+        return err_set(e, E_PROTO, "http2: malformed response from server: no valid status");
     }
     if (h2->closed) {
         return err_set(e, E_PROTO, "stream error: stream ID %d; %s", (int)h2->stream,

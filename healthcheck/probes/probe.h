@@ -55,15 +55,18 @@ struct hc_http {
     bool own_host;         /* the Host header of the definition applies */
     bool same_site;        /* credentials may be sent */
     bool keep;             /* ask the target to leave the connection open */
+    bool reusable;         /* the HTTP/1 headers allow another request after this response */
     bool kept;             /* it leaves it open, and its response is complete */
     bool heard;            /* bytes have come */
     bool at_proxy;         /* the tunnel through the proxy is not open yet */
-    bool name_is_location; /* the header whose value comes next */
     bool has_location;
     bool headers_done;
     bool complete;
     uint64_t head_bytes;
     uint64_t body_bytes;
+    bool gzip;                   /* the response has Content-Encoding: gzip */
+    struct z_stream_s *inflater; /* owned by http_body.c */
+    size_t inflated_bytes;
 };
 
 struct hc_h2 {
@@ -137,7 +140,7 @@ struct hc_probe {
     struct buf text_url; /* the URL in use */
     struct buf text;     /* Location; grpc-message */
     struct buf reason;   /* reason phrase; gRPC response */
-    struct buf scratch;  /* what is being sent */
+    struct buf scratch;  /* the request; then the headers of an HTTP/1 response */
     struct hc_http http;
     struct hc_h2 h2;
     struct hc_udp udp;

@@ -61,6 +61,8 @@ static void grpc_result(struct hc_probe *probe)
         int n = snprintf(text, sizeof text, "unexpected HTTP status code received from server: %d",
                          h2->http_status);
         grpc_fail(probe, grpc_code_of_http(h2->http_status), slice_of(text, (size_t)n));
+    } else if (h2->http_status == 0 && h2->grpc_status >= 0) {
+        grpc_fail(probe, GRPC_INTERNAL, SLICE_LIT("malformed header: missing HTTP status"));
     } else if (h2->grpc_status > 0) {
         hc_probe_note(probe, "gRPC status %d", h2->grpc_status); /* the rest is the server's text */
         grpc_fail(probe, h2->grpc_status, buf_slice(&probe->text));

@@ -12,14 +12,19 @@
  * connection. So only requests that may be repeated go out on a used one: GET and HEAD without a
  * body.
  *
+ * http_head.c parses the headers, and http_parser only finds the end of the body.
  * The parser's callbacks only note what they see. Connections are closed and opened after
  * http_parser_execute() has returned, never inside it. Once the headers are complete, the status
  * code decides, however the body ends. Before that, every end of the connection is an error.
  *
  * Behind TLS the target chooses the protocol; http2.c speaks the other one. */
+#include <stdio.h>
+
 #include "base/list.h"
 #include "healthcheck/probes/h2_session.h"
 #include "healthcheck/probes/http2.h"
+#include "healthcheck/probes/http_body.h"
+#include "healthcheck/probes/http_head.h"
 #include "healthcheck/probes/http_request.h"
 #include "healthcheck/probes/probe.h"
 
@@ -65,76 +70,12 @@ static struct hc_probe *http_probe_of(http_parser *parser)
     return container_of(parser, struct hc_probe, http.parser);
 }
 
-static int on_message_begin(http_parser *parser)
-{
-    struct hc_probe *probe = http_probe_of(parser);
-    buf_reset(&probe->reason);
-    buf_reset(&probe->text);
-    probe->http.has_location = false;
-    return 0;
-}
-
-static int on_reason(http_parser *parser, const char *at, size_t n)
-{
-    struct buf *b = &http_probe_of(parser)->reason;
-    size_t room = b->len < HC_HTTP_REASON_MAX ? HC_HTTP_REASON_MAX - b->len : 0;
-    buf_add(b, at, n < room ? n : room);
-    return 0;
-}
-
-/* A header's name may come in pieces, which `scratch` collects: it is free once the request is
- * sent. */
-static int on_name(http_parser *parser, const char *at, size_t n)
-{
-    struct hc_probe *probe = http_probe_of(parser);
-    if (probe->http.name_is_location) { /* the next header begins: Location is complete */
-        probe->http.name_is_location = false;
-        buf_reset(&probe->scratch);
-    }
-    buf_add(&probe->scratch, at, n < URL_MAX ? n : URL_MAX);
-    return 0;
-}
-
-static int on_value(http_parser *parser, const char *at, size_t n)
-{
-    struct hc_probe *probe = http_probe_of(parser);
-    struct hc_http *http = &probe->http;
-    if (!http->name_is_location) {
-        bool location = slice_ieq(buf_slice(&probe->scratch), SLICE_LIT("location"));
-        buf_reset(&probe->scratch);
-        if (!location || http->has_location) {
-            return 0;
-        }
-        http->name_is_location = true;
-        http->has_location = true;
-    }
-    buf_add(&probe->text, at, n); /* bounded by HC_HTTP_HEAD_MAX */
-    return 0;
-}
-
-static bool http_is_informational(const http_parser *parser)
-{
-    return parser->status_code < 200 && parser->status_code != 101;
-}
-
-/* 1 tells the parser that no body follows. */
-static int on_headers_complete(http_parser *parser)
-{
-    struct hc_http *http = &http_probe_of(parser)->http;
-    http->status = parser->status_code;
-    http->name_is_location = false;
-    http->headers_done = !http_is_informational(parser);
-    bool empty = parser->status_code == 204 || parser->status_code == 304; /* RFC 9110 6.4.1 */
-    return empty || slice_is(http->method, "HEAD") ? 1 : 0;
-}
-
 static int on_body(http_parser *parser, const char *at, size_t n)
 {
     struct hc_probe *probe = http_probe_of(parser);
-    hc_tail_add(&probe->tail, slice_of(at, n));
-    probe->http.body_bytes += n;
-    if (probe->http.body_bytes > HC_HTTP_BODY_MAX) {
+    if (!hc_http_body_add(probe, slice_of(at, n))) {
         probe->http.complete = true;
+        probe->http.reusable = false;
         http_parser_pause(parser, 1);
     }
     return 0;
@@ -142,24 +83,69 @@ static int on_body(http_parser *parser, const char *at, size_t n)
 
 static int on_message_complete(http_parser *parser)
 {
-    if (!http_is_informational(parser)) {
-        struct hc_http *http = &http_probe_of(parser)->http;
-        http->complete = true;
-        http->kept = http->keep && http_should_keep_alive(parser);
-        http_parser_pause(parser, 1);
-    }
+    struct hc_http *http = &http_probe_of(parser)->http;
+    http->complete = true;
+    http->kept = http->reusable;
+    http_parser_pause(parser, 1);
     return 0;
 }
 
 static const http_parser_settings settings = {
-    .on_message_begin = on_message_begin,
-    .on_status = on_reason,
-    .on_header_field = on_name,
-    .on_header_value = on_value,
-    .on_headers_complete = on_headers_complete,
     .on_body = on_body,
     .on_message_complete = on_message_complete,
 };
+
+/* Prepares http_parser for the body. The library has no call for that, so it receives a minimal
+ * response with the same framing. */
+static void http_begin_body(struct hc_http *http, const struct hc_http_head *head)
+{
+    const bool empty = head->status < 200 || head->status == 204 || head->status == 304 ||
+                       slice_is(http->method, "HEAD"); /* RFC 9110 6.4.1 */
+    char text[80];
+    int n;
+    if (empty || head->framing == HC_HTTP_LENGTH) {
+        n = snprintf(text, sizeof text, "HTTP/1.1 200 OK\r\nContent-Length: %llu\r\n\r\n",
+                     empty ? 0 : (unsigned long long)head->length);
+    } else {
+        n = snprintf(text, sizeof text, "HTTP/1.1 200 OK\r\n%s\r\n",
+                     head->framing == HC_HTTP_CHUNKED ? "Transfer-Encoding: chunked\r\n" : "");
+    }
+    http->reusable = http->keep && head->keep_alive && head->status >= 200;
+    http_parser_init(&http->parser, HTTP_RESPONSE);
+    (void)http_parser_execute(&http->parser, &settings, text, (size_t)n); /* it is valid */
+}
+
+/* Consumes *@data up to the body of the final response, skipping informational responses.
+ * Returns 0, E_AGAIN, E_PROTO, E_TOOBIG or E_NOMEM. */
+static int http_read_head(struct hc_probe *probe, struct slice *data)
+{
+    struct hc_http *http = &probe->http;
+    struct hc_http_head head;
+    for (;;) { /* each iteration consumes one response, within HC_HTTP_HEAD_MAX */
+        const size_t before = data->len;
+        int rc = hc_http_head_collect(&probe->scratch, data);
+        http->head_bytes += before - data->len;
+        if (http->head_bytes > HC_HTTP_HEAD_MAX) {
+            return E_TOOBIG;
+        }
+        rc = rc == 0 ? hc_http_head_parse(&probe->scratch, &head) : rc;
+        if (rc != 0) {
+            return rc;
+        }
+        if (head.status / 100 != 1 || head.status == 101) {
+            break;
+        }
+        buf_reset(&probe->scratch);
+    }
+    buf_add(&probe->reason, head.reason.p,
+            head.reason.len < HC_HTTP_REASON_MAX ? head.reason.len : HC_HTTP_REASON_MAX);
+    buf_add_slice(&probe->text, head.location);
+    http->status = head.status;
+    http->gzip = head.gzip;
+    http->headers_done = true;
+    http_begin_body(http, &head);
+    return 0;
+}
 
 /* ---- redirects ---- */
 
@@ -265,21 +251,26 @@ static void on_data(struct hc_conn *c, struct slice data)
         on_data_h2(probe, data);
         return;
     }
-    http->head_bytes += http->headers_done ? 0 : data.len;
-    size_t n = http_parser_execute(&http->parser, &settings, data.p, data.len);
+    const int rc = http->headers_done ? 0 : http_read_head(probe, &data);
+    if (rc == E_TOOBIG) {
+        http_fail(probe, "net/http: server response headers exceeded 262144 bytes; aborted");
+    } else if (rc == E_PROTO) {
+        http_fail(probe, http_fault(http, buf_slice(&probe->scratch)));
+    } else if (rc == E_NOMEM) {
+        http_fail(probe, err_text(E_NOMEM));
+    }
+    if (rc != 0) {
+        return;
+    }
+    size_t n = 0;
+    if (!http->complete && data.len > 0) {
+        n = http_parser_execute(&http->parser, &settings, data.p, data.len);
+        /* The output of a malformed body is its valid part. */
+        http->complete = http->complete || HTTP_PARSER_ERRNO(&http->parser) != HPE_OK;
+    }
     /* Bytes behind the response would pass for the next one. */
     http->kept = http->kept && n == data.len;
-    enum http_errno error = HTTP_PARSER_ERRNO(&http->parser);
-    if (!http->headers_done && http->head_bytes > HC_HTTP_HEAD_MAX) {
-        http_fail(probe, "net/http: server response headers exceeded 262144 bytes; aborted");
-    } else if (error == HPE_OK || http->complete) {
-        http_decide(probe);
-    } else if (http->headers_done) { /* a malformed body: the output is what came of it */
-        http->complete = true;
-        http_decide(probe);
-    } else {
-        http_fail(probe, http_fault(http, data));
-    }
+    http_decide(probe);
 }
 
 static void on_end(struct hc_conn *c, int status)
@@ -304,20 +295,22 @@ static void on_end(struct hc_conn *c, int status)
     }
 }
 
+static void http_release(struct hc_probe *probe)
+{
+    hc_h2_end(probe);
+    hc_http_body_reset(probe);
+}
+
 /* Everything that belongs to one response, for the next. */
 static void http_reset_response(struct hc_probe *probe)
 {
     struct hc_http *http = &probe->http;
-    http_parser_init(&http->parser, HTTP_RESPONSE);
-    http->parser.allow_chunked_length = 1; /* the length does not count then: RFC 9112 6.3 */
-    hc_h2_end(probe);
+    http_release(probe);
     http->status = 0;
     http->headers_done = false;
     http->complete = false;
-    http->name_is_location = false;
     http->has_location = false;
     http->head_bytes = 0;
-    http->body_bytes = 0;
     http->kept = false;
     http->heard = false;
     buf_reset(&probe->reason);
@@ -407,4 +400,4 @@ static void http_start(struct hc_probe *probe)
     http_send_request(probe);
 }
 
-const struct hc_probe_kind hc_probe_http = {.start = http_start, .release = hc_h2_end};
+const struct hc_probe_kind hc_probe_http = {.start = http_start, .release = http_release};

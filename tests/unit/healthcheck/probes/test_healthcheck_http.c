@@ -153,8 +153,8 @@ static void headers_that_never_end_are_refused(void **state)
     const struct reg_probe def = {.kind = REG_PROBE_HTTP, .target = target("http://%s/", s)};
     expect(&def, REG_CRITICAL,
            format(text_b,
-                  "Get \"http://%s/\": net/http: HTTP/1.x transport connection broken: malformed "
-                  "HTTP response",
+                  "Get \"http://%s/\": net/http: server response headers exceeded 262144 bytes; "
+                  "aborted",
                   s->address));
 }
 
