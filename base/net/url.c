@@ -44,6 +44,18 @@ static size_t scheme_len(struct slice s)
     return 0;
 }
 
+/* Returns the part of an invalid URL that may be a user and a password: everything between the
+ * scheme and the last '@', because an unescaped password may contain any delimiter. */
+static struct slice guess_userinfo(struct slice s)
+{
+    const size_t n = scheme_len(s);
+    if (n > 0 && slice_starts(tail(s, n), SLICE_LIT("//"))) {
+        s = tail(s, n);
+    }
+    const char *at = s.len == 0 ? NULL : memrchr(s.p, '@', s.len);
+    return head(s, at == NULL ? 0 : (size_t)(at - s.p));
+}
+
 /* A decimal port; an empty one leaves *@port alone. */
 static bool parse_port(struct slice s, uint16_t *port)
 {
@@ -135,6 +147,10 @@ int url_parse(struct slice s, struct url *u, struct errmsg *e)
     size_t at = rest.len;
     (void)find_char(rest, "/?#", &at); /* none: the authority is all */
     int rc = parse_authority(head(rest, at), u, e);
+    size_t later;
+    if (rc != 0 && find_char(tail(rest, at), "@", &later)) { /* the "port" may be a password */
+        return err_set(e, rc, "invalid host or port: percent-encode '/', '?' and '#' in a password");
+    }
     if (rc != 0) {
         return rc;
     }
@@ -251,15 +267,16 @@ void url_target(struct buf *out, const struct url *u)
 void url_show(struct buf *out, struct slice s)
 {
     struct url u;
+    struct slice userinfo = url_parse(s, &u, NULL) == 0 ? u.userinfo : guess_userinfo(s);
     size_t colon;
-    if (url_parse(s, &u, NULL) != 0 || !find_char(u.userinfo, ":", &colon)) {
+    if (!find_char(userinfo, ":", &colon)) {
         buf_add_slice(out, s);
         return;
     }
-    size_t keep = (size_t)(u.userinfo.p - s.p) + colon + 1;
-    buf_add_slice(out, head(s, keep));
+    const size_t start = (size_t)(userinfo.p - s.p);
+    buf_add_slice(out, head(s, start + colon + 1));
     buf_add_str(out, "***");
-    buf_add_slice(out, tail(s, (size_t)(u.userinfo.p - s.p) + u.userinfo.len));
+    buf_add_slice(out, tail(s, start + userinfo.len));
 }
 
 int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struct errmsg *e)
@@ -273,6 +290,9 @@ int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struc
         if ((unsigned char)s.p[i] <= ' ' || s.p[i] == 0x7f) {
             return err_set(e, E_INVAL, "invalid character in address");
         }
+    }
+    if (memchr(s.p, '@', s.len) != NULL) { /* the errors below would quote the password */
+        return err_set(e, E_INVAL, "address must be host:port, without a user or password");
     }
     size_t colon = s.len;
     while (colon > 0 && s.p[colon - 1] != ':') {

@@ -40,7 +40,8 @@ void url_resolve(struct buf *out, const struct url *base, struct slice ref);
  * stand in a request line percent-encoded. */
 void url_target(struct buf *out, const struct url *u);
 
-/* Append @s, a URL, as Go shows it in errors: a password becomes ***. */
+/* Append @s, a URL, as Go shows it in errors: a password becomes ***, even if the URL is
+ * invalid. */
 void url_show(struct buf *out, struct slice s);
 
 /* Split "host:port", "[v6]:port" or ":port". Names of ports other than numbers are refused.

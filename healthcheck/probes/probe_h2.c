@@ -236,8 +236,9 @@ static void h2_dial_failed(struct hc_probe *probe, int status)
     const char *why = probe->conn.error.text;
     hc_probe_note(probe, "%s", why);
     if (probe->h2.ping_only) {
-        buf_printf(&probe->output, "Failed to dial to %.*s: %s", (int)probe->def->target.len,
-                   probe->def->target.p, why);
+        buf_add_str(&probe->output, "Failed to dial to ");
+        url_show(&probe->output, probe->def->target);
+        buf_printf(&probe->output, ": %s", why);
         hc_probe_finish(probe, REG_CRITICAL);
         return;
     }

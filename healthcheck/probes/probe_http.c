@@ -49,7 +49,7 @@ static void http_finish(struct hc_probe *probe)
     buf_add_slice(&probe->output,
                   probe->def->method.len > 0 ? probe->def->method : SLICE_LIT("GET"));
     buf_add_char(&probe->output, ' ');
-    buf_add_slice(&probe->output, probe->def->target);
+    url_show(&probe->output, probe->def->target);
     buf_printf(&probe->output, ": %u ", code);
     buf_add_slice(&probe->output, buf_slice(&probe->reason));
     buf_add_str(&probe->output, " Output: ");
