@@ -698,6 +698,9 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
         {.name = "acl.tokens"},
     };
     steps[0].rc = identities_set(&d->identities, &d->fresh, &steps[0].why);
+    if (d->hc != NULL) {
+        hc_reload_system_cas(d->hc);
+    }
     steps[1].rc = keeper_update(d->keeper, &merged, &steps[1].why);
     steps[1].name = steps[1].rc == 0 ? "services, checks, node_meta" : steps[1].name;
     config_fini(&was);

@@ -53,6 +53,10 @@ void hc_stop(struct hc *hc);
  * as in Consul. False at the start. Any thread; returns at once. */
 void hc_set_leading(struct hc *hc, bool leading);
 
+/* Makes the next TLS probe read the system's CAs again. It has no effect if hc_options.tls is set.
+ * Any thread may call it. */
+void hc_reload_system_cas(struct hc *hc);
+
 /* The door for TTL updates, newest outputs and leases; lives as long as @hc. */
 struct reg_prober *hc_prober(struct hc *hc);
 /* Returns the interface for probe queries and address probes. It lives as long as @hc. */

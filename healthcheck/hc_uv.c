@@ -209,6 +209,11 @@ void hc_set_leading(struct hc *hc, bool leading)
     hc_wake(hc);
 }
 
+void hc_reload_system_cas(struct hc *hc)
+{
+    atomic_store(&hc->loop.own_tls_stale, true);
+}
+
 struct reg_prober *hc_prober(struct hc *hc)
 {
     return &hc->prober;

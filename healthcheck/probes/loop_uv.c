@@ -69,6 +69,9 @@ struct tls_identity *hc_loop_tls(struct hc_loop *loop)
 {
     /* Without a store of authorities verification fails, and the check's output then says so. */
     const struct tls_settings settings = {.verify_outgoing = true, .any_cipher = true};
+    if (atomic_exchange(&loop->own_tls_stale, false) && loop->own_tls != NULL) {
+        (void)tls_identity_set(loop->own_tls, &settings, NULL); /* a failure keeps the old CAs */
+    }
     if (loop->tls == NULL && tls_identity_new(&loop->own_tls, &settings, NULL) == 0) {
         loop->tls = loop->own_tls;
     }

@@ -9,6 +9,7 @@
 #ifndef HEALTHCHECK_LOOP_UV_H_
 #define HEALTHCHECK_LOOP_UV_H_
 
+#include <stdatomic.h>
 #include <uv.h>
 
 #include "base/err.h"
@@ -38,6 +39,7 @@ struct hc_loop {
     struct hc_resolver *resolver;
     struct tls_identity *tls; /* our certificate and authorities; NULL until the first TLS probe */
     struct tls_identity *own_tls; /* the same, unless the owner of the loop has set it */
+    atomic_bool own_tls_stale;    /* set by any thread: read the system's CAs again */
     struct proxies proxies;
     unsigned n_resting; /* sockets that rest between two probes (socket_uv.h) */
     unsigned resting_max;
