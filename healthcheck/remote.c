@@ -44,7 +44,8 @@ unsigned hc_remote_timeout_ms(const struct reg_probe *def)
     return ms < HC_REMOTE_TIMEOUT_MAX_MS ? (unsigned)ms : HC_REMOTE_TIMEOUT_MAX_MS;
 }
 
-/* Returns true if the target of @def is the machine that runs the probe. */
+/* Returns true if the target of @def depends on the machine that runs the probe: it is that
+ * machine, or its IPv6 zone names an interface of that machine. */
 static bool target_is_loopback(const struct reg_probe *def)
 {
     struct url url = {0};
@@ -57,7 +58,8 @@ static bool target_is_loopback(const struct reg_probe *def)
     const int rc = def->kind == REG_PROBE_HTTP
                        ? url_parse(target, &url, &e)
                        : url_hostport_split(target, &url.host, &url.port, &e);
-    return rc == 0 && (url_is_loopback(url.host) || url.host.len == 0 ||
+    return rc == 0 && (url_is_loopback(url.host) || url.host.len == 0 || url.zone.len > 0 ||
+                       url_zone_split(&url.host).len > 0 ||
                        slice_is(url.host, "0.0.0.0") || slice_is(url.host, "::"));
 }
 

@@ -75,6 +75,17 @@ static bool parse_port(struct slice s, uint16_t *port)
     return true;
 }
 
+static bool is_host_text(struct slice s)
+{
+    for (size_t i = 0; i < s.len; i++) {
+        unsigned char c = (unsigned char)s.p[i];
+        if (c <= ' ' || c == 0x7f || strchr("\"<>\\^`{|}%", (char)c) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static int parse_authority(struct slice a, struct url *u, struct errmsg *e)
 {
     for (size_t i = a.len; i > 0; i--) {
@@ -94,6 +105,12 @@ static int parse_authority(struct slice a, struct url *u, struct errmsg *e)
         u->host = slice_of(a.p + 1, at - 1);
         u->ipv6 = true;
         a = tail(a, at + 1);
+        const char *zone = memmem(u->host.p, u->host.len, "%25", 3); /* RFC 6874 */
+        if (zone != NULL) {
+            at = (size_t)(zone - u->host.p);
+            u->zone = tail(u->host, at + 3);
+            u->host.len = at;
+        }
     } else {
         u->host = find_char(a, ":", &at) ? head(a, at) : a;
         a = tail(a, u->host.len);
@@ -108,11 +125,8 @@ static int parse_authority(struct slice a, struct url *u, struct errmsg *e)
     if (port.len == 0 && a.len > 0) { /* "host:" means the default port, and Host omits the colon */
         u->hostport.len--;
     }
-    for (size_t i = 0; i < u->host.len; i++) {
-        unsigned char c = (unsigned char)u->host.p[i];
-        if (c <= ' ' || c == 0x7f || strchr("\"<>\\^`{|}%", (char)c) != NULL) {
-            return err_set(e, E_INVAL, "invalid character in host name");
-        }
+    if (!is_host_text(u->host) || !is_host_text(u->zone)) {
+        return err_set(e, E_INVAL, "invalid character in host name");
     }
     if (u->host.len > URL_HOST_MAX) {
         return err_set(e, E_INVAL, "host name is longer than %d bytes", URL_HOST_MAX);
@@ -326,6 +340,18 @@ int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struc
         return err_set(e, E_INVAL, "host name is longer than %d bytes", URL_HOST_MAX);
     }
     return 0;
+}
+
+struct slice url_zone_split(struct slice *host)
+{
+    size_t at;
+    size_t colon;
+    if (!find_char(*host, "%", &at) || !find_char(head(*host, at), ":", &colon)) {
+        return slice_of(NULL, 0);
+    }
+    const struct slice zone = tail(*host, at + 1);
+    host->len = at;
+    return zone;
 }
 
 bool url_is_loopback(struct slice host)

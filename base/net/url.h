@@ -19,7 +19,8 @@ enum {
 struct url {
     bool tls;              /* https */
     struct slice userinfo; /* without '@'; still escaped */
-    struct slice host;     /* without brackets */
+    struct slice host;     /* without brackets or zone */
+    struct slice zone;     /* of an IPv6 address: "eth0" in "[fe80::1%25eth0]" */
     bool ipv6;             /* the host was bracketed */
     uint16_t port;         /* the default where none was given */
     struct slice hostport; /* as written: what a Host header says */
@@ -47,6 +48,10 @@ void url_show(struct buf *out, struct slice s);
 /* Split "host:port", "[v6]:port" or ":port". Names of ports other than numbers are refused.
  * Returns 0, or E_INVAL with Go's words in @e ("address x: missing port in address"). */
 int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struct errmsg *e);
+
+/* Removes the zone from an IPv6 address such as "fe80::1%eth0" and returns it. Returns an empty
+ * slice if *@host has no zone. */
+struct slice url_zone_split(struct slice *host);
 
 /* Does @host, a name or an address, mean each machine itself? */
 bool url_is_loopback(struct slice host);

@@ -455,10 +455,11 @@ static void conn_buf_reset(struct buf *b, size_t max)
     b->max = max;
 }
 
-static void conn_look_up(struct hc_conn *c, uint16_t port)
+static void conn_look_up(struct hc_conn *c, struct slice zone, uint16_t port)
 {
     c->state = HC_CONN_RESOLVING;
     if (hc_addr_literal(c->host, port, &c->addrs)) {
+        hc_socket_set_zone(&c->addrs.a[0], zone);
         conn_try_next_address(c, E_TIMEOUT);
         return;
     }
@@ -508,7 +509,7 @@ void hc_conn_start(struct hc_conn *c, const struct hc_conn_options *options)
     c->refused = false;
     c->resumed = conn_use_resting(c, options->resting);
     if (!c->resumed) {
-        conn_look_up(c, options->port);
+        conn_look_up(c, options->zone, options->port);
     }
 }
 

@@ -35,6 +35,7 @@ struct hc_tls_options {
 
 struct hc_conn_options {
     struct slice host; /* name or address; at most URL_HOST_MAX; borrowed until it is closed */
+    struct slice zone; /* the IPv6 zone of @host, or empty; borrowed for the call */
     uint16_t port;
     bool use_tls;
     struct hc_tls_options tls; /* its name is borrowed until the connection is closed */

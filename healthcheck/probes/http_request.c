@@ -79,6 +79,17 @@ static void add_header(struct buf *out, const char *name, struct slice value)
     buf_add_str(out, "\r\n");
 }
 
+/* Appends the host and port as written, without the IPv6 zone, which is local to this machine. */
+static void add_authority(struct buf *out, const struct url *url)
+{
+    struct slice rest = url->hostport;
+    if (url->zone.p != NULL) {
+        buf_add(out, rest.p, 1 + url->host.len);
+        rest = slice_from(rest, (size_t)(url->zone.p - rest.p) + url->zone.len);
+    }
+    buf_add_slice(out, rest);
+}
+
 static void add_basic_auth(struct buf *out, const char *name, struct slice userinfo)
 {
     struct buf plain = BUF_INIT;
@@ -130,7 +141,7 @@ int hc_http_request(struct buf *out, const struct hc_http_request *request, stru
     buf_add_char(out, ' ');
     if (request->proxy != NULL) { /* RFC 9112 3.2.2 */
         buf_add_str(out, "http://");
-        buf_add_slice(out, request->url->hostport);
+        add_authority(out, request->url);
     }
     url_target(out, request->url);
     buf_add_str(out, " HTTP/1.1\r\n");
@@ -143,7 +154,13 @@ int hc_http_request(struct buf *out, const struct hc_http_request *request, stru
     if (!is_field_value(agent)) {
         return err_set(e, E_INVAL, "net/http: invalid header field value for \"User-Agent\"");
     }
-    add_header(out, "Host", host.len > 0 ? host : request->url->hostport);
+    buf_add_str(out, "Host: ");
+    if (host.len > 0) {
+        buf_add_slice(out, host);
+    } else {
+        add_authority(out, request->url);
+    }
+    buf_add_str(out, "\r\n");
     add_header(out, "User-Agent", agent.len > 0 ? agent : SLICE_LIT(HC_USER_AGENT));
     struct slice body = request->with_body ? request->def->body : slice_of(NULL, 0);
     if (body.len > 0 || slice_is(request->method, "POST") || slice_is(request->method, "PUT") ||

@@ -72,7 +72,6 @@ struct hc_http {
 struct hc_h2 {
     nghttp2_session *session;
     const struct hc_h2_events *events; /* h2_session.h */
-    struct slice authority;
     struct slice service;
     size_t sent; /* bytes of the request in `scratch` already framed */
     int32_t stream;
@@ -137,7 +136,7 @@ struct hc_probe {
     struct hc_conn conn;
     struct hc_timer timer; /* free for the kind while running; then reports the end */
     struct hc_tail tail;
-    struct buf text_url; /* the URL in use */
+    struct buf text_url; /* the URL in use; the :authority of a gRPC request */
     struct buf text;     /* Location; grpc-message */
     struct buf reason;   /* reason phrase; gRPC response */
     struct buf scratch;  /* the request; then the headers of an HTTP/1 response */

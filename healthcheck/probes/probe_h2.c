@@ -172,14 +172,14 @@ static int grpc_submit_check(struct hc_probe *probe)
         h2_header(":method", SLICE_LIT("POST")),
         h2_header(":scheme", probe->def->use_tls ? SLICE_LIT("https") : SLICE_LIT("http")),
         h2_header(":path", SLICE_LIT("/grpc.health.v1.Health/Check")),
-        h2_header(":authority", probe->h2.authority),
+        h2_header(":authority", buf_slice(&probe->text_url)),
         h2_header("content-type", SLICE_LIT("application/grpc")),
         h2_header("user-agent", SLICE_LIT(HC_USER_AGENT)),
         h2_header("te", SLICE_LIT("trailers")),
         h2_header("grpc-timeout", slice_of(left, (size_t)n)),
     };
     hc_grpc_request(&probe->scratch, probe->h2.service);
-    if (!buf_ok(&probe->scratch)) {
+    if (!buf_ok(&probe->scratch) || !buf_ok(&probe->text_url)) {
         return E_NOMEM;
     }
     return hc_h2_ask(probe, nv, sizeof nv / sizeof nv[0]);
@@ -188,13 +188,7 @@ static int grpc_submit_check(struct hc_probe *probe)
 static void on_open(struct hc_conn *c)
 {
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
-    if (probe->def->use_tls && !probe->h2.ping_only && !hc_conn_is_h2(c)) {
-        grpc_fail(
-            probe, GRPC_UNAVAILABLE,
-            SLICE_LIT("connection error: desc = \"transport: authentication handshake failed: "
-                      "credentials: cannot check peer: missing selected ALPN property\""));
-        return;
-    }
+    /* ALPN is offered but not required: a proxy that only terminates TLS often selects nothing. */
     int rc = hc_h2_begin(probe, &grpc_events);
     if (rc == 0 && probe->h2.ping_only) {
         rc = nghttp2_submit_ping(probe->h2.session, NGHTTP2_FLAG_NONE, NULL) == 0 ? 0 : E_NOMEM;
@@ -265,6 +259,27 @@ static void on_end(struct hc_conn *c, int status)
     }
 }
 
+/* Writes the :authority to probe->text_url, by the rules of initAuthority() in grpc-go. Proxies
+ * route by this value. */
+static void grpc_set_authority(struct hc_probe *probe, struct slice target)
+{
+    struct buf *authority = &probe->text_url;
+    if (probe->def->use_tls && probe->def->tls_server_name.len > 0) {
+        buf_add_slice(authority, probe->def->tls_server_name);
+        return;
+    }
+    if (target.p[0] == ':') {
+        buf_add_str(authority, "localhost");
+    }
+    for (size_t i = 0; i < target.len; i++) {
+        if (target.p[i] == '%') { /* begins an IPv6 zone */
+            buf_add_str(authority, "%25");
+        } else {
+            buf_add_char(authority, target.p[i]);
+        }
+    }
+}
+
 /* Connect to host:port in @target; errors become the output. */
 static void h2_connect(struct hc_probe *probe, struct slice target)
 {
@@ -281,10 +296,11 @@ static void h2_connect(struct hc_probe *probe, struct slice target)
         h2_dial_failed(probe, E_INVAL);
         return;
     }
-    if (options.tls.name.len == 0) {
-        options.tls.name = options.host;
+    options.zone = url_zone_split(&options.host);
+    if (options.tls.name.len == 0) { /* an empty name would match every certificate */
+        options.tls.name = options.host.len > 0 ? options.host : SLICE_LIT("localhost");
     }
-    probe->h2.authority = target;
+    grpc_set_authority(probe, target);
     probe->conn.on_open = on_open;
     probe->conn.on_data = on_data;
     probe->conn.on_end = on_end;

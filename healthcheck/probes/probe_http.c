@@ -166,7 +166,8 @@ static void http_follow_redirect(struct hc_probe *probe)
 {
     struct hc_http *http = &probe->http;
     struct slice location = buf_slice(&probe->text);
-    bool elsewhere = url_has_host(location);
+    /* Go keeps the Host header of the definition unless Location has a scheme. */
+    bool absolute = url_has_host(location) && !slice_starts(location, SLICE_LIT("//"));
     buf_reset(&probe->scratch);
     url_resolve(&probe->scratch, &http->url, location);
     struct url to;
@@ -176,10 +177,11 @@ static void http_follow_redirect(struct hc_probe *probe)
         return;
     }
     int rc = url_parse(buf_slice(&probe->scratch), &to, &e);
-    if (rc == 0) {
-        http->same_site = http->same_site && hc_http_same_site(http->url.host, to.host);
+    struct url first;
+    if (rc == 0 && url_parse(probe->def->target, &first, NULL) == 0) {
+        http->same_site = http->same_site && hc_http_same_site(first.host, to.host);
     }
-    http->own_host = http->own_host && !elsewhere;
+    http->own_host = http->own_host && !absolute;
     http->method = hc_http_redirect((int)http->status, http->method, &http->with_body);
     struct buf t = probe->text_url;
     probe->text_url = probe->scratch;
@@ -367,6 +369,7 @@ static void http_send_request(struct hc_probe *probe)
     }
     const struct hc_conn_options options = {
         .host = via->host,
+        .zone = via->zone,
         .port = via->port,
         .use_tls = http->url.tls,
         .tls = {.name = probe->def->tls_server_name.len > 0 ? probe->def->tls_server_name

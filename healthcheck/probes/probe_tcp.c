@@ -41,8 +41,9 @@ static void tcp_start(struct hc_probe *probe)
         hc_probe_fail(probe, e.text);
         return;
     }
-    if (options.tls.name.len == 0) {
-        options.tls.name = options.host;
+    options.zone = url_zone_split(&options.host);
+    if (options.tls.name.len == 0) { /* an empty name would match every certificate */
+        options.tls.name = options.host.len > 0 ? options.host : SLICE_LIT("localhost");
     }
     probe->conn.on_open = on_open;
     probe->conn.on_data = on_data;

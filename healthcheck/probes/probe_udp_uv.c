@@ -122,8 +122,10 @@ static void udp_start(struct hc_probe *probe)
     hc_timer_init(&probe->timer, on_silence);
     hc_schedule_set(&probe->loop->schedule, &probe->timer, probe->deadline_ns);
     struct hc_addrs addrs;
+    const struct slice zone = url_zone_split(&host);
     if (hc_addr_literal(host, port, &addrs)) {
         udp->to = addrs.a[0];
+        hc_socket_set_zone(&udp->to, zone);
         udp_send_greeting(probe);
         return;
     }

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -120,4 +121,17 @@ void hc_socket_close(struct hc_socket *sock)
      * epoll, and after close() that number may already be another socket's. */
     uv_close((uv_handle_t *)&sock->poll, on_closed);
     (void)close(sock->fd); /* nothing is lost with it */
+}
+
+void hc_socket_set_zone(union hc_addr *addr, struct slice zone)
+{
+    char name[IF_NAMESIZE] = "";
+    if (addr->any.sa_family != AF_INET6 || zone.len == 0 || zone.len >= sizeof name) {
+        return;
+    }
+    memcpy(name, zone.p, zone.len);
+    addr->v6.sin6_scope_id = if_nametoindex(name);
+    if (addr->v6.sin6_scope_id == 0 && zone.len < 10 && strspn(name, "0123456789") == zone.len) {
+        addr->v6.sin6_scope_id = (uint32_t)strtoul(name, NULL, 10);
+    }
 }

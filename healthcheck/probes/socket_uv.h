@@ -45,4 +45,8 @@ bool hc_socket_wake(struct hc_socket *sock);
 /* Close and free it. NULL is fine. */
 void hc_socket_close(struct hc_socket *sock);
 
+/* Sets the scope of an IPv6 address from @zone, which is an interface name or index. An unknown
+ * interface leaves it unset, so that connecting to a link-local address fails. */
+void hc_socket_set_zone(union hc_addr *addr, struct slice zone);
+
 #endif
