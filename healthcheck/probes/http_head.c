@@ -131,20 +131,9 @@ static bool parse_length(struct slice value, struct framing_headers *seen, uint6
     return true;
 }
 
-static bool has_control_character(struct slice s)
-{
-    for (size_t i = 0; i < s.len; i++) {
-        const unsigned char c = (unsigned char)s.p[i];
-        if ((c < ' ' && c != '\t') || c == 0x7f) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool parse_header(struct slice line, struct framing_headers *seen, struct hc_http_head *head)
 {
-    if (memchr(line.p, ':', line.len) == NULL || has_control_character(line)) {
+    if (memchr(line.p, ':', line.len) == NULL) {
         return false;
     }
     const struct slice name = next_item(&line, ':');

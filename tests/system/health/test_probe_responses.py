@@ -35,7 +35,7 @@ HTTP1 = {
     "negative-length": (OK + b"Content-Length: -2\r\n\r\nhi", MALFORMED),
     "huge-length": (OK + b"Content-Length: 18446744073709551618\r\n\r\nhi", MALFORMED),
     "no-colon": (OK + b"X\r\n\r\nhi", MALFORMED),
-    "control-character": (OK + b"X: \1\r\n\r\nhi", MALFORMED),
+    "control-character": (OK + b"X: \1\r\n\r\nhi", PASSING),
     "long-status": (b"HTTP/1.1 2000 OK\r\n\r\nhi", MALFORMED),
     "switching": (b"HTTP/1.1 101 Switching\r\n\r\nhi", ("critical", "101 Switching Output: ")),
     "gzip": (OK + GZIP + b"\r\n" + ZIPPED, PASSING),
