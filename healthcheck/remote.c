@@ -59,8 +59,8 @@ static bool target_is_loopback(const struct reg_probe *def)
                        ? url_parse(target, &url, &e)
                        : url_hostport_split(target, &url.host, &url.port, &e);
     return rc == 0 && (url_is_loopback(url.host) || url.host.len == 0 || url.zone.len > 0 ||
-                       url_zone_split(&url.host).len > 0 ||
-                       slice_is(url.host, "0.0.0.0") || slice_is(url.host, "::"));
+                       url_zone_split(&url.host).len > 0 || slice_is(url.host, "0.0.0.0") ||
+                       slice_is(url.host, "::"));
 }
 
 bool hc_remote_is_possible(struct hc *hc, const struct reg_probe *def)

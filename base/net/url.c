@@ -163,7 +163,8 @@ int url_parse(struct slice s, struct url *u, struct errmsg *e)
     int rc = parse_authority(head(rest, at), u, e);
     size_t later;
     if (rc != 0 && find_char(tail(rest, at), "@", &later)) { /* the "port" may be a password */
-        return err_set(e, rc, "invalid host or port: percent-encode '/', '?' and '#' in a password");
+        return err_set(e, rc,
+                       "invalid host or port: percent-encode '/', '?' and '#' in a password");
     }
     if (rc != 0) {
         return rc;

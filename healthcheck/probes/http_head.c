@@ -81,7 +81,9 @@ static void unfold(char *p, size_t n)
     for (size_t i = 1; i + 1 < n; i++) {
         if (p[i] == '\n' && (p[i + 1] == ' ' || p[i + 1] == '\t')) {
             p[i] = ' ';
-            p[i - 1] = p[i - 1] == '\r' ? ' ' : p[i - 1];
+            if (p[i - 1] == '\r') {
+                p[i - 1] = ' ';
+            }
         }
     }
 }
