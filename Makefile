@@ -12,7 +12,7 @@ CLANG    ?= clang
 
 # What building needs; what running the tests needs on top. Installed when missing.
 LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmdb-dev libssl-dev \
-                 libnghttp2-dev libc-ares-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
+                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
                  python3-pytest-xdist python3-dnspython python3-h2 python3-jwt python3-cryptography \
@@ -34,7 +34,7 @@ WARN += -Werror
 endif
 BASE_CFLAGS := -std=c11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) -fstack-protector-strong -fno-omit-frame-pointer \
                -pthread -MMD -MP -g
-LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lcares -lz -llz4 -lpcre2-8 -lm -pthread
+LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz -llz4 -lpcre2-8 -lm -pthread
 
 # The client library: its own folder, and what it uses of base/.
 CLIENT_SRCS := $(sort $(wildcard client/*.c)) \

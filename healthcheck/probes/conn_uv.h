@@ -18,7 +18,7 @@
 #include "base/net/url.h"
 #include "healthcheck/probes/cause.h"
 #include "healthcheck/probes/loop_uv.h"
-#include "healthcheck/probes/resolve_ares.h"
+#include "healthcheck/probes/resolve_uv.h"
 #include "healthcheck/probes/socket_uv.h"
 
 enum {

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/list.h"
-#include "healthcheck/probes/resolve_ares.h"
+#include "healthcheck/probes/resolve_uv.h"
 
 uint64_t hc_loop_now(void)
 {

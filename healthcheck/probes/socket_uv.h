@@ -13,7 +13,7 @@
 
 #include "base/tls/tls.h"
 #include "healthcheck/probes/loop_uv.h"
-#include "healthcheck/probes/resolve_ares.h"
+#include "healthcheck/probes/resolve_uv.h"
 
 struct hc_socket {
     int fd;

@@ -1,9 +1,9 @@
-/* Names to addresses without blocking the loop: c-ares, which also reads /etc/hosts.
+/* Resolves the host names of checks as getaddrinfo() of glibc does, without blocking the loop.
  *
- * Follows changes of /etc/resolv.conf. Owns the c-ares channel and its sockets. One thread. Used
- * inside this folder only. */
-#ifndef HEALTHCHECK_RESOLVE_ARES_H_
-#define HEALTHCHECK_RESOLVE_ARES_H_
+ * Follows changes of /etc/resolv.conf, /etc/hosts and /etc/nsswitch.conf. Caches no DNS responses.
+ * A lookup has at most one socket at a time. One thread. Used inside this folder only. */
+#ifndef HEALTHCHECK_RESOLVE_UV_H_
+#define HEALTHCHECK_RESOLVE_UV_H_
 
 #include <netinet/in.h>
 #include <stdbool.h>
@@ -17,10 +17,8 @@ struct hc_loop;
 struct hc_resolver;
 
 enum {
-    HC_ADDRS_MAX = 8,        /* addresses kept of one name; further ones are dropped */
-    HC_LOOKUPS_MAX = 4096,   /* look-ups under way, given-up ones included */
-    HC_LOOKUP_TRY_MS = 2000, /* c-ares' wait for one server */
-    HC_LOOKUP_TRIES = 3
+    HC_ADDRS_MAX = 8,     /* addresses kept of one name; further ones are dropped */
+    HC_LOOKUPS_MAX = 4096 /* lookups in progress */
 };
 
 union hc_addr {
@@ -44,7 +42,7 @@ bool hc_addr_literal(struct slice host, uint16_t port, struct hc_addrs *out);
 struct hc_lookup_job;
 /* One look-up; embed it. */
 struct hc_lookup {
-    /* 0: addrs holds at least one. E_NOTFOUND, E_TIMEOUT, E_IO: error says why in Go's words
+    /* 0: addrs holds at least one. E_NOTFOUND, E_IO: error says why in Go's words
      * ("lookup x: no such host"). Our last touch of the request. */
     void (*done)(struct hc_lookup *lookup, int status);
     struct hc_addrs addrs;
@@ -52,9 +50,9 @@ struct hc_lookup {
     struct hc_lookup_job *job; /* private */
 };
 
-/* E_NOMEM, E_IO. */
+/* E_NOMEM. */
 int hc_resolver_new(struct hc_resolver **out, struct hc_loop *loop, struct errmsg *e);
-/* No look-up may be under way (given-up ones may). NULL is fine. Handles close with the loop. */
+/* No look-up may be under way. NULL is fine. Handles close with the loop. */
 void hc_resolver_free(struct hc_resolver *resolver);
 
 /* Look @host up; done() follows later, never inside this call. E_NOMEM, E_FULL: it will not. */
