@@ -57,6 +57,18 @@ static struct reg_list distinct_hosts(struct rendering *g,
     return buf_ok(b) ? out : (struct reg_list){slice_of(NULL, 0)};
 }
 
+void kong_order_set_hosts(struct rendering *g, struct kong_order *o, struct buf *b)
+{
+    const unsigned n = buf_ok(b) ? (unsigned)(b->len / sizeof(struct slice)) : 0;
+    struct slice *all = (struct slice *)(void *)b->p;
+    if (n > 0) {
+        qsort(all, n, sizeof *all, slice_order);
+    }
+    o->whole = distinct_hosts(g, all, n, false);
+    o->wild = distinct_hosts(g, all, n, true);
+    g->scratch->failed = g->scratch->failed || !buf_ok(b);
+}
+
 static void find_hosts(struct rendering *g, struct kong_order *o)
 {
     struct buf *b = api_buf(g->r);
@@ -69,17 +81,10 @@ static void find_hosts(struct rendering *g, struct kong_order *o)
         }
         o->methods_end = g->routes[i]->methods != 0 ? i + 1 : o->methods_end;
     }
-    const unsigned n = buf_ok(b) ? (unsigned)(b->len / sizeof host) : 0;
-    struct slice *all = (struct slice *)(void *)b->p;
-    if (n > 0) {
-        qsort(all, n, sizeof *all, slice_order);
-    }
-    o->whole = distinct_hosts(g, all, n, false);
-    o->wild = distinct_hosts(g, all, n, true);
-    g->scratch->failed = g->scratch->failed || !buf_ok(b);
+    kong_order_set_hosts(g, o, b);
 }
 
-static bool is_protected(const struct rendering *g, unsigned i)
+bool kong_route_is_protected(const struct rendering *g, unsigned i)
 {
     return g->denied[i] || (g->routes[i]->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0);
 }
@@ -112,7 +117,7 @@ void kong_order_find(struct rendering *g, struct kong_order *o)
     unsigned guarded = 0;
     unsigned copies = 0;
     for (unsigned i = 0; i < g->n; i++) {
-        if (is_protected(g, i)) {
+        if (kong_route_is_protected(g, i)) {
             guarded += i < o->hosts_end ? 1 : 0;
         } else if (copies <= KONG_COPIES_MAX) {
             copies += kong_ways(g, o, i, ways) - 1;
@@ -165,7 +170,7 @@ unsigned kong_ways(struct rendering *g,
 {
     const struct reg_route *route = g->routes[i];
     const bool any_host = reg_list_count(route->hosts) == 0;
-    const bool guarded = is_protected(g, i);
+    const bool guarded = kong_route_is_protected(g, i);
     const struct reg_list own = any_host ? route->hosts : hosts_taken(g, route, route->hosts);
     unsigned n = 0;
     if (!any_host && (reg_list_count(own) == 0 || (o->closed && !guarded))) {
@@ -225,7 +230,8 @@ const uint8_t *kong_strict(struct rendering *g)
         guarded[u] = 0;
     }
     for (unsigned i = 0; i < g->n; i++) {
-        guarded[g->to[i] - g->upstreams] |= is_protected(g, i) ? coded_of(g->routes[i]) : 0;
+        guarded[g->to[i] - g->upstreams] |=
+            kong_route_is_protected(g, i) ? coded_of(g->routes[i]) : 0;
     }
     qsort(sorted, g->n_upstreams, sizeof *sorted, by_service);
     for (unsigned from = 0, to; from < g->n_upstreams; from = to) {
@@ -238,7 +244,7 @@ const uint8_t *kong_strict(struct rendering *g)
         }
     }
     for (unsigned i = 0; i < g->n; i++) {
-        strict[i] = is_protected(g, i) ? 0 : guarded[g->to[i] - g->upstreams];
+        strict[i] = kong_route_is_protected(g, i) ? 0 : guarded[g->to[i] - g->upstreams];
     }
     return strict;
 }

@@ -32,6 +32,10 @@ struct kong_order {
     bool closed;  /* ... and these name too many hosts: open routes must not name any */
 };
 void kong_order_find(struct rendering *g, struct kong_order *o);
+/* Set the hosts of @o from the slices in @b, which this function sorts. */
+void kong_order_set_hosts(struct rendering *g, struct kong_order *o, struct buf *b);
+/* Return true if Kong authenticates or denies the requests of the route @i. */
+bool kong_route_is_protected(const struct rendering *g, unsigned i);
 
 /* One way to write a route. */
 struct kong_way {

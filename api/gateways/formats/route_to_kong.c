@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "api/gateways/formats/route_kong.h"
+#include "api/gateways/formats/route_kong_admin.h"
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_json.h"
@@ -20,7 +21,7 @@ enum { WEIGHT_MAX = 65535, HOST_MAX = 200, LABEL_MAX = 63, PLUGINS_MAX = 64 };
 struct kong {
     struct rendering *g;
     struct json j;
-    const struct kong_order *order; /* NULL: the routes are expressions */
+    const struct kong_order *order; /* NULL: expressions; with ?layout=admin, of each route */
     const uint8_t *strict;          /* of each route */
 };
 
@@ -141,8 +142,8 @@ static void kong_put_rewrite(struct rendering *g, struct json *j, unsigned i)
     json_obj_end(j);
 }
 
-/* Write the policy's plugins for the route @i, except those in the pinned route's list @own. Returns
- * true if the policy has the authentication plugin. */
+/* Write the policy's plugins for the route @i, except those in the pinned route's list @own.
+ * Returns true if the policy has the authentication plugin. */
 static bool kong_put_policy_plugins(struct rendering *g,
                                     struct json *j,
                                     unsigned i,
@@ -168,7 +169,8 @@ static bool kong_put_policy_plugins(struct rendering *g,
     return has_auth;
 }
 
-/* The plugins of a pinned route take precedence over the policy's, and those over generated ones. */
+/* The plugins of a pinned route take precedence over the policy's, and those over generated ones.
+ */
 static void kong_put_plugins(struct rendering *g, struct json *j, unsigned i)
 {
     const struct reg_route *r = g->routes[i];
@@ -191,9 +193,23 @@ static void kong_put_plugins(struct rendering *g, struct json *j, unsigned i)
 
 /* ---- routes ---- */
 
-/* The route @i; @way is NULL for an expression, and the number @copy goes into its name. */
-static void kong_put_route(struct kong *k, unsigned i, const struct kong_way *way, unsigned copy)
+/* Write the tags by which `routes sync` orders its writes and applies -share. */
+static void kong_put_tags(struct rendering *g, struct json *j, unsigned i)
 {
+    struct buf *b = g->scratch;
+    b->len = 0;
+    buf_add_str(b, "rollcall_service:");
+    route_service_name(g->r, b, g->to[i]->service);
+    json_arr_member(j, "tags");
+    json_cstr(j, kong_route_is_protected(g, i) ? "rollcall_auth:required" : "rollcall_auth:none");
+    json_str(j, buf_slice(b));
+    json_arr_end(j);
+}
+
+/* Write the route @i in the way @ways[@copy]. @ways is NULL for an expression. */
+static void kong_put_route(struct kong *k, unsigned i, const struct kong_way *ways, unsigned copy)
+{
+    const struct kong_way *way = ways != NULL ? &ways[copy] : NULL;
     struct rendering *g = k->g;
     struct json *j = &k->j;
     const struct reg_route *r = g->routes[i];
@@ -201,7 +217,9 @@ static void kong_put_route(struct kong *k, unsigned i, const struct kong_way *wa
     b->len = 0;
     json_obj(j);
     route_id(b, g, i);
-    if (copy > 0) {
+    if (way != NULL && g->priorities != NULL) {
+        kong_add_name_suffix(b, g, &k->order[i], i, &ways[0], way);
+    } else if (copy > 0) {
         buf_printf(b, "..%u", copy); /* no other one has two dots */
     }
     kong_put(j, "name", buf_slice(b));
@@ -212,6 +230,9 @@ static void kong_put_route(struct kong *k, unsigned i, const struct kong_way *wa
     }
     json_put_bool(j, "strip_path", false);
     json_put_bool(j, "preserve_host", true);
+    if (g->priorities != NULL) {
+        kong_put_tags(g, j, i);
+    }
     json_key(j, "plugins");
     json_arr(j);
     if (g->denied[i]) {
@@ -231,12 +252,12 @@ static void kong_put_ways(struct kong *k, unsigned i)
         kong_put_route(k, i, NULL, 0);
         return;
     }
-    const unsigned n = kong_ways(k->g, k->order, i, ways);
+    const unsigned n = kong_ways(k->g, &k->order[k->g->priorities != NULL ? i : 0], i, ways);
     if (n == 0) {
         route_lossy(k->g, "hosts");
     }
     for (unsigned copy = 0; copy < n; copy++) {
-        kong_put_route(k, i, &ways[copy], copy);
+        kong_put_route(k, i, ways, copy);
     }
 }
 
@@ -463,8 +484,13 @@ static void kong_render(struct kong *k)
 void route_to_kong(struct rendering *g, struct buf *out)
 {
     struct kong_order order;
-    kong_order_find(g, &order);
-    struct kong k = {.g = g, .j = json_to(out), .order = &order, .strict = kong_strict(g)};
+    struct kong k = {.g = g, .j = json_to(out), .order = &order};
+    if (g->priorities != NULL) {
+        k.order = kong_admin_orders(g);
+    } else {
+        kong_order_find(g, &order);
+    }
+    k.strict = kong_strict(g);
     kong_render(&k);
 }
 
