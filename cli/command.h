@@ -165,6 +165,7 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_routes_release)                \
     X(cli_routes_render)                 \
     X(cli_routes_sync_apisix)            \
+    X(cli_routes_sync_kong)              \
     X(cli_rtt)                           \
     X(cli_services_deregister)           \
     X(cli_services_register)             \

@@ -191,3 +191,22 @@ const struct cli_command cli_routes_sync_apisix = {
     .http = true,
     .run = sync_apisix_run,
 };
+
+static int sync_kong_run(struct cli_call *call)
+{
+    return sync_run(call, &sync_kong);
+}
+
+const struct cli_command cli_routes_sync_kong = {
+    .name = "routes sync kong",
+    .args = "[options]",
+    .synopsis = "Keep Kong with a database up to date",
+    .help =
+        "Writes services, routes, plugins and upstreams to the Admin API of Kong 3 with a "
+        "database. " SYNC_HELP,
+    .example = "rollcall routes sync kong -admin-url=http://127.0.0.1:8001 -auth-by=key-auth",
+    .flags = sync_flags,
+    .values_size = sizeof(struct sync_values),
+    .http = true,
+    .run = sync_kong_run,
+};

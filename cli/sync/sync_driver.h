@@ -57,6 +57,7 @@ struct sync_driver {
 };
 
 extern const struct sync_driver sync_apisix;
+extern const struct sync_driver sync_kong;
 
 /* ---- for drivers (sync_json.c) ---- */
 

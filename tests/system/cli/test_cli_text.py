@@ -32,6 +32,7 @@ NOT_RUN = {
     "operator recover",
     "routes release",
     "routes sync apisix",
+    "routes sync kong",
     "snapshot agent",
     "troubleshoot ports",
 }
