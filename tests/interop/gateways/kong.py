@@ -164,6 +164,11 @@ def send(port, method, path, body, headers):
         connection.close()
 
 
+def parse_settings(commands):
+    """Return the settings of kong.conf that the KONG_ variables in shell commands set."""
+    return {k.lower(): v.strip("'") for k, v in re.findall(r"KONG_(\w+)=('.*?'|\S+)", commands)}
+
+
 class Driver(LuaGateway):
     """Kong in DB-less mode, set up as its page describes."""
 
@@ -171,6 +176,7 @@ class Driver(LuaGateway):
     rendering = "kong-expressions?endpoints=inline&auth_by=key-auth"
     flavor = "expressions"
     node: KongNode | None = None
+    own_services: tuple[dict, ...] = ()  # added to own.json
 
     def version(self) -> str:
         return self.node.admin("GET", "/").json()["version"]
@@ -188,7 +194,8 @@ class Driver(LuaGateway):
                 "kong-expressions": self.rendering.partition("?")[0],
             },
         )
-        self.write("own.json", snippet("kong", "{"))
+        own = json.loads(snippet("kong", '{"_format_version": "3.0", "consumers"'))
+        self.write("own.json", json.dumps({**own, "services": self.own_services}))
         watch = self.render(command)
         self.node.start()
         self.spawn(watch, "watch.log")
@@ -198,7 +205,7 @@ class Driver(LuaGateway):
             snippet("kong", "export KONG_DATABASE=off"),
             {"/etc/kong": self.folder, "expressions": self.flavor},
         )
-        return {k.lower(): v.strip("'") for k, v in re.findall(r"KONG_(\w+)=('.*?'|\S+)", start)}
+        return parse_settings(start)
 
     def check(self, file: str) -> str | None:
         copy = shutil.copy(file, file + ".json")  # Kong rejects other file name extensions
