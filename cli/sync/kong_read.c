@@ -120,6 +120,12 @@ static int read_children(const struct admin_api *api,
     struct child_list list = {api, kind, answer_str(entity, "id"), json_object(), 0};
     (void)snprintf(path, sizeof path, "/%s/%s/%s?", kind->collection, list.parent_id, kind->list);
     int rc = list_entities(api, path, on_child, &list, e);
+    /* Kong 3.9 returns 500 instead of 404 for the targets of a missing upstream. */
+    struct errmsg ignored;
+    if (rc == E_IO && admin_api_call(api, "GET", NULL, NULL, &ignored, "/%s/%s", kind->collection,
+                                     list.parent_id) == E_NOTFOUND) {
+        rc = E_NOTFOUND;
+    }
     rc = rc == 0 ? complete_object(api, kind, entity, list.owned, e) : rc;
     if (rc == 0 &&
         json_object_set_new(entity, "foreign_children", json_integer(list.foreign)) != 0) {

@@ -289,6 +289,19 @@ def test_write_that_a_second_copy_made_first_is_no_error(sync, kong):
     assert len(sync.targets("web")) == 8
 
 
+def test_upstream_that_is_deleted_during_a_scan_is_no_error(sync, kong):
+    def delete_first(_method, path, _body):
+        if "/targets/all" not in path:
+            return None
+        kong.delete("upstreams", path.split("/")[2])
+        return 500, {"message": "An unexpected error occurred"}  # as in Kong 3.9
+
+    sync.publish("web", {"x": "/x"})
+    sync.once()
+    kong.intercept = delete_first
+    assert sync.once() == "Created upstreams/web\n1 created, 0 updated, 0 deleted.\n"
+
+
 def test_invalid_own_file_changes_nothing(sync, kong):
     sync.publish("web", {"x": "/x"})
     for content, message in (
