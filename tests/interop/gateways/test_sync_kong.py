@@ -45,7 +45,7 @@ def running_kong(request, tmp_path_factory):
 def kong(running_kong):
     """The running Kong, without the entities of earlier tests."""
     for kind in ("routes", "services", "upstreams"):
-        for entity in running_kong.entities(f"/{kind}"):
+        for entity in running_kong.entities(f"/{kind}?size=1000"):
             assert running_kong.admin("DELETE", f"/{kind}/{entity['id']}").status == 204
     return running_kong
 
@@ -66,6 +66,12 @@ class TestKong(Scenarios):
 
 
 def test_routing_table(sync, kong, backend, tmp_path):
+    def has_all_routes():
+        """Some steps write thousands of routes, at a rate that depends on the machine."""
+        services = sync.node.get(f"/v1/routes/render/{run.gateway.rendering}")["services"]
+        stored = {route["name"] for route in kong.entities("/routes?size=1000")}
+        return stored == {route["name"] for service in services for route in service["routes"]}
+
     run = test_routing.Run(kong_sync.Client(kong, sync.node), "kong")
     certificate = Pki(sync.node.binary, str(tmp_path / "pki")).server
     with contextlib.ExitStack() as cleanup:
@@ -77,6 +83,7 @@ def test_routing_table(sync, kong, backend, tmp_path):
         test_routing.check_requests(run)
         for step in table.STEPS:
             test_routing.apply_step(sync.node, step, ports)
+            until("the routes of the step", has_all_routes, LARGE_TIMEOUT_S, interval_s=1)
             test_routing.check_change(run, step)
     assert run.request_errors + run.change_errors == []
     assert "Error" not in copy.log() and "Warning" not in copy.log()
@@ -138,6 +145,7 @@ def test_own_service_is_served_without_a_database(server, gateway, backend, tmp_
     assert isinstance(gateway, standalone.Driver)
     node = server()
     register(node, "web", backend("web").port, {"route-a": "/web/*"})
+    gateway.ca_file = "/etc/ssl/certs/ca-certificates.crt"
     gateway.own_services = documented_own_file(backend("billing").port)["services"]
     gateway.start(node, tmp_path / "gateway")
     register(node, "late", backend("late").port, {"route-a": "/late/*"})
@@ -227,6 +235,10 @@ def anonymous_requests(nodes, paths):
 def test_protected_routes_never_leak(sync, kong, backend):
     """Each round creates, changes and deletes a protected route below a wider open route."""
     port, paths = backend("web").port, []
+    for _ in range(300):  # with these plugins, Kong loads a new plugin later than a new route
+        service = sync.call("POST", "/services", {"host": "unused.test"})
+        for name in ("cors", "key-auth", "request-transformer"):
+            sync.call("POST", f"/services/{service['id']}/plugins", {"name": name})
     nodes = [kong, kong.add_node({"nginx_main_worker_processes": 2})]
     sync.start()
     sync.start()
