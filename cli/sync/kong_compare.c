@@ -13,7 +13,7 @@
 enum { ACCEPTED_MAX = 100000 };
 
 /* A schema's fields are a list of objects with one member each. */
-static json_t *find_field(const json_t *fields, const char *name)
+static json_t *kong_find_field(const json_t *fields, const char *name)
 {
     for (size_t i = 0; i < json_array_size(fields); i++) {
         json_t *field = json_object_get(json_array_get(fields, i), name);
@@ -68,8 +68,8 @@ static bool record_matches(const json_t *fields,
 {
     for (void *it = json_object_iter(stored); it != NULL; it = json_object_iter_next(stored, it)) {
         const char *name = json_object_iter_key(it);
-        const json_t *field = find_field(fields, name);
-        field = field != NULL ? field : find_field(base_fields, name);
+        const json_t *field = kong_find_field(fields, name);
+        field = field != NULL ? field : kong_find_field(base_fields, name);
         if (field != NULL && !is_timestamp(name) &&
             !value_matches(field, json_object_get(wanted, name), json_object_iter_value(it))) {
             return false;

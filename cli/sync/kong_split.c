@@ -40,7 +40,10 @@ static bool is_access_plugin(const char *name)
     return true;
 }
 
-static int get_list(const struct split *s, const json_t *parent, const char *name, json_t **list)
+static int kong_get_list(const struct split *s,
+                         const json_t *parent,
+                         const char *name,
+                         json_t **list)
 {
     *list = json_object_get(parent, name);
     if (*list != NULL && !json_is_null(*list) && !json_is_array(*list)) {
@@ -49,7 +52,7 @@ static int get_list(const struct split *s, const json_t *parent, const char *nam
     return 0;
 }
 
-static int check_name(const struct split *s, const char *collection, const json_t *entity)
+static int kong_check_name(const struct split *s, const char *collection, const json_t *entity)
 {
     if (!kong_is_name(answer_str(entity, "name"))) {
         return err_set(s->e, E_INVAL,
@@ -104,15 +107,15 @@ static json_t *labeled_children(const struct split *s,
 }
 
 /* Add the object for the entity @declared and the map @children. */
-static int add_object(struct split *s,
-                      const struct kong_kind *kind,
-                      json_t *declared,
-                      json_t *children)
+static int kong_add_object(struct split *s,
+                           const struct kong_kind *kind,
+                           json_t *declared,
+                           json_t *children)
 {
     char id[KONG_ID_SIZE];
     char key[KONG_KEY_SIZE];
     const char *name = answer_str(declared, "name");
-    if (check_name(s, kind->collection, declared) != 0) {
+    if (kong_check_name(s, kind->collection, declared) != 0) {
         return E_INVAL;
     }
     kong_derive_id(s->api, kind->collection, name, id);
@@ -162,7 +165,7 @@ static json_int_t target_weight(const json_t *target)
 }
 
 /* Add @target to the map @targets. Two spellings of one address become one target. */
-static int add_target(const struct split *s, json_t *targets, json_t *target)
+static int kong_add_target(const struct split *s, json_t *targets, json_t *target)
 {
     char address[TARGET_SIZE];
     const char *declared = answer_str(target, "target");
@@ -183,9 +186,9 @@ static int add_upstream(struct split *s, json_t *upstream)
 {
     json_t *list = NULL;
     json_t *targets = json_object();
-    int rc = get_list(s, upstream, "targets", &list);
+    int rc = kong_get_list(s, upstream, "targets", &list);
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
-        rc = add_target(s, targets, json_array_get(list, i));
+        rc = kong_add_target(s, targets, json_array_get(list, i));
     }
     /* Kong makes the same change. */
     const char *hash_on = answer_str(upstream, "hash_on");
@@ -193,7 +196,7 @@ static int add_upstream(struct split *s, json_t *upstream)
         json_object_set_new(upstream, "algorithm", json_string("consistent-hashing")) != 0) {
         rc = kong_no_memory(s->e);
     }
-    rc = rc == 0 ? add_object(s, &kong_upstreams, upstream, targets) : rc;
+    rc = rc == 0 ? kong_add_object(s, &kong_upstreams, upstream, targets) : rc;
     json_decref(targets);
     return rc;
 }
@@ -210,8 +213,9 @@ static int plugin_sets_init(const struct split *s, const json_t *entity, struct 
 {
     json_t *list = NULL;
     *sets = (struct plugin_sets){json_object(), json_object()};
-    int rc = sets->access != NULL && sets->others != NULL ? get_list(s, entity, "plugins", &list)
-                                                          : kong_no_memory(s->e);
+    int rc = sets->access != NULL && sets->others != NULL
+                 ? kong_get_list(s, entity, "plugins", &list)
+                 : kong_no_memory(s->e);
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         json_t *plugin = json_array_get(list, i);
         const char *name = json_string_value(json_object_get(plugin, "name"));
@@ -273,7 +277,7 @@ static int add_variant(struct split *s,
                     json_object_update(plugins, others) == 0 &&
                     json_object_update(plugins, access) == 0 &&
                     json_object_set(s->declared, id, service) == 0;
-    const int rc = ok ? add_object(s, &kong_services, variant, plugins) : kong_no_memory(s->e);
+    const int rc = ok ? kong_add_object(s, &kong_services, variant, plugins) : kong_no_memory(s->e);
     json_decref(plugins);
     json_decref(variant);
     return rc;
@@ -291,15 +295,15 @@ static bool tag_own_route(json_t *route, const json_t *service, const json_t *ac
            kong_add_tag(route, KONG_SERVICE_TAG, answer_str(service, "name"));
 }
 
-static int add_route(struct split *s,
-                     json_t *service,
-                     const struct plugin_sets *of_service,
-                     json_t *route)
+static int kong_add_route(struct split *s,
+                          json_t *service,
+                          const struct plugin_sets *of_service,
+                          json_t *route)
 {
     char service_id[KONG_ID_SIZE];
     struct plugin_sets own;
     int rc = plugin_sets_init(s, route, &own);
-    rc = rc == 0 ? check_name(s, kong_routes.collection, route) : rc;
+    rc = rc == 0 ? kong_check_name(s, kong_routes.collection, route) : rc;
     if (rc == 0 && !(inherit_plugins(own.access, of_service->access) &&
                      tag_own_route(route, service, own.access))) {
         rc = kong_no_memory(s->e);
@@ -309,7 +313,7 @@ static int add_route(struct split *s,
         json_object_set_new(route, "service", json_pack("{ss}", "id", service_id)) != 0) {
         rc = kong_no_memory(s->e);
     }
-    rc = rc == 0 ? add_object(s, &kong_routes, route, own.others) : rc;
+    rc = rc == 0 ? kong_add_object(s, &kong_routes, route, own.others) : rc;
     plugin_sets_fini(&own);
     return rc;
 }
@@ -343,14 +347,14 @@ static bool expand_url(json_t *service)
     return ok && json_object_del(service, "url") == 0;
 }
 
-static int add_service(struct split *s, json_t *service)
+static int kong_add_service(struct split *s, json_t *service)
 {
     char id[KONG_ID_SIZE];
     json_t *routes = NULL;
     struct plugin_sets own;
     int rc = plugin_sets_init(s, service, &own);
-    rc = rc == 0 ? check_name(s, kong_services.collection, service) : rc;
-    rc = rc == 0 ? get_list(s, service, "routes", &routes) : rc;
+    rc = rc == 0 ? kong_check_name(s, kong_services.collection, service) : rc;
+    rc = rc == 0 ? kong_get_list(s, service, "routes", &routes) : rc;
     const char *name = answer_str(service, "name");
     if (rc == 0 && json_object_get(s->declared, name) != NULL) {
         rc = defined_twice(s, kong_services.collection, name);
@@ -362,7 +366,7 @@ static int add_service(struct split *s, json_t *service)
         rc = add_variant(s, service, own.access, own.others, id);
     }
     for (size_t i = 0; rc == 0 && i < json_array_size(routes); i++) {
-        rc = add_route(s, service, &own, json_array_get(routes, i));
+        rc = kong_add_route(s, service, &own, json_array_get(routes, i));
     }
     plugin_sets_fini(&own);
     return rc;
@@ -381,10 +385,10 @@ static int add_collection(struct split *s, json_t *config, const char *name)
             "upstreams; nest \"%.64s\" or create them through the Admin API",
             name);
     }
-    int rc = get_list(s, config, name, &list);
+    int rc = kong_get_list(s, config, name, &list);
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         json_t *entity = json_array_get(list, i);
-        rc = services ? add_service(s, entity) : add_upstream(s, entity);
+        rc = services ? kong_add_service(s, entity) : add_upstream(s, entity);
     }
     return rc;
 }

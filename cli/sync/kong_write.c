@@ -73,11 +73,11 @@ static int check_upstream(const struct admin_api *api, const char *host, struct 
 }
 
 /* Write a service, and set *@result to its new stored form or NULL. The caller releases it. */
-static int write_service(const struct admin_api *api,
-                         json_t *wanted,
-                         json_t *stored,
-                         json_t **result,
-                         struct errmsg *e)
+static int kong_write_service(const struct admin_api *api,
+                              json_t *wanted,
+                              json_t *stored,
+                              json_t **result,
+                              struct errmsg *e)
 {
     const char *host = answer_str(wanted, "host");
     int rc = strcmp(host, answer_str(stored, "host")) != 0 ? check_upstream(api, host, e) : 0;
@@ -101,7 +101,7 @@ static int prepare_service(const struct admin_api *api, json_t *wanted, struct e
     }
     if (rc == 0 && !kong_children_match(api, wanted, stored)) {
         json_t *before = stored;
-        rc = write_service(api, wanted, before, &stored, e);
+        rc = kong_write_service(api, wanted, before, &stored, e);
         json_decref(before);
         if (rc == 0 && !kong_children_match(api, wanted, stored)) {
             rc = err_set(e, E_NOTFOUND, "its plugins changed during the update");
@@ -201,7 +201,10 @@ static int validate_plugins(const struct admin_api *api, const json_t *wanted, s
 
 /* Write the entity of a route once its service is ready. A service without plugins only has to
  * exist, which Kong checks. */
-static int put_route(const struct admin_api *api, json_t *wanted, json_t *stored, struct errmsg *e)
+static int kong_put_route(const struct admin_api *api,
+                          json_t *wanted,
+                          json_t *stored,
+                          struct errmsg *e)
 {
     const json_t *reference = json_object_get(wanted, "service");
     json_t *service = kong_find_wanted(api, answer_str(reference, "id"));
@@ -216,13 +219,13 @@ static int put_route(const struct admin_api *api, json_t *wanted, json_t *stored
     return rc == 0 ? kong_put_entity(api, "routes", wanted, stored, e) : rc;
 }
 
-static int write_route(const struct admin_api *api,
-                       json_t *wanted,
-                       json_t *stored,
-                       struct errmsg *e)
+static int kong_write_route(const struct admin_api *api,
+                            json_t *wanted,
+                            json_t *stored,
+                            struct errmsg *e)
 {
     int rc = kong_children_match(api, wanted, stored) ? 0 : validate_plugins(api, wanted, e);
-    rc = rc == 0 ? put_route(api, wanted, stored, e) : rc;
+    rc = rc == 0 ? kong_put_route(api, wanted, stored, e) : rc;
     if (rc == 0) {
         return kong_put_children(api, wanted, stored, e);
     }
@@ -244,10 +247,10 @@ int kong_write(const struct admin_api *api, json_t *wanted, json_t *stored, stru
         return write_upstream(api, wanted, stored, e);
     }
     if (kind == &kong_routes) {
-        return write_route(api, wanted, stored, e);
+        return kong_write_route(api, wanted, stored, e);
     }
     json_t *result = NULL;
-    const int rc = write_service(api, wanted, stored, &result, e);
+    const int rc = kong_write_service(api, wanted, stored, &result, e);
     json_decref(result);
     return rc;
 }
