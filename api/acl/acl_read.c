@@ -365,6 +365,9 @@ void acl_template_preview(struct api_req *r)
     static const struct decode_field fields[] = {DECODE_FIELD("Name", STR, struct preview, name)};
     static const struct decode_object object = {
         "ACLTemplatedPolicyVariables", sizeof(struct preview), fields, 1, false, false};
+    if (!api_allowed(r, ACL_ACL, slice_of(NULL, 0), ACL_READ)) { /* a POST that changes nothing */
+        return;
+    }
     struct preview in = {{NULL, 0}};
     const struct acl_template *t = template_of(r);
     if (t == NULL || (r->body.len > 0 && !handler_decode(r, &object, &in))) {

@@ -88,6 +88,42 @@ static bool take_expiry(struct api_req *r, const struct acl_body *b, int64_t *ex
 
 /* ---- making and changing ---- */
 
+/* Returns true if @token has an identity for @service that lists datacenters. */
+static bool lists_datacenters(const struct reg_acl *token, struct slice service)
+{
+    struct rd it = reg_list_iter(token->services);
+    struct slice name;
+    struct slice datacenters;
+    while (reg_list_next(&it, &name) && reg_list_next(&it, &datacenters)) {
+        if (datacenters.len > 0 && slice_eq(name, service)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Rejects datacenters in a service identity of the local token @token. Earlier releases accepted
+ * them, so an identity that has them in @stored (NULL for a new token) can still be sent back.
+ * Returns false after replying. */
+static bool check_local_identities(struct api_req *r,
+                                   const struct reg_acl *token,
+                                   const struct reg_acl *stored)
+{
+    struct rd it = reg_list_iter(token->services);
+    struct slice name;
+    struct slice datacenters;
+    while (reg_list_next(&it, &name) && reg_list_next(&it, &datacenters)) {
+        if (datacenters.len > 0 && (stored == NULL || !lists_datacenters(stored, name))) {
+            api_reply_error(
+                r, 500,
+                "Service identity \"%.*s\" cannot specify a list of datacenters on a local token",
+                SLICE_ARGS(name));
+            return false;
+        }
+    }
+    return true;
+}
+
 static void create(struct api_req *r, const struct acl_body *b)
 {
     struct reg_acl a = {
@@ -98,7 +134,8 @@ static void create(struct api_req *r, const struct acl_body *b)
         api_reply_error(r, 500, "Invalid Token: AccessorID - not a valid UUID");
     } else if (b->secret.len > 0 && !uuid_valid(b->secret)) {
         api_reply_error(r, 500, "Invalid Token: SecretID - not a valid UUID");
-    } else if (take_expiry(r, b, &a.expires_ns) && acl_take_links(r, b, "token", &a)) {
+    } else if (take_expiry(r, b, &a.expires_ns) && acl_take_links(r, b, "token", &a) &&
+               (!a.local || check_local_identities(r, &a, NULL))) {
         acl_make_token(r, REG_ACL_CREATE, 0, &a, b->secret);
     }
 }
@@ -152,7 +189,8 @@ static void update(struct api_req *r)
     } else if (!same_expiry(b, &was)) {
         api_reply_error(r, 500, "Cannot change expiration time of %.*s", (int)r->tail.len,
                         r->tail.p);
-    } else if (acl_take_links(r, b, "token", &a)) {
+    } else if (acl_take_links(r, b, "token", &a) &&
+               (!was.local || check_local_identities(r, &a, &was))) {
         struct buf *opened = api_buf(r);
         const bool told = b->secret.len > 0 && !slice_eq(b->secret, ACL_HIDDEN);
         const struct slice secret = told                               ? b->secret

@@ -113,17 +113,31 @@ static bool parse_limit(struct slice s, int64_t *out)
     return s.len > from;
 }
 
-/* NULL if the caller may read, or write, @q: by its name; one without a name is for managers.
- * @stored: the name is not of the request. */
+static bool query_has_name(const struct reg_prepared *q)
+{
+    return q->name.len > 0 || q->template_type.len > 0;
+}
+
+/* Returns NULL if the caller may read or write @q. As in Consul, an unnamed query needs no
+ * permission: its ID protects it. A token with acl:write can read every query. @stored is true if
+ * the name is not part of the request. */
 static const char *query_denial(struct api_req *r,
                                 const struct reg_prepared *q,
                                 enum acl_access need,
                                 bool stored)
 {
-    bool named = q->name.len > 0 || q->template_type.len > 0;
-    return !named   ? api_denial(r, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)
-           : stored ? api_denial_stored(r, ACL_QUERY, q->name, need)
-                    : api_denial(r, ACL_QUERY, q->name, need);
+    if (!query_has_name(q) || (need == ACL_READ && reg_prepared_shows(r->acl, q))) {
+        return NULL;
+    }
+    return stored ? api_denial_stored(r, ACL_QUERY, q->name, need)
+                  : api_denial(r, ACL_QUERY, q->name, need);
+}
+
+/* Returns NULL if the caller may explain @q, which needs the same permission as listing it. */
+static const char *explain_denial(struct api_req *r, const struct reg_prepared *q)
+{
+    return query_has_name(q) ? query_denial(r, q, ACL_READ, true)
+                             : api_denial(r, ACL_ACL, slice_of(NULL, 0), ACL_WRITE);
 }
 
 /* What execute and explain have found out. */
@@ -172,7 +186,7 @@ static void find_run(struct api_req *r, struct api_resource *res, struct slice i
         return;
     }
     int rc = reg_prepared_begin(&run, r->reader, id, &e);
-    const char *denied = rc == 0 && explain ? query_denial(r, &run.q, ACL_READ, true) : NULL;
+    const char *denied = rc == 0 && explain ? explain_denial(r, &run.q) : NULL;
     reg_prepared_end(&run);
     if (!api_find_allowed(res, denied)) {
         return;
@@ -476,6 +490,26 @@ static bool take_token(struct api_req *r, struct reg_prepared *q)
     return true;
 }
 
+/* Rejects a new unnamed query whose session does not exist, with the error of the state machine.
+ * Such a request needs no permission, so it must not reach the log. Returns false after replying. */
+static bool check_session(struct api_req *r, const struct reg_prepared *q)
+{
+    if (r->acl == NULL || query_has_name(q)) {
+        return true;
+    }
+    struct reg_session session;
+    reg_read_begin(r->reader);
+    const struct acl *filter = reg_read_as(r->reader, NULL); /* session:read is not required */
+    const bool found = reg_session_find(r->reader, q->session, &session);
+    (void)reg_read_as(r->reader, filter);
+    reg_read_end(r->reader);
+    if (!found) {
+        api_reply_error(r, 500, "raft apply failed: invalid session \"%.*s\"",
+                        SLICE_ARGS(q->session));
+    }
+    return found;
+}
+
 static void on_created(struct api_req *r, int status, const struct reg_result *result)
 {
     if (status != 0 || result->status != 0) {
@@ -516,7 +550,7 @@ static void create(struct api_req *r)
     uuid_make(uuid);
     op.q.id = slice_of(uuid, UUID_LEN);
     r->user = uuid;
-    if (take_token(r, &op.q)) {
+    if (check_session(r, &op.q) && take_token(r, &op.q)) {
         propose(r, &op, on_created);
     }
 }

@@ -150,7 +150,11 @@ const char *api_denial_any(struct api_req *r, enum acl_resource resource)
 void authorize_tell_missing(struct api_req *r, struct answer *a)
 {
     for (unsigned i = ACL_NAMED; r->acl != NULL && i < ACL_RESOURCES; i++) {
-        if ((r->endpoint->lists & API_OF(i)) != 0 && reads_none(r, i)) {
+        if ((r->endpoint->lists & API_OF(i)) == 0 || !reads_none(r, i)) {
+            continue;
+        }
+        /* acl:write shows every prepared query, without a query rule. */
+        if (i != ACL_QUERY || !acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
             buf_printf(&a->head, "X-Acl-Missing-Rule: %s \"\" { policy = \"read\" }\r\n",
                        prefix_kind(r, i));
         }

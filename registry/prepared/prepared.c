@@ -153,8 +153,8 @@ bool reg_prepared_find_template(struct reg_reader *rd, struct slice name, struct
 bool reg_prepared_shows(const struct acl *as, const struct reg_prepared *q)
 {
     bool named = q->name.len > 0 || q->template_type.len > 0;
-    return named ? acl_may(as, ACL_QUERY, q->name, ACL_READ)
-                 : acl_may(as, ACL_ACL, none, ACL_WRITE);
+    return (named && acl_may(as, ACL_QUERY, q->name, ACL_READ)) ||
+           acl_may(as, ACL_ACL, none, ACL_WRITE);
 }
 
 void reg_prepareds(struct reg_reader *rd, struct reg_iter *it)

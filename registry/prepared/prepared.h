@@ -56,7 +56,8 @@ bool reg_prepared_find(struct reg_reader *rd, struct slice id, struct reg_prepar
 bool reg_prepared_find_name(struct reg_reader *rd, struct slice name, struct reg_prepared *out);
 /* The template with the longest name that @name begins with. */
 bool reg_prepared_find_template(struct reg_reader *rd, struct slice name, struct reg_prepared *out);
-/* May somebody with the rights @as (NULL: all) see @q? One without a name only managers may. */
+/* Returns true if a list shows @q to a token with the permissions @as (NULL: all). acl:write shows
+ * every query, and is the only permission that shows an unnamed one. */
 bool reg_prepared_shows(const struct acl *as, const struct reg_prepared *q);
 /* All queries, by id. */
 void reg_prepareds(struct reg_reader *rd, struct reg_iter *it);
