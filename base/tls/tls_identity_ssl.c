@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "base/hash.h"
+#include "base/tls/pem_hint.h"
 
 enum { CA_FILES_MAX = 1024, CIPHERS_SIZE = 2048 };
 
@@ -88,7 +89,7 @@ static uint64_t look(const struct tls_settings *s)
 /* ---- contexts ---- */
 
 /* Why OpenSSL could not read @path. */
-static int file_error(struct errmsg *e, const char *path)
+static int file_error(struct errmsg *e, const char *path, enum pem_content expected)
 {
     unsigned long code = ERR_peek_error();
     if (ERR_SYSTEM_ERROR(code)) {
@@ -96,7 +97,8 @@ static int file_error(struct errmsg *e, const char *path)
         return err_set(e, err_from_errno(sys), "%s: %s", path, strerror(sys));
     }
     const char *why = ERR_reason_error_string(code);
-    return err_set(e, E_INVAL, "%s: %s", path, why != NULL ? why : "not a PEM file");
+    return err_set(e, E_INVAL, "%s: %s%s", path, why != NULL ? why : "not a PEM file",
+                   pem_hint(path, expected));
 }
 
 static int add_authorities(SSL_CTX *ctx, const char *path, struct errmsg *e)
@@ -104,7 +106,7 @@ static int add_authorities(SSL_CTX *ctx, const char *path, struct errmsg *e)
     STACK_OF(X509_NAME) *names = SSL_CTX_get_client_CA_list(ctx);
     ERR_clear_error();
     if (SSL_CTX_load_verify_file(ctx, path) != 1) {
-        return file_error(e, path);
+        return file_error(e, path, PEM_CONTENT_CERTIFICATE);
     }
     /* Whom a client may name when it is asked for a certificate. */
     if (names == NULL) {
@@ -112,7 +114,7 @@ static int add_authorities(SSL_CTX *ctx, const char *path, struct errmsg *e)
         SSL_CTX_set_client_CA_list(ctx, names);
     }
     if (names == NULL || SSL_add_file_cert_subjects_to_stack(names, path) != 1) {
-        return file_error(e, path);
+        return file_error(e, path, PEM_CONTENT_CERTIFICATE);
     }
     return 0;
 }
@@ -162,7 +164,7 @@ static int key_error(struct errmsg *e, const struct tls_settings *s)
             return err_set(e, E_INVAL, "%s: password-protected keys are not supported",
                            s->key_file);
         default:
-            return file_error(e, s->key_file);
+            return file_error(e, s->key_file, PEM_CONTENT_KEY);
     }
 }
 
@@ -171,7 +173,7 @@ static int load_own(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e
     SSL_CTX_set_default_passwd_cb(ctx, refuse_password);
     ERR_clear_error();
     if (SSL_CTX_use_certificate_chain_file(ctx, s->cert_file) != 1) {
-        return file_error(e, s->cert_file);
+        return file_error(e, s->cert_file, PEM_CONTENT_CERTIFICATE);
     }
     ERR_clear_error();
     return SSL_CTX_use_PrivateKey_file(ctx, s->key_file, SSL_FILETYPE_PEM) == 1 ? 0

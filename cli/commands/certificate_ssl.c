@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "base/tls/pem_hint.h"
 
 enum { SERIAL_BYTES = 16, CLOCKS_DIFFER_S = 60 };
 
@@ -23,6 +24,13 @@ static int ssl_error(struct errmsg *e, const char *doing)
 {
     const char *why = ERR_reason_error_string(ERR_peek_error());
     return err_set(e, E_INVAL, "%s: %s", doing, why != NULL ? why : "refused");
+}
+
+static int pem_error(struct errmsg *e, const char *path, enum pem_content expected)
+{
+    const char *why = ERR_reason_error_string(ERR_peek_error());
+    return err_set(e, E_INVAL, "%s: %s%s", path, why != NULL ? why : "not a PEM file",
+                   pem_hint(path, expected));
 }
 
 static FILE *open_pem(const char *path, struct errmsg *e)
@@ -43,7 +51,7 @@ static int signer_load(struct signer *s, const struct certificate_spec *spec, st
     s->cert = PEM_read_X509(f, NULL, NULL, NULL);
     (void)fclose(f); /* only read from */
     if (s->cert == NULL) {
-        return ssl_error(e, spec->signer_cert);
+        return pem_error(e, spec->signer_cert, PEM_CONTENT_CERTIFICATE);
     }
     f = open_pem(spec->signer_key, e);
     if (f == NULL) {
@@ -52,7 +60,7 @@ static int signer_load(struct signer *s, const struct certificate_spec *spec, st
     s->key = PEM_read_PrivateKey(f, NULL, NULL, NULL);
     (void)fclose(f); /* only read from */
     if (s->key == NULL) {
-        return ssl_error(e, spec->signer_key);
+        return pem_error(e, spec->signer_key, PEM_CONTENT_KEY);
     }
     return X509_check_private_key(s->cert, s->key) == 1
                ? 0

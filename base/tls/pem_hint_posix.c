@@ -1,0 +1,94 @@
+/* Looks at the first bytes for the encoding, then at the text around each BEGIN marker. */
+#include "base/tls/pem_hint.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/slice.h"
+
+enum { INSPECTED_SIZE_MAX = 1024 * 1024 };
+
+#define BEGIN "-----BEGIN "
+
+static bool contains(struct slice text, const char *part)
+{
+    return memmem(text.p, text.len, part, strlen(part)) != NULL;
+}
+
+static const char *encoding_hint(struct slice text)
+{
+    if (text.len == 0) {
+        return "; the file is empty";
+    }
+    if (contains(text, BEGIN)) {
+        return "";
+    }
+    /* DER starts with the tag of a SEQUENCE, followed by a length or by the tag of a version. */
+    if (text.len > 2 && text.p[0] == 0x30 && ((text.p[1] & 0x80) != 0 || text.p[2] == 0x02)) {
+        return "; the file is binary (DER or PKCS #12): convert it to PEM with openssl";
+    }
+    if (slice_starts(text, SLICE_LIT("\xff\xfe")) || slice_starts(text, SLICE_LIT("\xfe\xff")) ||
+        (text.len > 1 && (text.p[0] == '\0') != (text.p[1] == '\0'))) {
+        return "; the file is in UTF-16: save it as ASCII or UTF-8";
+    }
+    if (slice_starts(text, SLICE_LIT("LS0tLS1CRUdJTi"))) {
+        return "; the whole file is encoded in base64: decode it with base64 -d";
+    }
+    return "; the file has no -----BEGIN line: use a file in PEM format";
+}
+
+static const char *layout_hint(struct slice text)
+{
+    if (contains(text, "-----" BEGIN)) {
+        return "; two PEM blocks are joined on one line: add a newline before -----BEGIN";
+    }
+    if (contains(text, " " BEGIN) || contains(text, "\t" BEGIN)) {
+        return "; a PEM block is indented: remove the white space at the start of its lines";
+    }
+    if (contains(text, "-----\\n")) {
+        return "; the file contains \\n in place of line breaks: replace each with a newline";
+    }
+    if (contains(text, "-----\r") && !contains(text, "\r\n")) {
+        return "; the lines end with CR alone: save the file with LF or CRLF line endings";
+    }
+    if (!contains(text, "-----END ")) {
+        return "; the file has no -----END line: it may be truncated";
+    }
+    return "";
+}
+
+static const char *content_hint(struct slice text, enum pem_content expected)
+{
+    const bool has_key = contains(text, "PRIVATE KEY-----");
+    const bool has_certificate = contains(text, "CERTIFICATE-----");
+    if (expected == PEM_CONTENT_KEY && !has_key && has_certificate) {
+        return "; the file contains a certificate, but no private key";
+    }
+    if (expected == PEM_CONTENT_CERTIFICATE && !has_certificate && has_key) {
+        return "; the file contains a private key, but no certificate";
+    }
+    return "";
+}
+
+const char *pem_hint(const char *path, enum pem_content expected)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a pipe must not block */
+    if (fd < 0) {
+        return "";
+    }
+    char *bytes = malloc(INSPECTED_SIZE_MAX);
+    const ssize_t size = bytes == NULL ? -1 : pread(fd, bytes, INSPECTED_SIZE_MAX, 0);
+    (void)close(fd); /* nothing was written */
+    const char *hint = "";
+    if (size >= 0) {
+        const struct slice text = slice_of(bytes, (size_t)size);
+        hint = encoding_hint(text);
+        hint = hint[0] == '\0' ? layout_hint(text) : hint;
+        hint = hint[0] == '\0' ? content_hint(text, expected) : hint;
+        explicit_bzero(bytes, (size_t)size); /* it may hold a private key */
+    }
+    free(bytes);
+    return hint;
+}
