@@ -13,6 +13,7 @@
 #include "agent/reconciler/raft_id.h"
 #include "base/log/log.h"
 #include "base/text/json_member.h"
+#include "base/text/text_file.h"
 #include "raft/log/file.h"
 
 enum { FILE_MAX = 64 * 1024 };
@@ -87,6 +88,7 @@ static int add_object(struct recovery_set *out, json_t *item, struct errmsg *e)
     const char *id = json_string_value(json_member(item, "id"));
     const char *at = json_string_value(json_member(item, "address"));
     json_t *non_voter = json_member(item, "non_voter");
+    non_voter = json_is_null(non_voter) ? NULL : non_voter;
     uint64_t raft_id = id == NULL ? 0 : raft_id_of(slice_str(id));
     if (raft_id == 0 || at == NULL || (non_voter != NULL && !json_is_boolean(non_voter))) {
         return err_set(e, E_INVAL,
@@ -106,11 +108,20 @@ int recovery_parse_json(struct recovery_set *out,
 {
     json_error_t why;
     *out = (struct recovery_set){.n = 0};
-    json_t *root = json_loadb(text, len, JSON_REJECT_DUPLICATES, &why);
+    struct buf decoded = BUF_INIT;
+    buf_add(&decoded, text, len);
+    int rc = text_file_decode(&decoded, e);
+    json_t *root = rc == 0 ? json_loadb(decoded.len == 0 ? "" : decoded.p, decoded.len,
+                                        JSON_REJECT_DUPLICATES, &why)
+                           : NULL;
+    buf_fini(&decoded);
+    if (rc != 0) {
+        return rc;
+    }
     if (root == NULL) {
         return err_set(e, E_INVAL, "line %d: %s", why.line, why.text);
     }
-    int rc = json_is_array(root) ? 0 : err_set(e, E_INVAL, "expected a list of servers");
+    rc = json_is_array(root) ? 0 : err_set(e, E_INVAL, "expected a list of servers");
     for (size_t i = 0; rc == 0 && i < json_array_size(root); i++) {
         json_t *item = json_array_get(root, i);
         const char *string = json_string_value(item);

@@ -12,6 +12,7 @@
 #include "base/text/flags.h"
 #include "base/text/hcl.h"
 #include "base/text/suggest.h"
+#include "base/text/text_file.h"
 
 enum { PATH_MAX_LEN = 192, DEPTH_MAX = 16 };
 
@@ -160,22 +161,52 @@ static const char *json_remedy(const char *why)
     return strstr(why, "near '\'") != NULL ? "; JSON strings need \"double quotes\"" : "";
 }
 
+static int load_json(struct config *c, struct slice text, const char *origin, struct errmsg *e)
+{
+    json_error_t why;
+    json_t *root = json_loadb(text.p, text.len, JSON_DECODE_ANY, &why);
+    if (root == NULL) {
+        return err_set(e, E_INVAL, "%s: line %d, column %d: %s%s", origin, why.line, why.column,
+                       why.text, json_remedy(why.text));
+    }
+    return place_root(c, root, origin, text, e);
+}
+
+/* Loads JSON with bytes that are not UTF-8, the first of them on @line. Consul replaces each with
+ * U+FFFD. That changes a value, so the operator gets a warning. */
+static int load_invalid_json(struct config *c,
+                             struct slice text,
+                             unsigned line,
+                             const char *origin,
+                             struct errmsg *e)
+{
+    char warning[512];
+    (void)snprintf(warning, sizeof warning,
+                   "%.300s: line %u is not valid UTF-8, and the invalid bytes were replaced with "
+                   "U+FFFD; save the file as UTF-8",
+                   origin, line); /* it fits */
+    (void)config_list_add(c, &c->warnings, warning); /* dropped if the list is full */
+    struct buf valid = BUF_INIT;
+    text_file_replace_invalid(&valid, text);
+    const int rc = buf_ok(&valid) ? load_json(c, buf_slice(&valid), origin, e)
+                                  : err_set(e, E_NOMEM, "%s: %s", origin, err_text(E_NOMEM));
+    text_file_wipe(&valid);
+    return rc;
+}
+
 int config_load_text(struct config *c,
                      const char *text,
                      size_t len,
                      const char *origin,
                      struct errmsg *e)
 {
-    json_error_t why;
-    if (config_is_blank(slice_of(text, len))) {
+    const struct slice json = slice_of(text, len);
+    if (config_is_blank(json)) {
         return 0; /* a file that a program made and had nothing to write into */
     }
-    json_t *root = json_loadb(text, len, JSON_DECODE_ANY, &why);
-    if (root == NULL) {
-        return err_set(e, E_INVAL, "%s: line %d, column %d: %s%s", origin, why.line, why.column,
-                       why.text, json_remedy(why.text));
-    }
-    return place_root(c, root, origin, slice_of(text, len), e);
+    const unsigned invalid_line = text_file_invalid_line(json);
+    return invalid_line == 0 ? load_json(c, json, origin, e)
+                             : load_invalid_json(c, json, invalid_line, origin, e);
 }
 
 int config_load_hcl(struct config *c, struct slice text, const char *origin, struct errmsg *e)
@@ -188,7 +219,7 @@ int config_load_hcl(struct config *c, struct slice text, const char *origin, str
     if (at < text.len && text.p[at] == '{') { /* HCL takes JSON too, and tells it by its brace */
         return config_load_text(c, text.p, text.len, origin, e);
     }
-    int rc = hcl_parse(text, origin, &root, e);
+    int rc = hcl_parse_file(text, origin, &root, e);
     return rc == 0 ? place_root(c, root, origin, text, e) : rc;
 }
 

@@ -180,6 +180,9 @@ static int read_map(const struct place *p, const char *path, json_t *v, struct c
     }
     json_object_foreach(v, key, item)
     {
+        if (json_is_null(item)) {
+            continue;
+        }
         if (!json_is_string(item)) {
             return place_wrong_type(p, path, "an object of strings", item);
         }
@@ -207,6 +210,9 @@ static int read_ttls(const struct place *p, const char *path, json_t *v, struct 
     }
     json_object_foreach(v, key, item)
     {
+        if (json_is_null(item)) {
+            continue;
+        }
         int64_t ns = 0;
         int rc = read_duration(p, path, item, &ns);
         rc = rc == 0 ? place_count(p, path, config_ttl_set(p->c, to, key, ns)) : rc;

@@ -250,6 +250,9 @@ static json_t *address_value(const struct place *p, const char *path, json_t *v)
         char inner[DEFINITION_PATH];
         within(inner, path, key);
         item = config_single(item);
+        if (json_is_null(item)) {
+            continue;
+        }
         json_t *value =
             definition_same_name(key, "port") ? whole_value(p, inner, item) : json_incref(item);
         if (value == NULL || json_object_set_new(out, key, value) != 0) {
@@ -284,6 +287,9 @@ static json_t *map_value(const struct place *p, const char *path, json_t *v, enu
         }
         json_object_foreach(part, key, item)
         {
+            if (json_is_null(item)) {
+                continue;
+            }
             char inner[DEFINITION_PATH];
             within(inner, path, key);
             json_t *value = item_value(p, inner, item, kind);

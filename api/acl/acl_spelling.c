@@ -55,12 +55,29 @@ static size_t token_end(struct slice s, size_t at)
     return i < s.len ? i + 1 : s.len;
 }
 
+/* Returns true if @at is a comma between a value and the end of its object or list. @before is the
+ * last character before it that is not white space. */
+static bool is_trailing_comma(struct slice s, size_t at, char before)
+{
+    if (s.p[at] != ',' || memchr("{[,:", before, 4) != NULL) {
+        return false;
+    }
+    const size_t next = skip_blanks(s, at + 1);
+    return next < s.len && (s.p[next] == '}' || s.p[next] == ']');
+}
+
 void acl_spell_rules(struct buf *out, struct slice rules)
 {
     static const char *const keys[] = {"policy", "intentions"};
     static const char *const values[] = {"read", "list", "write", "deny"};
     char before = ' '; /* the last that was no blank */
+    const size_t first = skip_blanks(rules, 0);
+    const bool json = first < rules.len && rules.p[first] == '{';
     for (size_t i = 0; i < rules.len;) {
+        if (json && is_trailing_comma(rules, i, before)) {
+            i++;
+            continue;
+        }
         const size_t end = token_end(rules, i);
         if (end == i) {
             before = skip_blanks(rules, i) == i ? rules.p[i] : before;

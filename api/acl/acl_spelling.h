@@ -5,7 +5,8 @@
 #include "base/buf.h"
 
 /* Append @rules to @out with the words policy and intentions, and what stands behind an equals sign
- * or a colon, in lower case where they are READ, Write and the like. Names keep their letters. */
+ * or a colon, in lower case where they are READ, Write and the like. Names keep their letters.
+ * Trailing commas in JSON, which Consul accepts, are removed. */
 void acl_spell_rules(struct buf *out, struct slice rules);
 
 #endif

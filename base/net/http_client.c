@@ -13,6 +13,7 @@
 #include "base/encoding.h"
 #include "base/escape.h"
 #include "base/net/http_socket.h"
+#include "base/text/text_file.h"
 
 enum { PROGRESS_S = 120, TOKEN_MAX = 4096, PIECE_SIZE = 256 * 1024 };
 
@@ -126,10 +127,24 @@ static int read_token(struct http_client *c, const char *path, struct errmsg *e)
     }
     size_t n = fread(text, 1, sizeof text - 1, f);
     (void)fclose(f); /* only read from */
-    text[n] = '\0';
-    const char *start = text + strspn(text, " \t\r\n");
+    struct buf decoded = BUF_INIT;
+    buf_add(&decoded, text, n);
+    explicit_bzero(text, n);
+    const int rc = text_file_decode(&decoded, e);
+    if (rc != 0) {
+        text_file_wipe(&decoded);
+        err_prefix(e, "Error loading token file '%s'", path);
+        return rc;
+    }
+    buf_add_char(&decoded, '\0');
+    if (!buf_ok(&decoded)) {
+        text_file_wipe(&decoded);
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    const char *start = decoded.p + strspn(decoded.p, " \t\r\n");
     n = strcspn(start, " \t\r\n");
     c->token = n == 0 ? NULL : strndup(start, n);
+    text_file_wipe(&decoded);
     return n > 0 && c->token == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
 }
 

@@ -16,14 +16,24 @@
 #include <strings.h>
 
 #include "base/buf.h"
+#include "base/text/text_file.h"
 
 enum { NUMBER_MAX = 64, KEYS_MAX = 8 };
 
-static void skip_line(struct hcl *h)
+/* Skips a comment up to the next LF. Text after a single CR looks like a line of its own in some
+ * editors but is part of the comment, so strict parsing rejects it. */
+static int skip_line(struct hcl *h)
 {
-    while (h->p < h->end && *h->p != '\n') {
-        h->p++;
+    bool after_cr = false;
+    for (; h->p < h->end && *h->p != '\n'; h->p++) {
+        if (h->strict && after_cr && !isspace((unsigned char)*h->p)) {
+            return hcl_bad(h,
+                           "a comment ends with CR alone, so the text after it would be ignored; "
+                           "use LF or CRLF line endings");
+        }
+        after_cr = after_cr || *h->p == '\r';
     }
+    return 0;
 }
 
 /* White space and comments. */
@@ -34,7 +44,10 @@ static int hcl_skip(struct hcl *h)
             h->line += *h->p == '\n';
             h->p++;
         } else if (*h->p == '#' || hcl_at_text(h, "//")) {
-            skip_line(h);
+            const int rc = skip_line(h);
+            if (rc != 0) {
+                return rc;
+            }
         } else if (hcl_at_text(h, "/*")) {
             unsigned began = h->line;
             h->p += 2;
@@ -471,6 +484,17 @@ static int parse(struct slice text,
 int hcl_parse(struct slice text, const char *origin, json_t **root, struct errmsg *e)
 {
     return parse(text, origin, false, root, e);
+}
+
+int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct errmsg *e)
+{
+    struct buf unified = BUF_INIT;
+    text_file_unify_newlines(&unified, text);
+    *root = NULL;
+    const int rc = buf_ok(&unified) ? hcl_parse(buf_slice(&unified), origin, root, e)
+                                    : err_set(e, E_NOMEM, "%s: %s", origin, err_text(E_NOMEM));
+    text_file_wipe(&unified);
+    return rc;
 }
 
 int hcl_parse_strict(struct slice text, const char *origin, json_t **root, struct errmsg *e)

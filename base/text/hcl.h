@@ -23,7 +23,11 @@ enum {
 /* Parse @text into *@root, an object that the caller releases with json_decref(). @origin names the
  * text in messages. E_INVAL: @e names origin, line and what was expected; E_NOMEM. */
 int hcl_parse(struct slice text, const char *origin, json_t **root, struct errmsg *e);
-/* The same, but E_INVAL also when a key is given a value twice in one object. */
+/* Like hcl_parse(), but CRLF and a single CR are read as LF, also in heredocs. Stored ACL rules
+ * must not be parsed this way: all server versions have to agree on where a comment ends. */
+int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct errmsg *e);
+/* Like hcl_parse(), but E_INVAL also when a key is given a value twice in one object, or when text
+ * follows a single CR in a line comment. */
 int hcl_parse_strict(struct slice text, const char *origin, json_t **root, struct errmsg *e);
 
 /* The line, from 1, on which the member with the dotted @path (any case) stands first in @text,

@@ -168,7 +168,7 @@ static int add_template_file(json_t *o, const char *key, const char *path)
     text_to_utf8(&text);
     if (rc == 0) {
         root = json_loadb(text.len == 0 ? "" : text.p, text.len, 0, NULL);
-        rc = root == NULL ? hcl_parse(buf_slice(&text), path, &root, &e) : 0;
+        rc = root == NULL ? hcl_parse_file(buf_slice(&text), path, &root, &e) : 0;
     }
     buf_fini(&text);
     if (rc != 0) {

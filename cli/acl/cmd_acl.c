@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text.h"
+#include "base/text/text_file.h"
 #include "cli/acl/acl.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -22,7 +22,12 @@ char *acl_text(const char *value)
     struct buf text = BUF_INIT;
     struct errmsg e = {""};
     int rc = input_argument(value, &text, &e);
-    text_to_utf8(&text);
+    rc = rc == 0 ? text_file_decode(&text, &e) : rc;
+    const unsigned invalid_line = rc == 0 ? text_file_invalid_line(buf_slice(&text)) : 0;
+    if (invalid_line > 0) {
+        rc = err_set(&e, E_INVAL, "line %u is not valid UTF-8; save the file as UTF-8",
+                     invalid_line);
+    }
     buf_add_char(&text, '\0');
     if (rc != 0 || !buf_ok(&text)) {
         (void)cli_error("Cannot read '%s': %s", value, rc != 0 ? e.text : err_text(E_NOMEM));
@@ -213,8 +218,14 @@ static int run_preview(struct cli_call *call)
 static int run_bootstrap(struct cli_call *call)
 {
     char *secret = call->n_args > 0 ? acl_text(call->args[0]) : NULL;
+    if (call->n_args > 0 && secret == NULL) {
+        return 1; /* the cluster can be bootstrapped only once, so do not use a random secret */
+    }
     if (secret != NULL) {
-        secret[strcspn(secret, " \r\n")] = '\0';
+        const char *start = secret + strspn(secret, " \t\r\n");
+        const size_t size = strcspn(start, " \t\r\n");
+        memmove(secret, start, size);
+        secret[size] = '\0';
     }
     json_t *o = secret == NULL ? NULL : json_pack("{s:s}", "BootstrapSecret", secret);
     free(secret);

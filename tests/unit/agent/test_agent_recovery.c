@@ -14,6 +14,7 @@
 
 #include "agent/reconciler/raft_id.h"
 #include "agent/recovery.h"
+#include "base/buf.h"
 #include "base/log/log.h"
 #include "tests/support/raftlog.h"
 
@@ -101,6 +102,42 @@ static void peers_json_is_applied_once_and_put_away(void **state)
     }
 }
 
+static void peers_json_may_have_a_windows_encoding(void **state)
+{
+    (void)state;
+    static const char json[] =
+        "[{\"id\": \"00000000-0000-0000-0000-00000000000a\",\r\n"
+        "  \"address\": \"127.0.0.1:1\", \"non_voter\": null}]\r\n";
+    static const struct {
+        const char *mark;
+        bool zero_before, zero_after;
+    } rows[] = {{"\xef\xbb\xbf", false, false},
+                {"\xff\xfe", false, true},
+                {"\xfe\xff", true, false},
+                {"", false, true}};
+    const struct recover_state known = {.n_servers = 0};
+    struct errmsg e = {""};
+    struct recovery_set set;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct buf text = BUF_INIT;
+        buf_add_str(&text, rows[i].mark);
+        for (const char *p = json; *p != '\0'; p++) {
+            buf_add(&text, "", rows[i].zero_before ? 1 : 0);
+            buf_add_char(&text, *p);
+            buf_add(&text, "", rows[i].zero_after ? 1 : 0);
+        }
+        if (recovery_parse_json(&set, text.p, text.len, &known, A, "127.0.0.1:1", &e) != 0) {
+            fail_msg("row %zu: %s", i, e.text);
+        }
+        buf_fini(&text);
+        assert_int_equal(set.n, 1);
+        assert_string_equal(set.servers[0].address, "127.0.0.1:1");
+        assert_true(set.servers[0].voter);
+    }
+    assert_int_equal(recovery_parse_json(&set, "[\n\0]", 4, &known, A, "127.0.0.1:1", &e), E_INVAL);
+    assert_non_null(strstr(e.text, "line 2 contains a NUL byte"));
+}
+
 static void servers_in_peers_json_are_found(void **state)
 {
     (void)state;
@@ -184,6 +221,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(peers_json_is_applied_once_and_put_away),
+        T(peers_json_may_have_a_windows_encoding),
         T(servers_in_peers_json_are_found),
         T(a_peers_json_with_a_mistake_stops_the_start_and_stays),
         T(the_flag_names_ids_and_addresses),

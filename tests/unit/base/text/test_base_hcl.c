@@ -144,6 +144,25 @@ static void depth_and_number_of_values_are_bounded(void **state)
     buf_fini(&b);
 }
 
+/* Stored ACL rules are read with hcl_parse(), so its result must stay the same in every release. */
+static void a_single_cr_ends_a_comment_only_in_files(void **state)
+{
+    (void)state;
+    const struct slice text = SLICE_LIT("a = 1\n# comment\rb = 2\r");
+    struct errmsg e = {""};
+    json_t *root;
+    assert_int_equal(hcl_parse(text, "f", &root, &e), 0);
+    assert_int_equal(json_object_size(root), 1);
+    json_decref(root);
+
+    assert_int_equal(hcl_parse_file(text, "f", &root, &e), 0);
+    assert_int_equal(json_integer_value(json_object_get(root, "b")), 2);
+    json_decref(root);
+
+    assert_int_equal(hcl_parse_strict(text, "f", &root, &e), E_INVAL);
+    assert_non_null(strstr(e.text, "line 2: a comment ends with CR alone"));
+}
+
 static void a_member_is_found_by_its_path_in_hcl_and_json(void **state)
 {
     (void)state;
@@ -177,6 +196,7 @@ int main(void)
         cmocka_unit_test(each_form_becomes_the_json_that_users_mean),
         cmocka_unit_test(mistakes_are_named_with_line_and_what_was_expected),
         cmocka_unit_test(depth_and_number_of_values_are_bounded),
+        cmocka_unit_test(a_single_cr_ends_a_comment_only_in_files),
         cmocka_unit_test(a_member_is_found_by_its_path_in_hcl_and_json),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
