@@ -491,7 +491,8 @@ static bool take_token(struct api_req *r, struct reg_prepared *q)
 }
 
 /* Rejects a new unnamed query whose session does not exist, with the error of the state machine.
- * Such a request needs no permission, so it must not reach the log. Returns false after replying. */
+ * Such a request needs no permission, so it must not reach the log. Returns false after replying.
+ */
 static bool check_session(struct api_req *r, const struct reg_prepared *q)
 {
     if (r->acl == NULL || query_has_name(q)) {

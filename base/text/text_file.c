@@ -66,8 +66,10 @@ void text_file_unify_newlines(struct buf *out, struct slice text)
 {
     (void)buf_reserve(out, text.len); /* leaves no copies behind; @out records a failure */
     for (size_t at = 0; at < text.len; at++) {
-        if (!is_crlf(text, at)) {
-            buf_add_char(out, text.p[at] == '\r' ? '\n' : text.p[at]);
+        if (text.p[at] != '\r') {
+            buf_add_char(out, text.p[at]);
+        } else if (!is_crlf(text, at)) {
+            buf_add_char(out, '\n');
         }
     }
 }

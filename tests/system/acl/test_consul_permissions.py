@@ -72,7 +72,8 @@ def test_acl_write_reads_every_query_but_changes_no_named_one(node, session):
 
 def test_local_token_cannot_list_datacenters_in_a_service_identity(node):
     scoped = {"ServiceIdentities": [{"ServiceName": "web", "Datacenters": ["dc1"]}]}
-    local = node.put("/v1/acl/token", {"Local": True, "ServiceIdentities": [{"ServiceName": "web"}]})
+    unscoped = {"ServiceIdentities": [{"ServiceName": "web"}]}
+    local = node.put("/v1/acl/token", {**unscoped, "Local": True})
     for path in ("/v1/acl/token", f"/v1/acl/token/{local['AccessorID']}"):
         response = node.request("PUT", path, {**scoped, "Local": True})
         assert response.status == 500

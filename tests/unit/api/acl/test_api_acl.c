@@ -138,6 +138,47 @@ static const char *manage(struct test_client *c, const char *line, const char *b
     return request_as(c, line, "manager", body);
 }
 
+/* Earlier releases stored such tokens. The API no longer creates them. */
+static void a_stored_local_token_with_datacenters_can_be_updated_and_cloned(void **state)
+{
+#define SCOPED "55555555-5555-4555-8555-555555555555"
+#define WEB_IN_DC1 "{\"ServiceName\":\"web\",\"Datacenters\":[\"dc1\"]}"
+    const unsigned char hash[REG_ACL_HASH] = {1};
+    struct buf storage = BUF_INIT;
+    struct reg_list_builder services;
+    struct test_client c;
+    (void)state;
+    token(REG_ACL_UPDATE, OTHER, "other", ACL_MANAGEMENT_ID);
+    reg_list_begin(&services, &storage);
+    reg_list_add(&services, SLICE_LIT("web"));
+    reg_list_add(&services, SLICE_LIT("dc1"));
+    apply(REG_ACL_CREATE, &(struct reg_acl){.kind = REG_ACL_TOKEN,
+                                            .id = SLICE_LIT(SCOPED),
+                                            .secret = slice_of((const char *)hash, sizeof hash),
+                                            .local = true,
+                                            .services = reg_list_end(&services)});
+    buf_fini(&storage);
+    test_client_open(&t, &c);
+
+    const char *body = request_as(&c, "PUT /v1/acl/token/" SCOPED, "other",
+                                  "{\"Local\":true,\"ServiceIdentities\":[" WEB_IN_DC1 "]}");
+    assert_int_equal(c.status, 200);
+    assert_non_null(strstr(body, WEB_IN_DC1));
+
+    body = request_as(&c, "PUT /v1/acl/token/" SCOPED "/clone", "other", "{}");
+    assert_int_equal(c.status, 200);
+    assert_non_null(strstr(body, WEB_IN_DC1));
+
+    body = request_as(&c, "PUT /v1/acl/token/" SCOPED, "other",
+                      "{\"Local\":true,\"ServiceIdentities\":[" WEB_IN_DC1
+                      ",{\"ServiceName\":\"db\",\"Datacenters\":[\"dc1\"]}]}");
+    assert_int_equal(c.status, 500);
+    assert_non_null(strstr(body, "\"db\" cannot specify a list of datacenters"));
+    test_client_close(&c, false);
+#undef WEB_IN_DC1
+#undef SCOPED
+}
+
 static void what_is_stored_is_checked_as_in_consul(void **state)
 {
     static const struct {
@@ -797,6 +838,7 @@ static void a_foreign_instance_at_the_client_address_does_not_hide_a_writable_on
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(a_stored_local_token_with_datacenters_can_be_updated_and_cloned),
         T(what_is_stored_is_checked_as_in_consul),
         T(who_may_write_acls_reads_secrets_or_nothing_in_their_place),
         T(a_query_may_be_written_before_its_token),
