@@ -38,7 +38,8 @@ LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz 
 
 # The client library: its own folder, and what it uses of base/.
 CLIENT_SRCS := $(sort $(wildcard client/*.c)) \
-               $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c tls/tls_identity_ssl.c tls/tls_ssl.c)
+               $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c \
+                                 tls/pem_hint_posix.c tls/tls_identity_ssl.c tls/tls_ssl.c)
 EXAMPLES    := $(sort $(wildcard client/examples/*.c))
 CLIENT_LIBS := -lhttp_parser -ljansson -lssl -lcrypto -pthread
 # For test programs, of which there are many, made side by side: it takes a third of the time of the usual linker.
