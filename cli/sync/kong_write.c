@@ -201,10 +201,10 @@ static int validate_plugins(const struct admin_api *api, const json_t *wanted, s
 
 /* Write the entity of a route once its service is ready. A service without plugins only has to
  * exist, which Kong checks. */
-static int kong_put_route(const struct admin_api *api,
-                          json_t *wanted,
-                          json_t *stored,
-                          struct errmsg *e)
+static int kong_attach_route(const struct admin_api *api,
+                             json_t *wanted,
+                             json_t *stored,
+                             struct errmsg *e)
 {
     const json_t *reference = json_object_get(wanted, "service");
     json_t *service = kong_find_wanted(api, answer_str(reference, "id"));
@@ -225,7 +225,7 @@ static int kong_write_route(const struct admin_api *api,
                             struct errmsg *e)
 {
     int rc = kong_children_match(api, wanted, stored) ? 0 : validate_plugins(api, wanted, e);
-    rc = rc == 0 ? kong_put_route(api, wanted, stored, e) : rc;
+    rc = rc == 0 ? kong_attach_route(api, wanted, stored, e) : rc;
     if (rc == 0) {
         return kong_put_children(api, wanted, stored, e);
     }
