@@ -38,7 +38,7 @@ static struct slice next_line_without_comment(struct slice *rest)
 }
 
 /* Removes the first word from @rest and returns it. The word is empty at the end of the text. */
-static struct slice next_word(struct slice *rest, const char *separators)
+static struct slice conf_next_word(struct slice *rest, const char *separators)
 {
     size_t start = 0;
     while (start < rest->len && strchr(separators, rest->p[start]) != NULL) {
@@ -90,7 +90,7 @@ socklen_t hc_addr_size(const union hc_addr *addr)
     return addr->any.sa_family == AF_INET6 ? sizeof addr->v6 : sizeof addr->v4;
 }
 
-static void add_server(struct hc_resolv_conf *conf, struct slice address)
+static void conf_add_server(struct hc_resolv_conf *conf, struct slice address)
 {
     if (conf->n_servers < HC_NAME_SERVERS_MAX &&
         hc_addr_parse_numeric(address, &conf->servers[conf->n_servers])) {
@@ -102,7 +102,7 @@ static void add_server(struct hc_resolv_conf *conf, struct slice address)
 static void set_search(struct hc_resolv_conf *conf, struct slice words, unsigned max)
 {
     for (unsigned i = 0; i < max; i++) {
-        const struct slice domain = next_word(&words, BLANKS);
+        const struct slice domain = conf_next_word(&words, BLANKS);
         if (domain.len == 0) {
             return;
         }
@@ -142,7 +142,7 @@ static void parse_options(struct hc_resolv_conf *conf, struct slice words)
         {"use-vc", &conf->use_vc},
     };
     while (words.len > 0) {
-        const struct slice word = next_word(&words, BLANKS);
+        const struct slice word = conf_next_word(&words, BLANKS);
         parse_number_option(word, "ndots:", NDOTS_MAX, &conf->ndots);
         parse_number_option(word, "timeout:", TIMEOUT_MAX_S, &conf->timeout_s);
         parse_number_option(word, "attempts:", ATTEMPTS_MAX, &conf->attempts);
@@ -157,12 +157,12 @@ static void parse_options(struct hc_resolv_conf *conf, struct slice words)
 static void parse_line(struct hc_resolv_conf *conf, struct slice line)
 {
     const char *start = line.p;
-    const struct slice keyword = next_word(&line, BLANKS);
+    const struct slice keyword = conf_next_word(&line, BLANKS);
     if (keyword.p != start) {
         return;
     }
     if (slice_is(keyword, "nameserver")) {
-        add_server(conf, next_word(&line, BLANKS));
+        conf_add_server(conf, conf_next_word(&line, BLANKS));
     } else if (slice_is(keyword, "search")) {
         set_search(conf, line, HC_SEARCH_DOMAINS_MAX);
     } else if (slice_is(keyword, "domain")) {
@@ -181,7 +181,7 @@ static void apply_localdomain(struct hc_resolv_conf *conf, struct slice value)
         conf->search[conf->n_search++] = SLICE_LIT(".");
     }
     while (conf->n_search < HC_SEARCH_DOMAINS_MAX) {
-        const struct slice domain = next_word(&words, BLANKS);
+        const struct slice domain = conf_next_word(&words, BLANKS);
         if (domain.len == 0) {
             return;
         }
@@ -241,7 +241,7 @@ void hc_nsswitch_parse(struct slice text, enum hc_host_source sources[HC_HOST_SO
     while (text.len > 0) {
         struct slice line = next_line_without_comment(&text);
         struct slice database = split_at(&line, ':');
-        if (slice_is(next_word(&database, WHITESPACE), "hosts")) {
+        if (slice_is(conf_next_word(&database, WHITESPACE), "hosts")) {
             words = line;
         }
     }
@@ -249,7 +249,7 @@ void hc_nsswitch_parse(struct slice text, enum hc_host_source sources[HC_HOST_SO
     sources[0] = HC_SOURCE_NONE;
     sources[1] = HC_SOURCE_NONE;
     while (words.len > 0 && count < HC_HOST_SOURCES_MAX) {
-        const struct slice name = next_word(&words, " \t\r[");
+        const struct slice name = conf_next_word(&words, " \t\r[");
         if (count == 0 && slice_is(name, "resolve")) {
             sources[count++] = HC_SOURCE_FILES; /* systemd-resolved reads /etc/hosts first */
         }
@@ -267,7 +267,7 @@ void hc_nsswitch_parse(struct slice text, enum hc_host_source sources[HC_HOST_SO
 static bool contains_word(struct slice words, struct slice wanted)
 {
     while (words.len > 0) {
-        if (slice_ieq(next_word(&words, WHITESPACE), wanted)) {
+        if (slice_ieq(conf_next_word(&words, WHITESPACE), wanted)) {
             return true;
         }
     }
@@ -278,7 +278,7 @@ void hc_hosts_find(struct slice text, struct slice name, struct hc_addrs *out)
 {
     while (text.len > 0 && out->n < HC_ADDRS_MAX) {
         struct slice line = next_line_without_comment(&text);
-        const struct slice address = next_word(&line, WHITESPACE);
+        const struct slice address = conf_next_word(&line, WHITESPACE);
         struct hc_addrs parsed;
         if (address.len > 0 && contains_word(line, name) && hc_addr_literal(address, 0, &parsed)) {
             out->a[out->n++] = parsed.a[0];
@@ -290,8 +290,8 @@ struct slice hc_host_alias_find(struct slice text, struct slice alias)
 {
     while (text.len > 0) {
         struct slice line = split_at(&text, '\n');
-        if (slice_ieq(next_word(&line, WHITESPACE), alias)) {
-            return next_word(&line, WHITESPACE);
+        if (slice_ieq(conf_next_word(&line, WHITESPACE), alias)) {
+            return conf_next_word(&line, WHITESPACE);
         }
     }
     return SLICE_LIT("");

@@ -51,7 +51,7 @@ void hc_exchange_stop(struct hc_exchange *exchange)
 }
 
 /* Ends the exchange, which may be freed on return. @fallback is the result without any response. */
-static void finish(struct hc_exchange *exchange, enum hc_exchange_result fallback)
+static void exchange_finish(struct hc_exchange *exchange, enum hc_exchange_result fallback)
 {
     hc_exchange_stop(exchange);
     if (exchange->n_usable > 0) {
@@ -146,7 +146,7 @@ static bool handle_message(struct hc_exchange *exchange, struct slice message)
         exchange->rcode = response.rcode;
     }
     if (exchange->n_responded == exchange->n_queries || (rejected && exchange->sequential)) {
-        finish(exchange, HC_EXCHANGE_REJECTED);
+        exchange_finish(exchange, HC_EXCHANGE_REJECTED);
         return false;
     }
     if (!rejected) {
@@ -189,7 +189,7 @@ static ssize_t read_stream(struct hc_exchange_socket *sock, struct slice *messag
 }
 
 /* Handles the messages that have arrived. Returns false if the exchange has ended. */
-static bool receive(struct hc_exchange *exchange)
+static bool exchange_receive(struct hc_exchange *exchange)
 {
     for (unsigned i = 0; i < READS_MAX && exchange->socket != NULL; i++) {
         struct slice message = SLICE_LIT("");
@@ -215,7 +215,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     if (status == 0 && (events & UV_WRITABLE) != 0) {    /* TCP has connected */
         (void)uv_poll_start(poll, UV_READABLE, on_poll); /* it succeeded before */
         send_queries(exchange, exchange->n_queries);
-    } else if (receive(exchange) && status < 0 && exchange->socket != NULL) {
+    } else if (exchange_receive(exchange) && status < 0 && exchange->socket != NULL) {
         fail_later(exchange, EIO); /* libuv has stopped polling, and recv() named no cause */
     }
 }
@@ -226,15 +226,15 @@ static void on_timer(struct hc_timer *timer, uint64_t now_ns)
     struct hc_exchange *exchange = container_of(timer, struct hc_exchange, timer);
     /* After a stall of this thread, a response may be waiting in the socket. */
     const unsigned n_usable = exchange->n_usable;
-    if (!receive(exchange) || exchange->n_usable > n_usable) {
+    if (!exchange_receive(exchange) || exchange->n_usable > n_usable) {
         return;
     }
     if (exchange->socket == NULL) {
-        finish(exchange, HC_EXCHANGE_SOCKET_ERROR);
+        exchange_finish(exchange, HC_EXCHANGE_SOCKET_ERROR);
         return;
     }
     if (exchange->after_resend_ms == 0) {
-        finish(exchange, HC_EXCHANGE_TIMEOUT);
+        exchange_finish(exchange, HC_EXCHANGE_TIMEOUT);
         return;
     }
     wait_ms(exchange, exchange->after_resend_ms);
@@ -247,7 +247,7 @@ static void on_timer(struct hc_timer *timer, uint64_t now_ns)
 }
 
 /* Opens a socket to @server and polls it. Returns 0 or an errno value. */
-static int open_socket(struct hc_exchange *exchange, const union hc_addr *server)
+static int exchange_open_socket(struct hc_exchange *exchange, const union hc_addr *server)
 {
     const int type = exchange->tcp ? SOCK_STREAM : SOCK_DGRAM;
     const int fd = socket(server->any.sa_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -305,7 +305,7 @@ void hc_exchange_start(struct hc_exchange *exchange,
     exchange->timeout_ms = timeout_ms;
     exchange->after_resend_ms = timeout_ms > RESEND_MS ? timeout_ms - RESEND_MS : 0;
     wait_ms(exchange, timeout_ms - exchange->after_resend_ms);
-    const int error = open_socket(exchange, server);
+    const int error = exchange_open_socket(exchange, server);
     if (error != 0) {
         fail_later(exchange, error);
     } else if (!tcp) {

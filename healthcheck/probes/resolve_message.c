@@ -15,7 +15,7 @@ enum {
     EDNS_PAYLOAD_SIZE = 1200, /* as in glibc */
 };
 
-static uint8_t *put_u16(uint8_t *at, unsigned value)
+static uint8_t *query_put_u16(uint8_t *at, unsigned value)
 {
     at[0] = (uint8_t)(value >> 8);
     at[1] = (uint8_t)value;
@@ -29,21 +29,21 @@ bool hc_dns_query_encode(struct hc_dns_query *query,
                          bool edns0)
 {
     *query = (struct hc_dns_query){.id = id, .type = type};
-    uint8_t *at = put_u16(query->wire, id);
-    at = put_u16(at, FLAG_RECURSION_DESIRED);
-    at = put_u16(at, 1); /* questions */
-    at = put_u16(at, 0); /* answers */
-    at = put_u16(at, 0); /* authority records */
-    at = put_u16(at, edns0 ? 1 : 0);
+    uint8_t *at = query_put_u16(query->wire, id);
+    at = query_put_u16(at, FLAG_RECURSION_DESIRED);
+    at = query_put_u16(at, 1); /* questions */
+    at = query_put_u16(at, 0); /* answers */
+    at = query_put_u16(at, 0); /* authority records */
+    at = query_put_u16(at, edns0 ? 1 : 0);
     const int name_size = dn_comp(name, at, NS_MAXCDNAME, NULL, NULL);
     if (name_size < 0) {
         return false;
     }
-    at = put_u16(at + name_size, type);
-    at = put_u16(at, ns_c_in);
+    at = query_put_u16(at + name_size, type);
+    at = query_put_u16(at, ns_c_in);
     if (edns0) {
-        at = put_u16(at + 1, ns_t_opt); /* the owner is the root */
-        at = put_u16(at, EDNS_PAYLOAD_SIZE);
+        at = query_put_u16(at + 1, ns_t_opt); /* the owner is the root */
+        at = query_put_u16(at, EDNS_PAYLOAD_SIZE);
         at += NS_INT32SZ + NS_INT16SZ; /* no flags and no options */
     }
     query->size = (size_t)(at - query->wire);
@@ -58,7 +58,7 @@ struct reader {
     bool ok;
 };
 
-static void skip(struct reader *reader, size_t size)
+static void reader_skip(struct reader *reader, size_t size)
 {
     reader->ok = reader->ok && size <= (size_t)(reader->end - reader->at);
     if (reader->ok) {
@@ -66,14 +66,14 @@ static void skip(struct reader *reader, size_t size)
     }
 }
 
-static unsigned read_u16(struct reader *reader)
+static unsigned reader_u16(struct reader *reader)
 {
     const uint8_t *at = reader->at;
-    skip(reader, NS_INT16SZ);
+    reader_skip(reader, NS_INT16SZ);
     return reader->ok ? ((unsigned)at[0] << 8) | at[1] : 0;
 }
 
-static void read_name(struct reader *reader, char name[NS_MAXDNAME])
+static void reader_name(struct reader *reader, char name[NS_MAXDNAME])
 {
     const int size =
         reader->ok ? dn_expand(reader->start, reader->end, reader->at, name, NS_MAXDNAME) : -1;
@@ -81,7 +81,7 @@ static void read_name(struct reader *reader, char name[NS_MAXDNAME])
         reader->ok = false;
         name[0] = '\0';
     } else {
-        skip(reader, (size_t)size);
+        reader_skip(reader, (size_t)size);
     }
 }
 
@@ -92,15 +92,18 @@ static bool read_question(struct reader *reader,
 {
     struct reader sent = {query->wire, query->wire + NS_HFIXEDSZ, query->wire + query->size, true};
     char sent_name[NS_MAXDNAME];
-    read_name(&sent, sent_name);
-    read_name(reader, name);
-    const unsigned type = read_u16(reader);
-    const unsigned class = read_u16(reader);
+    reader_name(&sent, sent_name);
+    reader_name(reader, name);
+    const unsigned type = reader_u16(reader);
+    const unsigned class = reader_u16(reader);
     return reader->ok && type == query->type && class == ns_c_in &&
            strcasecmp(name, sent_name) == 0;
 }
 
-static void add_address(struct hc_addrs *addrs, unsigned type, const uint8_t *data, size_t size)
+static void response_add_address(struct hc_addrs *addrs,
+                                 unsigned type,
+                                 const uint8_t *data,
+                                 size_t size)
 {
     union hc_addr addr = {.v6 = {0}};
     if (type == ns_t_a && size == sizeof addr.v4.sin_addr) {
@@ -123,21 +126,21 @@ static void read_answers(struct reader *reader,
 {
     for (unsigned i = 0; i < count && reader->ok && addrs->n < HC_ADDRS_MAX; i++) {
         char owner[NS_MAXDNAME];
-        read_name(reader, owner);
-        const unsigned type = read_u16(reader);
-        const unsigned class = read_u16(reader);
-        skip(reader, NS_INT32SZ); /* TTL */
-        const size_t size = read_u16(reader);
+        reader_name(reader, owner);
+        const unsigned type = reader_u16(reader);
+        const unsigned class = reader_u16(reader);
+        reader_skip(reader, NS_INT32SZ); /* TTL */
+        const size_t size = reader_u16(reader);
         struct reader data = *reader;
-        skip(reader, size);
+        reader_skip(reader, size);
         if (!reader->ok || class != ns_c_in) {
             continue;
         }
         if (type == ns_t_cname) {
-            read_name(&data, name);
+            reader_name(&data, name);
             reader->ok = data.ok;
         } else if (strcasecmp(owner, name) == 0) {
-            add_address(addrs, type, data.at, size);
+            response_add_address(addrs, type, data.at, size);
         }
     }
 }
@@ -151,12 +154,12 @@ bool hc_dns_response_decode(struct hc_dns_response *response,
     }
     const uint8_t *start = (const uint8_t *)message.p;
     struct reader reader = {start, start, start + message.len, true};
-    const unsigned id = read_u16(&reader);
-    const unsigned flags = read_u16(&reader);
-    const unsigned n_questions = read_u16(&reader);
-    const unsigned n_answers = read_u16(&reader);
-    skip(&reader, NS_INT16SZ); /* the number of authority records */
-    const unsigned n_additional = read_u16(&reader);
+    const unsigned id = reader_u16(&reader);
+    const unsigned flags = reader_u16(&reader);
+    const unsigned n_questions = reader_u16(&reader);
+    const unsigned n_answers = reader_u16(&reader);
+    reader_skip(&reader, NS_INT16SZ); /* the number of authority records */
+    const unsigned n_additional = reader_u16(&reader);
     const unsigned rcode = flags & RCODE_MASK;
     if (id != query->id || (flags & FLAG_RESPONSE) == 0) {
         return false;

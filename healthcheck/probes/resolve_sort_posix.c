@@ -36,7 +36,7 @@ static bool policy_matches(const struct policy *policy, const struct in6_addr *i
            (bits == 0 || (policy->prefix[bytes] ^ ip->s6_addr[bytes]) >> (8 - bits) == 0);
 }
 
-static const struct policy *policy_of(const union hc_addr *addr)
+static const struct policy *addr_policy(const union hc_addr *addr)
 {
     const struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
     const struct in6_addr *ip = addr->any.sa_family == AF_INET6 ? &addr->v6.sin6_addr : &mapped;
@@ -47,7 +47,7 @@ static const struct policy *policy_of(const union hc_addr *addr)
     return policy;
 }
 
-static unsigned scope_of(const union hc_addr *addr)
+static unsigned addr_scope(const union hc_addr *addr)
 {
     if (addr->any.sa_family == AF_INET) {
         const uint32_t ip = ntohl(addr->v4.sin_addr.s_addr);
@@ -75,15 +75,15 @@ static bool find_source(const union hc_addr *destination, union hc_addr *source)
 }
 
 /* Returns a number that is higher for a better address. Earlier rules occupy higher bits. */
-static unsigned rank_of(const union hc_addr *addr)
+static unsigned addr_rank(const union hc_addr *addr)
 {
     union hc_addr source = {.v6 = {0}};
     const bool reachable = find_source(addr, &source);
-    const bool same_scope = reachable && scope_of(&source) == scope_of(addr);
-    const bool same_label = reachable && policy_of(&source) == policy_of(addr);
+    const bool same_scope = reachable && addr_scope(&source) == addr_scope(addr);
+    const bool same_label = reachable && addr_policy(&source) == addr_policy(addr);
     return ((unsigned)reachable << 14) | ((unsigned)same_scope << 13) |
-           ((unsigned)same_label << 12) | (policy_of(addr)->precedence << 4) |
-           (SCOPE_GLOBAL - scope_of(addr));
+           ((unsigned)same_label << 12) | (addr_policy(addr)->precedence << 4) |
+           (SCOPE_GLOBAL - addr_scope(addr));
 }
 
 void hc_addrs_sort(union hc_addr *addrs, unsigned count)
@@ -95,7 +95,7 @@ void hc_addrs_sort(union hc_addr *addrs, unsigned count)
     unsigned ranks[HC_SORTED_ADDRS_MAX];
     for (unsigned i = 0; i < count; i++) {
         const union hc_addr addr = addrs[i];
-        const unsigned rank = rank_of(&addr);
+        const unsigned rank = addr_rank(&addr);
         unsigned at = i;
         for (; at > 0 && ranks[at - 1] < rank; at--) {
             addrs[at] = addrs[at - 1];

@@ -156,7 +156,7 @@ static bool same_version(const struct stat *a, const struct stat *b)
 }
 
 /* Reads at most @size bytes of the file into @text. Returns their number, or -1 with errno. */
-static ssize_t read_file(const char *path, char *text, size_t size)
+static ssize_t file_read_text(const char *path, char *text, size_t size)
 {
     const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
@@ -183,7 +183,7 @@ static bool file_refresh(struct cached_file *file)
     ssize_t count = 0;
     if (size > 0) {
         text = malloc(size);
-        count = text == NULL ? -1 : read_file(file->path, text, size);
+        count = text == NULL ? -1 : file_read_text(file->path, text, size);
     }
     if (count < 0) {
         free(text);
