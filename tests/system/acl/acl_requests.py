@@ -157,6 +157,7 @@ class Requests:
             "/v1/query/": [{"Name": s, "Service": {"Service": s}} for s in state.services],
             "/v1/query": [{"Name": f"{s}2", "Service": {"Service": s}} for s in state.services],
             "/v1/routes/gateways/": [{"Format": "nginx"}],
+            "/v1/routes/policy": [{"Rules": [{"APISIX": {"Plugins": {"cors": {}}}}]}],
             "/v1/routes/render/": [[], swap],
             "/v1/routes/service/": ["GET /added"],
             "/v1/session/create": [{"Node": node} for node in self.nodes],

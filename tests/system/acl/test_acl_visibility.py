@@ -25,6 +25,7 @@ PRIVILEGED = re.compile(r"lacks permission '(acl|agent|operator|keyring):")
 NO_DATA = re.compile(
     "Connect must be enabled|requires Consul Enterprise|ACL bootstrap no longer allowed"
     "|the auth method does not exist|not created via login|No request with this progress ID"
+    "|No gateway policy is set"
 )
 ANY_NODE = re.compile(r"/v1/(agent/(services?|checks?|health)|txn)")
 NODE_DATA = re.compile(r".*zon")
