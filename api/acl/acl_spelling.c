@@ -5,6 +5,8 @@
  * no sign stands before it, and `"Policy": {` is one, too, as no text follows it. */
 #include "api/acl/acl_spelling.h"
 
+#include "registry/acl/acl_rules.h"
+
 static bool is_word_char(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
@@ -93,4 +95,20 @@ void acl_spell_rules(struct buf *out, struct slice rules)
         }
         before = rules.p[end - 1];
     }
+}
+
+int acl_accept_rules(struct slice *rules, struct buf *storage, struct errmsg *e)
+{
+    struct errmsg unused;
+    const int rc = acl_rules_check(*rules, e);
+    if (rc == 0 || rules->len > ACL_TEXT_MAX) {
+        return rc;
+    }
+    acl_spell_rules(storage, *rules);
+    if (!buf_ok(storage) || acl_rules_check(buf_slice(storage), &unused) != 0) {
+        return rc;
+    }
+    *rules = buf_slice(storage);
+    e->text[0] = '\0';
+    return 0;
 }

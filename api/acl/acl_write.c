@@ -205,23 +205,6 @@ static bool is_builtin(struct api_req *r, const struct acl_body *b)
     return true;
 }
 
-/* Can these rules be stored, perhaps in another spelling? If not, @e says why. */
-static int take_rules(struct api_req *r, struct slice *text, struct errmsg *e)
-{
-    struct errmsg unused;
-    int rc = acl_rules_check(*text, e);
-    struct buf *respelt = api_buf(r);
-    if (rc == 0 || text->len > ACL_TEXT_MAX) {
-        return rc;
-    }
-    acl_spell_rules(respelt, *text);
-    if (!buf_ok(respelt) || acl_rules_check(buf_slice(respelt), &unused) != 0) {
-        return rc;
-    }
-    *text = buf_slice(respelt);
-    return 0;
-}
-
 void acl_policy_put(struct api_req *r)
 {
     struct acl_body b = {.local = false};
@@ -242,7 +225,7 @@ void acl_policy_put(struct api_req *r)
                         (int)b.name.len, b.name.p);
         return;
     }
-    if (take_rules(r, &b.rules, &e) != 0) {
+    if (acl_accept_rules(&b.rules, api_buf(r), &e) != 0) {
         api_reply_error(r, 500, "%s", e.text);
         return;
     }

@@ -2,6 +2,7 @@
  * /v1/x/permissions lists all rules of a token, a role, a policy or a draft policy.
  *
  * Both get their rules from acl_grant_sources(), which also authorizes requests. */
+#include "api/acl/acl_spelling.h"
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
@@ -187,8 +188,9 @@ void permissions_render(struct api_req *r, struct buf *out)
     const struct slice *draft = r->user;
     struct json j = json_to(out);
     struct grants g = draft == NULL ? load_grants(r) : (struct grants){.sources = api_buf(r)};
-    if (draft != NULL && acl_rules_check(*draft, &g.error) == 0) {
-        out->failed = acl_rules_parse(*draft, &g.rules, &g.error) != 0;
+    struct slice rules = draft != NULL ? *draft : slice_of(NULL, 0);
+    if (draft != NULL && acl_accept_rules(&rules, api_buf(r), &g.error) == 0) {
+        out->failed = acl_rules_parse(rules, &g.rules, &g.error) != 0;
     }
     const struct acl_source *sources = (const void *)g.sources->p;
     json_obj(&j);

@@ -60,6 +60,7 @@ def test_json_rules_with_trailing_commas_are_stored_as_valid_json(node):
     assert read_statuses(node, rules) == [404, 403]
     stored = node.put("/v1/acl/policy", {"Name": "commas", "Rules": rules})["Rules"]
     assert list(json.loads(stored)["key"][0]) == ["secret", "a,}"]
+    assert node.put("/v1/x/permissions", {"Rules": rules})["Error"] == ""
 
 
 @pytest.mark.parametrize("rules", ["{,}", '{"acl": "read",,}', '{"acl": "deny", "acl": "read",}'])
