@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/text/text_file.h"
 #include "cli/acl/acl.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
@@ -68,6 +69,9 @@ static int login_run(struct cli_call *call)
         return cli_misuse(call, "Missing -method, -bearer-token-file or -token-sink-file");
     }
     int rc = input_file(v->bearer, &bearer, &e);
+    if (rc == 0 && (rc = text_file_decode(&bearer, &e)) != 0) {
+        err_prefix(&e, "Cannot read %s", v->bearer);
+    }
     buf_add_char(&bearer, '\0');
     if (rc != 0 || !buf_ok(&bearer)) {
         buf_fini(&bearer);

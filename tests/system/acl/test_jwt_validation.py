@@ -129,7 +129,7 @@ def test_unknown_key_is_rejected_only_if_the_issuer_responds(node, issuer):
 def test_login_command_retries_after_a_failed_fetch(node, issuer, tmp_path):
     web, _, method = start_issuer(node, issuer)
     web.failures = [503]
-    (tmp_path / "jwt").write_text(sign())
+    (tmp_path / "jwt").write_text(sign() + "\r\n", encoding="utf-16")  # as PowerShell saves it
     flags = f"-method={method}", "-bearer-token-file=jwt", "-token-sink-file=token"
     assert node.output("login", *flags, cwd=tmp_path).count("retrying") == 1
     assert node.get("/v1/acl/token/self", token=(tmp_path / "token").read_text())["AuthMethod"]
