@@ -62,7 +62,7 @@ bool acl_method_duration(const json_t *value, int64_t *ns)
     return json_is_string(value) && duration_parse(slice_str(json_string_value(value)), ns) == 0;
 }
 
-static bool is_empty(const json_t *value)
+static bool is_unset(const json_t *value)
 {
     return json_is_null(value) || json_is_false(value) ||
            (json_is_string(value) && json_string_length(value) == 0) ||
@@ -91,7 +91,7 @@ static bool is_valid_value(const struct member *member, const json_t *value)
         return true;
     }
     if (member->noun == duration_noun) {
-        return acl_method_duration(value, &ns) || (json_is_string(value) && is_empty(value));
+        return acl_method_duration(value, &ns) || (json_is_string(value) && is_unset(value));
     }
     return json_typeof(value) == member->type;
 }
@@ -223,7 +223,7 @@ static int check_members(const json_t *config, struct errmsg *e)
     json_object_foreach((json_t *)(uintptr_t)config, name, value)
     {
         const struct member *member = find_member(name);
-        if (member == NULL && is_oidc_field(name) && is_empty(value)) {
+        if (member == NULL && is_oidc_field(name) && is_unset(value)) {
             continue;
         }
         if (member == NULL) {

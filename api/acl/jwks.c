@@ -340,7 +340,7 @@ struct fetch_job {
     uint64_t not_before_ns;
 };
 
-static void warn(const struct jwks_source *s, const struct errmsg *e)
+static void jwks_warn(const struct jwks_source *s, const struct errmsg *e)
 {
     struct buf url = BUF_INIT;
     url_show(&url, slice_str(s->url));
@@ -376,7 +376,7 @@ static void complete(const struct fetch_job *job,
     }
     (void)pthread_mutex_unlock(&all.lock);
     if (warns) {
-        warn(&job->source, e);
+        jwks_warn(&job->source, e);
     }
     while (waiter != NULL) {
         struct waiter *next = waiter->next; /* resuming may free the waiter */

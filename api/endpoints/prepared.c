@@ -493,7 +493,7 @@ static bool take_token(struct api_req *r, struct reg_prepared *q)
 /* Rejects a new unnamed query whose session does not exist, with the error of the state machine.
  * Such a request needs no permission, so it must not reach the log. Returns false after replying.
  */
-static bool check_session(struct api_req *r, const struct reg_prepared *q)
+static bool query_check_session(struct api_req *r, const struct reg_prepared *q)
 {
     if (r->acl == NULL || query_has_name(q)) {
         return true;
@@ -551,7 +551,7 @@ static void create(struct api_req *r)
     uuid_make(uuid);
     op.q.id = slice_of(uuid, UUID_LEN);
     r->user = uuid;
-    if (check_session(r, &op.q) && take_token(r, &op.q)) {
+    if (query_check_session(r, &op.q) && take_token(r, &op.q)) {
         propose(r, &op, on_created);
     }
 }

@@ -31,10 +31,10 @@ static const struct policy_part {
 };
 
 /* Check that @value is an object with only the members in @known, which ends with NULL. */
-static int check_members(json_t *value,
-                         const char *const *known,
-                         const char *position,
-                         struct errmsg *e)
+static int policy_check_members(json_t *value,
+                                const char *const *known,
+                                const char *position,
+                                struct errmsg *e)
 {
     if (!json_is_object(value)) {
         return err_set(e, E_INVAL, "%s must be an object", position);
@@ -66,7 +66,7 @@ static int check_reference(json_t *reference, const char *position, struct errms
     const json_t *fallback = json_object_get(reference, "Default");
     const json_t *min = json_object_get(reference, "Min");
     const json_t *max = json_object_get(reference, "Max");
-    const int rc = check_members(reference, known, position, e);
+    const int rc = policy_check_members(reference, known, position, e);
     if (rc != 0) {
         return rc;
     }
@@ -155,7 +155,7 @@ static int check_sections(json_t *body, size_t rule, struct errmsg *e)
         json_t *value = json_object_get(section, parts[i].name);
         const char *const *known = strcmp(parts[i].section, "Kong") == 0 ? kong : apisix;
         (void)snprintf(position, sizeof position, "Rules[%zu].%s", rule, parts[i].section);
-        if ((section != NULL && check_members(section, known, position, e) != 0) ||
+        if ((section != NULL && policy_check_members(section, known, position, e) != 0) ||
             (value != NULL && check_part(value, &parts[i], rule, e) != 0)) {
             return E_INVAL;
         }
@@ -185,7 +185,7 @@ static int parse_rule(json_t *body, size_t index, struct policy_rule *rule, stru
                                         "Label",       "Meta",    "APISIX",  "Kong", NULL};
     char position[POSITION_SIZE];
     (void)snprintf(position, sizeof position, "Rules[%zu]", index);
-    if (check_members(body, known, position, e) != 0) {
+    if (policy_check_members(body, known, position, e) != 0) {
         return E_INVAL;
     }
     for (size_t i = 0; i < N_STRINGS; i++) {
@@ -216,7 +216,7 @@ static int parse_rule(json_t *body, size_t index, struct policy_rule *rule, stru
 }
 
 /* Each route repeats its settings, so their size multiplies the size of a configuration. */
-static int check_size(const struct gateway_policy *policy, struct errmsg *e)
+static int policy_check_size(const struct gateway_policy *policy, struct errmsg *e)
 {
     struct hash_map by_service = {0};
     uint64_t general = 0;
@@ -260,7 +260,7 @@ int gateway_policy_parse(struct gateway_policy *policy, struct slice text, struc
         return err_set(e, E_INVAL, "the policy is nested more than %d levels deep",
                        ROUTE_JSON_DEPTH);
     }
-    if (check_members(policy->document, known, "the policy", e) != 0) {
+    if (policy_check_members(policy->document, known, "the policy", e) != 0) {
         return E_INVAL;
     }
     const json_t *rules = json_object_get(policy->document, "Rules");
@@ -277,7 +277,7 @@ int gateway_policy_parse(struct gateway_policy *policy, struct slice text, struc
         }
     }
     policy->n_rules = json_array_size(rules);
-    return check_size(policy, e);
+    return policy_check_size(policy, e);
 }
 
 void gateway_policy_fini(struct gateway_policy *policy)

@@ -12,7 +12,7 @@ enum { INSPECTED_SIZE_MAX = 1024 * 1024 };
 
 #define BEGIN "-----BEGIN "
 
-static bool contains(struct slice text, const char *part)
+static bool pem_contains(struct slice text, const char *part)
 {
     return memmem(text.p, text.len, part, strlen(part)) != NULL;
 }
@@ -22,7 +22,7 @@ static const char *encoding_hint(struct slice text)
     if (text.len == 0) {
         return "; the file is empty";
     }
-    if (contains(text, BEGIN)) {
+    if (pem_contains(text, BEGIN)) {
         return "";
     }
     /* DER starts with the tag of a SEQUENCE, followed by a length or by the tag of a version. */
@@ -41,19 +41,19 @@ static const char *encoding_hint(struct slice text)
 
 static const char *layout_hint(struct slice text)
 {
-    if (contains(text, "-----" BEGIN)) {
+    if (pem_contains(text, "-----" BEGIN)) {
         return "; two PEM blocks are joined on one line: add a newline before -----BEGIN";
     }
-    if (contains(text, " " BEGIN) || contains(text, "\t" BEGIN)) {
+    if (pem_contains(text, " " BEGIN) || pem_contains(text, "\t" BEGIN)) {
         return "; a PEM block is indented: remove the white space at the start of its lines";
     }
-    if (contains(text, "-----\\n")) {
+    if (pem_contains(text, "-----\\n")) {
         return "; the file contains \\n in place of line breaks: replace each with a newline";
     }
-    if (contains(text, "-----\r") && !contains(text, "\r\n")) {
+    if (pem_contains(text, "-----\r") && !pem_contains(text, "\r\n")) {
         return "; the lines end with CR alone: save the file with LF or CRLF line endings";
     }
-    if (!contains(text, "-----END ")) {
+    if (!pem_contains(text, "-----END ")) {
         return "; the file has no -----END line: it may be truncated";
     }
     return "";
@@ -61,8 +61,8 @@ static const char *layout_hint(struct slice text)
 
 static const char *content_hint(struct slice text, enum pem_content expected)
 {
-    const bool has_key = contains(text, "PRIVATE KEY-----");
-    const bool has_certificate = contains(text, "CERTIFICATE-----");
+    const bool has_key = pem_contains(text, "PRIVATE KEY-----");
+    const bool has_certificate = pem_contains(text, "CERTIFICATE-----");
     if (expected == PEM_CONTENT_KEY && !has_key && has_certificate) {
         return "; the file contains a certificate, but no private key";
     }

@@ -124,10 +124,10 @@ void admin_api_fini(struct admin_api *api)
 
 /* Append the reason in an error response, without the admin key. Other members of a JSON body are
  * omitted, because they can repeat the request with its secrets. */
-static void add_reason(const struct admin_api *api,
-                       const struct http_answer *answer,
-                       const json_t *body,
-                       struct buf *out)
+static void admin_add_reason(const struct admin_api *api,
+                             const struct http_answer *answer,
+                             const json_t *body,
+                             struct buf *out)
 {
     static const char *const members[] = {"error_msg", "message"};
     struct slice reason = buf_slice(&answer->body);
@@ -172,7 +172,7 @@ static int status_error(const struct admin_api *api,
             "allows this host";
     }
     struct buf text = BUF_INIT;
-    add_reason(api, answer, body, &text);
+    admin_add_reason(api, answer, body, &text);
     (void)err_set(e, rc, "the Admin API returned %d (%.*s)%s", answer->status, SLICE_ARGS(text),
                   hint);
     buf_fini(&text);

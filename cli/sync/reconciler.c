@@ -214,7 +214,7 @@ static void print_change(const char *action, const char *key, json_t *wanted, js
     buf_fini(&fields);
 }
 
-static int write_object(struct reconciler *r, const char *key, json_t *stored, struct errmsg *e)
+static int reconciler_write(struct reconciler *r, const char *key, json_t *stored, struct errmsg *e)
 {
     json_t *wanted = json_object_get(r->wanted, key);
     if (stored != NULL && !r->driver->owns(r->api, stored)) {
@@ -271,7 +271,7 @@ static int reconcile_object(struct reconciler *r, const char *key, json_t *stage
     json_t *stored = NULL;
     int rc = r->driver->read(r->api, key, &stored, e);
     if (rc == 0) {
-        rc = json_object_get(r->wanted, key) != NULL ? write_object(r, key, stored, e)
+        rc = json_object_get(r->wanted, key) != NULL ? reconciler_write(r, key, stored, e)
                                                      : remove_object(r, key, stored, e);
     }
     json_decref(stored);

@@ -416,10 +416,10 @@ static int apisix_after_rejection(const struct admin_api *api,
                : apisix_write_member(api, key, "upstream_id", wanted, stored, e);
 }
 
-static int apisix_put(const struct admin_api *api,
-                      const char *key,
-                      json_t *wanted,
-                      struct errmsg *e)
+static int apisix_put_object(const struct admin_api *api,
+                             const char *key,
+                             json_t *wanted,
+                             struct errmsg *e)
 {
     if (apisix_has_foreign_upstream(api, wanted)) {
         return err_set(e, E_INVAL, "%s does not own the upstream %s", api->owner,
@@ -442,7 +442,7 @@ static int apisix_write(const struct admin_api *api,
                         json_t *stored,
                         struct errmsg *e)
 {
-    const int rc = apisix_put(api, key, wanted, e);
+    const int rc = apisix_put_object(api, key, wanted, e);
     if (rc != E_INVAL) {
         return rc;
     }

@@ -16,37 +16,37 @@ struct framing_headers {
     bool keep_alive;
 };
 
-static bool is_blank(char c)
+static bool head_is_blank(char c)
 {
     return c == ' ' || c == '\t' || c == '\r';
 }
 
-static bool is_digit(char c)
+static bool head_is_digit(char c)
 {
     return c >= '0' && c <= '9';
 }
 
-static struct slice trim(struct slice s)
+static struct slice head_trim(struct slice s)
 {
-    while (s.len > 0 && is_blank(s.p[0])) {
+    while (s.len > 0 && head_is_blank(s.p[0])) {
         s = slice_from(s, 1);
     }
-    while (s.len > 0 && is_blank(s.p[s.len - 1])) {
+    while (s.len > 0 && head_is_blank(s.p[s.len - 1])) {
         s.len--;
     }
     return s;
 }
 
 /* Removes the text up to and including @separator from *@rest, and returns it trimmed. */
-static struct slice next_item(struct slice *rest, char separator)
+static struct slice head_next_item(struct slice *rest, char separator)
 {
     const char *end = rest->len == 0 ? NULL : memchr(rest->p, separator, rest->len);
     const struct slice item = slice_of(rest->p, end == NULL ? rest->len : (size_t)(end - rest->p));
     *rest = slice_from(*rest, end == NULL ? item.len : item.len + 1);
-    return trim(item);
+    return head_trim(item);
 }
 
-static bool ends_with(const struct buf *text, struct slice end)
+static bool head_ends_with(const struct buf *text, struct slice end)
 {
     return text->len >= end.len && memcmp(text->p + text->len - end.len, end.p, end.len) == 0;
 }
@@ -68,7 +68,7 @@ int hc_http_head_collect(struct buf *text, struct slice *data)
         if (text->len >= prefix.len && !slice_starts(buf_slice(text), prefix)) {
             return E_PROTO;
         }
-        if (ends_with(text, SLICE_LIT("\n\r\n")) || ends_with(text, SLICE_LIT("\n\n"))) {
+        if (head_ends_with(text, SLICE_LIT("\n\r\n")) || head_ends_with(text, SLICE_LIT("\n\n"))) {
             return 0;
         }
     }
@@ -88,11 +88,11 @@ static void unfold(char *p, size_t n)
     }
 }
 
-static bool parse_number(struct slice digits, uint64_t *number)
+static bool head_parse_number(struct slice digits, uint64_t *number)
 {
     *number = 0;
     for (size_t i = 0; i < digits.len; i++) {
-        if (!is_digit(digits.p[i]) || *number > (INT64_MAX - 9) / 10) {
+        if (!head_is_digit(digits.p[i]) || *number > (INT64_MAX - 9) / 10) {
             return false;
         }
         *number = *number * 10 + (uint64_t)(digits.p[i] - '0');
@@ -103,15 +103,15 @@ static bool parse_number(struct slice digits, uint64_t *number)
 /* Parses "HTTP/1.1 200 OK". Sets keep_alive to the default of the protocol version. */
 static bool parse_status_line(struct slice line, struct hc_http_head *head)
 {
-    const struct slice version = next_item(&line, ' ');
-    if (version.len != 8 || !is_digit(version.p[5]) || version.p[6] != '.' ||
-        !is_digit(version.p[7])) {
+    const struct slice version = head_next_item(&line, ' ');
+    if (version.len != 8 || !head_is_digit(version.p[5]) || version.p[6] != '.' ||
+        !head_is_digit(version.p[7])) {
         return false;
     }
     head->keep_alive = version.p[5] != '0' && version.p[7] != '0';
-    line = trim(line);
+    line = head_trim(line);
     uint64_t status;
-    if (!parse_number(next_item(&line, ' '), &status) || status > 999) {
+    if (!head_parse_number(head_next_item(&line, ' '), &status) || status > 999) {
         return false;
     }
     head->status = (unsigned)status;
@@ -124,7 +124,8 @@ static bool parse_length(struct slice value, struct framing_headers *seen, uint6
 {
     while (value.len > 0) {
         uint64_t n;
-        if (!parse_number(next_item(&value, ','), &n) || (seen->has_length && n != *length)) {
+        if (!head_parse_number(head_next_item(&value, ','), &n) ||
+            (seen->has_length && n != *length)) {
             return false;
         }
         seen->has_length = true;
@@ -138,8 +139,8 @@ static bool parse_header(struct slice line, struct framing_headers *seen, struct
     if (memchr(line.p, ':', line.len) == NULL) {
         return false;
     }
-    const struct slice name = next_item(&line, ':');
-    struct slice value = trim(line);
+    const struct slice name = head_next_item(&line, ':');
+    struct slice value = head_trim(line);
     if (slice_ieq(name, SLICE_LIT("content-length"))) {
         return parse_length(value, seen, &head->length);
     }
@@ -150,12 +151,12 @@ static bool parse_header(struct slice line, struct framing_headers *seen, struct
     } else if (slice_ieq(name, SLICE_LIT("transfer-encoding"))) {
         while (value.len > 0) { /* the last coding determines the framing */
             seen->has_encoding = true;
-            seen->chunked = slice_ieq(next_item(&value, ','), SLICE_LIT("chunked"));
+            seen->chunked = slice_ieq(head_next_item(&value, ','), SLICE_LIT("chunked"));
         }
     } else if (slice_ieq(name, SLICE_LIT("connection")) ||
                slice_ieq(name, SLICE_LIT("proxy-connection"))) {
         while (value.len > 0) {
-            const struct slice option = next_item(&value, ',');
+            const struct slice option = head_next_item(&value, ',');
             seen->close = seen->close || slice_ieq(option, SLICE_LIT("close"));
             seen->keep_alive = seen->keep_alive || slice_ieq(option, SLICE_LIT("keep-alive"));
         }
@@ -167,13 +168,13 @@ int hc_http_head_parse(struct buf *text, struct hc_http_head *head)
 {
     *head = (struct hc_http_head){.framing = HC_HTTP_UNTIL_CLOSE};
     struct slice rest = buf_slice(text);
-    if (!parse_status_line(next_item(&rest, '\n'), head)) {
+    if (!parse_status_line(head_next_item(&rest, '\n'), head)) {
         return E_PROTO;
     }
     unfold(text->p + (text->len - rest.len), rest.len);
     struct framing_headers seen = {.close = false};
     while (rest.len > 0) {
-        const struct slice line = next_item(&rest, '\n');
+        const struct slice line = head_next_item(&rest, '\n');
         if (line.len > 0 && !parse_header(line, &seen, head)) {
             return E_PROTO;
         }

@@ -9,7 +9,7 @@
 
 enum { RATE_LIMIT_DIGITS_MAX = 9, LINE_SIZE = 2 * ROUTE_PATH_MAX + 64 };
 
-static struct slice trim(struct slice s)
+static struct slice metadata_trim(struct slice s)
 {
     while (s.len > 0 && (unsigned char)s.p[0] <= ' ') {
         s = slice_from(s, 1);
@@ -27,7 +27,7 @@ static const char *find_base_path(struct reg_list meta, struct slice *path)
     static const char *const keys[] = {"api_path", "base_path"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         if (reg_map_get(meta, keys[i], path)) {
-            *path = trim(*path);
+            *path = metadata_trim(*path);
             return path->len > 0 ? keys[i] : NULL;
         }
     }
@@ -58,7 +58,7 @@ static enum route_auth required_auth(struct reg_list meta, bool *known)
         {"no", ROUTE_AUTH_NONE},      {"true", ROUTE_AUTH_REQUIRED},     {"1", ROUTE_AUTH_REQUIRED},
         {"yes", ROUTE_AUTH_REQUIRED}, {"optional", ROUTE_AUTH_OPTIONAL},
     };
-    const struct slice value = trim(reg_map_value(meta, "auth_required"));
+    const struct slice value = metadata_trim(reg_map_value(meta, "auth_required"));
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (slice_ieq(value, slice_str(words[i].word))) {
             *known = true;
@@ -90,7 +90,7 @@ static bool is_rollcall_syntax(struct slice value, const struct route_about *abo
 {
     bool valid = false;
     const struct route_sink probe = {note_valid, ignore_error, &valid};
-    value = trim(value);
+    value = metadata_trim(value);
     if (value.len > 0 && (value.p[0] == '{' || value.p[0] == '[')) {
         return true;
     }
@@ -98,7 +98,7 @@ static bool is_rollcall_syntax(struct slice value, const struct route_about *abo
         for (end = start; end < value.len && value.p[end] != ';' && value.p[end] != '\n';) {
             end++;
         }
-        const struct slice line = trim(slice_of(value.p + start, end - start));
+        const struct slice line = metadata_trim(slice_of(value.p + start, end - start));
         if (line.len > 0 && memchr(line.p, ' ', line.len) != NULL) {
             (void)route_text(line, about, &probe); /* the probe records the result */
         }
@@ -146,7 +146,7 @@ static int check_base_path(const char *key, struct slice *path, struct errmsg *e
 /* Return the value of `rate_limit`, or an empty slice if it is absent or invalid. */
 static struct slice rate_limit_of(struct reg_list meta, const struct route_sink *to)
 {
-    const struct slice value = trim(reg_map_value(meta, "rate_limit"));
+    const struct slice value = metadata_trim(reg_map_value(meta, "rate_limit"));
     bool valid = value.len <= RATE_LIMIT_DIGITS_MAX && !slice_starts(value, SLICE_LIT("0"));
     for (size_t i = 0; valid && i < value.len; i++) {
         valid = value.p[i] >= '0' && value.p[i] <= '9';

@@ -103,7 +103,7 @@ static bool envoy_has_names(const struct route_upstream *u)
     return false;
 }
 
-static void envoy_put_group(struct json *j, const struct route_backend *b, unsigned n, bool names)
+static void envoy_put_tier(struct json *j, const struct route_backend *b, unsigned n, bool names)
 {
     json_arr_member(j, "lb_endpoints");
     for (unsigned i = 0; i < n; i++) {
@@ -119,12 +119,12 @@ static void envoy_put_endpoints(struct json *j, const struct route_upstream *u, 
 {
     json_arr_member(j, "endpoints");
     json_obj(j);
-    envoy_put_group(j, u->backends, u->n_backends, names);
+    envoy_put_tier(j, u->backends, u->n_backends, names);
     json_obj_end(j);
     if (u->n_backups > 0) {
         json_obj(j);
         json_put_u64(j, "priority", 1);
-        envoy_put_group(j, u->backends + u->n_backends, u->n_backups, names);
+        envoy_put_tier(j, u->backends + u->n_backends, u->n_backups, names);
         json_obj_end(j);
     }
     json_arr_end(j);
