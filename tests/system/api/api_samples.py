@@ -153,7 +153,7 @@ def bodies(target, session):
         "/v1/acl/role": [{"Name": "r", **grants}],
         "/v1/acl/token": [
             {"AccessorID": ACCESSOR, "SecretID": SECRET, "Policies": [{"Name": "p"}]},
-            {"Roles": [{"Name": "r"}], "ExpirationTTL": "1h", "Local": True, **grants},
+            {"Roles": [{"Name": "r"}], "ExpirationTTL": "1h", "Local": False, **grants},
         ],
         "/v1/acl/auth-method": [
             {

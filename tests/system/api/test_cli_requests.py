@@ -132,7 +132,7 @@ def test_http_proxy_receives_the_absolute_url(node, proxy):
     address, request = proxy
     env = {"CONSUL_HTTP_ADDR": "http://gate.invalid/x", "HTTP_PROXY": f"http://u:p@{address}"}
     node.output(*DELETE, env=env)
-    assert request.result(10).startswith("DELETE http://gate.invalid:80/x/v1/kv/k")
+    assert request.result(10).startswith("DELETE http://gate.invalid/x/v1/kv/k")
     assert "Proxy-Authorization: Basic dTpw" in request.result()
 
 

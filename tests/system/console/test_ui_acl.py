@@ -258,6 +258,7 @@ def test_token_summary_comes_from_the_authorizer(ui, browser):
 def test_token_edit_keeps_hidden_fields_and_concurrent_changes(ui):
     create_policy(ui.server, "late", 'acl = "read"')
     body = {"Name": "legacy", "Description": "old", "Local": True, "ExpirationTTL": "1h", **GRANTS}
+    body["ServiceIdentities"] = [{"ServiceName": "web"}]  # a local token cannot list datacenters
     token = ui.server.put("/v1/acl/token", body)
     path = f"/v1/acl/token/{token['AccessorID']}"
     ui.log_in()
