@@ -362,6 +362,7 @@ def check_restricted(pod):
         assert context.pop("seccompProfile", None) == {"type": "RuntimeDefault"}
         assert set(context) <= {"runAsGroup", "fsGroup", "readOnlyRootFilesystem"}
         assert not any(port.get("hostPort") for port in container.get("ports", []))
+        assert '"host":' not in json.dumps(container)  # in a probe or a lifecycle hook
 
 
 def test_all_pods_satisfy_the_restricted_security_level():
