@@ -22,7 +22,7 @@ static json_int_t setting_ms(const json_t *settings, const char *name, double de
 {
     const json_t *value = json_object_get(settings, name);
     const double seconds = json_is_number(value) ? json_number_value(value) : default_s;
-    if (seconds < 0 || seconds > POLLING_SETTING_MAX_S) {
+    if (seconds < 0 || seconds > (double)POLLING_SETTING_MAX_S) {
         return (json_int_t)POLLING_SETTING_MAX_S * 1000;
     }
     return (json_int_t)((seconds * 1000) + 0.5);
