@@ -28,9 +28,12 @@ void zone_map_sort(struct zone_subnet *subnets, size_t count)
         return;
     }
     qsort(subnets, count, sizeof *subnets, zone_subnet_order);
+    unsigned bits = 0;
+    size_t run = 0;
     for (size_t i = count; i-- > 0;) {
-        const bool continues = i + 1 < count && subnets[i + 1].bits == subnets[i].bits;
-        subnets[i].same_length = continues ? subnets[i + 1].same_length + 1 : 1;
+        run = subnets[i].bits == bits ? run + 1 : 1;
+        bits = subnets[i].bits;
+        subnets[i].same_length = run;
     }
 }
 
