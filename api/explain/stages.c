@@ -286,9 +286,9 @@ void explain_describe(const struct explain *x, struct explain_result *out)
         return;
     }
     static void (*const describers[])(const struct explain *x, struct explain_result *out) = {
-        [STAGE_TAG] = describe_tags,        [STAGE_ACL] = describe_denial,
-        [STAGE_ADDRESS] = describe_address, [STAGE_ROUTE] = describe_route,
-        [STAGE_GATEWAY] = describe_gateway, [STAGE_RETURNED] = describe_returned,
+        [STAGE_TAG] = describe_tags,         [STAGE_ACL] = describe_denial,
+        [STAGE_ADDRESS] = describe_address,  [STAGE_ROUTE] = describe_route,
+        [STAGE_GATEWAY] = describe_gateway,  [STAGE_RETURNED] = describe_returned,
         [STAGE_ZONE] = explain_describe_zone};
     describers[out->stage](x, out);
 }
