@@ -2,7 +2,7 @@
  *
  * Each field must have its wanted value, or else the default of Kong's schema. Kong also rewrites
  * some values, such as deprecated plugin settings. For those entities, the response to our own
- * write is remembered, so that they are written once per process and not after each scan.
+ * write is recorded, so that they are written once per process and not after each scan.
  *
  * The JSON parser limits the depth of the recursion. */
 #include <stdio.h>

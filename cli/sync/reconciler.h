@@ -30,7 +30,7 @@ void reconciler_fini(struct reconciler *r);
 int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e);
 
 /* Compare the gateway with the wanted objects. Marks missing and differing objects as pending, and
- * remembers surplus ones. @progress, if not NULL, is called after each object and may call the
+ * records surplus ones. @progress, if not NULL, is called after each object and may call the
  * functions of this module, except for this one. */
 int reconciler_scan(struct reconciler *r, void (*progress)(void *arg), void *arg, struct errmsg *e);
 /* If a service would lose more than @percent of its routes with the surplus objects, describe the

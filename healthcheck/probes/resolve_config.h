@@ -62,7 +62,7 @@ void hc_hosts_find(struct slice text, struct slice name, struct hc_addrs *out);
 struct slice hc_host_alias_find(struct slice text, struct slice alias);
 
 /* Parses an address in any notation of getaddrinfo(), such as `127.1` or `fe80::1%eth0`. Returns
- * false if @text is no address. The port of @out is 0. */
+ * false if @text is not a valid address. The port of @out is 0. */
 bool hc_addr_parse_numeric(struct slice text, union hc_addr *out);
 
 /* Sets the port of an IPv4 or IPv6 address. */
