@@ -133,6 +133,9 @@ void row_set_state(struct peers *p, struct row *r, enum peer_state state, uint64
              r->pub.address, state_names[state], state_names[r->pub.state]);
     r->pub.state = state;
     r->pub.since_ms = now_ms;
+    if (state == PEER_FAILED || state == PEER_LEFT) {
+        r->pub.indirect = false; /* the leader no longer reports it either */
+    }
     if (state == PEER_LEFT) {
         disconnect(r); /* a late frame must not bring it back */
         r->suspect = false;

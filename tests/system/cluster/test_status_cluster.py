@@ -1,5 +1,7 @@
 """/v1/status/cluster and stale token lookups, which the console uses while there is no leader."""
 
+import pytest
+
 from tests.support.harness import until
 
 
@@ -38,3 +40,21 @@ def test_server_without_a_leader_reports_its_state_and_checks_tokens_locally(clu
     # The token might be newer than this server's data, so the response is not a denial.
     unknown = survivor.request("GET", "/v1/catalog/nodes?stale", token=deleted["SecretID"])
     assert (unknown.status, unknown.text) == (500, "No cluster leader")
+
+
+@pytest.mark.long
+def test_server_that_only_the_leader_reached_becomes_unreachable_when_it_fails(network):
+    servers = network.cluster()
+    follower, other = servers.followers()
+    until("a settled cluster", lambda: follower.request("GET", "/v1/status/settled").status == 200)
+    network.cut(follower, other)
+    until(
+        "contact through the leader",
+        lambda: "only through the leader" in follower.request("GET", "/v1/status/settled").text,
+    )
+    assert (other.name, True) in reachability(follower)
+
+    network.isolate(other)
+    until("an unreachable server", lambda: (other.name, False) in reachability(follower))
+    network.isolate(follower)
+    until("the loss of the quorum", lambda: not status(follower)["Quorum"])
