@@ -98,6 +98,7 @@ struct hc_check {
     /* What the store holds. */
     enum reg_status stored_status;
     uint64_t stored_output; /* hash */
+    bool stored_unknown;    /* a proposal may still be applied, so the result is written again */
     bool output_due;        /* a changed output is to be written even alone */
     struct hc_threshold threshold;
     struct hc_ttl ttl;
@@ -166,6 +167,7 @@ struct hc {
     unsigned reply_batches;  /* non-empty batches taken from `replies` */
     struct reg_reader *reader;
     struct reg_sub sub;          /* REG_W_AGENT of our node */
+    struct reg_sub sub_statuses; /* REG_W_NODE_CHECKS of our node, until hc_status_applied() */
     bool touched;                /* the set of checks changed since it was read */
     bool aliases_touched;        /* what an alias follows changed */
     struct reg_sub sub_sessions; /* REG_W_SESSIONS */
@@ -286,6 +288,9 @@ int hc_follow_one(struct hc *hc, struct slice id, struct hc_check **out);
 struct hc_check *hc_check_merge(struct hc *hc, const struct reg_check *rec);
 /* The store said that something changed: read it when it is time. */
 void hc_touched(struct hc *hc);
+/* Reports that a status proposal of this process was applied at the registry index @index. A status
+ * that was proposed before a restart cannot follow it, so status changes need no more watching. */
+void hc_status_applied(struct hc *hc, uint64_t index);
 /* What an alias follows changed: look at the aliases when it is time. */
 void hc_alias_touched(struct hc *hc);
 /* The table of sessions changed: read it when it is time. */

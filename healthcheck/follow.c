@@ -47,7 +47,8 @@ static struct hc_check *follow_add_check(struct hc *hc, const struct reg_check *
 static void follow_take_written(struct hc_check *check, const struct reg_check *rec)
 {
     enum reg_status status = reg_status_of(rec->status);
-    bool ours_is_stored = check->proposal == NULL && check->status == check->stored_status;
+    bool ours_is_stored =
+        check->proposal == NULL && !check->stored_unknown && check->status == check->stored_status;
     if (!check->has_result || !ours_is_stored || status == check->status || check->denied ||
         check->external) {
         return;
@@ -201,6 +202,17 @@ void hc_touched(struct hc *hc)
 {
     hc->touched = true;
     follow_soon(hc);
+}
+
+void hc_status_applied(struct hc *hc, uint64_t index)
+{
+    if (list_empty(&hc->sub_statuses.link)) {
+        return;
+    }
+    reg_reader_sync(hc->reader); /* delivers the changes that precede the proposal */
+    if (reg_reader_seen(hc->reader) >= index) {
+        reg_watch_remove(reg_reader_watch(hc->reader), &hc->sub_statuses);
+    }
 }
 
 void hc_alias_touched(struct hc *hc)

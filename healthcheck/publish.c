@@ -52,7 +52,8 @@ void hc_waiters_answer(struct list *waiters, int code)
 /* Does the store hold the newest result? */
 static bool publish_is_stored(const struct hc_check *check)
 {
-    return check->status == check->stored_status && check->output_hash == check->stored_output;
+    return !check->stored_unknown && check->status == check->stored_status &&
+           check->output_hash == check->stored_output;
 }
 
 struct slice hc_output(struct hc_check *check)
@@ -96,7 +97,7 @@ static bool publish_is_due(const struct hc_check *check)
     }
     bool alone = check->output_due || check->hc->options.update_interval_ns == 0 ||
                  store_lacks_reason(check);
-    return check->status != check->stored_status ||
+    return check->stored_unknown || check->status != check->stored_status ||
            (alone && check->output_hash != check->stored_output);
 }
 
@@ -277,8 +278,12 @@ static void proposal_settle(struct hc_check *check, const struct hc_proposal *pr
 {
     assert(check->proposal == proposal);
     check->proposal = NULL;
+    if (proposal->rp.status == 0 || proposal->rp.status == E_UNKNOWN) {
+        check->stored_unknown = proposal->rp.status == E_UNKNOWN;
+    }
     if (proposal->rp.status == 0 && code == 0) {
         proposal_applied(check, proposal);
+        hc_status_applied(check->hc, proposal->rp.result.index);
     } else if (proposal->rp.status == 0) {
         proposal_refused(check, proposal);
     }

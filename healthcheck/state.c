@@ -36,6 +36,13 @@ static void on_touched(struct reg_sub *sub)
     hc_touched(container_of(sub, struct hc, sub));
 }
 
+/* A status write does not touch REG_W_AGENT, because its sender knows it. The exception is a write
+ * that this server proposed before a restart and that is applied afterward. */
+static void on_statuses_touched(struct reg_sub *sub)
+{
+    hc_touched(container_of(sub, struct hc, sub_statuses));
+}
+
 static void on_sessions_touched(struct reg_sub *sub)
 {
     hc_sessions_touched(container_of(sub, struct hc, sub_sessions));
@@ -55,6 +62,7 @@ static void state_unsubscribe(struct hc *hc)
 {
     struct reg_watch *watch = reg_reader_watch(hc->reader);
     reg_watch_remove(watch, &hc->sub);
+    reg_watch_remove(watch, &hc->sub_statuses);
     reg_watch_remove(watch, &hc->sub_sessions);
     reg_watch_remove(watch, &hc->sub_nodes);
     reg_watch_remove(watch, &hc->sub_servers);
@@ -66,14 +74,20 @@ static int state_subscribe(struct hc *hc)
     struct reg_watch *watch = reg_reader_watch(hc->reader);
     const struct slice none = {NULL, 0};
     hc->sub.touched = on_touched;
+    hc->sub_statuses.touched = on_statuses_touched;
     hc->sub_sessions.touched = on_sessions_touched;
     hc->sub_nodes.touched = on_nodes_touched;
     hc->sub_servers.touched = on_servers_touched;
     list_init(&hc->sub.link);
+    list_init(&hc->sub_statuses.link);
     list_init(&hc->sub_sessions.link);
     list_init(&hc->sub_nodes.link);
     list_init(&hc->sub_servers.link);
     int rc = reg_watch_add(watch, &hc->sub, REG_W_AGENT, hc->node);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = reg_watch_add(watch, &hc->sub_statuses, REG_W_NODE_CHECKS, hc->node);
     if (rc != 0) {
         return rc;
     }

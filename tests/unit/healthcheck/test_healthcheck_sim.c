@@ -1033,6 +1033,75 @@ static void critical_service_is_deregistered_only_on_current_knowledge(void **st
     close_world();
 }
 
+/* ---- status writes that are applied after their sender has stopped waiting ---- */
+
+/* Lets target 0 fail until server 0 proposes the status critical, and then recover. Returns a copy
+ * of that command. The proposal stays pending. */
+static struct buf propose_brief_failure(void)
+{
+    const struct reg_probe http = {.kind = REG_PROBE_HTTP,
+                                   .target = SLICE_LIT("0"),
+                                   .interval_ns = (int64_t)SECOND,
+                                   .timeout_ns = (int64_t)SECOND};
+    own(w.targets[0].id, 100, &http, 0);
+    w.targets[0].up = false; /* applied writes end the server's start phase */
+    assert_null(next_decision(5 * SECOND));
+    w.targets[0].up = true;
+    assert_null(next_decision(5 * SECOND));
+    w.targets[0].up = false;
+    const struct reg_proposal *critical = run_leader(2 * SECOND);
+    assert_non_null(critical);
+    w.targets[0].up = true;
+    struct buf command = BUF_INIT;
+    buf_add_slice(&command, buf_slice(&critical->cmd));
+    return command;
+}
+
+static void assert_target_status(enum reg_status expected)
+{
+    char node[16];
+    reg_read_begin(w.store.rd);
+    const enum reg_status stored = status_of(w.targets[0].id, node);
+    reg_read_end(w.store.rd);
+    assert_int_equal(stored, expected);
+}
+
+/* Applies and frees @command, and verifies that server 0 corrects the status and is then idle. */
+static void assert_late_failure_is_corrected(struct buf *command)
+{
+    assert_int_equal(apply(command).status, 0);
+    buf_fini(command);
+    assert_target_status(REG_CRITICAL);
+    assert_null(next_decision(3 * SECOND));
+    assert_target_status(REG_PASSING);
+    assert_null(run_leader(5 * SECOND));
+}
+
+static void status_is_written_again_after_an_unknown_outcome(void **state)
+{
+    (void)state;
+    open_leader();
+    struct buf command = propose_brief_failure();
+    struct reg_proposal *critical = run_leader(2 * SECOND); /* the check passes again */
+    w.n_log = 0;
+    (void)answer(critical, E_UNKNOWN);
+    (void)run_leader(STEP);
+    assert_late_failure_is_corrected(&command);
+    close_world();
+}
+
+static void status_proposed_before_a_restart_is_corrected(void **state)
+{
+    (void)state;
+    open_leader();
+    struct buf command = propose_brief_failure();
+    end(&w.servers[0]);
+    begin(&w.servers[0]);
+    assert_null(run_leader(2 * SECOND)); /* the probe agrees with the store */
+    assert_late_failure_is_corrected(&command);
+    close_world();
+}
+
 int main(int argc, char **argv)
 {
     first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : first_seed;
@@ -1045,6 +1114,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(probe_result_from_before_a_stall_is_discarded),
         cmocka_unit_test(a_throttled_server_reports_a_target_that_hangs),
         cmocka_unit_test(critical_service_is_deregistered_only_on_current_knowledge),
+        cmocka_unit_test(status_is_written_again_after_an_unknown_outcome),
+        cmocka_unit_test(status_proposed_before_a_restart_is_corrected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
