@@ -31,9 +31,18 @@ async function seen(name, numbers, seconds = LEAVES) {
   const ids = numbers.map((n) => idOf(name, n)).join();
   const targets = numbers.map((n) => `${address(name, n)}:${port}`).sort().join();
   for (const server of cluster.running()) {
-    await until(`${server.name} has ${ids}`, async () => (await server.json(
-      `/v1/health/service/${name}?passing`)).map((e) => e.Service.ID).sort().join() === ids
-      && (await endpoints(server, `${name}.service.consul`)).join() === targets, seconds);
+    await until(`${server.name} has ${ids}`, async () => {
+      const route = `/v1/health/service/${name}`;
+      const http = (await server.json(`${route}?passing`)).map((e) => e.Service.ID).sort().join();
+      const dns = (await endpoints(server, `${name}.service.consul`)).join();
+      if (http === ids && dns === targets) {
+        return true;
+      }
+      const checks = (await server.json(route)).flatMap((e) => e.Checks)
+        .filter((c) => c.Status !== 'passing')
+        .map((c) => `${c.CheckID} on ${c.Node} at index ${c.ModifyIndex}: ${c.Output}`);
+      throw new Error(`HTTP returned [${http}], DNS returned [${dns}], failing checks: [${checks}]`);
+    }, seconds);
   }
 }
 
