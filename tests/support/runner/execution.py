@@ -101,7 +101,8 @@ class Run:
                             continue
                         broken = [name for name in needs if self.verdicts[name].failed]
                         if broken:
-                            self.verdicts[suite.name] = Verdict(faults=[f"needs {broken[0]}"])
+                            faults = [f"needs {broken[0]}"]
+                            self.verdicts[suite.name] = Verdict(faults=faults, blocked=True)
                             pending.remove(job)
                         elif list(running.values()).count(pool) < SLOTS[pool]:
                             log_name = suite.name + log_suffix

@@ -11,6 +11,8 @@ from pathlib import Path
 from tests.support.runner.execution import Run
 from tests.support.runner.suites import QUICK, all_suites
 
+SUMMARY_LINES = 20
+
 
 def parse_arguments():
     parser = argparse.ArgumentParser(
@@ -36,16 +38,32 @@ def parse_arguments():
     return args, [suite for suite in suites if any(map(suite.selected_by, args.names))]
 
 
+def print_failures(verdicts):
+    """Repeat the failure messages, because CI keeps only the end of the output.
+
+    The suites share SUMMARY_LINES, so that one suite with many failures does not hide the others.
+    """
+    failed = {name: v for name, v in verdicts.items() if v.failed and not v.blocked}
+    for name, verdict in failed.items():
+        messages = verdict.faults + verdict.failures
+        shown = messages[: max(1, SUMMARY_LINES // len(failed))]
+        if len(shown) < len(messages):
+            shown[-1] += f" (and {len(messages) - len(shown)} more)"
+        for message in shown:
+            print(f"failed in {name}: {message}")
+
+
 def print_summary(run, seed, seconds):
     verdicts = run.verdicts.values()
     skipped = sum(len(verdict.skips) for verdict in verdicts)
     failed = [name for name, verdict in run.verdicts.items() if verdict.failed]
     print(f"SEED={seed}, {seconds:.0f} s, {skipped} skips, logs in {run.log_dir}")
-    if failed:
-        print("failed suites:", *failed)
     for name, failures in run.retried:
         for line in failures:
             print(f"retried {name} (logs {name}.log and {name}.retry.log) after: {line}")
+    if failed:
+        print_failures(run.verdicts)
+        print("failed suites:", *failed)
     print(f"{sum(v.passed for v in verdicts)} passed, {sum(v.failed for v in verdicts)} failed")
     return bool(failed)
 

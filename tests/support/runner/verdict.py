@@ -27,6 +27,7 @@ class Verdict:
     failures: list = field(default_factory=list)  # one line for each failed test
     skips: list = field(default_factory=list)
     faults: list = field(default_factory=list)  # failures of the suite as a whole; never retried
+    blocked: bool = False  # the suite did not run, because a prerequisite failed
 
     @property
     def failed(self):

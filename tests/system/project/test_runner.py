@@ -93,6 +93,34 @@ def test_timing_failure_runs_again_only_once(run_twice):
     assert len(seeds) == 2
 
 
+def test_summary_repeats_the_failures_of_every_suite(tmp_path, monkeypatch, capsys):
+    scripts = {
+        "single": f"echo 'FAIL election: two leaders'; {ONE_FAILED}",
+        "passing": PASS,
+        "crash": f"{PASS}; exit 3",
+        "many": "seq -f 'FAIL write %g: lost' 50; echo '0 passed, 50 failed'",
+        "blocked": PASS,
+    }
+    suites = [Suite(name, QUICK, f"sh -c {shlex.quote(text)}") for name, text in scripts.items()]
+    jobs = [(s, s.pool, ["crash"] if s.name == "blocked" else []) for s in suites]
+    monkeypatch.setattr(execution, "plan", lambda _: jobs)
+    monkeypatch.chdir(Path(__file__).resolve().parents[3])
+    runner = execution.Run({}, tmp_path)
+    runner.run(suites)
+    capsys.readouterr()
+
+    assert print_summary(runner, 4711, 0)
+    _, *messages, names, totals = capsys.readouterr().out.splitlines()
+    assert sorted(messages) == [
+        "failed in crash: exited with status 3",
+        *(f"failed in many: write {number}: lost" for number in range(1, 6)),
+        "failed in many: write 6: lost (and 44 more)",
+        "failed in single: election: two leaders",
+    ]
+    assert set(names.removeprefix("failed suites: ").split()) == scripts.keys() - {"passing"}
+    assert totals == "2 passed, 53 failed"
+
+
 def test_listed_skip_passes(run_twice):
     failed, _, lines = run_twice("echo 'skip envoy: absent'; echo '1 passed, 0 failed, 1 skipped'")
     assert not failed
