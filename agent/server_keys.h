@@ -8,7 +8,7 @@
 #ifndef AGENT_SERVER_KEYS_H_
 #define AGENT_SERVER_KEYS_H_
 
-#include "raft/net/keyring.h"
+#include "transport/keyring.h"
 
 enum { SERVER_KEYS_MAX = 2 * KEYRING_MAX };
 

@@ -10,10 +10,10 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "raft/net/trust.h"
 #include "registry/cluster.h"
 #include "registry/port.h"
 #include "registry/store.h"
+#include "transport/trust.h"
 
 struct reg_remote_prober;
 struct repl;

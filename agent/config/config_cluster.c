@@ -11,7 +11,7 @@
 
 #include "agent/config/address_template.h"
 #include "agent/config/config_load.h"
-#include "raft/net/keyring.h"
+#include "transport/keyring.h"
 
 enum { JOIN_SIZE = 128, JOIN_MAX = 64 }; /* bytes of an address; addresses in all */
 

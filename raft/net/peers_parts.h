@@ -18,8 +18,8 @@
 
 #include "base/list.h"
 #include "base/rand.h"
-#include "raft/net/link_uv.h"
 #include "raft/net/peers_uv.h"
+#include "transport/link_uv.h"
 
 enum {
     PEERS_BACKOFF_MIN_MS = 50,

@@ -30,8 +30,8 @@
 #include "base/owner.h"
 #include "base/slice.h"
 #include "raft/log/transport.h"
-#include "raft/net/trust.h"
 #include "raft/net/wire.h"
+#include "transport/trust.h"
 
 enum {
     PEERS_MAX = 64,

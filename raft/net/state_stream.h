@@ -27,9 +27,9 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "raft/net/trust.h"
 #include "raft/net/wire.h"
 #include "registry/store.h"
+#include "transport/trust.h"
 
 enum {
     STREAM_SENDERS_MAX = 4,

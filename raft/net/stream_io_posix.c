@@ -8,8 +8,8 @@
 
 #include "base/err.h"
 #include "base/list.h"
-#include "raft/net/frame.h"
 #include "raft/net/state_stream.h"
+#include "transport/frame.h"
 
 enum { SLICE_MS = 100 };
 

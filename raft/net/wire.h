@@ -14,9 +14,9 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "raft/log/compat.h"
-#include "raft/net/frame.h"
-#include "raft/net/keyring.h"
 #include "registry/erasure_status.h"
+#include "transport/frame.h"
+#include "transport/keyring.h"
 
 enum {
     WIRE_CLUSTER_ID = 16,

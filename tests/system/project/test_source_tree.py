@@ -18,6 +18,7 @@ LAYERS = [
     ["base/net"],
     ["client"],
     ["registry", *(f"registry/{name}" for name in REGISTRY.split())],
+    ["transport"],
     ["raft/log"],
     ["raft/net"],
     ["raft/guard"],

@@ -27,11 +27,11 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/list.h"
-#include "raft/net/frame.h"
 #include "raft/net/peers_parts.h"
 #include "raft/net/peers_uv.h"
 #include "raft/net/wire.h"
 #include "tests/support/ports.h"
+#include "transport/frame.h"
 
 enum { SERVERS = 4, FOREVER_MS = 20000, STATUS_MS = 20, FAIL_MS = 400, STALL_MS = 600 };
 

@@ -1,4 +1,4 @@
-/* raft/net/trust.h: who is taken for a server. The keyring by itself; then servers on loopback that
+/* transport/trust.h: who is taken for a server. The keyring by itself; then servers on loopback that
  * have the same secret, another, or none, and certificates that hold or do not. */
 #include "tests/unit/raft/net/raft_peers.h"
 

@@ -8,8 +8,8 @@
  * good for one connection and one direction. Somebody between two servers could still hand their
  * proofs on and then speak for one of them. So proofs hold for one TLS session only; and without
  * certificates they yield a secret with which all that follows is encrypted. */
-#ifndef RAFT_NET_KEYRING_H_
-#define RAFT_NET_KEYRING_H_
+#ifndef TRANSPORT_KEYRING_H_
+#define TRANSPORT_KEYRING_H_
 
 #include <stdbool.h>
 #include <stdint.h>

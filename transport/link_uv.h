@@ -1,4 +1,4 @@
-/* One TCP connection that carries frames. For raft/ only.
+/* One TCP connection that carries frames.
  *
  * The only place where the core's bytes touch a socket, and where they are encrypted. Owns the
  * socket, the TLS session, what was received of an incomplete frame, and what waits to be sent.
@@ -15,8 +15,8 @@
  * more after link_expect()), then frames, and at most one `end`; after the end or link_close() none
  * of them. No callback runs inside a call, but `frame` inside link_resume(). One thread, the
  * loop's. */
-#ifndef RAFT_NET_LINK_UV_H_
-#define RAFT_NET_LINK_UV_H_
+#ifndef TRANSPORT_LINK_UV_H_
+#define TRANSPORT_LINK_UV_H_
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -28,7 +28,7 @@
 #include "base/err.h"
 #include "base/slice.h"
 #include "base/tls/tls_identity.h"
-#include "raft/net/frame.h"
+#include "transport/frame.h"
 
 struct link;
 

@@ -1,5 +1,5 @@
 /* The first key is the primary. Changes are made to a copy, written to the file, and then count. */
-#include "raft/net/keyring.h"
+#include "transport/keyring.h"
 
 #include <assert.h>
 #include <openssl/crypto.h>
@@ -15,8 +15,8 @@
 #include "base/log/log.h"
 #include "base/rand.h"
 #include "base/tls/seal.h"
-#include "raft/net/frame.h"
-#include "raft/net/keyring_file.h"
+#include "transport/frame.h"
+#include "transport/keyring_file.h"
 
 struct keyring {
     pthread_mutex_t lock;

@@ -1,9 +1,9 @@
 /* The keys of a ring, and the file that keeps them: a JSON list of texts, the primary first, as
  * Consul writes it to serf/local.keyring. For raft/keyring*.c only. */
-#ifndef RAFT_NET_KEYRING_FILE_H_
-#define RAFT_NET_KEYRING_FILE_H_
+#ifndef TRANSPORT_KEYRING_FILE_H_
+#define TRANSPORT_KEYRING_FILE_H_
 
-#include "raft/net/keyring.h"
+#include "transport/keyring.h"
 
 struct keyring_key {
     uint8_t bytes[KEYRING_KEY_MAX];

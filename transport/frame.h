@@ -5,8 +5,8 @@
  * All numbers are little endian. The CRC-32C covers the header, with the crc taken as 0, and the
  * payload. A frame that does not hold is E_PROTO, after which the connection is closed: there is no
  * way to find the next one. */
-#ifndef RAFT_NET_FRAME_H_
-#define RAFT_NET_FRAME_H_
+#ifndef TRANSPORT_FRAME_H_
+#define TRANSPORT_FRAME_H_
 
 #include <stddef.h>
 #include <stdint.h>

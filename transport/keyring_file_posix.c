@@ -1,5 +1,5 @@
 /* Written beside the old file, synced and renamed: a crash leaves the old keys or the new ones. */
-#include "raft/net/keyring_file.h"
+#include "transport/keyring_file.h"
 
 #include <errno.h>
 #include <jansson.h>

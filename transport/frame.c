@@ -1,6 +1,6 @@
 /* The header is written with length and CRC as 0 and filled in when the payload is known, so that
  * an encoder appends straight to the connection's buffer and nothing is copied. */
-#include "raft/net/frame.h"
+#include "transport/frame.h"
 
 #include <assert.h>
 

@@ -7,7 +7,7 @@
  * during a write goes out as one. With TLS it is encrypted when its turn comes. A failed write is
  * not reported when it happens: the read side then sees the reset, and before it what the other
  * side had said (a REFUSED, for example). */
-#include "raft/net/link_uv.h"
+#include "transport/link_uv.h"
 
 #include <arpa/inet.h>
 #include <assert.h>
