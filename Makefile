@@ -6,7 +6,7 @@
 
 comma    := ,
 B        ?= build
-SRC_DIRS := base registry transport raft healthcheck dns api agent cli
+SRC_DIRS := base registry transport raft cluster healthcheck dns api agent cli
 CC       := gcc
 CLANG    ?= clang
 

@@ -75,6 +75,7 @@ struct dns_options {
     struct acl_config *acl;        /* NULL: ACLs are off */
     struct tls_identity *tls;      /* DNS over TLS: our certificate; NULL: off */
     uint16_t tls_port;
+    struct reg_client *client; /* of a client agent (registry/client_agent.h); NULL on a server */
 };
 
 /* Are the recursors of @options such as dns_start() takes? 0, or E_INVAL: @e says which is not.

@@ -15,6 +15,7 @@
 #include "registry/store.h"
 #include "transport/trust.h"
 
+struct reg_leader_calls;
 struct reg_remote_prober;
 struct repl;
 
@@ -106,6 +107,13 @@ struct reg_cluster *repl_cluster(struct repl *repl);
 struct reg_prober *repl_prober(struct repl *repl, struct reg_prober *local);
 /* Returns the interface that sends probe queries to other servers. @local runs their queries. */
 struct reg_remote_prober *repl_remote_prober(struct repl *repl, struct reg_remote_prober *local);
+
+/* Returns the interface for calls to the leader (registry/leader_call.h). */
+struct reg_leader_calls *repl_leader_calls(struct repl *repl);
+/* Passes each connection of a client agent to @adopt, which runs on the core thread and owns @fd.
+ * With NULL, such connections are closed. Any thread may call it; the previous function does not
+ * run after it returns. */
+void repl_pass_agents(struct repl *repl, void (*adopt)(void *arg, int fd), void *arg);
 
 /* A snapshot of where replication stands. Any thread. */
 struct repl_info {

@@ -70,6 +70,7 @@ struct reg_cluster_view {
     char not_settled[REG_WHY];
     bool leader_elsewhere; /* a server that this one reaches is ready and has a leader */
     bool quorum_elsewhere; /* the same, or the servers that it cannot reach may have a quorum */
+    uint8_t cluster_id[16]; /* zeros until this server is a member of a cluster */
 };
 
 /* Is @x an earlier life of another server, one of the same name that is alive, or that was there

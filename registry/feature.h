@@ -52,7 +52,9 @@ enum {
     FEATURE_METADATA_ROUTES = 10, /* routes from base_path, and the fields of route tables */
     FEATURE_GATEWAY_POLICY = 10,  /* a change of the gateway policy is a change of the routes */
 
-    FEATURE_VERSION = 10 /* of this program: the highest value above */
+    FEATURE_CLIENT_AGENTS = 11, /* servers accept client agents, and instances can move to them */
+
+    FEATURE_VERSION = 11 /* of this program: the highest value above */
 };
 
 #endif

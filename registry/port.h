@@ -56,6 +56,9 @@ struct reg_proposal {
      * while the proposal is pending, when a newer decision replaces it. */
     atomic_bool perishable;
     uint64_t submitted_ms; /* set by the proposer */
+    /* On a client agent, the secret with which the servers authorize the command. It is borrowed
+     * until the reply. Empty: the agent's own token. Servers ignore it. */
+    struct slice token;
 };
 
 /* The stalls of this server, in the time of clock_mono_ms(). */

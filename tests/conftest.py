@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.harness import ROOT, Cluster, Server
+from tests.support.harness import ROOT, Cluster, Server, client_options
 from tests.support.network import Network, enter_network_namespace, enter_user_namespace
 from tests.support.ports import free_subnet
 from tests.support.runner.suites import BUILDS, VARIABLES
@@ -147,6 +147,12 @@ def cluster(server):
     With own_addresses=True, each server has its own loopback address.
     """
     return cluster_factory(server)
+
+
+@pytest.fixture
+def client_agent(server):
+    """A function that starts a client agent of the given servers, with the options of `server`."""
+    return lambda servers, **options: server(**client_options(servers, **options))
 
 
 @pytest.fixture(scope="module")

@@ -53,6 +53,8 @@ struct api_raft {
 
 struct api_endpoint;
 struct clients;
+struct reg_client;
+struct reg_members;
 struct request_limits;
 struct audit;
 struct filter;
@@ -159,6 +161,11 @@ struct api_server {
     /* When this server's store may answer. NULL in tests: whenever there is a leader. */
     struct reg_read_barrier *read_barrier;
     struct reg_cluster *cluster; /* NULL in tests: this server is all there is */
+    struct reg_client *client;   /* of a client agent (registry/client_agent.h); NULL on a server */
+    struct reg_members *members; /* of a server (registry/members.h); may be NULL */
+    uint64_t hold_ms;            /* rpc_hold_timeout */
+    bool never_stale;            /* discovery_max_stale is set to 0 explicitly */
+    bool acl_down_deny;          /* acl.down_policy is "deny" */
     struct api_authority authority;
     /* Where replication stands; any thread. */
     void (*leadership)(void *arg, bool *known, char address[128], uint64_t *last_contact_ms);

@@ -324,6 +324,15 @@ class Server:
         return text
 
 
+def client_options(servers, config=None, **options):
+    """Return the options of a Server that is a client agent of a server or a list of servers."""
+    addresses = [s.server_address for s in (servers if isinstance(servers, list) else [servers])]
+    client = {"server": None, "bootstrap_expect": None, "retry_join": addresses}
+    if options.get("acl"):
+        client["acl"] = {"tokens": {}}
+    return {**options, "config": {**client, **(config or {})}}
+
+
 class Cluster(list):
     """A list of servers that form one cluster."""
 

@@ -13,7 +13,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from tests.support.harness import Cluster, until
+from tests.support.harness import Cluster, client_options, until
 
 CLONE_NEWUSER, CLONE_NEWNET = 0x10000000, 0x40000000
 SUBNET = "10.77.0."
@@ -103,6 +103,10 @@ class Network:
         if start:
             created.start()
         return created
+
+    def client_agent(self, servers, **options):
+        """Create a client agent of these servers in a namespace of its own."""
+        return self.server(**client_options(servers, **options))
 
     def inside(self, endpoint):
         """Return the command prefix that runs a program in the namespace of a server."""

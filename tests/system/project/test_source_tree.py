@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.support.harness import ROOT
 
-REGISTRY = "acl catalog gc history kv lookups prepared routes snapshot storage"
+REGISTRY = "acl cache catalog gc history kv lookups prepared routes snapshot storage"
 
 # The layers from the bottom up. A folder may include its own layer and the layers before it.
 LAYERS = [
@@ -23,12 +23,15 @@ LAYERS = [
     ["raft/net"],
     ["raft/guard"],
     ["raft", "raft/membership"],
+    ["cluster"],
+    ["cluster/server"],
+    ["cluster/client"],
     ["healthcheck/probes"],
     ["healthcheck"],
     ["dns"],
     ["api/json"],
     ["api/json/filter"],
-    ["api/http", "api/http/audit", "api/http/conn", "api/http/read"],
+    ["api/http", "api/http/audit", "api/http/conn", "api/http/forward", "api/http/read"],
     ["api/endpoints"],
     ["api/steps"],
     ["api/snapshot"],
@@ -50,7 +53,8 @@ LAYERS = [
     ["cli/commands"],
 ]
 LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in layer}
-INDEPENDENT = {"raft", "healthcheck", "dns", "api"}  # they communicate through registry/
+# These folders communicate through registry/.
+INDEPENDENT = {"raft", "cluster", "healthcheck", "dns", "api"}
 
 # These counts may only fall. Lower a limit when a change reduces its count.
 MUTUAL_INCLUDES_MAX = 34

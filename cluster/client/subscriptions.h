@@ -1,0 +1,50 @@
+/* The subscriptions of a client agent: the names in its cache, and their eviction.
+ *
+ * All functions run on the connection thread, except those of the port. */
+#ifndef CLUSTER_CLIENT_SUBSCRIPTIONS_H_
+#define CLUSTER_CLIENT_SUBSCRIPTIONS_H_
+
+#include <uv.h>
+
+#include "cluster/client/server_link.h"
+#include "registry/client_agent.h"
+#include "registry/store.h"
+
+struct subscriptions;
+
+/* All pointers are borrowed until subscriptions_close(). */
+struct subscriptions_options {
+    uv_loop_t *loop;
+    struct reg *store;
+    struct server_link *link;
+    const char *node;
+    /* Receives each update of the local node, after the cache has applied it. The first one on a
+     * connection is REG_UPDATE_COMPLETE. */
+    void (*on_local_node)(void *arg, const struct reg_update *update);
+    void *arg;
+};
+
+/* Returns 0, E_NOMEM or E_FULL. */
+int subscriptions_new(struct subscriptions **out,
+                      const struct subscriptions_options *options,
+                      struct errmsg *e);
+/* Cancels all requests. The memory is freed while the loop runs to its end. */
+void subscriptions_close(struct subscriptions *subscriptions);
+struct reg_cache_port *subscriptions_port(struct subscriptions *subscriptions);
+
+/* Subscribes to the local node and to every cached name. Call it after WELCOME. */
+void subscriptions_connect(struct subscriptions *subscriptions,
+                           const struct agent_welcome *welcome);
+/* Applies an AGENT_UPDATE. Returns 0, or E_PROTO if the connection must be closed. */
+int subscriptions_on_update(struct subscriptions *subscriptions, struct slice payload);
+/* Returns true once every subscription of subscriptions_connect() has had its first update. */
+bool subscriptions_ready(const struct subscriptions *subscriptions);
+/* Fails the pending requests with E_CONN. */
+void subscriptions_disconnect(struct subscriptions *subscriptions);
+/* Forgets remembered denials. Call it after the agent has sent new tokens. */
+void subscriptions_tokens_changed(struct subscriptions *subscriptions);
+
+/* Writes the cluster and the highest index that the cache has seen, for HELLO. */
+void subscriptions_position(const struct subscriptions *subscriptions, struct agent_hello *hello);
+
+#endif

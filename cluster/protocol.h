@@ -1,0 +1,170 @@
+/* The messages between a client agent and a server, after the connection is authenticated.
+ *
+ *     agent                                   server
+ *     HELLO ─────────────────────────────────►
+ *           ◄───────────────────────────────── WELCOME or REFUSED
+ *     SUBSCRIBE, UNSUBSCRIBE ────────────────►
+ *           ◄───────────────────────────────── UPDATE (registry/cache/update.h)
+ *     CALL ──────────────────────────────────►
+ *           ◄───────────────────────────────── RESPONSE, after all updates that the call covers
+ *     HEARTBEAT ◄───────────────────────────► HEARTBEAT
+ *
+ * All functions are pure. A decoder returns 0 or E_PROTO, and its slices point into the payload. It
+ * ignores trailing bytes, so that a later version can append fields. */
+#ifndef CLUSTER_PROTOCOL_H_
+#define CLUSTER_PROTOCOL_H_
+
+#include "registry/cluster.h"
+#include "registry/command.h"
+
+enum {
+    AGENT_PROTOCOL_VERSION = 1,
+    AGENT_CLUSTER_ID = 16,        /* bytes */
+    AGENT_TICKET = 16,            /* bytes */
+    AGENT_HELLO_MAX = 128 * 1024, /* bytes of a payload before the agent is admitted */
+    AGENT_COMMANDS_MAX = 64,      /* in one AGENT_CALL_PROPOSE */
+    AGENT_CALLS_MAX = 16          /* in flight on one connection */
+};
+
+/* Lower frame types belong to the handshake (connection.h). */
+enum agent_frame {
+    AGENT_HELLO = 32, /* an agent sends it again when its node record or its tokens change */
+    AGENT_WELCOME,
+    AGENT_REFUSED,
+    AGENT_HEARTBEAT, /* struct agent_status from a server; empty from an agent */
+    AGENT_SUBSCRIBE,
+    AGENT_UNSUBSCRIBE,
+    AGENT_UPDATE,
+    AGENT_CALL,
+    AGENT_RESPONSE
+};
+
+/* The tokens of an agent's configuration. Each may be empty. */
+struct agent_tokens {
+    struct slice agent;
+    struct slice fallback; /* acl.tokens.default */
+    struct slice dns;
+};
+
+/* The first message of a control connection. */
+struct agent_hello {
+    uint8_t feature_version; /* FEATURE_VERSION of the agent, which implies its record versions */
+    uint8_t cluster[AGENT_CLUSTER_ID]; /* of the last WELCOME; zeros if there was none */
+    uint64_t incarnation;              /* random; the same for all connections of one process */
+    uint64_t highest_index;            /* the highest index that the agent has seen in @cluster */
+    uint64_t reconnect_timeout_ms;     /* advertise_reconnect_timeout; 0: the servers' setting */
+    uint16_t serf_port;                /* shown by agent/members */
+    struct slice datacenter;
+    struct slice version; /* the Consul version that agent/members shows */
+    struct reg_node node;
+    struct agent_tokens tokens;
+};
+void agent_hello_encode(struct buf *out, const struct agent_hello *hello);
+int agent_hello_decode(struct slice payload, struct agent_hello *out);
+
+/* The HELLO of a tunnel. The server responds with an empty WELCOME. */
+struct agent_tunnel_hello {
+    uint8_t ticket[AGENT_TICKET]; /* of the agent's control connection to the same server */
+};
+void agent_tunnel_hello_encode(struct buf *out, const struct agent_tunnel_hello *hello);
+int agent_tunnel_hello_decode(struct slice payload, struct agent_tunnel_hello *out);
+
+struct agent_server {
+    struct slice name;
+    struct slice node_id;
+    struct slice address; /* "ip:port" of the server port */
+    uint8_t status;       /* enum reg_server_status */
+    bool leader;
+};
+
+/* The heartbeat of a server. It is also sent as soon as @has_leader or the servers change. */
+struct agent_status {
+    bool has_leader;
+    uint32_t leader_age_ms; /* reg_freshness.age_ms of the server */
+    uint32_t heartbeat_ms;  /* the interval for both sides */
+    uint32_t agents;        /* client agents in the datacenter, or 0 if that is unknown */
+    unsigned n_servers;     /* 0: the list has not changed */
+    struct agent_server servers[REG_SERVERS_MAX];
+};
+void agent_status_encode(struct buf *out, const struct agent_status *status);
+int agent_status_decode(struct slice payload, struct agent_status *out);
+
+struct agent_welcome {
+    uint8_t cluster[AGENT_CLUSTER_ID];
+    uint8_t ticket[AGENT_TICKET]; /* random; opens tunnels while this connection lasts */
+    struct slice server;          /* the node name of the sender */
+    struct agent_status status;   /* includes the servers */
+};
+void agent_welcome_encode(struct buf *out, const struct agent_welcome *welcome);
+int agent_welcome_decode(struct slice payload, struct agent_welcome *out);
+
+enum agent_refusal_reason {
+    AGENT_REFUSED_OTHER = 1, /* the operator must act, for example on another datacenter */
+    AGENT_REFUSED_BUSY,      /* this server is full, behind or stopping; another may accept */
+    AGENT_REFUSED_SAME_ID,   /* a live node has this ID */
+    AGENT_REFUSED_SAME_NAME  /* another node has this name */
+};
+
+/* A server may also send it on an open connection, which it then closes. */
+struct agent_refusal {
+    uint8_t reason;            /* enum agent_refusal_reason */
+    struct slice text;         /* tells the operator what to do */
+    struct slice other_server; /* "ip:port" of a server to try next, or empty */
+};
+void agent_refusal_encode(struct buf *out, const struct agent_refusal *refusal);
+int agent_refusal_decode(struct slice payload, struct agent_refusal *out);
+
+enum agent_call_kind {
+    /* Body: u8 consistent. The response has no body. */
+    AGENT_CALL_READ_BARRIER = 1,
+    /* Body: up to AGENT_COMMANDS_MAX commands. The response has one result for each. */
+    AGENT_CALL_PROPOSE,
+    /* Body: u8 enum agent_leave. The response has no body. */
+    AGENT_CALL_LEAVE
+};
+
+enum agent_leave {
+    AGENT_LEAVE_UNLESS_RESTARTED = 1, /* a signal: the node stays if the agent returns at once */
+    AGENT_LEAVE_NOW                   /* `rollcall leave`: the response follows the removal */
+};
+
+struct agent_call {
+    uint64_t id;
+    uint8_t kind; /* enum agent_call_kind */
+    struct slice body;
+};
+void agent_call_encode(struct buf *out, const struct agent_call *call);
+int agent_call_decode(struct slice payload, struct agent_call *out);
+
+struct agent_response {
+    uint64_t id;
+    int status; /* 0, or a negative error code */
+    struct slice body;
+};
+void agent_response_encode(struct buf *out, const struct agent_response *response);
+int agent_response_decode(struct slice payload, struct agent_response *out);
+
+/* One command of AGENT_CALL_PROPOSE. The server proposes the commands of a call in their order. */
+struct agent_command {
+    struct slice token;   /* the secret that authorizes the command; empty: anonymous */
+    struct slice address; /* of the caller, for history; empty if there was no caller */
+    struct slice note;    /* the caller's ?note= */
+    struct slice command; /* encoded by registry/command.h, without an author */
+};
+void agent_command_encode(struct buf *out, const struct agent_command *command);
+/* Decodes the next command of @body. The caller stops when rd_left() is 0. */
+int agent_command_decode(struct rd *body, struct agent_command *out);
+
+struct agent_result {
+    int status;        /* reg_proposal.status. E_UNKNOWN: the command may still be applied */
+    int rejection;     /* 0, or why the command was rejected: E_DENIED, E_NOSPACE, E_INVAL, ... */
+    bool ok;           /* reg_result.ok */
+    bool changed;      /* reg_result.changed */
+    uint64_t index;    /* reg_result.index */
+    struct slice text; /* explains @rejection */
+};
+void agent_result_encode(struct buf *out, const struct agent_result *result);
+/* Decodes the next result of @body. */
+int agent_result_decode(struct rd *body, struct agent_result *out);
+
+#endif
