@@ -26,6 +26,7 @@
 #include "registry/command.h"
 
 #define SECOND INT64_C(1000000000)
+#define STALE_UNSET INT64_MIN /* discovery_max_stale was not given */
 
 struct config_block {
     struct config_block *next;
@@ -124,7 +125,7 @@ void config_init(struct config *c, bool dev)
         .ui_path = "",
         .bind_addr = dev ? "127.0.0.1" : "0.0.0.0",
         .client_addr = "127.0.0.1",
-        .skip_leave_on_interrupt = true,
+        .discovery_max_stale_ns = STALE_UNSET,
         .http2 = true,
         .encrypt_verify_incoming = true,
         .encrypt_verify_outgoing = true,
@@ -495,7 +496,6 @@ static void finish_notes(struct config *c)
         {c->port_grpc > 0, "ports.grpc"},
         {c->port_grpc_tls > 0, "ports.grpc_tls"},
         {c->ui_dir != NULL && c->ui_dir[0] != '\0', "ui_dir"},
-        {c->auto_encrypt_allow, "auto_encrypt.allow_tls"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (rows[i].set) {
@@ -523,9 +523,50 @@ static int finish_watches(struct config *c, struct errmsg *e)
                : 0;
 }
 
+/* Sets the defaults that depend on the role. As in Consul, only client agents leave on a signal. */
+static int finish_role_defaults(struct config *c, struct errmsg *e)
+{
+    (void)e;
+    c->leave_on_terminate = c->leave_on_terminate_given == CONFIG_UNSET
+                                ? !c->server
+                                : c->leave_on_terminate_given == CONFIG_ON;
+    c->skip_leave_on_interrupt = c->skip_leave_on_interrupt_given == CONFIG_UNSET
+                                     ? c->server
+                                     : c->skip_leave_on_interrupt_given == CONFIG_ON;
+    c->never_stale = c->discovery_max_stale_ns == 0;
+    if (c->discovery_max_stale_ns == STALE_UNSET) {
+        c->discovery_max_stale_ns = 0;
+    }
+    if (c->reconnect_ns <= 0) {
+        c->reconnect_ns = 72 * (3600 * SECOND);
+    }
+    return 0;
+}
+
+/* Only client agents use acl.down_policy, and released servers accept any value. */
+static int finish_down_policy(struct config *c, struct errmsg *e)
+{
+    static const char *const policies[] = {"", "allow", "deny", "extend-cache", "async-cache"};
+    if (c->server || c->acl_down_policy == NULL) {
+        return 0;
+    }
+    for (size_t i = 0; i < sizeof policies / sizeof policies[0]; i++) {
+        if (strcasecmp(c->acl_down_policy, policies[i]) == 0) {
+            c->acl_down_deny = strcmp(policies[i], "deny") == 0;
+            return 0;
+        }
+    }
+    return err_set(e, E_INVAL,
+                   "acl.down_policy: must be \"extend-cache\", \"async-cache\", \"allow\" or "
+                   "\"deny\", not \"%.32s\"",
+                   c->acl_down_policy);
+}
+
 /* In this order: a configuration with several mistakes is told the first. */
 static int (*const finishers[])(struct config *c, struct errmsg *e) = {
+    finish_role_defaults,
     finish_acl,
+    finish_down_policy,
     finish_scope,
     finish_audit,
     finish_syslog,

@@ -110,10 +110,15 @@ struct config {
     struct config_list start_join;
     struct config_list join; /* both, after config_finish(), but for what is no address */
     bool non_voter;
-    bool leave_on_terminate;
+    /* The next two as they were given. Their defaults depend on the role. */
+    enum config_switch leave_on_terminate_given, skip_leave_on_interrupt_given;
+    bool leave_on_terminate; /* after config_finish() */
     bool leave_after_terminate;
     int64_t leave_drain_ns;
-    bool skip_leave_on_interrupt;
+    bool skip_leave_on_interrupt; /* after config_finish() */
+    int64_t reconnect_ns;         /* after which servers remove a failed client agent */
+    int64_t advertise_reconnect_ns; /* a client agent's own value; 0: that of the servers */
+    bool disable_coordinates;
     int64_t rpc_hold_ns;
     int64_t dead_server_ns;
     struct config_autopilot autopilot;
@@ -146,6 +151,7 @@ struct config {
     bool syslog;
     const char *syslog_facility;
     bool auto_encrypt_allow, auto_encrypt_ask; /* certificates for clients: give them, get one */
+    struct config_list auto_encrypt_dns_san, auto_encrypt_ip_san;
     const char *pid_file;
 
     int64_t raft_multiplier;         /* 1 to 10, after config_finish() */
@@ -154,7 +160,8 @@ struct config {
 
     int64_t default_query_time_ns;
     int64_t max_query_time_ns;
-    int64_t discovery_max_stale_ns; /* 0: off */
+    int64_t discovery_max_stale_ns; /* after config_finish(), 0: off */
+    bool never_stale;               /* after config_finish(): it was set to 0 explicitly */
     int64_t kv_value_max;
     int64_t txn_body_max;
     int64_t snapshot_max;
@@ -217,6 +224,8 @@ struct config {
     const char *audit_sink;         /* the name of the one there is; NULL: it has none */
     const char *acl_datacenter;     /* of old files: set, it switches ACLs on */
     const char *acl_default_policy; /* after config_finish() "allow", "deny" or NULL: the same */
+    const char *acl_down_policy;    /* NULL: "extend-cache" */
+    bool acl_down_deny;             /* after config_finish() */
     bool acl_key_list;
     bool acl_keep_tokens;
     bool acl_readable;                       /* secrets of tokens are sealed, else only hashed */
