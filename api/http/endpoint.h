@@ -208,6 +208,10 @@ struct api_req {
     uint64_t body_len;  /* API_SPOOL: its bytes */
     bool has_length;    /* Content-Length was given and above 0 */
     struct slice token; /* by Consul's order of precedence; may be empty */
+    /* Of a forwarded request: @token is the client agent's default token, which the caller did not
+     * send and must not learn. */
+    bool has_default_token;
+    struct slice agent_node; /* the client agent that forwarded the request; empty: none did */
     struct acl_who
         *who; /* whose it is; NULL: ACLs are off, or nobody's on an endpoint for everybody */
     const struct acl *acl; /* what they may do; NULL: everything, ACLs are off */
@@ -623,6 +627,7 @@ enum api_endpoint_flags {
     API_HEARTBEAT = 1048576, /* needs contact with a leader: heartbeat.h */
     API_LOOKUPS = 2097152,   /* a read that shows consumers: api/http/read/read_lookups.h */
     API_BY_ZONE = 4194304,   /* a read that may call api_caller_zone() */
+    API_BY_AGENT = 8388608,  /* a read that depends on handler_node() even without ?near=_agent */
     API_SHORT_BODY = 65536 /* at most 512 KiB, as Consul's agents take for what is registered */
 };
 
@@ -640,10 +645,19 @@ enum api_authorize {
     AUTHORIZE_MANAGE    /* acl:write, whatever the method */
 };
 
+/* How a client agent serves an endpoint (api/http/forward/README.md). */
+enum api_client_path {
+    ON_CLIENT_UNSET,    /* a test rejects it; it is treated as ON_CLIENT_LOCAL */
+    ON_CLIENT_LOCAL,    /* the agent responds itself, and a server rejects it on a tunnel */
+    ON_CLIENT_CACHED,   /* from the cached service that the tail names, or else forwarded */
+    ON_CLIENT_FORWARDED /* a server responds */
+};
+
 #define API_OF(resource) (1u << (resource))
 
 struct api_endpoint {
     const char *pattern; /* "/v1/kv/" */
+    enum api_client_path on_client;
     enum api_authorize authorize;
     unsigned flags;
     unsigned lists; /* API_OF(): who may read none of one of them sees nothing here */
