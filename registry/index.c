@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "registry/cache/cache_state.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/live.h"
 
@@ -74,6 +75,10 @@ void index_touch_key(struct reg *r, struct slice kv_key)
 
 void index_bump(struct reg *r, enum reg_watch_kind kind, struct slice name)
 {
+    if (r->cache != NULL) {
+        cache_on_local_change(r, kind, name);
+        return;
+    }
     if (is_wide(kind)) {
         r->state.wide[kind] = r->state.index;
     } else {
@@ -88,6 +93,10 @@ void index_bump(struct reg *r, enum reg_watch_kind kind, struct slice name)
 void index_drop(struct reg *r, enum reg_watch_kind kind, struct slice name)
 {
     assert(!is_wide(kind));
+    if (r->cache != NULL) {
+        cache_on_local_change(r, kind, name);
+        return;
+    }
     struct key k;
     row_key(&k, kind, name);
     (void)tx_del(r->tx, table_of(kind), key_slice(&k)); /* there may be none: nothing to forget */

@@ -54,6 +54,7 @@ struct reg {
     struct routes_state *routes;
     struct snapshot_state *snapshot;
     struct demand *demand;
+    struct cache_state *cache; /* NULL on a server */
 
     char *dir;
     struct tables *_Atomic tables; /* changed by reg_install(), under tables_lock */

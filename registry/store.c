@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/log/log.h"
+#include "registry/cache/cache_state.h"
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/catalog_state.h"
 #include "registry/catalog/rows.h"
@@ -107,6 +108,7 @@ static void free_reg(struct reg *r)
     routes_state_free(r->routes);
     snapshot_state_free(r->snapshot);
     demand_free(r->demand);
+    cache_state_free(r->cache);
     tables_unref(r->tables);
     pthread_mutex_destroy(&r->readers_lock);
     pthread_mutex_destroy(&r->tables_lock);

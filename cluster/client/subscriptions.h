@@ -28,7 +28,8 @@ struct subscriptions_options {
 int subscriptions_new(struct subscriptions **out,
                       const struct subscriptions_options *options,
                       struct errmsg *e);
-/* Cancels all requests. The memory is freed while the loop runs to its end. */
+/* Cancels all requests. The memory is freed while the loop runs to its end, so no thread may use
+ * the port any more. */
 void subscriptions_close(struct subscriptions *subscriptions);
 struct reg_cache_port *subscriptions_port(struct subscriptions *subscriptions);
 

@@ -22,6 +22,9 @@ void routes_note_service(struct reg *r,
                          const struct reg_service *was,
                          const struct reg_service *now)
 {
+    if (r->cache != NULL) {
+        return; /* a client agent forwards requests for routes */
+    }
     uint64_t before = was != NULL ? route_published(was, r->rules) : 0;
     uint64_t after = now != NULL ? route_published(now, r->rules) : 0;
     bool renamed = was != NULL && now != NULL && !slice_ieq(was->name, now->name);

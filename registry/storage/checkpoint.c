@@ -106,6 +106,20 @@ int checkpoint_make(struct reg *r, struct errmsg *e)
     return 0;
 }
 
+int checkpoint_discard(struct reg *r, struct errmsg *e)
+{
+    if (r->storage->pin == NULL) {
+        return 0;
+    }
+    const int rc = checkpoint_remove(r->dir, e);
+    if (rc != 0) {
+        return rc;
+    }
+    tx_read_free(r->storage->pin);
+    r->storage->pin = NULL;
+    return 0;
+}
+
 int reg_checkpoint(struct reg *r, uint64_t *raft_index, uint64_t *raft_term, struct errmsg *e)
 {
     struct tables *t = reg_tables_ref(r);

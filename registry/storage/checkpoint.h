@@ -47,6 +47,8 @@ int data_path(char out[FILE_PATH_SIZE], const char *dir, uint64_t number, struct
 int checkpoint_name_file(struct checkpoint *c, const char *dir, uint64_t number, struct errmsg *e);
 /* Durably. The errors of file_store(). */
 int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg *e);
+/* Removes the checkpoint file durably. The next start finds no state. */
+int checkpoint_remove(const char *dir, struct errmsg *e);
 /* E_NOTFOUND; E_CORRUPT with the cure; E_UNSUPPORTED: a later version wrote it. */
 int checkpoint_load(const char *dir, struct checkpoint *c, struct errmsg *e);
 
@@ -73,6 +75,10 @@ void checkpoint_protect(struct reg *r, bool restarted);
 /* What reg_checkpoint() does under the lock, and reg_close() at once, as nobody else needs the disk
  * then. */
 int checkpoint_make(struct reg *r, struct errmsg *e);
+
+/* Gives up the stored checkpoint, so that its pages can be reused and a crash leaves an empty
+ * store. Call it before other threads use @r. */
+int checkpoint_discard(struct reg *r, struct errmsg *e);
 
 /* ---- store.c ---- */
 

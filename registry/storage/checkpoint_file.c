@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/hash.h"
 
@@ -154,4 +155,14 @@ int checkpoint_inspect(const char *path,
     }
     tables_unref(t);
     return rc;
+}
+
+int checkpoint_remove(const char *dir, struct errmsg *e)
+{
+    char path[FILE_PATH_SIZE];
+    const int rc = file_join(path, dir, NAME, e);
+    if (rc != 0) {
+        return rc;
+    }
+    return unlink(path) == 0 ? file_sync_dir(dir, e) : file_fail(e, "remove", path);
 }

@@ -1,0 +1,184 @@
+/* Applies local commands with the code of the servers' state machine.
+ *
+ * That code gives each changed record the store's own index. Afterwards the record gets back the
+ * modify_index that it had, so that responses show only the servers' indexes. A new record keeps
+ * the store's index until an update arrives.
+ *
+ * The probe thread needs indexes that follow the local changes instead. They are kept in the field
+ * `since` of a check, which a cache does not use otherwise: u64 create index, u64 modify index. */
+#include <stdlib.h>
+
+#include "registry/cache/cache_private.h"
+#include "registry/catalog/rows.h"
+#include "registry/history/author.h"
+
+enum {
+    LOCAL_INDEXES_SIZE = 16, /* differs from REG_SINCE_SIZE */
+    /* The flags of a registration that concern only the local node. */
+    LOCAL_FLAGS = REG_REG_SERVICE | REG_REG_KEEP_STATUS | REG_REG_REPLACE_CHECKS |
+                  REG_REG_CHECK_SERVICE | REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED,
+    /* Later features defer work to following log entries, or keep state that only servers use. */
+    LOCAL_RULES = FEATURE_OWNERSHIP
+};
+
+/* The indexes of a check before a command; zeros if it did not exist. */
+struct previous_indexes {
+    uint64_t shown_modify;
+    uint64_t local_create;
+};
+
+void reg_cache_use_local_indexes(struct reg_check *check)
+{
+    if (check->since.len != LOCAL_INDEXES_SIZE) {
+        return;
+    }
+    struct rd in = rd_of(check->since);
+    check->create_index = rd_u64(&in);
+    check->modify_index = rd_u64(&in);
+}
+
+static struct previous_indexes cache_previous_indexes(const struct reg_check *stored)
+{
+    struct reg_check local = *stored;
+    reg_cache_use_local_indexes(&local);
+    return (struct previous_indexes){stored->modify_index, local.create_index};
+}
+
+/* Restores the shown index of a check that the command has written, and records the local ones. */
+static void cache_settle_check(struct reg *r, struct slice id, struct previous_indexes previous)
+{
+    struct buf copy = BUF_INIT;
+    struct reg_check check;
+    if (rows_keep_check(r, buf_slice(&r->cache->node), id, &copy, &check) &&
+        check.modify_index == r->state.index) {
+        char local[LOCAL_INDEXES_SIZE];
+        const bool existed = previous.shown_modify != 0;
+        (void)index_value(existed ? previous.local_create : r->state.index, local);
+        (void)index_value(r->state.index, local + sizeof(uint64_t));
+        check.since = slice_of(local, sizeof local);
+        check.modify_index = existed ? previous.shown_modify : r->state.index;
+        rows_put_check(r, &check);
+    }
+    buf_fini(&copy);
+}
+
+static void cache_settle_service(struct reg *r, struct slice id, uint64_t shown_modify)
+{
+    struct buf copy = BUF_INIT;
+    struct reg_service service;
+    if (shown_modify != 0 &&
+        rows_keep_service(r, buf_slice(&r->cache->node), id, &copy, &service) &&
+        service.modify_index == r->state.index) {
+        service.modify_index = shown_modify;
+        rows_put_service(r, &service);
+    }
+    buf_fini(&copy);
+}
+
+static void cache_local_register(struct reg *r, struct reg_register *c, struct reg_result *out)
+{
+    struct previous_indexes *previous = calloc(c->n_checks + 1, sizeof *previous);
+    if (previous == NULL) {
+        result_fail(out, E_NOMEM, "Out of memory");
+        return;
+    }
+    c->flags &= LOCAL_FLAGS;
+    for (unsigned i = 0; i < c->n_checks; i++) {
+        struct reg_check check;
+        if (rows_find_check(r, c->node.name, c->checks[i].check_id, &check)) {
+            previous[i] = cache_previous_indexes(&check);
+        }
+    }
+    struct reg_service service;
+    const bool replaces = (c->flags & REG_REG_SERVICE) != 0 &&
+                          rows_find_service(r, c->node.name, c->service.id, &service);
+    const uint64_t service_modify = replaces ? service.modify_index : 0;
+    struct buf old_name = BUF_INIT;
+    if (replaces && !slice_ieq(service.name, c->service.name)) {
+        buf_add_slice(&old_name, service.name);
+    }
+    apply_register(r, c, out);
+    if (out->status == 0 && old_name.len > 0) {
+        cache_on_local_change(r, REG_W_SERVICE_CHECKS, buf_slice(&old_name));
+    }
+    cache_settle_service(r, c->service.id, service_modify);
+    for (unsigned i = 0; i < c->n_checks; i++) {
+        cache_settle_check(r, c->checks[i].check_id, previous[i]);
+    }
+    buf_fini(&old_name);
+    free(previous);
+}
+
+static void cache_local_check_status(struct reg *r,
+                                     struct reg_check_status *c,
+                                     struct reg_result *out)
+{
+    struct reg_check check;
+    struct previous_indexes previous = {0, 0};
+    if (rows_find_check(r, c->node, c->check_id, &check) && reg_origin_is_agent(check.origin)) {
+        previous = cache_previous_indexes(&check);
+    }
+    if (previous.local_create == 0 ||
+        (c->create_index != 0 && c->create_index != previous.local_create)) {
+        result_fail(out, E_NOTFOUND, "Unknown check ID \"%.*s\"", SLICE_ARGS(c->check_id));
+        return;
+    }
+    c->create_index = 0;
+    c->modify_index = 0;
+    apply_check_status(r, c, out);
+    cache_settle_check(r, c->check_id, previous);
+}
+
+static bool cache_local_decode(struct reg *r, struct slice command)
+{
+    struct rd in = rd_of(command);
+    (void)rd_u32(&in); /* the length */
+    uint8_t type = rd_u8(&in);
+    struct slice body = rd_raw(&in, rd_left(&in));
+    struct slice author;
+    return rd_ok(&in) && reg_author_split(&type, &body, &author) == 0 &&
+           reg_decode(&r->decoded, type, body) == 0 && reg_decoded_lacks(&r->decoded) == NULL;
+}
+
+static bool cache_local_allows(const struct reg *r, const struct reg_decoded *c)
+{
+    switch (c->type) {
+        case REG_CMD_REGISTER:
+            return cache_is_local_node(r, c->reg.node.name);
+        case REG_CMD_DEREGISTER:
+            return cache_is_local_node(r, c->dereg.node) &&
+                   (c->dereg.service_id.len > 0 || c->dereg.check_id.len > 0);
+        case REG_CMD_CHECK_STATUS:
+            return cache_is_local_node(r, c->status.node);
+        default:
+            return false;
+    }
+}
+
+void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_result *out)
+{
+    struct reg_decoded *c = &r->decoded;
+    cache_begin(r);
+    *out = (struct reg_result){.ok = true, .index = r->state.index};
+    if (!cache_local_decode(r, command) || !cache_local_allows(r, c)) {
+        result_fail(out, E_INVAL, "A client agent can only change its own services and checks");
+        return;
+    }
+    const uint64_t touches = r->touches;
+    r->rules = LOCAL_RULES;
+    if (c->type == REG_CMD_DEREGISTER) {
+        apply_deregister(r, &c->dereg, out);
+    } else if (c->type == REG_CMD_CHECK_STATUS) {
+        cache_local_check_status(r, &c->status, out);
+    } else if (cache_space_reserve(r, command.len, CACHE_SPACE_LOCAL)) {
+        cache_local_register(r, &c->reg, out);
+    } else {
+        result_fail(out, E_NOSPACE, "The disk of the agent's data directory is full");
+    }
+    catalog_settle(r);
+    out->changed = r->touches != touches;
+    if (out->changed && c->type == REG_CMD_REGISTER) {
+        /* The probe thread must also notice a registration that changes only a status. */
+        index_touch(r, REG_W_AGENT, buf_slice(&r->cache->node));
+    }
+}

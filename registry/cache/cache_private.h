@@ -1,0 +1,86 @@
+/* The parts of the cache. Only files in this folder may include this header. Functions that take
+ * the store run on the writer thread, after cache_begin(). */
+#ifndef REGISTRY_CACHE_CACHE_PRIVATE_H_
+#define REGISTRY_CACHE_CACHE_PRIVATE_H_
+
+#include "registry/cache/cache.h"
+#include "registry/cache/cache_state.h"
+
+struct cache_state {
+    struct buf node;       /* the name of the local node; immutable, so any thread may read it */
+    struct buf configured; /* the local node's record, as the configuration last gave it */
+    struct reg_cache_position position;
+    bool connected;
+    uint64_t allocated; /* the bytes of the data file that have disk space */
+};
+
+/* ---- cache.c ---- */
+
+/* Opens the transaction if necessary, and advances the store's own index. */
+void cache_begin(struct reg *r);
+bool cache_is_local_node(const struct reg *r, struct slice node);
+/* Returns whether only local commands may write a record of @node that has this @origin. */
+bool cache_is_owned(const struct reg *r, struct slice node, uint8_t origin);
+
+/* ---- cache_names.c ---- */
+
+bool cache_has_name(struct reg *r, enum reg_cache_kind kind, struct slice name);
+/* Stores the row, and the indexes of a service. Notifies the readers of a new name. */
+void cache_name_apply(struct reg *r, const struct reg_update *update);
+/* Removes the row and the indexes, and notifies the readers. */
+void cache_name_remove(struct reg *r, enum reg_cache_kind kind, struct slice name);
+void cache_name_forget_hash(struct reg *r, enum reg_cache_kind kind, struct slice name);
+void cache_names_forget_hashes(struct reg *r);
+/* Gives each service the indexes that it must show after a change of `connected`. */
+void cache_names_switch_indexes(struct reg *r);
+/* Sets the index of REG_W_NODES or REG_W_CHECKS. */
+void cache_set_wide_index(struct reg *r, enum reg_watch_kind kind, uint64_t index);
+/* Makes blocking queries return whose index is above their resource's, and was issued earlier. */
+void cache_invalidate_indexes(struct reg *r);
+
+/* ---- cache_records.c: single records. No argument may point into the map. ---- */
+
+/* These functions store a server's record. An owned record only receives the indexes. */
+void cache_put_node(struct reg *r, const struct reg_node *node);
+void cache_put_service(struct reg *r, const struct reg_service *service);
+void cache_put_check(struct reg *r, const struct reg_check *check);
+/* These functions remove a record, unless it is missing, owned or the local node. */
+void cache_remove_node(struct reg *r, struct slice node);
+void cache_remove_service(struct reg *r, struct slice node, struct slice id);
+void cache_remove_check(struct reg *r, struct slice node, struct slice id);
+/* Removes a check unless a cached name needs it. */
+void cache_release_check(struct reg *r, struct slice node, struct slice id);
+/* Removes a node with its own checks unless a cached name needs it. */
+void cache_release_node(struct reg *r, struct slice node);
+/* Returns the service of @check's instance, which points into the map, or an empty slice. */
+struct slice cache_instance_name(struct reg *r, const struct reg_check *check);
+/* Stores the warm-up step of an instance; 0 means that it has its full weight. */
+void cache_set_warmup(struct reg *r, struct slice node, struct slice id, unsigned step);
+
+/* ---- cache_catalog.c: the records of a service or a node ---- */
+
+/* Applies the update with its name. Returns 0, or E_NOMEM before it has written anything. */
+int cache_catalog_apply(struct reg *r, const struct reg_update *update);
+/* Removes the records of a name whose row is gone. See reg_cache_drop(). */
+void cache_catalog_drop(struct reg *r,
+                        enum reg_cache_kind kind,
+                        struct slice name,
+                        reg_cache_name_fn *resubscribe,
+                        void *arg);
+
+/* ---- cache_acl.c: the records of a token or of REG_CACHE_SYSTEM ---- */
+
+void cache_acl_apply(struct reg *r, const struct reg_update *update);
+void cache_acl_drop_token(struct reg *r, struct slice hash);
+
+/* ---- cache_space_posix.c ---- */
+
+enum cache_space_use {
+    CACHE_SPACE_NEW_NAME, /* must leave the whole reserve */
+    CACHE_SPACE_CHANGE,   /* may use half of the reserve */
+    CACHE_SPACE_LOCAL     /* a local registration may use three quarters */
+};
+/* Allocates disk space for records of @bytes. Returns false if the disk is too full. */
+bool cache_space_reserve(struct reg *r, size_t bytes, enum cache_space_use use);
+
+#endif
