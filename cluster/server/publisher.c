@@ -154,7 +154,7 @@ struct publisher *publisher_new(const struct publisher_options *options)
     list_init(&publisher->due);
     list_init(&publisher->authorized);
     list_init(&publisher->unverified);
-    for (unsigned i = 0; i < PUBLISHER_WATCHES; i++) {
+    for (unsigned i = 0; i < ACL_WATCHES; i++) {
         publisher->acl_watches[i].sub.touched = publisher_on_acl_change;
         publisher->acl_watches[i].publisher = publisher;
         list_init(&publisher->acl_watches[i].sub.link);
@@ -185,10 +185,10 @@ void publisher_close(struct publisher *publisher)
 /* The ACLs are watched only while there are subscribers, so that other servers are not woken. */
 static void publisher_watch_acls(struct publisher *publisher, bool enable)
 {
-    static const enum reg_watch_kind kinds[PUBLISHER_WATCHES] = {
+    static const enum reg_watch_kind kinds[ACL_WATCHES] = {
         REG_W_ACL_TOKENS, REG_W_ACL_POLICIES, REG_W_ACL_ROLES};
     struct reg_watch *table = reg_reader_watch(publisher->options.reader);
-    for (unsigned i = 0; i < PUBLISHER_WATCHES; i++) {
+    for (unsigned i = 0; i < ACL_WATCHES; i++) {
         struct reg_sub *sub = &publisher->acl_watches[i].sub;
         if (enable) {
             (void)reg_watch_add(table, sub, kinds[i], slice_of(NULL, 0)); /* it cannot fail */

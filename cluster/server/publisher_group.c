@@ -49,6 +49,18 @@ static void publisher_group_watch_token(struct publisher_group *group)
                           accessor);
 }
 
+static void publisher_group_watch_detached(struct publisher_group *group)
+{
+    struct reg_watch *table = reg_reader_watch(group->publisher->options.reader);
+    if (group->records.has_detached_checks) {
+        publisher_group_watch(group, 2, REG_W_CHECKS, slice_of(NULL, 0));
+        publisher_group_watch(group, 3, REG_W_NODES, slice_of(NULL, 0));
+    } else {
+        reg_watch_remove(table, &group->watches[2].sub);
+        reg_watch_remove(table, &group->watches[3].sub);
+    }
+}
+
 static bool publisher_group_has_acls(const struct publisher_group *group)
 {
     return group->records.kind == REG_CACHE_SYSTEM || group->records.kind == REG_CACHE_TOKEN;
@@ -57,7 +69,7 @@ static bool publisher_group_has_acls(const struct publisher_group *group)
 static void publisher_group_start_watches(struct publisher_group *group)
 {
     const struct slice name = group->records.name;
-    for (unsigned i = 0; i < PUBLISHER_WATCHES; i++) {
+    for (unsigned i = 0; i < GROUP_WATCHES; i++) {
         group->watches[i].sub.touched = publisher_group_on_change;
         group->watches[i].group = group;
         list_init(&group->watches[i].sub.link);
@@ -113,7 +125,7 @@ void publisher_group_release(struct publisher_group *group)
         return;
     }
     struct publisher *publisher = group->publisher;
-    for (unsigned i = 0; i < PUBLISHER_WATCHES; i++) {
+    for (unsigned i = 0; i < GROUP_WATCHES; i++) {
         reg_watch_remove(reg_reader_watch(publisher->options.reader), &group->watches[i].sub);
     }
     list_remove(&group->link);
@@ -140,6 +152,7 @@ static int publisher_group_read(struct publisher_group *group,
     struct reg_export *records = &group->records;
     const uint64_t hash = records->hash;
     const uint64_t checks_index = records->checks_index;
+    const bool had_detached_checks = records->has_detached_checks;
     const bool has_acls = publisher_group_has_acls(group);
     out->changes.max = records->kind == REG_CACHE_NODE ? NODE_BYTES_MAX : SERVICE_BYTES_MAX;
     out->complete.max = out->changes.max;
@@ -154,9 +167,14 @@ static int publisher_group_read(struct publisher_group *group,
 
     out->changed =
         records->hash != hash || records->checks_index != checks_index || out->changes.len > 0;
+    /* A commit since the reading has not woken the reader for a new watch, so it is synced. */
     if (has_acls && out->changed) {
         publisher_group_watch_token(group);
-        reg_reader_sync(reader); /* a commit since the reading has not woken the new watch */
+        reg_reader_sync(reader);
+    } else if (records->kind == REG_CACHE_SERVICE &&
+               records->has_detached_checks != had_detached_checks) {
+        publisher_group_watch_detached(group);
+        reg_reader_sync(reader);
     }
     return rc;
 }

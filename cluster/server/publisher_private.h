@@ -14,7 +14,7 @@
 #include "cluster/server/publisher.h"
 #include "cluster/server/publisher_rights.h"
 
-enum { PUBLISHER_WATCHES = 3 };
+enum { GROUP_WATCHES = 4, ACL_WATCHES = 3 };
 
 struct publisher_watch {
     struct reg_sub sub;
@@ -40,7 +40,7 @@ struct publisher {
     struct list authorized; /* subscribers */
     struct list unverified; /* subscribers whose permissions may have changed */
     uint64_t acl_generation;
-    struct publisher_watch acl_watches[PUBLISHER_WATCHES];
+    struct publisher_watch acl_watches[ACL_WATCHES];
 
     uv_timer_t pass_timer;
     uv_timer_t expiry_timer;
@@ -55,7 +55,7 @@ struct publisher_group {
     struct publisher *publisher;
     struct list subscriptions;
     struct list link; /* in `changed` or `due`, unless the last reading is current */
-    struct publisher_watch watches[PUBLISHER_WATCHES];
+    struct publisher_watch watches[GROUP_WATCHES];
     char name[];
 };
 

@@ -110,6 +110,7 @@ static void export_instance(struct reading *reading, const struct reg_service *s
     reg_instance_checks(reading->rd, &it, service->node, service->id);
     while (!export_is_full(reading) && reg_checks_next(&it, &check)) {
         export_check(reading, &check, service->modify_index);
+        reading->next.has_detached_checks |= !slice_ieq(check.service_name, service->name);
     }
     reg_iter_end(&it);
 }
@@ -163,6 +164,7 @@ static void export_detached_checks(struct reading *reading, struct slice service
     while (!export_is_full(reading) && reg_checks_next(&it, &check)) {
         const struct record_key key = {REG_ITEM_CHECK, check.node, check.check_id};
         if (hash_map_find(&reading->next.versions, record_key_hash(key)) == NULL) {
+            reading->next.has_detached_checks = true;
             export_check(reading, &check, 0);
             export_host(reading, check.node, check.modify_index);
         }

@@ -21,6 +21,9 @@ struct reg_export {
     uint64_t checks_index; /* reg_update.checks_index of a service */
     struct buf services;   /* the service names in the records, as buf_put_bytes() writes them */
     struct buf accessor;   /* of the token; empty if there is none */
+    /* A check of the service has another service name than its instance, which was renamed. The
+     * watch keys of the service then miss some changes of checks and nodes. */
+    bool has_detached_checks;
     /* Private. */
     struct buf keys;
     struct hash_map versions;
