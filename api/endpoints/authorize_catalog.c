@@ -1,8 +1,9 @@
-/* A check that is bound to a service belongs to the service, any other to its node. Who may write
- * the node may take away what is on it. */
+/* The rules for writes to the catalog are in registry/catalog/catalog_acl.h. This file applies them
+ * to requests, and adds the rules for transactions and for the agent's IDs. */
 #include "api/endpoints/authorize_catalog.h"
 
 #include "registry/acl/visibility.h"
+#include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/owned.h"
 
 static const struct slice none = {NULL, 0};
@@ -28,162 +29,40 @@ static struct slice service_name(struct api_req *r, struct slice node, struct sl
     return name;
 }
 
-/* Does the registration change, or make, the node? */
-static bool changes_node(struct api_req *r, const struct reg_register *c)
+static const char *authorize_deny(void *arg,
+                                  enum acl_resource resource,
+                                  struct slice name,
+                                  bool stored)
 {
-    struct reg_node was;
-    if ((c->flags & REG_REG_NODE) == 0) {
-        return false;
-    }
-    reg_read_begin(r->reader);
-    bool same = reg_node_find(r->reader, c->node.name, &was) && reg_node_same(&was, &c->node);
-    reg_read_end(r->reader);
-    return !same;
+    return stored ? api_denial_stored(arg, resource, name, ACL_WRITE)
+                  : api_denial(arg, resource, name, ACL_WRITE);
 }
 
-/* A known id under another name renames its node: the old one is deleted with all that it carries.
- */
-static const char *authorize_node(struct api_req *r, const struct reg_node *n)
+static struct catalog_caller authorize_caller(struct api_req *r)
 {
-    struct reg_node was;
-    struct slice old = none;
-    reg_read_begin(r->reader);
-    if (n->id.len > 0 && reg_node_find_id(r->reader, n->id, &was)) {
-        old = api_copy(r, was.name);
-    }
-    reg_read_end(r->reader);
-    const char *denial = api_denial(r, ACL_NODE, n->name, ACL_WRITE);
-    return denial != NULL || old.len == 0 ? denial : api_denial_stored(r, ACL_NODE, old, ACL_WRITE);
-}
-
-static const char *authorize_service(struct api_req *r,
-                                     struct slice node,
-                                     const struct reg_service *s)
-{
-    const char *denial = api_denial(r, ACL_SERVICE, s->name, ACL_WRITE);
-    struct slice was = denial == NULL ? service_name(r, node, s->id) : none;
-    return was.len == 0 ? denial : api_denial_stored(r, ACL_SERVICE, was, ACL_WRITE);
-}
-
-/* Is there such a check, and which service has it? An empty name: its node. */
-static bool find_check(struct api_req *r, struct slice node, struct slice id, struct slice *service)
-{
-    struct reg_check c;
-    *service = none;
-    reg_read_begin(r->reader);
-    bool found = id.len > 0 && reg_check_find(r->reader, node, id, &c);
-    if (found) {
-        *service = api_copy(r, c.service_name);
-    }
-    reg_read_end(r->reader);
-    return found;
-}
-
-/* To register a check under the id of another takes that one away. */
-static const char *authorize_taken_check(struct api_req *r, struct slice node, struct slice id)
-{
-    struct slice service;
-    if (!find_check(r, node, id, &service)) {
-        return NULL;
-    }
-    return service.len > 0 ? api_denial_stored(r, ACL_SERVICE, service, ACL_WRITE)
-                           : api_denial(r, ACL_NODE, node, ACL_WRITE);
-}
-
-/* Returns a denial if @c uses the ID of a service or check that the token may not replace. Sets
- * *@replaces if it uses any such ID. Both results come from one read of the state: with two reads,
- * an ID that is deregistered between them would count as replaceable without a permission check. */
-static const char *authorize_replacement(struct api_req *r,
-                                         const struct reg_register *c,
-                                         bool *replaces)
-{
-    struct reg_service s;
-    struct reg_check k;
-    const char *denial = NULL;
-    reg_read_begin(r->reader);
-    *replaces = (c->flags & REG_REG_SERVICE) != 0 &&
-                reg_service_find(r->reader, c->node.name, c->service.id, &s) &&
-                !slice_ieq(s.name, c->service.name);
-    if (*replaces) {
-        denial = api_denial_stored(r, ACL_SERVICE, s.name, ACL_WRITE);
-    }
-    for (unsigned i = 0; denial == NULL && i < c->n_checks; i++) {
-        if (reg_check_find(r->reader, c->node.name, c->checks[i].check_id, &k) &&
-            !slice_eq(k.service_id, c->checks[i].service_id)) {
-            *replaces = true;
-            denial = k.service_name.len > 0
-                         ? api_denial_stored(r, ACL_SERVICE, k.service_name, ACL_WRITE)
-                         : api_denial(r, ACL_NODE, c->node.name, ACL_WRITE);
-        }
-    }
-    reg_read_end(r->reader);
-    return denial;
+    return (struct catalog_caller){.store = r->server->store,
+                                   .reader = r->reader,
+                                   .acl = r->acl,
+                                   .deny = authorize_deny,
+                                   .arg = r};
 }
 
 const char *authorize_ids(struct api_req *r, struct reg_register *c)
 {
-    bool replaces = false;
-    if (r->acl == NULL) {
-        return NULL;
-    }
-    const uint64_t index = reg_published_index(r->server->store); /* at most that of the read */
-    const char *denial = authorize_replacement(r, c, &replaces);
-    if (!replaces) {
-        c->flags |= REG_REG_FREE_IDS;
-    } else if (reg_rules(r->server->store) >= FEATURE_AUTHORIZED_INDEX) {
-        c->flags |= REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED;
-        c->authorized_index = index;
-    }
-    return denial;
-}
-
-static const char *authorize_check(struct api_req *r, struct slice node, const struct reg_check *c)
-{
-    const char *denial = authorize_taken_check(r, node, c->check_id);
-    if (denial != NULL || c->service_id.len == 0) {
-        return denial != NULL ? denial : api_denial(r, ACL_NODE, node, ACL_WRITE);
-    }
-    struct slice name = service_name(r, node, c->service_id);
-    return name.len == 0 ? api_denial(r, ACL_NODE, node, ACL_WRITE)
-                         : api_denial_stored(r, ACL_SERVICE, name, ACL_WRITE);
+    const struct catalog_caller caller = authorize_caller(r);
+    return catalog_acl_ids(&caller, c);
 }
 
 const char *authorize_register(struct api_req *r, const struct reg_register *c)
 {
-    const char *denial = NULL;
-    if (r->acl == NULL) {
-        return NULL;
-    }
-    bool has_service = (c->flags & REG_REG_SERVICE) != 0;
-    if (changes_node(r, c) || (!has_service && c->n_checks == 0)) {
-        denial = authorize_node(r, &c->node);
-    }
-    if (denial == NULL && has_service) {
-        denial = authorize_service(r, c->node.name, &c->service);
-    }
-    for (unsigned i = 0; denial == NULL && i < c->n_checks; i++) {
-        const struct reg_check *check = &c->checks[i];
-        bool own = has_service && slice_eq(check->service_id, c->service.id);
-        denial = own ? authorize_taken_check(r, c->node.name, check->check_id)
-                     : authorize_check(r, c->node.name, check);
-    }
-    return denial;
+    const struct catalog_caller caller = authorize_caller(r);
+    return catalog_acl_register(&caller, c);
 }
 
 const char *authorize_deregister(struct api_req *r, const struct reg_deregister *c)
 {
-    if (acl_may(r->acl, ACL_NODE, c->node, ACL_WRITE)) {
-        return NULL;
-    }
-    if (c->service_id.len > 0) {
-        struct slice name = service_name(r, c->node, c->service_id);
-        return name.len > 0 ? api_denial_stored(r, ACL_SERVICE, name, ACL_WRITE)
-                            : api_denial(r, ACL_NODE, c->node, ACL_WRITE);
-    }
-    struct slice service;
-    (void)find_check(r, c->node, c->check_id, &service); /* without one it is the node's matter */
-    return service.len > 0 ? api_denial_stored(r, ACL_SERVICE, service, ACL_WRITE)
-                           : api_denial(r, ACL_NODE, c->node, ACL_WRITE);
+    const struct catalog_caller caller = authorize_caller(r);
+    return catalog_acl_deregister(&caller, c);
 }
 
 /* ---- transactions ---- */
@@ -251,25 +130,26 @@ static const char *authorize_op_ids(struct api_req *r, struct reg_txn_op *op)
 static const char *authorize_op(struct api_req *r, struct reg_txn_op *ops, unsigned n)
 {
     struct reg_txn_op *op = &ops[n - 1];
+    const struct catalog_caller caller = authorize_caller(r);
     bool deletes = op->verb == REG_TXN_DELETE || op->verb == REG_TXN_DELETE_CAS;
     switch ((enum reg_txn_kind)op->kind) {
         case REG_TXN_KV:
             return authorize_kv(r, &op->kv);
         case REG_TXN_NODE:
-            return authorize_node(r, &op->node);
+            return catalog_acl_node(&caller, &op->node);
         case REG_TXN_SERVICE:
             return deletes ? authorize_deregister(
                                  r, &(struct reg_deregister){.node = op->service.node,
                                                              .service_id = op->service.id})
-                           : authorize_service(r, op->service.node, &op->service);
+                           : catalog_acl_service(&caller, op->service.node, &op->service);
         case REG_TXN_CHECK:
             if (!deletes && brings_service(ops, n - 1, &op->check)) {
-                return authorize_taken_check(r, op->check.node, op->check.check_id);
+                return catalog_acl_replace_check(&caller, op->check.node, op->check.check_id);
             }
             return deletes ? authorize_deregister(
                                  r, &(struct reg_deregister){.node = op->check.node,
                                                              .check_id = op->check.check_id})
-                           : authorize_check(r, op->check.node, &op->check);
+                           : catalog_acl_check(&caller, op->check.node, &op->check);
     }
     return NULL;
 }
@@ -346,7 +226,8 @@ const char *authorize_agent_probe(struct api_req *r, struct slice node, const st
     if (r->acl == NULL) {
         return NULL;
     }
-    const char *denial = authorize_taken_check(r, node, c->check_id);
+    const struct catalog_caller caller = authorize_caller(r);
+    const char *denial = catalog_acl_replace_check(&caller, node, c->check_id);
     return denial == NULL && c->probe.kind == REG_PROBE_ALIAS ? authorize_alias(r, node, c)
                                                               : denial;
 }
@@ -356,7 +237,8 @@ const char *authorize_agent_register(struct api_req *r, const struct reg_registe
     if (r->acl == NULL) {
         return NULL;
     }
-    const char *denial = authorize_service(r, c->node.name, &c->service);
+    const struct catalog_caller caller = authorize_caller(r);
+    const char *denial = catalog_acl_service(&caller, c->node.name, &c->service);
     for (unsigned i = 0; denial == NULL && i < c->n_checks; i++) {
         denial = authorize_agent_probe(r, c->node.name, &c->checks[i]);
     }

@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+#include "registry/acl/acl_denial.h"
+
 struct slice authorize_token(const struct http_field *fields, unsigned n)
 {
     struct slice token = http_field_find(fields, n, "X-Consul-Token");
@@ -43,19 +45,6 @@ void authorize_view(const struct acl_who *w, char out[AUTHORIZE_VIEW])
 
 /* ---- denials ---- */
 
-static void add_quoted(struct buf *b, struct slice name)
-{
-    enum { SHOWN_MAX = 256 };
-    buf_add_char(b, '"');
-    for (size_t i = 0; i < name.len && i < SHOWN_MAX; i++) {
-        if (name.p[i] == '"' || name.p[i] == '\\') {
-            buf_add_char(b, '\\');
-        }
-        buf_add_char(b, (unsigned char)name.p[i] < ' ' ? ' ' : name.p[i]);
-    }
-    buf_add_str(b, name.len > SHOWN_MAX ? "...\"" : "\"");
-}
-
 /* The rule of that @kind which would grant what was denied: whoever is refused for it finds it in
  * the answer's head (request_finish()), as the text is Consul's, which clients compare. */
 static void note_rule(struct api_req *r,
@@ -67,7 +56,7 @@ static void note_rule(struct api_req *r,
     struct buf *b = api_buf(r);
     buf_printf(b, "%s ", kind);
     if (resource >= ACL_NAMED) {
-        add_quoted(b, name);
+        acl_denial_quote(b, name);
         buf_printf(b, " { policy = \"%s\" }", access);
     } else {
         buf_printf(b, "= \"%s\"", access);
@@ -84,28 +73,11 @@ static const char *denial(struct api_req *r,
                           enum acl_access need,
                           bool told)
 {
-    const char *what = acl_resource_name(resource);
-    const char *access = acl_access_name(need);
     struct buf *b = api_buf(r);
-    buf_add_str(b, "Permission denied: ");
-    if (r->who == NULL || r->who->anonymous) {
-        buf_add_str(b, "anonymous token");
-    } else {
-        buf_printf(b, "token with AccessorID '%s'", r->who->accessor);
-    }
-    buf_printf(b, " lacks permission '%s:%s'", what, access);
-    if (told && resource >= ACL_NAMED) {
-        buf_add_str(b, " on ");
-        add_quoted(b, name);
-    }
-    if (r->who == NULL || r->who->anonymous) {
-        buf_add_str(b,
-                    ". The anonymous token is used implicitly when a request does not specify a "
-                    "token.");
-    }
+    acl_denial_format(b, r->who, resource, told ? &name : NULL, need);
     request_of(r)->missing_rule = slice_of(NULL, 0);
     if (told) {
-        note_rule(r, resource, kind, name, access);
+        note_rule(r, resource, kind, name, acl_access_name(need));
     }
     buf_add_char(b, '\0');
     return buf_ok(b) ? b->p : "Permission denied";

@@ -1,43 +1,14 @@
-/* For api/ only: admission of writes when the state is at a limit.
- *
- * The state is *full* when it exceeds limits.state_max_size, or when the quorum depends on a server
- * whose disk is nearly full. A full state rejects writes with net growth (registry/storage/growth.h).
- * Sessions and locks may still add to it, up to a reserve.
- *
- * Each serving loop measures the state once a second, so the state can overshoot its limit. The
- * reserve is therefore measured from the size at which growth stopped, not from the limit. */
+/* For api/ only: admission of a serving loop's writes (registry/storage/admission.h). */
 #ifndef API_HTTP_CAPACITY_H_
 #define API_HTTP_CAPACITY_H_
 
-#include "base/slice.h"
-#include "registry/storage/growth.h"
+#include "registry/storage/admission.h"
 
 struct api_loop;
 
-/* One measurement. */
-struct capacity_sample {
-    uint64_t state;     /* bytes */
-    uint64_t state_max; /* 0: no limit */
-    bool disks_full;    /* struct reg_cluster_view */
-    bool live_full;     /* limits.state_max_live is exceeded */
-};
-
-/* A zeroed struct admits everything. */
-struct capacity {
-    struct capacity_sample last;
-    unsigned n_full;   /* consecutive samples of a full state, counted until the baseline is set */
-    uint64_t baseline; /* size of the state at which the reserve begins */
-    uint64_t admitted; /* bytes admitted to the reserve since the last sample */
-};
-
-/* Measures the state and calls capacity_update(). Call it once a second. */
+/* Measures the state. Call it once a second. */
 void capacity_look(struct api_loop *a);
-void capacity_update(struct capacity *capacity, const struct capacity_sample *sample);
-
-/* Returns NULL if a write with @growth is admitted, and charges the reserve for it. Otherwise
- * returns the error message. */
-const char *capacity_admit(struct capacity *capacity, const struct growth *growth);
-/* The same for an encoded command. It reads the store only at a limit. */
+/* Returns NULL if the encoded @command is admitted, and otherwise the error message. */
 const char *capacity_refusal(struct api_loop *a, struct slice command);
 
 #endif
