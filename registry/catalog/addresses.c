@@ -37,6 +37,42 @@ void addresses_prefix(struct key *k, bool services, const uint8_t *ip, size_t n)
     key_id(k, slice_of(text, 1 + 2 * n));
 }
 
+/* Appends the distinct second components of the keys below @prefix. It skips a node's other rows,
+ * because one host can have thousands of instances. */
+static void addresses_list_nodes(void *cursor, struct key *prefix, unsigned max, struct buf *out)
+{
+    struct slice key;
+    struct slice value;
+    key_separator(prefix);
+    struct key next = *prefix;
+    for (unsigned n = 0; n < max && tx_seek(cursor, key_slice(&next), &key, &value) &&
+                         slice_starts(key, key_slice(prefix));
+         n++) {
+        struct slice node = slice_from(key, prefix->len);
+        node.len = strnlen(node.p, node.len);
+        buf_put_bytes(out, node);
+        memcpy(next.p + prefix->len, node.p, node.len);
+        next.len = prefix->len + node.len;
+        next.p[next.len++] = 1; /* sorts after the separator */
+    }
+}
+
+void addresses_nodes_using(struct tx *tx, struct slice address, unsigned max, struct buf *out)
+{
+    uint8_t ip[IP_MAX];
+    struct key prefix;
+    const size_t n = ip_parse(address, ip);
+    if (n == 0) {
+        return;
+    }
+    void *cursor = tx_cursor(tx, T_ADDRESSES);
+    addresses_prefix(&prefix, false, ip, n);
+    addresses_list_nodes(cursor, &prefix, max, out);
+    addresses_prefix(&prefix, true, ip, n);
+    addresses_list_nodes(cursor, &prefix, max, out);
+    tx_cursor_free(cursor);
+}
+
 /* The key for a node, or with @id for a service. False: @address is no IP address. */
 static bool row_key(struct key *k, struct slice address, struct slice node, const struct slice *id)
 {

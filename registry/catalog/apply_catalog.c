@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "registry/catalog/catalog_private.h"
+#include "registry/catalog/handover.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
@@ -489,7 +490,7 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
     }
     if ((c->flags & REG_REG_SERVICE) != 0) {
         if ((c->flags & REG_REG_MOVE) != 0) {
-            owned_take(r, c->node.name, &c->service);
+            handover_take(r, c);
         }
         register_service(r, c->node.name, &c->service);
         superseded_note_registration(r, c->node.name, c->service.id);

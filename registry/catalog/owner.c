@@ -99,6 +99,15 @@ void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg
     }
 }
 
+/* Returns true if a result will follow a status that was written through the catalog. Maintenance
+ * and serfHealth have no next result. The check of a client agent has a type but no definition. */
+static bool owner_expects_result(const struct reg *r, const struct reg_check *c)
+{
+    return c->probe.kind != REG_PROBE_NONE ||
+           (r->rules >= FEATURE_CLIENT_AGENTS && reg_origin_is_agent(c->origin) &&
+            c->type.len > 0 && !slice_is(c->type, "maintenance"));
+}
+
 bool owner_keep_check(const struct reg *r, const struct reg_check *was, struct reg_check *c)
 {
     const struct slice status = c->status;
@@ -107,8 +116,7 @@ bool owner_keep_check(const struct reg *r, const struct reg_check *was, struct r
         return false;
     }
     *c = *was;
-    /* Maintenance and serfHealth have no next result that would put the status right. */
-    if (was->probe.kind != REG_PROBE_NONE && reg_status_of(status) != REG_STATUS_OTHER) {
+    if (owner_expects_result(r, was) && reg_status_of(status) != REG_STATUS_OTHER) {
         c->status = status;
         c->output = output;
     }

@@ -74,26 +74,35 @@ static void add_be(struct buf *b, uint64_t v, unsigned n)
     }
 }
 
-static void warming_put(struct reg *r, struct slice node, struct slice id, const struct warming *w)
+static void warming_put_row(struct reg *r,
+                            struct slice node,
+                            struct slice id,
+                            const struct warming *w)
 {
     struct key k;
     struct buf row = BUF_INIT;
-    struct buf next = BUF_INIT;
-    struct buf names = BUF_INIT;
     buf_put_u64(&row, (uint64_t)w->begin_ns);
     buf_put_u64(&row, (uint64_t)w->step_ns);
     buf_put_u8(&row, w->step);
+    stored_must(buf_ok(&row) ? 0 : E_NOMEM, "warm-up");
+    tx_put(r->tx, T_META, warming_key(&k, node, id), buf_slice(&row));
+    atomic_store(&r->catalog->warms, true);
+    buf_fini(&row);
+}
+
+static void warming_put(struct reg *r, struct slice node, struct slice id, const struct warming *w)
+{
+    struct buf next = BUF_INIT;
+    struct buf names = BUF_INIT;
     buf_add(&next, NEXT, sizeof NEXT - 1);
     add_be(&next, (uint64_t)warming_due(w), 8);
     add_be(&next, r->state.index, 8);
     add_be(&next, r->tomb_seq++, 4);
     buf_put_bytes(&names, node);
     buf_put_bytes(&names, id);
-    stored_must(buf_ok(&row) && buf_ok(&next) && buf_ok(&names) ? 0 : E_NOMEM, "warm-up");
-    tx_put(r->tx, T_META, warming_key(&k, node, id), buf_slice(&row));
+    stored_must(buf_ok(&next) && buf_ok(&names) ? 0 : E_NOMEM, "warm-up");
+    warming_put_row(r, node, id, w);
     tx_put(r->tx, T_META, buf_slice(&next), buf_slice(&names));
-    atomic_store(&r->catalog->warms, true);
-    buf_fini(&row);
     buf_fini(&next);
     buf_fini(&names);
 }
@@ -102,6 +111,15 @@ static void warming_drop(struct reg *r, struct slice node, struct slice id)
 {
     struct key k;
     (void)tx_del(r->tx, T_META, warming_key(&k, node, id)); /* as a rule there is none */
+}
+
+void warmup_store_step(struct reg *r, struct slice node, struct slice id, unsigned step)
+{
+    if (step >= WARMUP_STEPS) {
+        warming_drop(r, node, id);
+    } else {
+        warming_put_row(r, node, id, &(struct warming){.step = (uint8_t)step});
+    }
 }
 
 /* ---- begin and end ---- */

@@ -35,6 +35,9 @@ void warmup_load(struct reg *r, struct tx *tx);
 void warmup_note(struct reg *r, struct slice node, struct slice id);
 /* The instance @id has moved from one node to another. */
 void warmup_follow(struct reg *r, struct slice from, struct slice to, struct slice id);
+/* Stores the step that a server reported, in the cache of a client agent. WARMUP_STEPS removes the
+ * row. */
+void warmup_store_step(struct reg *r, struct slice node, struct slice id, unsigned step);
 /* At the end of an entry: see to those, and make the steps that are due. */
 void warmup_settle(struct reg *r);
 

@@ -1,0 +1,231 @@
+/* A move copies the instance and its checks to the new node, and then deregisters the original. The
+ * registration that follows in the same command replaces the definitions in the copies.
+ *
+ * The new owner cannot run a check that it did not define. Such a check is therefore dropped,
+ * except for maintenance and for checks that were written through the catalog. */
+#include "registry/catalog/handover.h"
+
+#include "registry/catalog/addresses.h"
+#include "registry/catalog/maintenance.h"
+#include "registry/catalog/owner.h"
+#include "registry/catalog/rows.h"
+#include "registry/catalog/warmup.h"
+
+enum { NODES_AT_ADDRESS_MAX = 256 }; /* that one registration examines */
+
+struct handover {
+    struct reg *r;
+    const struct reg_register *command;
+    struct slice address; /* the effective address */
+    struct slice id;      /* without an address suffix */
+    bool to_client;
+};
+
+bool handover_is_client_node(struct reg *r, struct slice node)
+{
+    struct reg_check health;
+    return r->rules >= FEATURE_CLIENT_AGENTS && !owner_is_server(r, node) &&
+           rows_find_check(r, node, SLICE_LIT("serfHealth"), &health) &&
+           health.origin == REG_ORIGIN_SYSTEM;
+}
+
+/* Returns the ID of the registered check that corresponds to @old, or an empty slice. */
+static struct slice handover_defined_id(const struct handover *h, const struct reg_check *old)
+{
+    const struct slice wanted = reg_owned_said(old->check_id, h->address);
+    for (unsigned i = 0; i < h->command->n_checks; i++) {
+        const struct reg_check *check = &h->command->checks[i];
+        if (slice_eq(check->service_id, h->command->service.id) &&
+            slice_eq(reg_owned_said(check->check_id, h->address), wanted)) {
+            return check->check_id;
+        }
+    }
+    return slice_of(NULL, 0);
+}
+
+/* Adapts @check to the new node. Returns false if it does not move. A new ID is kept in @id. */
+static bool handover_adapt_check(const struct handover *h, struct reg_check *check, struct buf *id)
+{
+    const struct slice defined = handover_defined_id(h, check);
+    if (defined.len > 0) {
+        check->check_id = defined;
+        return true;
+    }
+    if (!reg_is_maintenance(check)) {
+        return check->origin == REG_ORIGIN_CATALOG;
+    }
+    const char *colon = memchr(check->check_id.p, ':', check->check_id.len);
+    if (colon != NULL) { /* the instance's ID follows */
+        buf_add(id, check->check_id.p, (size_t)(colon + 1 - check->check_id.p));
+        buf_add_slice(id, h->command->service.id);
+        stored_must(buf_ok(id) ? 0 : E_NOMEM, "ID of a check");
+        check->check_id = buf_slice(id);
+    }
+    /* A client agent deregisters each check of an agent origin that is not in its local state. */
+    check->origin = h->to_client ? REG_ORIGIN_CATALOG : REG_ORIGIN_AGENT;
+    return true;
+}
+
+static void handover_put_check(const struct handover *h, const struct reg_check *check)
+{
+    struct reg *r = h->r;
+    char since_storage[REG_SINCE_SIZE];
+    const struct reg_since since = reg_since_of(check);
+    struct reg_check moved = *check;
+    moved.node = h->command->node.name;
+    moved.service_id = h->command->service.id;
+    moved.modify_index = r->state.index;
+    if (since.index != 0) {
+        reg_since_set(&moved, since, since_storage);
+    }
+    rows_put_check(r, &moved);
+    index_bump(r, REG_W_CHECKS, slice_of(NULL, 0));
+    index_bump(r, REG_W_NODE_CHECKS, moved.node);
+    index_bump(r, REG_W_STATE_CHECKS, moved.status);
+    index_bump(r, REG_W_SERVICE_CHECKS, moved.service_name);
+}
+
+/* Returns true if the check was copied and has kept its ID. */
+static bool handover_copy_check(const struct handover *h, struct slice from, struct slice check_id)
+{
+    struct buf storage = BUF_INIT;
+    struct buf new_id = BUF_INIT;
+    struct reg_check check;
+    struct reg_check existing;
+    const bool moves = rows_keep_check(h->r, from, check_id, &storage, &check) &&
+                       handover_adapt_check(h, &check, &new_id) &&
+                       !rows_find_check(h->r, h->command->node.name, check.check_id, &existing);
+    if (moves) {
+        handover_put_check(h, &check);
+    }
+    const bool same_id = moves && slice_eq(check.check_id, check_id);
+    buf_fini(&new_id);
+    buf_fini(&storage);
+    return same_id;
+}
+
+static void handover_copy_checks(const struct handover *h, const struct reg_service *old)
+{
+    struct buf ids = BUF_INIT;
+    struct buf kept_ids = BUF_INIT;
+    rows_instance_check_ids(h->r, old->node, old->id, &ids);
+    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+        const struct slice id = rd_bytes(&it);
+        if (handover_copy_check(h, old->node, id)) {
+            buf_put_bytes(&kept_ids, id);
+        }
+    }
+    stored_must(buf_ok(&kept_ids) ? 0 : E_NOMEM, "list of checks");
+    /* A session can move only after all its checks exist on the new node. */
+    for (struct rd it = rd_of(buf_slice(&kept_ids)); rd_left(&it) > 0;) {
+        sessions_follow_check(h->r, old->node, h->command->node.name, rd_bytes(&it));
+    }
+    buf_fini(&kept_ids);
+    buf_fini(&ids);
+}
+
+static void handover_copy_instance(const struct handover *h, const struct reg_service *old)
+{
+    struct reg *r = h->r;
+    struct reg_service moved = *old;
+    moved.node = h->command->node.name;
+    moved.id = h->command->service.id;
+    moved.modify_index = r->state.index;
+    rows_put_service(r, &moved);
+    handover_copy_checks(h, old);
+    if (slice_eq(old->id, moved.id)) {
+        warmup_follow(r, old->node, moved.node, moved.id);
+    }
+    index_bump(r, REG_W_NODE, moved.node);
+    index_touch(r, REG_W_AGENT, moved.node);
+}
+
+static bool handover_same_address(struct slice a, struct slice b)
+{
+    return slice_ieq(a, b) || reg_same_ip(a, b);
+}
+
+static bool handover_is_same_instance(const struct handover *h, const struct reg_service *old)
+{
+    const struct reg_register *c = h->command;
+    const bool has_acls = (c->flags & REG_REG_FREE_IDS) != 0;
+    struct reg_node node;
+    if (old->port != c->service.port || (has_acls && !slice_ieq(old->name, c->service.name))) {
+        return false;
+    }
+    if (old->address.len > 0) {
+        return handover_same_address(old->address, h->address);
+    }
+    return rows_find_node(h->r, old->node, &node) &&
+           handover_same_address(node.address, h->address);
+}
+
+/* Moves the instance @id of the node @from, if it is the registered instance. */
+static void handover_try(const struct handover *h, struct slice from, struct slice id)
+{
+    struct buf storage = BUF_INIT;
+    struct reg_service old;
+    struct reg_service existing;
+    if (id.len > 0 && rows_keep_service(h->r, from, id, &storage, &old) &&
+        (h->to_client ? old.origin == REG_ORIGIN_CLUSTER : reg_origin_is_agent(old.origin)) &&
+        handover_is_same_instance(h, &old)) {
+        if (!rows_find_service(h->r, h->command->node.name, h->command->service.id, &existing)) {
+            handover_copy_instance(h, &old);
+        }
+        catalog_drop_service(h->r, from, id);
+    }
+    buf_fini(&storage);
+}
+
+static void handover_to_client(struct reg *r, const struct reg_register *c)
+{
+    struct buf storage = BUF_INIT;
+    struct buf servers = BUF_INIT;
+    struct reg_node node;
+    struct reg_apart with_suffix;
+    struct handover h = {
+        .r = r, .command = c, .address = c->service.address, .id = c->service.id, .to_client = true};
+    if (h.address.len == 0 && rows_keep_node(r, c->node.name, &storage, &node)) {
+        h.address = node.address;
+    }
+    rows_server_nodes(r, &servers);
+    for (struct rd it = rd_of(buf_slice(&servers)); rd_left(&it) > 0;) {
+        const struct slice server = rd_bytes(&it);
+        handover_try(&h, server, h.id);
+        handover_try(&h, server, reg_owned_apart(&with_suffix, h.id, h.address));
+    }
+    buf_fini(&servers);
+    buf_fini(&storage);
+}
+
+static void handover_to_server(struct reg *r, const struct reg_register *c)
+{
+    struct buf nodes = BUF_INIT;
+    const struct handover h = {.r = r,
+                               .command = c,
+                               .address = c->service.address,
+                               .id = reg_owned_said(c->service.id, c->service.address)};
+    addresses_nodes_using(r->tx, h.address, NODES_AT_ADDRESS_MAX, &nodes);
+    stored_must(buf_ok(&nodes) ? 0 : E_NOMEM, "list of nodes");
+    for (struct rd it = rd_of(buf_slice(&nodes)); rd_left(&it) > 0;) {
+        const struct slice node = rd_bytes(&it);
+        if (!slice_ieq(node, c->node.name) && handover_is_client_node(r, node)) {
+            handover_try(&h, node, h.id);
+        }
+    }
+    buf_fini(&nodes);
+}
+
+void handover_take(struct reg *r, const struct reg_register *c)
+{
+    if (handover_is_client_node(r, c->node.name)) {
+        handover_to_client(r, c);
+        return;
+    }
+    owned_take(r, c->node.name, &c->service);
+    /* After a restore, the agents themselves remove the instances that they no longer have. */
+    if (r->rules >= FEATURE_CLIENT_AGENTS && r->decoded.type == REG_CMD_REGISTER &&
+        c->service.origin == REG_ORIGIN_CLUSTER) {
+        handover_to_server(r, c);
+    }
+}
