@@ -14,10 +14,47 @@
 
 static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n);
 static void on_confirmed(struct dns_confirm_wait *wait, bool confirmed);
+static void asker_on_fetched(struct dns_forward_wait *wait, int status, struct slice response);
+static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct slice response);
 
-/* Begin a round. Returns what dns_relay_ask() or dns_confirm_wait() does. */
+static int asker_forward(struct dns_asker *asker)
+{
+    const struct dns_request *request = &asker->request;
+    if (request->n > DNS_UPSTREAM_QUERY_MAX) {
+        return E_TOOBIG;
+    }
+    asker->forward.done = asker_on_forwarded;
+    return dns_forwarder_send(asker->responder->forwarder, &asker->forward,
+                              slice_of((const char *)request->msg, request->n),
+                              request->transport == DNS_UDP);
+}
+
+/* Adds the missing data to the cache. If that is not possible, forwards the query. */
+static int asker_fill_gap(struct dns_asker *asker)
+{
+    struct dns_responder *responder = asker->responder;
+    char token[ACL_SECRET_MAX + 1];
+    if (asker->up.gap == DNS_GAP_OTHER || asker->fetches++ == DNS_ASKER_FETCHES) {
+        return asker_forward(asker);
+    }
+    const bool is_token = asker->up.gap == DNS_GAP_TOKEN;
+    const struct slice name = is_token ? dns_rights_uncached_token(&responder->rights, token)
+                                       : slice_of((const char *)asker->up.name, asker->up.name_len);
+    asker->forward.done = asker_on_fetched;
+    const int rc = name.len == 0
+                       ? E_DENIED
+                       : dns_forwarder_fetch(responder->forwarder, &asker->forward,
+                                             is_token ? REG_CACHE_TOKEN : REG_CACHE_SERVICE, name);
+    return rc == E_DENIED ? asker_forward(asker) : rc;
+}
+
+/* Begin a round. Returns what dns_relay_ask(), dns_confirm_wait() or the forwarder does. */
 static int asker_ask(struct dns_asker *asker)
 {
+    if (asker->responder->upstream.gap != DNS_GAP_NONE) {
+        asker->up = asker->responder->upstream;
+        return asker_fill_gap(asker);
+    }
     if (asker->responder->upstream.leader) {
         asker->up = asker->responder->upstream;
         asker->wait.done = on_confirmed;
@@ -34,11 +71,24 @@ static int asker_ask(struct dns_asker *asker)
     return dns_relay_ask(asker->relay, &asker->req, asker->request.transport, &asker->from, msg, n);
 }
 
+/* Returns true if a reverse lookup that the servers do not answer can go to a recursor. */
+static bool asker_has_recursors_for_address(const struct dns_asker *asker)
+{
+    return asker->up.reverse && asker->responder->zone.options.n_recursors != 0;
+}
+
 /* No recursor can be asked, for the reason @rc: write the answer without it. A CNAME then goes
- * without the records that it leads to. */
+ * without the records that it leads to. Returns 0 if a reverse lookup has begun another round. */
 static size_t asker_give_up(struct dns_asker *asker, int rc, uint8_t *out)
 {
     size_t len = 0;
+    if (asker_has_recursors_for_address(asker)) {
+        asker->responder->upstream = (struct dns_upstream){.host = false};
+        rc = asker_ask(asker);
+        if (rc == 0) {
+            return 0;
+        }
+    }
     if (!asker->up.host) {
         enum dns_rcode rcode = rc == E_DENIED ? DNS_RCODE_REFUSED : DNS_RCODE_SERVFAIL;
         return dns_respond_error(asker->responder, &asker->request, rcode, out);
@@ -98,11 +148,44 @@ static void on_confirmed(struct dns_confirm_wait *wait, bool confirmed)
     }
 }
 
+static void asker_on_fetched(struct dns_forward_wait *wait, int status, struct slice response)
+{
+    struct dns_asker *asker = container_of(wait, struct dns_asker, forward);
+    uint8_t *out = asker->responder->late;
+    size_t len = 0;
+    (void)response;
+    dns_responder_sync(asker->responder);
+    if (status == 0) {
+        len = asker_answer_again(asker, out);
+    } else if (asker_forward(asker) != 0) { /* a server without a leader can still respond */
+        len = asker_give_up(asker, E_CONN, out);
+    }
+    if (len != 0) {
+        asker->done(asker, out, len); /* our last touch */
+    }
+}
+
+static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct slice response)
+{
+    struct dns_asker *asker = container_of(wait, struct dns_asker, forward);
+    const uint8_t *message = (const uint8_t *)response.p;
+    uint8_t *out = asker->responder->late;
+    const bool usable = status == 0 && (dns_reply_rcode(message) == DNS_RCODE_NOERROR ||
+                                        !asker_has_recursors_for_address(asker));
+    const size_t len =
+        usable ? dns_respond_relayed(asker->responder, &asker->request, message, response.len, out)
+               : asker_give_up(asker, E_CONN, out);
+    if (len != 0) {
+        asker->done(asker, out, len); /* our last touch */
+    }
+}
+
 size_t dns_asker_begin(struct dns_asker *asker, uint8_t *out)
 {
     assert(owner_is_here(&asker->responder->owner));
     asker->request.from = &asker->from;
     asker->rounds = 0;
+    asker->fetches = 0;
     int rc = asker_ask(asker);
     return rc == 0 ? 0 : asker_give_up(asker, rc, out);
 }
@@ -110,7 +193,9 @@ size_t dns_asker_begin(struct dns_asker *asker, uint8_t *out)
 void dns_asker_cancel(struct dns_asker *asker)
 {
     assert(owner_is_here(&asker->responder->owner));
-    if (asker->up.leader) {
+    if (asker->up.gap != DNS_GAP_NONE) {
+        dns_forwarder_cancel(asker->responder->forwarder, &asker->forward);
+    } else if (asker->up.leader) {
         dns_confirm_cancel(&asker->wait);
     } else {
         dns_relay_cancel(asker->relay, &asker->req);

@@ -2,15 +2,18 @@
  *
  * The sockets make one when dns_respond() says DNS_RELAYED. It asks the recursors, asks them again
  * when the answer leads to another name (DNS_ASKER_ROUNDS times at most), and gives the finished
- * answer back to the socket. If the store is too stale, the first round waits for the leader. */
+ * answer back to the socket. If the store is too stale, the first round waits for the leader. On a
+ * client agent, a round can also wait for its cache or for a server's response. */
 #ifndef DNS_ASKER_H_
 #define DNS_ASKER_H_
 
 #include "dns/confirm_uv.h"
+#include "dns/forward/forwarder_uv.h"
 #include "dns/relay.h"
 #include "dns/respond.h"
 
-enum { DNS_ASKER_ROUNDS = 4 };
+/* Each kind of round has its own limit: one fetch for the token, and one for each dependency. */
+enum { DNS_ASKER_ROUNDS = 4, DNS_ASKER_FETCHES = 1 + DNS_DEPS_MAX };
 
 struct dns_asker {
     /* For the socket to fill in. */
@@ -23,8 +26,10 @@ struct dns_asker {
     /* Private. */
     struct dns_relay_req req;
     struct dns_confirm_wait wait; /* in place of @req, while up.leader is set */
+    struct dns_forward_wait forward; /* in place of @req, while up.gap is set */
     struct dns_upstream up;
     unsigned rounds;
+    unsigned fetches;
 };
 
 /* Pass the query on, right after dns_respond() said DNS_RELAYED. 0: done() will be called, later.

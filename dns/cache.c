@@ -226,6 +226,13 @@ static bool entry_subscribe(struct entry *entry, const struct dns_deps *deps)
     return true;
 }
 
+struct dns_plan *dns_cache_lend(struct dns_cache *cache, struct dns_plan *plan)
+{
+    free(cache->loose);
+    cache->loose = plan;
+    return plan;
+}
+
 struct dns_plan *dns_cache_put(struct dns_cache *cache,
                                const struct dns_ask *ask,
                                struct dns_plan *plan,

@@ -16,6 +16,8 @@ struct dns {
     struct dns_udp *udp;
     struct dns_tcp *tcp;
     struct dns_tcp *tls; /* NULL: off */
+    struct dns_tcp *tunnels; /* NULL until the first one, unless there are no sockets */
+    uv_loop_t *loop;
     struct dns_relay *relay;
     struct dns_sockets sockets; /* `udp` and the others own the descriptors */
     unsigned n_open;            /* sockets not yet closed */
@@ -35,13 +37,23 @@ static void on_all_closed(void *arg)
     }
 }
 
+static void dns_close_forwarder(void *arg)
+{
+    struct dns *dns = arg;
+    if (dns->responder.forwarder != NULL) {
+        dns_forwarder_close(dns->responder.forwarder, on_all_closed, dns);
+    } else {
+        on_all_closed(dns);
+    }
+}
+
 static void on_relay_closed(void *arg)
 {
     struct dns *dns = arg;
     if (dns->responder.confirm != NULL) {
-        dns_confirm_close(dns->responder.confirm, on_all_closed, dns);
+        dns_confirm_close(dns->responder.confirm, dns_close_forwarder, dns);
     } else {
-        on_all_closed(dns);
+        dns_close_forwarder(dns);
     }
 }
 
@@ -78,7 +90,7 @@ static int recursors_of(const struct dns *dns,
                         struct errmsg *e)
 {
     int rc = dns_recursors_init(rs, options, e);
-    for (unsigned i = 0; rc == 0 && i < rs->n; i++) {
+    for (unsigned i = 0; rc == 0 && dns->sockets.udp >= 0 && i < rs->n; i++) {
         if (dns_sockets_are(&dns->sockets, &rs->addr[i])) {
             rc = refuse_itself(options->recursors[i], e);
         }
@@ -113,6 +125,22 @@ static void sockets_stop(struct dns *dns)
     if (dns->tls != NULL) {
         dns_tcp_stop(dns->tls, on_socket_stopped, dns);
     }
+    if (dns->tunnels != NULL) {
+        dns_tcp_stop(dns->tunnels, on_socket_stopped, dns);
+    }
+}
+
+static int dns_start_tunnels(struct dns *dns)
+{
+    const int rc = dns_tcp_start_for_tunnels(&dns->tunnels, dns->loop, &dns->responder, dns->relay);
+    dns->n_open += rc == 0;
+    return rc;
+}
+
+int dns_adopt_tunnel(struct dns *dns, struct reg_tunnel *tunnel)
+{
+    const int rc = dns->tunnels == NULL ? dns_start_tunnels(dns) : 0;
+    return rc == 0 ? dns_tcp_adopt(dns->tunnels, tunnel) : rc;
 }
 
 /* Hand the sockets to the loop. On an error all are closed, and @dns is freed with the last one. */
@@ -120,6 +148,13 @@ static int sockets_start(struct dns *dns, uv_loop_t *loop, struct tls_identity *
 {
     const struct dns_sockets *sockets = &dns->sockets;
     struct dns_responder *responder = &dns->responder;
+    if (sockets->udp < 0) {
+        const int started = dns_start_tunnels(dns);
+        if (started != 0) {
+            dns_relay_close(dns->relay, on_relay_closed, dns);
+        }
+        return started;
+    }
     int rc = dns_udp_start(&dns->udp, loop, sockets, responder, dns->relay);
     int rc_tcp = dns_tcp_start(&dns->tcp, loop, sockets->tcp, NULL, responder, dns->relay);
     int rc_tls = sockets->tls < 0
@@ -139,8 +174,10 @@ static int sockets_start(struct dns *dns, uv_loop_t *loop, struct tls_identity *
 
 static void sockets_close(const struct dns_sockets *sockets)
 {
-    (void)close(sockets->udp); /* nothing was sent through them */
-    (void)close(sockets->tcp);
+    if (sockets->udp >= 0) {
+        (void)close(sockets->udp); /* nothing was sent through them */
+        (void)close(sockets->tcp);
+    }
     if (sockets->tls >= 0) {
         (void)close(sockets->tls);
     }
@@ -178,7 +215,8 @@ int dns_start(struct dns **out,
     if (rc != 0) {
         goto err_after_alloc;
     }
-    rc = sockets_open(&dns->sockets, &dns->responder.zone.options, e);
+    dns->sockets = (struct dns_sockets){.udp = -1, .tcp = -1, .tls = -1};
+    rc = options->address == NULL ? 0 : sockets_open(&dns->sockets, &dns->responder.zone.options, e);
     if (rc != 0) {
         goto err_after_responder;
     }
@@ -189,7 +227,12 @@ int dns_start(struct dns **out,
     if (options->read_barrier != NULL) {
         dns->responder.confirm = dns_confirm_new(loop, options->read_barrier);
     }
-    if (options->read_barrier != NULL && dns->responder.confirm == NULL) {
+    if (options->client != NULL) {
+        dns->responder.forwarder = dns_forwarder_new(loop, options->client);
+    }
+    dns->loop = loop;
+    if ((options->read_barrier != NULL && dns->responder.confirm == NULL) ||
+        (options->client != NULL && dns->responder.forwarder == NULL)) {
         sockets_close(&dns->sockets);
         dns_relay_close(dns->relay, on_relay_closed, dns); /* frees @dns */
         return err_set(e, E_NOMEM, "dns: out of memory");

@@ -20,6 +20,8 @@
 #include "registry/query.h"
 
 struct dns;
+struct reg_client;
+struct reg_tunnel;
 struct rates;
 
 struct dns_ttl {
@@ -40,7 +42,7 @@ enum dns_truncate { DNS_TRUNCATE_SRV, DNS_TRUNCATE_NEVER, DNS_TRUNCATE_ALWAYS };
 /* dns_config and its neighbours; borrowed, must outlive the instances. Zeroed fields mean Consul's
  * defaults, but for the ones marked. */
 struct dns_options {
-    const char *address;        /* IP literal to bind */
+    const char *address;        /* IP literal to bind; NULL: only tunnels are served */
     uint16_t port;              /* 0 = the kernel picks (dns_port() tells) */
     const char *domain;         /* "consul." */
     const char *alt_domain;     /* NULL = none */
@@ -91,6 +93,9 @@ int dns_start(struct dns **out,
               const struct dns_options *options,
               struct errmsg *e);
 uint16_t dns_port(const struct dns *dns);
+/* Serves the DNS tunnel of a client agent. Takes ownership of @tunnel, its descriptor and its TLS
+ * session after 0, but not after E_FULL, E_NOMEM or E_IO. */
+int dns_adopt_tunnel(struct dns *dns, struct reg_tunnel *tunnel);
 /* Would dns_change() take the recursors of @options? As dns_start(). */
 int dns_accepts(const struct dns *dns, const struct dns_options *options, struct errmsg *e);
 /* Answer as @options say from now on: TTLs, limits, recursors, the form of answers. Sockets, names

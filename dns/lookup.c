@@ -12,6 +12,7 @@
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/acl/visibility.h"
+#include "registry/cache/cache.h"
 #include "registry/lookups/demand.h"
 #include "registry/prepared/prepared_token.h"
 
@@ -292,7 +293,8 @@ static void lookup_near_begin(struct lookup *lookup, struct slice near, struct r
         return;
     }
     if (slice_is(near, "_agent")) {
-        near = slice_str(lookup->zone->options.node);
+        const char *agent = lookup->ask->agent;
+        near = slice_str(agent != NULL ? agent : lookup->zone->options.node);
     } else if (slice_is(near, "_ip")) {
         near = node_of_asker(lookup);
     }
@@ -494,7 +496,7 @@ static void plan_reverse(struct lookup *lookup)
             const struct dns_rr soa = lookup_rr_soa(lookup);
             dns_plan_run_add(lookup->builder, DNS_RUN_AUTHORITY, &soa);
         }
-    } else if (lookup->zone->options.n_recursors != 0) {
+    } else if (lookup->zone->options.n_recursors != 0 && ask->agent == NULL) {
         /* A recursor may know the address: the responder asks one when it finds this. */
         dns_plan_begin(lookup->builder, DNS_RCODE_REFUSED);
     } else {
@@ -587,6 +589,32 @@ static void lookup_plan(struct lookup *lookup)
     }
 }
 
+/* On a client agent, returns the data that the plan needed but the cache lacks. The cache has the
+ * nodes and addresses of its services' instances, so the targets of SRV records resolve locally. */
+static enum dns_gap lookup_find_gap(struct lookup *lookup)
+{
+    struct dns_deps *deps = lookup->deps;
+    if (lookup->ask->kind == DNS_ASK_REVERSE ||
+        (deps->any_change && lookup->ask->kind != DNS_ASK_ADDR)) {
+        return DNS_GAP_OTHER;
+    }
+    for (unsigned i = 0; i < deps->n; i++) {
+        const struct slice name = slice_of(deps->dep[i].name, deps->dep[i].len);
+        struct reg_node node;
+        if (deps->dep[i].kind != REG_W_SERVICE) {
+            if (deps->dep[i].kind != REG_W_NODE || !reg_node_find(lookup->rd, name, &node)) {
+                return DNS_GAP_OTHER;
+            }
+        } else if (!reg_cache_contains(lookup->rd, REG_CACHE_SERVICE, name)) {
+            deps->missing_service = name;
+            return DNS_GAP_SERVICE;
+        } else if (i == 0) {
+            lookup->builder->head.cached_service = reg_watch_key(REG_W_SERVICE, name);
+        }
+    }
+    return DNS_GAP_NONE;
+}
+
 struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
                             const struct dns_ask *ask,
                             struct dns_deps *deps)
@@ -600,6 +628,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     deps->n = 0;
     deps->any_change = false;
     deps->asker = false;
+    deps->gap = DNS_GAP_NONE;
     deps->by_zone = false;
     if (ask->type == DNS_TYPE_AXFR || ask->type == DNS_TYPE_IXFR) {
         dns_plan_begin(context->builder, DNS_RCODE_NOTIMP);
@@ -608,10 +637,13 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     reg_read_begin(context->rd);
     (void)reg_read_as(context->rd, context->as); /* until the bracket ends */
     lookup_plan(&lookup);
+    if (context->zone->options.client != NULL) {
+        deps->gap = lookup_find_gap(&lookup);
+    }
     reg_read_end(context->rd);
     context->builder->head.subject = lookup.subject;
     if (deps->by_zone && context->zone->options.caller_zones.n_subnets > 0) {
         context->builder->head.for_subnet = true; /* resolvers must not share it between subnets */
     }
-    return lookup.cut ? NULL : dns_plan_end(context->builder);
+    return lookup.cut || deps->gap != DNS_GAP_NONE ? NULL : dns_plan_end(context->builder);
 }

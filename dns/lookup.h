@@ -11,12 +11,22 @@
 
 enum { DNS_DEPS_MAX = 4 };
 
+/* The data that the cache of a client agent lacks for a plan. */
+enum dns_gap {
+    DNS_GAP_NONE,
+    DNS_GAP_SERVICE, /* a service that can be added to the cache */
+    DNS_GAP_TOKEN,   /* the DNS token */
+    DNS_GAP_OTHER    /* data that only servers have */
+};
+
 /* What a plan depends on: it is good until one of these changes. */
 struct dns_deps {
     unsigned n;
     bool any_change; /* on more than keys can say: it is good until the registry changes at all */
     bool asker;      /* on the client, or the moment: it is good for one answer */
     bool by_zone;    /* on the client's availability zone */
+    enum dns_gap gap;
+    struct slice missing_service; /* with DNS_GAP_SERVICE; points into `dep` */
     struct {
         enum reg_watch_kind kind;
         uint8_t len;
@@ -35,7 +45,7 @@ struct dns_lookup_context {
 
 /* Plan the answer to @ask, which is parsed and not foreign. The reader is outside of any bracket.
  * The caller frees the plan with free(). NULL without memory, or when more than `instances_max`
- * instances would have to be read. @deps is filled in either way. */
+ * instances would have to be read, or when @deps has a gap. @deps is filled in either way. */
 struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
                             const struct dns_ask *ask,
                             struct dns_deps *deps);

@@ -157,6 +157,7 @@ void dns_ask_init(struct dns_ask *ask, const uint8_t *name, size_t len, uint16_t
     ask->type = type;
     ask->plain = false;
     ask->caller_zone = slice_of(NULL, 0);
+    ask->agent = NULL;
     ask->zone_key = 0;
     ask->wire_len = len;
     for (size_t i = 0; i < len; i++) {

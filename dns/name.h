@@ -82,6 +82,7 @@ struct dns_ask {
     uint8_t from[16];           /* the client's address, if the answer may depend on it */
     uint8_t from_len;           /* 4, 16 or 0 */
     struct slice caller_zone;   /* the client's availability zone; may be empty */
+    const char *agent;          /* the client agent that forwarded the query, or NULL */
     uint16_t zone_key;          /* in the cache key: its zone ID + 1, or 0 for all clients */
     uint8_t wire[DNS_NAME_MAX]; /* the name in lower case */
     size_t wire_len;

@@ -83,6 +83,7 @@ struct dns_plan {
     bool units_in_authority; /* the units' answers belong there (name servers of a SOA) */
     bool alias_ttl;          /* what the alias leads to lives no longer than the alias */
     uint64_t subject;        /* the service that was asked for (registry/lookups/demand.h); 0: none */
+    uint64_t cached_service; /* on a client agent, the key for reg_cache_port.used(); 0: none */
     uint32_t units_limit;    /* at most so many units in one answer; 0 = no limit */
     uint32_t n_units;
     struct dns_run run[DNS_RUN_COUNT];

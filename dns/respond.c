@@ -16,6 +16,8 @@
 #include "base/log/metrics.h"
 #include "dns/recursors.h"
 #include "dns/text.h"
+#include "registry/catalog/zone.h"
+#include "registry/client_agent.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
 
@@ -69,6 +71,7 @@ int dns_responder_init(struct dns_responder *responder,
         dns_rights_fini(&responder->rights);
         return err_set(e, E_NOMEM, "dns: out of memory");
     }
+    responder->rights.cache = options->client != NULL ? rd : NULL;
     respond_metrics_declare(responder, options->node);
     dns_plan_builder_init(&responder->builder);
     responder->renderer.zone = &responder->zone;
@@ -220,14 +223,14 @@ static void respond_set_zone(struct dns_responder *responder,
 /* Make the plan for the question in responder->ask, which is parsed. When there is no time for
  * that, take the plan that a change outdated within the last second. NULL: no memory, or no time
  * and no such plan. */
-static struct dns_plan *respond_plan_make(struct dns_responder *responder)
+static struct dns_plan *respond_plan_make(struct dns_responder *responder, const struct acl *as)
 {
     uint64_t began_ns = clock_mono_ns();
     bool may = dns_planning_may(&responder->planning, began_ns);
     const struct dns_lookup_context context = {
         .zone = &responder->zone,
         .rd = responder->rd,
-        .as = responder->rights.as,
+        .as = as,
         .builder = &responder->builder,
         .instances_max = may ? UINT_MAX : DNS_PLAN_FREE_INSTANCES,
     };
@@ -236,8 +239,14 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder)
     if (!responder->deps.by_zone) {
         responder->ask.zone_key = 0; /* all zones share the plan */
     }
+    if (responder->ask.agent != NULL) {
+        return plan == NULL ? NULL : dns_cache_lend(responder->cache, plan);
+    }
     if (plan != NULL) {
         return dns_cache_put(responder->cache, &responder->ask, plan, &responder->deps);
+    }
+    if (responder->deps.gap != DNS_GAP_NONE) {
+        return NULL;
     }
     plan = dns_cache_find_late(responder->cache, &responder->ask, began_ns);
     if (plan == NULL && !may) {
@@ -268,11 +277,67 @@ static bool respond_plan_find(struct dns_responder *responder,
         if (responder->ask.kind == DNS_ASK_FOREIGN) {
             return false;
         }
+        char token[ACL_SECRET_MAX + 1];
+        if (dns_rights_uncached_token(&responder->rights, token).len > 0) {
+            responder->deps.gap = DNS_GAP_TOKEN;
+            return true;
+        }
         respond_set_from(&responder->ask, query, from);
-        *plan = respond_plan_make(responder);
+        *plan = respond_plan_make(responder, responder->rights.as);
     }
     /* Reverse names: where there are recursors, an address that we do not know is theirs. */
     return *plan == NULL || (*plan)->rcode != DNS_RCODE_REFUSED || (*plan)->denied;
+}
+
+/* Sets the caller's zone to that of the client agent's node. @room holds the name. */
+static void respond_set_agent_zone(struct dns_responder *responder, char room[DNS_NAME_MAX])
+{
+    struct reg_node node;
+    reg_read_begin(responder->rd);
+    if (reg_node_find(responder->rd, slice_str(responder->ask.agent), &node)) {
+        const struct slice zone = zone_of_node(&node);
+        if (zone.len > 0 && zone.len <= DNS_NAME_MAX) {
+            memcpy(room, zone.p, zone.len);
+            responder->ask.caller_zone = slice_of(room, zone.len);
+        }
+    }
+    reg_read_end(responder->rd);
+}
+
+/* As respond_plan_find(), for a query of a client agent. The plan depends on that agent's token and
+ * node, so it is not cached. */
+static bool respond_plan_for_agent(struct dns_responder *responder,
+                                   const struct dns_query *query,
+                                   const struct dns_request *request,
+                                   struct dns_plan **plan)
+{
+    dns_ask_parse(&responder->ask, &responder->zone);
+    if (responder->ask.kind == DNS_ASK_FOREIGN) {
+        return false;
+    }
+    char zone[DNS_NAME_MAX];
+    struct acl_who *who;
+    responder->ask.agent = request->tunnel->node;
+    respond_set_agent_zone(responder, zone);
+    respond_set_from(&responder->ask, query, request->from);
+    const struct acl *as = dns_rights_of_agent(&responder->rights, request->tunnel->dns_token, &who);
+    *plan = respond_plan_make(responder, as);
+    acl_who_unref(who);
+    responder->ask.caller_zone = slice_of(NULL, 0);
+    return true;
+}
+
+/* Defers a query for which the cache of a client agent has a gap. */
+static enum dns_outcome respond_fill_gap(struct dns_responder *responder)
+{
+    const struct dns_deps *deps = &responder->deps;
+    struct dns_upstream *up = &responder->upstream;
+    *up = (struct dns_upstream){.gap = deps->gap, .reverse = responder->ask.kind == DNS_ASK_REVERSE};
+    if (deps->gap == DNS_GAP_SERVICE) {
+        up->name_len = deps->missing_service.len;
+        memcpy(up->name, deps->missing_service.p, up->name_len);
+    }
+    return DNS_RELAYED;
 }
 
 /* Until this server has caught up it must not say that a name does not exist. SERVFAIL lets the
@@ -289,6 +354,10 @@ static void respond_count(struct dns_responder *responder,
                           const struct dns_plan *plan)
 {
     uint8_t address[DEMAND_ADDRESS] = {[10] = 0xff, [11] = 0xff};
+    if (plan->cached_service != 0) {
+        struct reg_cache_port *cache = responder->zone.options.client->cache;
+        cache->used(cache, plan->cached_service);
+    }
     if (plan->subject == 0 || request->from == NULL) {
         return;
     }
@@ -319,11 +388,17 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
     assert(owner_is_here(&responder->owner));
     dns_ask_init(&responder->ask, query->name, query->name_len, query->type);
     responder->ask.plain = !query->dnssec;
-    if (!respond_plan_find(responder, query, request->from, &plan)) {
-        if (responder->zone.options.n_recursors != 0 && may_relay) {
+    responder->deps.gap = DNS_GAP_NONE;
+    const bool ours = request->tunnel == NULL
+                          ? respond_plan_find(responder, query, request->from, &plan)
+                          : respond_plan_for_agent(responder, query, request, &plan);
+    if (!ours) {
+        if (responder->zone.options.n_recursors != 0 && may_relay && request->tunnel == NULL) {
             return respond_relay_query(responder);
         }
         *len = dns_answer_refuse(query, DNS_RCODE_REFUSED, true, out);
+    } else if (responder->deps.gap != DNS_GAP_NONE && may_relay) {
+        return respond_fill_gap(responder);
     } else if (plan == NULL || !respond_store_is_filled(responder)) {
         *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
     } else if (responder->too_stale && round == ROUND_FIRST) {

@@ -15,6 +15,8 @@
 #include "dns/shed.h"
 
 struct dns_confirm;
+struct dns_forwarder;
+struct reg_tunnel;
 
 struct dns_responder {
     struct owner owner; /* the loop's thread, from its first batch of queries on */
@@ -23,9 +25,12 @@ struct dns_responder {
     struct dns_zone zone;
     struct dns_stats stats; /* the sockets count here, too */
     struct dns_confirm *confirm; /* set by the instance; NULL without a read barrier */
+    struct dns_forwarder *forwarder; /* set by the instance; NULL on a server */
     /* After DNS_RELAYED: what a recursor is to be asked. */
     struct dns_upstream {
         bool leader; /* no recursor: the query waits for a leader to confirm the store */
+        enum dns_gap gap; /* no recursor: a client agent needs a server. A service is in `name` */
+        bool reverse;     /* with a gap: the query is a reverse lookup */
         bool host; /* `name`, to which the CNAME of the answer leads; else the query itself */
         uint16_t type;
         size_t name_len;
@@ -77,10 +82,11 @@ struct dns_request {
     enum dns_transport transport;
     uint32_t now;                        /* unix time in seconds */
     const struct sockaddr_storage *from; /* the client's address; NULL: unknown */
+    const struct reg_tunnel *tunnel;     /* through which a client agent sent it, or NULL */
 };
 
 /* Answer @request into @out, which has room for DNS_MESSAGE_MAX bytes; the length goes to @len.
- * DNS_RELAYED only with recursors or a limit on stale data. */
+ * DNS_RELAYED only with recursors, with a limit on stale data, or on a client agent. */
 enum dns_outcome dns_respond(struct dns_responder *responder,
                              const struct dns_request *request,
                              uint8_t *out,

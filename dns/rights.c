@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "registry/cache/cache.h"
 
 bool dns_rights_init(struct dns_rights *rights, struct reg_reader *rd, struct acl_config *config)
 {
@@ -65,6 +66,43 @@ bool dns_rights_renew(struct dns_rights *rights)
     rights->as = who != NULL ? who->acl : rights->nobody;
     acl_who_unref(rights->who); /* after the new one is held: they may share their rules */
     rights->who = who;
-    tell_missing(rights, secret);
+    if (dns_rights_uncached_token(rights, room).len == 0) {
+        tell_missing(rights, acl_own_get(rights->config, ACL_OWN_DNS, room));
+    }
     return rights->as != before;
+}
+
+struct slice dns_rights_uncached_token(struct dns_rights *rights, char room[ACL_SECRET_MAX + 1])
+{
+    const struct slice none = {NULL, 0};
+    if (rights->cache == NULL || rights->as != rights->nobody || rights->config == NULL) {
+        return none;
+    }
+    struct slice secret = acl_own_get(rights->config, ACL_OWN_DNS, room);
+    if (secret.len == 0) {
+        secret = acl_own_get(rights->config, ACL_OWN_DEFAULT, room);
+    }
+    unsigned char hash[REG_ACL_HASH];
+    if (secret.len == 0 || !acl_book_hash(rights->book, secret, hash)) {
+        return secret;
+    }
+    reg_read_begin(rights->cache);
+    const bool cached = reg_cache_contains(rights->cache, REG_CACHE_TOKEN,
+                                           slice_of((const char *)hash, sizeof hash));
+    reg_read_end(rights->cache);
+    return cached ? none : secret;
+}
+
+const struct acl *dns_rights_of_agent(struct dns_rights *rights,
+                                      const char *secret,
+                                      struct acl_who **who)
+{
+    *who = NULL;
+    if (rights->as == NULL) {
+        return NULL;
+    }
+    /* An empty secret would select this server's default token. */
+    const struct slice token = slice_str(secret[0] != '\0' ? secret : "anonymous");
+    (void)acl_book_find(rights->book, token, clock_wall_ns(), who);
+    return *who != NULL ? (*who)->acl : rights->nobody;
 }

@@ -9,6 +9,8 @@
 
 struct dns_rights {
     const struct acl *as; /* for reg_read_as(); NULL: everything */
+    /* On a client agent, the reader of its cache. The owner sets it after dns_rights_init(). */
+    struct reg_reader *cache;
     /* Private. */
     struct acl_config *config;
     struct acl_book *book;
@@ -23,5 +25,15 @@ void dns_rights_fini(struct dns_rights *rights);
 /* Look whether the token, or what it may do, has changed, or it has expired. True: @rights->as is
  * another, and what was made before does not count. */
 bool dns_rights_renew(struct dns_rights *rights);
+
+/* On a client agent, returns the secret of the DNS token, in @room, if the cache does not have that
+ * token yet. Otherwise returns an empty slice. */
+struct slice dns_rights_uncached_token(struct dns_rights *rights, char room[ACL_SECRET_MAX + 1]);
+
+/* On a server, returns the permissions of a client agent whose DNS token is @secret, or NULL if ACLs
+ * are off. The caller releases *@who with acl_who_unref(). */
+const struct acl *dns_rights_of_agent(struct dns_rights *rights,
+                                      const char *secret,
+                                      struct acl_who **who);
 
 #endif

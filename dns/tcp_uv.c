@@ -64,6 +64,7 @@ struct connection {
     unsigned n_waiting;
     bool paused;     /* not read until one of its deferred queries has a response */
     struct tls *tls; /* NULL: in the clear */
+    struct reg_tunnel *tunnel; /* NULL unless the client is a client agent */
     struct buf raw;
     size_t raw_at; /* so much of it is used */
     size_t fill;
@@ -112,6 +113,10 @@ static void on_connection_closed(uv_handle_t *handle)
     struct dns_tcp *tcp = c->owner;
     tls_free(c->tls);
     buf_fini(&c->raw);
+    if (c->tunnel != NULL) {
+        explicit_bzero(c->tunnel->dns_token, sizeof c->tunnel->dns_token);
+        free(c->tunnel);
+    }
     free(c);
     tcp_handle_closed(tcp);
 }
@@ -315,7 +320,8 @@ static size_t connection_relay_frame(struct connection *c,
         tcp_waiting_free(waiting);
     }
     /* In a healthy cluster, pipelined queries must not fail for the limit on waiting ones. */
-    c->paused = c->n_waiting == DNS_TCP_WAITING_MAX && tcp->responder->upstream.leader;
+    const struct dns_upstream *up = &tcp->responder->upstream;
+    c->paused = c->n_waiting == DNS_TCP_WAITING_MAX && (up->leader || up->gap != DNS_GAP_NONE);
     return len;
 }
 
@@ -328,8 +334,13 @@ static bool connection_answer_frame(struct connection *c,
 {
     struct dns_tcp *tcp = c->owner;
     uint8_t *at = tcp->arena + tcp->arena_len + FRAME_HEADER;
-    const struct dns_request request = {
-        .msg = msg, .n = n, .transport = DNS_TCP, .now = now, .from = &c->from};
+    const bool was_udp = c->tunnel != NULL && n > 0 && (msg[0] << 8 & DNS_FORWARD_ID_UDP) != 0;
+    const struct dns_request request = {.msg = msg,
+                                        .n = n,
+                                        .transport = was_udp ? DNS_UDP : DNS_TCP,
+                                        .now = now,
+                                        .from = &c->from,
+                                        .tunnel = c->tunnel};
     size_t len = 0;
     switch (dns_respond(tcp->responder, &request, at, &len)) {
         case DNS_SILENT:
@@ -483,6 +494,52 @@ static struct connection *connection_new(struct dns_tcp *tcp)
     return c;
 }
 
+static void connection_enlist(struct dns_tcp *tcp, struct connection *c)
+{
+    c->owner = tcp;
+    list_init(&c->waiting);
+    tcp->n_handles++;
+    if (tcp->n_connections == 0) {
+        /* With a callback it cannot fail. */
+        (void)uv_timer_start(&tcp->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
+    }
+    tcp->n_connections++;
+    tcp->responder->stats.tcp_connections++;
+    c->active_ms = uv_now(tcp->listener.loop);
+    list_push(&tcp->connections, &c->link);
+}
+
+static void connection_find_peer(struct connection *c)
+{
+    int size = sizeof(c->from);
+    if (uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&c->from, &size) != 0) {
+        c->from.ss_family = AF_INET; /* it has closed already: any address will do */
+    }
+}
+
+int dns_tcp_adopt(struct dns_tcp *tcp, struct reg_tunnel *tunnel)
+{
+    if (tcp->n_connections == DNS_TCP_TUNNELS_MAX) {
+        return E_FULL;
+    }
+    struct connection *c = connection_new(tcp);
+    if (c == NULL) {
+        return E_NOMEM;
+    }
+    connection_enlist(tcp, c);
+    if (uv_tcp_open(&c->tcp, tunnel->fd) != 0) {
+        connection_close(c);
+        return E_IO;
+    }
+    c->tunnel = tunnel;
+    c->tls = tunnel->tls;
+    connection_find_peer(c);
+    if (uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) {
+        connection_close(c);
+    }
+    return 0;
+}
+
 static void connection_accept(struct dns_tcp *tcp)
 {
     uv_stream_t *listener = (uv_stream_t *)&tcp->listener;
@@ -495,17 +552,7 @@ static void connection_accept(struct dns_tcp *tcp)
     if (tcp->n_connections == DNS_TCP_CONNECTIONS_MAX) {
         connection_close(container_of(tcp->connections.next, struct connection, link));
     }
-    c->owner = tcp;
-    list_init(&c->waiting);
-    tcp->n_handles++;
-    if (tcp->n_connections == 0) {
-        /* With a callback it cannot fail. */
-        (void)uv_timer_start(&tcp->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
-    }
-    tcp->n_connections++;
-    tcp->responder->stats.tcp_connections++;
-    c->active_ms = uv_now(listener->loop);
-    list_push(&tcp->connections, &c->link);
+    connection_enlist(tcp, c);
     if (uv_accept(listener, (uv_stream_t *)&c->tcp) != 0 ||
         uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) {
         connection_close(c);
@@ -518,10 +565,7 @@ static void connection_accept(struct dns_tcp *tcp)
         }
     }
     (void)uv_tcp_nodelay(&c->tcp, 1); /* only slower without */
-    int size = sizeof(c->from);
-    if (uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&c->from, &size) != 0) {
-        c->from.ss_family = AF_INET; /* it has closed already: any address will do */
-    }
+    connection_find_peer(c);
 }
 
 static void on_connection(uv_stream_t *listener, int status);
@@ -573,18 +617,15 @@ static void on_sweep_closed(uv_handle_t *handle)
     tcp_handle_closed(container_of((uv_timer_t *)handle, struct dns_tcp, sweep));
 }
 
-int dns_tcp_start(struct dns_tcp **out,
-                  uv_loop_t *loop,
-                  int fd,
-                  struct tls_identity *tls,
-                  struct dns_responder *responder,
-                  struct dns_relay *relay)
+/* Returns an instance whose listener has no socket, or NULL without memory. */
+static struct dns_tcp *dns_tcp_new(uv_loop_t *loop,
+                                   struct dns_responder *responder,
+                                   struct dns_relay *relay)
 {
     struct dns_tcp *tcp = calloc(1, sizeof(*tcp));
     if (tcp == NULL || uv_tcp_init(loop, &tcp->listener) != 0) {
-        (void)close(fd); /* nothing was sent through it */
         free(tcp);
-        return E_NOMEM;
+        return NULL;
     }
     (void)uv_timer_init(loop, &tcp->sweep); /* these never fail */
     (void)uv_timer_init(loop, &tcp->accepts);
@@ -592,6 +633,30 @@ int dns_tcp_start(struct dns_tcp **out,
     tcp->n_handles = 3;
     tcp->responder = responder;
     tcp->relay = relay;
+    return tcp;
+}
+
+int dns_tcp_start_for_tunnels(struct dns_tcp **out,
+                              uv_loop_t *loop,
+                              struct dns_responder *responder,
+                              struct dns_relay *relay)
+{
+    *out = dns_tcp_new(loop, responder, relay);
+    return *out != NULL ? 0 : E_NOMEM;
+}
+
+int dns_tcp_start(struct dns_tcp **out,
+                  uv_loop_t *loop,
+                  int fd,
+                  struct tls_identity *tls,
+                  struct dns_responder *responder,
+                  struct dns_relay *relay)
+{
+    struct dns_tcp *tcp = dns_tcp_new(loop, responder, relay);
+    if (tcp == NULL) {
+        (void)close(fd); /* nothing was sent through it */
+        return E_NOMEM;
+    }
     tcp->tls = tls;
     int rc = uv_tcp_open(&tcp->listener, fd);
     if (rc != 0) {

@@ -17,6 +17,7 @@
 enum {
     DNS_TCP_IDLE_MS = 10000,
     DNS_TCP_CONNECTIONS_MAX = 512,
+    DNS_TCP_TUNNELS_MAX = 65536,
     DNS_TCP_WAITING_MAX = 16 /* queries of one connection that wait: dns/asker.h */
 };
 
@@ -30,6 +31,14 @@ int dns_tcp_start(struct dns_tcp **out,
                   struct tls_identity *tls,
                   struct dns_responder *responder,
                   struct dns_relay *relay);
+/* Creates an instance without a listener, for the tunnels of client agents. Returns 0 or E_NOMEM. */
+int dns_tcp_start_for_tunnels(struct dns_tcp **out,
+                              uv_loop_t *loop,
+                              struct dns_responder *responder,
+                              struct dns_relay *relay);
+/* Serves @tunnel as a connection. Takes ownership of it after 0, but not after E_FULL, E_NOMEM or
+ * E_IO. */
+int dns_tcp_adopt(struct dns_tcp *tcp, struct reg_tunnel *tunnel);
 /* @cb(@arg) runs in a later turn of the loop, when all is closed and freed. */
 void dns_tcp_stop(struct dns_tcp *tcp, void (*cb)(void *arg), void *arg);
 

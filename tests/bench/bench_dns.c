@@ -42,7 +42,8 @@ static void *serve(void *arg)
 
 static void server_start(struct server *s, struct reg *reg, uint16_t port)
 {
-    const struct dns_options o = {.port = port,
+    const struct dns_options o = {.address = "127.0.0.1",
+                                  .port = port,
                                   .udp_answer_limit = 3,
                                   .node_meta_txt = true,
                                   .soa_refresh = 3600,

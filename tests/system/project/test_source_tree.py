@@ -28,6 +28,7 @@ LAYERS = [
     ["cluster/client"],
     ["healthcheck/probes"],
     ["healthcheck"],
+    ["dns/forward"],
     ["dns"],
     ["api/json"],
     ["api/json/filter"],

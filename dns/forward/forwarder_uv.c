@@ -1,0 +1,328 @@
+/* Forwarded queries are listed in the order of their deadlines. A response finds its query through
+ * the ID, whose lower bits are a slot of the table. IDs are used in turn, so a late response does
+ * not match a newer query.
+ *
+ * A server closes an idle tunnel, possibly while a query is on its way. The queries of a tunnel
+ * that ends are therefore sent once more, which is safe because they only read. */
+#include "dns/forward/forwarder_uv.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "dns/forward/tunnel_uv.h"
+
+enum { HEADER_SIZE = 12, ATTEMPTS_MAX = 2 };
+
+struct dns_fetch {
+    struct reg_fetch_req request;
+    struct dns_forwarder *forwarder;
+    struct dns_forward_wait *wait; /* NULL after a cancellation */
+    char name[];
+};
+
+struct dns_forwarder {
+    struct reg_client *client;
+    struct queue replies;
+    uv_async_t wake;
+    uv_timer_t timer;
+    unsigned n_fetches;
+    struct reg_tunnel_req request;
+    bool opening;              /* @request is in flight */
+    struct dns_tunnel *tunnel; /* may be NULL */
+    uint64_t generation;       /* of @tunnel */
+    struct list queries;
+    unsigned n_queries;
+    uint16_t next_id;
+    struct dns_forward_wait *slots[DNS_FORWARD_PENDING_MAX];
+    void (*closed)(void *arg); /* not NULL: closing */
+    void *arg;
+};
+
+static const struct slice no_response = {NULL, 0};
+
+/* ---- fetches ---- */
+
+static void forwarder_free_fetch(struct dns_fetch *fetch)
+{
+    explicit_bzero(fetch->name, fetch->request.name.len); /* it can be a token */
+    free(fetch);
+}
+
+static void forwarder_on_fetched(struct reg_reply *reply)
+{
+    struct dns_fetch *fetch = container_of(reply, struct dns_fetch, request.reply);
+    fetch->forwarder->n_fetches--;
+    if (fetch->wait != NULL) {
+        fetch->wait->done(fetch->wait, fetch->request.status, no_response);
+    }
+    forwarder_free_fetch(fetch);
+}
+
+int dns_forwarder_fetch(struct dns_forwarder *forwarder,
+                        struct dns_forward_wait *wait,
+                        enum reg_cache_kind kind,
+                        struct slice name)
+{
+    if (forwarder->n_fetches == DNS_FORWARD_PENDING_MAX) {
+        return E_FULL;
+    }
+    struct dns_fetch *fetch = calloc(1, sizeof *fetch + name.len);
+    if (fetch == NULL) {
+        return E_NOMEM;
+    }
+    memcpy(fetch->name, name.p, name.len);
+    fetch->request = (struct reg_fetch_req){
+        .reply = {.to = &forwarder->replies, .done = forwarder_on_fetched},
+        .kind = kind,
+        .name = slice_of(fetch->name, name.len),
+    };
+    list_init(&fetch->request.reply.link);
+    fetch->forwarder = forwarder;
+    fetch->wait = wait;
+    struct reg_cache_port *cache = forwarder->client->cache;
+    const int rc = cache->fetch(cache, &fetch->request);
+    if (rc != 0) {
+        forwarder_free_fetch(fetch);
+        return rc;
+    }
+    wait->fetch = fetch;
+    forwarder->n_fetches++;
+    return 0;
+}
+
+/* ---- forwarded queries ---- */
+
+static struct dns_forward_wait *forwarder_oldest(const struct dns_forwarder *forwarder)
+{
+    if (list_empty(&forwarder->queries)) {
+        return NULL;
+    }
+    return container_of(forwarder->queries.next, struct dns_forward_wait, link);
+}
+
+static void forwarder_remove(struct dns_forwarder *forwarder, struct dns_forward_wait *wait)
+{
+    forwarder->slots[wait->id % DNS_FORWARD_PENDING_MAX] = NULL;
+    forwarder->n_queries--;
+    list_remove(&wait->link);
+}
+
+static void forwarder_complete(struct dns_forwarder *forwarder,
+                               struct dns_forward_wait *wait,
+                               int status,
+                               struct slice response)
+{
+    forwarder_remove(forwarder, wait);
+    wait->done(wait, status, response);
+}
+
+/* Fails the queries that are waiting now. Their callbacks may add and cancel others. */
+static void forwarder_fail_all(struct dns_forwarder *forwarder)
+{
+    struct dns_forward_wait *wait;
+    for (unsigned n = forwarder->n_queries; n > 0 && (wait = forwarder_oldest(forwarder)); n--) {
+        forwarder_complete(forwarder, wait, E_CONN, no_response);
+    }
+}
+
+static void forwarder_drop_tunnel(struct dns_forwarder *forwarder)
+{
+    if (forwarder->tunnel != NULL) {
+        dns_tunnel_close(forwarder->tunnel);
+        forwarder->tunnel = NULL;
+    }
+}
+
+static void forwarder_on_opened(struct reg_reply *reply);
+
+static int forwarder_request_tunnel(struct dns_forwarder *forwarder)
+{
+    if (forwarder->opening) {
+        return 0;
+    }
+    forwarder->request = (struct reg_tunnel_req){
+        .reply = {.to = &forwarder->replies, .done = forwarder_on_opened},
+        .kind = REG_TUNNEL_DNS,
+    };
+    list_init(&forwarder->request.reply.link);
+    const int rc = forwarder->client->open_tunnel(forwarder->client, &forwarder->request);
+    forwarder->opening = rc == 0;
+    return rc;
+}
+
+static void forwarder_on_message(void *owner, struct slice message)
+{
+    struct dns_forwarder *forwarder = owner;
+    if (message.len < HEADER_SIZE) {
+        return;
+    }
+    const unsigned id = (unsigned)(uint8_t)message.p[0] << 8 | (uint8_t)message.p[1];
+    struct dns_forward_wait *wait = forwarder->slots[id % DNS_FORWARD_PENDING_MAX];
+    if (wait != NULL && wait->id == id) {
+        forwarder_complete(forwarder, wait, 0, message);
+    }
+}
+
+static void forwarder_on_ended(void *owner)
+{
+    struct dns_forwarder *forwarder = owner;
+    const struct dns_forward_wait *oldest = forwarder_oldest(forwarder);
+    forwarder_drop_tunnel(forwarder);
+    if (oldest != NULL &&
+        (oldest->attempts >= ATTEMPTS_MAX || forwarder_request_tunnel(forwarder) != 0)) {
+        forwarder_fail_all(forwarder);
+    }
+}
+
+static void forwarder_on_opened(struct reg_reply *reply)
+{
+    static const struct dns_tunnel_events events = {forwarder_on_message, forwarder_on_ended};
+    struct dns_forwarder *forwarder = container_of(reply, struct dns_forwarder, request.reply);
+    const struct reg_tunnel_req *request = &forwarder->request;
+    forwarder->opening = false;
+    if (request->status == 0) {
+        forwarder->generation = request->generation;
+        forwarder->tunnel =
+            dns_tunnel_open(forwarder->wake.loop, request->fd, request->tls, &events, forwarder);
+    }
+    if (forwarder->tunnel == NULL) {
+        forwarder_fail_all(forwarder);
+        return;
+    }
+    for (struct list *at = forwarder->queries.next; at != &forwarder->queries; at = at->next) {
+        struct dns_forward_wait *wait = container_of(at, struct dns_forward_wait, link);
+        wait->attempts++;
+        (void)dns_tunnel_send(forwarder->tunnel, wait->id, wait->query); /* else it times out */
+    }
+}
+
+static void forwarder_on_timer(uv_timer_t *timer)
+{
+    struct dns_forwarder *forwarder = container_of(timer, struct dns_forwarder, timer);
+    const uint64_t now_ms = uv_now(timer->loop);
+    struct dns_forward_wait *wait;
+    while ((wait = forwarder_oldest(forwarder)) != NULL && wait->deadline_ms <= now_ms) {
+        forwarder_complete(forwarder, wait, E_TIMEOUT, no_response);
+    }
+    if (wait != NULL) {
+        (void)uv_timer_start(timer, forwarder_on_timer, wait->deadline_ms - now_ms, 0);
+    }
+}
+
+/* Returns an ID whose slot is free. The table must not be full. */
+static uint16_t forwarder_next_id(struct dns_forwarder *forwarder)
+{
+    do {
+        forwarder->next_id = (uint16_t)((forwarder->next_id + 1) % DNS_FORWARD_ID_UDP);
+    } while (forwarder->slots[forwarder->next_id % DNS_FORWARD_PENDING_MAX] != NULL);
+    return forwarder->next_id;
+}
+
+int dns_forwarder_send(struct dns_forwarder *forwarder,
+                       struct dns_forward_wait *wait,
+                       struct slice query,
+                       bool udp)
+{
+    assert(query.len >= HEADER_SIZE);
+    const uint64_t generation = forwarder->client->status(forwarder->client).generation;
+    if (generation == 0) {
+        return E_CONN;
+    }
+    if (forwarder->n_queries == DNS_FORWARD_PENDING_MAX) {
+        return E_FULL;
+    }
+    if (generation != forwarder->generation) {
+        forwarder_drop_tunnel(forwarder);
+    }
+    wait->fetch = NULL;
+    wait->query = query;
+    wait->id = (uint16_t)(forwarder_next_id(forwarder) | (udp ? DNS_FORWARD_ID_UDP : 0));
+    wait->attempts = forwarder->tunnel != NULL;
+    const int rc = forwarder->tunnel != NULL ? dns_tunnel_send(forwarder->tunnel, wait->id, query)
+                                             : forwarder_request_tunnel(forwarder);
+    if (rc != 0) {
+        return rc;
+    }
+    wait->deadline_ms = uv_now(forwarder->timer.loop) + DNS_FORWARD_TIMEOUT_MS;
+    forwarder->slots[wait->id % DNS_FORWARD_PENDING_MAX] = wait;
+    forwarder->n_queries++;
+    list_push(&forwarder->queries, &wait->link);
+    if (!uv_is_active((uv_handle_t *)&forwarder->timer)) {
+        (void)uv_timer_start(&forwarder->timer, forwarder_on_timer, DNS_FORWARD_TIMEOUT_MS, 0);
+    }
+    return 0;
+}
+
+void dns_forwarder_cancel(struct dns_forwarder *forwarder, struct dns_forward_wait *wait)
+{
+    if (wait->fetch != NULL) {
+        wait->fetch->wait = NULL;
+    } else {
+        forwarder_remove(forwarder, wait);
+    }
+}
+
+/* ---- start and stop ---- */
+
+static void forwarder_on_timer_closed(uv_handle_t *handle)
+{
+    struct dns_forwarder *forwarder =
+        container_of((uv_timer_t *)handle, struct dns_forwarder, timer);
+    void (*closed)(void *arg) = forwarder->closed;
+    void *arg = forwarder->arg;
+    queue_fini(&forwarder->replies);
+    free(forwarder);
+    closed(arg);
+}
+
+static void forwarder_on_wake_closed(uv_handle_t *handle)
+{
+    struct dns_forwarder *forwarder =
+        container_of((uv_async_t *)handle, struct dns_forwarder, wake);
+    uv_close((uv_handle_t *)&forwarder->timer, forwarder_on_timer_closed);
+}
+
+/* Closes the handles of a closing forwarder, once no reply is outstanding. */
+static void forwarder_finish(struct dns_forwarder *forwarder)
+{
+    if (forwarder->closed != NULL && forwarder->n_fetches == 0 && !forwarder->opening) {
+        forwarder_drop_tunnel(forwarder);
+        uv_close((uv_handle_t *)&forwarder->wake, forwarder_on_wake_closed);
+    }
+}
+
+static void forwarder_on_wake(uv_async_t *wake)
+{
+    struct dns_forwarder *forwarder = container_of(wake, struct dns_forwarder, wake);
+    (void)reg_replies_run(&forwarder->replies);
+    forwarder_finish(forwarder);
+}
+
+/* Runs on the thread that replies. */
+static void forwarder_wake(void *arg)
+{
+    struct dns_forwarder *forwarder = arg;
+    (void)uv_async_send(&forwarder->wake); /* cannot fail */
+}
+
+struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop, struct reg_client *client)
+{
+    struct dns_forwarder *forwarder = calloc(1, sizeof *forwarder);
+    if (forwarder == NULL || uv_async_init(loop, &forwarder->wake, forwarder_on_wake) != 0) {
+        free(forwarder);
+        return NULL;
+    }
+    (void)uv_timer_init(loop, &forwarder->timer); /* cannot fail */
+    forwarder->client = client;
+    queue_init(&forwarder->replies, DNS_FORWARD_PENDING_MAX + 1, forwarder_wake, forwarder);
+    list_init(&forwarder->queries);
+    return forwarder;
+}
+
+void dns_forwarder_close(struct dns_forwarder *forwarder, void (*closed)(void *arg), void *arg)
+{
+    assert(forwarder->n_queries == 0);
+    forwarder->closed = closed;
+    forwarder->arg = arg;
+    forwarder_finish(forwarder);
+}
