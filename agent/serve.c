@@ -21,17 +21,22 @@
 
 #include "base/log/log.h"
 #include "base/owner.h"
+#include "registry/client_agent.h"
 
 /* Replies are bounded by the requests that wait for them, so the queue never refuses one. */
 enum { REPLIES_MAX = 65536 };
+enum { SERVE_TUNNELS_MAX = 4096 }; /* that wait for one thread */
 
 struct loop {
     struct owner owner; /* its thread */
     uv_loop_t uv;
     uv_async_t wake;
     struct queue replies;
+    struct queue tunnels;
+    const struct serve *serve;
     struct reg_reader *reader;
-    struct api_loop *api[2 * ADDRESSES_MAX]; /* HTTP, then HTTPS */
+    struct api_loop *api[2 * ADDRESSES_MAX + 1]; /* HTTP, then HTTPS, then @tunnel_api */
+    struct api_loop *tunnel_api;                 /* NULL until the first HTTP tunnel arrives */
     struct dns *dns[ADDRESSES_MAX];
     size_t n_api;
     size_t n_dns;
@@ -48,6 +53,7 @@ struct serve {
     struct dns_options dns[ADDRESSES_MAX];
     struct loop *loops;
     unsigned n_loops;                /* opened */
+    atomic_uint next_loop;           /* for the next tunnel */
     int unix_fds[2 * ADDRESSES_MAX]; /* as in loop.api; 0: this one is none */
     pthread_barrier_t gate;          /* where they stand still, with the thread in serve_change() */
 };
@@ -77,9 +83,77 @@ static void on_listener_stopped(void *arg)
     }
 }
 
+/* Returns the settings that all HTTP loops share. */
+static struct api_listen serve_http_limits(const struct serve_options *o)
+{
+    return (struct api_listen){.header_max = o->http_header_max,
+                               .header_ms = o->http_header_ms,
+                               .body_ms = o->http_body_ms,
+                               .send_ms = o->http_send_ms,
+                               .held_max = o->http_held_max,
+                               .cache_bytes = o->http_cache_bytes,
+                               .names_max = o->http_names_max,
+                               .files_max = o->files_max};
+}
+
+/* Tunnels keep the default idle timeout, which is longer than that of the agents. Otherwise this
+ * server could close a tunnel just as an agent sends a write on it. */
+static int serve_adopt_http(struct loop *l, struct reg_tunnel *tunnel, struct errmsg *e)
+{
+    if (l->tunnel_api == NULL) {
+        const struct serve_options *o = &l->serve->o;
+        struct api_listen listen = serve_http_limits(o);
+        listen.tunnels = true;
+        const int rc =
+            api_loop_start(&l->tunnel_api, &l->uv, o->server, l->reader, &l->replies, &listen, e);
+        if (rc != 0) {
+            return rc;
+        }
+        l->api[l->n_api++] = l->tunnel_api;
+    }
+    api_loop_adopt(l->tunnel_api, tunnel);
+    return 0;
+}
+
+static void serve_discard_tunnel(struct reg_tunnel *tunnel)
+{
+    (void)close(tunnel->fd);
+    tls_free(tunnel->tls);
+    explicit_bzero(tunnel->dns_token, sizeof tunnel->dns_token);
+    free(tunnel);
+}
+
+static void serve_take_tunnels(struct loop *l)
+{
+    struct list tunnels;
+    struct list *link;
+    list_init(&tunnels);
+    (void)queue_take(&l->tunnels, &tunnels); /* the number is of no interest */
+    while ((link = list_pop(&tunnels)) != NULL) {
+        struct reg_tunnel *tunnel = container_of(link, struct reg_tunnel, link);
+        struct errmsg e = {""};
+        if (l->stopping || tunnel->kind != REG_TUNNEL_HTTP) {
+            serve_discard_tunnel(tunnel);
+        } else if (serve_adopt_http(l, tunnel, &e) != 0) {
+            log_warn("agent", "Cannot serve a client agent's tunnel: node=%s error=\"%s\"",
+                     tunnel->node, e.text);
+            serve_discard_tunnel(tunnel);
+        }
+    }
+}
+
+int serve_adopt_tunnel(void *serve, struct reg_tunnel *tunnel)
+{
+    struct serve *s = serve;
+    struct loop *l = &s->loops[atomic_fetch_add(&s->next_loop, 1) % s->n_loops];
+    return queue_push(&l->tunnels, &tunnel->link);
+}
+
 static void serve_stop_loop(struct loop *l)
 {
     l->stopping = true;
+    queue_close(&l->tunnels);
+    serve_take_tunnels(l);
     l->closing = l->n_api + l->n_dns;
     if (l->closing == 0) {
         serve_loop_closed(l);
@@ -106,6 +180,7 @@ static void on_wake(uv_async_t *wake)
         reg_reader_sync(l->reader);
     }
     (void)reg_replies_run(&l->replies); /* the number is of no interest */
+    serve_take_tunnels(l);
     if (atomic_load(&l->stop) && !l->stopping) {
         serve_stop_loop(l);
     }
@@ -189,22 +264,13 @@ static int serve_open_listeners(struct serve *s, struct loop *l, struct errmsg *
     const struct serve_options *o = &s->o;
     for (size_t i = 0; i < o->http->n + o->https->n; i++) {
         bool tls = i >= o->http->n;
-        const struct api_listen listen = {
-            .address = tls ? o->https->text[i - o->http->n] : o->http->text[i],
-            .port = tls ? o->https_port : o->http_port,
-            .unix_fd = s->unix_fds[i],
-            .header_max = o->http_header_max,
-            .idle_ms = o->http_idle_ms,
-            .header_ms = o->http_header_ms,
-            .body_ms = o->http_body_ms,
-            .send_ms = o->http_send_ms,
-            .held_max = o->http_held_max,
-            .cache_bytes = o->http_cache_bytes,
-            .names_max = o->http_names_max,
-            .files_max = o->files_max,
-            .tls = tls ? o->https_identity : NULL,
-            .handshake_ms = o->https_handshake_ms,
-        };
+        struct api_listen listen = serve_http_limits(o);
+        listen.address = tls ? o->https->text[i - o->http->n] : o->http->text[i];
+        listen.port = tls ? o->https_port : o->http_port;
+        listen.unix_fd = s->unix_fds[i];
+        listen.idle_ms = o->http_idle_ms;
+        listen.tls = tls ? o->https_identity : NULL;
+        listen.handshake_ms = o->https_handshake_ms;
         int rc = api_loop_start(&l->api[i], &l->uv, o->server, l->reader, &l->replies, &listen, e);
         if (rc != 0) {
             return rc;
@@ -234,6 +300,8 @@ static int serve_open_loop(struct serve *s, struct loop *l, bool *opened, struct
         return err_set(e, E_NOMEM, "cannot create an event loop");
     }
     queue_init(&l->replies, REPLIES_MAX, serve_wake_loop, l);
+    queue_init(&l->tunnels, SERVE_TUNNELS_MAX, serve_wake_loop, l);
+    l->serve = s;
     *opened = true;
     int rc = reg_reader_open(s->o.store, serve_wake_loop, l, &l->reader);
     if (rc != 0) {
@@ -253,6 +321,7 @@ static void serve_close_loop(struct loop *l)
         (void)serve_thread(l);
     }
     queue_fini(&l->replies);
+    queue_fini(&l->tunnels);
     int rc = uv_loop_close(&l->uv);
     assert(rc == 0); /* else a handle was left open */
     (void)rc;

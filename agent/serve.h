@@ -11,6 +11,7 @@
 #include "base/net/unix_socket.h"
 #include "dns/dns.h"
 
+struct reg_tunnel;
 struct serve;
 
 struct serve_options {
@@ -43,6 +44,10 @@ int serve_probe(const struct serve_options *o, struct errmsg *e);
 int serve_open(struct serve **out, const struct serve_options *o, struct errmsg *e);
 /* Start the threads. E_NOMEM: call serve_stop() all the same. */
 int serve_start(struct serve *s, struct errmsg *e);
+/* Passes a client agent's tunnel to one of the threads of @serve, a `struct serve`. Any thread may
+ * call it between serve_open() and serve_stop(), also if HTTP and DNS are off. Returns 0 if it took
+ * ownership, or else E_FULL or E_CANCELED. */
+int serve_adopt_tunnel(void *serve, struct reg_tunnel *tunnel);
 /* Run @change while all the threads stand still, each having finished its turn: it may change what
  * they only read. What they kept of earlier answers is forgotten. After serve_start(); from the
  * thread that will call serve_stop(). */

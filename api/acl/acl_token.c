@@ -269,12 +269,12 @@ static void reply_self(struct api_req *r)
     struct json j = json_to(b);
     reg_read_begin(r->reader);
     uint64_t index = reg_index(r->reader, REG_W_ACL_TOKENS, none);
-    bool anonymous = r->who == NULL || (r->who->anonymous && r->token.len == 0);
+    bool anonymous = r->who == NULL || (r->who->anonymous && !handler_sent_token(r));
     bool found =
         !anonymous && reg_acl_find(r->reader, REG_ACL_TOKEN, slice_str(r->who->accessor), &a);
     if (found) {
         const struct slice secret =
-            r->token.len > 0 ? r->token : acl_secret_shown(r, &a, api_buf(r));
+            handler_sent_token(r) ? r->token : acl_secret_shown(r, &a, api_buf(r));
         acl_render(&j, r->reader, &a, secret, false);
     }
     reg_read_end(r->reader);
@@ -294,7 +294,7 @@ void acl_token_self(struct api_req *r)
 void acl_logout(struct api_req *r)
 {
     struct reg_acl a;
-    if (r->token.len == 0) {
+    if (!handler_sent_token(r)) {
         api_reply_error(r, 401, "Supplied token does not exist");
     } else if (r->who == NULL || !find_token(r, slice_str(r->who->accessor), &a)) {
         api_reply_denied(r, "ACL not found");

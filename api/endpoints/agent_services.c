@@ -141,7 +141,9 @@ void agent_service_register(struct api_req *r)
         }
         c.service.origin = REG_ORIGIN_CLUSTER;
     }
-    c.flags |= r->server->cluster_owned && c.service.address.len > 0 ? REG_REG_MOVE : 0;
+    const bool moves =
+        r->server->client != NULL || (r->server->cluster_owned && c.service.address.len > 0);
+    c.flags |= moves ? REG_REG_MOVE : 0;
     c.flags |= wants_replaced(r) ? REG_REG_REPLACE_CHECKS : 0;
     c.flags |= identity_is_unique(r, &c.service) ? REG_REG_UNIQUE_ID : 0;
     c.checks = checks;

@@ -363,7 +363,12 @@ struct slice handler_datacenter(const struct api_req *r)
 
 struct slice handler_node(const struct api_req *r)
 {
-    return slice_str(r->server->node);
+    return r->agent_node.len > 0 ? r->agent_node : slice_str(r->server->node);
+}
+
+bool handler_sent_token(const struct api_req *r)
+{
+    return r->token.len > 0 && !r->has_default_token;
 }
 
 void handler_to_own_node(struct api_req *r, struct reg_register *c)

@@ -94,7 +94,11 @@ bool handler_lists_key(const struct api_req *r, struct slice key);
 /* Every ?tag= is among @tags, in any case. */
 bool handler_tags(const struct api_req *r, struct reg_list tags);
 struct slice handler_datacenter(const struct api_req *r);
+/* Returns the node of the agent that received @r. For a forwarded request, that is the client
+ * agent. */
 struct slice handler_node(const struct api_req *r);
+/* Returns true if the caller itself has sent r->token. */
+bool handler_sent_token(const struct api_req *r);
 /* What @c registers goes to the node of this server. While the catalog does not have that node yet,
  * because the cluster has just got its leader, the command brings it along; what else belongs to
  * it is written by the agent soon after. */

@@ -202,7 +202,7 @@ static bool has_only_cluster_owned_checks(struct api_req *r, const struct reg_se
  * from agent/self, so naming a server there makes no difference. */
 static bool belongs_to_cluster(struct api_req *r, const struct reg_session *s)
 {
-    return s->ttl_ns > 0 && r->server->cluster_owned &&
+    return s->ttl_ns > 0 && r->server->cluster_owned && r->agent_node.len == 0 &&
            reg_rules(r->server->store) >= FEATURE_CLUSTER_SESSIONS && is_remote_client(r) &&
            (slice_ieq(s->node, handler_node(r)) || owned_may_have_moved(r, s->node)) &&
            has_only_cluster_owned_checks(r, s);

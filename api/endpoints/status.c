@@ -3,6 +3,8 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"
+#include "registry/cache/cache.h"
+#include "registry/client_agent.h"
 
 void status_leader(struct api_req *r)
 {
@@ -47,8 +49,30 @@ static bool status_needs_leader(struct api_req *r,
            (api_flag(r, "prefer-leader") ? view->quorum_elsewhere : view->leader_elsewhere);
 }
 
+/* A client agent stays ready while the servers are down, because it serves its cache. */
+static void status_client_ready(struct api_req *r)
+{
+    struct reg_client *client = r->server->client;
+    const struct reg_client_status status = client->status(client);
+    reg_read_begin(r->reader);
+    const bool has_data = status.age_ms != REG_AGE_UNKNOWN_MS ||
+                          reg_cache_contains(r->reader, REG_CACHE_SYSTEM, SLICE_LIT(""));
+    reg_read_end(r->reader);
+    if (status.connected || (has_data && !api_flag(r, "leader"))) {
+        status_reply(r, "Ready", "");
+        return;
+    }
+    struct errmsg why = {""};
+    client->explain(client, &why);
+    status_reply(r, "Ready", why.text[0] != '\0' ? why.text : "the agent is not connected");
+}
+
 void status_ready(struct api_req *r)
 {
+    if (r->server->client != NULL) {
+        status_client_ready(r);
+        return;
+    }
     const struct reg_cluster_view *view = handler_cluster(r);
     const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
     const bool needs_leader =

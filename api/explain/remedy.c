@@ -59,7 +59,7 @@ static const char *agent_url(struct api_req *r,
                              struct explain_result *out)
 {
     struct reg_service s;
-    if (slice_ieq(check->node, handler_node(r)) ||
+    if (slice_ieq(check->node, slice_str(r->server->node)) ||
         (reg_service_find(r->reader, check->node, check->service_id, &s) &&
          s.origin == REG_ORIGIN_CLUSTER)) {
         return own_url(r);
@@ -91,7 +91,7 @@ static const char *agent_url(struct api_req *r,
 static const char *curl(struct api_req *r, const char *method, const char *base, struct slice path)
 {
     const bool https = strncmp(base, "https", 5) == 0;
-    const bool has_token = r->who != NULL && r->token.len > 0;
+    const bool has_token = r->who != NULL && handler_sent_token(r);
     return handler_printf(
         r, "curl%s %s%s%s", method,
         remedy_quote(r, slice_str(handler_printf(r, "%s%.*s", base, SLICE_ARGS(path)))),

@@ -13,6 +13,15 @@ bool access_is_v4(const unsigned char address[ACCESS_ADDRESS])
     return memcmp(address, mapped, sizeof mapped) == 0;
 }
 
+bool access_is_loopback(const unsigned char address[ACCESS_ADDRESS])
+{
+    static const unsigned char v6[ACCESS_ADDRESS] = {[ACCESS_ADDRESS - 1] = 1};
+    if (access_is_v4(address)) {
+        return address[ACCESS_ADDRESS - 4] == 127;
+    }
+    return memcmp(address, v6, sizeof v6) == 0;
+}
+
 void access_text(const unsigned char address[ACCESS_ADDRESS], char text[ACCESS_TEXT])
 {
     bool v4 = access_is_v4(address);

@@ -33,6 +33,7 @@ struct api_access {
 };
 
 bool access_is_v4(const unsigned char address[ACCESS_ADDRESS]);
+bool access_is_loopback(const unsigned char address[ACCESS_ADDRESS]);
 /* As people write it: "10.0.0.7", "fd00::1". */
 void access_text(const unsigned char address[ACCESS_ADDRESS], char text[ACCESS_TEXT]);
 

@@ -10,6 +10,8 @@
 #include "api/http/authorize.h"
 #include "api/http/conn/exchange.h"
 #include "api/http/event_stream.h"
+#include "api/http/forward/client_route.h"
+#include "api/http/forward/forward.h"
 #include "api/http/front.h"
 #include "api/http/heartbeat.h"
 #include "api/http/read/etag.h"
@@ -87,7 +89,7 @@ void request_finish(struct request *r, struct answer *answer, bool linger)
     }
     if (x != NULL) {
         r->exchange = NULL;
-        exchange_answer(x, answer, linger);
+        exchange_answer(x, answer, linger || r->spooling); /* more of the body would follow */
     }
     answer_unref(answer);
     if (r->pending == 0 && !r->in_call) {
@@ -169,6 +171,11 @@ static void answer_unknown(struct request *r)
     request_finish(r, answer_plain(404, buf_ok(text) ? text->p : NULL), false);
 }
 
+static bool dispatch_needs_server(const struct request *r)
+{
+    return r->pub.server->client != NULL && client_route_needs_server(r);
+}
+
 static bool answered_unrouted(struct request *r)
 {
     if (refused_rate(r)) {
@@ -189,7 +196,7 @@ static bool answered_unrouted(struct request *r)
         buf_add_slice(path, r->raw_path);
         buf_add_char(path, '/');
         front_redirect(r, 307, buf_slice(path));
-    } else if (r->pub.endpoint != NULL) {
+    } else if (r->pub.endpoint != NULL || dispatch_needs_server(r)) {
         return false;
     } else if (!front_answered(r)) {
         answer_unknown(r);
@@ -277,7 +284,7 @@ static bool refused_without_acls(struct request *r)
 /* http_config.block_endpoints: nobody may ask for these. */
 static bool refused_blocked(struct request *r)
 {
-    const struct api_access *access = r->loop->server->access;
+    const struct api_access *access = loop_access(r->loop);
     if (access == NULL || !access_is_blocked(access, r->pub.path)) {
         return false;
     }
@@ -289,7 +296,7 @@ static bool refused_blocked(struct request *r)
 /* allow_write_http_from: others may only read. */
 static bool refused_write(struct request *r)
 {
-    const struct api_access *access = r->loop->server->access;
+    const struct api_access *access = loop_access(r->loop);
     unsigned char peer[ACCESS_ADDRESS];
     if (access == NULL || access->n_writers == 0 ||
         (r->pub.method & (API_GET | API_HEAD | API_OPTIONS)) != 0) {
@@ -307,7 +314,8 @@ static bool refused_write(struct request *r)
 static bool refused_foreign(struct request *r)
 {
     const struct api_req *pub = &r->pub;
-    if (pub->method != API_POST || api_header(pub, "X-Requested-With").len > 0 ||
+    if (pub->method != API_POST || r->loop->opts.tunnels ||
+        api_header(pub, "X-Requested-With").len > 0 ||
         slice_is(api_header(pub, "Sec-Fetch-Site"), "same-origin") ||
         !access_is_foreign(pub->server->access, api_header(pub, "Origin"),
                            api_header(pub, "Host"))) {
@@ -335,10 +343,22 @@ static bool refused_params(struct request *r)
     return true;
 }
 
+/* A local endpoint would act on this server instead of the client agent. */
+static bool refused_on_tunnel(struct request *r)
+{
+    const enum api_client_path path = r->pub.endpoint->on_client;
+    if (!r->loop->opts.tunnels || path == ON_CLIENT_FORWARDED || path == ON_CLIENT_CACHED) {
+        return false;
+    }
+    request_finish(
+        r, request_answer_text(403, "This endpoint cannot be forwarded by a client agent"), false);
+    return true;
+}
+
 static bool answered_by_rules(struct request *r)
 {
     const struct api_endpoint *endpoint = r->pub.endpoint;
-    if (refused_blocked(r)) {
+    if (refused_blocked(r) || refused_on_tunnel(r)) {
         return true;
     }
     if (r->params_error != 0) {
@@ -390,14 +410,52 @@ static void dispatch_admitted(struct request *r)
     authorize_request(r, dispatch_to_handler);
 }
 
-void request_run(struct request *r)
+static void dispatch_prepared(struct request *r)
 {
-    r->pub.body = buf_slice(&r->body);
+    heartbeat_admit(r, dispatch_admitted);
+}
+
+/* The agent applies the rules that concern its host, and the server applies all others. Returns
+ * false if @r was rejected. */
+static bool dispatch_to_server(struct request *r)
+{
+    return !refused_blocked(r) && !refused_write(r) && !refused_foreign(r) && forward_start(r);
+}
+
+static void dispatch_begin(struct request *r)
+{
     r->loop->stats.requests++;
     loop_sync(r->loop);
-    (void)loop_has_acls(r->loop); /* looked at below */
-    if (answered_unrouted(r) || answered_by_rules(r)) {
+    (void)loop_has_acls(r->loop); /* refreshes the ACL mode for the rules that follow */
+}
+
+bool request_run_upload(struct request *r)
+{
+    dispatch_begin(r);
+    return !answered_unrouted(r) && dispatch_to_server(r);
+}
+
+void request_run(struct request *r)
+{
+    if (r->forward != NULL) {
+        forward_upload(r);
         return;
     }
-    heartbeat_admit(r, dispatch_admitted);
+    r->pub.body = buf_slice(&r->body);
+    dispatch_begin(r);
+    if (answered_unrouted(r)) {
+        return;
+    }
+    if (r->pub.endpoint == NULL || dispatch_needs_server(r)) {
+        (void)dispatch_to_server(r); /* it responds in either case */
+        return;
+    }
+    if (answered_by_rules(r)) {
+        return;
+    }
+    if (r->pub.server->client != NULL) {
+        client_route_prepare(r, dispatch_prepared);
+    } else {
+        dispatch_prepared(r);
+    }
 }

@@ -6,8 +6,11 @@ static const char media_type[] = "text/event-stream";
 
 static bool is_temporary_error(const struct answer *response)
 {
+    const struct slice text = buf_slice(&response->body);
+    const bool no_servers = slice_starts(text, SLICE_LIT("No cluster leader")) ||
+                            slice_starts(text, SLICE_LIT("No known Consul servers"));
     return response->status == 429 || response->status == 503 ||
-           (response->status == 500 && slice_is(buf_slice(&response->body), "No cluster leader"));
+           (response->status == 500 && no_servers);
 }
 
 /* Only the header counts. Other clients select the format with ?as=events, and need the status. */

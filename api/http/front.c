@@ -2,6 +2,7 @@
 #include "api/http/front.h"
 
 #include "api/http/page.h"
+#include "api/http/tunnel_origin.h"
 #include "base/encoding.h"
 
 /* ---- redirects ---- */
@@ -70,7 +71,7 @@ void front_redirect(struct request *r, int status, struct slice path)
 
 bool front_answered(struct request *r)
 {
-    const char *ui = r->loop->server->ui_path;
+    const char *ui = tunnel_origin_ui_path(r);
     struct slice path = r->pub.path;
     if (slice_is(path, "/") && ui == NULL) {
         request_finish(

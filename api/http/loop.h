@@ -67,6 +67,8 @@ struct api_loop {
     struct read_barrier read_barrier;
     struct measure *measure;
     struct acl_book *book;         /* NULL: ACLs are off, whatever the cluster has */
+    struct acl_config *tunnel_acl; /* for the book of a tunnel loop: it has none of our tokens */
+    struct forwarder *forwarder;   /* of a client agent: api/http/forward/forward.h */
     struct acl_mode acl_mode;      /* loop_has_acls() */
     bool settled;                  /* the store had what the leader has: authorize_request() */
     struct acl *nobody;            /* the rights of who has none; the same */
@@ -102,6 +104,7 @@ struct api_loop {
     uint64_t most_connections; /* since memory was given back */
     unsigned n_guests;         /* connections beyond the bounds: conn_uv.h */
     bool accept_paused;        /* accepting failed; the next tick tries again */
+    unsigned n_retained;       /* loop_retain() */
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -127,6 +130,19 @@ static inline bool loop_parts(const struct api_loop *a)
 {
     return a->stopping || a->server->retires;
 }
+
+/* Returns the http_config rules of the loop, or NULL. Client agents apply their own rules to the
+ * requests that they forward. */
+static inline const struct api_access *loop_access(const struct api_loop *a)
+{
+    return a->opts.tunnels ? NULL : a->server->access;
+}
+
+/* Keeps a stopping loop alive until loop_release(). */
+void loop_retain(struct api_loop *a);
+void loop_release(struct api_loop *a);
+/* Sets the socket options for either end of an HTTP tunnel. */
+void loop_tune_tunnel(int fd);
 
 /* The line that tells what is allowed without a rule, on every answer of an endpoint. */
 struct slice loop_policy_line(const struct api_loop *a);

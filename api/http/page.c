@@ -6,6 +6,7 @@
 #include <zlib.h>
 
 #include "api/http/read/etag.h"
+#include "api/http/tunnel_origin.h"
 
 /* Only the page's own files may run and be shown, it asks only its own server, no other page may
  * hold it in a frame, and no text becomes markup but by its own templates. */
@@ -67,7 +68,7 @@ static void page_unpack(const struct page_file *f, struct buf *out)
  */
 static void page_lead(struct request *r)
 {
-    const char *ui = r->loop->server->ui_path;
+    const char *ui = tunnel_origin_ui_path(r);
     struct buf *to = api_buf(&r->pub);
     buf_add_str(to, ui);
     if (slice_starts(r->raw_path, slice_str(ui))) {

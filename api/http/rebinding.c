@@ -4,15 +4,6 @@
 
 #include <string.h>
 
-static bool is_loopback(const unsigned char address[ACCESS_ADDRESS])
-{
-    static const unsigned char v6[ACCESS_ADDRESS] = {[ACCESS_ADDRESS - 1] = 1};
-    if (access_is_v4(address)) {
-        return address[ACCESS_ADDRESS - 4] == 127;
-    }
-    return memcmp(address, v6, sizeof v6) == 0;
-}
-
 /* PowerShell's user agent starts like a browser's. */
 static bool is_browser_agent(struct slice agent)
 {
@@ -107,7 +98,7 @@ bool rebinding_suspected(const struct api_access *access,
                          const struct http_head *head,
                          struct slice *host)
 {
-    if ((client != NULL && !is_loopback(client)) || !is_from_browser(head)) {
+    if ((client != NULL && !access_is_loopback(client)) || !is_from_browser(head)) {
         return false;
     }
     *host = without_port(target_authority(head->target));

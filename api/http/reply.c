@@ -12,6 +12,7 @@
 #include "api/http/authorize.h"
 #include "api/http/conn/exchange.h"
 #include "api/http/conn/overdue.h"
+#include "api/http/read/read_client.h"
 #include "api/http/request.h"
 #include "base/clock.h"
 #include "base/err.h"
@@ -164,7 +165,7 @@ static struct reg_author author(const struct request *r, char address[ACCESS_TEX
     return (struct reg_author){
         .accessor = slice_str(r->pub.who != NULL ? r->pub.who->accessor : ""),
         .address = slice_str(address),
-        .server = slice_str(r->loop->server->node)};
+        .server = r->pub.agent_node.len > 0 ? r->pub.agent_node : slice_str(r->pub.server->node)};
 }
 
 struct reg_author api_author(struct api_req *r)
@@ -235,6 +236,7 @@ void api_propose(struct api_req *pub,
     r->proposal = (struct reg_proposal){
         .reply = {.to = r->loop->replies, .done = on_proposed},
         .cmd = *cmd,
+        .token = pub->server->client != NULL ? request_secret(r) : slice_of(NULL, 0),
     };
     list_init(&r->proposal.reply.link);
     *cmd = (struct buf)BUF_INIT;
@@ -260,10 +262,17 @@ void api_propose(struct api_req *pub,
 
 void api_reply_proposal_error(struct api_req *r, int status, const struct reg_result *result)
 {
+    const bool on_client = r->server->client != NULL;
     if (status == 0 && result->status == E_DENIED) {
         api_reply_denied(r, result->text);
+    } else if (on_client && (status == E_NOSPACE || (status == 0 && result->status == E_NOSPACE))) {
+        api_reply_error(r, 507, "%s", result->text);
     } else if (status == 0) {
         api_reply_error(r, 500, "%s", result->text);
+    } else if (on_client && status == E_CANCELED) {
+        api_reply_error(r, 500, "The agent is shutting down");
+    } else if (on_client) {
+        api_reply_error(r, 500, "%s", read_client_explain(request_of(r)));
     } else if (status == E_UNKNOWN) {
         api_reply_error(r, 500, "leadership lost while committing log");
     } else if (status == E_CANCELED) {

@@ -12,6 +12,7 @@
 
 #include "api/http/authorize.h"
 #include "api/http/conn/exchange.h"
+#include "api/http/forward/forward.h"
 #include "api/http/heartbeat.h"
 #include "api/http/read/long_read.h"
 #include "api/http/target.h"
@@ -136,6 +137,16 @@ static bool spool_has_room(struct request *r, uint64_t len)
     return r->pub.body_len >= SPOOL_UNKNOWN || len < SPOOL_UNKNOWN || authorize_upload(r);
 }
 
+/* A client agent streams the body to a server, and needs no file. */
+static bool request_relay_body(struct request *r)
+{
+    if (r->forward == NULL && !request_run_upload(r)) {
+        return false;
+    }
+    forward_upload(r);
+    return true;
+}
+
 bool request_spool(struct request *r)
 {
     struct slice s = buf_slice(&r->body);
@@ -145,6 +156,9 @@ bool request_spool(struct request *r)
         return false;
     }
     r->spooling = true;
+    if (r->pub.server->client != NULL) {
+        return request_relay_body(r);
+    }
     if (s.len > 0 && r->pub.body_fd < 0 &&
         reg_spool_open(r->loop->server->store, &r->pub.body_fd, &e) != 0) {
         request_abort(r, 500, e.text);
@@ -218,6 +232,8 @@ static void reset(struct request *r)
     }
     buf_fini(&r->body);
     spool_close(r);
+    r->spooling = false;
+    r->forward = NULL;
     buf_fini(&r->extra);
     r->first_used = 0;
     r->exchange = NULL;
@@ -238,7 +254,8 @@ static void reset(struct request *r)
     acl_who_unref(r->pub.who);
     r->pub.who = NULL;
     r->pub.acl = NULL;
-    r->pub.has_length = false;
+    r->pub.has_length = r->pub.has_default_token = false;
+    r->pub.agent_node = slice_of(NULL, 0);
     r->read = (struct read_options){.index = 0};
     r->filter = NULL;
     r->long_read = NULL;
@@ -267,6 +284,9 @@ void request_tick(struct api_loop *a)
     for (struct list *l = a->requests.next; l != &a->requests; l = next) {
         struct request *r = container_of(l, struct request, link);
         next = l->next; /* a tick may end its own request, no other */
+        if (r->forward != NULL) {
+            continue; /* the server checks its token */
+        }
         if (r->stream_sent != NULL && r->exchange != NULL && !authorize_holds(r)) {
             exchange_abort(r->exchange); /* whose rights have changed may ask again */
             continue;
@@ -361,6 +381,19 @@ struct slice api_header(const struct api_req *pub, const char *name)
 {
     const struct request *r = request_of(pub);
     return http_field_find(r->fields, r->n_fields, name);
+}
+
+struct slice request_secret(struct request *r)
+{
+    if (r->pub.token.len > 0) {
+        return r->pub.token;
+    }
+    struct slice secret = {NULL, 0};
+    if (r->pub.server->acl != NULL) {
+        char *room = api_alloc(&r->pub, ACL_SECRET_MAX + 1);
+        secret = acl_own_get(r->pub.server->acl, ACL_OWN_DEFAULT, room);
+    }
+    return secret.len > 0 ? secret : SLICE_LIT("anonymous");
 }
 
 /* ---- opening ---- */

@@ -15,6 +15,7 @@
 struct long_read;
 struct exchange;
 struct filter;
+struct forward;
 
 enum { REQUEST_BLOCK = 2048 };
 
@@ -29,6 +30,7 @@ struct request_zone {
     bool known; /* @id was looked up or restored */
     bool used;  /* the response depends on the zone */
     uint16_t id;
+    struct slice forwarded; /* on a tunnel, the zone that the client agent has sent */
 };
 
 struct request {
@@ -81,6 +83,7 @@ struct request {
     const struct filter *filter;   /* ?filter= of a read; NULL: none so far */
     struct api_kept *kept;         /* of a read that is done on a thread */
     struct long_read *long_read;   /* a read that is done on a thread, or waits for that */
+    struct forward *forward;       /* of a request that a client agent forwards; else NULL */
     struct read_barrier_wait wait; /* at the read barrier */
     api_call_fn passed;            /* a call that waits there */
     api_call_fn stream_sent;       /* streams only: api/http/endpoint.h */
@@ -117,6 +120,12 @@ static inline bool request_is_large(const struct request *r)
 void request_reopen(struct request *r, struct slice target);
 /* The body is complete: answer, now or later. May free @r. */
 void request_run(struct request *r);
+/* On a client agent, forwards @r while its body still arrives. Returns false if @r was rejected and
+ * is gone. */
+bool request_run_upload(struct request *r);
+/* Returns the secret that authorizes @r: its token, else the default token, else "anonymous". It
+ * lives as long as @r. */
+struct slice request_secret(struct request *r);
 /* The body cannot be read: answer @status with @text and end the connection. Frees @r. */
 void request_abort(struct request *r, int status, const char *text);
 /* For a read that begins on a thread. NULL is fine. */

@@ -11,6 +11,7 @@
 #include "base/tls/tls_identity.h"
 
 struct api_loop;
+struct reg_tunnel;
 
 struct api_listen {
     const char *address;      /* IP literal */
@@ -30,6 +31,7 @@ struct api_listen {
     uint64_t names_max; /* bytes of what waiting queries ask for; 0 = 64 MiB */
     struct tls_identity *tls; /* HTTPS: who we are; borrowed. NULL: in the clear */
     unsigned handshake_ms;    /* from accepting to hands shaken; 0 = 5 s */
+    bool tunnels; /* the loop has no listener, and serves only the tunnels of client agents */
 };
 
 /* @replies is the loop's queue for proposals and probe requests; @reader the loop's reader. Both
@@ -42,6 +44,8 @@ int api_loop_start(struct api_loop **out,
                    const struct api_listen *listen,
                    struct errmsg *e);
 uint16_t api_loop_port(const struct api_loop *a);
+/* Serves the HTTP tunnel @tunnel on a loop with `tunnels`, and frees it. */
+void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel);
 /* Drop the bodies that are kept: settings have changed that decide who gets them. */
 void api_loop_forget(struct api_loop *a);
 /* Stop listening, answer parked queries, close connections; @cb runs once all is freed. Replies

@@ -113,6 +113,7 @@ static void add_line(struct buf *b, const struct api_req *r, int status, struct 
     j.comma = true;
     put(&j, "time", buf_slice(&when), ID_MAX_SHOWN);
     json_put_cstr(&j, "node", r->server->node);
+    put(&j, "agent", r->agent_node, ID_MAX_SHOWN);
     json_put_cstr(&j, "accessor", r->who != NULL ? r->who->accessor : "");
     put_address(&j, r);
     json_put_cstr(&j, "protocol", protocol);

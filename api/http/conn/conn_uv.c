@@ -112,6 +112,7 @@ static void on_closed(uv_handle_t *handle)
         clients_leave(a->server->clients, c->counted);
     }
     tls_free(c->tls);
+    free(c->x.agent_node);
     free(c);
     loop_check_stopped(a);
 }
@@ -369,6 +370,11 @@ static const uv_tcp_t *conn_socket(const struct exchange *x)
     return &conn_of(x)->tcp;
 }
 
+static void conn_exchange_pause_body(struct exchange *x, bool pause)
+{
+    conn_pause_body(conn_of(x), pause);
+}
+
 static const struct exchange_ways http1 = {.protocol = "HTTP/1.1",
                                            .answer = conn_answer,
                                            .waits = conn_waits,
@@ -377,6 +383,7 @@ static const struct exchange_ways http1 = {.protocol = "HTTP/1.1",
                                            .stream_share = conn_stream_share,
                                            .stream_end = conn_stream_end,
                                            .stream_ready = conn_stream_ready,
+                                           .pause_body = conn_exchange_pause_body,
                                            .abort = conn_abort,
                                            .expire = conn_expire,
                                            .socket = conn_socket};
@@ -692,9 +699,17 @@ static void pace(struct conn *c)
     conn_pause(c, waiting && unused(c).len >= WAITING_MAX);
 }
 
+void conn_pause_body(struct conn *c, bool pause)
+{
+    c->n_paused = (uint16_t)(pause ? c->n_paused + 1 : c->n_paused - 1);
+    conn_pause(c, c->full);
+}
+
 void conn_pause(struct conn *c, bool pause)
 {
-    if (pause == c->paused) {
+    c->full = pause;
+    pause = pause || c->n_paused > 0;
+    if (pause == c->paused || c->state == CONN_CLOSED) {
         return;
     }
     c->paused = pause;
@@ -723,17 +738,17 @@ static bool is_crowded(const struct api_loop *a, int fd)
     return fd >= CROWD || (unsigned)fd >= a->opts.files_max / 2;
 }
 
-int conn_new(struct api_loop *a, int fd, bool full)
+/* Takes ownership of @fd and @tls, also on failure. Returns 0, E_NOMEM or E_CONN. */
+static int conn_open(struct conn **out, struct api_loop *a, int fd, struct tls *tls)
 {
     struct conn *c = calloc(1, sizeof *c);
-    struct tls_identity *who = a->opts.tls;
-    if (c == NULL || (who != NULL && tls_new(&c->tls, who, TLS_SERVER, NULL) != 0) ||
-        uv_tcp_init(a->uv, &c->tcp) != 0) {
-        tls_free(c == NULL ? NULL : c->tls);
+    if (c == NULL || uv_tcp_init(a->uv, &c->tcp) != 0) {
+        tls_free(tls);
         free(c);
         (void)close(fd); /* nothing was written to it */
         return E_NOMEM;
     }
+    c->tls = tls;
     c->loop = a;
     c->state = CONN_HEAD;
     c->keep_alive = true;
@@ -743,7 +758,7 @@ int conn_new(struct api_loop *a, int fd, bool full)
     list_push(&a->conns, &c->link);
     http1_init(&c->parser, a->opts.header_max);
     a->stats.connections++;
-    conn_wait(c, loop_seconds(who != NULL ? a->opts.handshake_ms : a->opts.idle_ms));
+    conn_wait(c, loop_seconds(a->opts.tls != NULL ? a->opts.handshake_ms : a->opts.idle_ms));
     if (uv_tcp_open(&c->tcp, fd) != 0) {
         (void)close(fd); /* nothing was written to it */
         conn_close(c);
@@ -752,6 +767,37 @@ int conn_new(struct api_loop *a, int fd, bool full)
     if (uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) {
         conn_close(c);
         return E_CONN;
+    }
+    *out = c;
+    return 0;
+}
+
+void conn_adopt(struct api_loop *a, int fd, struct tls *tls, const char *node)
+{
+    struct conn *c;
+    if (conn_open(&c, a, fd, tls) != 0) {
+        return;
+    }
+    c->served = true; /* a stopping server need not wait for its first request */
+    c->x.client = find_client(c, c->client) ? c->client : NULL;
+    c->x.agent_node = strdup(node);
+    if (c->x.agent_node == NULL) {
+        conn_close(c);
+    }
+}
+
+int conn_new(struct api_loop *a, int fd, bool full)
+{
+    struct tls_identity *who = a->opts.tls;
+    struct tls *tls = NULL;
+    struct conn *c;
+    if (who != NULL && tls_new(&tls, who, TLS_SERVER, NULL) != 0) {
+        (void)close(fd); /* nothing was written to it */
+        return E_NOMEM;
+    }
+    const int rc = conn_open(&c, a, fd, tls);
+    if (rc != 0) {
+        return rc;
     }
     if (!full && admit(c)) {
         return 0;

@@ -49,6 +49,7 @@ struct conn {
     struct h2 *h2;          /* STREAMS, else NULL */
     unsigned char client[ACCESS_ADDRESS];
     unsigned n_writes;    /* outstanding; no further request begins before they are done */
+    uint16_t n_paused;    /* exchanges whose body must wait: conn_pause_body() */
     uint8_t state;        /* enum conn_state */
     uint8_t minor;        /* of the current request, as the next */
     bool keep_alive : 1;  /* bits, as there are many connections */
@@ -56,6 +57,7 @@ struct conn {
     bool guest : 1;       /* beyond what its address may have: only for what /v1/status/ tells */
     bool consuming : 1;   /* inside conn_consume(): answers only append */
     bool paused : 1;      /* not reading: enough bytes wait */
+    bool full : 1;        /* conn_pause() has asked for that */
     bool streaming : 1;   /* BUSY with an answer that is sent as it comes */
     bool stream_ends : 1; /* ... and has an end */
     bool close_after : 1; /* when all is sent */
@@ -69,6 +71,8 @@ enum { CONN_GUESTS_MAX = 16 };
 /* A freshly accepted socket; owns @fd also on failure (E_NOMEM, E_CONN: it is closed). @full: it
  * can only be a guest, of which there are less than CONN_GUESTS_MAX. */
 int conn_new(struct api_loop *a, int fd, bool full);
+/* Serves a tunnel of the client agent @node. Takes ownership of @fd and @tls, which may be NULL. */
+void conn_adopt(struct api_loop *a, int fd, struct tls *tls, const char *node);
 /* Nothing was said yet, and both sides know that it will be in HTTP/2. May close the connection. */
 void conn_speak_h2(struct conn *c);
 /* The client takes what is sent to it: give it time for more. */
@@ -82,6 +86,8 @@ void conn_overdue(struct conn *c);
 void conn_end(struct conn *c);
 /* Stop reading, or go on. May close the connection. */
 void conn_pause(struct conn *c, bool pause);
+/* Counts an exchange that stops or resumes its body. Reading stops while any exchange has. */
+void conn_pause_body(struct conn *c, bool pause);
 /* After each turn: end what holds too much, the oldest first. */
 void conn_relieve(struct api_loop *a);
 /* Once a second: look at the connections whose time may be up. */

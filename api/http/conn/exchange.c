@@ -7,8 +7,10 @@
 
 #include "api/http/read/channel.h"
 #include "api/http/read/read.h"
+#include "api/http/read/read_client.h"
 #include "api/http/rebinding.h"
 #include "api/http/request.h"
+#include "api/http/tunnel_origin.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/metrics.h"
@@ -81,7 +83,7 @@ static bool note_head(struct exchange *x, const struct http_head *head)
 static bool is_rebinding(struct exchange *x, const struct http_head *head, struct slice *host)
 {
     struct api_loop *a = x->loop;
-    if (!rebinding_suspected(a->server->access, x->client, head, host)) {
+    if (a->opts.tunnels || !rebinding_suspected(a->server->access, x->client, head, host)) {
         return false;
     }
     loop_sync(a);
@@ -107,7 +109,8 @@ int exchange_open(struct exchange *x, const struct http_head *head)
     x->metric = 0;
     struct slice host;
     const bool rebinding = is_rebinding(x, head, &host); /* before the response cache is used */
-    if (note_head(x, head) && a->server->audit == NULL && !rebinding) {
+    /* A client agent must first look at its cache of records: read_client.h. */
+    if (note_head(x, head) && a->server->audit == NULL && !rebinding && a->server->client == NULL) {
         struct answer *kept = read_cached(a, head, x->client);
         if (kept != NULL) {
             a->stats.requests++;
@@ -125,10 +128,21 @@ int exchange_open(struct exchange *x, const struct http_head *head)
         return E_PROTO;
     }
     x->request = r;
+    if (x->agent_node != NULL) {
+        tunnel_origin_read(r, x->agent_node);
+    }
     if (rebinding) {
         reject_host(r, host);
     }
     return 0;
+}
+
+void exchange_pause_body(struct exchange *x, bool pause)
+{
+    if (x->body_paused != pause) {
+        x->body_paused = pause;
+        x->ways->pause_body(x, pause);
+    }
 }
 
 void exchange_run(struct exchange *x)
@@ -152,6 +166,7 @@ uint64_t exchange_patience_s(const struct exchange *x)
 void exchange_answer(struct exchange *x, struct answer *answer, bool linger)
 {
     x->request = NULL;
+    exchange_pause_body(x, false);
     if (x->metric != 0) {
         metrics_observe_ns(x->metric, clock_mono_ns() - x->began_ns);
         x->metric = 0;
@@ -167,6 +182,11 @@ int exchange_park(struct exchange *x, struct group *g, uint64_t index, uint64_t 
         x->ways->waits(x, true);
     }
     return rv;
+}
+
+void exchange_set_waiting(struct exchange *x, bool waiting)
+{
+    x->ways->waits(x, waiting);
 }
 
 void exchange_resume(struct exchange *x, struct request *r)
@@ -219,20 +239,9 @@ void exchange_abort(struct exchange *x)
     x->ways->abort(x);
 }
 
-void exchange_add_head(struct api_loop *a, struct buf *out, const struct answer *answer)
+void exchange_add_policy(struct api_loop *a, struct buf *out, const struct answer *answer)
 {
-    const struct loop_moment *now = loop_moment(a);
-    const struct api_access *access = a->server->access;
-    buf_add_slice(out, buf_slice(&answer->head));
-    if (answer->meta && answer->stale) {
-        buf_add(out, now->meta_stale, now->meta_stale_len);
-    } else if (answer->meta) {
-        buf_add(out, now->meta, now->meta_len);
-    }
-    if (answer->tells_cache) {
-        /* What is kept is dropped when it changes, so it is never older than now. */
-        buf_add_str(out, answer->sent ? "X-Cache: HIT\r\nAge: 0\r\n" : "X-Cache: MISS\r\n");
-    }
+    const struct api_access *access = loop_access(a);
     if (answer->routed) {
         buf_add_slice(out, loop_policy_line(a));
     }
@@ -240,6 +249,26 @@ void exchange_add_head(struct api_loop *a, struct buf *out, const struct answer 
         buf_add_slice(out, access->headers);
         buf_add_slice(out, answer->routed ? access->route_headers : slice_of(NULL, 0));
     }
+}
+
+void exchange_add_head(struct api_loop *a, struct buf *out, const struct answer *answer)
+{
+    const struct loop_moment *now = loop_moment(a);
+    buf_add_slice(out, buf_slice(&answer->head));
+    if (answer->meta && answer->stale) {
+        buf_add(out, now->meta_stale, now->meta_stale_len);
+    } else if (answer->meta) {
+        buf_add(out, now->meta, now->meta_len);
+    }
+    if (answer->meta && answer->stale && read_client_is_disconnected(a)) {
+        buf_add_str(out, answer->tells_cache ? "X-Cache: HIT\r\nAge: " : "Age: ");
+        buf_add_u64(out, now->last_contact_ms / 1000);
+        buf_add_str(out, "\r\n");
+    } else if (answer->tells_cache) {
+        /* What is kept is dropped when it changes, so it is never older than now. */
+        buf_add_str(out, answer->sent ? "X-Cache: HIT\r\nAge: 0\r\n" : "X-Cache: MISS\r\n");
+    }
+    exchange_add_policy(a, out, answer);
     buf_add(out, now->date, now->date_len);
 }
 

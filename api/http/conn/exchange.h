@@ -24,6 +24,7 @@ struct exchange_ways {
     void (*stream_share)(struct exchange *x, struct answer *answer, struct slice part);
     void (*stream_end)(struct exchange *x);
     bool (*stream_ready)(const struct exchange *x);
+    void (*pause_body)(struct exchange *x, bool pause);
     void (*abort)(struct exchange *x);
     /* Its client has owed something for too long, or the memory is needed: end it with a word. */
     void (*expire)(struct exchange *x);
@@ -37,12 +38,14 @@ struct exchange {
     const unsigned char *client; /* ACCESS_ADDRESS bytes; NULL: it had gone when it was let in */
     struct request *request;     /* from its head to its answer; NULL while it is parked */
     struct follower *follower;   /* api/http/read/channel.h; NULL: it follows no channel */
+    char *agent_node;            /* of a tunnel, whose connection owns it; else NULL */
     struct waiter waiter;
     struct client_held client_held;
     uint64_t began_ns; /* when the head was read */
     unsigned metric;   /* the series that it counts in; 0: none */
     bool accepts_gzip;
     bool no_body; /* HEAD */
+    bool body_paused;
 };
 
 /* Zeroed before. @client may be NULL. */
@@ -54,6 +57,8 @@ void exchange_init(struct exchange *x,
 /* A head is there. 0: x->request is open, and its body may come; if it is NULL, what was asked is
  * answered already. E_NOMEM, E_PROTO (the target is malformed): refuse it. */
 int exchange_open(struct exchange *x, const struct http_head *head);
+/* Stops or resumes reading the body. Bytes that were read already may still arrive. */
+void exchange_pause_body(struct exchange *x, bool pause);
 /* The body is complete. */
 void exchange_run(struct exchange *x);
 /* Bytes a second that a body must have on average, once it has lasted longer than body_ms: how many
@@ -65,6 +70,9 @@ uint64_t exchange_patience_s(const struct exchange *x);
 void exchange_answer(struct exchange *x, struct answer *answer, bool linger);
 /* Its query is parked in @g. E_NOMEM: it is not. */
 int exchange_park(struct exchange *x, struct group *g, uint64_t index, uint64_t deadline_ms);
+/* Marks a request that waits for a change elsewhere. Like a parked query, it is not counted as
+ * load, and it ends when its client closes the connection. */
+void exchange_set_waiting(struct exchange *x, bool waiting);
 /* Its query was parked and goes on as @r. */
 void exchange_resume(struct exchange *x, struct request *r);
 
@@ -86,6 +94,8 @@ void exchange_abort(struct exchange *x);
 /* For the ways: the head of @answer but for what frames its body; it begins with the status line of
  * HTTP/1.1. */
 void exchange_add_head(struct api_loop *a, struct buf *out, const struct answer *answer);
+/* Appends the default ACL policy and the configured headers that belong to @answer. */
+void exchange_add_policy(struct api_loop *a, struct buf *out, const struct answer *answer);
 /* For the ways: the body as this client takes it. *@packed: by gzip, which its head must tell. */
 struct slice exchange_body(const struct exchange *x, struct answer *answer, bool *packed);
 

@@ -16,6 +16,7 @@
 
 #include "api/http/conn/conn_h2.h"
 #include "api/http/conn/conn_uv.h"
+#include "api/http/forward/forward.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/read.h"
 #include "api/http/request.h"
@@ -23,6 +24,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/net/keepalive.h"
+#include "registry/client_agent.h"
 
 enum { BACKLOG = 4096, HANDLES = 5, GIVE_BACK_MIN = 1024 /* connections */ };
 
@@ -54,6 +56,20 @@ static size_t set_meta(char lines[128], bool known, uint64_t contact_ms)
     return (size_t)n;
 }
 
+/* A disconnected client agent reports no leader, and the age of its cache as the last contact. */
+static void loop_ask_leadership(const struct api_server *server, bool *known, uint64_t *contact_ms)
+{
+    char address[128];
+    if (server->leadership != NULL) {
+        server->leadership(server->arg, known, address, contact_ms);
+    }
+    if (server->client != NULL) {
+        const struct reg_client_status status = server->client->status(server->client);
+        *known = status.connected;
+        *contact_ms = status.connected ? *contact_ms : status.age_ms;
+    }
+}
+
 const struct loop_moment *loop_moment(struct api_loop *a)
 {
     assert(owner_is_here(&a->owner));
@@ -63,12 +79,9 @@ const struct loop_moment *loop_moment(struct api_loop *a)
     }
     m->at_ms = uv_now(a->uv);
     set_date(m, clock_wall_ns() / 1000000000);
-    char address[128];
     bool known = true;
     uint64_t contact = 0;
-    if (a->server->leadership != NULL) {
-        a->server->leadership(a->server->arg, &known, address, &contact);
-    }
+    loop_ask_leadership(a->server, &known, &contact);
     if (m->meta_len == 0 || known != m->known_leader || contact != m->last_contact_ms) {
         m->known_leader = known;
         m->last_contact_ms = contact;
@@ -144,10 +157,15 @@ static void on_idle(uv_idle_t *idle)
     (void)idle;
 }
 
+static unsigned loop_handle_count(const struct api_loop *a)
+{
+    return a->opts.tunnels ? HANDLES - 1 : HANDLES;
+}
+
 void loop_schedule(struct api_loop *a)
 {
     assert(owner_is_here(&a->owner));
-    if (a->n_handles < HANDLES || uv_is_closing((uv_handle_t *)&a->idle)) {
+    if (a->n_handles < loop_handle_count(a) || uv_is_closing((uv_handle_t *)&a->idle)) {
         return; /* starting, or at the end of stopping: nobody waits */
     }
     /* These fail only for a handle that is closing. */
@@ -237,6 +255,9 @@ static void on_tick(uv_timer_t *timer)
     metrics_roll(clock_mono_ms(), clock_wall_ns());
     request_tick(a);
     channels_tick(a);
+    if (a->forwarder != NULL) {
+        forwarder_tick(a->forwarder);
+    }
     if (a->accept_paused && !a->stopping) {
         a->accept_paused = uv_poll_start(&a->listener, UV_READABLE, on_listener) != 0;
     }
@@ -279,6 +300,9 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
     const struct api_listen *l = &a->opts;
     struct sockaddr_storage ss;
     socklen_t len;
+    if (l->tunnels) {
+        return 0;
+    }
     if (l->unix_fd > 0) { /* the loops share it */
         a->listen_fd = fcntl(l->unix_fd, F_DUPFD_CLOEXEC, 0);
         return a->listen_fd >= 0 ? 0 : err_set(e, E_FULL, "HTTP socket: %s", strerror(errno));
@@ -306,6 +330,33 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
     a->listen_fd = fd;
     a->port = port_of(fd);
     return 0;
+}
+
+/* ---- tunnels ---- */
+
+/* The control connection detects a dead peer. Its short TCP_USER_TIMEOUT would also end a tunnel
+ * whose reader pauses for flow control. */
+void loop_tune_tunnel(int fd)
+{
+    const int off = 0;
+    const int on = 1;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &off, sizeof off);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    keepalive_set(fd);
+}
+
+void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
+{
+    assert(a->opts.tunnels && !a->stopping);
+    if (a->stats.connections >= a->opts.connections_max) {
+        tls_free(tunnel->tls);
+        (void)close(tunnel->fd);
+    } else {
+        loop_tune_tunnel(tunnel->fd);
+        conn_adopt(a, tunnel->fd, tunnel->tls, tunnel->node);
+    }
+    explicit_bzero(tunnel->dns_token, sizeof tunnel->dns_token);
+    free(tunnel);
 }
 
 /* ---- start and stop ---- */
@@ -336,7 +387,13 @@ static void free_parts(struct api_loop *a)
     channels_free(a->channels);
     cache_free(a->cache);
     blocking_free(a->blocking);
+    forwarder_free(a->forwarder);
     acl_book_free(a->book);
+    if (a->tunnel_acl != NULL) {
+        a->tunnel_acl->used = NULL; /* it belongs to the server's settings */
+        acl_config_fini(a->tunnel_acl);
+        free(a->tunnel_acl);
+    }
     acl_free(a->nobody);
     router_free(a->router);
     measure_free(a->measure);
@@ -357,11 +414,11 @@ static void free_parts(struct api_loop *a)
 static int start_handles(struct api_loop *a)
 {
     uv_loop_t *uv = a->uv;
-    int rv = uv_poll_init(uv, &a->listener, a->listen_fd);
+    int rv = a->opts.tunnels ? 0 : uv_poll_init(uv, &a->listener, a->listen_fd);
     if (rv != 0) {
         return rv;
     }
-    a->n_handles = HANDLES;
+    a->n_handles = loop_handle_count(a);
     /* These cannot fail: they only fill in the handle. */
     (void)uv_timer_init(uv, &a->tick);
     (void)uv_timer_init(uv, &a->deadline);
@@ -369,7 +426,26 @@ static int start_handles(struct api_loop *a)
     (void)uv_idle_init(uv, &a->idle);
     (void)uv_timer_start(&a->tick, on_tick, 1000, 1000);
     (void)uv_check_start(&a->check, on_check);
-    return uv_poll_start(&a->listener, UV_READABLE, on_listener);
+    return a->opts.tunnels ? 0 : uv_poll_start(&a->listener, UV_READABLE, on_listener);
+}
+
+/* Returns a copy of @from without the default and recovery tokens, or NULL without memory. */
+static struct acl_config *loop_copy_acl_settings(const struct acl_config *from)
+{
+    struct acl_config *copy = malloc(sizeof *copy);
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = (struct acl_config){.default_allow = from->default_allow,
+                                .cluster_policy = from->cluster_policy,
+                                .cluster_enables = from->cluster_enables,
+                                .key_list = from->key_list,
+                                .datacenter = from->datacenter,
+                                .node = from->node};
+    acl_config_init(copy);
+    acl_used_free(copy->used);
+    copy->used = from->used;
+    return copy;
 }
 
 /* False: without memory. */
@@ -379,7 +455,10 @@ static bool open_book(struct api_loop *a)
     if (a->server->acl == NULL) {
         return true;
     }
-    a->book = acl_book_new(a->reader, a->server->acl);
+    if (a->opts.tunnels && (a->tunnel_acl = loop_copy_acl_settings(a->server->acl)) == NULL) {
+        return false;
+    }
+    a->book = acl_book_new(a->reader, a->opts.tunnels ? a->tunnel_acl : a->server->acl);
     a->nobody = acl_new(&none, false);
     return a->book != NULL && a->nobody != NULL;
 }
@@ -422,10 +501,13 @@ int api_loop_start(struct api_loop **out,
     a->blocking = blocking_new(reg_reader_watch(reader), a->opts.names_max);
     a->cache = cache_new(reg_reader_watch(reader), a->opts.cache_bytes);
     a->read_buf = malloc(LOOP_READ_SIZE);
-    a->plain = a->opts.tls == NULL ? NULL : malloc(LOOP_PLAIN_SIZE);
+    const bool decrypts = a->opts.tls != NULL || a->opts.tunnels || server->client != NULL;
+    a->plain = decrypts ? malloc(LOOP_PLAIN_SIZE) : NULL;
+    a->forwarder = server->client != NULL ? forwarder_new(a) : NULL;
     int rv = E_NOMEM;
     if (open_book(a) && a->router != NULL && a->measure != NULL && a->blocking != NULL &&
-        a->cache != NULL && a->read_buf != NULL && (a->opts.tls == NULL || a->plain != NULL)) {
+        a->cache != NULL && a->read_buf != NULL && (!decrypts || a->plain != NULL) &&
+        (server->client == NULL || a->forwarder != NULL)) {
         rv = open_listener(a, e);
     } else {
         err_set(e, rv, "%s", err_text(rv));
@@ -437,6 +519,9 @@ int api_loop_start(struct api_loop **out,
         assert(a->n_handles == 0); /* polling a fresh listening socket fails at once or never */
         free_parts(a);
         return rv;
+    }
+    if (a->forwarder != NULL) {
+        forwarder_start(a->forwarder);
     }
     *out = a;
     return 0;
@@ -470,13 +555,25 @@ static void close_handle(struct api_loop *a, uv_handle_t *handle)
 void loop_check_stopped(struct api_loop *a)
 {
     if (!a->stopping || !list_empty(&a->conns) || !list_empty(&a->requests) ||
-        read_barrier_asks(&a->read_barrier)) {
+        read_barrier_asks(&a->read_barrier) || a->n_retained > 0) {
         return;
     }
     close_handle(a, (uv_handle_t *)&a->tick);
     close_handle(a, (uv_handle_t *)&a->deadline);
     close_handle(a, (uv_handle_t *)&a->check);
     close_handle(a, (uv_handle_t *)&a->idle);
+}
+
+void loop_retain(struct api_loop *a)
+{
+    a->n_retained++;
+}
+
+void loop_release(struct api_loop *a)
+{
+    assert(a->n_retained > 0);
+    a->n_retained--;
+    loop_check_stopped(a);
 }
 
 /* Whoever has connected by now is served: else the system would reset those connections, though
@@ -503,11 +600,16 @@ static void stop_listening(struct api_loop *a)
 void api_loop_stop(struct api_loop *a, void (*cb)(void *arg), void *arg)
 {
     assert(!a->stopping);
-    take_callers(a);
+    if (!a->opts.tunnels) {
+        take_callers(a);
+        stop_listening(a);
+    }
     a->stopping = true;
     a->stopped = cb;
     a->stopped_arg = arg;
-    stop_listening(a);
+    if (a->forwarder != NULL) {
+        forwarder_stop(a->forwarder);
+    }
     read_wake_all(a);
     struct list *next;
     for (struct list *l = a->conns.next; l != &a->conns; l = next) {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "api/http/conn/clients.h"
+#include "api/http/conn/conn_uv.h"
 #include "api/http/conn/head_h2.h"
 #include "api/http/read/channel.h"
 #include "api/http/request.h"
@@ -215,6 +216,7 @@ static void stream_give_up(struct h2_stream *s, uint32_t why)
     s->lost = true;
     waiter_unpark(&s->x.waiter);
     follower_leave(&s->x);
+    exchange_pause_body(&s->x, false);
     stream_waits(&s->x, false);
     stream_drop(s);
     stream_reset(s, why);
@@ -243,6 +245,12 @@ static const uv_tcp_t *stream_socket(const struct exchange *x)
     return &stream_of(x)->h2->conn->tcp;
 }
 
+/* nghttp2 opens the window of a stream by itself, so the whole connection must pause. */
+static void stream_pause_body(struct exchange *x, bool pause)
+{
+    conn_pause_body(stream_of(x)->h2->conn, pause);
+}
+
 static const struct exchange_ways http2 = {.answer = stream_answer,
                                            .waits = stream_waits,
                                            .stream = stream_stream,
@@ -250,6 +258,7 @@ static const struct exchange_ways http2 = {.answer = stream_answer,
                                            .stream_share = stream_share_part,
                                            .stream_end = stream_end,
                                            .stream_ready = stream_ready,
+                                           .pause_body = stream_pause_body,
                                            .abort = stream_abort,
                                            .expire = stream_expire,
                                            .socket = stream_socket};
@@ -288,6 +297,7 @@ void h2_stream_free(struct h2_stream *s)
     struct request *r = s->x.request;
     waiter_unpark(&s->x.waiter);
     follower_leave(&s->x);
+    exchange_pause_body(&s->x, false);
     stream_waits(&s->x, false);
     stream_drop(s);
     list_remove(&s->link);

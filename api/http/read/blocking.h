@@ -37,6 +37,7 @@ struct waiter {
     struct acl_who *who; /* for whom; NULL: nobody known. Unreferenced when it is unparked */
     uint32_t place;      /* in the heap */
     bool open;           /* ACLs were off when it came */
+    bool needs_servers;  /* it returns when its client agent is disconnected: read_client.h */
     uint8_t ahead;       /* its index is above the store's: checks left in read_recheck_ahead() */
 };
 

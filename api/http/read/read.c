@@ -17,6 +17,7 @@
 #include "api/http/authorize.h"
 #include "api/http/conn/exchange.h"
 #include "api/http/read/long_read.h"
+#include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_lookups.h"
 #include "api/http/read/read_zone.h"
@@ -112,11 +113,14 @@ struct answer *read_cached(struct api_loop *a,
 }
 
 /* The answer that is kept under @key, if it is as fresh or as stale as @o asks for. */
-static struct answer *read_find_kept(struct api_loop *a,
+static struct answer *read_find_kept(struct request *r,
                                      struct slice key,
                                      const struct read_options *o)
 {
-    struct answer *kept = read_zone_find_cached(a->cache, key);
+    struct answer *kept = read_zone_find_cached(r->loop, key);
+    if (kept != NULL && !read_client_admits_cached(r)) {
+        return NULL;
+    }
     /* With max_stale one target may have answers of two levels. */
     return kept != NULL && kept->meta && kept->stale != o->stale ? NULL : kept;
 }
@@ -124,6 +128,9 @@ static struct answer *read_find_kept(struct api_loop *a,
 void read_settle_level(struct api_loop *a, struct read_options *o)
 {
     o->stale = o->stale && !read_is_too_stale(a, o->max_stale_ns);
+    if (read_client_is_disconnected(a)) {
+        (void)read_client_downgrade(a, o); /* otherwise the read barrier rejects it */
+    }
 }
 
 static bool read_has(const struct request *r, unsigned flag)
@@ -196,6 +203,7 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
               (unsigned long long)o->index);
     audit_request(r->loop->server->audit, &r->pub, 0, SLICE_LIT(""));
     x->waiter.who = r->pub.who;
+    x->waiter.needs_servers = read_client_needs_servers(r);
     x->waiter.open = r->pub.acl == NULL;
     x->waiter.ahead = origin == READ_INDEX_AHEAD ? READ_AHEAD_CHECKS : 0;
     r->loop->has_waiters_ahead = r->loop->has_waiters_ahead || origin == READ_INDEX_AHEAD;
@@ -252,7 +260,7 @@ void read_answer_or_park(struct request *r)
         o->index = 0; /* it passed the read barrier after read_wake_all(): nothing would wake it */
     }
     loop_sync(a);
-    struct answer *kept = read_find_kept(a, key, o);
+    struct answer *kept = read_find_kept(r, key, o);
     if (kept != NULL && (o->index == 0 || read_has_news(r, kept->index, o->index)) &&
         read_may_tell(r, kept, o->index)) {
         request_finish(r, answer_ref(kept), false);
@@ -298,6 +306,10 @@ void read_answer_or_park(struct request *r)
 
 static void on_read_barrier(struct request *r, int status)
 {
+    const bool lost_servers = status != 0 && status != E_FULL;
+    if (lost_servers || read_client_is_disconnected(r->loop)) {
+        status = read_client_downgrade(r->loop, &r->read) ? 0 : status;
+    }
     if (status != 0) {
         read_barrier_refuse(r, status);
     } else if (authorize_again(r)) {
@@ -338,7 +350,7 @@ static void read_pass_barrier(struct request *r)
     }
     int rv = read_barrier_wait(r, o->consistent, on_read_barrier);
     if (rv != 0) {
-        read_barrier_refuse(r, rv);
+        on_read_barrier(r, rv);
     }
 }
 

@@ -7,6 +7,7 @@
 #include "api/http/authorize.h"
 #include "api/http/heartbeat.h"
 #include "api/http/read/read.h"
+#include "api/http/read/read_client.h"
 #include "base/err.h"
 
 void read_barrier_init(struct read_barrier *g, struct api_loop *a)
@@ -30,7 +31,8 @@ bool read_barrier_open(struct api_loop *a, bool consistent)
 bool read_barrier_filled(struct api_loop *a)
 {
     struct reg_read_barrier *read_barrier = a->server->read_barrier;
-    return read_barrier == NULL || read_barrier->filled(read_barrier);
+    /* A client agent checks each name instead. */
+    return read_barrier == NULL || a->server->client != NULL || read_barrier->filled(read_barrier);
 }
 
 static struct request *read_barrier_request(struct list *l)
@@ -39,11 +41,18 @@ static struct request *read_barrier_request(struct list *l)
     return container_of(w, struct request, wait);
 }
 
+/* A client agent's own endpoints work without the servers, with the tokens that it has cached. */
+static bool read_barrier_is_optional(const struct request *r)
+{
+    return r->pub.server->client != NULL && r->pub.endpoint->on_client != ON_CLIENT_CACHED;
+}
+
 /* The question of the requests in @from is answered. */
 static void read_barrier_release(struct read_barrier *g, struct list *from, int status)
 {
     for (struct list *l = from->next; l != from; l = l->next) {
-        read_barrier_request(l)->wait.status = status;
+        struct request *r = read_barrier_request(l);
+        r->wait.status = read_barrier_is_optional(r) ? 0 : status;
     }
     list_splice(&g->released, from);
 }
@@ -100,8 +109,14 @@ int read_barrier_wait(struct request *r,
         return E_FULL;
     }
     list_push(&lv->waiting, &r->wait.link);
-    int rv = lv->asked ? 0 : read_barrier_ask(lv, consistent);
-    if (rv != 0) {
+    int rv = E_NOTLEADER;
+    if (!read_client_is_disconnected(r->loop)) {
+        rv = lv->asked ? 0 : read_barrier_ask(lv, consistent);
+    }
+    if (rv != 0 && read_barrier_is_optional(r)) {
+        r->wait.status = 0;
+        read_barrier_resume(r);
+    } else if (rv != 0) {
         list_remove(&r->wait.link);
         return rv;
     }
@@ -157,6 +172,8 @@ void read_barrier_refuse(struct request *r, int status)
     assert(status != 0);
     if (status == E_FULL) {
         request_busy(&r->pub);
+    } else if (r->pub.server->client != NULL) {
+        request_finish(r, request_answer_failure(r, 500, read_client_explain(r)), false);
     } else if (!heartbeat_refuse(r)) {
         request_finish(r, request_answer_failure(r, 500, "No cluster leader"), false);
     }

@@ -9,6 +9,7 @@
 #include "api/http/authorize.h"
 #include "api/http/read/etag.h"
 #include "api/http/read/long_read.h"
+#include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_past.h"
 #include "api/http/read/read_zone.h"
@@ -186,7 +187,7 @@ static struct answer *read_evaluate(struct request *r,
     reg_read_begin(reader);
     (void)reg_read_as(reader, r->pub.acl);
     evaluate_bound(r);
-    if (read_past_go(r, res)) {
+    if (read_client_admits(r, res) && read_past_go(r, res)) {
         r->pub.endpoint->find(&r->pub, res);
     }
     assert(res->n_watch <= API_WATCH_MAX);

@@ -54,8 +54,7 @@ static void default_level(const struct request *r, struct read_options *o)
 {
     static const char *const prefixes[] = {"/v1/catalog", "/v1/health"};
     int64_t max_ns = r->loop->server->discovery_max_stale_ns;
-    if (max_ns <= 0 || o->stale || o->consistent || api_flag(&r->pub, "leader") ||
-        api_flag(&r->pub, "cached")) {
+    if (max_ns <= 0 || o->stale || o->consistent || o->leader || api_flag(&r->pub, "cached")) {
         return;
     }
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
@@ -72,6 +71,7 @@ const char *read_options_level(struct request *r, struct read_options *o)
     int64_t ns = 0;
     o->stale = api_flag(&r->pub, "stale");
     o->consistent = api_flag(&r->pub, "consistent");
+    o->leader = api_flag(&r->pub, "leader");
     if (api_param(&r->pub, "max_stale", &max_stale) && max_stale.len > 0) {
         if (duration_parse(max_stale, &ns) != 0) {
             struct buf *text = api_buf(&r->pub);

@@ -15,6 +15,7 @@ struct read_options {
                            * contact will do */
     bool stale;
     bool consistent;
+    bool leader;    /* ?leader: a default read that must not become a stale one */
     bool caught_up; /* a stale read has passed the read barrier, because of its index */
 };
 

@@ -133,7 +133,8 @@ static bool parked_recheck_rights(struct api_loop *a,
 static void parked_resume(struct api_loop *a, struct exchange *x, struct request *r)
 {
     exchange_resume(x, r);
-    if (!r->read.stale && !loop_moment(a)->known_leader) {
+    /* On a client agent, the evaluation decides: read_client.h. */
+    if (a->server->client == NULL && !r->read.stale && !loop_moment(a)->known_leader) {
         request_finish(r, request_answer_failure(r, 500, "No cluster leader"), false);
     } else if (r->pub.who == NULL || authorize_endpoint(r)) {
         read_answer_or_park(r);
@@ -144,7 +145,10 @@ static void parked_resume(struct api_loop *a, struct exchange *x, struct request
  * the query came. */
 static struct answer *parked_find_cached(struct api_loop *a, const struct group *g)
 {
-    struct answer *answer = read_zone_find_cached(a->cache, group_key(g));
+    if (a->server->client != NULL) {
+        return NULL; /* the service may have left the cache of records */
+    }
+    struct answer *answer = read_zone_find_cached(a, group_key(g));
     if (answer == NULL || !answer->meta || a->stopping) {
         return answer;
     }

@@ -2,6 +2,7 @@
 #include "api/http/read/read_zone.h"
 
 #include "api/http/read/cache.h"
+#include "api/http/tunnel_origin.h"
 
 enum { SUFFIX_MARK = '\n', SUFFIX_SIZE = 1 + sizeof(uint16_t) };
 
@@ -27,11 +28,18 @@ struct slice api_caller_zone(struct api_req *r)
         return zone;
     }
     request->zone.used = true;
+    if (request->loop->opts.tunnels) {
+        return request->zone.forwarded;
+    }
     return zone_map_name(&r->server->zones, read_zone_id(request));
 }
 
 void read_zone_add_suffix(struct request *r, struct buf *key)
 {
+    if (r->loop->opts.tunnels) {
+        tunnel_origin_add_suffix(r, key);
+        return;
+    }
     if (r->pub.server->zones.n_subnets > 0 && (r->pub.endpoint->flags & API_BY_ZONE) != 0 &&
         !api_flag(&r->pub, "zone")) {
         const uint16_t id = read_zone_id(r);
@@ -40,16 +48,21 @@ void read_zone_add_suffix(struct request *r, struct buf *key)
     }
 }
 
-static struct slice read_zone_strip(struct slice key)
+static struct slice read_zone_strip(const struct api_loop *a, struct slice key)
 {
+    if (a->opts.tunnels) {
+        return tunnel_origin_strip(key);
+    }
     const bool has_suffix = key.len > SUFFIX_SIZE && key.p[key.len - SUFFIX_SIZE] == SUFFIX_MARK;
     return has_suffix ? slice_of(key.p, key.len - SUFFIX_SIZE) : key;
 }
 
 struct slice read_zone_restore(struct request *r, struct slice key)
 {
-    const struct slice stripped = read_zone_strip(key);
-    if (stripped.len < key.len) {
+    const struct slice stripped = read_zone_strip(r->loop, key);
+    if (r->loop->opts.tunnels) {
+        tunnel_origin_restore(r, key);
+    } else if (stripped.len < key.len) {
         memcpy(&r->zone.id, key.p + stripped.len + 1, sizeof r->zone.id);
         r->zone.known = true;
     }
@@ -58,12 +71,12 @@ struct slice read_zone_restore(struct request *r, struct slice key)
 
 struct slice read_zone_cache_key(const struct request *r, struct slice key)
 {
-    return r->zone.used ? key : read_zone_strip(key);
+    return r->zone.used ? key : read_zone_strip(r->loop, key);
 }
 
-struct answer *read_zone_find_cached(struct cache *cache, struct slice key)
+struct answer *read_zone_find_cached(struct api_loop *a, struct slice key)
 {
-    const struct slice stripped = read_zone_strip(key);
-    struct answer *answer = cache_find(cache, stripped);
-    return answer == NULL && stripped.len < key.len ? cache_find(cache, key) : answer;
+    const struct slice stripped = read_zone_strip(a, key);
+    struct answer *answer = cache_find(a->cache, stripped);
+    return answer == NULL && stripped.len < key.len ? cache_find(a->cache, key) : answer;
 }

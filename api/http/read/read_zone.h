@@ -3,7 +3,8 @@
  * A request's target does not show a zone that comes from zone_subnets. The key of such a read
  * therefore ends in a zone suffix, and blocking queries are shared only within a zone. A response
  * that did not use api_caller_zone() is cached without the suffix, so all zones share it and
- * read_cached() finds it from the target alone. Without zone_subnets, no key has a suffix. */
+ * read_cached() finds it from the target alone. Without zone_subnets, no key has a suffix.
+ * Forwarded requests have the suffix of api/http/tunnel_origin.h instead. */
 #ifndef API_HTTP_READ_READ_ZONE_H_
 #define API_HTTP_READ_READ_ZONE_H_
 
@@ -16,6 +17,6 @@ struct slice read_zone_restore(struct request *r, struct slice key);
 /* Returns the key under which the response that was evaluated for @r is cached. */
 struct slice read_zone_cache_key(const struct request *r, struct slice key);
 /* Returns the cached response for all zones or for the zone of @key, borrowed, or NULL. */
-struct answer *read_zone_find_cached(struct cache *cache, struct slice key);
+struct answer *read_zone_find_cached(struct api_loop *a, struct slice key);
 
 #endif

@@ -1,0 +1,225 @@
+/* The steps are: the token, then the service, then the handler. A token is fetched before it is
+ * known to exist. If it is still unknown afterwards, authorize_request() passes the read barrier,
+ * which delivers a token that another server has just created. */
+#include "api/http/forward/client_route.h"
+
+#include <openssl/crypto.h>
+
+#include "api/http/authorize.h"
+#include "api/http/forward/forward.h"
+#include "api/http/read/read_client.h"
+#include "registry/cache/cache.h"
+#include "registry/client_agent.h"
+
+struct client_fetch {
+    struct reg_fetch_req fetch;
+    struct request *request;
+    void (*then)(struct request *r, int status);
+};
+
+/* The cache has no history, coordinates, peers or other datacenters. */
+static bool client_route_exceeds_cache(const struct api_req *r)
+{
+    const struct slice named = api_value(r, "datacenter");
+    const struct slice datacenter = named.len > 0 ? named : api_value(r, "dc");
+    /* The index of a query with ?node-meta depends on all nodes of the datacenter. */
+    return api_flag(r, "at") || api_flag(r, "node-meta") || api_value(r, "near").len > 0 ||
+           api_value(r, "peer").len > 0 ||
+           (datacenter.len > 0 && !slice_is(datacenter, r->server->datacenter));
+}
+
+/* The servers may have endpoints that this agent's version does not know. */
+static bool client_route_may_be_newer(const struct request *r)
+{
+    return slice_starts(r->pub.path, SLICE_LIT("/v1/")) &&
+           !slice_starts(r->pub.path, SLICE_LIT("/v1/agent/")) && r->pub.method != API_HEAD &&
+           !read_client_is_disconnected(r->loop);
+}
+
+bool client_route_needs_server(const struct request *r)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    if (endpoint == NULL) {
+        const char *ui = r->pub.server->ui_path;
+        return (ui != NULL && slice_starts(r->pub.path, slice_str(ui))) ||
+               client_route_may_be_newer(r);
+    }
+    if (r->pub.method == API_HEAD) {
+        return false; /* no endpoint allows it, and the agent says so itself */
+    }
+    return endpoint->on_client == ON_CLIENT_FORWARDED ||
+           (endpoint->on_client == ON_CLIENT_CACHED && client_route_exceeds_cache(&r->pub));
+}
+
+static bool client_route_is_lookup(const struct request *r)
+{
+    return r->pub.endpoint->on_client == ON_CLIENT_CACHED;
+}
+
+static void client_route_forward(struct request *r)
+{
+    (void)forward_start(r); /* it responds in either case */
+}
+
+/* ---- fetching ---- */
+
+static void on_client_fetched(struct reg_reply *reply)
+{
+    const struct client_fetch *fetch = container_of(reply, struct client_fetch, fetch.reply);
+    struct request *r = fetch->request;
+    r->pending = 0;
+    if (r->exchange == NULL) {
+        request_free(r);
+        return;
+    }
+    loop_sync(r->loop);
+    (void)loop_has_acls(r->loop); /* refreshes the ACL mode */
+    fetch->then(r, fetch->fetch.status);
+}
+
+/* Calls @then, now or later, with the result of the fetch. @name must live as long as @r. */
+static void client_route_fetch(struct request *r,
+                               enum reg_cache_kind kind,
+                               struct slice name,
+                               void (*then)(struct request *r, int status))
+{
+    struct reg_cache_port *cache = r->pub.server->client->cache;
+    if (read_client_is_disconnected(r->loop)) {
+        then(r, E_CONN);
+        return;
+    }
+    struct client_fetch *fetch = api_alloc(&r->pub, sizeof *fetch);
+    *fetch = (struct client_fetch){
+        .fetch = {.reply = {.to = r->loop->replies, .done = on_client_fetched},
+                  .kind = kind,
+                  .name = name},
+        .request = r,
+        .then = then};
+    list_init(&fetch->fetch.reply.link);
+    const int rc = cache->fetch(cache, &fetch->fetch);
+    if (rc == 0) {
+        r->pending = 1;
+    } else {
+        then(r, rc);
+    }
+}
+
+/* ---- the service ---- */
+
+static void client_route_on_service(struct request *r, int status)
+{
+    if (status != 0) {
+        client_route_forward(r);
+        return;
+    }
+    struct reg_cache_port *cache = r->pub.server->client->cache;
+    cache->used(cache, reg_watch_key(REG_W_SERVICE, r->pub.tail));
+    r->authorized(r);
+}
+
+/* Returns true if this agent's ACL settings would show records that the servers deny. Call it
+ * inside a read transaction. */
+static bool client_route_is_laxer_than_servers(const struct request *r)
+{
+    const struct acl_mode *mode = &r->loop->acl_mode;
+    struct acl_agreed servers;
+    acl_agreed(r->pub.reader, &servers);
+    return servers.on && (!mode->on || (mode->allow && servers.told && !servers.allow));
+}
+
+/* @may_fetch is false for a caller that may not read the service, and must not fill the cache. */
+static void client_route_find_service(struct request *r, bool may_fetch)
+{
+    reg_read_begin(r->pub.reader);
+    const bool lax = client_route_is_laxer_than_servers(r);
+    const bool cached = reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail);
+    reg_read_end(r->pub.reader);
+    if (lax || (!cached && !may_fetch)) {
+        client_route_forward(r);
+    } else if (cached) {
+        client_route_on_service(r, 0);
+    } else {
+        client_route_fetch(r, REG_CACHE_SERVICE, r->pub.tail, client_route_on_service);
+    }
+}
+
+/* ---- the token ---- */
+
+/* Returns the caller's identity, which must be unreferenced, or NULL if the token is unknown. */
+static struct acl_who *client_route_find_caller(struct request *r)
+{
+    struct acl_who *who;
+    return api_find_token(&r->pub, r->pub.token, &who) == 0 ? who : NULL;
+}
+
+static void client_route_continue(struct request *r, struct acl_who *who)
+{
+    const bool may_read = who != NULL && acl_may(who->acl, ACL_SERVICE, r->pub.tail, ACL_READ);
+    if (who != NULL) {
+        struct reg_cache_port *cache = r->pub.server->client->cache;
+        cache->used(cache, reg_watch_key(REG_W_ACL_TOKEN, slice_str(who->accessor)));
+    }
+    acl_who_unref(who);
+    if (client_route_is_lookup(r)) {
+        client_route_find_service(r, may_read);
+    } else {
+        r->authorized(r);
+    }
+}
+
+static void client_route_on_token(struct request *r, int status)
+{
+    if (status == 0) {
+        client_route_continue(r, client_route_find_caller(r));
+    } else if (client_route_is_lookup(r)) {
+        client_route_forward(r);
+    } else if (status == E_DENIED) {
+        r->authorized(r); /* rejects the unknown token */
+    } else if (status == E_FULL) {
+        request_busy(&r->pub);
+    } else {
+        api_reply_error(&r->pub, 500,
+                        "%s (this agent has not cached the token; use the agent recovery token)",
+                        read_client_explain(r));
+    }
+}
+
+static bool client_route_has_recovery_token(const struct request *r)
+{
+    char room[ACL_SECRET_MAX + 1];
+    const struct slice own = acl_own_get(r->pub.server->acl, ACL_OWN_RECOVERY, room);
+    const bool same = own.len > 0 && own.len == r->pub.token.len &&
+                      CRYPTO_memcmp(own.p, r->pub.token.p, own.len) == 0;
+    OPENSSL_cleanse(room, sizeof room);
+    return same;
+}
+
+static void client_route_find_token(struct request *r)
+{
+    if (r->pub.server->acl_down_deny && read_client_is_disconnected(r->loop) &&
+        !client_route_has_recovery_token(r)) {
+        api_reply_denied(&r->pub, read_client_explain_denial(r));
+        return;
+    }
+    struct acl_who *who = client_route_find_caller(r);
+    if (who != NULL) {
+        client_route_continue(r, who);
+    } else {
+        client_route_fetch(r, REG_CACHE_TOKEN, request_secret(r), client_route_on_token);
+    }
+}
+
+void client_route_prepare(struct request *r, void (*serve)(struct request *r))
+{
+    r->authorized = serve;
+    if (slice_is(api_header(&r->pub, "X-Require-Leader"), "true") &&
+        read_client_is_disconnected(r->loop)) {
+        api_reply_error(&r->pub, 503, "%s", read_client_explain(r));
+    } else if (r->loop->acl_mode.on && r->pub.endpoint->authorize != AUTHORIZE_OPEN) {
+        client_route_find_token(r);
+    } else if (client_route_is_lookup(r)) {
+        client_route_find_service(r, true);
+    } else {
+        serve(r);
+    }
+}

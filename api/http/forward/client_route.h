@@ -1,0 +1,16 @@
+/* Selects how a client agent serves a request: locally, from its cache, or through a server.
+ *
+ * Before a handler runs on the agent, the caller's token and the requested service are fetched into
+ * the cache. A lookup that the cache cannot serve is forwarded. */
+#ifndef API_HTTP_FORWARD_CLIENT_ROUTE_H_
+#define API_HTTP_FORWARD_CLIENT_ROUTE_H_
+
+#include "api/http/request.h"
+
+/* Returns true if only a server can serve @r, whatever the cache contains. */
+bool client_route_needs_server(const struct request *r);
+/* Calls @serve, now or later, when the agent can serve @r itself. Otherwise forwards or rejects
+ * @r. */
+void client_route_prepare(struct request *r, void (*serve)(struct request *r));
+
+#endif

@@ -1,0 +1,504 @@
+/* The life of a forwarded request:
+ *
+ *     QUEUED ── a tunnel ──► SENT ── a long or endless response ──► STREAMING
+ *        ▲                    │
+ *        └── a read whose ────┘
+ *            tunnel failed
+ *
+ * A short response is collected and then sent like a local one. The state lives in the request's
+ * arena, and any call that responds to the caller may free it, so such calls come last. */
+#include "api/http/forward/forward.h"
+
+#include <stdlib.h>
+
+#include "api/http/audit/audit.h"
+#include "api/http/conn/exchange.h"
+#include "api/http/forward/forward_request.h"
+#include "api/http/forward/forward_response.h"
+#include "api/http/forward/tunnel_pool.h"
+#include "api/http/read/read_client.h"
+#include "registry/client_agent.h"
+
+enum {
+    FORWARD_BUFFER_SIZE = 64 * 1024, /* a longer response is streamed */
+    FORWARD_ATTEMPTS_MAX = 4,        /* in a row that each failed within FORWARD_ATTEMPT_MS */
+    FORWARD_ATTEMPT_MS = 1000,
+    FORWARD_STOP_MS = 2000
+};
+
+enum forward_state { FORWARD_QUEUED, FORWARD_SENT, FORWARD_STREAMING };
+
+struct forwarder {
+    struct api_loop *loop;
+    struct tunnel_pool pool;
+    struct list forwards;
+    unsigned n_blocking;
+    struct reg_reply notice; /* of a change of the connection */
+    uint64_t lost_ms;        /* since when there has been no control connection */
+    uint64_t stopped_ms;
+};
+
+struct forward {
+    struct list link;
+    struct forwarder *forwarder;
+    struct request *request;
+    enum forward_state state;
+    struct tunnel_waiter waiter;
+    struct tunnel *tunnel; /* NULL while it is queued, and after the response is complete */
+    struct forward_response response;
+    uint64_t started_ms;
+    uint64_t sent_ms;
+    uint64_t progress_ms; /* when it was queued, or bytes last moved */
+    unsigned quick_failures;
+    bool blocking;
+    bool chunked; /* the request's body */
+};
+
+static uint64_t forward_now_ms(const struct forward *f)
+{
+    return uv_now(f->forwarder->loop->uv);
+}
+
+static uint64_t forward_hold_ms(const struct forward *f)
+{
+    return reg_hold_limit_ms(f->request->pub.server->hold_ms);
+}
+
+static bool forward_is_read(const struct forward *f)
+{
+    return (f->request->pub.method & (API_GET | API_HEAD)) != 0;
+}
+
+static void forward_release_tunnel(struct forward *f, bool reusable)
+{
+    struct tunnel *tunnel = f->tunnel;
+    if (tunnel != NULL) {
+        f->tunnel = NULL;
+        tunnel_pool_release(&f->forwarder->pool, tunnel, reusable);
+    }
+}
+
+static void on_forward_request_freed(void *arg)
+{
+    struct forward *f = arg;
+    list_remove(&f->link);
+    f->forwarder->n_blocking -= f->blocking ? 1 : 0;
+    tunnel_pool_cancel(&f->forwarder->pool, &f->waiter);
+    forward_release_tunnel(f, false);
+    forward_response_fini(&f->response);
+}
+
+/* ---- failures ---- */
+
+static void forward_reject(struct request *r, int status, const char *text)
+{
+    struct answer *answer = r->pub.endpoint == NULL ? answer_plain(status, text)
+                                                    : request_answer_failure(r, status, text);
+    if (status == 429) {
+        buf_add_str(&answer->head, "Retry-After: 1\r\n");
+    }
+    request_finish(r, answer, false);
+}
+
+static void forward_fail(struct forward *f, const char *text)
+{
+    if (f->state == FORWARD_STREAMING) {
+        exchange_abort(f->request->exchange);
+    } else {
+        forward_reject(f->request, 500, text);
+    }
+}
+
+static void forward_fail_queued(struct forward *f)
+{
+    const struct tunnel_pool *pool = &f->forwarder->pool;
+    if (pool->generation == 0) {
+        forward_fail(f, read_client_explain(f->request));
+        return;
+    }
+    struct buf *text = api_buf(&f->request->pub);
+    buf_printf(text, "No connection to a server became available, so the request failed: %s",
+               pool->failure.text[0] != '\0' ? pool->failure.text : "the server is busy");
+    buf_add_char(text, '\0');
+    forward_fail(f, buf_ok(text) ? text->p : NULL);
+}
+
+/* A write waits for the hold timeout. A read waits only for a failover, so that it fails at once
+ * during an outage, as in Consul. */
+static bool forward_has_waited_enough(const struct forward *f)
+{
+    const struct forwarder *forwarder = f->forwarder;
+    const bool outage = forward_is_read(f) && forwarder->pool.generation == 0;
+    const uint64_t since_ms =
+        outage && forwarder->lost_ms < f->progress_ms ? forwarder->lost_ms : f->progress_ms;
+    return forward_now_ms(f) - since_ms >= forward_hold_ms(f);
+}
+
+static void forward_enqueue(struct forward *f)
+{
+    f->state = FORWARD_QUEUED;
+    f->progress_ms = forward_now_ms(f);
+    tunnel_pool_acquire(&f->forwarder->pool, &f->waiter);
+}
+
+static void on_forward_tunnel_failed(void *owner)
+{
+    struct forward *f = owner;
+    const bool quick = forward_now_ms(f) - f->sent_ms < FORWARD_ATTEMPT_MS;
+    f->quick_failures = quick ? f->quick_failures + 1 : 0;
+    forward_release_tunnel(f, false);
+    if (!forward_is_read(f)) {
+        forward_fail(f,
+                     "The connection to the server was lost after the request was sent. The write "
+                     "may have been applied");
+    } else if (f->state == FORWARD_STREAMING || f->quick_failures >= FORWARD_ATTEMPTS_MAX ||
+               f->forwarder->loop->stopping) {
+        forward_fail(f, "The connection to the server was lost; repeat the request");
+    } else {
+        forward_response_fini(&f->response);
+        forward_response_init(&f->response);
+        forward_enqueue(f);
+    }
+}
+
+/* ---- the response ---- */
+
+static struct answer *forward_answer_new(const struct forward *f)
+{
+    struct answer *answer = must(answer_new());
+    answer->status = f->response.status;
+    answer->routed = f->response.routed;
+    answer->gzip_tried = true; /* the server has compressed the body if the caller accepts that */
+    answer_status_line(&answer->head, 1, answer->status);
+    buf_add_slice(&answer->head, buf_slice(&f->response.headers));
+    return answer;
+}
+
+static void forward_respond(struct forward *f)
+{
+    struct answer *answer = forward_answer_new(f);
+    answer->body = f->response.body;
+    f->response.body = (struct buf)BUF_INIT;
+    request_finish(f->request, answer, false);
+}
+
+/* Passes the collected bytes on, and reads from the server only while the caller keeps up. */
+static void forward_pump_response(struct api_req *pub)
+{
+    struct request *r = request_of(pub);
+    struct forward *f = r->forward;
+    struct exchange *x = r->exchange;
+    f->progress_ms = forward_now_ms(f);
+    if (f->response.body.len > 0 && exchange_stream_ready(x)) {
+        r->in_call = true; /* keeps @r if the caller has disconnected */
+        exchange_stream_send(x, buf_slice(&f->response.body));
+        r->in_call = false;
+        buf_reset(&f->response.body);
+    }
+    if (r->exchange == NULL) {
+        request_free(r);
+    } else if (!f->response.complete) {
+        tunnel_pause(f->tunnel, !exchange_stream_ready(x));
+    } else if (exchange_stream_ready(x)) {
+        r->exchange = NULL;
+        exchange_stream_end(x);
+        request_free(r);
+    }
+}
+
+static void forward_begin_stream(struct forward *f)
+{
+    struct request *r = f->request;
+    struct answer *answer = forward_answer_new(f);
+    exchange_add_policy(r->loop, &answer->head, answer);
+    audit_request(r->pub.server->audit, &r->pub, answer->status, SLICE_LIT(""));
+    if (f->blocking) {
+        exchange_set_waiting(r->exchange, false);
+    }
+    f->state = FORWARD_STREAMING;
+    r->answered = true;
+    r->stream_sent = forward_pump_response;
+    r->in_call = true; /* keeps @r if the caller has disconnected */
+    exchange_stream(r->exchange, buf_slice(&answer->head), f->response.keep_alive);
+    r->in_call = false;
+    answer_unref(answer);
+    if (r->exchange == NULL) {
+        request_free(r);
+    } else {
+        forward_pump_response(&r->pub);
+    }
+}
+
+/* A server sends an endless response with "Connection: close". */
+static bool forward_should_stream(const struct forward *f)
+{
+    const struct forward_response *response = &f->response;
+    return response->has_head && !f->request->spooling && f->request->pub.method != API_HEAD &&
+           (response->body.len >= FORWARD_BUFFER_SIZE || !response->keep_alive);
+}
+
+static void on_forward_tunnel_data(void *owner, struct slice bytes)
+{
+    struct forward *f = owner;
+    f->progress_ms = forward_now_ms(f);
+    if (forward_response_feed(&f->response, bytes) != 0) {
+        forward_fail(f, "The server sent a malformed response");
+        return;
+    }
+    if (f->response.complete) {
+        forward_release_tunnel(
+            f, f->response.keep_alive && !f->request->spooling && tunnel_is_drained(f->tunnel));
+    }
+    if (f->state == FORWARD_STREAMING) {
+        forward_pump_response(&f->request->pub);
+    } else if (f->response.complete) {
+        forward_respond(f);
+    } else if (forward_should_stream(f)) {
+        forward_begin_stream(f);
+    }
+}
+
+/* ---- the request ---- */
+
+/* Sends @out and the available part of the body. A read keeps its body for another attempt. */
+static void forward_send(struct forward *f, struct buf *out)
+{
+    struct request *r = f->request;
+    forward_request_body(buf_slice(&r->body), f->chunked, !r->spooling, out);
+    if (request_spools(r)) {
+        r->pub.body_len += r->body.len;
+        buf_reset(&r->body);
+    }
+    if (out->len > 0 || !buf_ok(out)) {
+        tunnel_write(f->tunnel, out);
+    }
+    buf_fini(out);
+}
+
+void forward_upload(struct request *r)
+{
+    struct forward *f = r->forward;
+    if (f->tunnel != NULL) {
+        struct buf out = BUF_INIT;
+        f->progress_ms = forward_now_ms(f);
+        forward_send(f, &out);
+    }
+    exchange_pause_body(r->exchange,
+                        r->spooling && (f->tunnel == NULL || !tunnel_is_drained(f->tunnel)));
+}
+
+static void on_forward_tunnel_drained(void *owner)
+{
+    struct forward *f = owner;
+    f->progress_ms = forward_now_ms(f);
+    exchange_pause_body(f->request->exchange, false);
+}
+
+/* Returns the wait time that a delayed or repeated blocking query has left, or 0 to keep the
+ * original one. Its caller has a timeout that is only a little longer. */
+static uint64_t forward_remaining_wait_ms(const struct forward *f)
+{
+    const struct request *r = f->request;
+    const uint64_t elapsed_ms = forward_now_ms(f) - f->started_ms;
+    if (r->read.index == 0 || elapsed_ms < FORWARD_ATTEMPT_MS) {
+        return 0;
+    }
+    const int64_t wait_ns = r->read.wait_ns > 0 ? r->read.wait_ns : r->pub.server->wait_default_ns;
+    const uint64_t wait_ms = (uint64_t)wait_ns / 1000000;
+    return wait_ms > elapsed_ms ? wait_ms - elapsed_ms : 1;
+}
+
+static void on_forward_tunnel_granted(struct tunnel_waiter *waiter, struct tunnel *tunnel)
+{
+    static const struct tunnel_events events = {.data = on_forward_tunnel_data,
+                                                .drained = on_forward_tunnel_drained,
+                                                .failed = on_forward_tunnel_failed};
+    struct forward *f = container_of(waiter, struct forward, waiter);
+    struct buf out = BUF_INIT;
+    f->state = FORWARD_SENT;
+    f->tunnel = tunnel;
+    f->sent_ms = f->progress_ms = forward_now_ms(f);
+    tunnel_own(tunnel, &events, f);
+    f->chunked = forward_request_head(f->request, forward_remaining_wait_ms(f), &out);
+    forward_send(f, &out);
+}
+
+/* Returns true if @r occupies its tunnel until something changes. Sets r->read. */
+static bool forward_is_blocking(struct request *r)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    if (r->pub.method != API_GET || endpoint == NULL) {
+        return false;
+    }
+    if (strcmp(endpoint->pattern, "/v1/x/feed") == 0) {
+        return true;
+    }
+    if (endpoint->find == NULL || read_options_parse(r, &r->read) != NULL) {
+        r->read.index = 0; /* the server reports invalid parameters */
+    }
+    return r->read.index > 0;
+}
+
+static bool forward_admit(struct request *r, bool blocking)
+{
+    const struct forwarder *forwarder = r->loop->forwarder;
+    if (r->loop->stopping) {
+        forward_reject(r, 500, "The agent is shutting down");
+    } else if (blocking && forwarder->n_blocking >= FORWARD_BLOCKING_MAX) {
+        forward_reject(r, 429,
+                       "This agent forwards too many blocking queries. Watch a prefix instead of "
+                       "single keys, or send the queries to a server");
+    } else if (forwarder->pool.n_waiters >= FORWARD_QUEUE_MAX) {
+        forward_reject(r, 429, "Too many requests wait for a server; try again later");
+    } else {
+        return true;
+    }
+    return false;
+}
+
+bool forward_start(struct request *r)
+{
+    struct forwarder *forwarder = r->loop->forwarder;
+    const bool blocking = forward_is_blocking(r);
+    if (!forward_admit(r, blocking)) {
+        return false;
+    }
+    struct forward *f = api_alloc(&r->pub, sizeof *f);
+    *f = (struct forward){.forwarder = forwarder,
+                          .request = r,
+                          .waiter.granted = on_forward_tunnel_granted,
+                          .blocking = blocking};
+    f->started_ms = f->progress_ms = forward_now_ms(f);
+    list_init(&f->waiter.link);
+    forward_response_init(&f->response);
+    list_push(&forwarder->forwards, &f->link);
+    forwarder->n_blocking += blocking ? 1 : 0;
+    r->forward = f;
+    api_at_end(&r->pub, on_forward_request_freed, f);
+    if (forward_has_waited_enough(f)) {
+        forward_fail_queued(f);
+        return false;
+    }
+    if (r->pub.endpoint != NULL) {
+        r->exchange->metric = measure_request(r->loop->measure, r->pub.endpoint, r->pub.method);
+    }
+    if (blocking) {
+        exchange_set_waiting(r->exchange, true);
+    }
+    forward_enqueue(f);
+    return true;
+}
+
+/* ---- all requests of a loop ---- */
+
+/* The server of an earlier control connection may be unreachable. A read moves to the current
+ * server. A write or a stream cannot move, and continues while it makes progress. */
+static bool forward_has_lost_server(const struct forward *f)
+{
+    if (f->tunnel == NULL || f->tunnel->generation == f->forwarder->pool.generation) {
+        return false;
+    }
+    if (f->state == FORWARD_STREAMING && !exchange_stream_ready(f->request->exchange)) {
+        return false; /* it waits for its caller */
+    }
+    const bool can_move =
+        f->state == FORWARD_SENT && forward_is_read(f) && !f->forwarder->loop->stopping;
+    return can_move || forward_now_ms(f) - f->progress_ms >= forward_hold_ms(f);
+}
+
+static void forward_check(struct forward *f)
+{
+    const struct forwarder *forwarder = f->forwarder;
+    if (forwarder->loop->stopping &&
+        (f->blocking || f->state == FORWARD_QUEUED ||
+         forward_now_ms(f) - forwarder->stopped_ms >= FORWARD_STOP_MS)) {
+        forward_fail(f, "The agent is shutting down");
+    } else if (f->state == FORWARD_QUEUED && forward_has_waited_enough(f)) {
+        forward_fail_queued(f);
+    } else if (forward_has_lost_server(f)) {
+        on_forward_tunnel_failed(f);
+    }
+}
+
+/* Failing one request may free or start others, so each is taken from a separate list. */
+static void forwarder_check_all(struct forwarder *forwarder)
+{
+    struct list unchecked;
+    struct list *link;
+    list_init(&unchecked);
+    list_splice(&unchecked, &forwarder->forwards);
+    while ((link = list_pop(&unchecked)) != NULL) {
+        list_push(&forwarder->forwards, link);
+        forward_check(container_of(link, struct forward, link));
+    }
+}
+
+/* Requests the next notice before it reads the status, so that no change is missed. */
+static void forwarder_follow(struct forwarder *forwarder)
+{
+    struct api_loop *a = forwarder->loop;
+    struct reg_client *client = a->server->client;
+    (void)client->notify(client, &forwarder->notice, true); /* only canceling has a result */
+    const struct reg_client_status status = client->status(client);
+    a->moment.at_ms = UINT64_MAX;
+    if (status.generation != forwarder->pool.generation) {
+        forwarder->lost_ms = uv_now(a->uv);
+        tunnel_pool_reset(&forwarder->pool, status.generation);
+        forwarder_check_all(forwarder);
+    }
+    if (!status.connected) {
+        read_client_wake_strict(a);
+    }
+}
+
+static void on_forwarder_notice(struct reg_reply *notice)
+{
+    struct forwarder *forwarder = container_of(notice, struct forwarder, notice);
+    if (forwarder->loop->stopping) {
+        loop_release(forwarder->loop);
+    } else {
+        forwarder_follow(forwarder);
+    }
+}
+
+struct forwarder *forwarder_new(struct api_loop *a)
+{
+    struct forwarder *forwarder = calloc(1, sizeof *forwarder);
+    if (forwarder == NULL) {
+        return NULL;
+    }
+    forwarder->loop = a;
+    forwarder->lost_ms = uv_now(a->uv);
+    forwarder->notice = (struct reg_reply){.to = a->replies, .done = on_forwarder_notice};
+    list_init(&forwarder->notice.link);
+    list_init(&forwarder->forwards);
+    tunnel_pool_init(&forwarder->pool, a);
+    return forwarder;
+}
+
+void forwarder_start(struct forwarder *forwarder)
+{
+    forwarder_follow(forwarder);
+}
+
+void forwarder_tick(struct forwarder *forwarder)
+{
+    forwarder_check_all(forwarder);
+    tunnel_pool_tick(&forwarder->pool);
+}
+
+void forwarder_stop(struct forwarder *forwarder)
+{
+    struct reg_client *client = forwarder->loop->server->client;
+    if (!client->notify(client, &forwarder->notice, false)) {
+        loop_retain(forwarder->loop); /* until the queued notice arrives */
+    }
+    forwarder->stopped_ms = uv_now(forwarder->loop->uv);
+    tunnel_pool_reset(&forwarder->pool, 0);
+    forwarder_check_all(forwarder);
+}
+
+void forwarder_free(struct forwarder *forwarder)
+{
+    free(forwarder);
+}

@@ -1,0 +1,147 @@
+/* The target and the end-to-end headers are copied unchanged. The agent frames the body itself, and
+ * adds the headers of api/http/tunnel_origin.h. */
+#include "api/http/forward/forward_request.h"
+
+#include <inttypes.h>
+
+#include <openssl/crypto.h>
+
+#include "api/http/forward/forward_response.h"
+#include "api/http/target.h"
+#include "api/http/tunnel_origin.h"
+#include "base/encoding.h"
+
+static void forward_request_add_line(const struct request *r, uint64_t wait_ms, struct buf *out)
+{
+    /* The agent needs the body for Content-Length, and omits it when it responds to HEAD. */
+    buf_add_slice(out, r->pub.method == API_HEAD ? SLICE_LIT("GET") : r->pub.method_text);
+    buf_add_char(out, ' ');
+    buf_add_slice(out, r->raw_path);
+    if (wait_ms > 0) {
+        const size_t path_end = out->len;
+        target_shared_query(r->raw_query, false, out);
+        buf_printf(out, "%cindex=%" PRIu64 "&wait=%" PRIu64 "ms", out->len > path_end ? '&' : '?',
+                   r->read.index, wait_ms);
+    } else if (r->raw_query.len > 0) {
+        buf_add_char(out, '?');
+        buf_add_slice(out, r->raw_query);
+    }
+    buf_add_str(out, " HTTP/1.1\r\nHost: localhost\r\n");
+}
+
+/* Returns true if the comma-separated @list contains @name. */
+static bool forward_request_lists(struct slice list, struct slice name)
+{
+    size_t start = 0;
+    for (size_t i = 0; list.len > 0 && i <= list.len; i++) {
+        if (i < list.len && list.p[i] != ',' && list.p[i] != ' ' && list.p[i] != '\t') {
+            continue;
+        }
+        if (slice_ieq(slice_of(list.p + start, i - start), name)) {
+            return true;
+        }
+        start = i + 1;
+    }
+    return false;
+}
+
+static void forward_request_copy_headers(const struct request *r, struct buf *out)
+{
+    const struct slice connection = api_header(&r->pub, "Connection");
+    for (unsigned i = 0; i < r->n_fields; i++) {
+        const struct http_field *field = &r->fields[i];
+        if (forward_is_hop_header(field->name) || forward_request_lists(connection, field->name) ||
+            slice_ieq(field->name, SLICE_LIT("Host")) ||
+            slice_ieq(field->name, SLICE_LIT("Expect")) ||
+            slice_istarts(field->name, SLICE_LIT(ORIGIN_HEADER_PREFIX)) || field->value.len == 0) {
+            continue;
+        }
+        buf_add_slice(out, field->name);
+        buf_add_str(out, ": ");
+        buf_add_slice(out, field->value);
+        buf_add_str(out, "\r\n");
+    }
+}
+
+static bool forward_request_is_header_value(struct slice value)
+{
+    for (size_t i = 0; i < value.len; i++) {
+        if ((unsigned char)value.p[i] < ' ' || value.p[i] == 0x7f) {
+            return false;
+        }
+    }
+    return value.len > 0;
+}
+
+static void forward_request_add_default_token(const struct request *r, struct buf *out)
+{
+    if (r->pub.token.len > 0 || r->pub.server->acl == NULL) {
+        return;
+    }
+    char room[ACL_SECRET_MAX + 1];
+    const struct slice token = acl_own_get(r->pub.server->acl, ACL_OWN_DEFAULT, room);
+    if (forward_request_is_header_value(token)) {
+        answer_header(out, "X-Consul-Token", token);
+        answer_header(out, ORIGIN_HEADER_DEFAULT_TOKEN, SLICE_LIT("true"));
+    }
+    OPENSSL_cleanse(room, sizeof room);
+}
+
+static void forward_request_add_zone(struct request *r, struct buf *out)
+{
+    const struct slice zone = api_caller_zone(&r->pub);
+    if (zone.len == 0 || api_flag(&r->pub, "zone")) {
+        return;
+    }
+    buf_add_str(out, ORIGIN_HEADER_ZONE ": ");
+    for (size_t i = 0; i < zone.len; i++) {
+        percent_add(out, zone.p[i]);
+    }
+    buf_add_str(out, "\r\n");
+}
+
+static void forward_request_add_origin(struct request *r, struct buf *out)
+{
+    if (r->has_client && !access_is_loopback(r->client)) {
+        char address[ACCESS_TEXT];
+        access_text(r->client, address);
+        answer_header(out, ORIGIN_HEADER_CALLER, slice_str(address));
+    }
+    if (r->pub.endpoint == NULL && r->pub.server->ui_path != NULL) {
+        answer_header(out, ORIGIN_HEADER_UI_PATH, slice_str(r->pub.server->ui_path));
+    }
+    forward_request_add_zone(r, out);
+    forward_request_add_default_token(r, out);
+}
+
+bool forward_request_head(struct request *r, uint64_t wait_ms, struct buf *out)
+{
+    /* A chunked body stays chunked, because some endpoints ignore a body without a length. */
+    const bool chunked = r->body_announced == 0 && (r->spooling || r->body.len > 0);
+    forward_request_add_line(r, wait_ms, out);
+    forward_request_copy_headers(r, out);
+    forward_request_add_origin(r, out);
+    if (chunked) {
+        buf_add_str(out, "Transfer-Encoding: chunked\r\n");
+    } else if (r->body_announced > 0) {
+        buf_printf(out, "Content-Length: %" PRIu64 "\r\n", r->body_announced);
+    }
+    buf_add_str(out, "\r\n");
+    return chunked;
+}
+
+void forward_request_body(struct slice part, bool chunked, bool last, struct buf *out)
+{
+    if (!chunked) {
+        buf_add_slice(out, part);
+        return;
+    }
+    if (part.len > 0) {
+        buf_printf(out, "%zx\r\n", part.len);
+        buf_add_slice(out, part);
+        buf_add_str(out, "\r\n");
+    }
+    if (last) {
+        buf_add_str(out, "0\r\n\r\n");
+    }
+}

@@ -1,0 +1,37 @@
+/* Parses the HTTP/1.1 response that a server sends on a tunnel. The functions are pure.
+ *
+ * The result keeps only the headers that an agent passes on to its caller. */
+#ifndef API_HTTP_FORWARD_FORWARD_RESPONSE_H_
+#define API_HTTP_FORWARD_FORWARD_RESPONSE_H_
+
+#include <http_parser.h>
+
+#include "base/buf.h"
+
+enum { FORWARD_BODY_MAX = 16 * 1024 * 1024 };
+
+struct forward_response {
+    bool has_head; /* the next four fields are set */
+    int status;
+    struct buf headers; /* complete lines */
+    bool routed;        /* an endpoint has responded, so the agent adds its default ACL policy */
+    bool keep_alive;
+    struct buf body; /* without chunk framing; the owner may empty it at any time */
+    bool complete;
+    /* Private. */
+    http_parser parser;
+    struct buf name;
+    struct buf value;
+    bool in_value;
+};
+
+void forward_response_init(struct forward_response *response);
+void forward_response_fini(struct forward_response *response);
+/* Parses the next @bytes. Returns 0, or E_PROTO if the response is malformed, is followed by more
+ * bytes, or exceeds FORWARD_BODY_MAX bytes in `body`. */
+int forward_response_feed(struct forward_response *response, struct slice bytes);
+
+/* Returns true for a header that applies to one connection or frames a body (RFC 9110, 7.6.1). */
+bool forward_is_hop_header(struct slice name);
+
+#endif

@@ -1,0 +1,51 @@
+/* The HTTP tunnels of one serving loop: it opens them on demand and reuses them.
+ *
+ * Waiters get tunnels in the order of their arrival. The pool has no deadlines: a waiter stays
+ * until it gets a tunnel or its owner removes it. */
+#ifndef API_HTTP_FORWARD_TUNNEL_POOL_H_
+#define API_HTTP_FORWARD_TUNNEL_POOL_H_
+
+#include "api/http/forward/tunnel_uv.h"
+
+enum {
+    TUNNEL_POOL_MAX = 320, /* tunnels that are idle, in use or being opened */
+    TUNNEL_POOL_OPENING_MAX = 8,
+    TUNNEL_POOL_IDLE_MAX = 4, /* further idle tunnels are closed after a second */
+    TUNNEL_POOL_IDLE_MS = 60 * 1000
+};
+
+struct tunnel_waiter {
+    struct list link; /* initialized by the owner */
+    /* Receives the tunnel, and must call tunnel_own(). It must not call the pool. */
+    void (*granted)(struct tunnel_waiter *waiter, struct tunnel *tunnel);
+};
+
+struct tunnel_pool {
+    uint64_t generation;   /* of the agent's control connection; 0: there is none */
+    struct errmsg failure; /* why the last attempt to open a tunnel failed; empty after a success */
+    unsigned n_waiters;
+    /* Private. */
+    struct api_loop *loop;
+    struct list waiters;
+    struct list idle; /* the most recently used tunnel is last */
+    unsigned n_idle;
+    unsigned n_tunnels; /* idle or in use */
+    unsigned n_opening;
+    bool backing_off; /* no tunnel is opened until the next tick or generation */
+};
+
+void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a);
+/* Closes the idle tunnels, because their server may be gone, and uses @generation from now on. With
+ * 0, no tunnel is opened or kept. */
+void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation);
+/* Closes surplus idle tunnels and retries failed attempts. Call it once a second. */
+void tunnel_pool_tick(struct tunnel_pool *pool);
+
+/* Queues @waiter. If a tunnel is idle, `granted` runs inside this call. */
+void tunnel_pool_acquire(struct tunnel_pool *pool, struct tunnel_waiter *waiter);
+/* Removes @waiter from the queue, if it is there. */
+void tunnel_pool_cancel(struct tunnel_pool *pool, struct tunnel_waiter *waiter);
+/* Takes a granted tunnel back. It is closed unless it is @reusable. */
+void tunnel_pool_release(struct tunnel_pool *pool, struct tunnel *tunnel, bool reusable);
+
+#endif

@@ -1,0 +1,116 @@
+/* On a client agent, loop_moment() reports a known leader exactly while the agent is connected. */
+#include "api/http/read/read_client.h"
+
+#include <stdio.h>
+
+#include "registry/cache/cache.h"
+#include "registry/client_agent.h"
+
+enum { READ_CLIENT_TEXT_SIZE = ERRMSG_SIZE + 128 };
+
+static bool read_client_uses_cache(const struct request *r)
+{
+    return r->pub.server->client != NULL && r->pub.endpoint->on_client == ON_CLIENT_CACHED;
+}
+
+bool read_client_is_disconnected(struct api_loop *a)
+{
+    return a->server->client != NULL && !loop_moment(a)->known_leader;
+}
+
+bool read_client_downgrade(const struct api_loop *a, struct read_options *o)
+{
+    const bool allowed = a->server->client != NULL && !a->server->never_stale && !o->consistent &&
+                         !o->leader && o->max_stale_ns == 0;
+    o->stale = o->stale || allowed;
+    return allowed;
+}
+
+static bool read_client_denies_when_down(const struct request *r)
+{
+    return r->pub.server->acl_down_deny && r->pub.acl != NULL;
+}
+
+bool read_client_needs_servers(const struct request *r)
+{
+    struct read_options options = r->read;
+    return read_client_uses_cache(r) &&
+           (read_client_denies_when_down(r) ||
+            (!options.stale && !read_client_downgrade(r->loop, &options)));
+}
+
+static bool read_client_keeps_waiting(void *arg, struct waiter *w)
+{
+    (void)arg;
+    return !w->needs_servers;
+}
+
+void read_client_wake_strict(struct api_loop *a)
+{
+    blocking_hurry(a->blocking, read_client_keeps_waiting, NULL);
+    loop_schedule(a);
+}
+
+static const char *read_client_describe(struct request *r, const char *summary)
+{
+    struct reg_client *client = r->pub.server->client;
+    struct errmsg why = {""};
+    char *text = api_alloc(&r->pub, READ_CLIENT_TEXT_SIZE);
+    client->explain(client, &why);
+    (void)snprintf(text, READ_CLIENT_TEXT_SIZE, "%s%s%s", summary, why.text[0] != '\0' ? ": " : "",
+                   why.text);
+    return text;
+}
+
+const char *read_client_explain(struct request *r)
+{
+    struct reg_client *client = r->pub.server->client;
+    /* Consul's clients look for these two texts. */
+    const bool has_server = client->status(client).generation != 0;
+    return read_client_describe(r, has_server ? "No cluster leader" : "No known Consul servers");
+}
+
+const char *read_client_explain_denial(struct request *r)
+{
+    return read_client_describe(
+        r, "Permission denied: acl.down_policy is \"deny\", and the servers are unavailable");
+}
+
+static bool read_client_refuse(struct api_resource *res, int status, const char *error)
+{
+    *res = (struct api_resource){.status = status, .error = error};
+    return false;
+}
+
+bool read_client_admits(struct request *r, struct api_resource *res)
+{
+    if (!read_client_uses_cache(r)) {
+        return true;
+    }
+    bool connected;
+    uint64_t age_ms;
+    api_contact(&r->pub, &connected, &age_ms);
+    if (!connected && read_client_denies_when_down(r)) {
+        return read_client_refuse(res, 403, read_client_explain_denial(r));
+    }
+    if (!connected && !r->read.stale) {
+        return read_client_refuse(res, 500, read_client_explain(r));
+    }
+    if (!reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail)) {
+        return read_client_refuse(
+            res, 500, "The service was removed from this agent's cache; repeat the request");
+    }
+    return true;
+}
+
+bool read_client_admits_cached(struct request *r)
+{
+    if (!read_client_uses_cache(r)) {
+        return true;
+    }
+    struct api_resource unused;
+    reg_read_begin(r->pub.reader);
+    const bool admits = read_client_admits(r, &unused);
+    reg_read_end(r->pub.reader);
+    return admits;
+}
