@@ -29,7 +29,8 @@ struct local_sync_options {
 int local_sync_new(struct local_sync **out,
                    const struct local_sync_options *options,
                    struct errmsg *e);
-/* Responds to all proposals, saves the local state, and closes the handles. */
+/* Responds to all proposals, saves the local state, and closes the handles. This finishes while
+ * the loop runs to its end. */
 void local_sync_stop(struct local_sync *sync);
 /* Frees @sync after the loop has ended. NULL is allowed. */
 void local_sync_free(struct local_sync *sync);
@@ -43,6 +44,8 @@ void local_sync_connect(struct local_sync *sync, const struct agent_welcome *wel
 void local_sync_on_update(struct local_sync *sync, const struct reg_update *update);
 /* Without a leader, proposals are answered without waiting for the servers. */
 void local_sync_set_leader(struct local_sync *sync, bool has_leader);
+/* Retries rejected commands at once. Call it after one of the agent's own tokens has changed. */
+void local_sync_tokens_changed(struct local_sync *sync);
 /* Returns true once the differences that were found on this connection have been sent and
  * answered. */
 bool local_sync_ready(const struct local_sync *sync);

@@ -1,0 +1,82 @@
+/* A difference is attributed to another writer only if no command of this agent can explain it. In
+ * every doubtful case the local record wins, so an instance is never lost. */
+#include "cluster/client/local_diff.h"
+
+/* The servers truncate an output to 64 KiB, at the start of a character. */
+enum { OUTPUT_TRUNCATED_FROM = 64 * 1024 - 4 };
+
+bool local_epoch_same(const struct local_epoch *a, const struct local_epoch *b)
+{
+    return memcmp(a->cluster, b->cluster, sizeof a->cluster) == 0 &&
+           a->node_index == b->node_index && a->restored_index == b->restored_index;
+}
+
+/* Returns true if a late command can change the definition of @entry. The deregistration of a
+ * service also removes its checks. */
+static bool diff_expects_late_definition(const struct local_entry *entry)
+{
+    return entry->late_definition || (entry->service != NULL && entry->service->late_definition);
+}
+
+static enum local_action diff_missing_entry(const struct local_entry *entry,
+                                            const struct local_view *view)
+{
+    const bool synced = entry->synced_index != 0 && !entry->pending;
+    /* After a crash the agent can reach a server that has not applied the registration yet. */
+    const bool node_lost =
+        !local_epoch_same(&entry->synced_epoch, &view->epoch) || view->index < entry->synced_index;
+    return synced && !node_lost && !diff_expects_late_definition(entry) ? LOCAL_FORGET
+                                                                        : LOCAL_REGISTER;
+}
+
+static enum local_action diff_service(const struct local_entry *entry)
+{
+    struct reg_service local = local_service_of(entry->record);
+    const struct reg_service remote = local_service_of(entry->remote);
+    const bool same_tags = slice_eq(local.tags.raw, remote.tags.raw);
+    local.token = remote.token;
+    local.tags = remote.tags;
+    if (entry->pending || !reg_service_same(&local, &remote)) {
+        return LOCAL_REGISTER;
+    }
+    if (same_tags) {
+        return LOCAL_NONE;
+    }
+    return local.enable_tag_override && !entry->late_definition ? LOCAL_ADOPT_TAGS : LOCAL_REGISTER;
+}
+
+static enum local_action diff_check(const struct local_entry *entry)
+{
+    struct reg_check local = local_check_of(entry->record);
+    const struct reg_check remote = local_check_of(entry->remote);
+    const bool same_output = remote.output.len >= OUTPUT_TRUNCATED_FROM
+                                 ? slice_starts(local.output, remote.output)
+                                 : slice_eq(local.output, remote.output);
+    const bool same_status = same_output && slice_eq(local.status, remote.status);
+    const bool status_is_ours =
+        entry->status_pending || entry->late_status || entry->late_definition;
+    /* The status comes first, because the servers may keep rejecting a new definition. */
+    if (!same_status && status_is_ours && local_origin_is_ours(remote.origin)) {
+        return LOCAL_SEND_STATUS;
+    }
+    local.status = remote.status;
+    local.output = remote.output;
+    local.probe = remote.probe;
+    if (entry->pending || !reg_check_same(&local, &remote)) {
+        return LOCAL_REGISTER;
+    }
+    return same_status ? LOCAL_NONE : LOCAL_ADOPT_STATUS;
+}
+
+enum local_action local_diff_entry(const struct local_entry *entry, const struct local_view *view)
+{
+    if (entry->record.len == 0) {
+        const bool ours =
+            entry->remote.len > 0 && local_origin_is_ours(local_entry_origin(entry, entry->remote));
+        return ours ? LOCAL_DEREGISTER : LOCAL_NONE;
+    }
+    if (entry->remote.len == 0) {
+        return diff_missing_entry(entry, view);
+    }
+    return entry->key.kind == LOCAL_SERVICE ? diff_service(entry) : diff_check(entry);
+}

@@ -1,0 +1,33 @@
+/* Reads and writes local-state.bin. The functions block, and one thread at a time may use a file. */
+#ifndef CLUSTER_CLIENT_LOCAL_FILE_H_
+#define CLUSTER_CLIENT_LOCAL_FILE_H_
+
+#include <limits.h>
+
+#include "base/buf.h"
+#include "base/err.h"
+
+enum { LOCAL_BOOT_ID_MAX = 64 };
+
+struct local_file {
+    char path[PATH_MAX];
+    int fd; /* open for appending, or -1 */
+};
+
+/* Returns 0, or E_TOOBIG if the path is too long. */
+int local_file_init(struct local_file *file, const char *data_dir, struct errmsg *e);
+void local_file_close(struct local_file *file);
+
+/* Appends the content to @out. Returns 0, E_NOTFOUND if there is no file, or another error. */
+int local_file_read(const struct local_file *file, struct buf *out, struct errmsg *e);
+/* Creates or replaces the file durably, with mode 0600. */
+int local_file_replace(struct local_file *file, struct slice content, struct errmsg *e);
+/* Appends to the file that local_file_replace() has written. After an error, replace it again. */
+int local_file_append(struct local_file *file, struct slice bytes, struct errmsg *e);
+/* Makes the appended bytes durable. */
+int local_file_sync(struct local_file *file, struct errmsg *e);
+
+/* Returns the kernel's boot ID in @room, or an empty slice if it cannot be read. */
+struct slice local_file_boot_id(char room[LOCAL_BOOT_ID_MAX]);
+
+#endif

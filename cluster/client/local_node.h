@@ -1,0 +1,86 @@
+/* The synchronization core of the local node. It has no event loop, file or clock: the caller
+ * supplies the time and performs the writes. All functions run on one thread.
+ *
+ *     proposal ─► cache ─► write() ─┬─► fdatasync() ────────┬─► response
+ *                                   └─► call to the server ─┘
+ *
+ * A change is written before it is sent, so after a crash the agent knows every command that may
+ * still be committed. The core never retransmits a command. It compares the entries that changed on
+ * either side (local_diff.h), and sends the differences in one call at a time. */
+#ifndef CLUSTER_CLIENT_LOCAL_NODE_H_
+#define CLUSTER_CLIENT_LOCAL_NODE_H_
+
+#include "cluster/client/server_link.h"
+#include "registry/acl/acl_config.h"
+#include "registry/cache/update.h"
+#include "registry/port.h"
+#include "registry/store.h"
+
+enum {
+    LOCAL_RESPONSE_MS = 1000, /* how long a response waits for the servers */
+    LOCAL_REQUESTS_MAX = 8192,
+    /* For how long the agent must be connected to a cluster with a leader until a command with an
+     * unknown outcome can no longer be committed. It must exceed the servers' rpc_hold_timeout. */
+    LOCAL_LATE_MS = 60000
+};
+
+struct local_node;
+
+/* All pointers are borrowed until local_node_free(). */
+struct local_node_options {
+    struct reg *store; /* a cache */
+    struct server_link *link;
+    struct acl_config *acl; /* may be NULL */
+    struct slice node;
+    struct slice node_id;
+    struct slice boot_id;
+    /* Asks for local_node_step() after the response to a call. */
+    void (*wake)(void *arg);
+    void *arg;
+};
+
+/* Loads @file, which is NULL if there is none, and rebuilds the local records of the cache. Returns
+ * 0, E_CORRUPT or E_UNSUPPORTED for the file, or an error of the store that @e describes. */
+int local_node_new(struct local_node **out,
+                   const struct local_node_options *options,
+                   const struct slice *file,
+                   struct errmsg *e);
+/* Fails the remaining proposals with E_CANCELED. No call may be in flight. NULL is allowed. */
+void local_node_free(struct local_node *node);
+
+/* Does the work that the other functions have queued. Call it after each of them, and at the time
+ * that it returns, which is UINT64_MAX if there is none. */
+uint64_t local_node_step(struct local_node *node, uint64_t now_ms);
+
+/* Applies @proposal. A later step sends the reply. */
+void local_node_propose(struct local_node *node, struct reg_proposal *proposal, uint64_t now_ms);
+
+/* These are the functions of the same names in local_sync.h. */
+void local_node_connect(struct local_node *node, const uint8_t cluster[AGENT_CLUSTER_ID]);
+void local_node_on_update(struct local_node *node, const struct reg_update *update);
+void local_node_set_leader(struct local_node *node, bool has_leader);
+void local_node_tokens_changed(struct local_node *node);
+bool local_node_ready(const struct local_node *node);
+void local_node_disconnect(struct local_node *node);
+
+/* Returns the number of entries that are known to differ from the catalog. */
+size_t local_node_unsynced(const struct local_node *node);
+
+/* Disconnects for good, and makes the next write the last one. */
+void local_node_stop(struct local_node *node);
+
+struct local_write {
+    struct buf bytes; /* the caller frees it */
+    bool replace;     /* replace the file durably; otherwise append to it */
+    bool sync;        /* sync the appended bytes */
+};
+
+/* Returns true if a write is due, and describes it in @out. The caller reports its end with
+ * local_node_saved(). Until then no other write is due. */
+bool local_node_next_write(struct local_node *node, uint64_t now_ms, struct local_write *out);
+/* Reports that the bytes would survive a crash of the process. This call is optional. */
+void local_node_written(struct local_node *node);
+/* Reports the end of the write. After an error, which @e describes, its changes are reverted. */
+void local_node_saved(struct local_node *node, int status, const struct errmsg *e);
+
+#endif

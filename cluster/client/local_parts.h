@@ -1,0 +1,139 @@
+/* The state of local_node.h. Only the files that implement it include this header.
+ *
+ *     local_node.c      start, stop and the writes of the local state
+ *     local_records.c   copies records between the entries and the cache
+ *     local_requests.c  proposals: applies, reverts and answers them
+ *     local_catalog.c   the connection and the catalog's records
+ *     local_exchange.c  compares entries and sends commands
+ *
+ * Each local change gets the next *sequence number*. A write or a call covers all changes up to the
+ * sequence number at its start. */
+#ifndef CLUSTER_CLIENT_LOCAL_PARTS_H_
+#define CLUSTER_CLIENT_LOCAL_PARTS_H_
+
+#include "base/vector.h"
+#include "cluster/client/local_diff.h"
+#include "cluster/client/local_node.h"
+
+#define LOCAL_LOG "agent.local"
+
+/* The progress of the writes. */
+struct local_journal {
+    struct list unsaved; /* entries, by `unsaved` */
+    uint64_t started;    /* the sequence number that the last write covers */
+    uint64_t written;    /* ... that has been written, or has failed */
+    uint64_t finished;   /* ... that has also been synced, or has failed */
+    bool busy;           /* a write is in progress */
+    uint64_t started_ms;
+    bool needs_sync;     /* a proposal waits for the next write */
+    bool needs_snapshot; /* the next write must replace the file */
+    bool failing;        /* the last write has failed */
+    size_t snapshot_size;
+    size_t appended_size;
+};
+
+/* An entry in the call that is in flight. */
+struct local_sent {
+    struct local_entry *entry;
+    enum local_action action;
+    uint64_t sequence; /* of the entry's definition or status that was sent */
+    bool follows;      /* it is a check in the command of the preceding service */
+};
+
+struct local_call {
+    bool active;
+    unsigned commands;
+    struct buf body;
+    VECTOR(struct local_sent) sent;
+};
+
+struct local_node {
+    struct local_node_options options;
+    struct reg_reader *reader;
+    struct reg_decoded *decoded; /* for reg_command_vet() */
+    struct local_table table;
+    uint64_t sequence;
+    uint64_t now_ms; /* of the last step */
+    size_t unsynced;
+    bool stopping;
+
+    struct local_journal journal;
+    struct list requests; /* oldest first */
+    size_t n_requests;
+
+    bool connected;
+    bool has_leader;
+    bool has_view; /* the remote records come from this connection */
+    bool has_node; /* the catalog has the node with our ID */
+    struct local_view view;
+    bool ready;
+    size_t calls_until_ready; /* ends the wait for `ready` if new changes keep arriving */
+    bool has_late;            /* an entry may have a late command */
+    uint64_t late_until_ms;   /* 0: the period has not started */
+
+    /* Entries that wait for a comparison, by `queued`. */
+    struct list queue;
+    struct list unwritten; /* they also wait for a write */
+    struct list delayed;   /* they also wait for their backoff */
+    uint64_t delayed_until_ms;
+    struct local_call call;
+};
+
+/* ---- local_node.c ---- */
+
+/* Adds @entry to the next write. */
+void local_mark_unsaved(struct local_node *node, struct local_entry *entry);
+void local_mark_unsynced(struct local_node *node, struct local_entry *entry, bool unsynced);
+/* Queues @entry for a comparison. */
+void local_mark_queued(struct local_node *node, struct local_entry *entry);
+/* Calls the three functions above for a local change. */
+void local_mark_changed(struct local_node *node, struct local_entry *entry);
+/* Returns true if the change @sequence must not be sent yet. A status does not wait for a disk that
+ * is failing or slow. */
+bool local_awaits_write(const struct local_node *node, uint64_t sequence, bool is_status);
+
+/* ---- local_records.c ---- */
+
+/* Appends the cache's local record of @entry to @out, or nothing if there is none. */
+void local_records_read(struct local_node *node, const struct local_entry *entry, struct buf *out);
+/* Makes @record the local record of @entry and writes it to the cache, without a commit. An empty
+ * @record removes the entry, and the checks of a service. */
+void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record);
+/* Makes the cache's local records equal to the entries, and commits. */
+int local_records_rebuild(struct local_node *node, struct errmsg *e);
+
+/* ---- local_requests.c ---- */
+
+/* Ends the wait for the servers of all changes of @entry up to @sequence, which are either changes
+ * of its status or of its definition. */
+void local_requests_release(struct local_entry *entry, uint64_t sequence, bool of_status);
+/* Fails and reverts the proposal that made the change @sequence of @entry. Returns false if that
+ * proposal has been answered. */
+bool local_requests_reject(struct local_node *node,
+                           struct local_entry *entry,
+                           uint64_t sequence,
+                           const struct agent_result *result);
+/* Fails and reverts the proposals that waited for the write that is in progress. */
+void local_requests_fail_write(struct local_node *node, const char *reason);
+/* Sends the replies that are due. Returns the time of the next one, or UINT64_MAX. */
+uint64_t local_requests_step(struct local_node *node);
+void local_requests_cancel(struct local_node *node);
+
+/* ---- local_catalog.c ---- */
+
+/* Returns true if entries can be compared and commands can be sent. */
+bool local_catalog_is_usable(const struct local_node *node);
+/* Records that a command for @entry has an unknown outcome. */
+void local_catalog_expect_late(struct local_node *node, struct local_entry *entry, bool is_status);
+/* Ends the period for late commands when it is over. Returns that time, or UINT64_MAX. */
+uint64_t local_catalog_step(struct local_node *node);
+
+/* ---- local_exchange.c ---- */
+
+/* Compares the queued entries and starts a call. Returns the time of the next retry, or
+ * UINT64_MAX. */
+uint64_t local_exchange_step(struct local_node *node);
+/* Treats the call in flight as one with an unknown outcome, and ignores its response. */
+void local_exchange_abandon(struct local_node *node);
+
+#endif

@@ -1,0 +1,178 @@
+/* A proposal is applied by the cache, which has the servers' rules, and its records are then read
+ * back. All other changes start at an entry, whose record is written to the cache as it is. */
+#include "cluster/client/local_parts.h"
+
+#include "base/log/log.h"
+#include "registry/cache/cache.h"
+#include "registry/query.h"
+
+void local_records_read(struct local_node *node, const struct local_entry *entry, struct buf *out)
+{
+    struct reg_service service;
+    struct reg_check check;
+    reg_read_begin(node->reader);
+    if (entry->key.kind == LOCAL_SERVICE) {
+        if (reg_service_find(node->reader, node->options.node, entry->key.id, &service) &&
+            local_origin_is_ours(service.origin)) {
+            local_service_encode(out, &service);
+        }
+    } else if (reg_check_find(node->reader, node->options.node, entry->key.id, &check) &&
+               local_origin_is_ours(check.origin)) {
+        local_check_encode(out, &check);
+    }
+    reg_read_end(node->reader);
+}
+
+/* Applies @command to the cache, and frees it. */
+static int records_apply(struct local_node *node, struct buf *command, struct errmsg *e)
+{
+    struct reg_result result;
+    int rc = reg_command_vet(node->decoded, local_buf_content(command), e);
+    if (rc == 0) {
+        reg_cache_apply_local(node->options.store, buf_slice(command), &result);
+        rc = result.status != 0 ? err_set(e, result.status, "%s", result.text) : 0;
+    }
+    buf_fini(command);
+    return rc;
+}
+
+static int records_remove(struct local_node *node, struct local_key key, struct errmsg *e)
+{
+    struct buf command = BUF_INIT;
+    struct reg_deregister removal = {.node = node->options.node};
+    if (key.kind == LOCAL_SERVICE) {
+        removal.service_id = key.id;
+    } else {
+        removal.check_id = key.id;
+    }
+    reg_command_deregister(&command, &removal);
+    return records_apply(node, &command, e);
+}
+
+static int records_write(struct local_node *node, const struct local_entry *entry, struct errmsg *e)
+{
+    struct buf command = BUF_INIT;
+    struct reg_check check;
+    struct reg_register registration = {.node.name = node->options.node};
+    if (entry->key.kind == LOCAL_SERVICE) {
+        registration.flags = REG_REG_SERVICE;
+        registration.service = local_service_of(entry->record);
+    } else {
+        check = local_check_of(entry->record);
+        registration.checks = &check;
+        registration.n_checks = 1;
+    }
+    reg_command_register(&command, &registration);
+    return records_apply(node, &command, e);
+}
+
+/* Removes the entries of the checks of a service that has been removed. */
+static void records_drop_checks(struct local_node *node, struct local_entry *service)
+{
+    while (!list_empty(&service->checks)) {
+        struct local_entry *check = container_of(service->checks.next, struct local_entry, sibling);
+        (void)local_entry_set(&node->table, check, slice_of(NULL, 0), local_slice(check->token));
+        check->pending = false;
+        local_mark_changed(node, check);
+    }
+}
+
+void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)
+{
+    struct errmsg why;
+    if (!local_entry_set(&node->table, entry, record, local_slice(entry->token))) {
+        /* The service of this check has been removed in the meantime. */
+        (void)local_entry_set(&node->table, entry, slice_of(NULL, 0), local_slice(entry->token));
+    }
+    const bool present = entry->record.len > 0;
+    if (!present) {
+        records_drop_checks(node, entry);
+    }
+    local_mark_changed(node, entry);
+    if ((present ? records_write(node, entry, &why) : records_remove(node, entry->key, &why)) != 0) {
+        log_error(LOCAL_LOG,
+                  "Cannot update the cache; fix the cause and restart the agent: %s=%.*s "
+                  "error=\"%s\"",
+                  local_entry_noun(entry), SLICE_ARGS(entry->key.id), why.text);
+    }
+}
+
+/* ---- the start ---- */
+
+/* Appends the key of a cached record to @keys if it is ours and has no local entry. */
+static void records_note_obsolete(const struct local_node *node,
+                                  struct local_key key,
+                                  uint8_t origin,
+                                  struct buf *keys)
+{
+    const struct local_entry *entry = local_table_find(&node->table, key.kind, key.id);
+    if (local_origin_is_ours(origin) && (entry == NULL || entry->record.len == 0)) {
+        buf_put_u8(keys, (uint8_t)key.kind);
+        buf_put_bytes(keys, key.id);
+    }
+}
+
+static void records_list_obsolete(struct local_node *node, struct buf *keys)
+{
+    struct reg_iter it;
+    struct reg_service service;
+    struct reg_check check;
+    reg_read_begin(node->reader);
+    reg_node_services(node->reader, &it, node->options.node);
+    while (reg_node_services_next(&it, &service)) {
+        records_note_obsolete(node, (struct local_key){LOCAL_SERVICE, service.id}, service.origin,
+                              keys);
+    }
+    reg_iter_end(&it);
+    reg_node_checks(node->reader, &it, node->options.node);
+    while (reg_checks_next(&it, &check)) {
+        records_note_obsolete(node, (struct local_key){LOCAL_CHECK, check.check_id}, check.origin,
+                              keys);
+    }
+    reg_iter_end(&it);
+    reg_read_end(node->reader);
+}
+
+static int records_remove_obsolete(struct local_node *node, struct errmsg *e)
+{
+    struct buf keys = BUF_INIT;
+    int rc = 0;
+    records_list_obsolete(node, &keys);
+    for (struct rd in = rd_of(local_buf_content(&keys)); rc == 0 && rd_left(&in) > 0;) {
+        struct local_key key = {.kind = (enum local_kind)rd_u8(&in)};
+        key.id = rd_bytes(&in);
+        rc = records_remove(node, key, e);
+    }
+    buf_fini(&keys);
+    return rc;
+}
+
+static int records_write_all(struct local_node *node, enum local_kind kind, struct errmsg *e)
+{
+    for (struct list *at = node->table.entries.next; at != &node->table.entries; at = at->next) {
+        const struct local_entry *entry = container_of(at, struct local_entry, link);
+        if (entry->key.kind != kind || entry->record.len == 0) {
+            continue;
+        }
+        const int rc = records_write(node, entry, e);
+        if (rc != 0) {
+            err_prefix(e, "cannot restore the %s \"%.*s\"", local_entry_noun(entry),
+                       SLICE_ARGS(entry->key.id));
+            return rc;
+        }
+    }
+    return 0;
+}
+
+int local_records_rebuild(struct local_node *node, struct errmsg *e)
+{
+    int rc = records_remove_obsolete(node, e);
+    if (rc == 0) {
+        rc = records_write_all(node, LOCAL_SERVICE, e);
+    }
+    if (rc == 0) {
+        rc = records_write_all(node, LOCAL_CHECK, e);
+    }
+    reg_commit(node->options.store);
+    return rc;
+}

@@ -1,0 +1,306 @@
+/* Runs local_node.h on the connection thread's loop. Writes run on libuv's thread pool, so a slow
+ * disk delays neither heartbeats nor read barriers. */
+#include "cluster/client/local_sync.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/log/metrics.h"
+#include "cluster/client/local_file.h"
+#include "cluster/client/local_node.h"
+
+struct local_sync {
+    struct reg_proposer proposer;
+    struct local_node *node;
+    struct queue proposals;
+    uv_loop_t *loop;
+    uv_async_t wake;
+    uv_timer_t timer;
+    bool stopping;
+    bool closed; /* the handles */
+    unsigned unsynced_metric;
+    char boot_id[LOCAL_BOOT_ID_MAX];
+
+    /* While `writing` is true, the thread pool owns the fields after it. */
+    bool writing;
+    uv_work_t work;
+    struct local_file file;
+    struct local_write write;
+    int write_status;
+    struct errmsg write_error;
+};
+
+static void local_sync_step(struct local_sync *sync);
+
+/* ---- writes ---- */
+
+static void local_sync_write_work(uv_work_t *work)
+{
+    struct local_sync *sync = container_of(work, struct local_sync, work);
+    const struct slice bytes = buf_slice(&sync->write.bytes);
+    sync->write_status = sync->write.replace
+                             ? local_file_replace(&sync->file, bytes, &sync->write_error)
+                             : local_file_append(&sync->file, bytes, &sync->write_error);
+}
+
+static void local_sync_flush_work(uv_work_t *work)
+{
+    struct local_sync *sync = container_of(work, struct local_sync, work);
+    sync->write_status = local_file_sync(&sync->file, &sync->write_error);
+}
+
+static void local_sync_on_saved(uv_work_t *work, int status)
+{
+    struct local_sync *sync = container_of(work, struct local_sync, work);
+    (void)status; /* the work is never canceled */
+    sync->writing = false;
+    buf_fini(&sync->write.bytes);
+    local_node_saved(sync->node, sync->write_status, &sync->write_error);
+    local_sync_step(sync);
+}
+
+static void local_sync_on_written(uv_work_t *work, int status)
+{
+    struct local_sync *sync = container_of(work, struct local_sync, work);
+    if (sync->write_status != 0 || sync->write.replace || !sync->write.sync) {
+        local_sync_on_saved(work, status);
+        return;
+    }
+    /* It fails only without a work function. */
+    (void)uv_queue_work(sync->loop, work, local_sync_flush_work, local_sync_on_saved);
+    local_node_written(sync->node);
+    local_sync_step(sync);
+}
+
+static void local_sync_start_write(struct local_sync *sync, uint64_t now_ms)
+{
+    if (!sync->writing && local_node_next_write(sync->node, now_ms, &sync->write)) {
+        sync->writing = true;
+        /* It fails only without a work function. */
+        (void)uv_queue_work(sync->loop, &sync->work, local_sync_write_work, local_sync_on_written);
+    }
+}
+
+/* ---- the loop ---- */
+
+static void local_sync_on_timer(uv_timer_t *timer)
+{
+    local_sync_step(container_of(timer, struct local_sync, timer));
+}
+
+static void local_sync_step(struct local_sync *sync)
+{
+    if (sync->closed) {
+        return;
+    }
+    const uint64_t now_ms = clock_mono_ms();
+    const uint64_t due_ms = local_node_step(sync->node, now_ms);
+    local_sync_start_write(sync, now_ms);
+    metrics_gauge_set(sync->unsynced_metric, (double)local_node_unsynced(sync->node));
+    if (sync->stopping && !sync->writing) {
+        sync->closed = true;
+        uv_close((uv_handle_t *)&sync->wake, NULL);
+        uv_close((uv_handle_t *)&sync->timer, NULL);
+    } else if (due_ms == UINT64_MAX) {
+        (void)uv_timer_stop(&sync->timer); /* it cannot fail */
+    } else {
+        (void)uv_timer_start(&sync->timer, local_sync_on_timer,
+                             due_ms > now_ms ? due_ms - now_ms : 0, 0); /* the handle is open */
+    }
+}
+
+static void local_sync_take_proposals(struct local_sync *sync)
+{
+    struct list taken;
+    struct list *link;
+    list_init(&taken);
+    (void)queue_take(&sync->proposals, &taken); /* the list shows the number */
+    const uint64_t now_ms = clock_mono_ms();
+    while ((link = list_pop(&taken)) != NULL) {
+        local_node_propose(sync->node, container_of(link, struct reg_proposal, reply.link), now_ms);
+    }
+}
+
+static void local_sync_on_wake(uv_async_t *wake)
+{
+    struct local_sync *sync = container_of(wake, struct local_sync, wake);
+    local_sync_take_proposals(sync);
+    local_sync_step(sync);
+}
+
+/* Asks for a step. The callers of the public functions are inside the link's callbacks, so the step
+ * waits for the loop. */
+static void local_sync_wake(void *arg)
+{
+    struct local_sync *sync = arg;
+    if (!sync->closed) {
+        (void)uv_async_send(&sync->wake); /* the handle is open */
+    }
+}
+
+/* ---- the proposer ---- */
+
+static int local_sync_propose(struct reg_proposer *self, struct reg_proposal *proposal)
+{
+    struct local_sync *sync = container_of(self, struct local_sync, proposer);
+    if (proposal->cmd.len > REG_COMMAND_SIZE_MAX) {
+        return E_TOOBIG;
+    }
+    proposal->submitted_ms = clock_mono_ms();
+    return queue_push(&sync->proposals, &proposal->reply.link);
+}
+
+/* The agent decides on its own checks with or without servers, so its term never changes. */
+static void local_sync_status(struct reg_proposer *self, struct reg_proposer_status *out)
+{
+    (void)self;
+    *out = (struct reg_proposer_status){
+        .term = 1, .hold_ms = LOCAL_RESPONSE_MS, .contact.state = REG_CONTACT_OK};
+}
+
+struct reg_proposer *local_sync_proposer(struct local_sync *sync)
+{
+    return &sync->proposer;
+}
+
+/* ---- start and stop ---- */
+
+static int local_sync_load(struct local_sync *sync,
+                           const struct local_sync_options *options,
+                           struct errmsg *e)
+{
+    const struct local_node_options node_options = {.store = options->store,
+                                                    .link = options->link,
+                                                    .acl = options->acl,
+                                                    .node = slice_str(options->node),
+                                                    .node_id = slice_str(options->node_id),
+                                                    .boot_id = local_file_boot_id(sync->boot_id),
+                                                    .wake = local_sync_wake,
+                                                    .arg = sync};
+    struct buf content = BUF_INIT;
+    int rc = local_file_read(&sync->file, &content, e);
+    if (rc == 0 || rc == E_NOTFOUND) {
+        const struct slice file = buf_slice(&content);
+        rc = local_node_new(&sync->node, &node_options, rc == 0 ? &file : NULL, e);
+    }
+    buf_fini(&content);
+    if (rc == E_CORRUPT || rc == E_INVAL) {
+        return err_set(e, E_CORRUPT,
+                       "%s is damaged; restore it from a backup, or delete it and register this "
+                       "host's services again (services in configuration files are not affected)",
+                       sync->file.path);
+    }
+    if (rc == E_UNSUPPORTED) {
+        return err_set(e, rc,
+                       "%s was written by a newer version of Rollcall; use that version, or delete "
+                       "the file and register this host's services again",
+                       sync->file.path);
+    }
+    return rc;
+}
+
+static int local_sync_open(struct local_sync *sync,
+                           const struct local_sync_options *options,
+                           struct errmsg *e)
+{
+    int rc = local_file_init(&sync->file, options->data_dir, e);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = local_sync_load(sync, options, e);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = uv_async_init(sync->loop, &sync->wake, local_sync_on_wake);
+    if (rc != 0) {
+        return err_set(e, E_IO, "cannot create a wake-up handle: %s", uv_strerror(rc));
+    }
+    (void)uv_timer_init(sync->loop, &sync->timer); /* it cannot fail */
+    local_sync_wake(sync);
+    return 0;
+}
+
+int local_sync_new(struct local_sync **out,
+                   const struct local_sync_options *options,
+                   struct errmsg *e)
+{
+    struct local_sync *sync = calloc(1, sizeof *sync);
+    if (sync == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    sync->loop = options->loop;
+    sync->proposer =
+        (struct reg_proposer){.propose = local_sync_propose, .status = local_sync_status};
+    sync->unsynced_metric = metrics_declare(&(struct metric_spec){
+        .kind = METRIC_GAUGE,
+        .name = "rollcall.client.unsynced",
+        .help = "Local services and checks with a change that the servers have not accepted."});
+    queue_init(&sync->proposals, LOCAL_REQUESTS_MAX, local_sync_wake, sync);
+    const int rc = local_sync_open(sync, options, e);
+    if (rc != 0) {
+        local_sync_free(sync);
+        return rc;
+    }
+    *out = sync;
+    return 0;
+}
+
+void local_sync_stop(struct local_sync *sync)
+{
+    if (sync->stopping) {
+        return;
+    }
+    queue_close(&sync->proposals);
+    local_sync_take_proposals(sync);
+    local_node_stop(sync->node);
+    sync->stopping = true;
+    local_sync_step(sync);
+}
+
+void local_sync_free(struct local_sync *sync)
+{
+    if (sync == NULL) {
+        return;
+    }
+    local_node_free(sync->node);
+    local_file_close(&sync->file);
+    queue_fini(&sync->proposals);
+    free(sync);
+}
+
+/* ---- the connection ---- */
+
+void local_sync_connect(struct local_sync *sync, const struct agent_welcome *welcome)
+{
+    local_node_connect(sync->node, welcome->cluster);
+    local_sync_set_leader(sync, welcome->status.has_leader);
+}
+
+void local_sync_on_update(struct local_sync *sync, const struct reg_update *update)
+{
+    local_node_on_update(sync->node, update);
+    local_sync_wake(sync);
+}
+
+void local_sync_set_leader(struct local_sync *sync, bool has_leader)
+{
+    local_node_set_leader(sync->node, has_leader);
+    local_sync_wake(sync);
+}
+
+void local_sync_tokens_changed(struct local_sync *sync)
+{
+    local_node_tokens_changed(sync->node);
+    local_sync_wake(sync);
+}
+
+bool local_sync_ready(const struct local_sync *sync)
+{
+    return local_node_ready(sync->node);
+}
+
+void local_sync_disconnect(struct local_sync *sync)
+{
+    local_node_disconnect(sync->node);
+    local_sync_wake(sync);
+}
