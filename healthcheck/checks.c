@@ -121,6 +121,7 @@ struct hc_check *hc_check_new(struct hc *hc, const struct reg_check *rec)
     hc->heads[at] = check;
     hc->n_checks++;
     hc->n_aliases += check->kind == REG_PROBE_ALIAS;
+    hc->n_ttls += check->kind == REG_PROBE_TTL;
     return check;
 }
 
@@ -151,6 +152,7 @@ void hc_check_free(struct hc_check *check, int code)
     *at = check->next;
     hc->n_checks--;
     hc->n_aliases -= check->kind == REG_PROBE_ALIAS;
+    hc->n_ttls -= check->kind == REG_PROBE_TTL;
     hc_check_stop(check);
     hc_schedule_clear(&hc->loop.schedule, &check->flush);
     list_remove(&check->want);
@@ -174,11 +176,13 @@ void hc_check_redefine(struct hc_check *check, struct buf *def, const struct reg
     hc_check_stop(check);
     check_leave_run(check);
     check->hc->n_aliases -= check->kind == REG_PROBE_ALIAS;
+    check->hc->n_ttls -= check->kind == REG_PROBE_TTL;
     buf_fini(&check->def);
     check->def = *def;
     *def = (struct buf)BUF_INIT;
     check_read_definition(check);
     check->hc->n_aliases += check->kind == REG_PROBE_ALIAS;
+    check->hc->n_ttls += check->kind == REG_PROBE_TTL;
     check->was_probed = false;
     hc_reap_reset(check); /* as in Consul, the time in critical begins anew */
 }

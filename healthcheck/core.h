@@ -191,6 +191,7 @@ struct hc {
     size_t n_heads;
     size_t n_checks;
     size_t n_aliases;
+    size_t n_ttls;
     size_t output_bytes; /* of all checks */
     atomic_size_t lent;  /* bytes of outputs that requests hold (requests.c) */
     struct list running;
@@ -209,7 +210,9 @@ struct hc {
     bool backing_off;
     uint64_t spread; /* where the last new check began in its interval, of 2^64 */
     bool stopping;
-    struct hc_timer reap;
+    struct hc_timer watchdog; /* on a client agent with TTL checks: measures stalls */
+    struct hc_timer reap;     /* on a client agent it is set only while a deregistration timer runs */
+    bool has_reap_timers;     /* the current round of reaping has found such a timer */
     uint64_t reap_term;       /* the term in which the current round of reaping decides */
     uint64_t reap_stalled_ns; /* hc_stalled_ns() at the last round */
     bool has_reaped;          /* a round of reaping has run since the start */
@@ -230,6 +233,11 @@ struct hc {
     int start_status;
     struct errmsg start_error;
 };
+
+static inline bool hc_is_client_agent(const struct hc *hc)
+{
+    return hc->options.cache != NULL;
+}
 
 /* ---- state.c ---- */
 
@@ -252,6 +260,8 @@ void hc_state_stop(struct hc *hc);
 
 /* Returns the total time for which this server was stalled, including a stall in progress. */
 uint64_t hc_stalled_ns(const struct hc *hc);
+/* Makes a client agent measure its stalls for as long as it has TTL checks. */
+void hc_watchdog_start(struct hc *hc);
 /* Returns true if this thread was stalled since the schedule's lost time was @lost_ns. */
 bool hc_stalled_since(const struct hc *hc, uint64_t lost_ns);
 

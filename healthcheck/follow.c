@@ -4,6 +4,7 @@
 #include "healthcheck/core.h"
 
 #include "base/log/log.h"
+#include "registry/cache/cache.h"
 
 static bool check_is_probed(const struct reg_check *rec)
 {
@@ -64,7 +65,7 @@ static void follow_take_written(struct hc_check *check, const struct reg_check *
     }
 }
 
-struct hc_check *hc_check_merge(struct hc *hc, const struct reg_check *rec)
+static struct hc_check *follow_merge(struct hc *hc, const struct reg_check *rec)
 {
     struct hc_check *check = hc_check_find(hc, rec->node, rec->check_id);
     bool external = rec->origin == REG_ORIGIN_CATALOG;
@@ -99,6 +100,14 @@ struct hc_check *hc_check_merge(struct hc *hc, const struct reg_check *rec)
         check->generation = check->external ? hc->external_generation : hc->generation;
     }
     return check;
+}
+
+struct hc_check *hc_check_merge(struct hc *hc, const struct reg_check *rec)
+{
+    /* On a client agent the stored indexes are the servers', which change when a record is synced. */
+    struct reg_check local = *rec;
+    reg_cache_use_local_indexes(&local);
+    return follow_merge(hc, &local);
 }
 
 static void follow_drop_unseen(struct hc_check *check)

@@ -39,7 +39,7 @@ struct hc_options {
     struct tls_identity *tls;   /* what TLS targets are shown, and by whom they must be vouched for;
                                  * NULL: nothing, and the system's authorities */
     struct reg_remote_prober *peers; /* reaches the other servers; NULL: nothing is confirmed */
-    struct reg_cache_port *cache;    /* of a client agent, for alias checks; NULL on a server */
+    struct reg_cache_port *cache;    /* of a client agent; NULL on a server */
     uint64_t seed;              /* spreads the first runs; 0 = from the kernel */
 };
 

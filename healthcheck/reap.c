@@ -2,7 +2,8 @@
  *
  * The timer of a check runs on the monotonic clock, and excludes the stalls of this server. A check
  * that was already critical when this server started or took it over has an inherited timer as
- * well: the uptime of the cluster since the last status change (registry/catalog/uptime.h). */
+ * well: the uptime of the cluster since the last status change (registry/catalog/uptime.h).
+ * A client agent has no log that measures uptime, so its timers start again after a restart. */
 #include "base/log/log.h"
 #include "healthcheck/core.h"
 #include "registry/catalog/uptime.h"
@@ -91,6 +92,7 @@ static void deregister(const struct hc_check *check, uint64_t term)
 
 static void reap_check(struct hc_check *check)
 {
+    check->hc->has_reap_timers |= timer_length_ns(check) != 0;
     if (timer_expired(check) && check_is_still_critical(check) && !hc_confirm_reap(check)) {
         deregister(check, check->hc->reap_term);
     }
@@ -116,10 +118,14 @@ void hc_on_reap(struct hc_timer *timer, uint64_t now_ns)
     hc->reap_term = status.term;
     if (current && status.term != 0) {
         hc->has_reaped = true;
+        hc->has_reap_timers = false;
         hc_checks_each(hc, reap_check);
         hc_confirm_next(hc);
     }
-    hc_schedule_set(&hc->loop.schedule, &hc->reap, now_ns + (uint64_t)hc->options.reap_interval_ns);
+    if (hc->has_reap_timers || !hc_is_client_agent(hc)) {
+        hc_schedule_set(&hc->loop.schedule, &hc->reap,
+                        now_ns + (uint64_t)hc->options.reap_interval_ns);
+    }
 }
 
 /* ---- timers ---- */
@@ -132,9 +138,16 @@ void hc_reap_start(struct hc_check *check)
     }
     check->critical_since_ns = hc_loop_now();
     check->critical_stalled_ns = hc_stalled_ns(hc);
+    if (timer_length_ns(check) == 0 || hc->stopping) {
+        return;
+    }
+    hc->has_reap_timers = true;
+    if (!hc->reap.set) {
+        hc_schedule_set(&hc->loop.schedule, &hc->reap,
+                        check->critical_since_ns + (uint64_t)hc->options.reap_interval_ns);
+    }
     const uint64_t soon_ns = check->critical_since_ns + UPTIME_STEP_MIN_NS;
-    if (timer_length_ns(check) != 0 && !hc->stopping &&
-        (!hc->uptime.set || hc->uptime.due_ns > soon_ns)) {
+    if (!hc_is_client_agent(hc) && (!hc->uptime.set || hc->uptime.due_ns > soon_ns)) {
         hc_schedule_set(&hc->loop.schedule, &hc->uptime, soon_ns);
     }
 }

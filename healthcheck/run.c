@@ -17,6 +17,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "healthcheck/probes/result.h"
+#include "registry/cache/rebooted_check.h"
 #include "registry/catalog/restored_check.h"
 
 /* The run is over: its probe may serve the next check. */
@@ -321,6 +322,7 @@ static void check_start_ttl(struct hc_check *check)
     check->stalled_ns = hc_stalled_ns(check->hc);
     hc_timer_init(&check->timer, on_expired);
     hc_schedule_set(schedule, &check->timer, check->ttl.due_ns);
+    hc_watchdog_start(check->hc);
 }
 
 /* Nobody has found the status of @check yet: a registration begins with critical and no reason. */
@@ -335,7 +337,8 @@ static bool check_is_untried(const struct hc_check *check)
 static void check_start_probes(struct hc_check *check)
 {
     struct hc *hc = check->hc;
-    const bool restored = check->output_hash == hash64(0, SLICE_LIT(REG_RESTORED_OUTPUT));
+    const bool restored = check->output_hash == hash64(0, SLICE_LIT(REG_RESTORED_OUTPUT)) ||
+                          check->output_hash == hash64(0, SLICE_LIT(REG_REBOOTED_OUTPUT));
     if (!restored && !check_is_untried(check)) {
         hc_threshold_hold(&check->threshold, check->status);
     }

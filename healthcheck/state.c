@@ -84,7 +84,7 @@ static int state_subscribe(struct hc *hc)
     list_init(&hc->sub_nodes.link);
     list_init(&hc->sub_servers.link);
     int rc = reg_watch_add(watch, &hc->sub, REG_W_AGENT, hc->node);
-    if (rc != 0) {
+    if (rc != 0 || hc_is_client_agent(hc)) { /* that has no late writes and no session leases */
         return rc;
     }
     rc = reg_watch_add(watch, &hc->sub_statuses, REG_W_NODE_CHECKS, hc->node);
@@ -167,6 +167,20 @@ void hc_state_fini(struct hc *hc)
     free(hc->node_text);
 }
 
+/* The timer does nothing, but the schedule notices when it fires late. */
+static void on_watchdog(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    hc_watchdog_start(container_of(timer, struct hc, watchdog));
+}
+
+void hc_watchdog_start(struct hc *hc)
+{
+    if (hc_is_client_agent(hc) && hc->n_ttls > 0 && !hc->watchdog.set && !hc->stopping) {
+        hc_schedule_set(&hc->loop.schedule, &hc->watchdog, hc_loop_now() + HC_FROZEN_NS);
+    }
+}
+
 int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
 {
     int rc = reg_reader_open(hc->options.store, wake, hc, &hc->reader);
@@ -186,8 +200,11 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
     hc_timer_init(&hc->room, hc_on_room);
     hc_timer_init(&hc->reap, hc_on_reap);
     hc_timer_init(&hc->uptime, hc_on_uptime);
-    hc_schedule_set(&hc->loop.schedule, &hc->reap,
-                    hc_loop_now() + (uint64_t)hc->options.reap_interval_ns);
+    hc_timer_init(&hc->watchdog, on_watchdog);
+    if (!hc_is_client_agent(hc)) {
+        hc_schedule_set(&hc->loop.schedule, &hc->reap,
+                        hc_loop_now() + (uint64_t)hc->options.reap_interval_ns);
+    }
     hc_touched(hc);
     hc_sessions_touched(hc);
     hc_external_touched(hc);
@@ -232,6 +249,7 @@ void hc_state_stop(struct hc *hc)
     hc_schedule_clear(&hc->loop.schedule, &hc->reap);
     hc_schedule_clear(&hc->loop.schedule, &hc->uptime);
     hc_schedule_clear(&hc->loop.schedule, &hc->turn);
+    hc_schedule_clear(&hc->loop.schedule, &hc->watchdog);
     hc_checks_each(hc, state_drop_check);
     hc_remote_stop(hc);
     hc_leases_fini(&hc->leases);
@@ -239,6 +257,9 @@ void hc_state_stop(struct hc *hc)
 
 uint64_t hc_stalled_ns(const struct hc *hc)
 {
+    if (hc_is_client_agent(hc)) { /* it has no Raft thread that measures stalls */
+        return hc->loop.schedule.frozen_ns;
+    }
     return reg_proposer_status(hc->options.proposer).stalls.total_ms * 1000000;
 }
 

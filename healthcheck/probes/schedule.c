@@ -124,6 +124,7 @@ void hc_schedule_woke(struct hc_schedule *schedule, uint64_t by_ns, uint64_t now
 {
     if (now_ns > by_ns && now_ns - by_ns > HC_STALL_NS) {
         schedule->lost_ns += now_ns - by_ns;
+        schedule->frozen_ns += now_ns - by_ns >= HC_FROZEN_NS ? now_ns - by_ns : 0;
     }
 }
 

@@ -30,11 +30,13 @@ struct hc_timer {
 /* When the loop wakes later than this after the time that was set, time was lost: the thread, or
  * the whole machine, stood still. */
 #define HC_STALL_NS ((uint64_t)20000000)
+#define HC_FROZEN_NS ((uint64_t)1000000000)
 
 struct hc_schedule {
     struct hc_timer *root;
     size_t count;
     uint64_t lost_ns; /* in all, as hc_schedule_woke() found it */
+    uint64_t frozen_ns; /* the part of it that was lost in delays of at least HC_FROZEN_NS */
 };
 
 void hc_schedule_init(struct hc_schedule *schedule);
