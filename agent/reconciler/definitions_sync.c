@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "agent/reconciler/propose.h"
+#include "api/json/registration.h"
 #include "registry/query.h"
 
 struct sync {
@@ -17,6 +18,7 @@ struct sync {
     struct reg_proposer *proposer;
     struct errmsg *e;
     bool ports; /* all servers can read those that have names */
+    bool client_agent;
 };
 
 /* ---- what files define ---- */
@@ -40,17 +42,30 @@ static bool sync_check_is_stored(const struct sync *s, const struct reg_check *c
     return reg_check_same(&now, &was);
 }
 
+/* Returns the token with which a client agent registers @d. A server needs none. */
+static struct slice sync_token(const struct sync *s, const struct definition *d)
+{
+    if (!s->client_agent) {
+        return slice_of(NULL, 0);
+    }
+    return d->service_body != NULL ? d->service_body->token : d->check_body->token;
+}
+
 /* As all servers can read it: the ports follow when the last one is updated. */
 static struct reg_service sync_service(const struct sync *s, const struct definition *d)
 {
     struct reg_service service = d->service;
     service.ports = s->ports ? service.ports : slice_of(NULL, 0);
+    if (s->client_agent) {
+        service.token = sync_token(s, d); /* so that a new token is a change */
+    }
     return service;
 }
 
 static bool sync_is_stored(const struct sync *s, const struct definition *d)
 {
-    bool same = true;
+    /* The record of a check does not show whether its token has changed. */
+    bool same = !s->client_agent || d->service_body != NULL;
     reg_read_begin(s->reader);
     if (d->service_body != NULL) {
         struct reg_service was;
@@ -82,7 +97,7 @@ static int sync_write(const struct sync *s, const struct definition *d)
     log_debug("agent", "Writing a definition that differs from the catalog: id=%.*s origin=\"%s\"",
               (int)id.len, id.p, d->origin);
     reg_command_register(&cmd, &r);
-    int rc = propose_and_wait(s->proposer, &cmd, NULL, s->e);
+    int rc = propose_with_token(s->proposer, &cmd, sync_token(s, d), NULL, s->e);
     buf_fini(&cmd);
     if (rc != 0) {
         err_prefix(s->e, "%s", d->origin);
@@ -230,7 +245,8 @@ int definitions_sync(const struct config *c,
                      .node = slice_str(node),
                      .proposer = proposer,
                      .e = e,
-                     .ports = reg_rules(store) >= FEATURE_NAMED_PORTS};
+                     .ports = !c->server || reg_rules(store) >= FEATURE_NAMED_PORTS,
+                     .client_agent = !c->server};
     int rc = reg_reader_open(store, NULL, NULL, &s.reader);
     if (rc != 0) {
         return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));

@@ -16,8 +16,18 @@ int propose_and_wait(struct reg_proposer *proposer,
                      struct reg_result *out,
                      struct errmsg *e)
 {
+    return propose_with_token(proposer, cmd, slice_of(NULL, 0), out, e);
+}
+
+int propose_with_token(struct reg_proposer *proposer,
+                       struct buf *cmd,
+                       struct slice token,
+                       struct reg_result *out,
+                       struct errmsg *e)
+{
     struct queue replies;
-    struct reg_proposal p = {.reply = {.to = &replies, .done = on_reply}, .cmd = *cmd};
+    struct reg_proposal p = {
+        .reply = {.to = &replies, .done = on_reply}, .cmd = *cmd, .token = token};
     struct list got;
     queue_init(&replies, 1, NULL, NULL);
     list_init(&got);

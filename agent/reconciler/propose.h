@@ -12,6 +12,12 @@ int propose_and_wait(struct reg_proposer *proposer,
                      struct buf *cmd,
                      struct reg_result *out,
                      struct errmsg *e);
+/* Like propose_and_wait(), with the secret that authorizes the command of a client agent. */
+int propose_with_token(struct reg_proposer *proposer,
+                       struct buf *cmd,
+                       struct slice token,
+                       struct reg_result *out,
+                       struct errmsg *e);
 
 /* A proposer for the decisions of a leader. It binds each command to the term in which the leader
  * looked at the cluster, and refuses commands with E_NOTLEADER once that look is out of date. */
