@@ -21,6 +21,9 @@ enum {
     FRAME_FIRST_MAX = 4096        /* payload bytes of the frame that opens a connection */
 };
 
+/* The first bytes of a client agent's connection. No frame and no TLS record begins with them. */
+#define FRAME_AGENT_MAGIC "RLCA"
+
 enum frame_type {
     FRAME_HELLO = 1, /* who calls and what for; the first frame of each connection */
     FRAME_WELCOME,   /* who answers */

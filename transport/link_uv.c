@@ -9,13 +9,10 @@
  * side had said (a REFUSED, for example). */
 #include "transport/link_uv.h"
 
-#include <arpa/inet.h>
 #include <assert.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -25,96 +22,11 @@
 
 enum {
     READ_SIZE = 64 * 1024,
+    LEAN_READ_SIZE = 16 * 1024,
     PLAIN_ROOM = 16 * 1024, /* a record of TLS */
     KEEP = 1024 * 1024,     /* a buffer above this is freed when it is empty */
-    KEEPALIVE_S = 15,
-    BACKLOG = 128
+    KEEPALIVE_S = 15
 };
-
-/* ---- addresses and texts ---- */
-
-void link_sockaddr_text(const struct sockaddr *a, char *out, size_t size)
-{
-    char ip[INET6_ADDRSTRLEN] = "";
-    out[0] = '\0';
-    if (a->sa_family == AF_INET) {
-        const struct sockaddr_in *v4 = (const struct sockaddr_in *)(const void *)a;
-        (void)uv_ip4_name(v4, ip, sizeof ip); /* an IPv4 address always fits */
-        (void)snprintf(out, size, "%s:%u", ip, ntohs(v4->sin_port));
-    } else if (a->sa_family == AF_INET6) {
-        const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)(const void *)a;
-        (void)uv_ip6_name(v6, ip, sizeof ip); /* as above */
-        (void)snprintf(out, size, "[%s]:%u", ip, ntohs(v6->sin6_port));
-    }
-}
-
-void link_remote_text(const struct link *l, char *out, size_t size)
-{
-    struct sockaddr_storage a = {.ss_family = AF_UNSPEC};
-    int n = (int)sizeof a;
-    out[0] = '\0';
-    if (uv_tcp_getpeername(&l->tcp, (struct sockaddr *)&a, &n) == 0) {
-        link_sockaddr_text((struct sockaddr *)&a, out, size);
-    }
-}
-
-static void errno_text(char *out, size_t size, int sys)
-{
-    const char *s = strerrordesc_np(sys);
-    (void)snprintf(out, size, "%s", s != NULL ? s : "unknown error");
-    out[0] = slice_lower(out[0]);
-}
-
-void link_end_text(const struct link *l, int status, char *out, size_t size)
-{
-    if (status == E_TIMEOUT) {
-        (void)snprintf(out, size, "i/o timeout");
-    } else if (l->why.text[0] != '\0') {
-        (void)snprintf(out, size, "%s", l->why.text);
-    } else if (status == E_EOF) {
-        (void)snprintf(out, size, "EOF");
-    } else if (l->sys != 0) {
-        errno_text(out, size, l->sys);
-    } else {
-        (void)snprintf(out, size, "%s", err_text(status));
-    }
-}
-
-static int listen_failed(struct errmsg *e, const char *ip, uint16_t port, const char *step)
-{
-    int sys = errno;
-    char text[64];
-    errno_text(text, sizeof text, sys);
-    return err_set(e, err_from_errno(sys), "listen tcp %s:%u: %s: %s", ip, port, step, text);
-}
-
-int link_listen(int *fd, const char *ip, uint16_t port, struct errmsg *e)
-{
-    struct sockaddr_in6 v6;
-    struct sockaddr_in v4;
-    const struct sockaddr *a = (const struct sockaddr *)&v4;
-    socklen_t n = sizeof v4;
-    if (uv_ip4_addr(ip, port, &v4) != 0) {
-        a = (const struct sockaddr *)&v6;
-        n = sizeof v6;
-        if (uv_ip6_addr(ip, port, &v6) != 0) {
-            return err_set(e, E_INVAL, "listen tcp %s:%u: not an IP address", ip, port);
-        }
-    }
-    int s = socket(a->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (s < 0) {
-        return listen_failed(e, ip, port, "socket");
-    }
-    /* A restart must not wait until the connections of the process before have faded. */
-    (void)setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
-    if (bind(s, a, n) != 0 || listen(s, BACKLOG) != 0) {
-        int code = listen_failed(e, ip, port, "bind");
-        close(s);
-        return code;
-    }
-    *fd = s;
-    return 0;
-}
 
 /* ---- beginning and end ---- */
 
@@ -123,24 +35,45 @@ static void end(struct link *l, int status, int uv_error)
     assert(l->state == LINK_CONNECTING || l->state == LINK_OPEN);
     (void)uv_read_stop((uv_stream_t *)&l->tcp); /* always succeeds */
     l->state = LINK_ENDED;
-    l->sys = -uv_error; /* libuv's codes are negated errnos on Unix */
+    if (status != E_EOF) {  /* a failed write has consumed the error, and has stored it */
+        l->sys = -uv_error; /* libuv's codes are negated errnos on Unix */
+    }
     l->writable = status == E_PROTO || status == E_UNSUPPORTED || status == E_DENIED;
     l->on->end(l, status); /* may close us */
+}
+
+/* Frees @b if it is empty and larger than the link keeps. */
+static void link_trim(const struct link *l, struct buf *b)
+{
+    if (b->len == 0 && buf_ok(b) && (l->lean || b->cap > KEEP)) {
+        buf_fini(b);
+    }
 }
 
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *b)
 {
     struct link *l = container_of(handle, struct link, tcp);
+    const unsigned size = l->lean ? LEAN_READ_SIZE : READ_SIZE;
     (void)suggested;
+    if (l->peeking) {
+        *b = uv_buf_init(NULL, 0); /* libuv then calls on_read() without reading */
+        return;
+    }
+    if (l->preamble > 0) {
+        const size_t missing = l->preamble - l->in.len;
+        char *rest = buf_reserve(&l->in, missing);
+        *b = uv_buf_init(rest, rest == NULL ? 0 : (unsigned)missing);
+        return;
+    }
     if (l->tls != NULL) {
         buf_reset(&l->raw);
-        char *raw = buf_reserve(&l->raw, READ_SIZE);
-        *b = uv_buf_init(raw, raw == NULL ? 0 : READ_SIZE);
+        char *raw = buf_reserve(&l->raw, size);
+        *b = uv_buf_init(raw, raw == NULL ? 0 : size);
         return;
     }
     /* What the frame lacks, but no more than has come already: a promise takes no memory. */
-    size_t lacking = l->need > l->in.len + READ_SIZE ? l->need - l->in.len : READ_SIZE;
-    size_t room = l->in.len > READ_SIZE ? l->in.len : READ_SIZE;
+    size_t lacking = l->need > l->in.len + size ? l->need - l->in.len : size;
+    size_t room = l->in.len > size ? l->in.len : size;
     room = lacking < room ? lacking : room;
     char *to = buf_reserve(&l->in, room);
     *b = uv_buf_init(to, to == NULL ? 0 : (unsigned)(l->in.cap - l->in.len));
@@ -163,6 +96,7 @@ static void dispatch(struct link *l)
                           &used);
         if (rc == 0) {
             at += used;
+            l->delivered = at;
             l->on->frame(l, type, payload); /* may pause, close or encrypt us */
             /* What came in the clear must never pass for what comes encrypted. */
             rc = l->tls != tls && at < l->in.len ? E_PROTO : 0;
@@ -171,15 +105,14 @@ static void dispatch(struct link *l)
         }
     }
     l->dispatching = false;
+    l->delivered = 0;
     if (l->state != LINK_OPEN) {
         return;
     }
     if (at > 0) {
         memmove(l->in.p, l->in.p + at, l->in.len - at);
         l->in.len -= at;
-        if (l->in.len == 0 && l->in.cap > KEEP) {
-            buf_fini(&l->in);
-        }
+        link_trim(l, &l->in);
     }
     if (rc != 0 && rc != E_AGAIN) {
         end(l, rc, 0); /* our last touch */
@@ -275,10 +208,30 @@ static void on_sealed(struct link *l)
 
 /* ---- reading ---- */
 
-static void on_read(uv_stream_t *s, ssize_t n, const uv_buf_t *b)
+static void link_peek(struct link *l)
 {
-    struct link *l = container_of(s, struct link, tcp);
-    (void)b;
+    char first[LINK_PEEK];
+    const ssize_t n = recv(link_socket(l), first, sizeof first, MSG_PEEK);
+    l->peeking = false;
+    if (n > 0) { /* the next read reports an error or the end */
+        l->on->peeked(l, slice_of(first, (size_t)n));
+    }
+}
+
+static void link_deliver_preamble(struct link *l)
+{
+    if (l->in.len < l->preamble) {
+        return;
+    }
+    struct buf bytes = l->in;
+    l->in = (struct buf)BUF_INIT;
+    l->preamble = 0;
+    l->on->preamble(l, buf_slice(&bytes)); /* may close us */
+    buf_fini(&bytes);
+}
+
+static void link_received(struct link *l, ssize_t n)
+{
     if (n == UV_ENOBUFS) {
         end(l, E_NOMEM, 0);
         return;
@@ -292,6 +245,10 @@ static void on_read(uv_stream_t *s, ssize_t n, const uv_buf_t *b)
     }
     struct buf *to = l->tls != NULL ? &l->raw : &l->in;
     to->len += (size_t)n;
+    if (l->preamble > 0) {
+        link_deliver_preamble(l);
+        return;
+    }
     int rc = l->decided ? 0 : decide(l);
     if (rc != 0) {
         end(l, rc, 0);
@@ -302,6 +259,21 @@ static void on_read(uv_stream_t *s, ssize_t n, const uv_buf_t *b)
     }
 }
 
+static void on_read(uv_stream_t *s, ssize_t n, const uv_buf_t *b)
+{
+    struct link *l = container_of(s, struct link, tcp);
+    (void)b;
+    if (l->peeking) {
+        link_peek(l);
+        return;
+    }
+    link_received(l, n);
+    /* A link that was closed meanwhile keeps its memory until the loop has turned. */
+    buf_reset(&l->raw);
+    link_trim(l, &l->raw);
+    link_trim(l, &l->in);
+}
+
 static void init(struct link *l, const struct link_options *o)
 {
     *l = (struct link){.on = o->on,
@@ -309,6 +281,7 @@ static void init(struct link *l, const struct link_options *o)
                        .queue_max = o->queue_max,
                        .stall_ms = o->stall_ms,
                        .identity = o->tls,
+                       .lean = o->lean,
                        .need = FRAME_HEADER};
     (void)uv_tcp_init(o->loop, &l->tcp); /* makes no socket, so nothing can fail */
 }
@@ -361,10 +334,9 @@ int link_connect(struct link *l, const struct link_options *o, const struct sock
     return rc == 0 ? 0 : E_CONN;
 }
 
-int link_accept(struct link *l, const struct link_options *o, uv_stream_t *server)
+/* Starts to read from an accepted socket. @rc is libuv's result of attaching it. */
+static int link_begin_accepted(struct link *l, int rc)
 {
-    init(l, o);
-    int rc = uv_accept(server, (uv_stream_t *)&l->tcp);
     if (rc == 0) {
         tune(l);
         rc = uv_read_start((uv_stream_t *)&l->tcp, on_alloc, on_read);
@@ -373,6 +345,29 @@ int link_accept(struct link *l, const struct link_options *o, uv_stream_t *serve
     l->writable = rc == 0;
     l->sys = -rc;
     return rc == 0 ? 0 : E_CONN;
+}
+
+int link_accept(struct link *l, const struct link_options *o, uv_stream_t *server)
+{
+    init(l, o);
+    l->peeking = o->on->peeked != NULL;
+    return link_begin_accepted(l, uv_accept(server, (uv_stream_t *)&l->tcp));
+}
+
+int link_adopt(struct link *l, const struct link_options *o, int fd)
+{
+    init(l, o);
+    const int rc = uv_tcp_open(&l->tcp, fd);
+    if (rc != 0) {
+        close(fd);
+    }
+    return link_begin_accepted(l, rc);
+}
+
+int link_socket(const struct link *l)
+{
+    int fd;
+    return uv_fileno((const uv_handle_t *)&l->tcp, &fd) == 0 ? fd : -1;
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -404,6 +399,14 @@ void link_limit(struct link *l, size_t max)
 {
     assert(max <= FRAME_MAX);
     l->frame_max = max;
+}
+
+void link_read_preamble(struct link *l, size_t size)
+{
+    assert(l->tls == NULL);
+    assert(l->in.len == 0);
+    l->preamble = size;
+    l->decided = true;
 }
 
 void link_pause(struct link *l)
@@ -443,9 +446,7 @@ static void on_write(uv_write_t *req, int status)
     }
     l->written += l->sending_len;
     buf_reset(&l->sending);
-    if (l->sending.cap > KEEP) {
-        buf_fini(&l->sending);
-    }
+    link_trim(l, &l->sending);
     flush(l);
     if (l->state == LINK_OPEN) {
         l->on->written(l); /* may close us */
@@ -457,9 +458,7 @@ static int seal(struct link *l)
 {
     int rc = l->out.len == 0 ? 0 : tls_write(l->tls, buf_slice(&l->out), &l->sealed);
     buf_reset(&l->out);
-    if (l->out.cap > KEEP) {
-        buf_fini(&l->out);
-    }
+    link_trim(l, &l->out);
     return rc;
 }
 
@@ -559,6 +558,23 @@ int link_encrypt(struct link *l, const uint8_t secret[TLS_SECRET])
     return rc == E_AGAIN ? 0 : rc;
 }
 
+int link_start_tls(struct link *l, struct tls_identity *identity, enum tls_side side)
+{
+    struct slice none = slice_of(NULL, 0);
+    assert(l->tls == NULL);
+    if (l->out.len > 0) {
+        return E_BUSY;
+    }
+    int rc = tls_new(&l->tls, identity, side, NULL);
+    if (rc != 0) {
+        return rc;
+    }
+    l->state = LINK_CONNECTING;
+    rc = tls_read(l->tls, &none, NULL, 0, &l->sealed, &l->why);
+    flush(l);
+    return rc == E_AGAIN ? 0 : rc;
+}
+
 void link_expect(struct link *l, const uint8_t secret[TLS_SECRET])
 {
     assert(l->tls == NULL);
@@ -571,7 +587,7 @@ void link_expect(struct link *l, const uint8_t secret[TLS_SECRET])
 
 int link_take(struct link *l, int *fd, struct tls **tls)
 {
-    if (l->queued != l->written || l->writing || l->in.len > 0) {
+    if (l->queued != l->written || l->writing || l->in.len > l->delivered) {
         return E_BUSY;
     }
     int own;

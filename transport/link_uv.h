@@ -32,6 +32,8 @@
 
 struct link;
 
+enum { LINK_PEEK = 4 }; /* bytes */
+
 /* Each may close the link. */
 struct link_events {
     void (*open)(struct link *l);
@@ -41,6 +43,10 @@ struct link_events {
     /* It is over by itself: E_EOF, E_CONN (`sys` says why), E_PROTO, E_UNSUPPORTED (frame.h),
      * E_DENIED (by the rules of TLS), E_NOMEM. Still to be closed. */
     void (*end)(struct link *l, int status);
+    /* Optional: shows up to LINK_PEEK first bytes after link_accept(), before any is read. */
+    void (*peeked)(struct link *l, struct slice first);
+    /* Delivers the bytes that link_read_preamble() asked for. */
+    void (*preamble)(struct link *l, struct slice bytes);
 };
 
 enum link_state { LINK_CLOSED, LINK_CONNECTING, LINK_OPEN, LINK_ENDED, LINK_CLOSING };
@@ -50,6 +56,7 @@ struct link {
     enum link_state state;
     int sys;           /* the system's error number behind an end with E_CONN */
     struct errmsg why; /* what TLS has against it; "": nothing */
+    bool peeking;      /* `peeked` is still to come: the peer has sent nothing */
     uint64_t queued;   /* bytes ever queued: where the next frame begins */
     uint64_t handed;   /* ... of which so many may have reached the other side */
     uint64_t written;  /* ... of which so many were taken by the system for certain */
@@ -71,13 +78,16 @@ struct link {
     bool expects;       /* ... by @secret */
     uint8_t secret[TLS_SECRET];
     size_t frame_max;
-    size_t need; /* bytes of the incomplete frame, as far as known */
+    size_t need;      /* bytes of the incomplete frame, as far as known */
+    size_t delivered; /* bytes of `in` that the running dispatch has passed on */
+    size_t preamble;  /* the size of the awaited preamble, or 0 */
     size_t queue_max;
     unsigned stall_ms;
     uint64_t taken; /* by the system when last looked at, for certain or not */
     uint64_t taken_ms;
     int broken;    /* an error found inside a call: link_check() reports it */
     bool writable; /* nothing is known to be wrong with the sending side */
+    bool lean;
     bool paused;
     bool writing;
     bool dispatching;
@@ -89,6 +99,7 @@ struct link_options {
     size_t queue_max;             /* bytes */
     unsigned stall_ms;            /* see link_check() */
     struct tls_identity *tls;     /* borrowed until closed; NULL: everything in the clear */
+    bool lean;                    /* free each buffer when it is empty, for mostly idle links */
 };
 
 /* A socket that listens on @ip and @port, non-blocking. @e names the address. E_INVAL (@ip is
@@ -100,11 +111,21 @@ int link_listen(int *fd, const char *ip, uint16_t port, struct errmsg *e);
 int link_connect(struct link *l, const struct link_options *o, const struct sockaddr *to);
 /* Take what waits at @server; then as above, and open at once. */
 int link_accept(struct link *l, const struct link_options *o, uv_stream_t *server);
+/* Works like link_accept() for the accepted socket @fd, which it owns even after an error. */
+int link_adopt(struct link *l, const struct link_options *o, int fd);
+/* Returns the socket, for setting options, or -1. */
+int link_socket(const struct link *l);
 /* Close without a further word. @closed runs later: its memory may go then. Not twice. */
 void link_close(struct link *l, void (*closed)(struct link *l));
 
 /* From now on payloads of up to @max bytes are taken. */
 void link_limit(struct link *l, size_t max);
+/* Delivers the next @size bytes to `preamble`. Frames follow them, unless link_start_tls() is
+ * called in that event. Nothing may have been received yet. */
+void link_read_preamble(struct link *l, size_t size);
+/* Starts a TLS handshake, after which `open` runs. Returns 0, E_BUSY if frames are queued, or the
+ * error of tls_new(). */
+int link_start_tls(struct link *l, struct tls_identity *identity, enum tls_side side);
 /* Deliver no more frames, and read nothing, until link_resume(), which may deliver frames that wait
  * before it returns: not to be called from inside a callback of this link. */
 void link_pause(struct link *l);

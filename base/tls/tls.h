@@ -19,6 +19,7 @@
 
 struct tls;
 struct tls_identity;
+struct x509_st;
 
 enum tls_side { TLS_SERVER, TLS_CLIENT };
 
@@ -62,6 +63,10 @@ int tls_read(struct tls *t,
 bool tls_ready(const struct tls *t);
 /* Then: a number that only the two ends of this session know (RFC 5705). */
 void tls_binding(const struct tls *t, uint8_t out[TLS_BINDING]);
+/* Returns the peer's certificate, which lives as long as @t, or NULL. It may be unverified. */
+struct x509_st *tls_peer_certificate(const struct tls *t);
+/* Returns 0 if the configured CAs accept the peer's certificate, or else E_DENIED. */
+int tls_peer_verify(const struct tls *t, struct errmsg *e);
 /* Nothing that came is still unread. */
 bool tls_is_idle(const struct tls *t);
 /* Append all of @plain, encrypted, to @out. E_PROTO: the session is broken; E_NOMEM. */

@@ -2,7 +2,7 @@
  *
  * Owns them as they count now. They are replaced as a whole, by new settings or because a file has
  * changed, and a session keeps those that it began with: nobody loses a connection by it. A
- * replacement that fails changes nothing. Any thread may begin sessions; one thread replaces. */
+ * replacement that fails changes nothing. Any thread may begin sessions and replace them. */
 #ifndef BASE_TLS_IDENTITY_H_
 #define BASE_TLS_IDENTITY_H_
 
@@ -31,6 +31,9 @@ struct tls_settings {
     bool any_cipher; /* with `ciphers` empty: all that OpenSSL takes for good, for old servers */
     bool unverified; /* encrypt also without any of that: whoever answers is believed */
     bool alike; /* the other side has the same settings, so it must take our certificate, too */
+    /* Ask callers for a certificate, but leave the decision to tls_peer_verify(). */
+    bool request_incoming;
+    bool automatic; /* this process writes cert_file and key_file, which may not exist yet */
 };
 
 struct ssl_st;

@@ -19,6 +19,7 @@
 enum { CA_FILES_MAX = 1024, CIPHERS_SIZE = 2048 };
 
 struct tls_identity {
+    pthread_mutex_t replacing; /* held while a new context is built; taken before `lock` */
     pthread_mutex_t lock;  /* of ctx and settings, which one thread replaces and others look at */
     SSL_CTX *ctx;          /* NULL: there is nothing to encrypt with, or for */
     struct tls_settings s; /* its texts are ours, but for alpn */
@@ -268,6 +269,16 @@ static int choose_alpn(SSL *ssl,
     return SSL_TLSEXT_ERR_NOACK;
 }
 
+/* Lets the handshake continue, and leaves the result for SSL_get_verify_result(). */
+static int record_verification(X509_STORE_CTX *x, void *arg)
+{
+    (void)arg;
+    if (X509_verify_cert(x) != 1 && X509_STORE_CTX_get_error(x) == X509_V_OK) {
+        X509_STORE_CTX_set_error(x, X509_V_ERR_UNSPECIFIED);
+    }
+    return 1;
+}
+
 static void set_rules(SSL_CTX *ctx, const struct tls_settings *s)
 {
     static const unsigned char id[] = "rollcall";
@@ -278,8 +289,12 @@ static void set_rules(SSL_CTX *ctx, const struct tls_settings *s)
     /* Clients take their session up again by a ticket; nothing is kept here. Where they must show a
      * certificate they show it each time: a ticket could outlive it. */
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-    (void)SSL_CTX_set_num_tickets(ctx, s->verify_incoming ? 0 : 1);
-    SSL_CTX_set_options(ctx, s->verify_incoming ? SSL_OP_NO_TICKET : 0);
+    const bool asks = s->verify_incoming || s->request_incoming;
+    (void)SSL_CTX_set_num_tickets(ctx, asks ? 0 : 1);
+    SSL_CTX_set_options(ctx, asks ? SSL_OP_NO_TICKET : 0);
+    if (s->request_incoming) {
+        SSL_CTX_set_cert_verify_callback(ctx, record_verification, NULL);
+    }
     (void)SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1);
     if (given(s->alpn)) {
         SSL_CTX_set_alpn_select_cb(ctx, choose_alpn, (void *)(uintptr_t)s->alpn);
@@ -321,7 +336,9 @@ static int fill(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
     set_rules(ctx, s);
     int rc = set_ciphers(ctx, s, e);
     rc = rc == 0 ? set_curves(ctx, s, e) : rc;
-    if (rc == 0 && given(s->cert_file)) {
+    if (rc == 0 && s->automatic) {
+        (void)load_own(ctx, s, NULL); /* missing or damaged files are replaced by new ones */
+    } else if (rc == 0 && given(s->cert_file)) {
         rc = load_own(ctx, s, e);
     }
     if (rc == 0 && given(s->ca_file)) {
@@ -366,7 +383,7 @@ static int context_new(SSL_CTX **out, const struct tls_settings *s, struct errms
 
 /* ---- the identity ---- */
 
-int tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
+static int identity_replace(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
 {
     SSL_CTX *ctx;
     struct tls_settings copy;
@@ -391,6 +408,14 @@ int tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struc
     return 0;
 }
 
+int tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
+{
+    pthread_mutex_lock(&i->replacing);
+    const int rc = identity_replace(i, s, e);
+    pthread_mutex_unlock(&i->replacing);
+    return rc;
+}
+
 int tls_identity_new(struct tls_identity **out, const struct tls_settings *s, struct errmsg *e)
 {
     struct tls_identity *i = calloc(1, sizeof *i);
@@ -398,6 +423,7 @@ int tls_identity_new(struct tls_identity **out, const struct tls_settings *s, st
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     (void)pthread_mutex_init(&i->lock, NULL); /* fails only for attributes */
+    (void)pthread_mutex_init(&i->replacing, NULL);
     int rc = tls_identity_set(i, s, e);
     if (rc != 0) {
         tls_identity_free(i);
@@ -415,6 +441,7 @@ void tls_identity_free(struct tls_identity *i)
     SSL_CTX_free(i->ctx);
     settings_free(&i->s);
     (void)pthread_mutex_destroy(&i->lock); /* nobody holds it */
+    (void)pthread_mutex_destroy(&i->replacing);
     free(i);
 }
 
@@ -440,7 +467,7 @@ static bool takes_itself(SSL_CTX *ctx, struct errmsg *e)
     return good;
 }
 
-int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e)
+static int identity_reread(struct tls_identity *i, bool *changed, struct errmsg *e)
 {
     uint64_t seen = look(&i->s); /* only this thread replaces them */
     *changed = seen != i->seen;
@@ -464,6 +491,14 @@ int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e
     pthread_mutex_unlock(&i->lock);
     SSL_CTX_free(was);
     return 0;
+}
+
+int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e)
+{
+    pthread_mutex_lock(&i->replacing);
+    const int rc = identity_reread(i, changed, e);
+    pthread_mutex_unlock(&i->replacing);
+    return rc;
 }
 
 int64_t tls_identity_ends_s(struct tls_identity *i)
@@ -492,8 +527,11 @@ SSL *tls_identity_begin(struct tls_identity *i, enum tls_side side)
     pthread_mutex_lock(&i->lock);
     SSL *ssl = i->ctx == NULL ? NULL : SSL_new(i->ctx);
     bool verify = side == TLS_SERVER ? i->s.verify_incoming : i->s.verify_outgoing;
+    const bool requests = side == TLS_SERVER && i->s.request_incoming;
     pthread_mutex_unlock(&i->lock);
-    if (ssl != NULL) {
+    if (ssl != NULL && requests) {
+        SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    } else if (ssl != NULL) {
         SSL_set_verify(ssl,
                        verify ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
                        NULL);

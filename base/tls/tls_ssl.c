@@ -288,6 +288,20 @@ static int certificate_error(SSL *ssl, long why, struct errmsg *e)
     }
 }
 
+X509 *tls_peer_certificate(const struct tls *t)
+{
+    return SSL_get0_peer_certificate(t->ssl);
+}
+
+int tls_peer_verify(const struct tls *t, struct errmsg *e)
+{
+    if (tls_peer_certificate(t) == NULL) {
+        return err_set(e, E_DENIED, "tls: client didn't provide a certificate");
+    }
+    const long why = SSL_get_verify_result(t->ssl);
+    return why == X509_V_OK ? 0 : certificate_error(t->ssl, why, e);
+}
+
 static int session_error(SSL *ssl, struct errmsg *e)
 {
     unsigned long code = ERR_peek_error();
