@@ -7,6 +7,7 @@
 #define AGENT_AGENT_TRUST_H_
 
 #include "agent/config/config.h"
+#include "agent/identities.h"
 #include "agent/server_keys.h"
 #include "cluster/connection.h"
 
@@ -17,10 +18,10 @@ struct reg;
 /* All pointers are borrowed until agent_trust_close(). */
 struct agent_trust_options {
     const struct config *config;
-    const char *data_dir;     /* NULL: the directory is temporary */
-    struct keyring *keys;     /* the ring of `encrypt` */
-    struct tls_identity *rpc; /* identities.rpc */
-    struct acl_config *acl;   /* NULL: ACLs are off. A client agent presents its agent token. */
+    const char *data_dir; /* NULL: the directory is temporary */
+    struct keyring *keys; /* the ring of `encrypt` */
+    struct identities *identities;
+    struct acl_config *acl; /* NULL: ACLs are off. A client agent presents its agent token. */
     /* Only on a server: */
     struct reg *store;
     struct server_keys *server_keys;
@@ -36,7 +37,7 @@ void agent_trust_close(struct agent_trust *trust);
 /* Returns the credentials for connections between client agents and servers. */
 const struct cluster_trust *agent_trust_get(const struct agent_trust *trust);
 /* Returns the credentials for connections between servers. */
-struct trust agent_trust_for_raft(const struct agent_trust *trust);
+struct trust agent_trust_for_raft(struct agent_trust *trust);
 /* Returns the warning that a server logs when the first client agent connects, or NULL. */
 const char *agent_trust_insecure(const struct agent_trust *trust);
 

@@ -98,14 +98,52 @@ static bool show(X509 *x, struct api_root *out)
     return ok;
 }
 
-static bool make_root(const uint8_t seed[SEAL_KEY], const char *domain, struct api_root *out)
+static void authority_free_root(struct certificate_issuer *root)
 {
-    EVP_PKEY *key = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, seed, SEAL_KEY);
-    X509 *x = X509_new();
-    const bool ok = key != NULL && x != NULL && fill(x, key, domain) && show(x, out);
-    X509_free(x);
-    EVP_PKEY_free(key);
+    X509_free(root->certificate);
+    EVP_PKEY_free(root->key);
+}
+
+static bool make_root(const uint8_t seed[SEAL_KEY],
+                      const char *domain,
+                      struct certificate_issuer *out)
+{
+    out->key = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, seed, SEAL_KEY);
+    out->certificate = X509_new();
+    const bool ok =
+        out->key != NULL && out->certificate != NULL && fill(out->certificate, out->key, domain);
+    if (!ok) {
+        authority_free_root(out);
+    }
     return ok;
+}
+
+static unsigned authority_make_roots(const struct server_keys *keys,
+                                     char domain[API_TRUST_DOMAIN],
+                                     struct certificate_issuer out[CERTIFICATE_ISSUERS_MAX])
+{
+    uint8_t seeds[SERVER_KEYS_MAX][SEAL_KEY];
+    char id[UUID_LEN + 1];
+    unsigned n = server_keys_derive(keys, PURPOSE_ID, seeds);
+    if (n == 0) {
+        return 0;
+    }
+    put_uuid(id, seeds[n - 1]); /* the oldest: it stays when the key in use changes */
+    (void)snprintf(domain, API_TRUST_DOMAIN, "%s.consul", id); /* it fits */
+    n = server_keys_derive_signing(keys, PURPOSE, seeds);
+    unsigned made = 0;
+    for (unsigned i = 0; i < n && i < CERTIFICATE_ISSUERS_MAX && made == i; i++) {
+        made += make_root(seeds[i], domain, &out[i]) ? 1 : 0;
+    }
+    OPENSSL_cleanse(seeds, sizeof seeds);
+    return made;
+}
+
+unsigned authority_issuers(const struct server_keys *keys,
+                           struct certificate_issuer out[CERTIFICATE_ISSUERS_MAX])
+{
+    char domain[API_TRUST_DOMAIN];
+    return authority_make_roots(keys, domain, out);
 }
 
 /* ---- struct api_authority ---- */
@@ -113,21 +151,16 @@ static bool make_root(const uint8_t seed[SEAL_KEY], const char *domain, struct a
 static unsigned list_roots(void *arg, char domain[API_TRUST_DOMAIN], struct api_root *out)
 {
     const struct authority *a = arg;
-    uint8_t seeds[SERVER_KEYS_MAX][SEAL_KEY];
-    char id[UUID_LEN + 1];
-    unsigned n = server_keys_derive(a->keys, PURPOSE_ID, seeds);
-    if (n == 0) {
-        return 0;
+    struct certificate_issuer roots[CERTIFICATE_ISSUERS_MAX];
+    const unsigned n = authority_make_roots(a->keys, domain, roots);
+    unsigned shown = 0;
+    for (unsigned i = 0; i < n; i++) {
+        if (shown == i && i < API_ROOTS_MAX && show(roots[i].certificate, &out[i])) {
+            shown++;
+        }
+        authority_free_root(&roots[i]);
     }
-    put_uuid(id, seeds[n - 1]); /* the oldest: it stays when the key in use changes */
-    (void)snprintf(domain, API_TRUST_DOMAIN, "%s.consul", id); /* it fits */
-    n = server_keys_derive(a->keys, PURPOSE, seeds);
-    unsigned made = 0;
-    for (unsigned i = 0; i < n && i < API_ROOTS_MAX && made == i; i++) {
-        made += make_root(seeds[i], domain, &out[i]) ? 1 : 0;
-    }
-    OPENSSL_cleanse(seeds, sizeof seeds);
-    return made;
+    return shown;
 }
 
 struct api_authority authority_for_api(struct authority *a)

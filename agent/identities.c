@@ -30,7 +30,7 @@ static struct tls_settings dns_settings(const struct config *c)
 static struct tls_settings rpc_settings(const struct config *c)
 {
     struct tls_settings s = c->rpc;
-    s.alike = true;
+    s.alike = c->server;
     return s;
 }
 
@@ -274,16 +274,24 @@ static void measure_ends(struct identities *all,
                 all->had_crl ? least(crl_s, INT32_MAX) : INT64_MAX);
 }
 
-void identities_refresh(struct identities *all)
+void identities_reread(struct identities *all)
 {
-    uint64_t now_ms = clock_mono_ms();
     refresh_one(all->rpc, "internal_rpc");
     refresh_one(all->checks, "checks");
     refresh_one(all->https, "https");
     refresh_one(all->dns, "dns_tls");
-    /* The other identities use the same files. */
-    const struct port_expiry rpc = port_expiry_read(all->rpc, "internal_rpc");
-    const struct port_expiry https = port_expiry_read(all->https, "https");
+}
+
+void identities_refresh(struct identities *all)
+{
+    const struct config *c = all->config;
+    uint64_t now_ms = clock_mono_ms();
+    identities_reread(all);
+    /* The other identities use the same files. An automatic certificate always expires soon. */
+    const struct port_expiry rpc =
+        port_expiry_read(c->rpc.automatic ? NULL : all->rpc, "internal_rpc");
+    const struct port_expiry https =
+        port_expiry_read(c->https.automatic ? NULL : all->https, "https");
     const struct config_certificates *limits = &all->config->certificates;
     measure_ends(all, &rpc, &https);
     const unsigned urgency = urgency_of(limits, least(rpc.chain.left_s, https.chain.left_s)) +

@@ -87,8 +87,8 @@ void cluster_conn_admit(struct cluster_conn *conn);
 int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct slice payload);
 /* Returns the number of queued bytes that the kernel has not accepted. */
 size_t cluster_conn_backlog(const struct cluster_conn *conn);
-/* Renews the certificate and distributes key changes if that is due. The owner of a control
- * connection calls it with each heartbeat. */
+/* Renews the agent's certificate if that is due. The owner of a control connection calls it with
+ * each heartbeat. */
 void cluster_conn_maintain(struct cluster_conn *conn);
 
 /* Returns the node name in the peer's automatic certificate, or "" if it has none. */

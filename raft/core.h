@@ -309,6 +309,7 @@ struct repl {
     struct members members;
     struct install install;
     struct own_keys own_keys;
+    uint64_t server_key_warn_ms; /* server_key.c: the time of the next warning */
     /* Shared, under the lock. */
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -316,6 +317,8 @@ struct repl {
     int start_error; /* the library's */
     struct repl_info info;
     struct reg_cluster_view view;
+    void (*adopt_agent)(void *arg, int fd); /* repl_pass_agents() */
+    void *adopt_agent_arg;
 };
 
 /* ---- core_uv.c ---- */
@@ -352,6 +355,10 @@ void core_on_call(void *arg,
 void core_on_peers_changed(void *arg);
 void core_on_peer_died(void *arg, uint64_t id);
 void core_on_stream(void *arg, int fd, struct tls *tls, const struct wire_hello *from);
+
+/* ---- server_key.c ---- */
+
+void server_key_step(struct repl *repl);
 
 /* ---- own_keys.c ---- */
 

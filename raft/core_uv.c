@@ -174,6 +174,7 @@ void core_step(struct repl *repl)
     }
     repl->stepping = true;
     status_step(repl);
+    server_key_step(repl);
     own_keys_step(repl); /* who is told that it leads writes what is sealed */
     core_track_leadership(repl);
     if (atomic_load(&repl->stopping)) {

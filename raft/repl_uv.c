@@ -44,6 +44,26 @@ static int repl_checkpoint(void *arg, const struct snapshot_token *token, struct
     return machine_checkpoint(&repl->machine, token, e);
 }
 
+static void repl_on_agent(void *arg, int fd)
+{
+    struct repl *repl = arg;
+    pthread_mutex_lock(&repl->lock);
+    if (repl->adopt_agent != NULL) {
+        repl->adopt_agent(repl->adopt_agent_arg, fd);
+    } else {
+        close(fd);
+    }
+    pthread_mutex_unlock(&repl->lock);
+}
+
+void repl_pass_agents(struct repl *repl, void (*adopt)(void *arg, int fd), void *arg)
+{
+    pthread_mutex_lock(&repl->lock);
+    repl->adopt_agent = adopt;
+    repl->adopt_agent_arg = arg;
+    pthread_mutex_unlock(&repl->lock);
+}
+
 static int repl_start_peers(struct repl *repl, struct errmsg *e)
 {
     const struct repl_options *options = &repl->options;
@@ -68,7 +88,8 @@ static int repl_start_peers(struct repl *repl, struct errmsg *e)
                .call = core_on_call,
                .changed = core_on_peers_changed,
                .died = core_on_peer_died,
-               .stream = core_on_stream},
+               .stream = core_on_stream,
+               .agent = repl_on_agent},
         .arg = repl,
     };
     int rc = peers_start(&repl->peers, &po, e);

@@ -50,6 +50,19 @@ int keyring_change(struct keyring *k, enum reg_keyring_op op, struct slice key, 
 /* The keys, the primary first. Returns how many. */
 unsigned keyring_list(struct keyring *k, char texts[KEYRING_MAX][KEYRING_TEXT]);
 
+/* Replaces all keys with @list, the output of keyring_export(). The file is written only if they
+ * differ. Returns 0, E_PROTO, or the error of writing. */
+int keyring_assign(struct keyring *k, struct slice list, struct errmsg *e);
+/* Calls @changed after each change, on the thread that made it. It must not use @k. A ring has one
+ * such function, and NULL removes it. */
+void keyring_watch(struct keyring *k, void (*changed)(void *arg), void *arg);
+/* @k may be NULL. */
+bool keyring_is_empty(struct keyring *k);
+
+/* Creates a ring without a file from @list, keys in base64 with commas between them. The first is
+ * the primary. Returns 0, E_INVAL, E_FULL or E_NOMEM. */
+int keyring_from_list(struct keyring **out, const char *list, struct errmsg *e);
+
 /* ---- a ring that servers fill themselves (raft/membership/own_keys.c); changed by one thread ---- */
 
 /* Give an empty ring a random key. 0, also when it has one; what writing the file failed of. */
@@ -76,6 +89,10 @@ struct keyring_talk {
     uint8_t called[KEYRING_NONCE];
     uint8_t binding[TLS_BINDING]; /* tls_binding(); zeros: it is in the clear */
     uint8_t secret[TLS_SECRET];   /* when the proofs are good: known to these two alone */
+    /* The connection is a client agent's. Its proofs are not valid between servers, and any key
+     * that both sides have is sufficient, so that an agent may miss a change of the primary. */
+    bool agent;
+    bool server_key; /* trust.h: the proofs use the key of encrypt_servers */
 };
 
 /* Does the ring ask for proof of who calls, or of who is called? False when it is empty. */

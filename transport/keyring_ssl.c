@@ -25,6 +25,8 @@ struct keyring {
     bool verify_incoming;
     bool verify_outgoing;
     atomic_uint version;
+    void (*changed)(void *arg);
+    void *changed_arg;
 };
 
 /* ---- keys ---- */
@@ -128,6 +130,23 @@ int keyring_new(struct keyring **out, const struct keyring_options *o, struct er
     return 0;
 }
 
+int keyring_from_list(struct keyring **out, const char *list, struct errmsg *e)
+{
+    struct keyring *k = NULL;
+    int rc = keyring_new(&k, &(struct keyring_options){.key = NULL}, e);
+    for (const char *at = list; rc == 0 && k != NULL; at++) {
+        const size_t len = strcspn(at, ",");
+        rc = keyring_keys_add(&k->keys, slice_of(at, len), e);
+        at += len;
+        if (rc == 0 && *at == '\0') {
+            *out = k;
+            return 0;
+        }
+    }
+    keyring_free(k);
+    return rc;
+}
+
 void keyring_free(struct keyring *k)
 {
     if (k != NULL) {
@@ -186,8 +205,11 @@ static int replace(struct keyring *k, const struct keyring_keys *keys, struct er
     if (rc == 0) {
         pthread_mutex_lock(&k->lock);
         k->keys = *keys;
-        pthread_mutex_unlock(&k->lock);
         atomic_fetch_add(&k->version, 1); /* behind the keys: who sees it finds them */
+        if (k->changed != NULL) {
+            k->changed(k->changed_arg);
+        }
+        pthread_mutex_unlock(&k->lock);
     }
     return rc;
 }
@@ -216,6 +238,25 @@ unsigned keyring_list(struct keyring *k, char texts[KEYRING_MAX][KEYRING_TEXT])
     }
     OPENSSL_cleanse(&keys, sizeof keys);
     return n;
+}
+
+void keyring_watch(struct keyring *k, void (*changed)(void *arg), void *arg)
+{
+    pthread_mutex_lock(&k->lock);
+    k->changed = changed;
+    k->changed_arg = arg;
+    pthread_mutex_unlock(&k->lock);
+}
+
+bool keyring_is_empty(struct keyring *k)
+{
+    if (k == NULL) {
+        return true;
+    }
+    pthread_mutex_lock(&k->lock);
+    const bool empty = k->keys.n == 0;
+    pthread_mutex_unlock(&k->lock);
+    return empty;
 }
 
 /* ---- rings that servers fill themselves ---- */
@@ -282,6 +323,36 @@ int keyring_merge(struct keyring *k, struct slice list, bool leads, struct errms
     return rc;
 }
 
+static bool keyring_decode_list(struct slice list, struct keyring_keys *out)
+{
+    struct rd rd = rd_of(list);
+    while (rd_left(&rd) > 0) {
+        const struct slice bytes = rd_bytes(&rd);
+        if (out->n == KEYRING_MAX || (bytes.len != 16 && bytes.len != 24 && bytes.len != 32)) {
+            return false;
+        }
+        memcpy(out->key[out->n].bytes, bytes.p, bytes.len);
+        out->key[out->n++].len = (uint8_t)bytes.len;
+    }
+    return out->n > 0;
+}
+
+int keyring_assign(struct keyring *k, struct slice list, struct errmsg *e)
+{
+    struct keyring_keys ours = take(k);
+    struct keyring_keys theirs = {.n = 0};
+    int rc = 0;
+    if (!keyring_decode_list(list, &theirs)) {
+        rc = err_set(e, E_PROTO, "the server sent a malformed list of keys");
+    } else if (theirs.n != ours.n ||
+               memcmp(theirs.key, ours.key, ours.n * sizeof ours.key[0]) != 0) {
+        rc = replace(k, &theirs, e);
+    }
+    OPENSSL_cleanse(&ours, sizeof ours);
+    OPENSSL_cleanse(&theirs, sizeof theirs);
+    return rc;
+}
+
 /* ---- proofs ---- */
 
 /* What each text begins with: the proofs of either side, and what both then know. */
@@ -295,6 +366,9 @@ static void say(const struct keyring_key *key,
     uint8_t text[16 + 2 * KEYRING_NONCE + TLS_BINDING] = "rollcall join 2";
     uint8_t *at = text + 16;
     unsigned n = 0;
+    if (t->agent) {
+        memcpy(text, "rollcall agent1", 16);
+    }
     text[15] = (uint8_t)word;
     memcpy(at, t->caller, KEYRING_NONCE);
     memcpy(at + KEYRING_NONCE, t->called, KEYRING_NONCE);
@@ -305,20 +379,16 @@ static void say(const struct keyring_key *key,
     (void)done;
 }
 
-/* Is @proof by any of our keys? If @secret, that key yields t->secret. */
-static bool is_proof(struct keyring *k,
-                     enum word side,
-                     struct keyring_talk *t,
-                     struct slice proof,
-                     bool secret)
+/* Is the caller's @proof by any of our keys? That key yields t->secret. */
+static bool is_proof(struct keyring *k, struct keyring_talk *t, struct slice proof)
 {
     struct keyring_keys keys = take(k);
     uint8_t good[KEYRING_PROOF];
     bool found = false;
     for (unsigned i = 0; proof.len == KEYRING_PROOF && !found && i < keys.n; i++) {
-        say(&keys.key[i], side, t, good);
+        say(&keys.key[i], CALLER, t, good);
         found = CRYPTO_memcmp(good, proof.p, sizeof good) == 0;
-        if (found && secret) {
+        if (found) {
             say(&keys.key[i], SECRET, t, t->secret);
         }
     }
@@ -361,7 +431,28 @@ void keyring_challenge(struct keyring *k, struct keyring_talk *t, struct buf *ou
     say(&keys.key[0], CALLED, t, proof); /* zeros of an empty ring prove nothing */
     buf_add(out, t->called, KEYRING_NONCE);
     buf_add(out, proof, sizeof proof);
+    for (unsigned i = 1; t->agent && i < keys.n; i++) {
+        say(&keys.key[i], CALLED, t, proof);
+        buf_add(out, proof, sizeof proof);
+    }
     OPENSSL_cleanse(&keys, sizeof keys);
+}
+
+/* Returns the index of the first of @keys that made one of the server's @proofs, or -1. */
+static int keyring_find_common(const struct keyring_keys *keys,
+                               const struct keyring_talk *t,
+                               struct slice proofs)
+{
+    uint8_t expected[KEYRING_PROOF];
+    for (unsigned i = 0; i < keys->n; i++) {
+        say(&keys->key[i], CALLED, t, expected);
+        for (size_t at = 0; at + KEYRING_PROOF <= proofs.len; at += KEYRING_PROOF) {
+            if (CRYPTO_memcmp(expected, proofs.p + at, KEYRING_PROOF) == 0) {
+                return (int)i;
+            }
+        }
+    }
+    return -1;
 }
 
 int keyring_answer(struct keyring *k,
@@ -371,26 +462,27 @@ int keyring_answer(struct keyring *k,
 {
     struct rd rd = rd_of(challenge);
     struct slice nonce = rd_raw(&rd, KEYRING_NONCE);
-    struct slice proof = rd_raw(&rd, KEYRING_PROOF);
+    struct slice proofs = rd_raw(&rd, t->agent ? rd_left(&rd) : KEYRING_PROOF);
     if (!rd_done(&rd) || keyring_nonce_is_none(t->caller)) {
         return E_PROTO;
     }
     memcpy(t->called, nonce.p, KEYRING_NONCE);
-    if (!is_proof(k, CALLED, t, proof, false)) {
-        return E_DENIED;
-    }
     struct keyring_keys keys = take(k);
-    uint8_t own[KEYRING_PROOF];
-    say(&keys.key[0], CALLER, t, own);
-    say(&keys.key[0], SECRET, t, t->secret); /* by the key that the other side finds, too */
-    buf_add(out, own, sizeof own);
+    const int common = keyring_find_common(&keys, t, proofs);
+    if (common >= 0) {
+        const struct keyring_key *key = &keys.key[t->agent ? common : 0];
+        uint8_t own[KEYRING_PROOF];
+        say(key, CALLER, t, own);
+        say(key, SECRET, t, t->secret); /* by the key that the other side finds, too */
+        buf_add(out, own, sizeof own);
+    }
     OPENSSL_cleanse(&keys, sizeof keys);
-    return 0;
+    return common >= 0 ? 0 : E_DENIED;
 }
 
 bool keyring_accepts(struct keyring *k, struct keyring_talk *t, struct slice answer)
 {
-    return is_proof(k, CALLER, t, answer, true);
+    return is_proof(k, t, answer);
 }
 
 /* ---- sealing ---- */

@@ -22,10 +22,34 @@ static bool is_local(const char *text)
     return true;
 }
 
+static bool exposed_has_server_key(const struct config *c)
+{
+    return c->encrypt_servers != NULL && c->encrypt_servers[0] != '\0';
+}
+
+const char *config_exposed_to_agents(const struct config *c)
+{
+    if (exposed_has_server_key(c)) {
+        return NULL;
+    }
+    if (!c->rpc.verify_incoming || c->rpc.peer_name == NULL) {
+        return "Not secure: every host with an agent could become a server. Set encrypt_servers, "
+               "or tls.internal_rpc.verify_incoming and verify_server_hostname, on all servers";
+    }
+    if (c->encrypt != NULL && c->encrypt[0] != '\0' &&
+        (c->auto_encrypt_allow || (c->acl_enabled != CONFIG_OFF && c->acl_readable))) {
+        return "Not secure: every host with an agent has encrypt, from which the CA of "
+               "auto_encrypt and the key for token secrets in snapshots are derived. Set "
+               "encrypt_servers on all servers";
+    }
+    return NULL;
+}
+
 /* What is open to who reaches the servers' port, or NULL. */
 static const char *between_servers(const struct config *c)
 {
     bool secret = c->encrypt != NULL && c->encrypt[0] != '\0' && c->encrypt_verify_incoming;
+    secret = secret || exposed_has_server_key(c);
     if (c->rpc.verify_incoming) {
         return secret || c->rpc.peer_name != NULL
                    ? NULL
@@ -79,7 +103,11 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
             "only with acl.default_policy \"deny\", or use enable_local_script_checks for checks "
             "in files";
     }
-    const char *between = c->port_server > 0 && !is_local(c->bind_addr) ? between_servers(c) : NULL;
+    const bool listens = c->server && c->port_server > 0 && !is_local(c->bind_addr);
+    const char *between = listens ? between_servers(c) : NULL;
+    if (between == NULL && listens && c->auto_encrypt_allow) { /* client agents are expected */
+        between = config_exposed_to_agents(c);
+    }
     if (between != NULL) {
         out[n++] = between;
     }

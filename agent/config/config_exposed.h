@@ -8,5 +8,7 @@ enum { EXPOSED_MAX = 8 };
 
 /* Fill in @out, and return how many there are. @c is finished. */
 unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX]);
+/* Returns the warning that applies to a server once client agents connect to it, or NULL. */
+const char *config_exposed_to_agents(const struct config *c);
 
 #endif

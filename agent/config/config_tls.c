@@ -2,10 +2,12 @@
  * flat keys are other names for the same fields (config_keys.c). */
 #include "agent/config/config_tls.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "agent/config/config_load.h"
+#include "cluster/certificates/signer.h"
 
 static const char *first(const char *own, const char *otherwise)
 {
@@ -99,20 +101,118 @@ static const char *server_name(struct config *c)
     return out;
 }
 
-int config_finish_tls(struct config *c, struct errmsg *e)
+static const char *tls_data_file(struct config *c, const char *name)
+{
+    const char *directory = c->data_dir != NULL ? c->data_dir : "";
+    const size_t size = strlen(directory) + 1 + strlen(name) + 1;
+    char *path = config_alloc(c, size);
+    (void)snprintf(path, size, "%s/%s", directory, name); /* it fits */
+    return path;
+}
+
+static void tls_use_automatic_certificate(struct config *c, struct tls_settings *s)
+{
+    s->automatic = true;
+    s->cert_file = tls_data_file(c, "agent-cert.pem");
+    s->key_file = tls_data_file(c, "agent-key.pem");
+}
+
+static bool tls_is_ip_address(struct slice text)
+{
+    struct in6_addr address;
+    return inet_pton(AF_INET, text.p, &address) == 1 || inet_pton(AF_INET6, text.p, &address) == 1;
+}
+
+static int tls_check_names(const char *key,
+                           const struct config_list *names,
+                           bool (*is_valid)(struct slice name),
+                           struct errmsg *e)
+{
+    enum { BYTES_MAX = 4096 }; /* the certificate must fit into a frame of the handshake */
+    size_t bytes = 0;
+    for (size_t i = 0; i < names->n; i++) {
+        if (!is_valid(slice_str(names->items[i]))) {
+            return err_set(e, E_INVAL, "auto_encrypt.%s: \"%.100s\" is not valid", key,
+                           names->items[i]);
+        }
+        bytes += strlen(names->items[i]);
+    }
+    if (names->n > CERTIFICATE_NAMES_MAX || bytes > BYTES_MAX) {
+        return err_set(e, E_INVAL, "auto_encrypt.%s: use at most %d entries with %d bytes in total",
+                       key, CERTIFICATE_NAMES_MAX, BYTES_MAX);
+    }
+    return 0;
+}
+
+/* A client agent with auto_encrypt.tls always uses TLS, and verifies servers if it has a CA. */
+static int tls_finish_auto_encrypt(struct config *c, struct errmsg *e)
+{
+    tls_use_automatic_certificate(c, &c->rpc);
+    if (c->rpc.ca_file[0] != '\0' || c->rpc.ca_path[0] != '\0') {
+        c->rpc.verify_outgoing = true;
+    } else if (!c->rpc.verify_outgoing) {
+        (void)config_list_add(c, &c->warnings,
+                              "auto_encrypt.tls without a CA does not verify the servers' "
+                              "certificates: set tls.internal_rpc.ca_file");
+    }
+    const int rc =
+        tls_check_names("dns_san", &c->auto_encrypt_dns_san, certificate_dns_name_is_valid, e);
+    return rc != 0 ? rc : tls_check_names("ip_san", &c->auto_encrypt_ip_san, tls_is_ip_address, e);
+}
+
+static int tls_check_server_key(const struct config *c, struct errmsg *e)
+{
+    struct keyring *ring = NULL;
+    if (c->encrypt_servers == NULL || c->encrypt_servers[0] == '\0') {
+        return 0;
+    }
+    const int rc = keyring_from_list(&ring, c->encrypt_servers, e);
+    keyring_free(ring);
+    if (rc != 0) {
+        err_prefix(e, "encrypt_servers");
+        return rc;
+    }
+    if (c->encrypt != NULL && c->encrypt[0] != '\0' &&
+        strstr(c->encrypt_servers, c->encrypt) != NULL) {
+        return err_set(e, E_INVAL,
+                       "encrypt_servers must differ from encrypt, which client agents also have; "
+                       "create another key with `rollcall keygen`");
+    }
+    return 0;
+}
+
+static int tls_finish_rpc(struct config *c, struct errmsg *e)
 {
     int rc = merge(c, "internal_rpc", &c->tls_rpc, &c->rpc, e);
-    if (rc == 0 && on(c->tls_rpc.verify_server_hostname, c->tls_defaults.verify_server_hostname)) {
+    if (rc != 0) {
+        return rc;
+    }
+    if (on(c->tls_rpc.verify_server_hostname, c->tls_defaults.verify_server_hostname)) {
         c->rpc.verify_outgoing = true; /* as in Consul: one makes no sense without the other */
         c->rpc.peer_name = server_name(c);
     }
-    rc = rc == 0 ? check("internal_rpc", &c->rpc, e) : rc;
+    if (!c->server) {
+        c->rpc.verify_incoming = false; /* a client agent does not listen on the server port */
+    }
+    rc = c->server ? tls_check_server_key(c, e) : 0;
+    if (rc == 0 && !c->server && c->auto_encrypt_ask) {
+        rc = tls_finish_auto_encrypt(c, e);
+    }
+    return rc != 0 ? rc : check("internal_rpc", &c->rpc, e);
+}
+
+int config_finish_tls(struct config *c, struct errmsg *e)
+{
+    int rc = tls_finish_rpc(c, e);
     if (rc != 0 || (c->port_https < 0 && c->port_dns_tls < 0)) {
         return rc;
     }
     rc = merge(c, "https", &c->tls_https, &c->https, e);
     c->https.verify_outgoing = false; /* nobody is called from there */
     c->https.alpn = c->http2 ? "h2,http/1.1" : "http/1.1";
+    if (rc == 0 && c->rpc.automatic && c->https.cert_file[0] == '\0') {
+        tls_use_automatic_certificate(c, &c->https);
+    }
     rc = rc == 0 ? check("https", &c->https, e) : rc;
     if (rc == 0 && c->https.cert_file[0] == '\0') {
         (void)config_list_add(c, &c->warnings,

@@ -20,10 +20,9 @@ static void tell_failure(const struct errmsg *e)
 /* Only where there is no join secret to seal with. */
 static void make(struct repl *repl)
 {
-    char texts[KEYRING_MAX][KEYRING_TEXT];
+    const struct trust *trust = &repl->options.trust;
     struct errmsg e = {""};
-    const bool given = keyring_list(repl->options.trust.keys, texts) > 0;
-    explicit_bzero(texts, sizeof texts);
+    const bool given = trust->server_key != NULL || !keyring_is_empty(trust->keys);
     if (!given && keyring_begin(repl->options.own_keys, &e) != 0) {
         tell_failure(&e);
     }

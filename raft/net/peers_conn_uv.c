@@ -303,7 +303,24 @@ static void on_end(struct link *l, int status)
     }
 }
 
+static void peers_conn_peeked(struct link *l, struct slice first)
+{
+    struct conn *c = of(l);
+    struct peers *p = c->p;
+    int fd;
+    struct tls *none;
+    if (!slice_is(first, FRAME_AGENT_MAGIC)) {
+        return;
+    }
+    const bool passes = p->on.agent != NULL && link_take(l, &fd, &none) == 0;
+    peers_conn_close(c);
+    if (passes) {
+        p->on.agent(p->arg, fd);
+    }
+}
+
 static const struct link_events link_events = {.open = on_open,
+                                               .peeked = peers_conn_peeked,
                                                .frame = on_frame,
                                                .written = on_written,
                                                .end = on_end};
@@ -321,6 +338,23 @@ static struct conn *oldest_stranger(const struct peers *p)
     return NULL;
 }
 
+/* Returns the connection to close when there are too many. Silent connections go first, so that a
+ * crowd of client agents cannot push out a server in mid-handshake. The newest SILENT_SPARED of
+ * them are exempt, because their first bytes may not have been looked at yet. */
+static struct conn *peers_conn_to_evict(const struct peers *p)
+{
+    enum { SILENT_SPARED = 64 };
+    struct conn *oldest = NULL;
+    unsigned silent = 0;
+    for (struct list *l = p->conns.next; l != &p->conns; l = l->next) {
+        struct conn *c = container_of(l, struct conn, node);
+        if (c->state == CONN_GREETING && c->link.peeking && silent++ == 0) {
+            oldest = c;
+        }
+    }
+    return silent > SILENT_SPARED ? oldest : oldest_stranger(p);
+}
+
 void peers_conn_accept(struct peers *p, uv_stream_t *listener)
 {
     struct conn *c = peers_conn_new(p, false, clock_mono_ms() + p->stall_ms);
@@ -331,7 +365,7 @@ void peers_conn_accept(struct peers *p, uv_stream_t *listener)
     if (link_accept(&c->link, &o, listener) != 0) {
         peers_conn_close(c);
     } else if (p->n_incoming > PEERS_INCOMING_MAX) {
-        struct conn *first = oldest_stranger(p); /* there is one: at least @c */
+        struct conn *first = peers_conn_to_evict(p); /* there is one: at least @c */
         if (first->state != CONN_REFUSING) {
             greet_refuse(first, WIRE_BUSY, "too many connections");
         }

@@ -126,7 +126,7 @@ int greet_send(struct conn *c, enum frame_type type)
     struct wire_hello h = c->p->self;
     h.purpose = type == FRAME_HELLO ? WIRE_PEER : 0;
     if (type == FRAME_HELLO && c->state == CONN_GREETING && !c->proven) {
-        keyring_nonce(c->p->trust.keys, c->talk.caller);
+        trust_nonce(&c->p->trust, c->talk.caller);
         memcpy(h.nonce, c->talk.caller, sizeof h.nonce);
         if (!keyring_nonce_is_none(h.nonce)) {
             h.shared[0] = '\0'; /* it has not proven who it is: the next one says it, or WELCOME */
@@ -286,6 +286,10 @@ static int accept_hello(struct conn *c, const struct wire_hello *h)
 {
     struct peers *p = c->p;
     struct errmsg text;
+    if (!trust_is_sufficient(&p->trust, &c->talk)) { /* it became required in mid-handshake */
+        refuse_logged(c, h, WIRE_NO_SECRET, trust_mismatch(&p->trust, &c->talk, true));
+        return 0;
+    }
     int why = greet_foreign(p, h, &text);
     if (why != 0) {
         refuse_logged(c, h, (enum wire_refusal)why, text.text);
@@ -318,28 +322,28 @@ static void bind_proofs(struct conn *c)
 
 int greet_on_hello(struct conn *c, struct slice payload)
 {
-    struct keyring *keys = c->p->trust.keys;
+    const struct trust *trust = &c->p->trust;
     struct wire_hello h;
-    uint8_t own[KEYRING_NONCE];
     if (wire_hello_decode(payload, &h) != 0 || h.raft_id == 0) {
         return E_PROTO;
     }
-    keyring_nonce(keys, own);
-    if (c->proven || keyring_nonce_is_none(own)) { /* or we know no secret, either */
+    if (c->proven) {
         return accept_hello(c, &h);
     }
-    if (keyring_nonce_is_none(h.nonce)) {
-        if (!keyring_asks(keys, true)) {
-            return accept_hello(c, &h);
-        }
-        refuse_logged(c, &h, WIRE_NO_SECRET,
-                      "the connecting server has no cluster encryption key; set encrypt to the "
-                      "same key on all servers");
+    memcpy(c->talk.caller, h.nonce, sizeof h.nonce);
+    struct keyring *keys = trust_choose_ring(trust, &c->talk);
+    if (keyring_is_empty(keys)) { /* we know no secret, either */
+        return accept_hello(c, &h);
+    }
+    if (keyring_nonce_is_none(h.nonce) && !trust_asks(trust, true)) {
+        return accept_hello(c, &h);
+    }
+    if (trust_caller_lacks_key(&c->talk)) {
+        refuse_logged(c, &h, WIRE_NO_SECRET, trust_mismatch(trust, &c->talk, true));
         return 0;
     }
     c->hello = h;
     c->state = CONN_PROVING;
-    memcpy(c->talk.caller, h.nonce, sizeof h.nonce);
     bind_proofs(c);
     size_t at;
     keyring_challenge(keys, &c->talk, link_frame_begin(&c->link, FRAME_CHALLENGE, &at));
@@ -349,9 +353,8 @@ int greet_on_hello(struct conn *c, struct slice payload)
 int greet_on_proof(struct conn *c, struct slice payload)
 {
     const struct wire_hello h = c->hello;
-    if (!keyring_accepts(c->p->trust.keys, &c->talk, payload)) {
-        refuse_logged(c, &h, WIRE_NO_SECRET,
-                      "cluster encryption keys differ; set encrypt to the same key on all servers");
+    if (!trust_accepts(&c->p->trust, &c->talk, payload)) {
+        refuse_logged(c, &h, WIRE_NO_SECRET, trust_mismatch(&c->p->trust, &c->talk, false));
         return 0;
     }
     if (c->link.tls != NULL) {
@@ -427,7 +430,7 @@ int greet_on_challenge(struct conn *c, struct slice payload)
     size_t at;
     bind_proofs(c);
     struct buf *b = link_frame_begin(&c->link, FRAME_PROOF, &at);
-    int rc = c->proven ? E_PROTO : keyring_answer(c->p->trust.keys, &c->talk, payload, b);
+    int rc = c->proven ? E_PROTO : trust_answer(&c->p->trust, &c->talk, payload, b);
     /* Who has another secret gets an empty proof, and so learns why this ends. */
     int sent = link_frame_end(&c->link, at);
     c->proven = rc == 0;
@@ -435,12 +438,10 @@ int greet_on_challenge(struct conn *c, struct slice payload)
         c->state = CONN_PROVING;
         link_expect(&c->link, c->talk.secret);
     }
-    return rc == E_DENIED
-               ? turn_away(
-                     c,
-                     "cluster encryption keys differ; set encrypt to the same key on all servers")
-           : rc != 0 ? rc
-                     : sent;
+    if (rc == E_DENIED) {
+        return turn_away(c, trust_mismatch(&c->p->trust, &c->talk, false));
+    }
+    return rc != 0 ? rc : sent;
 }
 
 int greet_on_welcome(struct conn *c, struct slice payload)
@@ -452,10 +453,8 @@ int greet_on_welcome(struct conn *c, struct slice payload)
     if (wire_hello_decode(payload, &h) != 0 || h.raft_id == 0) {
         return E_PROTO;
     }
-    if (!c->proven && keyring_asks(p->trust.keys, false)) {
-        return turn_away(c,
-                         "the connecting server has no cluster encryption key; set encrypt to the "
-                         "same key on all servers");
+    if ((!c->proven && trust_asks(&p->trust, false)) || !trust_is_sufficient(&p->trust, &c->talk)) {
+        return turn_away(c, trust_mismatch(&p->trust, &c->talk, true));
     }
     if (is_ourselves(p, &h)) {
         char at[WIRE_ADDRESS];

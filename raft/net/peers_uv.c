@@ -152,6 +152,22 @@ void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID])
     }
 }
 
+bool peers_has_server_key(const struct peers *p, uint64_t raft_id)
+{
+    const struct row *r = row_find(p, raft_id);
+    return r != NULL && r->out != NULL && r->out->state == CONN_OPEN && r->out->talk.server_key;
+}
+
+void peers_enforce_server_key(struct peers *p)
+{
+    for (struct list *l = p->conns.next; l != &p->conns; l = l->next) {
+        struct conn *c = container_of(l, struct conn, node);
+        if (c->state == CONN_OPEN && !trust_is_sufficient(&p->trust, &c->talk)) {
+            peers_conn_close(c);
+        }
+    }
+}
+
 /* ---- the timer ---- */
 
 static void on_timer(uv_timer_t *timer)

@@ -86,6 +86,9 @@ struct peers_events {
      * WELCOME, and the session on it (NULL: in the clear) are the callee's to use on another thread
      * and to close. */
     void (*stream)(void *arg, int fd, struct tls *tls, const struct wire_hello *from);
+    /* A client agent has connected. The callee owns @fd, from which nothing was read. If this is
+     * NULL, such connections are closed. */
+    void (*agent)(void *arg, int fd);
 };
 
 struct peers_options {
@@ -153,6 +156,11 @@ void peers_heard_indirectly(struct peers *p,
                             const struct wire_hello *hello,
                             const struct wire_status *status,
                             uint64_t heard_ms);
+
+/* Returns true if server @raft_id is connected and has proven the server key (trust.h). */
+bool peers_has_server_key(const struct peers *p, uint64_t raft_id);
+/* Closes the connections that lack the server key, once that is required. */
+void peers_enforce_server_key(struct peers *p);
 
 /* We are a member of this cluster now: servers of others are refused from here on. */
 void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID]);

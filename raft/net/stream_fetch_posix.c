@@ -173,7 +173,7 @@ static int prove(struct stream_fetch *f, struct stream_io *io, struct slice chal
         tls_binding(io->pipe.tls, t.binding);
     }
     (void)frame_begin(&out, FRAME_PROOF); /* at 0 */
-    int rc = keyring_answer(f->trust.keys, &t, challenge, &out);
+    int rc = trust_answer(&f->trust, &t, challenge, &out);
     if (rc != 0) {
         buf_fini(&out);
         return err_set(&f->why, rc, "%s has a different cluster encryption key", f->address);
@@ -185,7 +185,7 @@ static int prove(struct stream_fetch *f, struct stream_io *io, struct slice chal
 static int introduce(struct stream_fetch *f, struct stream_io *io, struct buf *in)
 {
     static const uint8_t none[WIRE_CLUSTER_ID];
-    keyring_nonce(f->trust.keys, f->hello.nonce);
+    trust_nonce(&f->trust, f->hello.nonce);
     int rc = say_hello(f, io);
     uint8_t type = FRAME_REFUSED;
     struct slice payload;
@@ -199,7 +199,7 @@ static int introduce(struct stream_fetch *f, struct stream_io *io, struct buf *i
     if (rc != 0) {
         return rc;
     }
-    if (!proven && keyring_asks(f->trust.keys, false)) {
+    if (!proven && trust_asks(&f->trust, false)) {
         return err_set(&f->why, E_DENIED, "%s has no cluster encryption key", f->address);
     }
     if (type != FRAME_WELCOME || (proven && io->pipe.tls == NULL) ||

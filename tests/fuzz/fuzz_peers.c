@@ -130,7 +130,7 @@ static void begin(void)
         .bind = "127.0.0.1",
         .self = hello_of(1),
         .trust = r.options.trust,
-        .on = {on_message, on_call, on_changed, on_died, on_stream},
+        .on = {on_message, on_call, on_changed, on_died, on_stream, NULL},
         .arg = &r,
     };
     assert(peers_start(&r.peers, &o, &e) == 0);

@@ -1,0 +1,285 @@
+/* A socket waits in a queue until its handshake starts. An idle handle starts ADMISSION_BATCH
+ * handshakes in each loop iteration, so the rate follows the available CPU time, and the frames of
+ * connected agents are read between the batches. */
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/log/log.h"
+#include "cluster/admission.h"
+#include "cluster/connection_parts.h"
+
+enum {
+    ACTIVE_MAX = 1024, /* handshakes in progress; another one replaces the oldest */
+    LOG_PERIOD_MS = 60000,
+    LOG_MAX = 20 /* rejections that are logged in one period */
+};
+
+struct queued_socket {
+    struct list node;
+    int fd;
+};
+
+struct cluster_acceptor {
+    struct cluster_acceptor_options options;
+    struct admission admission;
+    struct list queue;  /* struct queued_socket */
+    struct list active; /* handshakes in progress, the oldest first */
+    struct list open;   /* authenticated connections, which their owners close */
+    unsigned n_active;
+    uv_idle_t starter;
+    uv_async_t keys_changed;
+    uint64_t delayed;
+    uint64_t rejected;
+    uint64_t log_period_end_ms;
+    unsigned n_logged;
+};
+
+/* ---- handshakes in progress ---- */
+
+static void acceptor_log_rejection(struct cluster_acceptor *acceptor,
+                                   const char *peer,
+                                   const char *why)
+{
+    const uint64_t now_ms = clock_mono_ms();
+    if (now_ms >= acceptor->log_period_end_ms) {
+        acceptor->log_period_end_ms = now_ms + LOG_PERIOD_MS;
+        acceptor->n_logged = 0;
+    }
+    if (acceptor->n_logged < LOG_MAX) {
+        acceptor->n_logged++;
+        log_warn("agent.server", "Client agent connection rejected: address=%s error=\"%s\"", peer,
+                 why);
+    }
+}
+
+static void acceptor_drop(struct cluster_conn *conn)
+{
+    conn->acceptor->n_active--;
+    conn->acceptor = NULL;
+    cluster_conn_close(conn);
+}
+
+static void acceptor_on_failed(void *owner, const struct cluster_conn_error *error)
+{
+    struct cluster_conn *conn = owner;
+    conn->acceptor->rejected++;
+    if (error->status != E_EOF && error->status != E_CONN) { /* not: the agent has gone */
+        acceptor_log_rejection(conn->acceptor, conn->peer, error->why.text);
+    }
+    acceptor_drop(conn);
+}
+
+static const struct cluster_conn_events acceptor_events = {.failed = acceptor_on_failed};
+
+void cluster_acceptor_finish(struct cluster_conn *conn)
+{
+    struct cluster_acceptor *acceptor = conn->acceptor;
+    conn->acceptor = NULL;
+    acceptor->n_active--;
+    list_remove(&conn->node);
+    list_push(&acceptor->open, &conn->node);
+    acceptor->options.accepted(acceptor->options.arg, conn, conn->purpose);
+}
+
+/* An IPv4 peer of a dual-stack socket is shown as IPv4. */
+static void acceptor_peer_text(int fd, char out[INET6_ADDRSTRLEN])
+{
+    struct sockaddr_in6 address = {.sin6_family = AF_UNSPEC};
+    socklen_t size = sizeof address;
+    if (getpeername(fd, (struct sockaddr *)&address, &size) != 0) {
+        return;
+    }
+    /* After an error the text stays empty. */
+    if (address.sin6_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&address.sin6_addr)) {
+        (void)uv_inet_ntop(AF_INET, &address.sin6_addr.s6_addr[12], out, INET6_ADDRSTRLEN);
+    } else {
+        (void)uv_ip_name((struct sockaddr *)&address, out, INET6_ADDRSTRLEN);
+    }
+}
+
+static void acceptor_start_handshake(struct cluster_acceptor *acceptor, int fd)
+{
+    struct link_options options;
+    struct cluster_conn *conn = cluster_conn_new(acceptor->options.loop, &cluster_server_role,
+                                                 acceptor->options.trust, &options);
+    if (conn == NULL) {
+        close(fd);
+        return;
+    }
+    if (acceptor->n_active == ACTIVE_MAX) {
+        acceptor->rejected++;
+        acceptor_drop(container_of(acceptor->active.next, struct cluster_conn, node));
+    }
+    conn->accepted = true;
+    conn->acceptor = acceptor;
+    conn->state = CLUSTER_CONN_PREAMBLE;
+    cluster_conn_own(conn, &acceptor_events, conn);
+    list_push(&acceptor->active, &conn->node);
+    acceptor->n_active++;
+    acceptor_peer_text(fd, conn->peer);
+    if (link_adopt(&conn->link, &options, fd) != 0) {
+        acceptor_drop(conn);
+        return;
+    }
+    link_read_preamble(&conn->link, HANDSHAKE_PREAMBLE_SIZE);
+    cluster_conn_set_deadline(conn, CLUSTER_HANDSHAKE_MS);
+}
+
+/* ---- the queue ---- */
+
+/* Returns the first queued socket, or -1. */
+static int acceptor_dequeue(struct cluster_acceptor *acceptor)
+{
+    struct list *first = list_pop(&acceptor->queue);
+    if (first == NULL) {
+        return -1;
+    }
+    struct queued_socket *queued = container_of(first, struct queued_socket, node);
+    const int fd = queued->fd;
+    free(queued);
+    admission_dequeue(&acceptor->admission);
+    return fd;
+}
+
+static void acceptor_start_batch(uv_idle_t *starter)
+{
+    struct cluster_acceptor *acceptor = container_of(starter, struct cluster_acceptor, starter);
+    for (unsigned i = 0; i < ADMISSION_BATCH; i++) {
+        const int fd = acceptor_dequeue(acceptor);
+        if (fd < 0) {
+            (void)uv_idle_stop(starter); /* always succeeds */
+            return;
+        }
+        acceptor_start_handshake(acceptor, fd);
+    }
+}
+
+static bool acceptor_is_tunnel(int fd)
+{
+    char bytes[HANDSHAKE_PREAMBLE_SIZE];
+    struct handshake_preamble preamble;
+    const ssize_t n = recv(fd, bytes, sizeof bytes, MSG_PEEK | MSG_DONTWAIT);
+    return n > 0 && handshake_preamble_decode(slice_of(bytes, (size_t)n), &preamble) == 0 &&
+           preamble.purpose != CLUSTER_CONTROL;
+}
+
+/* An agent that misses the reply retries after a delay of its own. */
+static void acceptor_send_delay(int fd, unsigned delay_ms)
+{
+    char preamble[HANDSHAKE_PREAMBLE_SIZE];
+    struct buf reply = BUF_INIT;
+    handshake_reply_encode(&reply, &(struct handshake_reply){HANDSHAKE_WAIT, delay_ms});
+    /* Closing a socket with unread bytes would reset the connection. */
+    if (buf_ok(&reply) && recv(fd, preamble, sizeof preamble, MSG_DONTWAIT) > 0) {
+        (void)send(fd, reply.p, reply.len, MSG_DONTWAIT | MSG_NOSIGNAL);
+    }
+    buf_fini(&reply);
+}
+
+static unsigned acceptor_cost_us(const struct cluster_trust *trust)
+{
+    if (trust->tls != NULL && tls_identity_rules(trust->tls).accepts) {
+        return ADMISSION_CERTIFICATE_US;
+    }
+    return keyring_is_empty(trust->keys) ? ADMISSION_PLAIN_US : ADMISSION_KEY_US;
+}
+
+void cluster_acceptor_add(struct cluster_acceptor *acceptor, int fd)
+{
+    struct queued_socket *queued = malloc(sizeof *queued);
+    if (queued == NULL) {
+        close(fd);
+        return;
+    }
+    const bool tunnel = acceptor_is_tunnel(fd);
+    acceptor->admission.cost_us = acceptor_cost_us(acceptor->options.trust);
+    const unsigned delay_ms = admission_request(&acceptor->admission, tunnel, clock_mono_ms());
+    if (delay_ms > 0) {
+        acceptor->delayed++;
+        acceptor_send_delay(fd, delay_ms);
+        close(fd);
+        free(queued);
+        return;
+    }
+    queued->fd = fd;
+    /* A request waits for each tunnel, so tunnels go to the front. */
+    list_push(tunnel ? acceptor->queue.next : &acceptor->queue, &queued->node);
+    (void)uv_idle_start(&acceptor->starter, acceptor_start_batch); /* it has a callback */
+}
+
+/* ---- key changes ---- */
+
+static void acceptor_distribute_keys(uv_async_t *handle)
+{
+    struct cluster_acceptor *acceptor = container_of(handle, struct cluster_acceptor, keys_changed);
+    for (struct list *l = acceptor->open.next; l != &acceptor->open; l = l->next) {
+        cluster_conn_send_keys(container_of(l, struct cluster_conn, node));
+    }
+}
+
+/* Runs on the thread that changed the keyring. */
+static void acceptor_on_keys_changed(void *arg)
+{
+    struct cluster_acceptor *acceptor = arg;
+    (void)uv_async_send(&acceptor->keys_changed); /* always succeeds */
+}
+
+/* ---- the acceptor ---- */
+
+struct cluster_acceptor *cluster_acceptor_new(const struct cluster_acceptor_options *options)
+{
+    struct cluster_acceptor *acceptor = calloc(1, sizeof *acceptor);
+    if (acceptor == NULL) {
+        return NULL;
+    }
+    if (uv_async_init(options->loop, &acceptor->keys_changed, acceptor_distribute_keys) != 0) {
+        free(acceptor);
+        return NULL;
+    }
+    (void)uv_idle_init(options->loop, &acceptor->starter); /* always succeeds */
+    acceptor->options = *options;
+    list_init(&acceptor->queue);
+    list_init(&acceptor->active);
+    list_init(&acceptor->open);
+    if (options->trust->keys != NULL) {
+        keyring_watch(options->trust->keys, acceptor_on_keys_changed, acceptor);
+    }
+    return acceptor;
+}
+
+struct cluster_acceptor_stats cluster_acceptor_stats(const struct cluster_acceptor *acceptor)
+{
+    return (struct cluster_acceptor_stats){
+        .pending = acceptor->admission.queued + acceptor->n_active,
+        .delayed = acceptor->delayed,
+        .rejected = acceptor->rejected,
+    };
+}
+
+static void acceptor_free(uv_handle_t *handle)
+{
+    free(container_of(handle, struct cluster_acceptor, keys_changed));
+}
+
+static void acceptor_on_starter_closed(uv_handle_t *handle)
+{
+    struct cluster_acceptor *acceptor = container_of(handle, struct cluster_acceptor, starter);
+    uv_close((uv_handle_t *)&acceptor->keys_changed, acceptor_free);
+}
+
+void cluster_acceptor_close(struct cluster_acceptor *acceptor)
+{
+    if (acceptor->options.trust->keys != NULL) {
+        keyring_watch(acceptor->options.trust->keys, NULL, NULL);
+    }
+    for (int fd; (fd = acceptor_dequeue(acceptor)) >= 0;) {
+        close(fd);
+    }
+    while (!list_empty(&acceptor->active)) {
+        acceptor_drop(container_of(acceptor->active.next, struct cluster_conn, node));
+    }
+    list_remove(&acceptor->open); /* the open connections outlive the head of their list */
+    uv_close((uv_handle_t *)&acceptor->starter, acceptor_on_starter_closed);
+}

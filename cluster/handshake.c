@@ -1,0 +1,116 @@
+/* Decoders of frames ignore trailing bytes, so that a later version can append fields. */
+#include "cluster/handshake.h"
+
+#include <string.h>
+
+#include "transport/frame.h"
+
+#define REPLY_MAGIC "RLC"
+
+void handshake_preamble_encode(struct buf *out, const struct handshake_preamble *preamble)
+{
+    buf_add_str(out, FRAME_AGENT_MAGIC);
+    buf_put_u8(out, preamble->version);
+    buf_put_u8(out, preamble->purpose);
+    buf_put_u16(out, preamble->flags);
+    buf_add(out, preamble->nonce, sizeof preamble->nonce);
+}
+
+int handshake_preamble_decode(struct slice in, struct handshake_preamble *out)
+{
+    struct rd rd = rd_of(in);
+    const struct slice magic = rd_raw(&rd, strlen(FRAME_AGENT_MAGIC));
+    out->version = rd_u8(&rd);
+    out->purpose = rd_u8(&rd);
+    out->flags = rd_u16(&rd);
+    const struct slice nonce = rd_raw(&rd, sizeof out->nonce);
+    if (!rd_done(&rd) || !slice_is(magic, FRAME_AGENT_MAGIC)) {
+        return E_PROTO;
+    }
+    memcpy(out->nonce, nonce.p, sizeof out->nonce);
+    return 0;
+}
+
+void handshake_reply_encode(struct buf *out, const struct handshake_reply *reply)
+{
+    buf_add_str(out, REPLY_MAGIC);
+    buf_put_u8(out, reply->kind);
+    buf_put_u32(out, reply->value);
+}
+
+int handshake_reply_decode(struct slice in, struct handshake_reply *out)
+{
+    struct rd rd = rd_of(in);
+    const struct slice magic = rd_raw(&rd, strlen(REPLY_MAGIC));
+    out->kind = rd_u8(&rd);
+    out->value = rd_u32(&rd);
+    if (!rd_done(&rd) || !slice_is(magic, REPLY_MAGIC)) {
+        return E_PROTO;
+    }
+    switch (out->kind) {
+        case HANDSHAKE_GO:
+        case HANDSHAKE_WAIT:
+        case HANDSHAKE_UNSUPPORTED:
+            return 0;
+        case 'F':
+            return E_UNSUPPORTED;
+        default:
+            return E_PROTO;
+    }
+}
+
+const char *handshake_mismatch(unsigned agent_flags, unsigned server_flags)
+{
+    if ((agent_flags & HANDSHAKE_TLS) != 0 && (server_flags & HANDSHAKE_TLS) == 0) {
+        return "the client agent uses TLS, but the server has no certificate; set "
+               "tls.internal_rpc.cert_file and key_file on the servers";
+    }
+    if ((agent_flags & HANDSHAKE_TLS) == 0 && (server_flags & HANDSHAKE_TLS_REQUIRED) != 0) {
+        return "the server accepts only TLS connections (verify_incoming); on the client agent, "
+               "set tls.internal_rpc.verify_outgoing and a certificate, or auto_encrypt.tls";
+    }
+    if ((agent_flags & HANDSHAKE_KEY) == 0 && (server_flags & HANDSHAKE_KEY_REQUIRED) != 0) {
+        return "the client agent has no cluster encryption key; set encrypt to the servers' key";
+    }
+    if ((server_flags & HANDSHAKE_KEY) == 0 && (agent_flags & HANDSHAKE_KEY_REQUIRED) != 0) {
+        return "the server has no cluster encryption key, but the client agent has one; set "
+               "encrypt to the same key on all nodes";
+    }
+    return NULL;
+}
+
+void certificate_request_encode(struct buf *out, const struct certificate_request *request)
+{
+    buf_put_u8(out, request->due);
+    buf_put_bytes(out, request->node);
+    buf_put_bytes(out, request->token);
+    buf_put_bytes(out, request->public_key);
+    buf_put_bytes(out, request->dns_names);
+    buf_put_bytes(out, request->addresses);
+}
+
+int certificate_request_decode(struct slice in, struct certificate_request *out)
+{
+    struct rd rd = rd_of(in);
+    out->due = rd_u8(&rd) != 0;
+    out->node = rd_bytes(&rd);
+    out->token = rd_bytes(&rd);
+    out->public_key = rd_bytes(&rd);
+    out->dns_names = rd_bytes(&rd);
+    out->addresses = rd_bytes(&rd);
+    return rd_ok(&rd) ? 0 : E_PROTO;
+}
+
+void certificate_grant_encode(struct buf *out, const struct certificate_grant *grant)
+{
+    buf_put_bytes(out, grant->chain);
+    buf_put_bytes(out, grant->error);
+}
+
+int certificate_grant_decode(struct slice in, struct certificate_grant *out)
+{
+    struct rd rd = rd_of(in);
+    out->chain = rd_bytes(&rd);
+    out->error = rd_bytes(&rd);
+    return rd_ok(&rd) ? 0 : E_PROTO;
+}
