@@ -36,6 +36,7 @@
 #include "raft/election_watch.h"
 #include "raft/erasure.h"
 #include "raft/guard/guard.h"
+#include "raft/leader_calls.h"
 #include "raft/log/io_uv.h"
 #include "raft/lookup_merge.h"
 #include "raft/machine.h"
@@ -76,7 +77,8 @@ enum core_call {
     CALL_PROBE = 16,  /* query => result, both as in healthcheck/remote.h */
     CALL_RELAY = 20,  /* u64 raft id, u8 kind, u32 timeout in ms, body => that server's response */
     CALL_PEER,        /* u64 raft id => u32 ms since it was heard, bytes hello, status */
-    CALL_LOOKUPS = 24 /* => report, as in registry/lookups/lookup_report.h */
+    CALL_LOOKUPS = 24, /* => report, as in registry/lookups/lookup_report.h */
+    CALL_MEMBERSHIP = 28 /* request => response, as in cluster/server/membership_protocol.h */
 };
 
 /* The entry in flight, which is proposed and not applied yet: at most one (L1, C1). */
@@ -304,6 +306,7 @@ struct repl {
     struct renews renews;
     struct remote_probes remote_probes;
     struct lookup_merge lookups;
+    struct leader_calls leader_calls;
     struct ping ping;
     struct relay relay;
     struct members members;

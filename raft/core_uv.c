@@ -161,6 +161,7 @@ static void core_step_stopping(struct repl *repl)
     renew_step(repl);
     remote_probes_step(repl);
     lookup_merge_step(repl);
+    leader_calls_step(repl);
     install_step(repl);
     core_stop_when_quiet(repl);
 }
@@ -188,6 +189,7 @@ void core_step(struct repl *repl)
         renew_step(repl);
         remote_probes_step(repl);
         lookup_merge_step(repl);
+        leader_calls_step(repl);
         members_step(repl);
         erasure_step(repl);
         if (core_leads(repl) && repl->peers != NULL && !repl->propose.flight.busy) {
@@ -310,6 +312,9 @@ void core_on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t kind
             return;
         case CALL_LOOKUPS:
             lookup_merge_call(repl, call);
+            return;
+        case CALL_MEMBERSHIP:
+            leader_calls_receive(repl, call, from, body);
             return;
         case CALL_RELAY:
             relay_call(repl, call, body);

@@ -207,6 +207,7 @@ void view_rebuild(struct repl *repl)
         list[n < FORMING_SERVERS_MAX ? n++ : n - 1] =
             (struct steward_server){.id = repl->options.id, .role = STEWARD_ABSENT, .alive = true};
     }
+    memcpy(view->cluster_id, repl->self.cluster, sizeof view->cluster_id);
     view->leader_id = leader;
     view->term = repl->raft.current_term;
     state.term = repl->raft.current_term;

@@ -147,6 +147,9 @@ void handler_cluster_failed(struct api_req *r, const struct reg_cluster_req *q);
 void handler_on_cluster(struct api_req *r, const struct reg_cluster_req *q);
 /* @s as a member of the datacenter's pool. */
 void render_member(struct json *j, struct api_req *r, const struct reg_server *s);
+struct reg_member;
+/* Writes the client agent @m in the same form. */
+void render_client_member(struct json *j, struct api_req *r, const struct reg_member *m);
 
 /* ---- what the cluster owns (cluster_owned.c) ---- */
 

@@ -1,10 +1,13 @@
-/* agent/members, and force-leave, which ends what the list says of a server that is gone. */
+/* agent/members and agent/force-leave, for servers and client agents. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "base/duration.h"
+#include "registry/members.h"
 
 static void add_tag(struct reg_list_builder *lb, const char *key, const char *value)
 {
@@ -102,10 +105,139 @@ static struct filter_member wan_member(struct api_req *r, const struct reg_serve
     return member(r, self, buf_ok(name) ? name->p : self->name, r->server->serf_wan_port, true);
 }
 
+/* ---- the list ---- */
+
+struct member_list {
+    struct api_req *r;
+    const struct reg_cluster_view *view;
+    const struct filter *filter; /* may be NULL */
+    bool wan;
+    struct buf *text; /* reused for each client agent */
+    struct buf *tags;
+    struct json *json;
+};
+
+static void members_add(struct member_list *list, const struct filter_member *m)
+{
+    if (list->filter == NULL || filter_match(list->filter, m)) {
+        render(list->json, m);
+    }
+}
+
+static void members_add_servers(struct member_list *list)
+{
+    struct api_req *r = list->r;
+    for (unsigned i = 0; i < list->view->n; i++) {
+        const struct reg_server *s = &list->view->servers[i];
+        /* Of one without a name nothing is known yet. */
+        if (list->wan ? !s->self : s->name[0] == '\0' || reg_server_replaced(list->view, s)) {
+            continue;
+        }
+        if (!acl_may(r->acl, ACL_NODE, slice_str(s->name), ACL_READ)) {
+            continue;
+        }
+        if (!list->wan && s->status == REG_SERVER_LEFT &&
+            reg_node_is_client_agent(r->reader, slice_str(s->name))) {
+            continue; /* its host runs a client agent now */
+        }
+        const struct filter_member m =
+            list->wan ? wan_member(r, s) : member(r, s, s->name, s->serf_port, false);
+        members_add(list, &m);
+    }
+}
+
+/* Returns the tags of a Consul client agent, sorted by name. */
+static struct reg_list members_client_tags(struct member_list *list, const struct reg_member *agent)
+{
+    const struct api_server *server = list->r->server;
+    struct reg_list_builder lb;
+    buf_reset(list->text);
+    buf_reset(list->tags);
+    reg_list_begin(&lb, list->tags);
+    buf_printf(list->text, "%.*s:%.8s", SLICE_ARGS(agent->settings.version), server->revision);
+    reg_list_add(&lb, SLICE_LIT("build"));
+    reg_list_add(&lb, buf_slice(list->text));
+    add_tag(&lb, "dc", server->datacenter);
+    reg_list_add(&lb, SLICE_LIT("id"));
+    reg_list_add(&lb, agent->id);
+    if (agent->settings.reconnect_timeout_ms != 0) {
+        const uint64_t timeout_ms =
+            MIN(agent->settings.reconnect_timeout_ms, (uint64_t)INT64_MAX / 1000000);
+        buf_reset(list->text);
+        duration_format(list->text, (int64_t)timeout_ms * 1000000);
+        reg_list_add(&lb, SLICE_LIT("rc_tm"));
+        reg_list_add(&lb, buf_slice(list->text));
+    }
+    add_tag(&lb, "role", "node");
+    add_tag(&lb, "segment", "");
+    add_tag(&lb, "vsn", "2");
+    add_tag(&lb, "vsn_max", "3");
+    add_tag(&lb, "vsn_min", "2");
+    return reg_list_end(&lb);
+}
+
+static void members_add_client(struct member_list *list, const struct reg_member *agent)
+{
+    const struct filter_member m = {.name = agent->name,
+                                    .address = agent->address,
+                                    .port = agent->settings.port,
+                                    .tags = members_client_tags(list, agent),
+                                    .status = (int32_t)agent->status,
+                                    .protocol = {1, 5, 2},
+                                    .delegate = {2, 5, 4}};
+    members_add(list, &m);
+}
+
+void render_client_member(struct json *j, struct api_req *r, const struct reg_member *m)
+{
+    struct member_list list = {.r = r, .text = api_buf(r), .tags = api_buf(r), .json = j};
+    members_add_client(&list, m);
+}
+
+static void members_add_left_client(void *arg, const struct reg_member *agent)
+{
+    struct member_list *list = arg;
+    struct api_req *r = list->r;
+    if (acl_may(r->acl, ACL_NODE, agent->name, ACL_READ) &&
+        !reg_node_is_client_agent(r->reader, agent->name) &&
+        !reg_node_is_server(r->reader, agent->name)) {
+        members_add_client(list, agent);
+    }
+}
+
+static void members_add_clients(struct member_list *list)
+{
+    struct api_req *r = list->r;
+    struct reg_iter nodes;
+    struct reg_node node;
+    struct reg_member agent;
+    reg_nodes(r->reader, &nodes);
+    while (reg_nodes_next(&nodes, &node)) {
+        if (reg_member_read(r->reader, &node, &agent)) {
+            members_add_client(list, &agent);
+        }
+    }
+    reg_iter_end(&nodes);
+    r->server->members->each_left(r->server->members, members_add_left_client, list);
+}
+
+static void members_render(struct api_req *r, struct buf *out)
+{
+    struct member_list *list = r->user;
+    struct reg_members *members = r->server->members;
+    struct json json = json_to(out);
+    list->json = &json;
+    json_arr(&json);
+    members_add_servers(list);
+    if (!list->wan && members != NULL && members->in_use(members)) {
+        members_add_clients(list);
+    }
+    json_arr_end(&json);
+    list->json = NULL;
+}
+
 void agent_members(struct api_req *r)
 {
-    const struct reg_cluster_view *v = handler_cluster(r);
-    struct json j = json_to(api_buf(r));
     struct slice wan = {NULL, 0};
     struct slice segment = {NULL, 0};
     const char *error;
@@ -121,24 +253,15 @@ void agent_members(struct api_req *r)
         api_reply_error(r, 400, "%s", error);
         return;
     }
-    json_arr(&j);
-    for (unsigned i = 0; i < v->n; i++) {
-        const struct reg_server *s = &v->servers[i];
-        /* Of one without a name nothing is known yet. */
-        if (is_wan ? !s->self : s->name[0] == '\0' || reg_server_replaced(v, s)) {
-            continue;
-        }
-        if (!acl_may(r->acl, ACL_NODE, slice_str(s->name), ACL_READ)) {
-            continue;
-        }
-        struct filter_member m =
-            is_wan ? wan_member(r, s) : member(r, s, s->name, s->serf_port, false);
-        if (f == NULL || filter_match(f, &m)) {
-            render(&j, &m);
-        }
-    }
-    json_arr_end(&j);
-    api_reply_json(r, buf_slice(j.b));
+    struct member_list *list = api_alloc(r, sizeof *list);
+    *list = (struct member_list){.r = r,
+                                 .view = handler_cluster(r),
+                                 .filter = f,
+                                 .wan = is_wan,
+                                 .text = api_buf(r),
+                                 .tags = api_buf(r)};
+    r->user = list;
+    api_reply_render(r, members_render);
 }
 
 /* ---- force-leave ---- */
@@ -158,14 +281,73 @@ static void on_left(struct api_req *r, const struct reg_cluster_req *q)
     }
 }
 
+struct client_removal {
+    struct reg_leader_call call;
+    struct api_req *r;
+    bool found; /* the name belongs to a client agent, also to one that has left */
+};
+
+static void members_match_left_client(void *arg, const struct reg_member *agent)
+{
+    struct client_removal *removal = arg;
+    removal->found = removal->found || slice_ieq(agent->name, removal->r->tail);
+}
+
+static void on_leader_responded(struct reg_reply *reply)
+{
+    api_resume(container_of(reply, struct client_removal, call.reply)->r);
+}
+
+static void on_client_removed(struct api_req *r)
+{
+    struct client_removal *removal = r->user;
+    const int status = removal->call.status;
+    buf_fini(&removal->call.request);
+    buf_fini(&removal->call.response);
+    if (status == 0) {
+        api_reply_empty(r);
+    } else {
+        handler_cluster_failed(r, &(struct reg_cluster_req){.code = status});
+    }
+}
+
+/* Asks the leader to remove a client agent. Returns false if the request names none. */
+static bool members_remove_client(struct api_req *r)
+{
+    struct reg_members *members = r->server->members;
+    if (members == NULL) {
+        return false;
+    }
+    struct client_removal *removal = api_alloc(r, sizeof *removal);
+    removal->r = r;
+    members->each_left(members, members_match_left_client, removal);
+    reg_read_begin(r->reader);
+    removal->found = reg_node_is_client_agent(r->reader, r->tail) ||
+                     (removal->found && !reg_node_is_server(r->reader, r->tail));
+    reg_read_end(r->reader);
+    if (!removal->found) {
+        return false;
+    }
+    r->user = removal;
+    removal->call.reply = (struct reg_reply){.to = api_reply_queue(r), .done = on_leader_responded};
+    list_init(&removal->call.reply.link);
+    api_suspend(r, on_client_removed);
+    const int rc = members->force_leave(members, &removal->call, r->tail, api_flag(r, "prune"));
+    if (rc != 0) {
+        removal->call.status = rc;
+        api_resume(r);
+    }
+    return true;
+}
+
 /* As serf, which lets a living node refute it: who names this server changes nothing. */
 void agent_force_leave(struct api_req *r)
 {
-    if (slice_ieq(r->tail, handler_node(r))) {
+    if (slice_ieq(r->tail, slice_str(r->server->node))) {
         api_reply_empty(r);
     } else if (r->server->cluster == NULL) {
         reply_no_node(r);
-    } else {
+    } else if (!members_remove_client(r)) {
         const struct reg_cluster_req q = {
             .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .prune = api_flag(r, "prune")};
         api_cluster(r, &q, on_left);

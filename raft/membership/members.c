@@ -497,6 +497,7 @@ void members_init(struct repl *repl)
 {
     struct members *members = &repl->members;
     queue_init(&members->in, CORE_READ_BARRIERS_MAX, core_wake, repl);
+    leader_calls_init(repl);
     members->rules = (struct steward_rules){.cleanup_dead = true,
                                             .dead_ms = repl->options.dead_ms,
                                             .stabilization_ms = 10000,
@@ -516,4 +517,5 @@ void members_fini(struct repl *repl)
         reg_reader_close(repl->members.reader);
     }
     queue_fini(&repl->members.in);
+    leader_calls_fini(repl);
 }
