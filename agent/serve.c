@@ -38,6 +38,7 @@ struct loop {
     struct api_loop *api[2 * ADDRESSES_MAX + 1]; /* HTTP, then HTTPS, then @tunnel_api */
     struct api_loop *tunnel_api;                 /* NULL until the first HTTP tunnel arrives */
     struct dns *dns[ADDRESSES_MAX];
+    struct dns *tunnel_dns; /* without DNS listeners; NULL until the first DNS tunnel arrives */
     size_t n_api;
     size_t n_dns;
     size_t closing;                    /* listeners that have not reported their end */
@@ -115,6 +116,26 @@ static int serve_adopt_http(struct loop *l, struct reg_tunnel *tunnel, struct er
     return 0;
 }
 
+static int serve_adopt_dns(struct loop *l, struct reg_tunnel *tunnel, struct errmsg *e)
+{
+    if (l->n_dns == 0 && l->tunnel_dns == NULL) {
+        struct dns_options options = l->serve->o.dns_options;
+        options.address = NULL;
+        const int rc = dns_start(&l->tunnel_dns, &l->uv, l->reader, &options, e);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    const int rc = dns_adopt_tunnel(l->n_dns > 0 ? l->dns[0] : l->tunnel_dns, tunnel);
+    return rc == 0 ? 0 : err_set(e, rc, "%s", err_text(rc));
+}
+
+static int serve_adopt(struct loop *l, struct reg_tunnel *tunnel, struct errmsg *e)
+{
+    return tunnel->kind == REG_TUNNEL_DNS ? serve_adopt_dns(l, tunnel, e)
+                                          : serve_adopt_http(l, tunnel, e);
+}
+
 static void serve_discard_tunnel(struct reg_tunnel *tunnel)
 {
     (void)close(tunnel->fd);
@@ -132,9 +153,9 @@ static void serve_take_tunnels(struct loop *l)
     while ((link = list_pop(&tunnels)) != NULL) {
         struct reg_tunnel *tunnel = container_of(link, struct reg_tunnel, link);
         struct errmsg e = {""};
-        if (l->stopping || tunnel->kind != REG_TUNNEL_HTTP) {
+        if (l->stopping) {
             serve_discard_tunnel(tunnel);
-        } else if (serve_adopt_http(l, tunnel, &e) != 0) {
+        } else if (serve_adopt(l, tunnel, &e) != 0) {
             log_warn("agent", "Cannot serve a client agent's tunnel: node=%s error=\"%s\"",
                      tunnel->node, e.text);
             serve_discard_tunnel(tunnel);
@@ -154,7 +175,7 @@ static void serve_stop_loop(struct loop *l)
     l->stopping = true;
     queue_close(&l->tunnels);
     serve_take_tunnels(l);
-    l->closing = l->n_api + l->n_dns;
+    l->closing = l->n_api + l->n_dns + (l->tunnel_dns != NULL ? 1 : 0);
     if (l->closing == 0) {
         serve_loop_closed(l);
         return;
@@ -164,6 +185,9 @@ static void serve_stop_loop(struct loop *l)
     }
     for (size_t i = 0; i < l->n_dns; i++) {
         dns_stop(l->dns[i], on_listener_stopped, l);
+    }
+    if (l->tunnel_dns != NULL) {
+        dns_stop(l->tunnel_dns, on_listener_stopped, l);
     }
 }
 
@@ -430,7 +454,12 @@ int serve_accepts_dns(const struct serve *s, const struct dns_options *o, struct
 
 void serve_set_dns(struct serve *s, const struct dns_options *o)
 {
+    s->o.dns_options = *o;
     for (unsigned l = 0; l < s->n_loops; l++) {
+        struct dns *tunnel_dns = s->loops[l].tunnel_dns;
+        if (tunnel_dns != NULL) {
+            dns_change(tunnel_dns, o);
+        }
         for (size_t i = 0; i < s->loops[l].n_dns; i++) {
             dns_change(s->loops[l].dns[i], o);
         }
