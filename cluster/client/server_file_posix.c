@@ -1,0 +1,58 @@
+/* The whole file is read and replaced at once. */
+#include "cluster/client/server_file.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/durable.h"
+#include "base/log/log.h"
+
+enum { SERVER_FILE_MAX = 32 * 1024 }; /* holds REG_SERVERS_MAX servers */
+
+static void server_file_path(const struct server_file *file, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/known-servers.bin", file->data_dir); /* datadir.h: it fits */
+}
+
+void server_file_load(const struct server_file *file, struct server_list *list)
+{
+    char path[PATH_MAX];
+    server_file_path(file, path);
+    FILE *in = fopen(path, "re");
+    if (in == NULL) {
+        return;
+    }
+    char *bytes = malloc(SERVER_FILE_MAX);
+    const size_t size = bytes == NULL ? 0 : fread(bytes, 1, SERVER_FILE_MAX, in);
+    (void)fclose(in); /* only read from */
+    const int rc = server_list_decode(list, file->join_hash, slice_of(bytes, size));
+    free(bytes);
+    if (rc == E_INVAL) {
+        log_info("agent.client", "Ignoring the saved servers, because retry_join has changed");
+    } else if (rc != 0) {
+        log_warn("agent.client", "Ignoring the saved servers, because the file is damaged: path=%s",
+                 path);
+    }
+}
+
+void server_file_save(const struct server_file *file, const struct server_list *list)
+{
+    char path[PATH_MAX];
+    struct buf content = BUF_INIT;
+    struct errmsg e = {"out of memory"};
+    server_file_path(file, path);
+    server_list_encode(list, file->join_hash, &content);
+    struct durable_file target = {.path = path};
+    if (!buf_ok(&content) || durable_replace(&target, buf_slice(&content), &e) != 0) {
+        log_warn("agent.client", "Failed to save the list of servers: error=\"%s\"", e.text);
+    }
+    buf_fini(&content);
+}
+
+void server_file_remove(const struct server_file *file)
+{
+    char path[PATH_MAX];
+    server_file_path(file, path);
+    (void)unlink(path); /* it may not exist */
+}
