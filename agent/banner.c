@@ -69,9 +69,10 @@ void banner_print(const struct config *c, const struct daemon_identity *id)
     buf_printf(&b, "           Version: '%s' (Rollcall %s)\n", c->consul_version, ROLLCALL_VERSION);
     buf_printf(&b, "           Node ID: '%s'\n", id->node_id);
     buf_printf(&b, "         Node name: '%s'\n", c->node_name);
-    buf_printf(&b, "        Datacenter: '%s' (Segment: '<all>')\n", c->datacenter);
-    buf_printf(&b, "            Server: true (Bootstrap: %s)\n       Client Addr: [",
-               c->bootstrap ? "true" : "false");
+    buf_printf(&b, "        Datacenter: '%s' (Segment: '%s')\n", c->datacenter,
+               c->server ? "<all>" : "");
+    buf_printf(&b, "            Server: %s (Bootstrap: %s)\n       Client Addr: [",
+               c->server ? "true" : "false", c->bootstrap ? "true" : "false");
     add_client_addresses(&b, id);
     buf_printf(&b, "] (HTTP: %lld, HTTPS: %lld, gRPC: -1, DNS: %lld)\n", (long long)c->port_http,
                (long long)c->port_https, (long long)c->port_dns);

@@ -12,11 +12,8 @@
 #include <unistd.h>
 
 #include "agent/config/config_values.h"
-#include "agent/daemon_options.h"
+#include "agent/daemon_parts.h"
 #include "agent/gauges.h"
-#include "agent/reconciler/raft_id.h"
-#include "agent/reconciler/stale_entries.h"
-#include "agent/recovery.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log/log.h"
@@ -24,8 +21,6 @@
 #include "registry/storage/mapping.h"
 #include "registry/storage/selftest.h"
 
-/* Time limits of daemon_retire(). */
-enum { HANDOVER_MS = 3000, SPARE_MS = 8000, LEAVE_MS = 5000 };
 enum { DNS_NETWORKS = 65536 }; /* whose rates are remembered */
 
 /* ---- memory and files ---- */
@@ -149,47 +144,12 @@ static void stop_keyring(struct daemon *d)
     keyring_free(d->keys);
 }
 
-/* What the servers seal and sign with. */
-static int start_server_keys(struct daemon *d, struct errmsg *e)
-{
-    const char *dir = d->dir->temporary ? NULL : d->dir->path;
-    int rc = server_keys_open(&d->server_keys, d->keys, dir, e);
-    d->authority = (struct authority){.keys = &d->server_keys};
-    if (rc != 0 || d->acl == NULL || !d->config->acl_readable) {
-        return rc;
-    }
-    d->secrets = token_secrets_new(&d->server_keys);
-    if (d->secrets == NULL) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    d->acl->config.sealer = token_secrets_sealer(d->secrets);
-    return 0;
-}
-
-static void stop_server_keys(struct daemon *d)
-{
-    token_secrets_free(d->secrets);
-    server_keys_close(&d->server_keys);
-}
-
-/* ---- store and replication ---- */
-
-static void on_leader(void *arg, bool leader)
-{
-    struct daemon *d = arg;
-    d->stats.stable_since_ns = clock_wall_ns();
-    prober_relay_lead(&d->prober, leader);
-    if (leader) {
-        log_info("agent.server", "cluster leadership acquired: node=%s", d->config->node_name);
-    } else {
-        log_warn("agent.server", "cluster leadership lost: node=%s", d->config->node_name);
-    }
-}
+/* ---- store ---- */
 
 static int start_mapping(struct daemon *d, struct errmsg *e)
 {
     const int rc = mapping_fit(&d->map_size, e);
-    if (rc != 0) {
+    if (rc != 0 || !d->config->server) {
         return rc;
     }
     const uint64_t state = (uint64_t)d->config->state_max;
@@ -210,26 +170,6 @@ static int check_lmdb(struct daemon *d, struct errmsg *e)
     return selftest_lmdb(d->dir->state, e);
 }
 
-static int start_store(struct daemon *d, struct errmsg *e)
-{
-    const struct reg_options store = {
-        .dir = d->dir->state,
-        .map_size = d->map_size,
-        .history_bytes = mapping_history_max(d->map_size, (uint64_t)d->config->history_max),
-        .history_ms = d->config->history_ns / 1000000};
-    bool v6 = strchr(d->id->address, ':') != NULL;
-    (void)snprintf(d->raft_address, sizeof d->raft_address, v6 ? "[%s]:%u" : "%s:%u",
-                   d->id->address,
-                   (unsigned)daemon_port(d->config->port_server)); /* 45 + 8 characters at most */
-    config_shared(&d->shared, d->config);
-    buf_add_char(&d->shared, '\0');
-    if (!buf_ok(&d->shared)) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    int rc = recovery_peers_json(d->dir, raft_id_of(slice_str(d->id->node_id)), d->raft_address, e);
-    return rc == 0 ? reg_open(&d->store, &store, e) : rc;
-}
-
 static void stop_store(struct daemon *d)
 {
     if (d->store != NULL) {
@@ -238,34 +178,24 @@ static void stop_store(struct daemon *d)
     buf_fini(&d->shared);
 }
 
-/* Before the store is brought up to date, which may take them from it. */
-static int on_replayed(void *arg, struct errmsg *e)
+static int start_trust(struct daemon *d, struct errmsg *e)
 {
-    struct daemon *d = arg;
-    int rc = registrations_note(&d->registrations, d->store, d->id->node_id, d->dir->path);
-    return rc == 0 ? 0 : err_set(e, rc, "cannot read registrations: %s", err_text(rc));
+    const bool server = d->config->server;
+    const struct agent_trust_options options = {
+        .config = d->config,
+        .data_dir = d->dir->temporary ? NULL : d->dir->path,
+        .keys = d->keys,
+        .identities = &d->identities,
+        .acl = d->acl == NULL ? NULL : &d->acl->config,
+        .store = server ? d->store : NULL,
+        .server_keys = server ? &d->server_keys : NULL,
+    };
+    return agent_trust_open(&d->trust, &options, e);
 }
 
-static void stop_registrations(struct daemon *d)
+static void stop_trust(struct daemon *d)
 {
-    registrations_free(d->registrations);
-}
-
-static int start_replication(struct daemon *d, struct errmsg *e)
-{
-    struct repl_options o = daemon_repl_options(d);
-    o.on_leader = on_leader;
-    o.on_leader_arg = d;
-    o.on_replayed = on_replayed;
-    o.on_replayed_arg = d;
-    return repl_start(&d->repl, &o, e);
-}
-
-static void stop_replication(struct daemon *d)
-{
-    if (d->repl != NULL) {
-        repl_stop(d->repl);
-    }
+    agent_trust_close(d->trust);
 }
 
 /* ---- what serves clients ---- */
@@ -274,19 +204,19 @@ static void stop_replication(struct daemon *d)
 static void on_leave(void *arg)
 {
     const struct daemon *d = container_of(arg, struct daemon, stats);
-    d->leave();
+    d->hooks.leave();
 }
 
 static void on_left(void *arg)
 {
     const struct daemon *d = container_of(arg, struct daemon, stats);
-    d->left();
+    d->hooks.left();
 }
 
 static int on_reload(void *arg, struct errmsg *e)
 {
     const struct daemon *d = container_of(arg, struct daemon, stats);
-    return d->reload(e);
+    return d->hooks.reload(e);
 }
 
 static int start_sockets(struct daemon *d, struct errmsg *e)
@@ -298,7 +228,8 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
     d->stats.acl = d->acl == NULL ? NULL : &d->acl->config;
     d->stats.store = d->store;
     d->stats.repl = d->repl;
-    d->stats.cluster = repl_cluster(d->repl);
+    d->stats.client = d->client;
+    d->stats.cluster = d->cluster;
     d->server = daemon_api_server(d);
     d->server.leave = on_leave;
     d->server.left = on_left;
@@ -309,25 +240,10 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
     return serve_open(&d->serve, &o, e);
 }
 
-static int start_stale_entries(struct daemon *d, struct errmsg *e)
-{
-    const struct stale_entries_options o = {.node = d->config->node_name,
-                                            .store = d->store,
-                                            .proposer = repl_proposer(d->repl),
-                                            .prober = &d->prober.remote,
-                                            .discard_output = d->config->discard_check_output};
-    return d->server.cluster_owned ? stale_entries_start(&d->stale_entries, &o, e) : 0;
-}
-
-static void stop_stale_entries(struct daemon *d)
-{
-    stale_entries_stop(d->stale_entries);
-}
-
 static int start_checks(struct daemon *d, struct errmsg *e)
 {
     struct hc_options o = daemon_hc_options(d);
-    o.peers = repl_remote_prober(d->repl, &d->prober.remote);
+    o.peers = d->repl == NULL ? NULL : repl_remote_prober(d->repl, &d->prober.remote);
     int rc = hc_start(&d->hc, &o, e);
     if (rc == 0) {
         prober_relay_set(&d->prober, d->hc);
@@ -341,82 +257,14 @@ static void stop_checks(struct daemon *d)
     hc_stop(d->hc);
 }
 
-/* A server that leads when repl_start() returns can write at once, and does; any other server's
- * keeper writes when there is a leader. */
-static int start_own_entries(struct daemon *d, struct errmsg *e)
-{
-    const struct keeper_options o = {
-        .config = d->config,
-        .node_id = d->id->node_id,
-        .address = d->id->address,
-        .store = d->store,
-        .proposer = repl_proposer(d->repl),
-        .cluster = repl_cluster(d->repl),
-        .on_twin = d->on_twin,
-        .registrations = d->registrations,
-        .read_barrier = repl_read_barrier(d->repl),
-        .sealer = d->acl == NULL ? (struct acl_sealer){.arg = NULL} : d->acl->config.sealer,
-    };
-    struct repl_info info;
-    repl_info(d->repl, &info);
-    int rc = keeper_new(&d->keeper, &o, e);
-    d->registrations = rc == 0 ? NULL : d->registrations;
-    return rc == 0 && info.leader ? keeper_pass(d->keeper, e) : rc;
-}
-
-/* A server that comes back soon learns first what went on meanwhile. Until then clients wait in the
- * sockets, which are open, instead of being refused or told what was; for a second at most. */
-static void catch_up(const struct daemon *d)
-{
-    enum { LOOKS = 500 };
-    const struct timespec pause = {.tv_nsec = 2000000};
-    struct reg_read_barrier *read_barrier = repl_read_barrier(d->repl);
-    for (unsigned i = 0; i < LOOKS && !read_barrier->filled(read_barrier); i++) {
-        (void)nanosleep(&pause, NULL); /* a shorter one does no harm */
-    }
-}
-
 static int start_serving(struct daemon *d, struct errmsg *e)
 {
-    catch_up(d);
     return serve_start(d->serve, e);
 }
 
 static void stop_serving(struct daemon *d)
 {
     serve_stop(d->serve);
-}
-
-static int start_backups(struct daemon *d, struct errmsg *e)
-{
-    const struct config *c = d->config;
-    const struct backups_options o = {
-        .dir = c->backup_path,
-        .interval_ns = c->backup_interval_ns,
-        .retain = (unsigned)c->backup_retain,
-        .history = c->backup_history,
-        .store = d->store,
-        .repl = d->repl,
-        .node_id = d->id->node_id,
-        .address = d->raft_address,
-    };
-    return o.dir == NULL || o.dir[0] == '\0' ? 0 : backups_start(&d->backups, &o, e);
-}
-
-static void stop_backups(struct daemon *d)
-{
-    backups_stop(d->backups);
-}
-
-static int start_keeper(struct daemon *d, struct errmsg *e)
-{
-    return keeper_start(d->keeper, e);
-}
-
-static void stop_keeper(struct daemon *d)
-{
-    keeper_stop(d->keeper);
-    d->keeper = NULL;
 }
 
 static int set_watches(struct daemon *d, const char *address, struct errmsg *e)
@@ -464,52 +312,71 @@ static void stop_watches(struct daemon *d)
 /* Starting walks down, stopping walks up. A row without `start` is there for its place in stopping.
  * When a part fails to start, all rows are stopped: each stop function takes a part that never
  * began, or began by half. */
+enum part_role { SERVER = 1, CLIENT = 2, BOTH = SERVER | CLIENT };
 static const struct part {
     const char *name;
+    enum part_role role;
     int (*start)(struct daemon *d, struct errmsg *e);
     void (*stop)(struct daemon *d);
 } parts[] = {
-    {"address space", start_mapping, NULL},
-    {"TTLs", start_ttls, stop_ttls},
-    {"counters", start_counters, stop_counters},
-    {"health snapshots", start_pictures, stop_pictures},
-    {"certificates", start_identities, stop_identities},
+    {"address space", BOTH, start_mapping, NULL},
+    {"TTLs", BOTH, start_ttls, stop_ttls},
+    {"counters", BOTH, start_counters, stop_counters},
+    {"health snapshots", BOTH, start_pictures, stop_pictures},
+    {"certificates", BOTH, start_identities, stop_identities},
     /* Before the store: a port that is taken is told at once. */
-    {"port check", probe_ports, NULL},
-    {"LMDB self-test", check_lmdb, NULL}, /* forks, so before the parts that start threads */
-    {"ACLs", start_acl, stop_acl},
-    {"audit log", start_audit, stop_audit},
-    {"keyring", start_keyring, stop_keyring}, /* the other servers are spoken to with it */
-    {"server keys", start_server_keys, stop_server_keys},
-    {"store", start_store, stop_store},
-    {"registrations", NULL, stop_registrations},          /* noted while replication starts */
-    {"replication", start_replication, stop_replication}, /* applies the log to the store */
+    {"port check", BOTH, probe_ports, NULL},
+    {"LMDB self-test", BOTH, check_lmdb, NULL}, /* forks, so before the parts that start threads */
+    {"ACLs", BOTH, start_acl, stop_acl},
+    {"audit log", BOTH, start_audit, stop_audit},
+    {"keyring", BOTH, start_keyring, stop_keyring},
+    {"server keys", SERVER, daemon_start_server_keys, daemon_stop_server_keys},
+    {"store", SERVER, daemon_start_store, stop_store},
+    {"cache", CLIENT, daemon_start_cache, stop_store},
+    {"trust", BOTH, start_trust, stop_trust},
+    {"registrations", SERVER, NULL, daemon_stop_registrations}, /* noted while replication starts */
+    /* The listener is freed after replication, which may call it until then. */
+    {"agent listener memory", SERVER, NULL, daemon_free_listener},
+    {"replication", SERVER, daemon_start_replication, daemon_stop_replication},
+    {"agent listener", SERVER, daemon_create_listener, NULL},
+    {"connection thread", CLIENT, daemon_start_connection, daemon_stop_connection},
     /* Bound now, served later: clients wait instead of being refused. */
-    {"sockets", start_sockets, NULL},
+    {"sockets", BOTH, start_sockets, NULL},
     /* Stops after the checks, which cancel the probes that it waits for. */
-    {"stale entries", start_stale_entries, stop_stale_entries},
+    {"stale entries", SERVER, daemon_start_stale_entries, daemon_stop_stale_entries},
     /* Before the serving threads, which hand TTL updates to the probe thread. It stops before
-     * replication, which answers its last proposals. */
-    {"checks", start_checks, stop_checks},
+     * replication or the connection thread, which answer its last proposals. */
+    {"checks", BOTH, start_checks, stop_checks},
     /* The serving threads must have answered what the watches wait for. */
-    {"watch shutdown", NULL, stop_watches},
+    {"watch shutdown", BOTH, NULL, stop_watches},
     /* A server that leads at once, because it is alone, is in the catalog before the first answer:
      * no client ever meets a catalog without it. */
-    {"own entries", start_own_entries, NULL},
-    {"serving threads", start_serving, stop_serving},
-    {"keeper", start_keeper, NULL},
-    {"scheduled snapshots", start_backups, stop_backups},
-    {"watches", start_watches, end_watches}, /* they ask the serving threads */
+    {"own entries", SERVER, daemon_start_own_entries, NULL},
+    {"catch-up", SERVER, daemon_await_catch_up, NULL},
+    /* Before the first connection, so that the servers never see outdated definitions. */
+    {"definitions", CLIENT, daemon_register_definitions, NULL},
+    {"first connection", CLIENT, daemon_connect, NULL},
+    {"serving threads", BOTH, start_serving, stop_serving},
+    /* It passes tunnels to the serving threads. */
+    {"agent listener thread", SERVER, daemon_start_listener, daemon_stop_listener},
+    {"keeper", SERVER, daemon_start_keeper, NULL},
+    {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
+    {"watches", BOTH, start_watches, end_watches}, /* they ask the serving threads */
     /* Stops first, and in daemon_retire() already: it would write what is about to change. */
-    {"keeper shutdown", NULL, stop_keeper},
+    {"keeper shutdown", SERVER, NULL, daemon_stop_keeper},
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };
+
+static bool part_applies(const struct part *part, const struct daemon *d)
+{
+    return part->role == BOTH || part->role == (d->config->server ? SERVER : CLIENT);
+}
 
 static int start_parts(struct daemon *d, struct errmsg *e)
 {
     for (size_t i = 0; i < PARTS; i++) {
         d->n_started = i;
-        if (parts[i].start == NULL) {
+        if (parts[i].start == NULL || !part_applies(&parts[i], d)) {
             continue;
         }
         int rc = parts[i].start(d, e);
@@ -526,10 +393,7 @@ int daemon_start(struct daemon **out,
                  const struct config *c,
                  const struct datadir *dir,
                  const struct daemon_identity *id,
-                 void (*leave)(void),
-                 void (*left)(void),
-                 int (*reload)(struct errmsg *e),
-                 void (*on_twin)(const char *at),
+                 const struct daemon_hooks *hooks,
                  struct errmsg *e)
 {
     struct daemon *d = calloc(1, sizeof *d);
@@ -540,10 +404,7 @@ int daemon_start(struct daemon **out,
     d->config = c;
     d->dir = dir;
     d->id = id;
-    d->leave = leave;
-    d->left = left;
-    d->reload = reload;
-    d->on_twin = on_twin;
+    d->hooks = *hooks;
     prober_relay_init(&d->prober);
     daemon_measure(d);
     int rc = start_parts(d, e);
@@ -562,7 +423,7 @@ void daemon_stop(struct daemon *d)
     }
     assert(owner_is_here(&d->owner));
     for (size_t i = PARTS; i-- > 0;) {
-        if (parts[i].stop == NULL) {
+        if (parts[i].stop == NULL || !part_applies(&parts[i], d)) {
             continue;
         }
         parts[i].stop(d);
@@ -581,8 +442,13 @@ static void tell_clients(void *arg)
     d->server.retires = true;
 }
 
+void daemon_announce_stop(struct daemon *d)
+{
+    serve_change(d->serve, tell_clients, d);
+}
+
 /* Load balancers need a while to learn that nobody is to be sent here any more. */
-static void daemon_drain(const struct daemon *d, uint64_t since_ms)
+void daemon_drain(const struct daemon *d, uint64_t since_ms)
 {
     const uint64_t until_ms = since_ms + (uint64_t)(d->config->leave_drain_ns / 1000000);
     const struct timespec pause = {.tv_nsec = 20000000};
@@ -591,28 +457,13 @@ static void daemon_drain(const struct daemon *d, uint64_t since_ms)
     }
 }
 
-void daemon_retire(struct daemon *d, bool leave)
+void daemon_retire(struct daemon *d, enum daemon_exit how)
 {
-    struct errmsg e = {""};
-    const uint64_t now_ms = clock_mono_ms();
     assert(owner_is_here(&d->owner));
-    stop_keeper(d); /* what it would write now would contradict what we are about to do */
-    repl_retire(d->repl);
-    serve_change(d->serve, tell_clients, d);
-    if (!leave) {
-        if (!repl_handover(d->repl, HANDOVER_MS)) {
-            log_warn("agent",
-                     "Leadership transfer timed out; the other servers will hold an election");
-        }
-        if (!repl_await_spare(d->repl, SPARE_MS)) {
-            log_warn("agent", "The remaining servers have no quorum without this server");
-        }
-        daemon_drain(d, now_ms);
-        return;
-    }
-    daemon_drain(d, now_ms); /* once it has left, it can ask nobody */
-    if (repl_leave(d->repl, LEAVE_MS, &e) != 0) {
-        log_warn("agent", "Failed to leave the cluster, shutting down anyway: error=%s", e.text);
+    if (d->config->server) {
+        daemon_retire_server(d, how != DAEMON_STOP);
+    } else {
+        daemon_retire_client(d, how);
     }
 }
 
@@ -698,15 +549,22 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
         {.name = "acl.tokens"},
     };
     steps[0].rc = identities_set(&d->identities, &d->fresh, &steps[0].why);
+    if (steps[0].rc == 0) {
+        steps[0].rc = agent_trust_reload(d->trust, &d->fresh, &steps[0].why);
+    }
     if (d->hc != NULL) {
         hc_reload_system_cas(d->hc);
     }
-    steps[1].rc = keeper_update(d->keeper, &merged, &steps[1].why);
-    steps[1].name = steps[1].rc == 0 ? "services, checks, node_meta" : steps[1].name;
+    /* The tokens come first, because a client agent registers the definitions with them. */
+    steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->fresh, &steps[3].why);
+    steps[1].rc = d->config->server ? keeper_update(d->keeper, &merged, &steps[1].why)
+                                    : daemon_reload_client(d, &merged, &steps[1].why);
+    if (steps[1].rc == 0 || !d->config->server) {
+        steps[1].name = "services, checks, node_meta";
+    }
     config_fini(&was);
     steps[2].rc =
         d->watches == NULL ? 0 : watches_set(d->watches, &d->fresh.watches, &steps[2].why);
-    steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->fresh, &steps[3].why);
     const int rc = report_steps(steps, sizeof steps / sizeof steps[0], e);
     return rc != 0 ? rc : tell_waiting(d, e);
 }
@@ -715,5 +573,6 @@ void daemon_refresh(struct daemon *d)
 {
     assert(owner_is_here(&d->owner));
     identities_refresh(&d->identities);
+    agent_trust_refresh(d->trust);
     health_cache_expire(d->pictures, clock_mono_ms());
 }

@@ -1,4 +1,5 @@
-/* The agent's parts: store, replication, serving loops, health checks, keeper, watches.
+/* The agent's parts: store, serving loops, health checks and watches; replication and the agent
+ * listener on a server; the connection thread on a client agent.
  *
  * Owns them all, starts and stops them in the order of one table (daemon.c). Knows nothing of
  * command lines and signals: see process.c. The thread that starts a daemon makes all other calls,
@@ -25,6 +26,22 @@ struct daemon_identity {
 
 struct daemon;
 
+/* How the daemon reaches the process. */
+struct daemon_hooks {
+    /* The endpoints of the same names call these from a thread that may wait. */
+    void (*leave)(void);
+    int (*reload)(struct errmsg *e);
+    void (*left)(void);              /* the response to a leave request has been sent */
+    void (*on_twin)(const char *at); /* of a server: see keeper.h; may be NULL */
+    void (*on_clone)(void); /* of a client agent: a live node has the same ID; may be NULL */
+};
+
+enum daemon_exit {
+    DAEMON_STOP,            /* the node stays in the cluster */
+    DAEMON_LEAVE_ON_SIGNAL, /* it leaves, unless it is a client agent that restarts at once */
+    DAEMON_LEAVE
+};
+
 /* Work out identity: expand addresses, find the advertised one, read or make the node id.
  * E_INVAL, E_NOTFOUND, E_UNSUPPORTED and I/O errors: @e names the key or file. */
 int daemon_identify(struct daemon_identity *id,
@@ -34,18 +51,13 @@ int daemon_identify(struct daemon_identity *id,
 
 /* Start everything; returns when requests are answered. A server that leads at once (a cluster of
  * one) has its own entries in the catalog by then; any other answers "No cluster leader" until
- * there is one. All arguments are borrowed until daemon_stop(). @leave and @reload are what the
- * routes of these names call from a thread that may wait, they return when it is done; @left when
- * the first one is answered. @on_twin: keeper.h. On an error nothing runs, and @e is one line for a
- * person. */
+ * there is one. All arguments are borrowed until daemon_stop(). On an error nothing runs, and @e is
+ * one line for a person. */
 int daemon_start(struct daemon **out,
                  const struct config *c,
                  const struct datadir *d,
                  const struct daemon_identity *id,
-                 void (*leave)(void),
-                 void (*left)(void),
-                 int (*reload)(struct errmsg *e),
-                 void (*on_twin)(const char *at),
+                 const struct daemon_hooks *hooks,
                  struct errmsg *e);
 /* Returns an error if daemon_reload() could not use @fresh. Changes nothing. */
 int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
@@ -56,11 +68,11 @@ int daemon_check_reload(struct daemon *d, const struct config *fresh, struct err
 int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e);
 /* Now and then: take over certificates whose files have changed, and let go what nobody uses. */
 void daemon_refresh(struct daemon *d);
-/* Before daemon_stop(): hand leadership over, so that the others need not miss us first, or with
- * @leave leave the cluster for good. Requests are still answered, for performance.leave_drain_time
+/* Before daemon_stop(): hand leadership over, so that the others need not miss us first, or
+ * leave the cluster for good. Requests are still answered, for performance.leave_drain_time
  * at least, and clients are told to connect elsewhere. Takes at most some 11 s or that time,
  * whatever is longer; what does not succeed is logged. */
-void daemon_retire(struct daemon *d, bool leave);
+void daemon_retire(struct daemon *d, enum daemon_exit how);
 /* Stop answering, finish what is in the log, close the store. NULL is fine. */
 void daemon_stop(struct daemon *d);
 

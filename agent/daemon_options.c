@@ -55,8 +55,10 @@ struct repl_options daemon_repl_options(const struct daemon *d)
         .n_join = (unsigned)c->join.n,
         .dead_ms = (unsigned)(c->dead_server_ns / 1000000),
         .departs = c->leave_after_terminate,
-        .trust = {.tls = d->identities.rpc, .keys = d->keys},
-        .own_keys = d->secrets != NULL || c->connect_enabled ? d->server_keys.own : NULL,
+        .trust = agent_trust_for_raft(d->trust),
+        .own_keys = d->secrets != NULL || c->connect_enabled || c->auto_encrypt_allow
+                        ? d->server_keys.own
+                        : NULL,
     };
 }
 
@@ -88,8 +90,11 @@ void daemon_permit(struct daemon *d, const struct config *c)
     d->server.access = &d->access;
     request_limits_set(d->requests, &o);
     d->server.limits = strcmp(c->limits_mode, "disabled") == 0 ? NULL : d->requests;
-    d->server.state_max = mapping_state_max(d->map_size, (uint64_t)c->state_max);
-    d->server.live_max = (uint64_t)c->live_max;
+    if (d->listener != NULL) { /* the servers enforce these limits for client agents too */
+        d->server.state_max = mapping_state_max(d->map_size, (uint64_t)c->state_max);
+        d->server.live_max = (uint64_t)c->live_max;
+        agent_listener_set_limits(d->listener, d->server.state_max, d->server.live_max);
+    }
     d->server.dns_only_passing = c->dns_only_passing;
     d->server.dns_udp_answers = (unsigned)c->dns_udp_answer_limit;
     d->server.dns_addresses = (unsigned)c->dns_a_record_limit;
@@ -113,6 +118,12 @@ static void add_client_addrs(struct api_server *server, const struct addresses *
             *slot = address;
         }
     }
+}
+
+/* Returns NULL on a server, and before the connection thread runs. */
+static struct reg_client *daemon_client_port(const struct daemon *d)
+{
+    return d->client == NULL ? NULL : cluster_client_port(d->client);
 }
 
 struct api_server daemon_api_server(struct daemon *d)
@@ -148,8 +159,8 @@ struct api_server daemon_api_server(struct daemon *d)
         .scripts_remote = c->enable_script_checks,
         .route_imports = c->route_imports,
         .zones = c->zones,
-        .cluster_owned = strcmp(c->registration_scope, "node") != 0,
-        .lists_by_host = strcmp(c->registration_scope, "host") == 0,
+        .cluster_owned = c->server && strcmp(c->registration_scope, "node") != 0,
+        .lists_by_host = c->server && strcmp(c->registration_scope, "host") == 0,
         .unique_service_ids = c->unique_service_ids,
         .txn_body_max = (uint64_t)c->txn_body_max,
         .session_ttl_min_ns = c->session_ttl_min_ns,
@@ -166,13 +177,18 @@ struct api_server daemon_api_server(struct daemon *d)
         .clients = d->clients,
         .pictures = d->pictures,
         .store = d->store,
-        .proposer = repl_proposer(d->repl),
-        .prober = repl_prober(d->repl, &d->prober.prober),
+        .proposer = d->proposer,
+        .prober = c->server ? repl_prober(d->repl, &d->prober.prober) : &d->prober.prober,
         .discovery_max_stale_ns = c->discovery_max_stale_ns,
-        .read_barrier = repl_read_barrier(d->repl),
-        .cluster = repl_cluster(d->repl),
-        .authority = c->connect_enabled ? authority_for_api(&d->authority)
-                                        : (struct api_authority){.arg = NULL},
+        .read_barrier = d->read_barrier,
+        .cluster = d->cluster,
+        .client = daemon_client_port(d),
+        .members = c->server ? agent_listener_members(d->listener) : NULL,
+        .hold_ms = (uint64_t)(c->rpc_hold_ns / 1000000),
+        .never_stale = c->never_stale,
+        .acl_down_deny = c->acl_down_deny,
+        .authority = c->server && c->connect_enabled ? authority_for_api(&d->authority)
+                                                     : (struct api_authority){.arg = NULL},
         .leadership = stats_leadership,
         .stats = stats_each,
         .gauges = gauges_set,
@@ -191,7 +207,10 @@ static unsigned threads_of(const struct daemon *d)
     const char *env = getenv("ROLLCALL_SERVING_THREADS");
     const long given = (long)d->config->serving_threads;
     long n = given > 0 ? given : env != NULL ? atol(env) : 0;
-    return n < 1 ? machine_threads(&d->machine) : n > 64 ? 64 : (unsigned)n;
+    if (n < 1) {
+        return d->config->server ? machine_threads(&d->machine) : 1;
+    }
+    return n > 64 ? 64 : (unsigned)n;
 }
 
 void daemon_measure(struct daemon *d)
@@ -218,7 +237,8 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .node = c->node_name,
         .server_service = "consul",
         .caller_zones = d->config->zones, /* a reload does not change them */
-        .read_barrier = d->repl == NULL ? NULL : repl_read_barrier(d->repl),
+        .read_barrier = d->read_barrier,
+        .client = daemon_client_port(d),
         .limits_stale = max_stale_ms < REG_AGE_UNKNOWN_MS,
         .max_stale_ms = max_stale_ms,
         .files_max = files_for_many(),
@@ -283,7 +303,7 @@ struct hc_options daemon_hc_options(const struct daemon *d)
     const struct config *c = d->config;
     return (struct hc_options){
         .store = d->store,
-        .proposer = repl_proposer(d->repl),
+        .proposer = d->proposer,
         .node = c->node_name,
         .update_interval_ns = c->check_update_interval_ns,
         .output_max = (int32_t)c->check_output_max,
@@ -292,7 +312,8 @@ struct hc_options daemon_hc_options(const struct daemon *d)
         .deregister_min_ns = c->check_deregister_min_ns,
         .scripts_local = c->enable_local_script_checks || c->enable_script_checks,
         .scripts_remote = c->enable_script_checks,
-        .external = c->external_probe,
+        .external = c->server && c->external_probe,
+        .cache = c->server ? NULL : daemon_client_port(d)->cache,
         .tls = d->identities.checks,
     };
 }

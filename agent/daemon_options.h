@@ -1,5 +1,5 @@
 /* What each part of the agent is told: from the configuration to the parts' own options. For
- * agent/daemon.c only.
+ * agent/daemon*.c only.
  *
  * Reads the configuration, starts nothing. What is returned points into @d and its configuration,
  * which outlive every part. */
@@ -8,8 +8,10 @@
 
 #include <stdint.h>
 
+#include "agent/agent_trust.h"
 #include "agent/authority.h"
 #include "agent/backups.h"
+#include "agent/client_node.h"
 #include "agent/daemon.h"
 #include "agent/identities.h"
 #include "agent/machine.h"
@@ -25,6 +27,8 @@
 #include "api/http/conn/clients.h"
 #include "api/http/request_limits.h"
 #include "base/owner.h"
+#include "cluster/client/client.h"
+#include "cluster/server/agent_listener.h"
 #include "healthcheck/hc.h"
 #include "raft/repl.h"
 
@@ -37,10 +41,7 @@ struct daemon {
     const struct daemon_identity *id;
     struct machine machine;       /* what the parts may take of it */
     struct machine_shares shares; /* ... each */
-    void (*leave)(void);
-    void (*left)(void);
-    int (*reload)(struct errmsg *e);
-    void (*on_twin)(const char *at);
+    struct daemon_hooks hooks;
     size_t n_started; /* rows of the table of parts */
     /* The parts; NULL: not yet, or no more. */
     struct dns_ttl *ttls;
@@ -57,7 +58,15 @@ struct daemon {
     struct authority authority;
     uint64_t map_size; /* of the state file: registry/storage/mapping.h */
     struct reg *store;
-    struct repl *repl;
+    struct agent_trust *trust;
+    struct repl *repl;               /* of a server */
+    struct agent_listener *listener; /* of a server */
+    struct client_node *node;        /* of a client agent */
+    struct cluster_client *client;   /* of a client agent */
+    /* Replication or the connection thread implements these. */
+    struct reg_proposer *proposer;
+    struct reg_read_barrier *read_barrier;
+    struct reg_cluster *cluster;
     struct prober_relay prober;
     struct hc *hc;
     struct serve *serve;

@@ -16,6 +16,8 @@
 #include "base/durable.h"
 #include "base/log/log.h"
 
+#define CLIENT_MARK "client-agent"
+
 static int datadir_fail(struct errmsg *e, const char *what, const char *path)
 {
     int sys = errno;
@@ -55,7 +57,8 @@ static bool datadir_is_ours(const char *path)
     static const char *const names[] = {
         ".",          "..",    "lock", "node-id",         "own-name",   "registrations",
         "raft",       "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset",
-        "pre-restore"};
+        "pre-restore", CLIENT_MARK, "local-state.bin", "known-servers.bin", "agent-cert.pem",
+        "agent-key.pem"};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {
@@ -129,7 +132,53 @@ static int make_temporary(struct datadir *d, struct errmsg *e)
     return 0;
 }
 
-int datadir_open(struct datadir *d, const char *path, struct errmsg *e)
+static int datadir_store(const char *path, const char *text, struct errmsg *e)
+{
+    struct durable_file file = {.path = path, .suffix = ".new"};
+    const int rc = durable_replace(&file, slice_str(text), e);
+    if (rc != 0) {
+        err_prefix(e, "data directory");
+    }
+    return rc;
+}
+
+static bool datadir_has_entries(const char *path)
+{
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
+        return errno != ENOENT; /* one that cannot be read may have some */
+    }
+    bool found = false;
+    for (const struct dirent *entry; !found && (entry = readdir(dir)) != NULL;) {
+        found = strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
+    }
+    (void)closedir(dir); /* only read from */
+    return found;
+}
+
+/* Verifies that the other role has not used the directory, and creates the entries of @role. */
+static int datadir_claim(const struct datadir *d, enum datadir_role role, struct errmsg *e)
+{
+    char mark[PATH_MAX];
+    (void)snprintf(mark, sizeof mark, "%s/" CLIENT_MARK, d->path); /* fits: see the size of path */
+    const bool marked = access(mark, F_OK) == 0;
+    if (role == DATADIR_SERVER) {
+        return !marked ? make_child(d->raft, e)
+                       : err_set(e, E_INVAL,
+                                 "data_dir: %s belongs to a client agent. Start the agent without "
+                                 "-server, or give the server an empty data directory",
+                                 d->path);
+    }
+    if (datadir_has_entries(d->raft) || (!marked && datadir_has_entries(d->state))) {
+        return err_set(e, E_INVAL,
+                       "data_dir: %s belongs to a server. Start the agent with -server, or give "
+                       "the client agent an empty data directory",
+                       d->path);
+    }
+    return marked ? 0 : datadir_store(mark, "", e);
+}
+
+int datadir_open(struct datadir *d, const char *path, enum datadir_role role, struct errmsg *e)
 {
     *d = (struct datadir){.lock_fd = -1};
     int rc = 0;
@@ -150,7 +199,7 @@ int datadir_open(struct datadir *d, const char *path, struct errmsg *e)
     if (rc == 0) {
         close_to_others(d->path);
     }
-    rc = rc == 0 ? make_child(d->raft, e) : rc;
+    rc = rc == 0 ? datadir_claim(d, role, e) : rc;
     rc = rc == 0 ? make_child(d->state, e) : rc;
     /* At every start: an earlier one may have been killed between creating an entry and this. */
     if (rc == 0 && !d->temporary && durable_sync_dir(d->path) != 0) {
@@ -168,6 +217,18 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
     (void)type;
     (void)ftw;
     return remove(path);
+}
+
+static int datadir_remove_below(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+    return ftw->level == 0 ? 0 : remove_entry(path, st, type, ftw);
+}
+
+int datadir_clear_cache(const struct datadir *d, struct errmsg *e)
+{
+    return nftw(d->state, datadir_remove_below, 16, FTW_DEPTH | FTW_PHYS) == 0
+               ? 0
+               : datadir_fail(e, "empty", d->state);
 }
 
 void datadir_close(struct datadir *d)
@@ -202,16 +263,6 @@ static int read_id(const char *file, char out[UUID_LEN + 1], struct errmsg *e)
     }
     memcpy(out, text, UUID_LEN + 1);
     return 0;
-}
-
-static int datadir_store(const char *path, const char *text, struct errmsg *e)
-{
-    struct durable_file file = {.path = path, .suffix = ".new"};
-    const int rc = durable_replace(&file, slice_str(text), e);
-    if (rc != 0) {
-        err_prefix(e, "data directory");
-    }
-    return rc;
 }
 
 static int write_id(const char *file, const char *id, struct errmsg *e)

@@ -7,6 +7,12 @@
  *     <data>/raft/      the log
  *     <data>/state/     the store
  *
+ * A client agent has no log, its store is a cache, and it has these files in addition:
+ *
+ *     <data>/client-agent        empty; marks the directory, which a server must not use
+ *     <data>/local-state.bin     its services and checks
+ *     <data>/known-servers.bin   the servers of its cluster
+ *
  * With -dev and no directory given, a temporary one is made, and removed at the end. */
 #ifndef AGENT_DATADIR_H_
 #define AGENT_DATADIR_H_
@@ -25,11 +31,17 @@ struct datadir {
     int lock_fd;
 };
 
+enum datadir_role { DATADIR_SERVER, DATADIR_CLIENT };
+
 /* Make what is missing and take the lock. @path NULL: a temporary directory.
- * E_DENIED, E_NOSPACE, E_IO; E_BUSY: another agent runs there. @e names the directory. */
-int datadir_open(struct datadir *d, const char *path, struct errmsg *e);
+ * E_DENIED, E_NOSPACE, E_IO; E_BUSY: another agent runs there; E_INVAL: the directory belongs to
+ * the other role. @e names the directory. */
+int datadir_open(struct datadir *d, const char *path, enum datadir_role role, struct errmsg *e);
 /* Give the lock back; remove the directory if it is temporary. */
 void datadir_close(struct datadir *d);
+
+/* Removes the files of a client agent's cache, which must be closed. */
+int datadir_clear_cache(const struct datadir *d, struct errmsg *e);
 
 /* The node's id: @configured if it is not NULL, else the one in the file, else a new one, which is
  * written. E_INVAL: the file holds no UUID; E_IO and others: it cannot be read or written. */

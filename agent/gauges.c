@@ -46,6 +46,7 @@
       "1 if all servers of the cluster are healthy, otherwise 0.", NULL)                           \
     X(TOLERANCE, "consul.autopilot.failure_tolerance",                                             \
       "Number of servers that can fail without loss of quorum.", NULL)                             \
+    /* Both roles have the gauges from here on. */                                                 \
     X(VERSION, "consul.version", "Always 1. The label holds the version.", "version")              \
     X(ALLOC, "consul.runtime.alloc_bytes", "Bytes in use by the allocator.", NULL)                 \
     X(SYSTEM, "consul.runtime.sys_bytes",                                                          \
@@ -72,10 +73,24 @@ static void gauges_set_one(const struct stats *s, enum gauge g, double value)
     metrics_gauge_set(metrics_declare(&spec), value);
 }
 
+static void set_connection(const struct stats *s)
+{
+    static const struct metric_spec spec = {
+        .kind = METRIC_GAUGE,
+        .name = "rollcall.client.disconnected_seconds",
+        .help = "Seconds since this client agent was last connected to a server with a leader; 0 "
+                "while it is connected."};
+    const uint64_t disconnected_ms = cluster_client_info(s->client).disconnected_ms;
+    metrics_gauge_set(metrics_declare(&spec), (double)disconnected_ms / 1000);
+}
+
 void gauges_declare(const struct stats *s)
 {
-    for (int g = 0; g < GAUGE_COUNT; g++) {
+    for (int g = s->client != NULL ? GAUGE_VERSION : 0; g < GAUGE_COUNT; g++) {
         gauges_set_one(s, (enum gauge)g, 0);
+    }
+    if (s->client != NULL) {
+        set_connection(s);
     }
 }
 
@@ -123,7 +138,6 @@ static void set_raft(const struct stats *s)
     gauges_set_one(s, GAUGE_LEADER, info.leader ? 1 : 0);
     gauges_set_one(s, GAUGE_HEALTHY, view.healthy ? 1 : 0);
     gauges_set_one(s, GAUGE_TOLERANCE, view.failure_tolerance);
-    gauges_set_one(s, GAUGE_VERSION, 1);
 }
 
 /* Descriptors listed below /proc; their number is bounded by the limit of the process. */
@@ -174,8 +188,13 @@ static void set_process(const struct stats *s)
 void gauges_set(void *arg, struct reg_reader *reader)
 {
     const struct stats *s = arg;
-    set_state(s, reader);
-    set_space(s, reader);
-    set_raft(s);
+    if (s->client != NULL) {
+        set_connection(s);
+    } else {
+        set_state(s, reader);
+        set_space(s, reader);
+        set_raft(s);
+    }
+    gauges_set_one(s, GAUGE_VERSION, 1);
     set_process(s);
 }

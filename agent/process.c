@@ -220,31 +220,99 @@ static void process_end_twin(const char *at)
     (void)kill(getpid(), SIGTERM); /* taken by the main thread, in wait_for_end() */
 }
 
-/* Is this end for good, as far as the cluster is concerned? Consul's rules for servers: only when
- * somebody says so. */
-static bool is_leave(const struct config *c, int sig)
+/* Set when the servers have refused this client agent because a live node has its ID. */
+static atomic_bool new_id_asked;
+
+static void process_on_clone(void)
 {
-    return leaving_asked() || (sig == SIGINT ? !c->skip_leave_on_interrupt : c->leave_on_terminate);
+    atomic_store(&new_id_asked, true);
+    (void)kill(getpid(), SIGHUP); /* taken by the main thread, in wait_for_end() */
 }
 
-/* Returns the signal that ended the wait. Between signals certificates are looked after. */
-static int wait_for_end(const struct config_sources *from, struct daemon *d, const sigset_t *set)
+static enum daemon_exit process_exit_mode(const struct config *c, int sig)
+{
+    if (leaving_asked()) {
+        return DAEMON_LEAVE;
+    }
+    const bool leave = sig == SIGINT ? !c->skip_leave_on_interrupt : c->leave_on_terminate;
+    return leave ? DAEMON_LEAVE_ON_SIGNAL : DAEMON_STOP;
+}
+
+/* The arguments and the result of daemon_start(). */
+struct running {
+    const struct config *config;
+    const struct datadir *dir;
+    struct daemon_identity id;
+    struct daemon_hooks hooks;
+    struct daemon *daemon;
+};
+
+/* All parts read the node ID without a lock, so they restart to get a new one. */
+static int process_replace_node_id(struct running *run, struct errmsg *e)
+{
+    char id[UUID_LEN + 1];
+    uuid_make(id);
+    log_warn("agent",
+             "Another live node has this node's ID, probably because the data directory was "
+             "cloned. Continuing with a new ID: old=%s new=%s",
+             run->id.node_id, id);
+    daemon_stop(run->daemon);
+    run->daemon = NULL;
+    atomic_store(&new_id_asked, false);
+    const int rc = datadir_node_id(run->dir, id, run->id.node_id, e);
+    return rc == 0 ? daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e)
+                   : rc;
+}
+
+/* Returns the signal that ended the wait, or an error. Between signals certificates are looked
+ * after. */
+static int wait_for_end(const struct config_sources *from,
+                        struct running *run,
+                        const sigset_t *set,
+                        struct errmsg *e)
 {
     const struct timespec pause = {.tv_sec = REFRESH_SECONDS};
     for (;;) {
-        int sig = sigtimedwait(set, NULL, &pause);
-        if (sig == SIGHUP) {
-            process_reload(from, d);
-        } else if (sig < 0) {
-            daemon_refresh(d);
-        }
-        if (sig < 0 || sig == SIGHUP) {
+        const int sig = sigtimedwait(set, NULL, &pause);
+        if (sig < 0) {
+            daemon_refresh(run->daemon);
             continue;
         }
-        log_info("agent", "Caught signal: signal=%s", sig == SIGINT ? "interrupt" : "terminated");
-        log_info("agent", "Gracefully shutting down agent...");
-        return sig;
+        if (sig != SIGHUP) {
+            log_info("agent", "Caught signal: signal=%s",
+                     sig == SIGINT ? "interrupt" : "terminated");
+            log_info("agent", "Gracefully shutting down agent...");
+            return sig;
+        }
+        const int rc = atomic_load(&new_id_asked) ? process_replace_node_id(run, e) : 0;
+        if (rc != 0) {
+            return rc;
+        }
+        process_reload(from, run->daemon); /* a restarted daemon has lost the earlier reloads */
     }
+}
+
+/* Serves until a signal arrives, and prepares the daemon for its stop. */
+static int process_until_signal(const struct config_sources *from,
+                                struct running *run,
+                                const sigset_t *set,
+                                struct errmsg *e)
+{
+    const struct config *c = run->config;
+    banner_log_started(c, &run->id);
+    notify("READY=1");
+    if (c->dev) {
+        banner_print_hints(c, &run->id);
+    }
+    const int sig = wait_for_end(from, run, set, e);
+    notify("STOPPING=1");
+    reload_close();
+    arm_second_signal(c, set);
+    if (sig > 0) {
+        daemon_retire(run->daemon, process_exit_mode(c, sig));
+    }
+    leaving_end();
+    return sig > 0 ? 0 : sig;
 }
 
 /* Start, serve until a signal, stop. */
@@ -253,12 +321,11 @@ static int process_serve(const struct config_sources *from,
                          const struct datadir *dir,
                          struct errmsg *e)
 {
-    struct daemon_identity id;
-    struct daemon *d = NULL;
+    struct running run = {.config = c, .dir = dir};
     sigset_t set;
     bool own_name = false;
-    int rc = datadir_wants_own_name(dir, &own_name, e);
-    if (rc != 0 || (rc = daemon_identify(&id, c, dir, e)) != 0) {
+    int rc = c->server ? datadir_wants_own_name(dir, &own_name, e) : 0;
+    if (rc != 0 || (rc = daemon_identify(&run.id, c, dir, e)) != 0) {
         return rc;
     }
     (void)sigemptyset(&set); /* none of these can fail for the signals named */
@@ -266,32 +333,26 @@ static int process_serve(const struct config_sources *from,
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
-    banner_print(c, &id);
+    banner_print(c, &run.id);
     warn_of_exposure(c);
     notify_start_begin();
-    rc = daemon_start(&d, c, dir, &id, leaving_ask, leaving_answered, reload_ask,
-                      own_name ? process_end_twin : NULL, e);
+    run.hooks = (struct daemon_hooks){.leave = leaving_ask,
+                                      .reload = reload_ask,
+                                      .left = leaving_answered,
+                                      .on_twin = own_name ? process_end_twin : NULL,
+                                      .on_clone = c->node_id == NULL ? process_on_clone : NULL};
+    rc = daemon_start(&run.daemon, c, dir, &run.id, &run.hooks, e);
     notify_start_end();
     if (rc != 0) {
         return rc;
     }
     rc = write_pid(c, e);
     if (rc == 0) {
-        banner_log_started(c, &id);
-        notify("READY=1");
-        if (c->dev) {
-            banner_print_hints(c, &id);
-        }
-        int sig = wait_for_end(from, d, &set);
-        notify("STOPPING=1");
-        reload_close();
-        arm_second_signal(c, &set);
-        daemon_retire(d, is_leave(c, sig));
-        leaving_end();
+        rc = process_until_signal(from, &run, &set, e);
     } else {
         arm_second_signal(c, &set);
     }
-    daemon_stop(d);
+    daemon_stop(run.daemon);
     if (rc == 0 && c->pid_file != NULL && c->pid_file[0] != '\0') {
         (void)unlink(c->pid_file); /* a file left behind does no harm */
     }
@@ -324,7 +385,7 @@ static int process_begin(const struct config_sources *from,
     if (rc != 0) {
         return rc;
     }
-    rc = datadir_open(&dir, c->data_dir, e);
+    rc = datadir_open(&dir, c->data_dir, c->server ? DATADIR_SERVER : DATADIR_CLIENT, e);
     if (rc != 0) {
         return rc;
     }

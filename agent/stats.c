@@ -33,6 +33,14 @@ static void stats_text(const struct sink *s, const char *section, const char *ke
 void stats_leadership(void *arg, bool *known, char address[128], uint64_t *last_contact_ms)
 {
     const struct stats *s = arg;
+    if (s->client != NULL) {
+        memcpy(address, cluster_client_info(s->client).leader, SERVER_ADDRESS_SIZE);
+        struct reg_read_barrier *barrier = cluster_client_read_barrier(s->client);
+        const struct reg_freshness freshness = barrier->freshness(barrier);
+        *known = freshness.has_leader;
+        *last_contact_ms = freshness.age_ms;
+        return;
+    }
     struct repl_info info;
     repl_info(s->repl, &info);
     *known = info.leader_address[0] != '\0';
@@ -43,8 +51,10 @@ void stats_leadership(void *arg, bool *known, char address[128], uint64_t *last_
 void stats_raft(void *arg, struct api_raft *out)
 {
     const struct stats *s = arg;
-    struct repl_info info;
-    repl_info(s->repl, &info);
+    struct repl_info info = {.leader = false};
+    if (s->repl != NULL) {
+        repl_info(s->repl, &info);
+    }
     *out = (struct api_raft){
         .leader = info.leader,
         .term = info.term,
@@ -82,17 +92,20 @@ static const char *leader_address(const struct reg_cluster_view *v)
     return "";
 }
 
-static void add_build(const struct sink *out,
-                      const struct config *c,
-                      const struct repl_info *info,
-                      const struct reg_cluster_view *v,
-                      bool acls)
+static void add_build(const struct sink *out, const struct config *c, bool acls)
 {
     stats_text(out, "build", "prerelease", "");
     stats_text(out, "build", "revision", ROLLCALL_REVISION);
     stats_text(out, "build", "version", c->consul_version);
     stats_text(out, "build", "version_metadata", "");
     stats_text(out, "consul", "acl", acls ? "enabled" : "disabled");
+}
+
+static void add_server_role(const struct sink *out,
+                            const struct config *c,
+                            const struct repl_info *info,
+                            const struct reg_cluster_view *v)
+{
     stats_text(out, "consul", "bootstrap", yes(c->bootstrap));
     stats_text(out, "consul", "known_datacenters", "1");
     stats_text(out, "consul", "leader", yes(info->leader));
@@ -168,10 +181,11 @@ unsigned stats_count(const struct reg_cluster_view *v, enum reg_server_status st
     return n;
 }
 
-/* There is no gossip: these are the servers, as they know each other. */
+/* There is no gossip: the members are the servers, and @agents client agents. */
 static void add_serf(const struct sink *out,
                      const char *section,
                      const struct reg_cluster_view *v,
+                     uint32_t agents,
                      bool secret)
 {
     stats_text(out, section, "encrypted", yes(secret)); /* Consul's word for the key `encrypt` */
@@ -182,9 +196,25 @@ static void add_serf(const struct sink *out,
     stats_number(out, section, "intent_queue", 0);
     stats_number(out, section, "left", stats_count(v, REG_SERVER_LEFT));
     stats_number(out, section, "member_time", 1);
-    stats_number(out, section, "members", v->n);
+    stats_number(out, section, "members", (uint64_t)v->n + agents);
     stats_number(out, section, "query_queue", 0);
     stats_number(out, section, "query_time", 1);
+}
+
+static void add_client_agent(const struct sink *out,
+                             const struct stats *s,
+                             const struct reg_cluster_view *v,
+                             bool secret)
+{
+    const struct client_info info = cluster_client_info(s->client);
+    stats_number(out, "consul", "known_servers", stats_count(v, REG_SERVER_ALIVE));
+    stats_text(out, "consul", "server", "false");
+    stats_text(out, "rollcall", "version", ROLLCALL_VERSION);
+    stats_text(out, "rollcall", "connected", yes(v->healthy));
+    stats_text(out, "rollcall", "connected_server", info.server);
+    stats_number(out, "rollcall", "disconnected_seconds", info.disconnected_ms / 1000);
+    add_runtime(out);
+    add_serf(out, "serf_lan", v, MAX(info.agents, 1U), secret);
 }
 
 void stats_each(void *arg,
@@ -195,10 +225,15 @@ void stats_each(void *arg,
     const struct sink out = {each, to};
     struct repl_info info;
     struct reg_cluster_view view;
-    repl_info(s->repl, &info);
     s->cluster->view(s->cluster, &view);
     const bool secret = s->config->encrypt != NULL && s->config->encrypt[0] != '\0';
-    add_build(&out, s->config, &info, &view, acls_count(s));
+    add_build(&out, s->config, acls_count(s));
+    if (s->client != NULL) {
+        add_client_agent(&out, s, &view, secret);
+        return;
+    }
+    repl_info(s->repl, &info);
+    add_server_role(&out, s->config, &info, &view);
     add_raft(&out, &info, &view);
     stats_text(&out, "rollcall", "version", ROLLCALL_VERSION);
     stats_number(&out, "rollcall", "log_commands", info.commands);
@@ -207,6 +242,6 @@ void stats_each(void *arg,
     stats_number(&out, "rollcall", "state_changed_bytes", reg_changed(s->store));
     stats_number(&out, "rollcall", "registry_index", reg_published_index(s->store));
     add_runtime(&out);
-    add_serf(&out, "serf_lan", &view, secret);
-    add_serf(&out, "serf_wan", &view, secret);
+    add_serf(&out, "serf_lan", &view, 0, secret);
+    add_serf(&out, "serf_wan", &view, 0, secret);
 }

@@ -7,6 +7,7 @@
 
 #include "agent/config/config.h"
 #include "api/http/endpoint.h"
+#include "cluster/client/client.h"
 #include "raft/repl.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/cluster.h"
@@ -17,7 +18,8 @@ struct stats {
     const struct config *config;
     const struct acl_config *acl; /* NULL: ACLs are off here */
     struct reg *store;
-    struct repl *repl;
+    struct repl *repl;             /* of a server */
+    struct cluster_client *client; /* of a client agent */
     struct reg_cluster *cluster;
     _Atomic int64_t stable_since_ns; /* wall clock: the last change of leadership */
 };

@@ -416,7 +416,7 @@ static int finish_ports(struct config *c, struct errmsg *e)
             }
         }
     }
-    if (c->port_server < 0 && !c->dev) {
+    if (c->port_server < 0 && c->server && !c->dev) {
         return err_set(e, E_INVAL, "ports.server: this port cannot be disabled on a server");
     }
     return 0;

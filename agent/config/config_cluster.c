@@ -125,6 +125,25 @@ static int add_joins(struct config *c,
 
 /* ---- how it begins ---- */
 
+static int check_client(const struct config *c, struct errmsg *e)
+{
+    if (c->auto_encrypt_allow) {
+        return err_set(e, E_INVAL, "auto_encrypt.allow_tls can only be used on a server");
+    }
+    if (c->encrypt_servers != NULL && c->encrypt_servers[0] != '\0') {
+        return err_set(e, E_INVAL,
+                       "encrypt_servers can only be used on a server: remove it from this client "
+                       "agent, because the key lets its holder join as a server");
+    }
+    if (c->dev) {
+        return err_set(e, E_INVAL, "'server = false' is not allowed in dev mode");
+    }
+    if (c->advertise_reconnect_ns < 0) {
+        return err_set(e, E_INVAL, "advertise_reconnect_timeout cannot be negative");
+    }
+    return 0;
+}
+
 static int check_mode(const struct config *c, struct errmsg *e)
 {
     if (c->bootstrap_expect < 0) {
@@ -138,13 +157,8 @@ static int check_mode(const struct config *c, struct errmsg *e)
     if (c->bootstrap_expect > 0 && !c->server) {
         return err_set(e, E_INVAL, "'bootstrap_expect > 0' requires 'server = true'");
     }
-    if (!c->server && c->auto_encrypt_allow) {
-        return err_set(e, E_INVAL, "auto_encrypt.allow_tls can only be used on a server");
-    }
     if (!c->server) {
-        return err_set(
-            e, E_UNSUPPORTED,
-            "client mode is not supported: start with -server -bootstrap-expect=1, or with -dev");
+        return check_client(c, e);
     }
     if (c->dev && c->bootstrap_expect > 1) {
         return err_set(e, E_INVAL, "'bootstrap_expect > 0' not allowed in dev mode");
@@ -181,8 +195,35 @@ static int check_secret(const struct config *c, struct errmsg *e)
 }
 
 /* They may not fail the start: past the bound they are left out. */
+static void add_client_warnings(struct config *c)
+{
+    if (c->join.n == 0) {
+        (void)config_list_add(c, &c->warnings,
+                              "retry_join is not set: unless it has joined before, this client "
+                              "agent waits for `rollcall join ADDRESS`. To run a server instead, "
+                              "use -server");
+    }
+    if (c->non_voter) {
+        (void)config_list_add(c, &c->warnings, "read_replica has no effect on a client agent");
+    }
+    if (c->backup_path != NULL && c->backup_path[0] != '\0') {
+        (void)config_list_add(c, &c->warnings,
+                              "snapshot_agent has no effect on a client agent; set it on the "
+                              "servers");
+    }
+}
+
 static void add_warnings(struct config *c)
 {
+    if (!c->server) {
+        add_client_warnings(c);
+        return;
+    }
+    if (c->advertise_reconnect_ns != 0) {
+        (void)config_list_add(c, &c->warnings,
+                              "advertise_reconnect_timeout has no effect on a server; servers use "
+                              "reconnect_timeout for client agents that do not set it");
+    }
     if (c->expect == 2) {
         (void)config_list_add(c, &c->warnings,
                               "bootstrap_expect = 2: A cluster with 2 servers will provide no "

@@ -70,6 +70,13 @@ static int load_in_order(struct config *c, const struct config_sources *from, st
     return rc;
 }
 
+/* Returns true if @c has a setting that a client agent rejects. */
+static bool has_server_settings(const struct config *c)
+{
+    return c->bootstrap || c->bootstrap_expect != 0 || c->non_voter || c->auto_encrypt_allow ||
+           c->encrypt_servers != NULL;
+}
+
 int config_sources_load(struct config *c, const struct config_sources *from, struct errmsg *e)
 {
     config_init(c, from->dev);
@@ -83,6 +90,6 @@ int config_sources_load(struct config *c, const struct config_sources *from, str
     if ((c->data_dir == NULL || c->data_dir[0] == '\0') && from->data_dir != NULL) {
         c->data_dir = from->data_dir;
     }
-    c->server = c->server || from->server;
+    c->server = c->server || (from->server && has_server_settings(c));
     return config_finish(c, e);
 }

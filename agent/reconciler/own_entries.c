@@ -126,7 +126,7 @@ static void own_fill_service(struct own_entries *x, const struct own_server *own
     };
 }
 
-static int own_entries_fill(struct own_entries *x, const struct own_server *own)
+static int own_fill_node(struct own_entries *x, const struct own_server *own)
 {
     x->node = (struct reg_node){
         .id = slice_str(own->node_id),
@@ -134,11 +134,25 @@ static int own_entries_fill(struct own_entries *x, const struct own_server *own)
         .address = slice_str(own->address),
         .locality = slice_str(own->config->locality_json),
     };
-    int rc = own_fill_tagged(x, own);
-    if (rc != 0) {
-        return rc;
+    const int rc = own_fill_tagged(x, own);
+    return rc == 0 ? own_fill_meta(x, own) : rc;
+}
+
+void own_node_encode(const struct own_server *own, struct buf *out)
+{
+    struct own_entries x = {.node_tagged = BUF_INIT, .node_meta = BUF_INIT};
+    if (own_fill_node(&x, own) == 0 && buf_ok(&x.node_tagged) && buf_ok(&x.node_meta)) {
+        reg_node_encode(out, &x.node);
+    } else {
+        out->failed = true;
     }
-    rc = own_fill_meta(x, own);
+    buf_fini(&x.node_tagged);
+    buf_fini(&x.node_meta);
+}
+
+static int own_entries_fill(struct own_entries *x, const struct own_server *own)
+{
+    const int rc = own_fill_node(x, own);
     if (rc != 0) {
         return rc;
     }

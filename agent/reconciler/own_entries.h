@@ -15,6 +15,9 @@ struct own_server {
     const char *address; /* advertised */
 };
 
+/* Appends the record of the node alone, which is the same on a client agent. */
+void own_node_encode(const struct own_server *own, struct buf *out);
+
 /* If the entries of @own differ from what the store holds, write them through the log and wait.
  * E_EXISTS and the like: the log refused them, @e says why. */
 int own_entries_write(const struct own_server *own,

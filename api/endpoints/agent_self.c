@@ -7,6 +7,7 @@
 #include "api/json/render.h"
 #include "base/text/json.h"
 #include "registry/acl/acl_config.h"
+#include "registry/members.h"
 
 static void str(struct json *j, const char *key, const char *value)
 {
@@ -53,7 +54,7 @@ static void config(struct json *j, const struct api_server *s)
     str(j, "BindAddr", s->bind);
     str(j, "BuildDate", s->build_date);
     str(j, "Revision", s->revision);
-    boolean(j, "Server", true);
+    boolean(j, "Server", s->client == NULL);
     str(j, "Version", s->version);
     json_obj_end(j);
 }
@@ -114,7 +115,7 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     json_key(j, "SerfAdvertiseAddrLAN");
     add_endpoint(j, "tcp", s->address, s->serf_lan_port);
     number(j, "SerfPortLAN", s->serf_lan_port);
-    boolean(j, "ServerMode", true);
+    boolean(j, "ServerMode", s->client == NULL);
     number(j, "ServerPort", s->server_port);
     json_key(j, "Telemetry");
     /* Above 0: some ask for Prometheus text only then. */
@@ -130,7 +131,8 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
 struct stats {
     struct json *j;
     char open[64]; /* the section being written; empty: none */
-    const struct reg_cluster_view *cluster;
+    const struct reg_cluster_view *cluster; /* NULL on a client agent, whose pairs are complete */
+    uint32_t clients, failed_clients;
 };
 
 static unsigned count_status(const struct reg_cluster_view *v, enum reg_server_status status)
@@ -146,13 +148,13 @@ static unsigned count_status(const struct reg_cluster_view *v, enum reg_server_s
 static bool pool_pair(struct stats *s, const char *section, const char *key)
 {
     const struct reg_cluster_view *v = s->cluster;
-    if (strcmp(section, "serf_lan") != 0) {
+    if (v == NULL || strcmp(section, "serf_lan") != 0) {
         return false;
     }
     if (strcmp(key, "members") == 0) {
-        decimal_str(s->j, key, v->n);
+        decimal_str(s->j, key, (uint64_t)v->n + s->clients);
     } else if (strcmp(key, "failed") == 0) {
-        decimal_str(s->j, key, count_status(v, REG_SERVER_FAILED));
+        decimal_str(s->j, key, (uint64_t)count_status(v, REG_SERVER_FAILED) + s->failed_clients);
     } else if (strcmp(key, "left") == 0) {
         decimal_str(s->j, key, count_status(v, REG_SERVER_LEFT));
     } else {
@@ -217,7 +219,10 @@ static void stats(struct json *j, struct api_req *r, const struct reg_cluster_vi
     decimal_str(j, "checks", n.checks);
     decimal_str(j, "services", n.services);
     json_obj_end(j);
-    struct stats s = {.j = j, .open = "", .cluster = v};
+    struct stats s = {.j = j, .open = "", .cluster = r->server->client == NULL ? v : NULL};
+    if (r->server->members != NULL) {
+        r->server->members->count(r->server->members, &s.clients, &s.failed_clients);
+    }
     if (r->server->stats != NULL) {
         r->server->stats(r->server->arg, stats_pair, &s);
     }
@@ -235,11 +240,27 @@ static void meta(struct json *j, struct api_req *r)
     render_map(j, found ? n.meta : (struct reg_list){{NULL, 0}});
 }
 
+static void self_client_member(struct json *j, struct api_req *r)
+{
+    const struct api_server *s = r->server;
+    struct reg_node node;
+    const bool found = reg_node_find(r->reader, slice_str(s->node), &node);
+    const struct reg_member member = {
+        .name = slice_str(s->node),
+        .id = slice_str(s->node_id),
+        .address = found ? node.address : slice_str(s->address), /* it can change */
+        .settings = {.port = s->serf_lan_port, .version = slice_str(s->version)},
+        .status = REG_SERVER_ALIVE};
+    render_client_member(j, r, &member);
+}
+
 static void self_member(struct json *j, struct api_req *r, const struct reg_cluster_view *v)
 {
     const struct reg_server *self = handler_self(v);
     json_key(j, "Member");
-    if (self == NULL) {
+    if (r->server->client != NULL) {
+        self_client_member(j, r);
+    } else if (self == NULL) {
         json_nil(j); /* the view is still empty */
     } else {
         render_member(j, r, self);

@@ -112,9 +112,9 @@
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("serf-wan-port", "ports.serf_wan", NOTE, "port",                                             \
       "Accepted for Consul compatibility; nothing listens on this port.")                          \
-    X("server", "server", NOTE_BOOL, NULL, "Run as a server. Required unless -dev is given.")      \
+    X("server", "server", NOTE_BOOL, NULL, "Run as a server. The default is a client agent.")      \
     X("server-port", "ports.server", NOTE, "port",                                                 \
-      "Port for traffic between servers. The default is 8300.")                                    \
+      "Port on which servers accept other servers and client agents. The default is 8300.")        \
     X("syslog", "enable_syslog", NOTE_BOOL, NULL, "Also write the log to syslog.")                 \
     X("ui", "ui", NOTE_BOOL, NULL, "Serve the web console.")                                       \
     X("ui-content-path", "ui_content_path", NOTE, "path",                                          \
@@ -187,17 +187,21 @@ static int agent_run(struct cli_call *call)
 const struct cli_command cli_agent = {
     .name = "agent",
     .args = "[options]",
-    .synopsis = "Run a Rollcall server",
+    .synopsis = "Run a server or a client agent",
     .help =
-        "Runs a server until it receives SIGINT or SIGTERM. Use -dev for a temporary server that "
-        "needs no configuration. SIGHUP reloads the configuration.\n\n"
+        "Runs an agent until it receives SIGINT or SIGTERM. With -server, the agent is a server. "
+        "Without it, the agent is a client agent, which registers and checks the services of its "
+        "host and serves the HTTP API and DNS there. Use -dev for a temporary server that needs "
+        "no configuration. SIGHUP reloads the configuration.\n\n"
         "Settings are read in this order, and later values take precedence: configuration files, "
         "JSON in the environment variable ROLLCALL_LOCAL_CONFIG, other flags, -hcl.",
     .example =
         "# A temporary server for development\n"
         "rollcall agent -dev\n"
         "# A single server that keeps its data\n"
-        "rollcall agent -server -bootstrap-expect=1 -data-dir=/var/lib/rollcall",
+        "rollcall agent -server -bootstrap-expect=1 -data-dir=/var/lib/rollcall\n"
+        "# A client agent\n"
+        "rollcall agent -retry-join=10.0.0.1 -data-dir=/var/lib/rollcall",
     .flags = agent_flags,
     .values_size = sizeof(struct config_sources),
     .run = agent_run,
@@ -298,7 +302,7 @@ static void validate_warn(const struct config *c, const struct config_sources *f
             "Warning: these files do not set data_dir, so the agent must be started with "
             "-data-dir");
     }
-    if (from->server && c->server_said == CONFIG_UNSET) {
+    if (from->server && c->server && c->server_said == CONFIG_UNSET) {
         (void)cli_error(
             "Warning: these files do not set server, so the agent must be started with -server. "
             "You can pass the agent's flags to this command too");

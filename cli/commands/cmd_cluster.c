@@ -52,10 +52,12 @@ static int join_run(struct cli_call *call)
 const struct cli_command cli_join = {
     .name = "join",
     .args = "[options] ADDRESS...",
-    .synopsis = "Join a server to a cluster",
+    .synopsis = "Join a server or a client agent to a cluster",
     .help =
         "Makes the agent join the servers at the given addresses. An address is \"host\" or "
         "\"host:port\". Servers that belong to another cluster or datacenter are rejected.\n\n"
+        "On a client agent, each address must belong to a server. The agent remembers its servers "
+        "across restarts. If the server belongs to another cluster, the agent moves there.\n\n"
         "With ACLs enabled, a new server cannot verify tokens before it has joined. Run the "
         "command on an existing member instead, and give the address of the new server.",
     .example = "rollcall join 10.0.0.1 10.0.0.2",
@@ -71,7 +73,7 @@ struct force_values {
 
 static const struct flag force_flags[] = {
     {"prune", FLAG_BOOL, offsetof(struct force_values, prune), NULL,
-     "Also remove the server from the member list."},
+     "Also remove the node from the member list."},
     {"wan", FLAG_BOOL, offsetof(struct force_values, wan), NULL,
      "Accepted for Consul compatibility; has no effect."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
@@ -104,10 +106,11 @@ static int force_leave_run(struct cli_call *call)
 const struct cli_command cli_force_leave = {
     .name = "force-leave",
     .args = "[options] NAME",
-    .synopsis = "Mark a failed server as having left the cluster",
+    .synopsis = "Mark a failed member as having left the cluster",
     .help =
         "Declares that the failed server NAME will not return, so that the cluster stops waiting "
-        "for it. A server that is still running remains a member.",
+        "for it. If NAME is a failed client agent, its node and services are removed from the "
+        "catalog. An agent that is still running remains a member.",
     .example = "rollcall force-leave -prune registry-3",
     .flags = force_flags,
     .values_size = sizeof(struct force_values),

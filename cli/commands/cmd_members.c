@@ -161,7 +161,7 @@ static int members_run(struct cli_call *call)
 const struct cli_command cli_members = {
     .name = "members",
     .args = "[options]",
-    .synopsis = "List the servers of the cluster",
+    .synopsis = "List the servers and client agents",
     .help =
         "Lists the cluster members that the agent knows, with their status. Exits with 2 if no "
         "member matches.",

@@ -45,7 +45,8 @@ const struct cli_command cli_info = {
     .synopsis = "Show the agent's runtime statistics",
     .help =
         "Prints the agent's statistics, such as its Raft state and build information, grouped by "
-        "section.",
+        "section. On a client agent, the section rollcall shows whether the agent is connected, "
+        "and to which server.",
     .example = "rollcall info",
     .http = true,
     .run = info_run,
@@ -92,8 +93,10 @@ static int cli_leave_run(struct cli_call *call)
 const struct cli_command cli_leave = {
     .name = "leave",
     .args = "[options]",
-    .synopsis = "Remove a server from the cluster and stop it",
-    .help = "Makes the server leave its cluster permanently and then shut down gracefully.",
+    .synopsis = "Remove an agent from the cluster and stop it",
+    .help =
+        "Makes the agent leave its cluster permanently and then shut down gracefully. The node and "
+        "the services of a client agent are removed from the catalog at once.",
     .example = "rollcall leave",
     .http = true,
     .run = cli_leave_run,

@@ -57,11 +57,12 @@ static int ready_run(struct cli_call *call)
 const struct cli_command cli_ready = {
     .name = "ready",
     .args = "[options]",
-    .synopsis = "Check whether a server is ready for client traffic",
+    .synopsis = "Check whether an agent is ready for client traffic",
     .help =
-        "Checks whether the server is ready for client traffic. Exits with 0 if it is; otherwise "
+        "Checks whether the agent is ready for client traffic. Exits with 0 if it is; otherwise "
         "prints the reason and exits with a non-zero status. Use it in readiness probes, and with "
-        "-settled between the steps of a rolling restart.",
+        "-settled between the steps of a rolling restart of the servers. A client agent is ready "
+        "while it is connected to a server that has a leader.",
     .example =
         "rollcall ready\n"
         "# Wait until it is safe to restart the next server\n"

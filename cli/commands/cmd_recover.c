@@ -172,7 +172,7 @@ static int recover_run(struct cli_call *call)
         return cli_error("%s is not a data directory: cannot read its node-id file: %s",
                          v->data_dir, strerror(errno));
     }
-    int rc = datadir_open(&d, v->data_dir, &e);
+    int rc = datadir_open(&d, v->data_dir, DATADIR_SERVER, &e);
     if (rc == 0) {
         rc = recover(v, &d, &e);
         datadir_close(&d);

@@ -112,6 +112,11 @@ class Network:
         """Return the command prefix that runs a program in the namespace of a server."""
         return ["nsenter", f"--net=/proc/{self.holders[address_of(endpoint)].pid}/ns/net"]
 
+    def readdress(self, server, address):
+        """Replace the address of a server's interface. The test can no longer reach the server."""
+        commands = [f"address del {server.host}/24 dev eth0", f"address add {address}/24 dev eth0"]
+        ip(commands, self.inside(server))
+
     def mac(self, address):
         if address not in self.holders:
             return BRIDGE_MAC

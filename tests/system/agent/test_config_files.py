@@ -148,11 +148,13 @@ def test_validate_accepts_the_flags_of_the_agent(binary, tmp_path, args, error, 
     assert ("the agent must be started with -server" in result.stderr) == warns
 
 
-def test_validate_rejects_client_mode(binary, tmp_path):
+@pytest.mark.parametrize("text", ['{"server": false}', '{"auto_encrypt": {"tls": false}}'])
+def test_validate_accepts_a_client_agent(binary, tmp_path, text):
     file = tmp_path / "client.json"
-    file.write_text('{"server": false}')
+    file.write_text(text)
     result = validate(binary, file)
-    assert result.returncode == 1 and "client mode" in result.stderr
+    assert result.returncode == 0 and "this client agent waits for" in result.stderr
+    assert "must be started with -server" not in result.stderr
 
 
 def test_log_file_receives_a_copy_of_the_log(server):

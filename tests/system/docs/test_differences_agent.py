@@ -135,8 +135,8 @@ def test_jwks_url_is_not_fetched_when_the_auth_method_is_created(secured):
 
 
 @row("Client agents")
-def test_client_mode_is_rejected(binary, tmp_path):
-    assert_invalid_configuration(binary, tmp_path, {"server": False}, "server")
+def test_client_agent_joins_through_the_server_port(server, client_agent):
+    assert client_agent(server()).get("/v1/agent/self")["Config"]["Server"] is False
 
 
 @row("Watches in configuration files")

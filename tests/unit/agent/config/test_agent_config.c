@@ -130,7 +130,7 @@ static void values_that_cannot_work_are_refused(void **state)
         {"{\"autopilot\": {\"min_quorum\": 65}}",
          "autopilot.min_quorum: must be between 0 and 64, not 65"},
         {"{\"server\": false, \"bootstrap\": false}",
-         "client mode is not supported: start with -server -bootstrap-expect=1, or with -dev"},
+         "'server = false' is not allowed in dev mode"},
         {"{\"retry_join\": [\"{{ GetMyIP }}\"]}",
          "retry_join: {{ GetMyIP }}: unknown function \"GetMyIP\""},
         {"{\"ui\": true, \"ui_dir\": \"/x\"}",

@@ -1,0 +1,115 @@
+/* The parts that only a client agent has. Their order is in the table of daemon.c. */
+#include "agent/daemon_parts.h"
+#include "agent/reconciler/definitions_sync.h"
+#include "base/clock.h"
+#include "base/log/log.h"
+
+/* For this long at most, the first requests wait in the sockets for a connection to a server. */
+enum { FIRST_CONNECTION_MS = 1000 };
+
+int daemon_start_cache(struct daemon *d, struct errmsg *e)
+{
+    const struct reg_options options = {.dir = d->dir->state, .map_size = d->map_size};
+    int rc = reg_open(&d->store, &options, e);
+    if (rc != E_CORRUPT && rc != E_UNSUPPORTED) {
+        return rc;
+    }
+    log_warn("agent", "Discarding the cache, which cannot be read: path=%s", d->dir->state);
+    rc = datadir_clear_cache(d->dir, e);
+    return rc == 0 ? reg_open(&d->store, &options, e) : rc;
+}
+
+static void daemon_describe_node(void *arg, struct buf *out)
+{
+    const struct daemon *d = arg;
+    client_node_encode(d->node, out);
+}
+
+static void daemon_on_same_id(void *arg)
+{
+    const struct daemon *d = arg;
+    d->hooks.on_clone();
+}
+
+int daemon_start_connection(struct daemon *d, struct errmsg *e)
+{
+    const struct config *c = d->config;
+    d->node = client_node_new(c, d->id->node_id, d->id->address);
+    if (d->node == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    const struct cluster_client_options options = {
+        .node = c->node_name,
+        .node_id = d->id->node_id,
+        .datacenter = c->datacenter,
+        .version = c->consul_version,
+        .data_dir = d->dir->path,
+        .join = c->join.items,
+        .n_join = c->join.n,
+        .server_port = daemon_port(c->port_server),
+        .serf_port = daemon_port(c->port_serf_lan),
+        .reconnect_timeout_ms = (uint64_t)(c->advertise_reconnect_ns / 1000000),
+        .store = d->store,
+        .acl = d->acl == NULL ? NULL : &d->acl->config,
+        .trust = agent_trust_get(d->trust),
+        .describe_node = daemon_describe_node,
+        .on_same_id = d->hooks.on_clone == NULL ? NULL : daemon_on_same_id,
+        .arg = d,
+    };
+    const int rc = cluster_client_start(&d->client, &options, e);
+    if (rc != 0) {
+        return rc;
+    }
+    d->proposer = cluster_client_proposer(d->client);
+    d->read_barrier = cluster_client_read_barrier(d->client);
+    d->cluster = cluster_client_cluster(d->client);
+    return 0;
+}
+
+void daemon_stop_connection(struct daemon *d)
+{
+    cluster_client_stop(d->client);
+    cluster_client_free(d->client);
+    client_node_free(d->node);
+}
+
+/* The agent starts anyway, for example on a full disk, so that its other services stay healthy. */
+int daemon_register_definitions(struct daemon *d, struct errmsg *e)
+{
+    if (definitions_sync(d->config, d->config->node_name, d->store, d->proposer, e) != 0) {
+        log_error("agent",
+                  "Failed to register the configured services and checks. Fix the cause and run "
+                  "`rollcall reload`: error=\"%s\"",
+                  e->text);
+    }
+    return 0;
+}
+
+int daemon_connect(struct daemon *d, struct errmsg *e)
+{
+    (void)e;
+    cluster_client_connect(d->client, FIRST_CONNECTION_MS);
+    return 0;
+}
+
+int daemon_reload_client(struct daemon *d, const struct config *config, struct errmsg *e)
+{
+    client_node_set_config(d->node, config);
+    cluster_client_announce(d->client);
+    return definitions_sync(config, config->node_name, d->store, d->proposer, e);
+}
+
+void daemon_retire_client(struct daemon *d, enum daemon_exit how)
+{
+    struct errmsg e = {""};
+    daemon_announce_stop(d);
+    daemon_drain(d, clock_mono_ms());
+    if (how == DAEMON_STOP) {
+        return;
+    }
+    const enum agent_leave mode =
+        how == DAEMON_LEAVE ? AGENT_LEAVE_NOW : AGENT_LEAVE_UNLESS_RESTARTED;
+    if (cluster_client_leave(d->client, mode, &e) != 0) {
+        log_warn("agent", "Failed to leave the cluster, shutting down anyway: error=%s", e.text);
+    }
+}
