@@ -6,8 +6,12 @@
  * A service that the cluster owns is found by its id wherever it lives: service and sidecar may
  * have registered at two servers, or moved to two when theirs died.
  *
+ * A client agent has only the nodes that it has fetched (alias_fetch.h). It looks for the service on
+ * the named node alone, and the check keeps its status until that node is cached.
+ *
  * The checks and services of the node that has it are watched; while no node has it, all services.
  * All aliases are looked at together, see hc_follow(). */
+#include "healthcheck/alias_fetch.h"
 #include "healthcheck/core.h"
 #include "healthcheck/probes/result.h"
 #include "registry/catalog/owned.h"
@@ -61,12 +65,18 @@ static void on_node(struct reg_sub *sub)
     hc_alias_touched(container_of(sub, struct hc_check, alias_node)->hc);
 }
 
-void hc_alias_unwatch(struct hc_check *check)
+static void alias_remove_watches(struct hc_check *check)
 {
     struct reg_watch *watch = reg_reader_watch(check->hc->reader);
     reg_watch_remove(watch, &check->alias_checks);
     reg_watch_remove(watch, &check->alias_node);
     check->alias_key = 0;
+}
+
+void hc_alias_unwatch(struct hc_check *check)
+{
+    alias_remove_watches(check);
+    hc_alias_release(check);
 }
 
 /* Watch @node; for a service that is @lost all services, too: it may come back anywhere. */
@@ -78,7 +88,7 @@ static void alias_watch(struct hc_check *check, struct slice node, bool lost)
     if (check->alias_key == reg_watch_key(kind, name)) {
         return;
     }
-    hc_alias_unwatch(check);
+    alias_remove_watches(check);
     check->alias_checks.touched = on_checks;
     check->alias_node.touched = on_node;
     /* Without memory the alias follows only when this node's set of checks changes. */
@@ -94,6 +104,9 @@ static bool alias_find(struct hc_check *check,
                        struct reg_service *found)
 {
     struct reg_reader *reader = check->hc->reader;
+    if (hc_is_client_agent(check->hc)) {
+        return reg_service_find(reader, *node, id, found);
+    }
     struct reg_service own;
     bool has =
         check->service_id.len > 0 && reg_service_find(reader, check->node, check->service_id, &own);
@@ -106,6 +119,30 @@ static bool alias_find(struct hc_check *check,
     }
     *node = found->node;
     return true;
+}
+
+/* Makes @check critical if the client agent cannot cache @node. */
+static void alias_report_uncached(struct hc_check *check,
+                                  struct slice node,
+                                  enum hc_alias_source source)
+{
+    struct buf *text = &check->hc->text;
+    if (source == HC_ALIAS_PENDING) {
+        return;
+    }
+    buf_reset(text);
+    buf_printf(text, "Cannot read the aliased node \"%.*s\": ", SLICE_ARGS(node));
+    if (source == HC_ALIAS_DENIED) {
+        buf_printf(text,
+                   "the servers denied the request. Give acl.tokens.agent the rule node \"%.*s\" "
+                   "{ policy = \"read\" }, and service:read for every service on that node. If it "
+                   "has these rules, see the agent's log.",
+                   SLICE_ARGS(node));
+    } else {
+        buf_add_str(text, "the name is invalid, the agent's cache is full, or the servers do not "
+                          "respond. See the agent's log.");
+    }
+    hc_publish(check, REG_CRITICAL, buf_slice(text));
 }
 
 void hc_alias_eval(struct hc_check *check)
@@ -125,9 +162,18 @@ void hc_alias_eval(struct hc_check *check)
     buf_add_str(&hc->text, "No checks found.");
 
     reg_read_begin(hc->reader);
+    const bool is_client = hc_is_client_agent(hc);
+    const enum hc_alias_source source =
+        is_client && !verdict.local ? hc_alias_fetch(check, node) : HC_ALIAS_CACHED;
+    if (source != HC_ALIAS_CACHED) {
+        alias_watch(check, node, false);
+        reg_read_end(hc->reader);
+        alias_report_uncached(check, node, source);
+        return;
+    }
     struct reg_service found = {.origin = REG_ORIGIN_CATALOG};
     bool lost = service.len > 0 && !alias_find(check, service, &node, &found);
-    alias_watch(check, node, lost);
+    alias_watch(check, node, lost && !is_client);
     found.node = node;
     reg_host_checks(hc->reader, &it, &found);
     bool done = alias_count_checks(&verdict, &it);

@@ -119,6 +119,7 @@ struct hc_check {
     struct reg_sub alias_checks; /* an alias watches the node that it follows */
     struct reg_sub alias_node;
     uint64_t alias_key; /* what alias_node waits for; 0: nothing */
+    struct hc_alias_fetch *alias_fetch; /* keeps AliasNode in a client agent's cache; may be NULL */
 };
 
 /* One probe, borrowed by a check while it runs. */
@@ -191,6 +192,7 @@ struct hc {
     size_t n_heads;
     size_t n_checks;
     size_t n_aliases;
+    size_t n_alias_fetches; /* that wait for a reply */
     size_t n_ttls;
     size_t output_bytes; /* of all checks */
     atomic_size_t lent;  /* bytes of outputs that requests hold (requests.c) */

@@ -455,5 +455,6 @@ bool hc_propose(struct hc *hc, struct buf *command, uint64_t term, unsigned metr
 
 bool hc_is_quiet(const struct hc *hc)
 {
-    return hc->n_proposals == 0 && hc->n_running == 0 && hc->n_rounds == 0;
+    return hc->n_proposals == 0 && hc->n_running == 0 && hc->n_rounds == 0 &&
+           hc->n_alias_fetches == 0;
 }
