@@ -120,7 +120,9 @@ enum agent_call_kind {
     /* Body: up to AGENT_COMMANDS_MAX commands. The response has one result for each. */
     AGENT_CALL_PROPOSE,
     /* Body: u8 enum agent_leave. The response has no body. */
-    AGENT_CALL_LEAVE
+    AGENT_CALL_LEAVE,
+    /* No body. The response is a struct coordinate_survey (coordinates.h). */
+    AGENT_CALL_COORDINATES
 };
 
 enum agent_leave {

@@ -103,6 +103,15 @@ static int agent_call_leave(struct pending_call *call, struct slice body)
     return 0;
 }
 
+static int agent_call_coordinates(struct pending_call *call)
+{
+    struct agent_listener *listener = call->listener;
+    const int rc = server_coordinates_survey(&listener->coordinates, &listener->view,
+                                             call->agent->hello.node.name, &call->response);
+    agent_call_finish(call, rc);
+    return 0;
+}
+
 /* Returns 0 if the response follows later, and otherwise its status. */
 static int agent_call_start(struct pending_call *call, const struct agent_call *request)
 {
@@ -113,6 +122,8 @@ static int agent_call_start(struct pending_call *call, const struct agent_call *
             return agent_proposals_add(call, request->body);
         case AGENT_CALL_LEAVE:
             return agent_call_leave(call, request->body);
+        case AGENT_CALL_COORDINATES:
+            return agent_call_coordinates(call);
         default:
             return E_UNSUPPORTED;
     }

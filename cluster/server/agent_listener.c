@@ -138,6 +138,7 @@ static void listener_begin_stop(struct agent_listener *listener)
     if (listener->publisher != NULL) {
         publisher_close(listener->publisher);
     }
+    server_coordinates_stop(&listener->coordinates);
     if (listener->membership != NULL) {
         membership_stop(listener->membership);
     }
@@ -146,6 +147,7 @@ static void listener_begin_stop(struct agent_listener *listener)
 static bool listener_is_idle(const struct agent_listener *listener)
 {
     return listener->proposals_in_flight == 0 &&
+           server_coordinates_is_idle(&listener->coordinates) &&
            shared_barrier_is_idle(&listener->default_barrier) &&
            shared_barrier_is_idle(&listener->consistent_barrier) &&
            (listener->membership == NULL || membership_is_idle(listener->membership));
@@ -218,6 +220,25 @@ static void listener_init_state(struct agent_listener *listener)
     listener->metrics = listener_declare_metrics();
 }
 
+static int listener_start_coordinates(struct agent_listener *listener)
+{
+    const struct agent_listener_options *options = &listener->options;
+    if (options->disable_coordinates) {
+        return 0;
+    }
+    const struct server_coordinates_options coordinates = {
+        .loop = &listener->loop,
+        .node = options->node,
+        .reader = listener->reader,
+        .replies = &listener->replies,
+        .proposer = options->proposer,
+        .read_barrier = options->read_barrier,
+        .cluster = options->cluster,
+        .members = membership_interface(listener->membership),
+    };
+    return server_coordinates_start(&listener->coordinates, &coordinates);
+}
+
 static int listener_create_parts(struct agent_listener *listener)
 {
     const struct agent_listener_options *options = &listener->options;
@@ -256,7 +277,7 @@ static int listener_create_parts(struct agent_listener *listener)
     });
     const bool complete =
         listener->acceptor != NULL && listener->publisher != NULL && listener->membership != NULL;
-    return complete ? 0 : E_NOMEM;
+    return complete ? listener_start_coordinates(listener) : E_NOMEM;
 }
 
 int agent_listener_new(struct agent_listener **out,

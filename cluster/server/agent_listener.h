@@ -28,6 +28,7 @@ struct agent_listener_options {
     const char *insecure;          /* logged when the first agent connects; may be NULL */
     uint64_t reconnect_timeout_ms; /* after which a failed agent's node is removed */
     unsigned files_max;            /* the limit of file descriptors of the process */
+    bool disable_coordinates;
     /* Passes a tunnel to a serving thread. Returns 0 if it took ownership. */
     int (*adopt_tunnel)(void *arg, struct reg_tunnel *tunnel);
     void *arg;

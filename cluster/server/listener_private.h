@@ -13,6 +13,7 @@
 #include "cluster/server/agent_listener.h"
 #include "cluster/server/membership.h"
 #include "cluster/server/publisher.h"
+#include "cluster/server/server_coordinates.h"
 #include "cluster/server/shared_barrier.h"
 #include "cluster/server/vetting.h"
 #include "registry/storage/admission.h"
@@ -103,6 +104,7 @@ struct agent_listener {
     struct cluster_acceptor *acceptor;
     struct membership *membership;
     struct publisher *publisher;
+    struct server_coordinates coordinates;
     struct shared_barrier default_barrier;
     struct shared_barrier consistent_barrier;
 
