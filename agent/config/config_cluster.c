@@ -199,7 +199,7 @@ static void add_client_warnings(struct config *c)
 {
     if (c->join.n == 0) {
         (void)config_list_add(c, &c->warnings,
-                              "retry_join is not set: unless it has joined before, this client "
+                              "retry_join has no address: unless it has joined before, this client "
                               "agent waits for `rollcall join ADDRESS`. To run a server instead, "
                               "use -server");
     }

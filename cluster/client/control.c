@@ -11,6 +11,7 @@
 enum {
     HEARTBEAT_MIN_MS = 100,
     HEARTBEAT_MAX_MS = 60000,
+    HEARTBEAT_WAIT_MS = 500, /* for the server's heartbeat, before the agent sends its own */
     MOVE_MAX_MS = 1000,   /* for which reads wait while the agent moves to another server */
     SHORT_LIVED_MS = 2000 /* a connection that ends this soon counts as a rejection */
 };
@@ -129,6 +130,10 @@ static int control_on_heartbeat(struct control *control, struct slice payload)
         return E_PROTO;
     }
     control_apply_status(control, &status);
+    /* Responding at once saves a wake-up, and a round of TCP keepalive probes on each side. */
+    if (control->times.heard_ms + control->times.heartbeat_ms / 2 >= control->next_heartbeat_ms) {
+        control->next_heartbeat_ms = control->times.heard_ms;
+    }
     if (control->phase == CONTROL_READY) {
         client_state_confirm(control->parts.state, status.leader_age_ms);
     }
@@ -195,7 +200,7 @@ void control_adopt(struct control *control,
                    (int)MIN(welcome->server.len, sizeof control->server),
                    welcome->server.len == 0 ? "" : welcome->server.p);
     control_apply_status(control, &welcome->status);
-    control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms;
+    control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms + HEARTBEAT_WAIT_MS;
     log_info("agent.client", "Connected to a server: server=%s address=%s", control->server,
              address);
     client_state_set_reason(control->parts.state, "the agent is synchronizing with server %s",
@@ -266,7 +271,7 @@ static void control_update_phase(struct control *control, uint64_t now_ms)
 static void control_update_connection(struct control *control, uint64_t now_ms)
 {
     if (now_ms >= control->next_heartbeat_ms) {
-        control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms;
+        control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms + HEARTBEAT_WAIT_MS;
         (void)control_send_frame(control, AGENT_HEARTBEAT, slice_of(NULL, 0)); /* see send_error */
         cluster_conn_maintain(control->conn);
     }
