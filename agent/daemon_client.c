@@ -49,6 +49,7 @@ int daemon_start_connection(struct daemon *d, struct errmsg *e)
         .server_port = daemon_port(c->port_server),
         .serf_port = daemon_port(c->port_serf_lan),
         .reconnect_timeout_ms = (uint64_t)(c->advertise_reconnect_ns / 1000000),
+        .disable_coordinates = c->disable_coordinates,
         .store = d->store,
         .acl = d->acl == NULL ? NULL : &d->acl->config,
         .trust = agent_trust_get(d->trust),

@@ -215,6 +215,7 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
         .insecure = agent_trust_insecure(d->trust),
         .reconnect_timeout_ms = (uint64_t)(d->config->reconnect_ns / 1000000),
         .files_max = files_for_many(),
+        .disable_coordinates = d->config->disable_coordinates,
         .adopt_tunnel = daemon_adopt_tunnel,
         .arg = d,
     };

@@ -59,21 +59,23 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
     return false;
 }
 
+static int rtt_no_coordinate(const char *node)
+{
+    return cli_error(
+        "Could not find a coordinate for node \"%s\": servers and client agents measure their "
+        "coordinates once a client agent has joined; set others with PUT /v1/coordinate/update",
+        node);
+}
+
 static int print_estimate(const json_t *root, bool wan, const char *a, const char *b)
 {
     struct reg_coord from;
     struct reg_coord to;
     if (!find_node(root, wan, a, &from)) {
-        return cli_error(
-            "Could not find a coordinate for node \"%s\": Rollcall does not measure coordinates; "
-            "set them with PUT /v1/coordinate/update",
-            a);
+        return rtt_no_coordinate(a);
     }
     if (!find_node(root, wan, b, &to)) {
-        return cli_error(
-            "Could not find a coordinate for node \"%s\": Rollcall does not measure coordinates; "
-            "set them with PUT /v1/coordinate/update",
-            b);
+        return rtt_no_coordinate(b);
     }
     struct buf out = BUF_INIT;
     buf_printf(&out, "Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)\n", a, b,
@@ -130,8 +132,8 @@ const struct cli_command cli_rtt = {
     .synopsis = "Estimate the round-trip time between two nodes",
     .help =
         "Estimates the round-trip time between two nodes from their network coordinates. NODE2 "
-        "defaults to the agent's own node. Rollcall does not measure coordinates; clients set them "
-        "with PUT /v1/coordinate/update.",
+        "defaults to the agent's own node. Servers and client agents measure their coordinates "
+        "once a client agent has joined. Set those of other nodes with PUT /v1/coordinate/update.",
     .example = "rollcall rtt registry-1",
     .flags = rtt_flags,
     .values_size = sizeof(struct rtt_values),

@@ -24,6 +24,7 @@ struct cluster_client_options {
     uint16_t server_port;
     uint16_t serf_port;
     uint64_t reconnect_timeout_ms; /* advertise_reconnect_timeout, or 0 */
+    bool disable_coordinates;
     struct reg *store;
     struct acl_config *acl; /* may be NULL */
     const struct cluster_trust *trust;

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log/log.h"
+#include "cluster/client/client_coordinates.h"
 #include "cluster/client/control.h"
 #include "cluster/client/hello.h"
 #include "cluster/client/join_requests.h"
@@ -54,6 +55,7 @@ struct cluster_client {
     struct dialer *dialer;
     struct subscriptions *subscriptions;
     struct local_sync *local;
+    struct client_coordinates coordinates;
 };
 
 static void client_wake(void *arg)
@@ -89,6 +91,7 @@ static void client_announce(struct cluster_client *client)
     buf_fini(&hello);
     subscriptions_tokens_changed(client->subscriptions);
     local_sync_tokens_changed(client->local);
+    client_coordinates_tokens_changed(&client->coordinates);
     dialer_cancel(client->dialer);
     join_requests_on_cancel(&client->joins);
     for (size_t i = 0; i < client->servers.all.len; i++) {
@@ -132,6 +135,7 @@ static void client_on_local_node(void *arg, const struct reg_update *update)
 {
     struct cluster_client *client = arg;
     local_sync_on_update(client->local, update);
+    client_coordinates_on_update(&client->coordinates, update, client->control.times.agents);
 }
 
 /* ---- leaving and stopping ---- */
@@ -173,6 +177,7 @@ static void client_close_parts(struct cluster_client *client)
     join_requests_stop(&client->joins);
     retry_join_close(client->retry_join);
     dialer_close(client->dialer);
+    client_coordinates_stop(&client->coordinates);
     if (client->local != NULL) {
         local_sync_stop(client->local);
     }
@@ -395,6 +400,13 @@ static void client_init_parts(struct cluster_client *client)
     tunnel_opener_init(&client->tunnels, &client->loop, options->trust, &client->state, client_wake,
                        client);
     join_requests_init(&client->joins, &client->loop, &client->servers, ports, client_wake, client);
+    if (!options->disable_coordinates) {
+        client_coordinates_start(&client->coordinates,
+                                 &(struct client_coordinates_options){.loop = &client->loop,
+                                                                      .link = &client->control.link,
+                                                                      .node = options->node,
+                                                                      .acl = options->acl});
+    }
 }
 
 static int client_open_dialer(struct cluster_client *client, struct errmsg *e)

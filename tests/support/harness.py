@@ -328,6 +328,7 @@ def client_options(servers, config=None, **options):
     """Return the options of a Server that is a client agent of a server or a list of servers."""
     addresses = [s.server_address for s in (servers if isinstance(servers, list) else [servers])]
     client = {"server": None, "bootstrap_expect": None, "retry_join": addresses}
+    client["disable_coordinates"] = True  # their writes would change indexes at random times
     if options.get("acl"):
         client["acl"] = {"tokens": {}}
     return {**options, "config": {**client, **(config or {})}}
