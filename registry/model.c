@@ -331,7 +331,7 @@ struct reg_since reg_since_of(const struct reg_check *c)
     const uint64_t ms = rd_u32(&in);
     const struct reg_since s = {c->modify_index - behind,
                                 (int64_t)(ms | (uint64_t)rd_u16(&in) << 32)};
-    return rd_done(&in) ? s : (struct reg_since){0, 0};
+    return rd_ok(&in) ? s : (struct reg_since){0, 0}; /* cache/cache_local.c appends to it */
 }
 
 void reg_since_set(struct reg_check *c, struct reg_since since, char room[REG_SINCE_SIZE])

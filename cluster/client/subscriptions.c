@@ -154,7 +154,7 @@ static struct cache_entry *subscriptions_start(struct subscriptions *subscriptio
         return NULL;
     }
     if (!subscriptions_is_permanent(subscriptions, kind, name) &&
-        !subscriptions_make_room(subscriptions)) {
+        !subscriptions_make_room(subscriptions, kind)) {
         subscriptions_warn(subscriptions, kind, name, "the cache has too many names");
         return NULL;
     }

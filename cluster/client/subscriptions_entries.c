@@ -180,22 +180,25 @@ static uint64_t cache_entry_idle_ms(struct subscriptions *subscriptions,
     return used ? 0 : uv_now(subscriptions->options.loop) - entry->used_ms;
 }
 
-/* Returns the empty entry that was created first, among those that can be evicted. */
-static struct cache_entry *subscriptions_oldest_empty(struct subscriptions *subscriptions)
+/* Returns the oldest empty entry that a name of @kind may replace. A token may replace a recent
+ * one, because requests for the local node cannot be forwarded if their token is not cached. */
+static struct cache_entry *subscriptions_oldest_empty(struct subscriptions *subscriptions,
+                                                      enum reg_cache_kind kind)
 {
     const uint64_t now_ms = uv_now(subscriptions->options.loop);
     for (struct list *link = subscriptions->entries.next;
          subscriptions->n_empty > 0 && link != &subscriptions->entries; link = link->next) {
         struct cache_entry *entry = container_of(link, struct cache_entry, link);
         if (entry->empty && !entry->permanent && !entry->awaited &&
-            now_ms - entry->used_ms >= EMPTY_PROTECTED_MS) {
+            (kind == REG_CACHE_TOKEN || now_ms - entry->used_ms >= EMPTY_PROTECTED_MS)) {
             return entry;
         }
     }
     return NULL;
 }
 
-/* Returns the entry with records that has been unused for the longest time, if it can be evicted. */
+/* Returns the entry with records that has been unused for the longest time, if it can be evicted.
+ */
 static struct cache_entry *subscriptions_least_used(struct subscriptions *subscriptions,
                                                     const struct cache_entry *keep)
 {
@@ -230,7 +233,7 @@ bool subscriptions_fit_size(struct subscriptions *subscriptions, const struct ca
     }
 }
 
-bool subscriptions_make_room(struct subscriptions *subscriptions)
+bool subscriptions_make_room(struct subscriptions *subscriptions, enum reg_cache_kind kind)
 {
     const bool too_many_empty = subscriptions->n_empty >= EMPTY_ENTRIES_MAX;
     if (!too_many_empty && subscriptions->n_entries < REG_SUBSCRIPTIONS_MAX) {
@@ -238,7 +241,7 @@ bool subscriptions_make_room(struct subscriptions *subscriptions)
     }
     /* While empty entries exist, new names compete for their places. */
     struct cache_entry *victim = subscriptions->n_empty > 0
-                                     ? subscriptions_oldest_empty(subscriptions)
+                                     ? subscriptions_oldest_empty(subscriptions, kind)
                                      : subscriptions_least_used(subscriptions, NULL);
     if (victim == NULL) {
         return false;

@@ -80,8 +80,8 @@ void cache_entry_settle(struct subscriptions *subscriptions, struct cache_entry 
 void cache_entry_drop(struct subscriptions *subscriptions, struct cache_entry *entry);
 void subscriptions_reply(struct reg_fetch_req *req, int status);
 
-/* Evicts entries until a new one fits. Returns false if it does not. */
-bool subscriptions_make_room(struct subscriptions *subscriptions);
+/* Evicts an entry if a new one of @kind needs its place. Returns false if there is no place. */
+bool subscriptions_make_room(struct subscriptions *subscriptions, enum reg_cache_kind kind);
 /* Evicts entries until the records fit into their limit. Returns false if they do not. */
 bool subscriptions_fit_size(struct subscriptions *subscriptions, const struct cache_entry *keep);
 /* Collects the uses since the last call, and evicts the entries that have expired. */

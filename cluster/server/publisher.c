@@ -185,8 +185,8 @@ void publisher_close(struct publisher *publisher)
 /* The ACLs are watched only while there are subscribers, so that other servers are not woken. */
 static void publisher_watch_acls(struct publisher *publisher, bool enable)
 {
-    static const enum reg_watch_kind kinds[ACL_WATCHES] = {
-        REG_W_ACL_TOKENS, REG_W_ACL_POLICIES, REG_W_ACL_ROLES};
+    static const enum reg_watch_kind kinds[ACL_WATCHES] = {REG_W_ACL_TOKENS, REG_W_ACL_POLICIES,
+                                                           REG_W_ACL_ROLES};
     struct reg_watch *table = reg_reader_watch(publisher->options.reader);
     for (unsigned i = 0; i < ACL_WATCHES; i++) {
         struct reg_sub *sub = &publisher->acl_watches[i].sub;
@@ -317,7 +317,8 @@ static uint8_t subscriber_denial(struct subscriber *subscriber, const struct reg
     return subscriber_may_read(subscriber, name) ? 0 : REG_DENIAL_PERMISSION;
 }
 
-/* Adds a subscription to @request's name, whose @group may be NULL. *@out is NULL after a denial. */
+/* Adds a subscription to @request's name, whose @group may be NULL. *@out is NULL after a denial.
+ */
 static int subscriber_add(struct subscriber *subscriber,
                           const struct reg_subscribe *request,
                           struct publisher_group *group,
@@ -358,8 +359,8 @@ int subscriber_on_frame(struct subscriber *subscriber, uint8_t type, struct slic
         }
         return 0;
     }
-    const int rc = subscription == NULL ? subscriber_add(subscriber, &request, group, &subscription)
-                                        : 0;
+    const int rc =
+        subscription == NULL ? subscriber_add(subscriber, &request, group, &subscription) : 0;
     if (subscription == NULL) {
         return rc;
     }
@@ -404,8 +405,10 @@ void subscriber_free(struct subscriber *subscriber)
     if (subscriber == NULL) {
         return;
     }
-    struct list *link;
-    while ((link = list_pop(&subscriber->subscriptions)) != NULL) {
+    struct list *next;
+    for (struct list *link = subscriber->subscriptions.next; link != &subscriber->subscriptions;
+         link = next) {
+        next = link->next;
         subscription_cancel(container_of(link, struct subscription, in_subscriber));
     }
     if (--subscriber->publisher->n_subscribers == 0) {
@@ -465,11 +468,12 @@ static void subscriber_send_wide_indexes(struct subscriber *subscriber)
     }
     subscriber->nodes_index = publisher->nodes_index;
     subscriber->checks_index = publisher->checks_index;
-    subscriber_send_header(subscriber, (struct reg_update){.kind = REG_CACHE_SYSTEM,
-                                                           .status = REG_UPDATE_UNCHANGED,
-                                                           .hash = subscriber->system_hash,
-                                                           .index = publisher->nodes_index,
-                                                           .checks_index = publisher->checks_index});
+    subscriber_send_header(subscriber,
+                           (struct reg_update){.kind = REG_CACHE_SYSTEM,
+                                               .status = REG_UPDATE_UNCHANGED,
+                                               .hash = subscriber->system_hash,
+                                               .index = publisher->nodes_index,
+                                               .checks_index = publisher->checks_index});
 }
 
 static void subscriber_publish_changed(struct subscriber *subscriber)

@@ -73,7 +73,7 @@ struct subscriber {
     size_t n_subscriptions;
     size_t complete_bytes; /* of the last complete update, while it may be in the backlog */
     uint64_t system_hash;  /* of the last REG_CACHE_SYSTEM that it has received, or 0 */
-    uint64_t nodes_index; /* the table-wide indexes that it has received */
+    uint64_t nodes_index;  /* the table-wide indexes that it has received */
     uint64_t checks_index;
 };
 

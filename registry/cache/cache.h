@@ -62,7 +62,8 @@ struct reg_cache_position {
     uint64_t index; /* the highest store_index of an update from this cluster */
 };
 struct reg_cache_position reg_cache_position(const struct reg *r);
-/* Names the cluster that sends the next updates. If it is another one, all names lose their hash. */
+/* Names the cluster that sends the next updates. If it is another one, all names lose their hash.
+ */
 void reg_cache_set_cluster(struct reg *r, const uint8_t cluster[REG_CACHE_CLUSTER_ID]);
 
 /* ---- The same, inside a read transaction. ---- */

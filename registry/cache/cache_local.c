@@ -4,16 +4,16 @@
  * modify_index that it had, so that responses show only the servers' indexes. A new record keeps
  * the store's index until an update arrives.
  *
- * The probe thread needs indexes that follow the local changes instead. They are kept in the field
- * `since` of a check, which a cache does not use otherwise: u64 create index, u64 modify index. */
+ * The probe thread needs indexes that follow the local changes instead. They are appended to the
+ * field `since` of a check, as u64 create index and u64 modify index. */
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
 #include "registry/history/author.h"
 
 enum {
-    LOCAL_INDEXES_SIZE = 16, /* differs from REG_SINCE_SIZE */
     /* The flags of a registration that concern only the local node. */
     LOCAL_FLAGS = REG_REG_SERVICE | REG_REG_KEEP_STATUS | REG_REG_REPLACE_CHECKS |
                   REG_REG_CHECK_SERVICE | REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED,
@@ -21,42 +21,74 @@ enum {
     LOCAL_RULES = FEATURE_OWNERSHIP
 };
 
-/* The indexes of a check before a command; zeros if it did not exist. */
-struct previous_indexes {
+/* A check before a command; zeros if it did not exist. */
+struct previous_check {
     uint64_t shown_modify;
     uint64_t local_create;
+    enum reg_status status;
+    struct reg_since since;
 };
 
 void reg_cache_use_local_indexes(struct reg_check *check)
 {
-    if (check->since.len != LOCAL_INDEXES_SIZE) {
+    if (check->since.len != CACHE_STAMP_SIZE) {
         return;
     }
-    struct rd in = rd_of(check->since);
+    struct rd in = rd_of(slice_from(check->since, REG_SINCE_SIZE));
     check->create_index = rd_u64(&in);
     check->modify_index = rd_u64(&in);
 }
 
-static struct previous_indexes cache_previous_indexes(const struct reg_check *stored)
+static struct previous_check cache_previous_check(const struct reg_check *stored)
 {
     struct reg_check local = *stored;
     reg_cache_use_local_indexes(&local);
-    return (struct previous_indexes){stored->modify_index, local.create_index};
+    return (struct previous_check){stored->modify_index, local.create_index,
+                                   reg_status_of(stored->status), reg_since_of(&local)};
+}
+
+/* Returns the field `since` for @local, which has its local indexes. */
+static struct slice cache_stamp(struct reg_check local,
+                                struct reg_since since,
+                                char room[CACHE_STAMP_SIZE])
+{
+    reg_since_set(&local, since, room);
+    (void)index_value(local.create_index, room + REG_SINCE_SIZE);
+    (void)index_value(local.modify_index, room + REG_SINCE_SIZE + sizeof(uint64_t));
+    return slice_of(room, CACHE_STAMP_SIZE);
+}
+
+void cache_adopt_check(struct reg_check *owned,
+                       const struct reg_check *remote,
+                       char room[CACHE_STAMP_SIZE])
+{
+    struct reg_check local = *owned;
+    reg_cache_use_local_indexes(&local);
+    struct reg_since since = reg_since_of(&local);
+    if (remote->since.len > 0 && slice_eq(remote->status, owned->status)) {
+        since.ms = reg_since_of(remote).ms;
+    }
+    owned->since = cache_stamp(local, since, room);
+    owned->create_index = remote->create_index;
+    owned->modify_index = remote->modify_index;
 }
 
 /* Restores the shown index of a check that the command has written, and records the local ones. */
-static void cache_settle_check(struct reg *r, struct slice id, struct previous_indexes previous)
+static void cache_settle_check(struct reg *r, struct slice id, struct previous_check previous)
 {
     struct buf copy = BUF_INIT;
     struct reg_check check;
     if (rows_keep_check(r, buf_slice(&r->cache->node), id, &copy, &check) &&
         check.modify_index == r->state.index) {
-        char local[LOCAL_INDEXES_SIZE];
-        const bool existed = previous.shown_modify != 0;
-        (void)index_value(existed ? previous.local_create : r->state.index, local);
-        (void)index_value(r->state.index, local + sizeof(uint64_t));
-        check.since = slice_of(local, sizeof local);
-        check.modify_index = existed ? previous.shown_modify : r->state.index;
+        char room[CACHE_STAMP_SIZE];
+        struct reg_check local = check;
+        struct reg_since since = {r->state.index, clock_wall_ns() / 1000000};
+        if (previous.shown_modify != 0) {
+            since = previous.status == reg_status_of(check.status) ? previous.since : since;
+            local.create_index = previous.local_create;
+            check.modify_index = previous.shown_modify;
+        }
+        check.since = cache_stamp(local, since, room);
         rows_put_check(r, &check);
     }
     buf_fini(&copy);
@@ -77,7 +109,7 @@ static void cache_settle_service(struct reg *r, struct slice id, uint64_t shown_
 
 static void cache_local_register(struct reg *r, struct reg_register *c, struct reg_result *out)
 {
-    struct previous_indexes *previous = calloc(c->n_checks + 1, sizeof *previous);
+    struct previous_check *previous = calloc(c->n_checks + 1, sizeof *previous);
     if (previous == NULL) {
         result_fail(out, E_NOMEM, "Out of memory");
         return;
@@ -86,7 +118,7 @@ static void cache_local_register(struct reg *r, struct reg_register *c, struct r
     for (unsigned i = 0; i < c->n_checks; i++) {
         struct reg_check check;
         if (rows_find_check(r, c->node.name, c->checks[i].check_id, &check)) {
-            previous[i] = cache_previous_indexes(&check);
+            previous[i] = cache_previous_check(&check);
         }
     }
     struct reg_service service;
@@ -114,9 +146,9 @@ static void cache_local_check_status(struct reg *r,
                                      struct reg_result *out)
 {
     struct reg_check check;
-    struct previous_indexes previous = {0, 0};
+    struct previous_check previous = {0};
     if (rows_find_check(r, c->node, c->check_id, &check) && reg_origin_is_agent(check.origin)) {
-        previous = cache_previous_indexes(&check);
+        previous = cache_previous_check(&check);
     }
     if (previous.local_create == 0 ||
         (c->create_index != 0 && c->create_index != previous.local_create)) {

@@ -24,9 +24,9 @@ struct cache_name {
     bool unconfirmed;      /* a local command has changed the service, and @index has not moved */
 };
 
-static struct slice cache_name_key(struct key *key, enum reg_cache_kind kind, struct slice name)
+static struct slice cache_name_key(struct key *key, unsigned kind, struct slice name)
 {
-    const char letter = (char)('0' + (int)kind);
+    const char letter = (char)('0' + kind);
     key_reset(key);
     key_id(key, SLICE_LIT(NAMES_PREFIX));
     key_id(key, slice_of(&letter, 1));
@@ -68,9 +68,9 @@ static void cache_name_store(struct reg *r, const struct cache_name *name)
 
 /* Looks up a name. @out->name is @name, so it stays valid after a write. */
 static bool cache_name_find(struct tx *tx,
-                     enum reg_cache_kind kind,
-                     struct slice name,
-                     struct cache_name *out)
+                            enum reg_cache_kind kind,
+                            struct slice name,
+                            struct cache_name *out)
 {
     struct key key;
     struct slice row;

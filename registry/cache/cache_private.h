@@ -73,6 +73,16 @@ void cache_catalog_drop(struct reg *r,
 void cache_acl_apply(struct reg *r, const struct reg_update *update);
 void cache_acl_drop_token(struct reg *r, struct slice hash);
 
+/* ---- cache_local.c ---- */
+
+enum { CACHE_STAMP_SIZE = REG_SINCE_SIZE + 2 * sizeof(uint64_t) };
+
+/* Gives @owned the indexes of the server's record @remote, and the time of its last status change
+ * if both have the same status. @room must live as long as @owned. */
+void cache_adopt_check(struct reg_check *owned,
+                       const struct reg_check *remote,
+                       char room[CACHE_STAMP_SIZE]);
+
 /* ---- cache_space_posix.c ---- */
 
 enum cache_space_use {

@@ -8,6 +8,7 @@
  *     check of a node  the node is needed */
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
+#include "registry/catalog/warmup.h"
 
 static const struct slice no_name = {NULL, 0};
 
@@ -121,7 +122,7 @@ static void cache_replace_check(struct reg *r,
 {
     if (old != NULL) {
         if (reg_check_same(old, check) && old->create_index == check->create_index &&
-            old->modify_index == check->modify_index) {
+            old->modify_index == check->modify_index && slice_eq(old->since, check->since)) {
             return;
         }
         rows_unindex_check(r, old, check);
@@ -138,8 +139,8 @@ void cache_put_check(struct reg *r, const struct reg_check *check)
     const bool found = rows_keep_check(r, check->node, check->check_id, &copy, &old);
     if (found && cache_is_owned(r, old.node, old.origin)) {
         struct reg_check adopted = old;
-        adopted.create_index = check->create_index;
-        adopted.modify_index = check->modify_index;
+        char room[CACHE_STAMP_SIZE];
+        cache_adopt_check(&adopted, check, room);
         cache_replace_check(r, &old, &adopted);
     } else if (!cache_is_owned(r, check->node, check->origin)) {
         cache_replace_check(r, found ? &old : NULL, check);
@@ -151,19 +152,7 @@ void cache_put_check(struct reg *r, const struct reg_check *check)
 
 void cache_set_warmup(struct reg *r, struct slice node, struct slice id, unsigned step)
 {
-    /* The row of registry/catalog/warmup.c, without the times that only servers use. */
-    char row[2 * sizeof(int64_t) + 1] = {0};
-    struct key key;
-    key_reset(&key);
-    key_id(&key, SLICE_LIT("warming"));
-    key_name(&key, node);
-    key_id(&key, id);
-    row[sizeof row - 1] = (char)step;
-    if (step == 0) {
-        (void)tx_del(r->tx, T_META, key_slice(&key)); /* most instances have no row */
-    } else {
-        tx_put(r->tx, T_META, key_slice(&key), slice_of(row, sizeof row));
-    }
+    warmup_store_step(r, node, id, step == 0 ? WARMUP_STEPS : step);
 }
 
 /* ---- removing ---- */

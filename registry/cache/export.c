@@ -224,7 +224,8 @@ static void export_removals(struct reading *reading)
 
 /* ---- ACLs ---- */
 
-/* Exports the fields of @acl that authorization needs. A token's sealed secret is not among them. */
+/* Exports the fields of @acl that authorization needs. A token's sealed secret is not among them.
+ */
 static void export_acl(struct reading *reading, const struct reg_acl *acl)
 {
     struct reg_acl stripped = *acl;

@@ -83,7 +83,7 @@ static void update_strip_secrets(struct reg_update_item *item)
         item->service.token = slice_of(NULL, 0);
     } else if (item->type == REG_ITEM_CHECK) {
         item->check.probe = (struct reg_probe){.kind = REG_PROBE_NONE};
-        item->check.since = slice_of(NULL, 0);
+        item->check.since.len = item->check.since.len < REG_SINCE_SIZE ? 0 : REG_SINCE_SIZE;
     }
 }
 

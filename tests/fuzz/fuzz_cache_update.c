@@ -15,9 +15,8 @@ enum action { ACTION_UPDATE, ACTION_SUBSCRIBE, ACTION_DROP, ACTION_CONNECTION, A
 
 static void start_cache(struct test_store *store)
 {
-    const struct reg_check check = {.check_id = SLICE_LIT("ttl"),
-                                    .probe = {.kind = REG_PROBE_TTL},
-                                    .origin = REG_ORIGIN_AGENT};
+    const struct reg_check check = {
+        .check_id = SLICE_LIT("ttl"), .probe = {.kind = REG_PROBE_TTL}, .origin = REG_ORIGIN_AGENT};
     const struct reg_register registration = {
         .node = {.name = SLICE_LIT("me")}, .checks = &check, .n_checks = 1};
     struct buf command = BUF_INIT;
@@ -39,7 +38,8 @@ static void assert_one_probe(struct reg_reader *rd)
     unsigned own = 0;
     reg_read_begin(rd);
     for (reg_all_checks(rd, &it); reg_checks_next(&it, &check);) {
-        const bool is_own = reg_origin_is_agent(check.origin) && slice_ieq(check.node, SLICE_LIT("me"));
+        const bool is_own =
+            reg_origin_is_agent(check.origin) && slice_ieq(check.node, SLICE_LIT("me"));
         assert(check.probe.kind == (is_own ? REG_PROBE_TTL : REG_PROBE_NONE));
         own += is_own;
     }
@@ -95,7 +95,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct test_store store = {.old_rules = false};
     quiet();
     start_cache(&store);
-    for (struct rd in = rd_of(slice_of((const char *)data, size)); rd_ok(&in) && rd_left(&in) > 0;) {
+    for (struct rd in = rd_of(slice_of((const char *)data, size));
+         rd_ok(&in) && rd_left(&in) > 0;) {
         const enum action action = rd_u8(&in) % ACTIONS;
         act(&store, action, rd_bytes(&in));
     }

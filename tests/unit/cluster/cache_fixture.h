@@ -223,7 +223,9 @@ static inline bool is_cached(enum reg_cache_kind kind, const char *name)
     return cached;
 }
 
-static inline uint64_t index_of(struct test_store *store, enum reg_watch_kind kind, const char *name)
+static inline uint64_t index_of(struct test_store *store,
+                                enum reg_watch_kind kind,
+                                const char *name)
 {
     reg_read_begin(store->rd);
     const uint64_t index = reg_index(store->rd, kind, slice_str(name));

@@ -22,8 +22,8 @@ static uint64_t seed;
 static uint64_t random_state;
 static int64_t now_ns;
 static struct subscriber *neighbor; /* another agent, which makes the server read single names */
-/* Whether two subscriptions can have the same instance: the history then has subscriptions to nodes,
- * local services, and renamed instances. */
+/* Whether two subscriptions can have the same instance: the history then has subscriptions to
+ * nodes, local services, and renamed instances. */
 static bool shares_instances;
 
 /* A reader of one service on the agent, as a response cache and a blocking query are. */
@@ -52,6 +52,8 @@ static void render_checks(struct reg_iter *it, struct buf *out)
 {
     struct reg_update_item item = {.type = REG_ITEM_CHECK};
     while (reg_checks_next(it, &item.check)) {
+        buf_put_u64(out, (uint64_t)reg_since_of(&item.check).ms); /* shown as LastChange */
+        item.check.since.len = 0;
         reg_update_put_item(out, &item);
     }
     reg_iter_end(it);
@@ -194,9 +196,9 @@ static void compare_service(const char *name)
 {
     const uint64_t index = index_of(&F.agent, REG_W_SERVICE, name);
     const uint64_t expected = index_of(&F.server, REG_W_SERVICE, name);
-    expect(body_of(&F.agent, REG_CACHE_SERVICE, name) ==
-               body_of(&F.server, REG_CACHE_SERVICE, name),
-           "other records", name);
+    expect(
+        body_of(&F.agent, REG_CACHE_SERVICE, name) == body_of(&F.server, REG_CACHE_SERVICE, name),
+        "other records", name);
     /* A server raises the index of all missing services when any service disappears. */
     expect(has_instances(name) ? index == expected : index <= expected, "another index", name);
     expect(checks_index_of(&F.agent, name) == checks_index_of(&F.server, name),
@@ -478,7 +480,8 @@ static void test_an_agent_reads_the_same_as_its_server(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_agent_reads_the_same_as_its_server)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_agent_reads_the_same_as_its_server)};
     log_set_level(LOG_LEVEL_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

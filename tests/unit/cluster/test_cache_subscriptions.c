@@ -1,5 +1,5 @@
-/* The publisher, the subscriptions and the cache together: indexes, secrets, permissions, limits and
- * restarts. */
+/* The publisher, the subscriptions and the cache together: indexes, secrets, permissions, limits
+ * and restarts. */
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/snapshot/snapshot.h"
@@ -299,6 +299,7 @@ static void test_unknown_names_have_their_own_limit(void **state)
     reg_read_end(F.agent.rd);
     assert_int_equal(names, 1024 + 4); /* with web and the permanent names */
     assert_true(is_cached(REG_CACHE_SERVICE, "web"));
+    assert_int_equal(fetch(REG_CACHE_TOKEN, "secret"), 0);
 }
 
 static void test_a_service_that_is_too_large_is_denied(void **state)
