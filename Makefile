@@ -284,7 +284,7 @@ fuzz: unit-deps
 	@$(MAKE) fuzz-bins
 	@tests/fuzz/run $(B)/fuzz/tests/fuzz $(SECONDS_EACH)
 
-## make install         install the program, client library, man pages, completions and systemd unit in $(DESTDIR)$(PREFIX)
+## make install         install the program, client library, man pages, completions and systemd units in $(DESTDIR)$(PREFIX)
 PREFIX ?= /usr/local
 UNITS  ?= $(PREFIX)/lib/systemd/system
 LIBDIR ?= $(PREFIX)/lib
@@ -294,8 +294,9 @@ install: $(B)/rollcall install-client
 	install -d "$(DESTDIR)$(PREFIX)/share/man/man1"
 	deploy/man/commands $(B)/rollcall <deploy/man/rollcall.1 >"$(DESTDIR)$(PREFIX)/share/man/man1/rollcall.1"
 	install -d "$(DESTDIR)$(UNITS)"
-	sed 's|/usr/local/bin/|$(PREFIX)/bin/|' deploy/systemd/rollcall.service > \
-		"$(DESTDIR)$(UNITS)/rollcall.service"
+	for unit in rollcall.service rollcall-agent.service; do \
+		sed 's|/usr/local/bin/|$(PREFIX)/bin/|' deploy/systemd/$$unit >"$(DESTDIR)$(UNITS)/$$unit" || exit; \
+	done
 	install -d "$(DESTDIR)$(PREFIX)/share/bash-completion/completions"
 	$(B)/rollcall completion bash > \
 		"$(DESTDIR)$(PREFIX)/share/bash-completion/completions/rollcall"

@@ -54,6 +54,20 @@ env: [] # additional environment variables; they replace the chart's variables o
 volumes: [] # additional volumes
 volumeMounts: []
 
+# A client agent on every Kubernetes node. Pods reach it on ports 8500 and 8600 of their host's address.
+client:
+  enabled: false
+  dataPath: /var/lib/rollcall-agent # a directory of the host, so that registrations survive the pod
+  caSecret: "" # with tls.secret: the name of a Secret that has only ca.crt
+  config: {} # agent settings, such as acl.tokens; they are stored in a Secret
+  configSecret: "" # the name of an existing Secret with additional configuration files
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+
 # Objects for the Prometheus Operator.
 serviceMonitor:
   enabled: false

@@ -423,9 +423,10 @@ def test_coredns_forwards_the_domain_as_documented(server, tmp_path):
             process.kill()
 
 
-def test_systemd_accepts_the_unit_and_rates_it_as_hardened(tmp_path):
-    analyze, unit = require("systemd-analyze"), tmp_path / "rollcall.service"
-    text = (DEPLOY / "systemd/rollcall.service").read_text()
+@pytest.mark.parametrize("name", ["rollcall.service", "rollcall-agent.service"])
+def test_systemd_accepts_the_unit_and_rates_it_as_hardened(tmp_path, name):
+    analyze, unit = require("systemd-analyze"), tmp_path / name
+    text = (DEPLOY / "systemd" / name).read_text()
     text = re.sub(r"^Documentation=.*\n", "", text, flags=re.MULTILINE)
     unit.write_text(text.replace("/usr/local/bin/rollcall", "/bin/true"))
     result = subprocess.run([analyze, "verify", unit], capture_output=True, text=True, check=False)

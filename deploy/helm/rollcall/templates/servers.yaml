@@ -18,6 +18,9 @@
 {{- $servers := dict "verify_incoming" $all "verify_outgoing" (ne $tls.servers "accept") "verify_server_hostname" $all }}
 {{- $_ := set $config "ports" (dict "http" (ternary 8500 -1 $tls.http) "https" 8501) }}
 {{- $_ := set $config "tls" (dict "defaults" $files "internal_rpc" $servers) }}
+{{- if (.Values.client | default dict).enabled }}
+{{- $_ := set $config "auto_encrypt" (dict "allow_tls" true) }}
+{{- end }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -188,12 +191,7 @@ spec:
       {{- end }}
       containers:
         - name: rollcall
-          {{- /* A number from a values file is a float, which toString would print as 2.0261225e+07. */}}
-          {{- $tag := .Values.image.tag }}
-          {{- if not (or (kindIs "string" $tag) (kindIs "invalid" $tag)) }}
-          {{- $tag = toJson $tag }}
-          {{- end }}
-          image: {{ printf "%s:%s" .Values.image.repository (default .Chart.AppVersion $tag) | quote }}
+          image: {{ include "rollcall.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - agent

@@ -1,0 +1,141 @@
+{{- /* `helm upgrade --reuse-values` passes the previous release's values, which can lack `client`. */}}
+{{- $client := .Values.client | default dict }}
+{{- if $client.enabled }}
+{{- $name := printf "%s-client" .Release.Name }}
+{{- /* Another name keeps these pods out of the servers' Services. */}}
+{{- $labels := dict "app.kubernetes.io/name" "rollcall-client" "app.kubernetes.io/instance" .Release.Name }}
+{{- $config := dict "log_json" true "datacenter" .Values.datacenter }}
+{{- /* A replaced pod can take longer than a restart. Its node then turns critical, but is not removed. */}}
+{{- $_ := set $config "leave_on_terminate" false }}
+{{- $_ := set $config "advertise_reconnect_timeout" "1h" }}
+{{- $tls := and .Values.tls.secret (ne (.Values.tls.servers | default "require") "accept") }}
+{{- if $tls }}
+{{- $_ := required "client.caSecret is required with tls.secret, because the servers' key must not reach the other nodes" $client.caSecret }}
+{{- $rpc := dict "ca_file" "/etc/rollcall/tls/ca.crt" "verify_outgoing" true "verify_server_hostname" true }}
+{{- $_ := set $config "tls" (dict "internal_rpc" $rpc) }}
+{{- $_ := set $config "auto_encrypt" (dict "tls" true) }}
+{{- end }}
+# The settings of the client agents. They can include tokens.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  labels: {{- toYaml $labels | nindent 4 }}
+stringData:
+  rollcall.json: |
+    {{- toPrettyJson $config | nindent 4 }}
+  values.json: |
+    {{- toPrettyJson ($client.config | default dict) | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: {{ $name }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- toYaml $labels | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- toYaml $labels | nindent 8 }}
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "8500"
+        prometheus.io/path: /v1/agent/metrics
+        prometheus.io/param_format: prometheus
+        checksum/config: {{ toJson (list $config $client.config) | sha256sum | quote }}
+    spec:
+      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 8500
+        runAsGroup: 8500
+        fsGroup: 8500
+        seccompProfile: {type: RuntimeDefault}
+      {{- with $client.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with $client.nodeSelector }}
+      nodeSelector: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with $client.tolerations }}
+      tolerations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      initContainers:
+        - name: data-owner # the kubelet creates a host directory for root
+          image: {{ include "rollcall.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [chown, "8500:8500", /var/lib/rollcall]
+          securityContext:
+            runAsNonRoot: false
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/rollcall}
+      containers:
+        - name: rollcall
+          image: {{ include "rollcall.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - agent
+            - -node=$(NODE_NAME)
+            - -advertise=$(HOST_IP)
+            - -client=0.0.0.0
+            - -data-dir=/var/lib/rollcall
+            - -config-dir=/etc/rollcall.d
+            - -retry-join={{ .Release.Name }}-servers
+          env:
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: HOST_IP
+              valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+            - name: ROLLCALL_ENCRYPT
+              valueFrom: {secretKeyRef: {name: {{ quote .Release.Name }}, key: encrypt, optional: true}}
+          ports:
+            - {name: http, containerPort: 8500, hostPort: 8500}
+            - {name: dns, containerPort: 8600, hostPort: 8600, protocol: UDP}
+            - {name: dns-tcp, containerPort: 8600, hostPort: 8600}
+          # An agent stays ready while the servers are down, because it serves its cache.
+          readinessProbe:
+            httpGet: {path: /v1/status/ready, port: http}
+            periodSeconds: 5
+          livenessProbe:
+            httpGet: {path: /v1/agent/version, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {{- toYaml ($client.resources | default dict) | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/rollcall}
+            - {name: config, mountPath: /etc/rollcall.d, readOnly: true}
+            {{- if $tls }}
+            - {name: tls, mountPath: /etc/rollcall/tls, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: data
+          hostPath:
+            path: {{ $client.dataPath | default "/var/lib/rollcall-agent" | quote }}
+            type: DirectoryOrCreate
+        - name: config
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: {{ $name }}}
+              {{- with $client.configSecret }}
+              - secret: {name: {{ quote . }}}
+              {{- end }}
+        {{- if $tls }}
+        - name: tls
+          secret: {secretName: {{ quote $client.caSecret }}, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,114 @@
+"""The DaemonSet, the Compose example and the systemd unit start client agents that join."""
+
+import json
+import os
+import shlex
+
+import pytest
+
+from tests.packaging.deploy.shipped import BARE_CONFIG, DEPLOY, by_kind, load_yaml, run
+from tests.packaging.deploy.test_files import check_schemas, render_chart, replace_values
+from tests.support.harness import until
+from tests.support.machine import IS_ROOT, Machine, can_boot_systemd
+from tests.support.ports import free_subnet
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+TLS_VALUES = {"tls": {"secret": "server-tls"}, "client": {"enabled": True, "caSecret": "ca"}}
+
+
+@pytest.fixture
+def hosts(server):
+    """A running server and a client agent that is not started, both on the default ports."""
+    subnet = free_subnet()
+    running = server(host=f"{subnet}1", config={"ports": BARE_CONFIG["ports"]})
+    return running, server(host=f"{subnet}2", config=BARE_CONFIG, start=False)
+
+
+def test_daemon_set_pod_joins_and_passes_its_probes(hosts, tmp_path):
+    server, agent = hosts
+    documents = render_chart({"client": {"enabled": True, "config": {"node_meta": {"a": "b"}}}})
+    check_schemas(documents)
+    rendered = by_kind(documents)
+    config_dir = tmp_path / "etc"
+    config_dir.mkdir()
+    for name, text in rendered["Secret"]["stringData"].items():
+        (config_dir / name).write_text(text)
+    [container] = rendered["DaemonSet"]["spec"]["template"]["spec"]["containers"]
+    local = {
+        "$(NODE_NAME)": agent.name,
+        "$(HOST_IP)": agent.host,
+        "0.0.0.0": agent.host,
+        "/var/lib/rollcall": str(agent.data_dir),
+        "/etc/rollcall.d": str(config_dir),
+        "rollcall-servers": server.host,
+    }
+    agent.args = replace_values(container["args"][1:], local)
+    agent.start()
+    assert server.get(f"/v1/catalog/node/{agent.name}")["Node"]["Meta"]["a"] == "b"
+
+    def passes_probes():
+        probes = (container["readinessProbe"], container["livenessProbe"])
+        return all(agent.request("GET", p["httpGet"]["path"]).status == 200 for p in probes)
+
+    until("the probes to pass", passes_probes)
+    server.kill()
+    until("the loss of the server", lambda: agent.request("GET", "/v1/kv/a").status == 500)
+    assert passes_probes()
+
+
+def test_daemon_set_pods_are_not_selected_as_servers():
+    documents = render_chart({"client": {"enabled": True}})
+    labels = by_kind(documents)["DaemonSet"]["spec"]["template"]["metadata"]["labels"]
+    for service in (document for document in documents if document["kind"] == "Service"):
+        assert not service["spec"]["selector"].items() <= labels.items()
+
+
+def test_daemon_set_with_tls_never_mounts_the_key_of_the_servers():
+    documents = render_chart(TLS_VALUES)
+    check_schemas(documents)
+    rendered = by_kind(documents)
+    assert "server-tls" not in json.dumps(rendered["DaemonSet"])
+    assert json.loads(rendered["Secret"]["stringData"]["rollcall.json"])["auto_encrypt"]["tls"]
+    assert json.loads(rendered["ConfigMap"]["data"]["rollcall.json"])["auto_encrypt"]["allow_tls"]
+    with pytest.raises(AssertionError, match=r"client\.caSecret is required"):
+        render_chart({**TLS_VALUES, "client": {"enabled": True}})
+
+
+def test_compose_agent_joins_and_registers_its_service(hosts):
+    server, agent = hosts
+    [compose] = load_yaml((DEPLOY / "container/compose.client.yaml").read_text())
+    service = compose["services"]["web-agent"]
+    local = {f"registry-{n}": server.host for n in (1, 2, 3)}
+    local["/var/lib/rollcall"] = str(agent.data_dir)
+    agent.args = [*replace_values(service["command"][1:], local), f"-client={agent.host}"]
+    # The test has no web server, so the check is pointed at the agent itself.
+    target = f"{agent.http_address}/v1/agent/version"
+    agent.env = {k: v.replace("127.0.0.1:80/", target) for k, v in service["environment"].items()}
+    agent.start()
+    [entry] = until("the service", lambda: server.get("/v1/health/service/web?passing"))
+    assert entry["Node"]["Node"] == agent.name
+
+
+def test_example_configuration_is_a_client_agent(binary):
+    path = DEPLOY / "examples/client.json"
+    assert "server" not in json.loads(path.read_text())
+    run(binary, "validate", path, env={"PATH": os.environ["PATH"]})
+
+
+def test_unit_runs_an_agent_that_keeps_its_registrations(binary):
+    if not IS_ROOT or not can_boot_systemd():
+        pytest.skip("cannot create a machine: it needs root and systemd")
+    unit = (DEPLOY / "systemd/rollcall-agent.service").read_text()
+    config = {"node_name": "host", "bind_addr": "127.0.0.1", "retry_join": ["127.0.0.1"]}
+    with Machine("host") as machine:
+        machine.output(f"install {shlex.quote(str(binary))} /usr/local/bin/rollcall")
+        machine.output("cat >/etc/systemd/system/rollcall-agent.service", unit)
+        machine.output("mkdir -p /etc/rollcall-agent.d; systemctl daemon-reload")
+        machine.output("cat >/etc/rollcall-agent.d/agent.json", json.dumps(config))
+        machine.output("systemctl start rollcall-agent")
+        machine.output("rollcall services register -name=web -port=80")
+        machine.output("systemctl restart rollcall-agent")
+        machine.output("systemd-run rollcall agent -dev -node=server -http-port=-1 -dns-port=-1")
+        lookup = "rollcall catalog services -node=host"
+        until("the service in the catalog", lambda: "web" in machine.run(lookup).stdout)
