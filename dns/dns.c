@@ -228,7 +228,7 @@ int dns_start(struct dns **out,
         dns->responder.confirm = dns_confirm_new(loop, options->read_barrier);
     }
     if (options->client != NULL) {
-        dns->responder.forwarder = dns_forwarder_new(loop, options->client);
+        dns->responder.forwarder = dns_forwarder_new(loop, options->client, options->acl);
     }
     dns->loop = loop;
     if ((options->read_barrier != NULL && dns->responder.confirm == NULL) ||

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "dns/forward/forwarder_uv.h"
 #include "registry/cache/cache.h"
 
 bool dns_rights_init(struct dns_rights *rights, struct reg_reader *rd, struct acl_config *config)
@@ -78,10 +79,7 @@ struct slice dns_rights_uncached_token(struct dns_rights *rights, char room[ACL_
     if (rights->cache == NULL || rights->as != rights->nobody || rights->config == NULL) {
         return none;
     }
-    struct slice secret = acl_own_get(rights->config, ACL_OWN_DNS, room);
-    if (secret.len == 0) {
-        secret = acl_own_get(rights->config, ACL_OWN_DEFAULT, room);
-    }
+    const struct slice secret = dns_forwarder_token(rights->config, room);
     unsigned char hash[REG_ACL_HASH];
     if (secret.len == 0 || !acl_book_hash(rights->book, secret, hash)) {
         return secret;

@@ -65,6 +65,7 @@ struct connection {
     bool paused;     /* not read until one of its deferred queries has a response */
     struct tls *tls; /* NULL: in the clear */
     struct reg_tunnel *tunnel; /* NULL unless the client is a client agent */
+    bool has_token;            /* the first message of the tunnel has arrived */
     struct buf raw;
     size_t raw_at; /* so much of it is used */
     size_t fill;
@@ -325,6 +326,18 @@ static size_t connection_relay_frame(struct connection *c,
     return len;
 }
 
+/* Stores the first message of a tunnel, which is the agent's token. Returns false if it is too long. */
+static bool connection_store_token(struct connection *c, const uint8_t *msg, size_t n)
+{
+    if (n > ACL_SECRET_MAX) {
+        return false;
+    }
+    memcpy(c->tunnel->dns_token, msg, n);
+    c->tunnel->dns_token[n] = '\0';
+    c->has_token = true;
+    return true;
+}
+
 /* Answer one message into the arena, or let it wait for a recursor. False: it is not a query, and
  * the connection is to be closed. */
 static bool connection_answer_frame(struct connection *c,
@@ -332,6 +345,9 @@ static bool connection_answer_frame(struct connection *c,
                                     size_t n,
                                     uint32_t now)
 {
+    if (c->tunnel != NULL && !c->has_token) {
+        return connection_store_token(c, msg, n);
+    }
     struct dns_tcp *tcp = c->owner;
     uint8_t *at = tcp->arena + tcp->arena_len + FRAME_HEADER;
     const bool was_udp = c->tunnel != NULL && n > 0 && (msg[0] << 8 & DNS_FORWARD_ID_UDP) != 0;

@@ -77,7 +77,7 @@ struct reg_tunnel {
     int fd;                             /* non-blocking */
     struct tls *tls;                    /* NULL: not encrypted */
     char node[REG_TUNNEL_TEXT];         /* the authenticated client agent */
-    char dns_token[ACL_SECRET_MAX + 1]; /* that agent's DNS token, else its default token */
+    char dns_token[ACL_SECRET_MAX + 1]; /* dns/ stores the first message of the tunnel here */
 };
 
 #endif

@@ -92,15 +92,12 @@ static bool agent_tunnel_pass(struct agent_conn *tunnel, int fd, struct tls *tls
         free(adopted);
         return false;
     }
-    const struct agent_tokens *tokens = &agent->hello.tokens;
-    const struct slice dns_token = tokens->dns.len > 0 ? tokens->dns : tokens->fallback;
     list_init(&adopted->link);
     adopted->kind = tunnel->purpose == CLUSTER_DNS_TUNNEL ? REG_TUNNEL_DNS : REG_TUNNEL_HTTP;
     adopted->fd = fd;
     adopted->tls = tls;
-    /* vet_hello() has limited both lengths. */
+    /* vet_hello() has limited the length. */
     (void)snprintf(adopted->node, sizeof adopted->node, "%.*s", SLICE_ARGS(agent->hello.node.name));
-    (void)snprintf(adopted->dns_token, sizeof adopted->dns_token, "%.*s", SLICE_ARGS(dns_token));
     if (options->adopt_tunnel(options->arg, adopted) != 0) {
         free(adopted);
         return false;

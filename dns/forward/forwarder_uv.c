@@ -11,7 +11,7 @@
 
 #include "dns/forward/tunnel_uv.h"
 
-enum { HEADER_SIZE = 12, ATTEMPTS_MAX = 2 };
+enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2 };
 
 struct dns_fetch {
     struct reg_fetch_req request;
@@ -22,6 +22,7 @@ struct dns_fetch {
 
 struct dns_forwarder {
     struct reg_client *client;
+    struct acl_config *acl;
     struct queue replies;
     uv_async_t wake;
     uv_timer_t timer;
@@ -30,6 +31,7 @@ struct dns_forwarder {
     bool opening;              /* @request is in flight */
     struct dns_tunnel *tunnel; /* may be NULL */
     uint64_t generation;       /* of @tunnel */
+    unsigned token_version;    /* of the token that @tunnel has sent */
     struct list queries;
     unsigned n_queries;
     uint16_t next_id;
@@ -91,6 +93,36 @@ int dns_forwarder_fetch(struct dns_forwarder *forwarder,
 }
 
 /* ---- forwarded queries ---- */
+
+struct slice dns_forwarder_token(struct acl_config *acl, char room[ACL_SECRET_MAX + 1])
+{
+    if (acl == NULL) {
+        return slice_of(NULL, 0);
+    }
+    const struct slice secret = acl_own_get(acl, ACL_OWN_DNS, room);
+    return secret.len > 0 ? secret : acl_own_get(acl, ACL_OWN_DEFAULT, room);
+}
+
+static unsigned forwarder_token_version(const struct dns_forwarder *forwarder)
+{
+    return forwarder->acl == NULL ? 0 : atomic_load(&forwarder->acl->version);
+}
+
+static int forwarder_send_token(struct dns_forwarder *forwarder)
+{
+    char room[ACL_SECRET_MAX + 1];
+    forwarder->token_version = forwarder_token_version(forwarder);
+    const struct slice token = dns_forwarder_token(forwarder->acl, room);
+    return dns_tunnel_send(forwarder->tunnel, token, slice_of(NULL, 0));
+}
+
+static int forwarder_send_query(struct dns_forwarder *forwarder, struct dns_forward_wait *wait)
+{
+    const uint8_t id[ID_SIZE] = {(uint8_t)(wait->id >> 8), (uint8_t)wait->id};
+    wait->attempts++;
+    return dns_tunnel_send(forwarder->tunnel, slice_of((const char *)id, sizeof id),
+                           slice_of(wait->query.p + ID_SIZE, wait->query.len - ID_SIZE));
+}
 
 static struct dns_forward_wait *forwarder_oldest(const struct dns_forwarder *forwarder)
 {
@@ -185,14 +217,14 @@ static void forwarder_on_opened(struct reg_reply *reply)
         forwarder->tunnel =
             dns_tunnel_open(forwarder->wake.loop, request->fd, request->tls, &events, forwarder);
     }
-    if (forwarder->tunnel == NULL) {
+    if (forwarder->tunnel == NULL || forwarder_send_token(forwarder) != 0) {
+        forwarder_drop_tunnel(forwarder);
         forwarder_fail_all(forwarder);
         return;
     }
     for (struct list *at = forwarder->queries.next; at != &forwarder->queries; at = at->next) {
         struct dns_forward_wait *wait = container_of(at, struct dns_forward_wait, link);
-        wait->attempts++;
-        (void)dns_tunnel_send(forwarder->tunnel, wait->id, wait->query); /* else it times out */
+        (void)forwarder_send_query(forwarder, wait); /* else it times out */
     }
 }
 
@@ -231,14 +263,15 @@ int dns_forwarder_send(struct dns_forwarder *forwarder,
     if (forwarder->n_queries == DNS_FORWARD_PENDING_MAX) {
         return E_FULL;
     }
-    if (generation != forwarder->generation) {
+    if (generation != forwarder->generation ||
+        forwarder_token_version(forwarder) != forwarder->token_version) {
         forwarder_drop_tunnel(forwarder);
     }
     wait->fetch = NULL;
     wait->query = query;
     wait->id = (uint16_t)(forwarder_next_id(forwarder) | (udp ? DNS_FORWARD_ID_UDP : 0));
-    wait->attempts = forwarder->tunnel != NULL;
-    const int rc = forwarder->tunnel != NULL ? dns_tunnel_send(forwarder->tunnel, wait->id, query)
+    wait->attempts = 0;
+    const int rc = forwarder->tunnel != NULL ? forwarder_send_query(forwarder, wait)
                                              : forwarder_request_tunnel(forwarder);
     if (rc != 0) {
         return rc;
@@ -305,7 +338,9 @@ static void forwarder_wake(void *arg)
     (void)uv_async_send(&forwarder->wake); /* cannot fail */
 }
 
-struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop, struct reg_client *client)
+struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
+                                        struct reg_client *client,
+                                        struct acl_config *acl)
 {
     struct dns_forwarder *forwarder = calloc(1, sizeof *forwarder);
     if (forwarder == NULL || uv_async_init(loop, &forwarder->wake, forwarder_on_wake) != 0) {
@@ -314,6 +349,7 @@ struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop, struct reg_client *clie
     }
     (void)uv_timer_init(loop, &forwarder->timer); /* cannot fail */
     forwarder->client = client;
+    forwarder->acl = acl;
     queue_init(&forwarder->replies, DNS_FORWARD_PENDING_MAX + 1, forwarder_wake, forwarder);
     list_init(&forwarder->queries);
     return forwarder;

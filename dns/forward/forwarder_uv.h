@@ -1,7 +1,8 @@
 /* Defers the DNS queries of a client agent that its cache cannot answer.
  *
  * A query either waits until a name is cached, or is sent to a server. All forwarded queries of a
- * serving thread share one tunnel, which is opened on demand. Only that thread uses a forwarder. */
+ * serving thread share one tunnel, which is opened on demand. Its first message is the agent's DNS
+ * token, which may be empty. Only the serving thread uses its forwarder. */
 #ifndef DNS_FORWARD_FORWARDER_UV_H_
 #define DNS_FORWARD_FORWARDER_UV_H_
 
@@ -33,8 +34,15 @@ struct dns_forward_wait {
     unsigned attempts;
 };
 
-/* Returns NULL without memory or descriptors. @client must outlive the result. */
-struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop, struct reg_client *client);
+/* Returns the secret that authorizes DNS queries, in @room: the DNS token, else the default token.
+ * @acl may be NULL. */
+struct slice dns_forwarder_token(struct acl_config *acl, char room[ACL_SECRET_MAX + 1]);
+
+/* Returns NULL without memory or descriptors. @client and @acl, which may be NULL, must outlive the
+ * result. */
+struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
+                                        struct reg_client *client,
+                                        struct acl_config *acl);
 /* Frees @forwarder, and then calls @closed from the loop. No query may be waiting. */
 void dns_forwarder_close(struct dns_forwarder *forwarder, void (*closed)(void *arg), void *arg);
 

@@ -7,7 +7,6 @@
 
 enum {
     LENGTH_SIZE = 2,
-    ID_SIZE = 2,
     READ_SIZE = 16 * 1024,
     BACKLOG_MAX = 1024 * 1024 /* bytes that wait to be sent */
 };
@@ -52,16 +51,17 @@ static int dns_tunnel_write(struct dns_tunnel *tunnel, struct buf *bytes)
     return 0;
 }
 
-int dns_tunnel_send(struct dns_tunnel *tunnel, uint16_t id, struct slice message)
+int dns_tunnel_send(struct dns_tunnel *tunnel, struct slice head, struct slice rest)
 {
     if (uv_stream_get_write_queue_size((uv_stream_t *)&tunnel->tcp) > BACKLOG_MAX) {
         return E_FULL;
     }
-    const uint8_t head[] = {(uint8_t)(message.len >> 8), (uint8_t)message.len, (uint8_t)(id >> 8),
-                            (uint8_t)id};
+    const size_t length = head.len + rest.len;
     struct buf plain = BUF_INIT;
-    buf_add(&plain, head, sizeof head);
-    buf_add(&plain, message.p + ID_SIZE, message.len - ID_SIZE);
+    buf_put_u8(&plain, (uint8_t)(length >> 8));
+    buf_put_u8(&plain, (uint8_t)length);
+    buf_add_slice(&plain, head);
+    buf_add_slice(&plain, rest);
     if (tunnel->tls == NULL) {
         return dns_tunnel_write(tunnel, &plain);
     }

@@ -1,0 +1,119 @@
+"""DNS on a client agent returns the records that a server returns."""
+
+import socket
+import threading
+
+import dns.message
+import dns.rcode
+import dns.reversename
+import dns.rrset
+import pytest
+
+from tests.support.harness import until
+
+READ_ALL = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
+QUESTIONS = [
+    ("web.service.consul", "A"),
+    ("web.service.consul", "SRV"),
+    ("v1.web.service.dc1.consul", "A"),
+    ("_web._v1.service.consul", "SRV"),
+    ("alias.service.consul", "A"),
+    ("missing.service.consul", "A"),
+    ("host-1.node.consul", "A"),
+    ("empty.node.consul", "ANY"),
+    ("missing.node.consul", "A"),
+    ("nearby.query.consul", "SRV"),
+    ("9.0.0.10.in-addr.arpa", "PTR"),
+    ("0a000001.addr.dc1.consul", "A"),
+    ("consul", "NS"),
+    ("example.com", "A"),
+]
+
+
+def populate(server):
+    for n in range(1, 7):
+        service = {"Service": "web", "Tags": ["v1"] if n == 1 else [], "Port": 80}
+        node = {"Node": f"host-{n}", "Address": f"10.0.0.{n}"}
+        server.put("/v1/catalog/register", {**node, "Service": service})
+    server.put("/v1/catalog/register", {"Node": "empty", "Address": "10.0.0.9"})
+    alias = {"Service": "alias", "Address": "v1.web.service.consul"}
+    server.put("/v1/catalog/register", {"Node": "other", "Address": "10.0.0.8", "Service": alias})
+    server.call("POST", "/v1/query", {"Name": "nearby", "Service": {"Service": "web"}})
+
+
+def summary(response):
+    records = (record for section in response.answer for record in section)
+    return dns.rcode.to_text(response.rcode()), sorted(map(str, records))
+
+
+def lookup(node, name, kind="A"):
+    return summary(node.query(name, kind, tcp=True))
+
+
+@pytest.mark.parametrize("encrypt", [None, "A" * 43 + "="], ids=["plain", "encrypted"])
+def test_agent_and_server_agree(server, client_agent, encrypt):
+    node = server(config={"encrypt": encrypt})
+    populate(node)
+    agent = client_agent(node, config={"encrypt": encrypt})
+    for name, kind in QUESTIONS:
+        assert lookup(agent, name, kind) == lookup(node, name, kind), (name, kind)
+    for name in ("web.service.consul", "nearby.query.consul"):  # the limit of UDP applies
+        assert len(summary(agent.query(name))[1]) == len(summary(node.query(name))[1]) == 3
+
+    node.put("/v1/catalog/deregister", {"Node": "host-1"})
+    until("the removal", lambda: len(lookup(agent, "web.service.consul")[1]) == 5)
+    assert lookup(agent, "host-1.node.consul")[0] == "NXDOMAIN"
+
+
+def test_cached_names_resolve_without_servers_and_others_fail(server, client_agent):
+    node = server(config={"ports": {"dns": -1}})
+    populate(node)
+    agent = client_agent(node)
+    before = lookup(agent, "web.service.consul", "SRV")
+    assert lookup(agent, "empty.node.consul") == ("NOERROR", ["10.0.0.9"])
+    node.kill()
+    assert lookup(agent, "web.service.consul", "SRV") == before
+    assert lookup(agent, "host-2.node.dc1.consul") == ("NOERROR", ["10.0.0.2"])
+    for name in ("alias.service.consul", "empty.node.consul", "nearby.query.consul"):
+        assert lookup(agent, name) == ("SERVFAIL", [])
+    node.start()
+    until("a new tunnel", lambda: lookup(agent, "empty.node.consul")[0] == "NOERROR")
+
+
+def test_token_of_the_agent_applies_and_not_that_of_the_server(server, client_agent):
+    node = server(acl=True)
+    populate(node)
+    node.put("/v1/agent/token/dns", {"Token": node.create_token(READ_ALL)})
+    agent = client_agent(node, acl=True)
+    for name in ("web.service.consul", "empty.node.consul"):
+        assert lookup(node, name)[1]
+        assert lookup(agent, name) == ("REFUSED", [])
+
+    one_host = 'service "web" { policy = "read" } node "host-3" { policy = "read" }'
+    for rules, count in ((one_host, 1), (READ_ALL, 6)):
+        agent.put("/v1/agent/token/dns", {"Token": node.create_token(rules)})
+        assert len(lookup(agent, "web.service.consul")[1]) == count
+    assert lookup(agent, "empty.node.consul") == ("NOERROR", ["10.0.0.9"])
+
+
+def test_unknown_address_goes_to_the_recursor_of_the_agent(server, client_agent):
+    node = server()
+    populate(node)
+    with socket.socket(type=socket.SOCK_DGRAM) as recursor:
+        recursor.bind(("127.0.0.1", 0))
+        recursor.settimeout(60)
+
+        def respond():
+            data, sender = recursor.recvfrom(512)
+            response = dns.message.make_response(dns.message.from_wire(data))
+            name = response.question[0].name
+            response.answer.append(dns.rrset.from_text(name, 5, "IN", "PTR", "outside."))
+            recursor.sendto(response.to_wire(), sender)
+
+        thread = threading.Thread(target=respond)
+        thread.start()
+        agent = client_agent(node, config={"recursors": [f"127.0.0.1:{recursor.getsockname()[1]}"]})
+        known, unknown = map(dns.reversename.from_address, ("10.0.0.9", "192.0.2.1"))
+        assert summary(agent.query(known, "PTR"))[1] == ["empty.node.dc1.consul."]
+        assert summary(agent.query(unknown, "PTR"))[1] == ["outside."]
+        thread.join()
