@@ -23,6 +23,7 @@ export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
   columns: [
     { sort: 'Node', title: 'Node', width: 'w-instance', cell: (r) => html`${sign(r.State)} ${r.Node}`, more: (r) => r.Address },
     { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (r) => copy(r.Address) },
+    { sort: 'Agent', title: 'Agent', width: 'w-number', hide: 's', cell: (r) => r.Agent },
     { sort: 'Zone', title: 'Zone', width: 'w-zone', cell: (r) => r.Zone },
     { sort: 'Instances', title: 'Instances', width: 'w-of', number: true, hide: 's', cell: (r) => amount(r.Instances) },
     {

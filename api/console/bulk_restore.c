@@ -14,6 +14,7 @@
 #include "registry/catalog/restored_check.h"
 #include "registry/catalog/superseded.h"
 #include "registry/history/changelog.h"
+#include "registry/members.h"
 
 enum {
     SHUTDOWN_MS = 60 * 1000,     /* between the deregistration of a check and of its instance */
@@ -237,6 +238,15 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     }
     bulk->n_matched++;
     if (is_registered(p, &s)) {
+        return;
+    }
+    reg_changelog_read_before(log);
+    if (reg_origin_is_agent(s.origin) && reg_node_is_client_agent(p->history, s.node)) {
+        /* The servers never had the definitions of its checks. */
+        stepped_write_refuse(&bulk->write, 409,
+                             "The instance %.*s cannot be restored here: register it again with "
+                             "the client agent on the node %.*s",
+                             SLICE_ARGS(s.id), SLICE_ARGS(s.node));
         return;
     }
     if (!find_fact(p, NODE_SEEN, s.node, SLICE_LIT(""), true)) {

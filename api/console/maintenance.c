@@ -1,7 +1,8 @@
 /* PUT /v1/x/maintenance: enables or disables maintenance mode for instances of a service.
  *
  * It writes the same check as /v1/agent/service/maintenance, also for instances without an agent.
- * Either endpoint, and `rollcall maint`, can therefore disable it. */
+ * Either endpoint, and `rollcall maint`, can therefore disable it. On the node of a client agent the
+ * check belongs to the catalog, because that agent removes agent checks that it does not know. */
 #include "registry/catalog/maintenance.h"
 
 #include "api/console/bulk.h"
@@ -9,6 +10,7 @@
 #include "base/clock.h"
 #include "registry/acl/visibility.h"
 #include "registry/history/changelog.h"
+#include "registry/members.h"
 
 #define DEFAULT_REASON                                                                             \
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default " \
@@ -40,6 +42,8 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     if (bulk->until_ns != 0) {
         reg_maintenance_define(definition, bulk->until_ns);
     }
+    const bool by_agent =
+        reg_origin_is_agent(s->origin) && !reg_node_is_client_agent(r->reader, s->node);
     const struct reg_check check = {
         .node = s->node,
         .check_id = maintenance_check_id(r, s),
@@ -49,7 +53,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         .type = SLICE_LIT("maintenance"),
         .definition = buf_slice(definition),
         .service_id = s->id,
-        .origin = reg_origin_is_agent(s->origin) ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
+        .origin = by_agent ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
     plan_check(r, &check, visible);
     if (check.check_id.len <= s->id.len || !buf_ok(definition)) {
         stepped_write_refuse(&bulk->write, 503, "Out of memory while planning the maintenance");
@@ -70,6 +74,9 @@ static bool plan_resume(struct api_req *r, const struct reg_service *s, bool vis
         const int64_t until_ns = reg_maintenance_until(&change.before.check);
         resumes = slice_eq(change.before.check.service_id, s->id) &&
                   (until_ns == 0 || until_ns > clock_wall_ns());
+        if (reg_node_is_client_agent(r->reader, s->node)) {
+            change.before.check.origin = REG_ORIGIN_CATALOG;
+        }
         if (resumes && !bulk->dry_run) {
             plan_check(r, &change.before.check, visible);
         }

@@ -5,6 +5,7 @@
 #include "api/endpoints/common.h"
 #include "registry/catalog/zone.h"
 #include "registry/history/history.h"
+#include "registry/members.h"
 
 enum { NODE_MARKS = 120 };
 
@@ -81,6 +82,15 @@ static struct reg_since node_since(const struct node_row *n)
                : (struct reg_since){n->node.create_index, 0};
 }
 
+/* Returns the role of the agent that runs on the node, or "" if there is none. */
+static const char *node_agent_role(const struct api_req *r, const struct node_row *n)
+{
+    if (reg_node_is_server(r->reader, n->node.name)) {
+        return "server";
+    }
+    return reg_node_is_client_agent(r->reader, n->node.name) ? "client" : "";
+}
+
 static void add_node_row(const struct api_req *r, struct listing *l, const struct node_row *n)
 {
     const struct listing_cell cells[] = {
@@ -95,6 +105,7 @@ static void add_node_row(const struct api_req *r, struct listing *l, const struc
         {.text = reg_map_value(n->node.meta, "kind")},
         {.text = reg_map_value(n->node.meta, "version")},
         {.number = (int64_t)node_since(n).index}, /* indexes increase with time */
+        {.text = slice_str(node_agent_role(r, n))},
         {.text = n->node.meta.raw}};
     if (n->own != NULL || view_failing(&n->totals) > 0 || !slice_is(api_value(r, "state"), "bad")) {
         listing_add(l, cells, n);
@@ -143,6 +154,7 @@ static void nodes_write(struct api_req *r, const void *row, struct json *j)
     json_put_str(j, "Why", node_reason(r, n));
     json_put_str(j, "Marks", slice_of(marks, view_marks(&n->totals, marks, NODE_MARKS)));
     json_put_ms(j, "Since", since.ms != 0 ? since.ms : reg_time_of(r->reader, since.index));
+    json_put_cstr(j, "Agent", node_agent_role(r, n));
     json_obj_end(j);
 }
 
@@ -158,6 +170,7 @@ const struct listing_kind listing_nodes = {
                 {"Kind", false},
                 {"Version", false},
                 {"Since", true},
+                {"Agent", false},
                 {"", false}},
     .sort = "-Failing",
     .resources = API_OF(ACL_NODE),

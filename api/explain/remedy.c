@@ -8,8 +8,12 @@
 #include "base/net/url.h"
 #include "base/text/json.h"
 #include "base/text/shell.h"
+#include "registry/members.h"
 
 enum { BASE_URL_MAX = 600 }; /* bytes of ?here */
+
+/* The servers do not know where a client agent listens. */
+#define CLIENT_AGENT_URL "http://127.0.0.1:8500"
 
 /* ---- commands ---- */
 
@@ -59,6 +63,11 @@ static const char *agent_url(struct api_req *r,
                              struct explain_result *out)
 {
     struct reg_service s;
+    if (reg_node_is_client_agent(r->reader, check->node)) {
+        out->fix = handler_printf(r, "%s Run this command on node %.*s.", out->fix,
+                                  SLICE_ARGS(check->node));
+        return CLIENT_AGENT_URL;
+    }
     if (slice_ieq(check->node, slice_str(r->server->node)) ||
         (reg_service_find(r->reader, check->node, check->service_id, &s) &&
          s.origin == REG_ORIGIN_CLUSTER)) {
@@ -215,6 +224,32 @@ static void fix_external(struct api_req *r,
                        json_quote(r, check->service_id)));
 }
 
+/* A client agent runs @check. The servers know its type, but not its target. */
+static void fix_client_check(struct api_req *r,
+                             const struct reg_check *check,
+                             struct explain_result *out)
+{
+    const bool is_ttl = slice_is(check->type, "ttl");
+    struct buf *path = api_buf(r);
+    buf_add_str(path, is_ttl ? "/v1/agent/check/pass/" : "/v1/agent/checks");
+    if (is_ttl) {
+        http_escape_path(path, check->check_id);
+    }
+    out->fix = handler_printf(r, "%s The client agent of the instance %s.", describe_recovery(r, check),
+                              is_ttl ? "waits for the application's heartbeats" : "runs the check");
+    out->command = curl(r, is_ttl ? " -X PUT" : "", agent_url(r, check, out), buf_slice(path));
+}
+
+static void fix_client_agent(struct api_req *r, struct slice node, struct explain_result *out)
+{
+    out->fix = handler_printf(
+        r,
+        "The instance is included again when the client agent on node %.*s is running and can reach "
+        "a server on port %u. If the node is permanently gone, remove it.",
+        SLICE_ARGS(node), (unsigned)r->server->server_port);
+    out->command = handler_printf(r, "rollcall force-leave %s", remedy_quote(r, node));
+}
+
 static void fix_node(struct api_req *r, struct slice node, struct explain_result *out)
 {
     struct reg_service server;
@@ -261,10 +296,15 @@ static void fix_maintenance(struct api_req *r,
 void remedy_for_check(struct api_req *r, struct explain_result *out)
 {
     const struct reg_condition *c = &out->condition;
-    if (c->state == REG_IS_AWAY) {
+    const bool on_client = reg_node_is_client_agent(r->reader, c->by.node);
+    if (c->state == REG_IS_AWAY && on_client) {
+        fix_client_agent(r, c->by.node, out);
+    } else if (c->state == REG_IS_AWAY) {
         fix_node(r, c->by.node, out);
     } else if (c->state == REG_IS_MAINTAINED) {
         fix_maintenance(r, &c->by, out);
+    } else if (on_client && reg_origin_is_agent(c->by.origin)) {
+        fix_client_check(r, &c->by, out);
     } else if (c->by.probe.kind == REG_PROBE_NONE) {
         fix_external(r, &c->by, out);
     } else {

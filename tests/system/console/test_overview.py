@@ -26,7 +26,7 @@ pytestmark = pytest.mark.release
 SORTABLE_COLUMNS = {
     "services": "Service State Healthy Total Since Why Owner Readers LastRead Routes",
     "instances": "ID Service Node Address Zone State Since Why Weight",
-    "nodes": "Node Address Zone State Instances Failing Why Kind Version Since",
+    "nodes": "Node Address Zone State Instances Failing Why Kind Version Since Agent",
     "routes": "Order Path Service Auth Changed Conflict Methods Healthy",
     "sessions": "Key Name Node ID TTL",
 }
