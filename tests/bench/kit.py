@@ -122,9 +122,9 @@ class Bench:
             wait_writable(servers[-1])
             yield servers
 
-    def load(self, mode, *args):
+    def load(self, mode, *args, prefix=()):
         """Run the generator to its end; its result as a dictionary."""
-        cmd = [self.generator, mode] + [str(a) for a in args]
+        cmd = [*prefix, self.generator, mode] + [str(a) for a in args]
         done = subprocess.run(
             cmd, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300, check=False
         )

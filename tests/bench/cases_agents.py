@@ -1,0 +1,235 @@
+"""Client agents: three servers and eight hosts, each in its own network namespace.
+
+If the variable CONSUL names a Consul program, every measurement is repeated with it.
+"""
+
+import contextlib
+import http.client
+import os
+import statistics
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import dns.exception
+
+from tests.bench.cases import case
+from tests.bench.kit import MIB, Row, Wrong, memory_of, micro
+from tests.support.harness import Server, until
+from tests.support.network import Network, enter_network_namespace, ip
+
+HOSTS, SERVICES = 8, 5
+PORTS = {"http": 8500, "dns": 8600, "server": 8300}
+ANTI_ENTROPY_S = 130  # Consul compares a node with the catalog every 60 to 120 s
+
+
+def cpu_time_s(agent):
+    tasks = Path(f"/proc/{agent.process.pid}/task").glob("*/schedstat")
+    return sum(int(path.read_text().split()[0]) for path in tasks) / 1e9
+
+
+def traffic_bytes(agent):
+    """Return the bytes that the host has received and sent, including Ethernet headers."""
+    devices = Path(f"/proc/{agent.process.pid}/net/dev").read_text()
+    counters = devices.partition("eth0:")[2].split()
+    return int(counters[0]) + int(counters[8])
+
+
+def ttl_service(name):
+    return {"Name": name, "Port": 80, "Check": {"TTL": "1h", "Status": "passing"}}
+
+
+class Datacenter:
+    """Servers and client agents of one product. Each measurement uses its own agents."""
+
+    def __init__(self, bench, network):
+        self.bench, self.network = bench, network
+        self.servers = [network.server(start=False, config={"ports": PORTS}) for _ in range(3)]
+        config = {"ports": PORTS, "retry_join": [server.host for server in self.servers]}
+        self.agents = [
+            network.client_agent(self.servers, start=False, config=config) for _ in range(HOSTS)
+        ]
+        for server in self.servers:
+            server.config.update(config, bootstrap_expect=3)
+        for node in self.servers + self.agents:
+            node.config["disable_update_check"] = True
+            node.start(wait=False)
+        for agent in self.agents:
+            agent.wait_ready()
+            for number in range(SERVICES):
+                agent.put("/v1/agent/service/register", ttl_service(f"web-{number}"))
+        self.observer = self.servers[0]
+        until("all instances", lambda: len(self.passing_nodes()) == HOSTS)
+
+    def passing_nodes(self):
+        entries = self.observer.get("/v1/health/service/web-0?passing")
+        return {entry["Node"]["Node"] for entry in entries}
+
+    def wait_alive(self, agent, status="passing"):
+        def has_status():
+            checks = self.observer.get(f"/v1/health/node/{agent.name}")
+            return any(c["CheckID"] == "serfHealth" and c["Status"] == status for c in checks)
+
+        until(f"{agent.name} to be {status}", has_status, 120, interval_s=0.02)
+
+    def idle(self):
+        agent, seconds = self.agents[0], 3 if self.bench.quick else 60
+        agent.disconnect()
+        time.sleep(seconds / 3)
+        cpu, traffic = cpu_time_s(agent), traffic_bytes(agent)
+        time.sleep(seconds)
+        percent = (cpu_time_s(agent) - cpu) / seconds * 100
+        rate = (traffic_bytes(agent) - traffic) / seconds
+        memory = memory_of(agent)
+        yield Row("idle-memory", "≤ 14 MiB", memory[0] / MIB, f"{memory[0] / MIB:.1f} MiB")
+        yield Row("idle-cpu", "≤ 0.05 %", percent, f"{percent:.3f} %")
+        yield Row("idle-traffic", "≤ 250 B/s", rate, f"{rate:.0f} B/s")
+
+    def detection(self, name, target, fail, recover):
+        """Return a row with the longest time from a failure to a critical serfHealth."""
+        times = []
+        for run in range(1 if self.bench.quick else 10):
+            agent = self.agents[4 + run % 4]
+            begin = time.monotonic()
+            fail(agent)
+            self.wait_alive(agent, "critical")
+            times.append(time.monotonic() - begin)
+            recover(agent)
+            self.wait_alive(agent)
+        median = f"{statistics.median(times):.2f} s"
+        return Row(name, target, max(times), f"{max(times):.2f} s", p50=median)
+
+    def failures(self):
+        def set_link(state):
+            return lambda agent: ip([f"link set eth0 {state}"], self.network.inside(agent))
+
+        yield self.detection("crash", "≤ 3.5 s", Server.kill, Server.start)
+        yield self.detection("link-down", "≤ 5 s", set_link("down"), set_link("up"))
+
+    def restart(self):
+        """Measure how long the instance of a restarted agent is missing on a server."""
+        agent, missing_s = self.agents[3], 0.0
+        with ThreadPoolExecutor(1) as pool:
+            restarted = pool.submit(agent.restart)
+            last = time.monotonic()
+            end = last + (5 if self.bench.quick else 30)
+            while last < end:
+                missing = agent.name not in self.passing_nodes()
+                time.sleep(0.01)
+                now = time.monotonic()
+                missing_s, last = missing_s + (now - last) * missing, now
+            restarted.result()
+        yield Row("restart", "≤ 0 s missing", missing_s, f"{missing_s:.1f} s")
+
+    def registrations(self):
+        """Measure the time from sending a registration until a server returns it."""
+        agent, times_us, late = self.agents[2], [], 0
+        for number in range(50 if self.bench.quick else 1000):
+            begin = time.monotonic()
+            agent.put("/v1/agent/service/register", {"Name": "job", "Port": number + 1})
+            reads = 1
+            while [e["ServicePort"] for e in self.observer.get("/v1/catalog/service/job")] != [
+                number + 1
+            ]:
+                reads += 1
+                if time.monotonic() > begin + 60:
+                    raise Wrong("a registration did not reach the servers")
+            times_us.append((time.monotonic() - begin) * 1e6)
+            late += reads > 1
+        p99 = statistics.quantiles(times_us, n=100)[98]
+        p50 = micro(statistics.median(times_us))
+        yield Row("register", "≤ 10 ms", p99 / 1e3, micro(p99), p50=p50, p99=micro(p99))
+        yield Row("register-late", "≤ 0 after the response", late, f"{late} of {len(times_us)}")
+
+    def dns(self):
+        for name, node in (("dns", self.agents[2]), ("dns-server", self.observer)):
+            node.query("web-1.service.consul")
+            options = ("-a", node.dns_port, "-p", node.process.pid, "-c", 16, "-W", 6)
+            question = ("-q", "web-1.service.consul", "-y", 1, *self.bench.timed())
+            prefix = self.network.inside(node)
+            result = self.bench.load("dns", *options, *question, prefix=prefix)
+            yield Row.of(name, "≥ 100,000 /s" if name == "dns" else "(reference)", result)
+
+    def deregister(self):
+        """Deregister an instance through the catalog, and return the time."""
+        agent = self.agents[1]
+        self.observer.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "web-4"})
+        return time.monotonic()
+
+    def deregistration(self, since):
+        time.sleep(max(0, since + (0 if self.bench.quick else ANTI_ENTROPY_S) - time.monotonic()))
+        services = self.observer.get(f"/v1/catalog/node/{self.agents[1].name}")["Services"]
+        back = int("web-4" in services)
+        yield Row("deregister", "≤ 0 reappear", back, "reappears" if back else "stays away")
+
+    def outage(self):
+        """Kill all servers, and count the lookups that fail on an agent."""
+        agent = self.agents[0]
+
+        def by_http():
+            response = agent.request("GET", "/v1/health/service/web-1", timeout_s=2)
+            return response.status == 200 and response.json()
+
+        def by_dns():
+            return agent.query("web-1.service.consul", timeout_s=2).answer
+
+        assert by_http() and by_dns()
+        for server in self.servers:
+            server.kill()
+        total, good, end = 0, 0, time.monotonic() + (2 if self.bench.quick else 60)
+        while time.monotonic() < end:
+            for lookup in (by_http, by_dns):
+                total += 1
+                with contextlib.suppress(OSError, http.client.HTTPException, dns.exception.Timeout):
+                    good += bool(lookup())
+        yield Row("outage", "≤ 0 errors", total - good, f"{total - good:,} of {total:,} fail")
+
+    def rows(self):
+        deregistered = self.deregister()
+        yield from self.idle()
+        yield from self.registrations()
+        yield from self.dns()
+        yield from self.failures()
+        yield from self.restart()
+        yield from self.deregistration(deregistered)
+        yield from self.outage()
+
+
+def measure_product(bench, program):
+    """Return the rows of one product. It moves the calling thread to a new network namespace."""
+    if not enter_network_namespace():
+        return [Row("network", "", figure="needs root")]
+    nodes = []
+    with tempfile.TemporaryDirectory(prefix="agents-", dir=bench.folder) as folder:
+
+        def create(start, **options):
+            nodes.append(Server(program, Path(folder), f"node{len(nodes) + 1}", **options))
+            return nodes[-1]
+
+        network = Network(create)
+        try:
+            rows = list(Datacenter(bench, network).rows())
+        finally:
+            faults = [fault for fault in map(Server.close, nodes) if fault]
+            network.close()
+    if faults:
+        raise Wrong(faults[0])
+    return rows
+
+
+@case("agents")
+def measure_agents(bench, name, _):
+    products = {name: bench.binary, "consul": os.environ.get("CONSUL")}
+    results = []
+    for product, program in products.items():
+        if not program:
+            continue
+        with ThreadPoolExecutor(1) as thread:
+            rows = thread.submit(measure_product, bench, program).result()
+        for row in rows:
+            row.name = f"{product}-{row.name}"
+            if product != name:
+                row.target, row.wrong = "(reference)", ""
+        results += rows
+    return results
