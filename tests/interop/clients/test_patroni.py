@@ -233,3 +233,21 @@ def test_failover_and_switchover_while_the_leader_fails(cluster, start_pair):
     transfer_leadership(servers, victim, pair)
     victim.kill()
     pair.switch_over(b, a)
+
+
+def test_failover_through_client_agents(node, client_agent, start_pair):
+    """The session of a primary depends on its host's agent, as it does in Consul."""
+    agent_a, agent_b = client_agent(node), client_agent(node)
+    pair = start_pair(agent_a, agent_b)
+    pair.server = agent_b
+    assert pair.read(f"/v1/session/info/{pair.lock_holder()[1]}")[0]["Node"] == agent_a.name
+
+    pair.a.crash()
+    agent_a.kill()
+    pair.expect_roles(pair.b, timeout_s=FAILOVER_S)
+    assert pair.b.rows() == pair.written
+
+    agent_a.start()
+    pair.a.start()
+    pair.expect_roles(pair.b, pair.a, timeout_s=60)
+    pair.replicate(pair.b, pair.a)
