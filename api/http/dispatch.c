@@ -171,9 +171,18 @@ static void answer_unknown(struct request *r)
     request_finish(r, answer_plain(404, buf_ok(text) ? text->p : NULL), false);
 }
 
+static unsigned methods_of(const struct request *r)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    return endpoint->methods != NULL ? endpoint->methods(&r->pub) : endpoint_methods(endpoint);
+}
+
+/* A client agent itself responds to a method that an endpoint does not have. */
 static bool dispatch_needs_server(const struct request *r)
 {
-    return r->pub.server->client != NULL && client_route_needs_server(r);
+    return r->pub.server->client != NULL &&
+           (r->pub.endpoint == NULL || (methods_of(r) & r->pub.method) != 0) &&
+           client_route_needs_server(r);
 }
 
 static bool answered_unrouted(struct request *r)
@@ -205,12 +214,6 @@ static bool answered_unrouted(struct request *r)
 }
 
 /* ---- what an endpoint refuses ---- */
-
-static unsigned methods_of(const struct request *r)
-{
-    const struct api_endpoint *endpoint = r->pub.endpoint;
-    return endpoint->methods != NULL ? endpoint->methods(&r->pub) : endpoint_methods(endpoint);
-}
 
 static void answer_methods(struct request *r)
 {

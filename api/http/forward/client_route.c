@@ -22,8 +22,7 @@ static bool client_route_exceeds_cache(const struct api_req *r)
 {
     const struct slice named = api_value(r, "datacenter");
     const struct slice datacenter = named.len > 0 ? named : api_value(r, "dc");
-    /* The index of a query with ?node-meta depends on all nodes of the datacenter. */
-    return api_flag(r, "at") || api_flag(r, "node-meta") || api_value(r, "near").len > 0 ||
+    return api_flag(r, "at") || api_value(r, "near").len > 0 ||
            api_value(r, "peer").len > 0 ||
            (datacenter.len > 0 && !slice_is(datacenter, r->server->datacenter));
 }
@@ -43,9 +42,6 @@ bool client_route_needs_server(const struct request *r)
         const char *ui = r->pub.server->ui_path;
         return (ui != NULL && slice_starts(r->pub.path, slice_str(ui))) ||
                client_route_may_be_newer(r);
-    }
-    if (r->pub.method == API_HEAD) {
-        return false; /* no endpoint allows it, and the agent says so itself */
     }
     return endpoint->on_client == ON_CLIENT_FORWARDED ||
            (endpoint->on_client == ON_CLIENT_CACHED && client_route_exceeds_cache(&r->pub));
@@ -174,7 +170,10 @@ static void client_route_on_token(struct request *r, int status)
     } else if (client_route_is_lookup(r)) {
         client_route_forward(r);
     } else if (status == E_DENIED) {
-        r->authorized(r); /* rejects the unknown token */
+        api_set_header(&r->pub, "Retry-After", SLICE_LIT("1"));
+        api_reply_error(&r->pub, 503,
+                        "This agent cannot cache the token, because its cache is full or the "
+                        "server did not respond; try again later");
     } else if (status == E_FULL) {
         request_busy(&r->pub);
     } else {

@@ -182,6 +182,25 @@ static void forward_respond(struct forward *f)
     request_finish(f->request, answer, false);
 }
 
+static void on_forward_cache_updated(struct request *r, int status)
+{
+    (void)status; /* the write has succeeded in any case */
+    forward_respond(r->forward);
+}
+
+/* DNS queries and stale reads skip the read barrier. A catalog write therefore passes it before it
+ * responds, so that the caller finds its change in this agent's cache. */
+static void forward_complete(struct forward *f)
+{
+    struct request *r = f->request;
+    const bool changed_catalog = r->pub.method == API_PUT && f->response.status == 200 &&
+                                 r->pub.endpoint != NULL &&
+                                 slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"));
+    if (!changed_catalog || read_barrier_wait(r, false, on_forward_cache_updated) != 0) {
+        forward_respond(f);
+    }
+}
+
 /* Passes the collected bytes on, and reads from the server only while the caller keeps up. */
 static void forward_pump_response(struct api_req *pub)
 {
@@ -252,7 +271,7 @@ static void on_forward_tunnel_data(void *owner, struct slice bytes)
     if (f->state == FORWARD_STREAMING) {
         forward_pump_response(&f->request->pub);
     } else if (f->response.complete) {
-        forward_respond(f);
+        forward_complete(f);
     } else if (forward_should_stream(f)) {
         forward_begin_stream(f);
     }
@@ -409,6 +428,9 @@ static bool forward_has_lost_server(const struct forward *f)
 static void forward_check(struct forward *f)
 {
     const struct forwarder *forwarder = f->forwarder;
+    if (f->state == FORWARD_SENT && f->response.complete) {
+        return; /* it waits at the read barrier */
+    }
     if (forwarder->loop->stopping &&
         (f->blocking || f->state == FORWARD_QUEUED ||
          forward_now_ms(f) - forwarder->stopped_ms >= FORWARD_STOP_MS)) {
