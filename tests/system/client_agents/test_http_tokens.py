@@ -1,0 +1,114 @@
+"""Tokens of HTTP requests on a client agent."""
+
+import pytest
+
+from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
+
+READ_ALL = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\n'
+AGENT_RULES = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "write" }\n'
+SERVER_RECOVERY = "11111111-2222-4333-8444-00000000000a"
+AGENT_RECOVERY = "11111111-2222-4333-8444-00000000000b"
+UNKNOWN = "11111111-2222-4333-8444-00000000000c"
+WEB = "/v1/health/service/web"
+
+
+def start_server(create):
+    node = create(start=False, acl=True)
+    node.config["acl"]["tokens"].update(default=MANAGEMENT_TOKEN, agent_recovery=SERVER_RECOVERY)
+    node.start()
+    node.put("/v1/agent/service/register", {"Name": "web"})
+    node.put("/v1/kv/a", "x")
+    return node
+
+
+def start_agent(create, leader, rules=AGENT_RULES, **settings):
+    tokens = {"agent": leader.create_token(rules), "agent_recovery": AGENT_RECOVERY}
+    return create(**client_options(leader, {"acl": {"tokens": tokens, **settings}}, acl=True))
+
+
+@pytest.fixture(scope="module")
+def leader(module_server):
+    return start_server(module_server)
+
+
+@pytest.fixture(scope="module")
+def agent(module_server, leader):
+    return start_agent(module_server, leader)
+
+
+def test_tokens_of_the_server_do_not_apply(leader, agent):
+    assert leader.request("GET", "/v1/kv/a", token=None).status == 200
+    assert agent.request("GET", "/v1/kv/a", token=None).status == 403
+    assert leader.request("GET", "/v1/catalog/nodes", token=SERVER_RECOVERY).status == 200
+    assert agent.request("GET", "/v1/catalog/nodes", token=SERVER_RECOVERY).status == 403
+
+
+def test_cached_records_are_filtered_for_each_token(agent):
+    assert len(agent.get(WEB)) == 1
+    assert agent.get(WEB, token=None) == []
+    assert agent.request("GET", WEB, token=UNKNOWN).status == 403
+
+
+def test_new_token_works_at_once_and_deleted_token_stops_at_once(leader, agent):
+    leader.put("/v1/acl/policy", {"Name": "read", "Rules": READ_ALL})
+    assert agent.request("GET", WEB, token=UNKNOWN).status == 403
+    for fields in ({}, {}, {"SecretID": UNKNOWN}):
+        token = leader.put("/v1/acl/token", {"Policies": [{"Name": "read"}], **fields})
+        assert len(agent.get(WEB, token=token["SecretID"])) == 1
+        leader.delete(f"/v1/acl/token/{token['AccessorID']}")
+        assert agent.request("GET", WEB, token=token["SecretID"]).status == 403
+
+
+def test_default_token_is_used_and_stays_secret(leader, agent):
+    secret = leader.create_token(READ_ALL + 'key "a" { policy = "read" }')
+    agent.put("/v1/agent/token/default", {"Token": secret})
+    try:
+        assert agent.request("GET", "/v1/kv/a?raw", token=None).text == "x"
+        assert len(agent.get(WEB, token=None)) == 1
+        assert agent.get("/v1/acl/token/self", token=None)["SecretID"] != secret
+        assert agent.request("POST", "/v1/acl/logout", token=None).status == 401
+    finally:
+        agent.put("/v1/agent/token/default", {"Token": ""})
+
+
+def test_writes_reach_the_servers_with_the_token_of_the_caller(leader, agent):
+    token = leader.create_token('service "db" { policy = "write" }')
+    denied = agent.request("PUT", "/v1/agent/service/register", {"Name": "other"}, token=token)
+    assert denied.status == 403
+    agent.put("/v1/agent/service/register", {"Name": "db"}, token=token)
+    agent.put("/v1/agent/service/maintenance/db?enable=true", token=token)
+    until("the maintenance check", lambda: leader.get("/v1/health/checks/db"))
+    agent.put("/v1/agent/service/deregister/db", token=token)
+    until("the deregistration", lambda: not leader.get("/v1/catalog/service/db"))
+
+
+def test_lookups_are_forwarded_if_the_agent_may_not_cache_them(module_server, leader):
+    agent = start_agent(module_server, leader, rules='node_prefix "" { policy = "write" }')
+    assert len(agent.get(WEB)) == 1
+    assert agent.get(WEB, token=None) == []
+
+
+def test_permissive_agent_does_not_reveal_its_cache(module_server, leader):
+    agent = start_agent(module_server, leader, default_policy="allow")
+    assert len(agent.get(WEB)) == 1
+    assert agent.get(WEB, token=None) == []
+
+
+def test_down_policies(server):
+    leader = start_server(server)
+    extending = start_agent(server, leader)
+    denying = start_agent(server, leader, down_policy="deny")
+    for agent in (extending, denying):
+        assert len(agent.get(WEB)) == 1
+    leader.kill()
+    for agent in (extending, denying):
+        until("the loss", lambda a=agent: a.request("GET", "/v1/status/ready?leader").status == 503)
+        assert agent.request("GET", "/v1/agent/self", token=AGENT_RECOVERY).status == 200
+        agent.put("/v1/agent/token/dns", {"Token": UNKNOWN}, token=AGENT_RECOVERY)
+
+    assert len(extending.get(WEB)) == 1
+    extending.put("/v1/agent/service/register", {"Name": "db"})
+    assert extending.request("GET", "/v1/agent/services", token=UNKNOWN).status == 500
+    for path in (WEB, "/v1/agent/services"):
+        response = denying.request("GET", path)
+        assert response.status == 403 and "down_policy" in response.text
