@@ -6,6 +6,9 @@ from tests.support.ports import free_ports
 
 NODE = "node1"
 NODE_ID = "6f0bdf20-3c1b-4d2e-9a5e-0d1c2b3a4f5e"
+SERVER_NODE = "server1"  # behind a client agent
+# These settings concern only the agent that receives the requests.
+LOCAL_SETTINGS = {"node_id", "ports", "service", "services", "check", "checks", "http_config"}
 PORT_NAMES = ["http", "dns", "server", "serf_lan", "serf_wan"]
 START_TIMEOUT_S = 15
 REGISTRATION_TIMEOUT_S = 3
@@ -45,6 +48,17 @@ def configure(server, flags):
         *(f"-node={NODE}", "-bind=127.0.0.1", "-client=127.0.0.1"),
         *flags,
     ]
+
+
+def start_behind(server, client):
+    """Turn a configured Server into a client agent of another one, and start that one."""
+    shared = {key: value for key, value in client.config.items() if key not in LOCAL_SETTINGS}
+    ports = {name: client.config["ports"][name] for name in ("server", "serf_wan")}
+    server.config = merge(server.config, {**shared, "ports": ports})
+    server.start(wait=False)
+    poll(lambda: server.get("/v1/status/leader"), START_TIMEOUT_S)
+    client.args = [arg for arg in client.args if arg not in ("-server", "-bootstrap-expect=1")]
+    client.args.append(f"-retry-join={server.server_address}")
 
 
 def wait_ready(server, token=""):
