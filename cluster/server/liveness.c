@@ -206,6 +206,9 @@ static uint64_t tracker_storm_us(const struct tracker *tracker, uint64_t count)
 
 static void tracker_expect_handshakes(struct tracker *tracker, uint64_t count, uint64_t now_ms)
 {
+    if (count == 0) {
+        return;
+    }
     const uint64_t now_us = now_ms * 1000;
     const uint64_t end_us = MAX(tracker->storm_us, now_us) + tracker_storm_us(tracker, count);
     tracker->storm_us = MIN(end_us, now_us + tracker_storm_us(tracker, tracker->n_agents));
