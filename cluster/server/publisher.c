@@ -451,29 +451,26 @@ static void publisher_read_wide_indexes(struct publisher *publisher)
         publisher->wide_read_at = reg_read_index(reader);
         publisher->store_index = MAX(publisher->store_index, publisher->wide_read_at);
         publisher->restored_index = reg_restored_index(reader);
-        publisher->nodes_index = reg_index(reader, REG_W_NODES, slice_of(NULL, 0));
-        publisher->checks_index = reg_index(reader, REG_W_CHECKS, slice_of(NULL, 0));
+        publisher->wide.nodes = reg_index(reader, REG_W_NODES, slice_of(NULL, 0));
+        publisher->wide.instances = reg_index(reader, REG_W_INSTANCES, slice_of(NULL, 0));
+        publisher->wide.checks = reg_index(reader, REG_W_CHECKS, slice_of(NULL, 0));
     }
     reg_read_end(reader);
 }
 
-/* health/checks and ?node-meta= report the higher of a service's index and a table-wide one. The
- * latter may be sent only after all changes below it, or blocking queries would miss them. */
+/* Some lookups report the higher of a service's index and a table-wide one. The latter may be sent
+ * only after all changes below it, or blocking queries would miss them. */
 static void subscriber_send_wide_indexes(struct subscriber *subscriber)
 {
-    const struct publisher *publisher = subscriber->publisher;
-    if (subscriber->system_hash == 0 || (subscriber->nodes_index == publisher->nodes_index &&
-                                         subscriber->checks_index == publisher->checks_index)) {
+    const struct reg_wide_indexes *wide = &subscriber->publisher->wide;
+    if (subscriber->system_hash == 0 || memcmp(&subscriber->wide, wide, sizeof *wide) == 0) {
         return;
     }
-    subscriber->nodes_index = publisher->nodes_index;
-    subscriber->checks_index = publisher->checks_index;
-    subscriber_send_header(subscriber,
-                           (struct reg_update){.kind = REG_CACHE_SYSTEM,
-                                               .status = REG_UPDATE_UNCHANGED,
-                                               .hash = subscriber->system_hash,
-                                               .index = publisher->nodes_index,
-                                               .checks_index = publisher->checks_index});
+    subscriber->wide = *wide;
+    subscriber_send_header(subscriber, (struct reg_update){.kind = REG_CACHE_SYSTEM,
+                                                           .status = REG_UPDATE_UNCHANGED,
+                                                           .hash = subscriber->system_hash,
+                                                           .wide = *wide});
 }
 
 static void subscriber_publish_changed(struct subscriber *subscriber)

@@ -31,8 +31,7 @@ struct publisher {
     uint64_t store_index;
     uint64_t restored_index;
     /* The table-wide indexes, as of the store index @wide_read_at. */
-    uint64_t nodes_index;
-    uint64_t checks_index;
+    struct reg_wide_indexes wide;
     uint64_t wide_read_at;
 
     struct list changed;    /* groups that wait for the next pass */
@@ -71,10 +70,9 @@ struct subscriber {
     struct list subscriptions;
     struct list pending;
     size_t n_subscriptions;
-    size_t complete_bytes; /* of the last complete update, while it may be in the backlog */
-    uint64_t system_hash;  /* of the last REG_CACHE_SYSTEM that it has received, or 0 */
-    uint64_t nodes_index;  /* the table-wide indexes that it has received */
-    uint64_t checks_index;
+    size_t complete_bytes;        /* of the last complete update, while it may be in the backlog */
+    uint64_t system_hash;         /* of the last REG_CACHE_SYSTEM that it has received, or 0 */
+    struct reg_wide_indexes wide; /* that it has received */
 };
 
 struct subscription {

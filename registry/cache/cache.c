@@ -195,8 +195,7 @@ void reg_cache_set_cluster(struct reg *r, const uint8_t cluster[REG_CACHE_CLUSTE
     position->index = 0;
     cache_store_meta(r);
     cache_names_forget_hashes(r);
-    cache_set_wide_index(r, REG_W_NODES, 0);
-    cache_set_wide_index(r, REG_W_CHECKS, 0);
+    cache_set_wide_indexes(r, (struct reg_wide_indexes){0});
 }
 
 static int cache_admit_update(struct reg *r, const struct reg_update *update)

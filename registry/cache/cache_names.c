@@ -151,7 +151,7 @@ static void cache_adopt_index(struct reg *r,
     cache_show_index(r, kind, service, collides ? index + 1 : index);
 }
 
-void cache_set_wide_index(struct reg *r, enum reg_watch_kind kind, uint64_t index)
+static void cache_set_wide_index(struct reg *r, enum reg_watch_kind kind, uint64_t index)
 {
     if (r->state.wide[kind] == index) {
         return;
@@ -161,6 +161,13 @@ void cache_set_wide_index(struct reg *r, enum reg_watch_kind kind, uint64_t inde
     }
     r->state.wide[kind] = index;
     index_touch(r, kind, slice_of(NULL, 0));
+}
+
+void cache_set_wide_indexes(struct reg *r, struct reg_wide_indexes wide)
+{
+    cache_set_wide_index(r, REG_W_NODES, wide.nodes);
+    cache_set_wide_index(r, REG_W_INSTANCES, wide.instances);
+    cache_set_wide_index(r, REG_W_CHECKS, wide.checks);
 }
 
 void cache_on_local_change(struct reg *r, enum reg_watch_kind kind, struct slice name)
@@ -234,9 +241,8 @@ void cache_name_apply(struct reg *r, const struct reg_update *update)
         name.unconfirmed = name.unconfirmed && name.index == update->index;
         name.index = update->index;
         name.checks_index = update->checks_index;
-    } else if (update->kind == REG_CACHE_SYSTEM && update->index != 0) {
-        cache_set_wide_index(r, REG_W_NODES, update->index);
-        cache_set_wide_index(r, REG_W_CHECKS, update->checks_index);
+    } else if (update->wide.nodes != 0) {
+        cache_set_wide_indexes(r, update->wide);
     }
     name.hash = update->hash;
     cache_name_store(r, &name);

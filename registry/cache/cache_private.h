@@ -33,8 +33,7 @@ void cache_name_forget_hash(struct reg *r, enum reg_cache_kind kind, struct slic
 void cache_names_forget_hashes(struct reg *r);
 /* Gives each service the indexes that it must show after a change of `connected`. */
 void cache_names_switch_indexes(struct reg *r);
-/* Sets the index of REG_W_NODES or REG_W_CHECKS. */
-void cache_set_wide_index(struct reg *r, enum reg_watch_kind kind, uint64_t index);
+void cache_set_wide_indexes(struct reg *r, struct reg_wide_indexes wide);
 /* Makes blocking queries return whose index is above their resource's, and was issued earlier. */
 void cache_invalidate_indexes(struct reg *r);
 

@@ -1,7 +1,8 @@
 /* Numbers are little-endian, and each slice follows its length as a u32 (base/buf.h).
  *
  *     update  u8 kind, u8 status, u8 rules, u8 denial, name, u64 store index, u64 restored index,
- *             u64 hash, u64 index, u64 checks index, items
+ *             u64 hash, u64 index, u64 checks index,
+ *             3 u64 table-wide indexes (only for REG_CACHE_SYSTEM), items
  *     item    u8 type, u8 removed, u8 detail, body
  *
  * The body is a record of model.h, or the node and ID of a removed one. The detail is the warm-up
@@ -295,6 +296,11 @@ void reg_update_encode(struct buf *out, const struct reg_update *update)
     buf_put_u64(out, update->hash);
     buf_put_u64(out, update->index);
     buf_put_u64(out, update->checks_index);
+    if (update->kind == REG_CACHE_SYSTEM) {
+        buf_put_u64(out, update->wide.nodes);
+        buf_put_u64(out, update->wide.instances);
+        buf_put_u64(out, update->wide.checks);
+    }
     buf_put_bytes(out, update->items);
 }
 
@@ -313,6 +319,14 @@ static bool update_status_valid(const struct reg_update *update)
     }
 }
 
+static bool update_indexes_valid(const struct reg_update *update)
+{
+    const uint64_t limit = update->store_index;
+    return limit <= UPDATE_INDEX_MAX && update->index <= limit && update->checks_index <= limit &&
+           update->wide.nodes <= limit && update->wide.instances <= limit &&
+           update->wide.checks <= limit;
+}
+
 int reg_update_decode_header(struct slice payload, struct reg_update *out)
 {
     struct rd in = rd_of(payload);
@@ -326,11 +340,14 @@ int reg_update_decode_header(struct slice payload, struct reg_update *out)
     out->hash = rd_u64(&in);
     out->index = rd_u64(&in);
     out->checks_index = rd_u64(&in);
+    out->wide = (struct reg_wide_indexes){0};
+    if (out->kind == REG_CACHE_SYSTEM) {
+        out->wide.nodes = rd_u64(&in);
+        out->wide.instances = rd_u64(&in);
+        out->wide.checks = rd_u64(&in);
+    }
     out->items = rd_bytes(&in);
-    const bool indexes_valid = out->store_index <= UPDATE_INDEX_MAX &&
-                               out->index <= out->store_index &&
-                               out->checks_index <= out->store_index;
-    const bool valid = rd_ok(&in) && indexes_valid && update_status_valid(out) &&
+    const bool valid = rd_ok(&in) && update_indexes_valid(out) && update_status_valid(out) &&
                        reg_cache_name_valid(out->kind, out->name);
     return valid ? 0 : E_PROTO;
 }

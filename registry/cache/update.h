@@ -28,6 +28,13 @@ enum reg_update_denial {
 
 enum { REG_SUBSCRIPTIONS_MAX = 4096 }; /* of one agent */
 
+/* The indexes of whole tables, which some lookups report if they are above the service's own. */
+struct reg_wide_indexes {
+    uint64_t nodes;     /* REG_W_NODES, with ?node-meta= */
+    uint64_t instances; /* REG_W_INSTANCES, for a service without instances */
+    uint64_t checks;    /* REG_W_CHECKS, for health/checks */
+};
+
 struct reg_update {
     uint8_t kind;   /* enum reg_cache_kind */
     uint8_t status; /* enum reg_update_status */
@@ -37,10 +44,10 @@ struct reg_update {
     uint8_t rules;           /* the server's reg_rules() */
     uint8_t denial;          /* enum reg_update_denial, with REG_UPDATE_DENIED */
     uint64_t hash;           /* identifies the records after this update; see reg_subscribe */
-    /* For a service, the indexes of REG_W_SERVICE and REG_W_SERVICE_CHECKS. For REG_CACHE_SYSTEM,
-     * those of REG_W_NODES and REG_W_CHECKS, or 0 if the update does not report them. */
-    uint64_t index;
-    uint64_t checks_index;
+    uint64_t index;          /* of a service: that of REG_W_SERVICE */
+    uint64_t checks_index;   /* of a service: that of REG_W_SERVICE_CHECKS */
+    struct reg_wide_indexes
+        wide; /* of REG_CACHE_SYSTEM; zeros if the update does not report them */
     struct slice items;
 };
 

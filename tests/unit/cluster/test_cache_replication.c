@@ -3,6 +3,7 @@
  * HISTORIES sets their number. */
 #include "base/hash.h"
 #include "base/log/log.h"
+#include "base/vector.h"
 #include "registry/catalog/warmup.h"
 #include "tests/unit/cluster/cache_fixture.h"
 
@@ -185,24 +186,32 @@ static bool has_instances(const char *service)
     return any;
 }
 
-static uint64_t checks_index_of(struct test_store *store, const char *service)
+/* Returns X-Consul-Index of a lookup that depends on the service's @own index and on a table. */
+static uint64_t response_index(struct test_store *store,
+                               const char *service,
+                               enum reg_watch_kind own,
+                               enum reg_watch_kind table)
 {
-    const uint64_t own = index_of(store, REG_W_SERVICE_CHECKS, service);
-    const uint64_t wide = index_of(store, REG_W_CHECKS, "");
-    return own > wide ? own : wide;
+    return MAX(index_of(store, own, service), index_of(store, table, ""));
+}
+
+static void compare_index(const char *service, enum reg_watch_kind own, enum reg_watch_kind table)
+{
+    expect(response_index(&F.agent, service, own, table) ==
+               response_index(&F.server, service, own, table),
+           "another index", service);
 }
 
 static void compare_service(const char *name)
 {
-    const uint64_t index = index_of(&F.agent, REG_W_SERVICE, name);
-    const uint64_t expected = index_of(&F.server, REG_W_SERVICE, name);
     expect(
         body_of(&F.agent, REG_CACHE_SERVICE, name) == body_of(&F.server, REG_CACHE_SERVICE, name),
         "other records", name);
-    /* A server raises the index of all missing services when any service disappears. */
-    expect(has_instances(name) ? index == expected : index <= expected, "another index", name);
-    expect(checks_index_of(&F.agent, name) == checks_index_of(&F.server, name),
-           "another index of the checks", name);
+    expect(!has_instances(name) ||
+               index_of(&F.agent, REG_W_SERVICE, name) == index_of(&F.server, REG_W_SERVICE, name),
+           "another index", name);
+    compare_index(name, REG_W_SERVICE, REG_W_INSTANCES);
+    compare_index(name, REG_W_SERVICE_CHECKS, REG_W_CHECKS);
 }
 
 static void settle(void)
