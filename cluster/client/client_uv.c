@@ -208,9 +208,10 @@ static void client_update_dialer(struct cluster_client *client)
 {
     const struct control *control = &client->control;
     const bool open = control->phase != CONTROL_CLOSED;
+    /* Only a connected agent sits out a short election. Another one may be close to critical. */
+    const bool needs_leader = control->times.leaderless_ms != 0 && !control->connected;
     const struct dialer_goal goal = {
-        .any_server =
-            client->may_dial && (!open || control->health.slow || control->health.leaderless),
+        .any_server = client->may_dial && (!open || control->health.slow || needs_leader),
         .avoid = open ? control->server : NULL,
         .not_before_ms = control->redial_ms,
         .agents = control->times.agents};

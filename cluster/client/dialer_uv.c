@@ -251,6 +251,17 @@ static uint64_t dialer_stagger_until(const struct dialer *dialer)
     return until_ms;
 }
 
+static bool dialer_is_dialing(const struct dialer *dialer, const char *address)
+{
+    for (size_t i = 0; i < ATTEMPTS_MAX; i++) {
+        const struct attempt *attempt = &dialer->attempts[i];
+        if (attempt->state == ATTEMPT_DIALING && strcmp(attempt->address, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns the server to dial now, or NULL and the time of the next one in @next_ms. */
 static struct known_server *dialer_choose(struct dialer *dialer,
                                           const struct dialer_goal *goal,
@@ -269,6 +280,9 @@ static struct known_server *dialer_choose(struct dialer *dialer,
             !goal->any_server || (goal->avoid != NULL && strcmp(server->name, goal->avoid) == 0);
         states[i] = server->retry;
         states[i].due_ms = excluded ? UINT64_MAX : MAX(states[i].due_ms, earliest_ms);
+        if (dialer_is_dialing(dialer, server->address)) {
+            states[i].rank = 0; /* silent servers must not keep the agent from the others */
+        }
     }
     const size_t chosen = retry_choose(states, servers->all.len, now_ms, next_ms);
     return chosen < servers->all.len ? &servers->all.items[chosen] : NULL;
