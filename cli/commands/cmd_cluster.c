@@ -56,7 +56,7 @@ const struct cli_command cli_join = {
     .help =
         "Makes the agent join the servers at the given addresses. An address is \"host\" or "
         "\"host:port\". Servers that belong to another cluster or datacenter are rejected.\n\n"
-        "On a client agent, each address must belong to a server. The agent remembers its servers "
+        "On a client agent, each address must belong to a server. The agent retains its servers "
         "across restarts. If the server belongs to another cluster, the agent moves there.\n\n"
         "With ACLs enabled, a new server cannot verify tokens before it has joined. Run the "
         "command on an existing member instead, and give the address of the new server.",
