@@ -3,7 +3,7 @@
 #ifndef CLUSTER_CLIENT_CLIENT_STATE_H_
 #define CLUSTER_CLIENT_CLIENT_STATE_H_
 
-#include "cluster/client/server_list.h"
+#include "cluster/client/dial/server_list.h"
 #include "registry/client_agent.h"
 
 /* Figures for agent/self and metrics. */

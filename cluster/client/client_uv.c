@@ -9,9 +9,9 @@
 #include "base/log/log.h"
 #include "cluster/client/client_coordinates.h"
 #include "cluster/client/control.h"
+#include "cluster/client/dial/join_requests.h"
+#include "cluster/client/dial/retry_join.h"
 #include "cluster/client/hello.h"
-#include "cluster/client/join_requests.h"
-#include "cluster/client/retry_join.h"
 
 enum { LEAVE_MS = 5000 };
 

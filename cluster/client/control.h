@@ -12,9 +12,9 @@
 
 #include "cluster/client/barrier.h"
 #include "cluster/client/calls.h"
+#include "cluster/client/dial/server_file.h"
 #include "cluster/client/link_health.h"
 #include "cluster/client/local_sync.h"
-#include "cluster/client/server_file.h"
 #include "cluster/client/subscriptions.h"
 #include "cluster/client/tunnels.h"
 

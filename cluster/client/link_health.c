@@ -3,7 +3,7 @@
 
 #include <sys/param.h>
 
-#include "cluster/client/retry.h"
+#include "cluster/client/dial/retry.h"
 
 enum {
     HEARTBEAT_LATE_MS = 1000,

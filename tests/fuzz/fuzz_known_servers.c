@@ -2,7 +2,7 @@
  * decodes to the same servers. */
 #include <assert.h>
 
-#include "cluster/client/server_list.h"
+#include "cluster/client/dial/server_list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -25,6 +25,7 @@ LAYERS = [
     ["raft", "raft/membership"],
     ["cluster"],
     ["cluster/server"],
+    ["cluster/client/dial"],
     ["cluster/client"],
     ["healthcheck/probes"],
     ["healthcheck"],

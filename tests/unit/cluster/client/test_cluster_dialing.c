@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "cluster/client/join_lookup.h"
+#include "cluster/client/dial/join_lookup.h"
+#include "cluster/client/dial/server_list.h"
 #include "cluster/client/link_health.h"
-#include "cluster/client/server_list.h"
 
 static void the_due_server_with_the_highest_rank_is_dialed(void **state)
 {

@@ -1,6 +1,6 @@
 /* The addresses of a name are tried in turn through `dial_once`. An address stays in the server
  * list only if its request succeeds. */
-#include "cluster/client/join_requests.h"
+#include "cluster/client/dial/join_requests.h"
 
 #include <stdio.h>
 

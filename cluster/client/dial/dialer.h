@@ -3,10 +3,10 @@
  *
  * Several handshakes may run at once, but only one connection at a time sends HELLO, so that two
  * servers never compete for the agent. All functions run on the connection thread. */
-#ifndef CLUSTER_CLIENT_DIALER_H_
-#define CLUSTER_CLIENT_DIALER_H_
+#ifndef CLUSTER_CLIENT_DIAL_DIALER_H_
+#define CLUSTER_CLIENT_DIAL_DIALER_H_
 
-#include "cluster/client/server_list.h"
+#include "cluster/client/dial/server_list.h"
 #include "cluster/connection.h"
 
 struct dialer;

@@ -1,6 +1,6 @@
 /* Exponential backoff for each server. A delay is drawn from the upper half of its limit, so that
  * agents that lost a server together do not return together. */
-#include "cluster/client/retry.h"
+#include "cluster/client/dial/retry.h"
 
 #include <sys/param.h>
 

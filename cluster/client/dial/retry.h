@@ -3,8 +3,8 @@
  * The agent dials the server with the highest rank among the servers that are due. It does not wait
  * for a silent server: it dials the next one after retry_stagger_ms(), and uses the connection that
  * opens first. All functions are pure, and the caller supplies the time. */
-#ifndef CLUSTER_CLIENT_RETRY_H_
-#define CLUSTER_CLIENT_RETRY_H_
+#ifndef CLUSTER_CLIENT_DIAL_RETRY_H_
+#define CLUSTER_CLIENT_DIAL_RETRY_H_
 
 #include <stddef.h>
 #include <stdint.h>

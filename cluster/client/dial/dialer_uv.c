@@ -1,7 +1,7 @@
 /*     FREE ─ dial ─► DIALING ─ open ─► OPEN ─ no other attempt greets ─► GREETING ─ WELCOME ─► FREE
  *
  * A failure returns an attempt to FREE from any state. */
-#include "cluster/client/dialer.h"
+#include "cluster/client/dial/dialer.h"
 
 #include <openssl/crypto.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Consul's join addresses name the serf port. The default one, 8301, means the server port. A
  * server also listens on any other serf port, so that port is tried as well as the server port. */
-#include "cluster/client/join_lookup.h"
+#include "cluster/client/dial/join_lookup.h"
 
 #include <stdlib.h>
 #include <string.h>

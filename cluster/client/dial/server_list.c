@@ -1,7 +1,7 @@
 /* A vector with linear searches. Servers from heartbeats outrank join addresses, which may be out
  * of date. The saved form is a magic number, the hash of the join addresses, and the name and
  * address of each server. */
-#include "cluster/client/server_list.h"
+#include "cluster/client/dial/server_list.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Resolves a join address to the IP addresses and ports at which servers may listen. Names are
  * resolved in libuv's thread pool, so the loop never waits for DNS. */
-#ifndef CLUSTER_CLIENT_JOIN_LOOKUP_H_
-#define CLUSTER_CLIENT_JOIN_LOOKUP_H_
+#ifndef CLUSTER_CLIENT_DIAL_JOIN_LOOKUP_H_
+#define CLUSTER_CLIENT_DIAL_JOIN_LOOKUP_H_
 
 #include <uv.h>
 

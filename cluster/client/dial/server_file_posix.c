@@ -1,5 +1,5 @@
 /* The whole file is read and replaced at once. */
-#include "cluster/client/server_file.h"
+#include "cluster/client/dial/server_file.h"
 
 #include <limits.h>
 #include <stdio.h>

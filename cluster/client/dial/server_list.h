@@ -1,12 +1,12 @@
 /* The servers that a client agent knows: those that heartbeats list, and the IP addresses of its
  * join addresses. A function that adds or removes a server invalidates pointers into the list. */
-#ifndef CLUSTER_CLIENT_SERVER_LIST_H_
-#define CLUSTER_CLIENT_SERVER_LIST_H_
+#ifndef CLUSTER_CLIENT_DIAL_SERVER_LIST_H_
+#define CLUSTER_CLIENT_DIAL_SERVER_LIST_H_
 
 #include <sys/socket.h>
 
 #include "base/vector.h"
-#include "cluster/client/retry.h"
+#include "cluster/client/dial/retry.h"
 #include "cluster/protocol.h"
 #include "transport/address.h"
 

@@ -1,6 +1,6 @@
 /* Each address remembers its last result, so that a new result replaces it in the server list. A
  * failed lookup keeps the last result. */
-#include "cluster/client/retry_join.h"
+#include "cluster/client/dial/retry_join.h"
 
 #include "base/log/log.h"
 

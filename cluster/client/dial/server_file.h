@@ -1,9 +1,9 @@
 /* The file known-servers.bin, with which a client agent finds its servers after a restart. The
  * agent works without the file, so these functions only log their errors. */
-#ifndef CLUSTER_CLIENT_SERVER_FILE_H_
-#define CLUSTER_CLIENT_SERVER_FILE_H_
+#ifndef CLUSTER_CLIENT_DIAL_SERVER_FILE_H_
+#define CLUSTER_CLIENT_DIAL_SERVER_FILE_H_
 
-#include "cluster/client/server_list.h"
+#include "cluster/client/dial/server_list.h"
 
 struct server_file {
     const char *data_dir;

@@ -1,10 +1,10 @@
 /* Keeps the addresses of the setting retry_join in the server list. While the agent looks for a
  * server, it resolves their names again and again, because servers may move. */
-#ifndef CLUSTER_CLIENT_RETRY_JOIN_H_
-#define CLUSTER_CLIENT_RETRY_JOIN_H_
+#ifndef CLUSTER_CLIENT_DIAL_RETRY_JOIN_H_
+#define CLUSTER_CLIENT_DIAL_RETRY_JOIN_H_
 
-#include "cluster/client/join_lookup.h"
-#include "cluster/client/server_list.h"
+#include "cluster/client/dial/join_lookup.h"
+#include "cluster/client/dial/server_list.h"
 
 struct retry_join;
 

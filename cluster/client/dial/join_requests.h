@@ -3,11 +3,11 @@
  * A request succeeds if the address belongs to a server of the agent's cluster, or to a server that
  * welcomes the agent or asks it to wait. All functions run on the connection thread, except
  * join_requests_submit(). */
-#ifndef CLUSTER_CLIENT_JOIN_REQUESTS_H_
-#define CLUSTER_CLIENT_JOIN_REQUESTS_H_
+#ifndef CLUSTER_CLIENT_DIAL_JOIN_REQUESTS_H_
+#define CLUSTER_CLIENT_DIAL_JOIN_REQUESTS_H_
 
-#include "cluster/client/dialer.h"
-#include "cluster/client/join_lookup.h"
+#include "cluster/client/dial/dialer.h"
+#include "cluster/client/dial/join_lookup.h"
 
 struct join_requests {
     /* Private. */
