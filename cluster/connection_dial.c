@@ -163,22 +163,26 @@ static int dial_on_welcome(struct cluster_conn *conn, struct slice payload)
     return 0;
 }
 
-static void dial_on_keys(struct cluster_conn *conn, struct slice list)
+static int dial_on_keys(struct cluster_conn *conn, struct slice list, struct errmsg *e)
 {
     struct keyring *keys = conn->trust->keys;
-    struct errmsg e = {""};
     if ((conn->flags & HANDSHAKE_KEY) == 0) {
-        return;
+        return 0;
     }
     const unsigned version = keyring_version(keys);
-    if (keyring_assign(keys, list, &e) != 0) {
+    const int rc = keyring_assign(keys, list, e);
+    if (rc == E_PROTO) {
+        return rc;
+    }
+    if (rc != 0) {
         log_error("agent.client",
                   "Cannot store the servers' keyring. The agent cannot reconnect once its key is "
                   "removed: error=\"%s\"",
-                  e.text);
+                  e->text);
     } else if (keyring_version(keys) != version) {
         log_info("agent.client", "The keyring was updated by a server: address=%s", conn->peer);
     }
+    return 0;
 }
 
 static int dial_on_frame(struct cluster_conn *conn,
@@ -188,7 +192,7 @@ static int dial_on_frame(struct cluster_conn *conn,
 {
     if (conn->state == CLUSTER_CONN_OPEN) {
         if (type == HANDSHAKE_KEYS) {
-            dial_on_keys(conn, payload);
+            return dial_on_keys(conn, payload, e);
         }
         return type == HANDSHAKE_CERTIFICATE ? dial_on_grant(conn, payload) : 0;
     }

@@ -37,7 +37,7 @@ const char *config_exposed_to_agents(const struct config *c)
                "or tls.internal_rpc.verify_incoming and verify_server_hostname, on all servers";
     }
     if (c->encrypt != NULL && c->encrypt[0] != '\0' &&
-        (c->auto_encrypt_allow || (c->acl_enabled != CONFIG_OFF && c->acl_readable))) {
+        (c->auto_encrypt_allow || (c->acl_enabled == CONFIG_ON && c->acl_readable))) {
         return "Not secure: every host with an agent has encrypt, from which the CA of "
                "auto_encrypt and the key for token secrets in snapshots are derived. Set "
                "encrypt_servers on all servers";

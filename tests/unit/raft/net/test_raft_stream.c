@@ -241,7 +241,7 @@ static void fetch_start(const char *address, uint64_t stream_index)
     struct wire_hello me = {
         .raft_id = 2, .name = "near", .cluster = {1}, .stream_index = stream_index};
     assert_int_equal(sem_init(&Done, 0, 0), 0);
-    assert_int_equal(stream_fetch_start(&Fetch, To.reg, address, &me, &(struct trust){NULL, NULL},
+    assert_int_equal(stream_fetch_start(&Fetch, To.reg, address, &me, &(struct trust){.tls = NULL},
                                         on_done, NULL),
                      0);
 }
