@@ -34,7 +34,7 @@ struct agent_trust {
 static struct tls_settings trust_listener_settings(const struct config *c)
 {
     struct tls_settings settings = c->rpc;
-    settings.peer_name = NULL;
+    settings.alike = true; /* a certificate that the other servers reject is not loaded */
     settings.request_incoming = true;
     return settings;
 }

@@ -31,7 +31,8 @@ struct tls_settings {
     bool any_cipher; /* with `ciphers` empty: all that OpenSSL takes for good, for old servers */
     bool unverified; /* encrypt also without any of that: whoever answers is believed */
     bool alike; /* the other side has the same settings, so it must take our certificate, too */
-    /* Ask callers for a certificate, but leave the decision to tls_peer_verify(). */
+    /* Ask callers for a client certificate with any name, and leave the decision to
+     * tls_peer_verify(). */
     bool request_incoming;
     bool automatic; /* this process writes cert_file and key_file, which may not exist yet */
 };

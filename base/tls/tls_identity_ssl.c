@@ -531,6 +531,9 @@ SSL *tls_identity_begin(struct tls_identity *i, enum tls_side side)
     pthread_mutex_unlock(&i->lock);
     if (ssl != NULL && requests) {
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+        /* Neither call allocates, and without them verification would only be stricter. */
+        (void)X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), NULL, 0);
+        (void)SSL_set_purpose(ssl, X509_PURPOSE_SSL_CLIENT);
     } else if (ssl != NULL) {
         SSL_set_verify(ssl,
                        verify ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,

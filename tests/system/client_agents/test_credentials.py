@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
-from tests.support.pki import Pki
+from tests.support.pki import ExtendedPki, Pki
 from tests.support.ports import free_ports
 from tests.system.tls.membership import (
     assert_rejected,
@@ -98,6 +98,27 @@ def test_wrong_credentials_are_explained(server, client_agent, pki):
         agent.kill()
 
 
+@pytest.mark.long
+def test_client_certificates_are_checked_for_purpose_and_revocation(
+    server, client_agent, release_binary, tmp_path
+):
+    pki = ExtendedPki(release_binary, tmp_path / "pki")
+    node = server(config=server_tls(pki))
+
+    def presenting(pair):
+        return {"tls": {"internal_rpc": pki.stanza(pair, **VERIFY)}}
+
+    assert_forwards(client_agent(node, config=presenting(pki.client_auth_only)))
+    for pair, reason in [
+        (pki.revoked, "certificate revoked"),
+        (pki.expired, "has expired"),
+        (pki.server_auth_only, "certificate purpose"),
+    ]:
+        agent = start_unready(client_agent, node, config=presenting(pair))
+        agent.wait_logged("the server refused the connection", reason)
+        agent.kill()
+
+
 def test_automatic_certificate_needs_node_write(server, client_agent, pki):
     node = server(acl=True, config=server_tls(pki, automatic=True))
     token = node.create_token('node "other" { policy = "write" }')
@@ -108,6 +129,7 @@ def test_automatic_certificate_needs_node_write(server, client_agent, pki):
     assert not agent.logged(token) and not node.logged(token)
 
 
+@pytest.mark.long
 def test_automatic_certificate_serves_https_and_nothing_else(server, client_agent, pki):
     server_https, agent_https = free_ports(2)
     config = {"encrypt": KEY, "connect": {"enabled": True}, **server_tls(pki, automatic=True)}
@@ -176,6 +198,7 @@ def test_key_rotation_reaches_agents(server, client_agent):
         assert not agent.logged(KEY) and not agent.logged(OTHER_KEY)
 
 
+@pytest.mark.long
 def test_server_key_keeps_agents_from_becoming_servers(server, client_agent):
     node = server(config={"encrypt": KEY, "encrypt_servers": SERVER_KEY})
     assert_forwards(client_agent(node, config={"encrypt": KEY}))
@@ -216,7 +239,7 @@ def test_server_key_is_enabled_by_a_rolling_restart(server, cluster, client_agen
         for node in servers:
             node.config["encrypt_servers"] = keys
             node.restart()
-            wait_formed(servers)
+            wait_formed([*servers, agent])
             assert_forwards(agent, node.name)
             yield node
 

@@ -156,7 +156,7 @@ static inline struct peers_options options_of(uint64_t id)
         .fail_ms = FAIL_MS,
         .stall_ms = STALL_MS,
         .seed = id,
-        .on = {on_message, on_call, on_changed, on_died, on_stream},
+        .on = {on_message, on_call, on_changed, on_died, on_stream, NULL},
         .arg = &nodes[id],
     };
 }
