@@ -153,8 +153,8 @@ bool local_entry_set(struct local_table *table,
     table->size -= entry->size;
     entry->size = 0;
     if (record.len > 0) { /* a check result is never refused, so its text does not count */
-        entry->size = ROW_OVERHEAD + entry->key.id.len + token.len + record.len -
-                      check.output.len - check.status.len;
+        entry->size = ROW_OVERHEAD + entry->key.id.len + token.len + record.len - check.output.len -
+                      check.status.len;
     }
     table->size += entry->size;
     return local_entry_link(table, entry, check.service_id);

@@ -42,10 +42,10 @@ struct local_entry {
     /* The local state stores these fields. */
     struct local_bytes record; /* the encoded local record; empty: it is not registered here */
     struct local_bytes token;
-    bool pending;         /* the servers have not acknowledged the last (de)registration */
-    bool status_pending;  /* they have not acknowledged the last status */
-    bool late_definition; /* a (de)registration with an unknown outcome may still be committed */
-    bool late_status;     /* the same for a status */
+    bool pending;          /* the servers have not acknowledged the last (de)registration */
+    bool status_pending;   /* they have not acknowledged the last status */
+    bool late_definition;  /* a (de)registration with an unknown outcome may still be committed */
+    bool late_status;      /* the same for a status */
     uint64_t synced_index; /* a catalog index at which the entry existed; 0: it was never synced */
     struct local_epoch synced_epoch;
 
@@ -53,6 +53,7 @@ struct local_entry {
     struct local_bytes author; /* the encoded author of the change that is pending */
     uint64_t sequence;         /* of the last change of the definition */
     uint64_t status_sequence;  /* of the last change of the status */
+    uint64_t removal_sequence; /* of the decision to deregister a record that is not local */
     struct local_retry retry;
     struct local_retry status_retry;
     bool in_call;  /* a command for this entry is in flight */

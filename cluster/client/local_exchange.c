@@ -78,8 +78,8 @@ static void exchange_on_rejection(struct local_node *node,
     if (is_status || from_file) {
         local_requests_release(entry, sent->sequence, is_status);
     }
-    if (sent->follows || (!is_status && !from_file &&
-                          local_requests_reject(node, entry, sent->sequence, result))) {
+    if (sent->follows ||
+        (!is_status && !from_file && local_requests_reject(node, entry, sent->sequence, result))) {
         return;
     }
     if (!is_status && sent->sequence != entry->sequence) {
@@ -131,8 +131,10 @@ static void exchange_finish_call(struct local_node *node, int status, struct sli
             result = (struct agent_result){.status = E_UNKNOWN};
         }
         exchange_on_result(node, sent, &result);
-        sent->entry->in_call = false;
-        local_mark_queued(node, sent->entry);
+    }
+    for (size_t i = 0; i < call->sent.len; i++) { /* an entry can be in two commands */
+        call->sent.items[i].entry->in_call = false;
+        local_mark_queued(node, call->sent.items[i].entry);
     }
     vector_fini(&call->sent);
 }
@@ -205,13 +207,13 @@ static struct reg_check exchange_public_check(const struct local_entry *entry)
     return check;
 }
 
-/* Returns true if @check belongs into the registration of its @service. */
+/* Returns true if @check belongs in the registration of its @service. Unchanged checks do too,
+ * because the catalog may have lost the service when the command is applied. */
 static bool exchange_includes_check(const struct local_node *node,
                                     const struct local_entry *service,
                                     const struct local_entry *check)
 {
-    return !check->in_call &&
-           (service->remote.len == 0 || local_diff_entry(check, &node->view) != LOCAL_FORGET);
+    return service->remote.len == 0 || local_diff_entry(check, &node->view) != LOCAL_FORGET;
 }
 
 static void exchange_encode_service(struct local_node *node,
@@ -319,8 +321,8 @@ static struct local_entry *exchange_blocking_service(const struct local_node *no
     }
     struct local_entry *service = entry->service;
     if (action == LOCAL_DEREGISTER) {
-        service = local_table_find(&node->table, LOCAL_SERVICE,
-                                   local_check_of(entry->remote).service_id);
+        service =
+            local_table_find(&node->table, LOCAL_SERVICE, local_check_of(entry->remote).service_id);
     }
     if (service == NULL) {
         return NULL;
@@ -348,7 +350,7 @@ static bool exchange_awaits_write(const struct local_node *node,
             return true;
         }
     }
-    return local_awaits_write(node, entry->sequence, false);
+    return local_awaits_write(node, MAX(entry->sequence, entry->removal_sequence), false);
 }
 
 /* Adds a command to the call, or queues the entry until the command may be sent. */
@@ -359,7 +361,7 @@ static void exchange_send(struct local_node *node,
     /* After a crash, the local state must show that a deregistration may still be committed. */
     if (action == LOCAL_DEREGISTER && !entry->pending) {
         entry->pending = true;
-        entry->sequence = ++node->sequence;
+        entry->removal_sequence = ++node->sequence;
         local_mark_unsaved(node, entry);
     }
     const uint64_t due_ms = exchange_retry_of(entry, action)->due_ms;
@@ -397,6 +399,7 @@ static void exchange_forget(struct local_node *node, struct local_entry *entry)
              "Removed a %s that was deregistered from the catalog or registered elsewhere: %s=%.*s",
              local_entry_noun(entry), local_entry_noun(entry), SLICE_ARGS(entry->key.id));
     local_records_replace(node, entry, slice_of(NULL, 0));
+    node->journal.needs_sync = true; /* a power failure must not bring the entry back */
 }
 
 /* Records that both sides agree. It may free @entry. */
@@ -458,7 +461,8 @@ static void exchange_fill_call(struct local_node *node)
     const struct local_call *call = &node->call;
     while (call->commands < AGENT_COMMANDS_MAX && call->body.len < CALL_SIZE_MAX &&
            !list_empty(&node->queue)) {
-        struct local_entry *entry = container_of(list_pop(&node->queue), struct local_entry, queued);
+        struct local_entry *entry =
+            container_of(list_pop(&node->queue), struct local_entry, queued);
         if (!entry->in_call) { /* otherwise the response queues it */
             exchange_compare(node, entry);
         }

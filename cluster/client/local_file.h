@@ -1,4 +1,5 @@
-/* Reads and writes local-state.bin. The functions block, and one thread at a time may use a file. */
+/* Reads and writes local-state.bin. The functions block, and one thread at a time may use a file.
+ */
 #ifndef CLUSTER_CLIENT_LOCAL_FILE_H_
 #define CLUSTER_CLIENT_LOCAL_FILE_H_
 

@@ -1,5 +1,5 @@
-/* Changed entries are appended to the local state, so a write costs as much as its changes. When the
- * appended bytes exceed the snapshot, and after a failed write, the file is replaced. */
+/* Changed entries are appended to the local state, so a write costs as much as its changes. When
+ * the appended bytes exceed the snapshot, and after a failed write, the file is replaced. */
 #include "cluster/client/local_parts.h"
 
 #include "base/log/log.h"
@@ -263,7 +263,7 @@ static uint64_t journal_deadline(const struct local_node *node)
     if (journal->busy) {
         return journal_is_slow(node) ? UINT64_MAX : journal->started_ms + WRITE_SLOW_MS;
     }
-    if (journal->failing) {
+    if (journal->failing && !journal_is_due(journal, node->now_ms)) {
         return journal->started_ms + WRITE_RETRY_MS;
     }
     return list_empty(&node->unwritten) ? UINT64_MAX : node->now_ms + WRITE_SLOW_MS;

@@ -89,7 +89,8 @@ void local_records_replace(struct local_node *node, struct local_entry *entry, s
         records_drop_checks(node, entry);
     }
     local_mark_changed(node, entry);
-    if ((present ? records_write(node, entry, &why) : records_remove(node, entry->key, &why)) != 0) {
+    if ((present ? records_write(node, entry, &why) : records_remove(node, entry->key, &why)) !=
+        0) {
         log_error(LOCAL_LOG,
                   "Cannot update the cache; fix the cause and restart the agent: %s=%.*s "
                   "error=\"%s\"",

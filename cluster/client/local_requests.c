@@ -137,7 +137,8 @@ static void change_record_definition(struct local_entry *entry, bool present, ui
     entry->logged = false;
 }
 
-/* Copies the result of the command from the cache to the entry, or frees a change without effect. */
+/* Copies the result of the command from the cache to the entry, or frees a change without effect.
+ */
 static void change_complete(struct local_node *node, struct local_change *change)
 {
     const struct local_request *request = change->request;
@@ -349,7 +350,8 @@ static int request_add_changes(struct local_node *node,
         case REG_CMD_CHECK_STATUS:
             return request_add_status(node, request, body, e);
         default:
-            return err_set(e, E_INVAL, "A client agent can only change its own services and checks");
+            return err_set(e, E_INVAL,
+                           "A client agent can only change its own services and checks");
     }
 }
 
