@@ -1,0 +1,285 @@
+/* cluster/client/local_node.h and local_state.h: replies, rejections, limits and the stored file.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "cluster/client/local_state.h"
+#include "tests/unit/cluster/local_host.h"
+
+static struct catalog catalog;
+static struct host host;
+static struct reg_proposal proposal;
+static bool answered;
+
+static int setup(void **state)
+{
+    (void)state;
+    catalog = (struct catalog){.decoded = reg_decoded_new(), .now_ms = 1};
+    test_store_open(&catalog.store);
+    host = (struct host){.catalog = &catalog,
+                         .name = "one",
+                         .id = "11111111-1111-1111-1111-111111111111",
+                         .address = "192.0.2.1"};
+    host_open(&host);
+    assert_int_equal(host_start(&host), 0);
+    catalog_add_node(&host);
+    host_connect(&host);
+    host_run(&host);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    host_close(&host);
+    reg_decoded_free(catalog.decoded);
+    test_store_close(&catalog.store);
+    return 0;
+}
+
+static void on_reply(struct reg_reply *reply)
+{
+    (void)reply;
+    buf_fini(&proposal.cmd);
+    answered = true;
+}
+
+/* Proposes the command in `proposal.cmd`. */
+static void propose(const char *token)
+{
+    answered = false;
+    proposal.token = slice_str(token);
+    proposal.reply = (struct reg_reply){.to = &host.replies, .done = on_reply};
+    local_node_propose(host.node, &proposal, catalog.now_ms);
+    host_step(&host);
+}
+
+static void begin_registration(const char *id, int port, const char *token)
+{
+    host_encode_service(&host, &proposal.cmd, id, port, NULL);
+    propose(token);
+}
+
+/* Returns the status of the result. */
+static int finish(void)
+{
+    host_run(&host);
+    assert_true(answered);
+    assert_int_equal(proposal.status, 0);
+    return proposal.result.status;
+}
+
+static void register_service(const char *id, int port)
+{
+    begin_registration(id, port, "good");
+    assert_int_equal(finish(), 0);
+}
+
+static void pass_time(uint64_t ms)
+{
+    catalog.now_ms += ms;
+    host_step(&host);
+}
+
+static void the_sync_overlaps_the_call_and_the_reply_waits_for_both(void **state)
+{
+    (void)state;
+    begin_registration("a", 1, "good");
+    assert_true(host.done == NULL);
+    host_advance_disk(&host);
+    assert_int_equal(host.disk, DISK_SYNCING);
+    host_respond(&host);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
+    pass_time(10 * (uint64_t)LOCAL_RESPONSE_MS);
+    assert_false(answered);
+    assert_int_equal(finish(), 0);
+}
+
+static void a_reply_waits_for_the_servers_for_one_second(void **state)
+{
+    (void)state;
+    begin_registration("a", 1, "good");
+    host_flush(&host);
+    pass_time(LOCAL_RESPONSE_MS - 1);
+    assert_false(answered);
+    pass_time(1);
+    assert_true(answered);
+    assert_int_equal(local_node_unsynced(host.node), 2);
+
+    local_node_set_leader(host.node, false);
+    begin_registration("b", 1, "good");
+    host_flush(&host);
+    assert_true(answered);
+}
+
+static void a_rejection_restores_the_previous_definition(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    begin_registration("a", 2, "bad");
+    assert_int_equal(finish(), E_DENIED);
+    assert_string_equal(proposal.result.text, "Permission denied");
+    host_crash(&host);
+    assert_int_equal(host_start(&host), 0);
+    assert_int_equal(host_port(&host, &host.cache, "a"), 1);
+}
+
+static void a_later_rejection_is_retried_with_backoff_and_for_new_tokens(void **state)
+{
+    (void)state;
+    host_disconnect(&host);
+    begin_registration("a", 1, "bad");
+    assert_int_equal(finish(), 0);
+    host_connect(&host);
+    for (int second = 0; second < 100; second++) {
+        host_run(&host);
+        pass_time(1000);
+    }
+    host_run(&host);
+    assert_in_range(catalog.commands, 5, 12);
+    assert_true(local_node_ready(host.node));
+    assert_int_equal(host_port(&host, &host.cache, "a"), 1);
+    assert_int_equal(local_node_unsynced(host.node), 2);
+
+    catalog.accepts_all_tokens = true;
+    local_node_tokens_changed(host.node);
+    host_run(&host);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
+    assert_int_equal(local_node_unsynced(host.node), 0);
+}
+
+static void a_status_does_not_wait_for_a_disk_that_hangs(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    reg_command_check_status(
+        &proposal.cmd,
+        &(struct reg_check_status){
+            .node = SLICE_LIT("one"), .check_id = SLICE_LIT("a"), .status = SLICE_LIT("passing")});
+    propose(NULL);
+    assert_false(host.write.sync);
+    pass_time(1000);
+    host_respond(&host);
+    assert_true(answered);
+    assert_int_equal(host_status(&host, &catalog.store, "a"), REG_PASSING);
+}
+
+static void commands_for_other_nodes_and_tables_are_refused(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    reg_command_deregister(&proposal.cmd, &(struct reg_deregister){.node = SLICE_LIT("one")});
+    propose(NULL);
+    assert_int_equal(finish(), E_INVAL);
+    reg_command_deregister(&proposal.cmd, &(struct reg_deregister){.node = SLICE_LIT("two"),
+                                                                   .service_id = SLICE_LIT("a")});
+    propose(NULL);
+    assert_int_equal(finish(), E_INVAL);
+    reg_command_kv(&proposal.cmd, &(struct reg_kv_op){.verb = REG_KV_SET, .key = SLICE_LIT("k")});
+    propose(NULL);
+    assert_int_equal(finish(), E_INVAL);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
+}
+
+static int register_large_check(int number, struct slice body)
+{
+    char id[16];
+    (void)snprintf(id, sizeof id, "large-%d", number); /* it fits */
+    struct reg_check check = host_ttl_check(id, NULL);
+    check.probe.body = body;
+    reg_command_register(
+        &proposal.cmd,
+        &(struct reg_register){.node.name = SLICE_LIT("one"), .checks = &check, .n_checks = 1});
+    propose(NULL);
+    return finish();
+}
+
+static void the_local_state_has_a_limit(void **state)
+{
+    (void)state;
+    static const char body[LOCAL_STATE_MAX / 16];
+    for (int i = 0; i < 15; i++) {
+        assert_int_equal(register_large_check(i, slice_of(body, sizeof body)), 0);
+    }
+    assert_int_equal(register_large_check(15, slice_of(body, sizeof body)), E_NOSPACE);
+    assert_int_equal(host_status(&host, &host.cache, "large-15"), REG_STATUS_OTHER);
+    assert_int_equal(register_large_check(0, slice_of(body, sizeof body)), 0);
+}
+
+static void a_change_costs_the_same_with_many_entries(void **state)
+{
+    (void)state;
+    char id[16];
+    for (int i = 0; i < 300; i++) {
+        (void)snprintf(id, sizeof id, "web-%d", i); /* it fits */
+        register_service(id, 1);
+    }
+    host_stop(&host);
+    assert_int_equal(host_start(&host), 0);
+    const size_t commands = catalog.commands;
+    host_connect(&host);
+    host_run(&host);
+    assert_int_equal(catalog.commands, commands);
+
+    const size_t size = host.file.len;
+    register_service("web-7", 2);
+    assert_int_equal(catalog.commands, commands + 1);
+    assert_in_range(host.file.len - size, 1, 2000);
+}
+
+static int decode(struct slice file, const char *boot_id, size_t *entries)
+{
+    struct local_table table;
+    struct local_state_header header;
+    size_t ignored;
+    local_table_init(&table);
+    const int rc = local_state_decode(file, slice_of(boot_id, 1), &header, &table, &ignored);
+    *entries = table.count;
+    local_table_fini(&table);
+    return rc;
+}
+
+static void damage_is_detected_and_an_interrupted_write_is_ignored(void **state)
+{
+    (void)state;
+    size_t entries;
+    register_service("a", 1);
+    host_stop(&host);
+    assert_int_equal(host_start(&host), 0);
+    host_flush(&host);
+    const size_t snapshot = host.file.len;
+    register_service("b", 1);
+    for (size_t at = 0; at < host.file.len; at++) {
+        const int cut = decode(slice_of(host.file.p, at), &host.boot, &entries);
+        assert_true(at < snapshot ? cut == E_CORRUPT : cut == 0 && entries == 2);
+        host.file.p[at] ^= 1;
+        assert_int_not_equal(decode(buf_slice(&host.file), &host.boot, &entries), 0);
+        const int rebooted = decode(buf_slice(&host.file), "another", &entries);
+        assert_true(at < snapshot ? rebooted != 0 : rebooted == 0 && entries == 2);
+        host.file.p[at] ^= 1;
+    }
+    assert_int_equal(decode(buf_slice(&host.file), &host.boot, &entries), 0);
+    assert_int_equal(entries, 4);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(the_sync_overlaps_the_call_and_the_reply_waits_for_both),
+        TEST(a_reply_waits_for_the_servers_for_one_second),
+        TEST(a_rejection_restores_the_previous_definition),
+        TEST(a_later_rejection_is_retried_with_backoff_and_for_new_tokens),
+        TEST(a_status_does_not_wait_for_a_disk_that_hangs),
+        TEST(commands_for_other_nodes_and_tables_are_refused),
+        TEST(the_local_state_has_a_limit),
+        TEST(a_change_costs_the_same_with_many_entries),
+        TEST(damage_is_detected_and_an_interrupted_write_is_ignored)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
