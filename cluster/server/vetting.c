@@ -470,9 +470,12 @@ static int vet_decoded(struct vetting *v, struct reg_decoded *d)
     }
 }
 
+/* A result or a removal can arrive without its caller's token, so an empty token there does not
+ * mean that the caller was anonymous. */
 static void vet_sign(const struct vetting *v, const struct agent_command *command)
 {
-    const bool has_caller = command->token.len > 0 || command->address.len > 0;
+    const bool registers = v->context->decoded->type == REG_CMD_REGISTER;
+    const bool has_caller = command->token.len > 0 || (registers && command->address.len > 0);
     const struct reg_author author = {
         .accessor = slice_str(has_caller && v->token != NULL ? v->token->accessor : ""),
         .address = command->address,

@@ -4,6 +4,7 @@
 
 #include "registry/catalog/maintenance.h"
 #include "registry/decoded.h"
+#include "registry/history/author.h"
 
 enum {
     ROW_OVERHEAD = 128,  /* bytes for the key and the index rows of a record */
@@ -406,9 +407,14 @@ int growth_estimate(struct reg_reader *rd, struct slice command, struct growth *
     struct rd in = rd_of(command);
     *out = (struct growth){.added = 0};
     (void)rd_u32(&in); /* the length */
-    const uint8_t type = rd_u8(&in);
+    uint8_t type = rd_u8(&in);
+    struct slice body = rd_raw(&in, rd_left(&in));
+    struct slice author;
+    if (reg_author_split(&type, &body, &author) != 0) {
+        return E_CORRUPT;
+    }
     struct reg_decoded *d = reg_decoded_new();
-    const int rc = d == NULL ? E_NOMEM : reg_decode(d, type, rd_raw(&in, rd_left(&in)));
+    const int rc = d == NULL ? E_NOMEM : reg_decode(d, type, body);
     if (rc == 0) {
         reg_read_begin(rd);
         count_command(&e, d);

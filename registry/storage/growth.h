@@ -20,8 +20,8 @@ struct growth {
     bool sets_keys; /* it writes a value other than by a lock operation */
 };
 
-/* Estimates the growth by @command, which is encoded with its length. Call it outside of a read
- * bracket. Returns 0, E_NOMEM or E_CORRUPT. */
+/* Estimates the growth by @command, which is encoded with its length and may be signed. Call it
+ * outside of a read bracket. Returns 0, E_NOMEM or E_CORRUPT. */
 int growth_estimate(struct reg_reader *rd, struct slice command, struct growth *out);
 
 #endif
