@@ -141,6 +141,8 @@ $(B)/bench-%: $(B)/obj/tests/bench/bench_%.o $(B)/obj/libserver.a
 $(B)/dns-flood: tests/system/dns/flood.c | deps
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $< -o $@
+$(B)/light-agents: $(B)/obj/tests/system/client_agents/light_agents.o $(B)/obj/libserver.a
+	$(Q)$(CC) $(FAST_LINK) -o $@ $^ $(LIBS)
 # The simulation: optimised, with assertions; what ends the process ends one server there.
 SIM_OBJS := $(patsubst %.c,$(B)/obj/%.o,$(sort $(wildcard tests/sim/*.c)))
 $(B)/sim: $(SIM_OBJS) $(B)/obj/libserver.a
@@ -212,7 +214,7 @@ tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
 # Everything that `make test` runs.
 .PHONY: test-bins
 test-bins: quick-deps
-	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood client-worker asan/rollcall sim)
+	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood light-agents client-worker asan/rollcall sim)
 
 ## make unit            run the unit tests under ASan and UBSan; TEST=test_dns_name selects a program, CASE='*port*' its cases
 .PHONY: unit

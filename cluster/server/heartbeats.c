@@ -1,5 +1,6 @@
 /* One timer serves all connections. The admitted agents are in two lists, one ordered by the last
- * heartbeat sent and one by the last frame received, so a tick touches only the agents that are due.
+ * heartbeat sent and one by the last frame received, so a tick touches only the agents that are
+ * due.
  *
  * Timeouts use the awake clock, to which a tick adds at most TICK_MAX_MS. A stall of this thread or
  * process therefore does not make an agent appear silent. */

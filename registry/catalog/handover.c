@@ -183,8 +183,11 @@ static void handover_to_client(struct reg *r, const struct reg_register *c)
     struct buf servers = BUF_INIT;
     struct reg_node node;
     struct reg_apart with_suffix;
-    struct handover h = {
-        .r = r, .command = c, .address = c->service.address, .id = c->service.id, .to_client = true};
+    struct handover h = {.r = r,
+                         .command = c,
+                         .address = c->service.address,
+                         .id = c->service.id,
+                         .to_client = true};
     if (h.address.len == 0 && rows_keep_node(r, c->node.name, &storage, &node)) {
         h.address = node.address;
     }

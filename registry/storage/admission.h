@@ -1,8 +1,8 @@
 /* Admission of writes when the state is at a limit.
  *
  * The state is *full* when it exceeds limits.state_max_size, or when the quorum depends on a server
- * whose disk is nearly full. A full state rejects writes with net growth (registry/storage/growth.h).
- * Sessions and locks may still add to it, up to a reserve.
+ * whose disk is nearly full. A full state rejects writes with net growth
+ * (registry/storage/growth.h). Sessions and locks may still add to it, up to a reserve.
  *
  * Each writing thread measures the state once a second, so the state can overshoot its limit. The
  * reserve is therefore measured from the size at which growth stopped, not from the limit. */

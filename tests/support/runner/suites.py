@@ -21,7 +21,9 @@ VARIABLES = {"bin": "build/rollcall", "tree": "build/asan", "tree_name": "asan"}
 
 # The make targets of each build. Builds run one at a time, in this order.
 BUILDS = {
-    "program": "{bin} client build/bench-load build/dns-flood build/client-worker",
+    "program": (
+        "{bin} client build/bench-load build/dns-flood build/light-agents build/client-worker"
+    ),
     "sanitized": "{tree}/rollcall",
     "unit": "unit-bins UNIT_TREE={tree_name}",
     "sim": "build/sim",

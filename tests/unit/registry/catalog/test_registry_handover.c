@@ -23,10 +23,15 @@ struct instance {
     uint8_t origin;
 };
 
-static const struct instance on_server = {
-    .node = "server", .id = "web", .address = HOST, .check = "ping", .origin = REG_ORIGIN_CLUSTER};
-static const struct instance on_agent = {
-    .node = "host", .id = "web", .check = "ping", .origin = REG_ORIGIN_AGENT};
+static const struct instance on_server = {.node = "server",
+                                          .id = "web",
+                                          .address = HOST,
+                                          .check = "ping",
+                                          .origin = REG_ORIGIN_CLUSTER};
+static const struct instance on_agent = {.node = "host",
+                                         .id = "web",
+                                         .check = "ping",
+                                         .origin = REG_ORIGIN_AGENT};
 
 static void apply(struct buf *command, uint8_t version)
 {
