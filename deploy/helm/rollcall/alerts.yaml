@@ -4,7 +4,7 @@ groups:
   - name: rollcall
     rules:
       - alert: RollcallServerDown
-        expr: up == 0 and on (job, instance) max_over_time(rollcall_http_connections[1d]) >= 0
+        expr: up == 0 and on (job, instance) max_over_time(rollcall_http_connections[1d]) >= 0 unless on (job, instance) max_over_time(rollcall_client_disconnected_seconds[1d])
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -18,7 +18,7 @@ groups:
           summary: The Rollcall cluster has {{ $value }} live servers
           description: An even number usually means that a server has failed or was never added. It tolerates no more failures than one server fewer. Run 1, 3 or 5 servers.
       - alert: RollcallAllDown
-        expr: count by (job) (max_over_time(rollcall_http_connections[1h])) unless on (job) count by (job) (rollcall_http_connections)
+        expr: count by (job) (max_over_time(rollcall_http_connections[1h]) unless on (job, instance) max_over_time(rollcall_client_disconnected_seconds[1h])) unless on (job) count by (job) (rollcall_http_connections unless on (job, instance) rollcall_client_disconnected_seconds)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -125,3 +125,24 @@ groups:
         annotations:
           summary: Rollcall server {{ $labels.instance }} is running out of file descriptors
           description: Each connection and each running probe uses one descriptor. New clients get 429 when the limit is reached. Raise LimitNOFILE.
+      - alert: RollcallClientsFailed
+        expr: max by (job) (rollcall_members_failed_clients) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} Rollcall client agents are unreachable"
+          description: Their instances are critical. Run "rollcall members -status=failed". Restart each agent, or remove it with "rollcall force-leave".
+      - alert: RollcallClientDisconnected
+        expr: rollcall_client_disconnected_seconds > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Rollcall client agent {{ $labels.instance }} is not connected to a cluster with a leader
+          description: It serves cached results, which may be out of date. Its log has the reason.
+      - alert: RollcallClientUnsynced
+        expr: rollcall_client_unsynced > 0 and on (job, instance) rollcall_client_disconnected_seconds == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The servers reject registrations of Rollcall client agent {{ $labels.instance }}
+          description: These services or checks are missing from the catalog, usually because their token lacks permission. The agent's log names them.

@@ -329,3 +329,41 @@ def test_connections_use_most_file_descriptors(metrics, server):
             connections.enter_context(socket.create_connection((node.host, node.http_port), 5))
         until("the open descriptors", lambda: metrics.total(node, "process_open_fds") > 206)
     metrics.check_alerts()
+
+
+@fires("ClientsFailed")
+def test_client_agent_is_down(metrics, server, client_agent):
+    node = server()
+    agent = client_agent(node)
+    metrics.record_healthy(node, agent)
+    agent.kill()
+    until("a failed agent", lambda: metrics.total(node, "failed_clients") == 1)
+    metrics.first = None
+    metrics.record_faulty(node, agent)
+    metrics.check_alerts()
+
+
+@fires("ServerDown", "AllDown", "ClientDisconnected")
+def test_client_agent_loses_its_servers(metrics, server, client_agent):
+    node = server()
+    agent = client_agent(node)
+    metrics.record_healthy(node, agent)
+    node.kill()
+    until("a disconnected agent", lambda: metrics.total(agent, "disconnected_seconds") > 0)
+    metrics.first = None
+    metrics.record_faulty(node, agent)
+    metrics.check_alerts()
+
+
+@fires("ClientUnsynced")
+def test_servers_reject_a_service_of_a_client_agent(metrics, server, client_agent):
+    node = server(acl=True)
+    agent = client_agent(node, acl=True)
+    metrics.record_healthy(node, agent)
+    agent.config["service"] = {"name": "without-token"}
+    agent.restart()
+    until("a rejected service", lambda: metrics.total(agent, "client_unsynced") > 0)
+    until("a connected agent", lambda: metrics.total(agent, "disconnected_seconds") == 0)
+    metrics.first = None
+    metrics.record_faulty(node, agent)
+    metrics.check_alerts()

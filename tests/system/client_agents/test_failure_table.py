@@ -179,7 +179,8 @@ def fill_the_disk(dc):
     ballast = agent.data_dir / "ballast"
     with ballast.open("wb") as file:
         os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize)
-    assert register(agent, "more").status == 507
+    large = {"Name": "large", "Tags": ["x" * 10000]}  # exceeds the last block of the local state
+    assert agent.request("PUT", "/v1/agent/service/register", large).status == 507
     agent.put("/v1/agent/check/fail/web")
     dc.wait_passing(dc.names - {agent.name})
     until("the change in the cache", lambda: instances(agent) == dc.names - {agent.name})
