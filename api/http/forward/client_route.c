@@ -22,8 +22,7 @@ static bool client_route_exceeds_cache(const struct api_req *r)
 {
     const struct slice named = api_value(r, "datacenter");
     const struct slice datacenter = named.len > 0 ? named : api_value(r, "dc");
-    return api_flag(r, "at") || api_value(r, "near").len > 0 ||
-           api_value(r, "peer").len > 0 ||
+    return api_flag(r, "at") || api_value(r, "near").len > 0 || api_value(r, "peer").len > 0 ||
            (datacenter.len > 0 && !slice_is(datacenter, r->server->datacenter));
 }
 

@@ -26,13 +26,19 @@ OUT_OF_SCOPE = {
     "service mesh": "Connect|Peering|ConfigEntr|DiscoveryChain|HealthIngress|ExportedServices|"
     "GatewayServices|AssignServiceVirtualIP|SidecarService",
     "Go profiles": "Debug(Heap|Profile|Goroutine|Trace)$",
-    "client agents": "TestAPI_AgentLeave$",
     "other datacenters": "AgentMembersOpts$",
 }
 # These match OUT_OF_SCOPE only by name.
 IN_SCOPE = "(ConnectCARoots_empty|AgentConnectCARoots_list|ExternalConnectProxy|DecodeConfigEntry)$"
+# These cannot pass with a client agent in front of the server, because of what they expect.
+NEED_A_SERVER = {
+    "a single node": "(ACLBootstrap|AgentMembers|AgentLeave|CatalogNodes(_Filter)?|NodesWatch)$",
+    "the service consul on the agent's node": "CatalogNode(ServiceList)?$",
+    "the agent in the Raft configuration": "OperatorAutopilot(ServerHealth|State)$|"
+    "OperatorRaft(RemovePeerBy|LeaderTransfer)",
+}
 SAMPLE = (
-    "(ACLToken_(CreateReadDelete|List)|ACLBootstrap|AgentService|AgentChecks|AgentMetrics|"
+    "(ACLToken_(CreateReadDelete|List)|ACLBootstrap|AgentService|AgentChecks|AgentLeave|AgentMetrics|"
     "CatalogRegistration|ClientPutGetDelete|ClientTxn|ClientTLSOptions|EventFire|HealthService|"
     "LockLockUnlock|OperatorUsage|PreparedQuery|SemaphoreAcquireRelease|SessionCreateRenewDestroy|"
     "Snapshot|KeyPrefixWatch|ServiceWatch)$"
@@ -127,13 +133,14 @@ def create_certificates(binary, directory):
         shutil.copy(directory / "consul-agent-ca.pem", directory / f"test/{name}.crt")
 
 
-def run_go_tests(binary, directory, package, is_selected, timeout_s):
+def run_go_tests(binary, directory, package, is_selected, timeout_s, client_agent=False):
     program = BUILD_DIR / f"{package}.test"
     names = list(filter(is_selected, run([program, "-test.list", "."], directory).stdout.split()))
     assert names, f"{program} has no tests"
     for name in ("bin", package):
         (directory / name).mkdir()
-    (directory / "bin/consul").symlink_to(binary)
+    wrapper = Path(__file__).with_name("consul-with-client-agent")
+    (directory / "bin/consul").symlink_to(wrapper if client_agent else binary)
     create_certificates(binary, directory)
 
     # The PID namespace stops the servers of a test program that times out.
@@ -142,10 +149,11 @@ def run_go_tests(binary, directory, package, is_selected, timeout_s):
     loopback = ["sh", "-c", 'ip link set lo up && "$@"', "sh"]
     options = ["-test.v", f"-test.parallel={PARALLEL}", f"-test.run=^({'|'.join(names)})$"]
     env = {"PATH": f"{directory}/bin:{os.environ['PATH']}", "TMPDIR": str(directory)}
+    env["ROLLCALL"] = str(binary)
     command = [*limit, *isolate, *loopback, program, *options]
     output = run(command, directory / package, env).stdout
     LOG_DIR.mkdir(parents=True, exist_ok=True)
-    log = LOG_DIR / f"go-api-{package}.log"
+    log = LOG_DIR / f"go-api-{package}{'-client-agent' if client_agent else ''}.log"
     log.write_text(output)
 
     passed = re.findall(r"^--- PASS: (\w+) \(", output, re.MULTILINE)
@@ -154,13 +162,23 @@ def run_go_tests(binary, directory, package, is_selected, timeout_s):
     assert not failed, f"{', '.join(failed)} did not pass; see {log}"
 
 
+def is_in_scope(name):
+    return re.search(IN_SCOPE, name) or not re.search("|".join(OUT_OF_SCOPE.values()), name)
+
+
 @pytest.mark.extra
 @pytest.mark.parametrize("package", PACKAGES)
 def test_all_go_tests_in_scope(built_tests, binary, directory, package):
-    def is_in_scope(name):
-        return re.search(IN_SCOPE, name) or not re.search("|".join(OUT_OF_SCOPE.values()), name)
-
     run_go_tests(binary, directory, package, is_in_scope, timeout_s=1500)
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize("package", PACKAGES)
+def test_go_tests_through_a_client_agent(built_tests, binary, directory, package):
+    def applies(name):
+        return is_in_scope(name) and not re.search("|".join(NEED_A_SERVER.values()), name)
+
+    run_go_tests(binary, directory, package, applies, timeout_s=1500, client_agent=True)
 
 
 @pytest.mark.parametrize("package", PACKAGES)

@@ -42,15 +42,20 @@ def leader(module_server):
 
 
 def peak_kib(node):
-    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1])
+    return int(
+        re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]
+    )
 
 
 @pytest.fixture
 def agent(server, leader, pki, request):
     """The test fails if the agent's memory grows with the size of the body."""
     https = {"ports": {"https": free_ports(1)[0]}, "tls": {"https": pki.stanza(pki.server)}}
-    node = server(name=request.node.name.replace("_", "-")[:40], start=False,
-                  **client_options(leader, {**ENCRYPTED, **https}))
+    node = server(
+        name=request.node.name.replace("_", "-")[:40],
+        start=False,
+        **client_options(leader, {**ENCRYPTED, **https}),
+    )
     node.start()
     before = peak_kib(node)
     yield node

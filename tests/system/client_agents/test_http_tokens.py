@@ -1,5 +1,8 @@
 """Tokens of HTTP requests on a client agent."""
 
+import contextlib
+import json
+
 import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
@@ -86,6 +89,31 @@ def test_lookups_are_forwarded_if_the_agent_may_not_cache_them(module_server, le
     agent = start_agent(module_server, leader, rules='node_prefix "" { policy = "write" }')
     assert len(agent.get(WEB)) == 1
     assert agent.get(WEB, token=None) == []
+
+
+def test_blocking_query_never_sees_an_empty_list_when_its_service_leaves_the_cache(
+    module_server, leader
+):
+    agent = start_agent(module_server, leader)
+    index = agent.request("GET", WEB).headers["X-Consul-Index"]
+    with contextlib.closing(agent.connect()) as query:
+        query.request(
+            "GET", f"{WEB}?index={index}&wait=2s", headers={"X-Consul-Token": agent.token}
+        )
+        weak = leader.create_token('node_prefix "" { policy = "write" }')
+        agent.put("/v1/agent/token/agent", {"Token": weak})
+        response = query.getresponse()
+        assert response.status == 500 or len(json.load(response)) == 1
+    assert len(agent.get(WEB)) == 1
+
+
+def test_server_limits_forwarded_requests_by_token(server):
+    limits = {"mode": "enforcing", "address_write_rate": 0.1, "token_write_rate": 0.5}
+    leader = server(acl=True, config={"limits": {"request_limits": limits}})
+    agent = server(**client_options(leader, acl=True))
+    statuses = [agent.request("PUT", "/v1/kv/a", "x").status for _ in range(30)]
+    assert statuses[:3] == [200] * 3 and 429 in statuses
+    assert agent.request("PUT", "/v1/kv/a", "x", token=UNKNOWN).status == 403
 
 
 def test_permissive_agent_does_not_reveal_its_cache(module_server, leader):

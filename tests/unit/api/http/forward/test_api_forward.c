@@ -267,7 +267,7 @@ static void a_malformed_response_is_an_error(void **state)
         "HTTP/1.1 100 Continue\r\n\r\n",
         "HTTP/1.1 200 OK\r\nA: b\001c\r\nContent-Length: 0\r\n\r\n",
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n",
-        RESPONSE RESPONSE,
+        (RESPONSE RESPONSE),
     };
     struct agent *agent = *state;
     for (unsigned i = 0; i < sizeof responses / sizeof responses[0]; i++) {
@@ -297,6 +297,45 @@ static void a_response_may_arrive_byte_by_byte(void **state)
     forward_response_fini(&response);
 }
 
+static void on_tunnel_loop_stopped(void *arg)
+{
+    *(bool *)arg = true;
+}
+
+static void a_server_rejects_local_endpoints_on_a_tunnel(void **state)
+{
+    const struct api_listen listen = {.tunnels = true};
+    struct test_api server;
+    struct api_loop *loop;
+    struct reg_tunnel *tunnel = calloc(1, sizeof *tunnel);
+    int ends[2];
+    (void)state;
+    test_api_init(&server);
+    test_api_start(&server);
+    assert_int_equal(api_loop_start(&loop, &server.uv, &server.server, server.reader,
+                                    &server.replies, &listen, NULL),
+                     0);
+    assert_non_null(tunnel);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
+    *tunnel = (struct reg_tunnel){.kind = REG_TUNNEL_HTTP, .fd = ends[0], .node = "client"};
+    api_loop_adopt(loop, tunnel);
+
+    struct test_client agent = {.fd = ends[1]};
+    assert_string_equal(test_client_ask(&server, &agent, "GET /v1/catalog/datacenters"),
+                        "[\"dc1\"]");
+    assert_non_null(strstr(test_client_ask(&server, &agent, "PUT /v1/agent/leave"), "forwarded"));
+    assert_int_equal(agent.status, 403);
+
+    bool stopped = false;
+    unsigned turns = 0;
+    test_client_close(&agent, false);
+    api_loop_stop(loop, on_tunnel_loop_stopped, &stopped);
+    while (!stopped) {
+        test_api_turn(&server, &turns);
+    }
+    test_api_stop(&server);
+}
+
 #define AGENT_TEST(name) cmocka_unit_test_setup_teardown(name, start_agent, stop_agent)
 
 int main(void)
@@ -304,6 +343,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_endpoint_has_a_path_on_client_agents),
         cmocka_unit_test(a_response_may_arrive_byte_by_byte),
+        cmocka_unit_test(a_server_rejects_local_endpoints_on_a_tunnel),
         AGENT_TEST(only_end_to_end_headers_are_forwarded),
         AGENT_TEST(a_tunnel_is_reused),
         AGENT_TEST(a_write_avoids_a_tunnel_that_the_server_has_closed),
