@@ -49,7 +49,7 @@ struct reg_check reg_member_health(struct slice node,
 
 /* The membership of client agents, for the HTTP API. Any thread may call these functions. */
 struct reg_members {
-    /* Returns false if the catalog is known to contain no client agent. */
+    /* Returns false if the catalog contains no client agent, unless a restore just added one. */
     bool (*in_use)(struct reg_members *self);
     /* Returns the numbers of all client agents and of the failed ones, as the leader last
      * reported them. */

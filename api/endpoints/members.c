@@ -8,6 +8,7 @@
 #include "api/json/render.h"
 #include "base/duration.h"
 #include "registry/members.h"
+#include "registry/snapshot/snapshot.h"
 
 static void add_tag(struct reg_list_builder *lb, const char *key, const char *value)
 {
@@ -229,7 +230,8 @@ static void members_render(struct api_req *r, struct buf *out)
     list->json = &json;
     json_arr(&json);
     members_add_servers(list);
-    if (!list->wan && members != NULL && members->in_use(members)) {
+    if (!list->wan && members != NULL &&
+        (members->in_use(members) || reg_restored_index(r->reader) != 0)) {
         members_add_clients(list);
     }
     json_arr_end(&json);

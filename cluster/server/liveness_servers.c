@@ -189,8 +189,9 @@ static struct tracked_server *tracker_find_server(struct tracker *tracker, uint6
 
 static void tracker_end_session(struct tracker *tracker, struct tracked_server *server)
 {
-    struct list *link;
-    while ((link = list_pop(&server->connections)) != NULL) {
+    struct list *next;
+    for (struct list *link = server->connections.next; link != &server->connections; link = next) {
+        next = link->next;
         /* This kind of loss starts no grace period, so it needs no time. */
         connection_end(tracker, container_of(link, struct tracked_connection, server_link),
                        MEMBER_SERVER_STOPPING, 0);

@@ -28,9 +28,10 @@ void departures_init(struct departures *departures)
 
 void departures_fini(struct departures *departures)
 {
-    struct list *link;
-    while ((link = list_pop(&departures->records)) != NULL) {
-        departures_drop(departures, link);
+    struct list *next;
+    for (struct list *link = departures->records.next; link != &departures->records; link = next) {
+        next = link->next;
+        free(container_of(link, struct departure_record, link));
     }
     (void)pthread_mutex_destroy(&departures->lock); /* no other thread is left */
 }

@@ -193,3 +193,42 @@ def test_a_silent_host_fails_and_a_cut_off_server_causes_no_failure(network):
     until("a new server", lambda: connected_server(live) not in (None, lost.name))
     time.sleep(11)  # the grace period of the lost server's agents ends
     assert health(others[0], "live") == untouched
+
+
+def test_a_server_without_a_leader_admits_an_agent_provisionally(cluster, client_agent):
+    servers = cluster()
+    client_agent(servers, name="host")
+    survivor, *stopped = servers
+    for each in stopped:
+        each.kill()
+    until("the loss of the leader", lambda: survivor.get("/v1/status/leader") == "")
+    config = {"node_id": node_record(survivor, "host?stale")["ID"]}
+    new = client_agent(survivor, name="new", config=WEB, start=False)
+    clone = client_agent(survivor, name="clone", config=config, start=False)
+    new.start(wait=False)
+    clone.start(wait=False)
+    until(
+        "a forwarded request", lambda: new.request("GET", "/v1/catalog/nodes?stale").status == 200
+    )
+    clone.wait_logged("there is no cluster leader to decide that")
+    stopped[0].start()
+    until("the service", lambda: survivor.get("/v1/health/service/web?passing"))
+    clone.wait_logged("is in use by the running agent")
+    assert statuses(survivor) == {"host": ALIVE, "new": ALIVE}
+
+
+def test_agents_register_again_after_a_restore_into_a_new_cluster(server, client_agent):
+    node = server()
+    agent = client_agent(node, name="host", config=WEB)
+    until("the service", lambda: node.get("/v1/health/service/web"))
+    snapshot = node.request("GET", "/v1/snapshot").body
+    agent.put("/v1/agent/service/register", {"Name": "api"})
+    agent.signal(signal.SIGSTOP)
+    node.kill()
+    node.wipe()
+    node.start()
+    assert node.request("PUT", "/v1/snapshot", snapshot).status == 200
+    assert statuses(node) == {"host": FAILED}
+    agent.signal(signal.SIGCONT)
+    for service in ("web", "api"):
+        until(service, lambda name=service: node.get(f"/v1/health/service/{name}?passing"))
