@@ -314,6 +314,10 @@ static uint8_t subscriber_denial(struct subscriber *subscriber, const struct reg
                        subscriber->publisher->n_subscriptions >= SUBSCRIPTIONS_TOTAL_MAX)) {
         return REG_DENIAL_LIMIT;
     }
+    if (name->kind == REG_CACHE_SERVICE &&
+        publisher_is_oversized(subscriber->publisher, name->name)) {
+        return REG_DENIAL_SIZE;
+    }
     return subscriber_may_read(subscriber, name) ? 0 : REG_DENIAL_PERMISSION;
 }
 

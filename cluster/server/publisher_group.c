@@ -8,6 +8,8 @@
 #include "registry/snapshot/snapshot.h"
 
 enum {
+    RETAINED_BYTES_MIN = 32 * 1024,
+    OVERSIZED_MS = 60 * 1000,
     SERVICE_BYTES_MAX = 8 * 1024 * 1024, /* of the items in one update */
     NODE_BYTES_MAX = 15 * 1024 * 1024    /* an agent needs its own node, so this fills a frame */
 };
@@ -119,6 +121,49 @@ struct publisher_group *publisher_group_new(struct publisher *publisher,
     return group;
 }
 
+static void publisher_group_discard_complete(struct publisher_group *group)
+{
+    for (unsigned i = 0; i < RETAINED_GROUPS; i++) {
+        if (group->publisher->retained[i] == group) {
+            group->publisher->retained[i] = NULL;
+        }
+    }
+    buf_fini(&group->complete);
+}
+
+/* Keeps the group's complete items for further subscribers if they are costly to read. */
+static void publisher_group_retain_complete(struct publisher_group *group)
+{
+    struct publisher *publisher = group->publisher;
+    if (!buf_ok(&group->complete) || group->complete.len < RETAINED_BYTES_MIN) {
+        buf_fini(&group->complete);
+        return;
+    }
+    struct publisher_group **slot = &publisher->retained[publisher->next_retained];
+    publisher->next_retained = (publisher->next_retained + 1) % RETAINED_GROUPS;
+    if (*slot != NULL) {
+        publisher_group_discard_complete(*slot);
+    }
+    *slot = group;
+}
+
+bool publisher_is_oversized(const struct publisher *publisher, struct slice service)
+{
+    const uint64_t key = reg_watch_key(REG_W_SERVICE, service);
+    const struct oversized_service *slot = &publisher->oversized[key % OVERSIZED_SLOTS];
+    return slot->key == key && uv_now(publisher->options.loop) < slot->until_ms;
+}
+
+static void publisher_group_note_oversized(const struct publisher_group *group)
+{
+    struct publisher *publisher = group->publisher;
+    const uint64_t key = reg_watch_key(REG_W_SERVICE, group->records.name);
+    if (group->records.kind == REG_CACHE_SERVICE) {
+        publisher->oversized[key % OVERSIZED_SLOTS] =
+            (struct oversized_service){key, uv_now(publisher->options.loop) + OVERSIZED_MS};
+    }
+}
+
 void publisher_group_release(struct publisher_group *group)
 {
     if (!list_empty(&group->subscriptions)) {
@@ -130,6 +175,7 @@ void publisher_group_release(struct publisher_group *group)
     }
     list_remove(&group->link);
     (void)tdelete(group, &publisher->groups, publisher_group_order); /* it is in the tree */
+    publisher_group_discard_complete(group);
     reg_export_fini(&group->records);
     free(group);
 }
@@ -139,7 +185,6 @@ void publisher_group_release(struct publisher_group *group)
 /* The results of one reading. A failed buffer means that the items were too large. */
 struct group_reading {
     struct buf changes;
-    struct buf complete;
     bool changed;
 };
 
@@ -155,14 +200,15 @@ static int publisher_group_read(struct publisher_group *group,
     const bool had_detached_checks = records->has_detached_checks;
     const bool has_acls = publisher_group_has_acls(group);
     out->changes.max = records->kind == REG_CACHE_NODE ? NODE_BYTES_MAX : SERVICE_BYTES_MAX;
-    out->complete.max = out->changes.max;
+    publisher_group_discard_complete(group);
+    group->complete.max = out->changes.max;
     list_remove(&group->link);
 
     reg_read_begin(reader);
     publisher->store_index = MAX(publisher->store_index, reg_read_index(reader));
     publisher->restored_index = reg_restored_index(reader);
     const int rc = reg_export_read(records, reader, has_acls || hash == 0 ? NULL : &out->changes,
-                                   has_acls || wants_complete ? &out->complete : NULL);
+                                   has_acls || wants_complete ? &group->complete : NULL);
     reg_read_end(reader);
 
     out->changed =
@@ -233,7 +279,7 @@ static void publisher_group_broadcast(struct publisher_group *group,
     const bool complete = publisher_group_has_acls(group);
     struct buf payload = BUF_INIT;
     publisher_group_encode(group, complete ? REG_UPDATE_COMPLETE : REG_UPDATE_CHANGES,
-                           complete ? &reading->complete : &reading->changes, &payload);
+                           complete ? &group->complete : &reading->changes, &payload);
     struct list *next;
     for (struct list *link = group->subscriptions.next; link != &group->subscriptions;
          link = next) {
@@ -252,7 +298,7 @@ static void publisher_group_broadcast(struct publisher_group *group,
     buf_fini(&payload);
 }
 
-static void publisher_group_admit(struct subscription *joining, const struct buf *complete)
+static void publisher_group_admit(struct subscription *joining)
 {
     static const struct buf no_items = BUF_INIT;
     const struct publisher_group *group = joining->group;
@@ -260,7 +306,7 @@ static void publisher_group_admit(struct subscription *joining, const struct buf
     if (joining->hash == group->records.hash) {
         publisher_group_encode(group, REG_UPDATE_UNCHANGED, &no_items, &payload);
     } else {
-        publisher_group_encode(group, REG_UPDATE_COMPLETE, complete, &payload);
+        publisher_group_encode(group, REG_UPDATE_COMPLETE, &group->complete, &payload);
         joining->subscriber->complete_bytes = payload.len;
     }
     publisher_group_deliver(joining, &payload);
@@ -275,13 +321,28 @@ static void publisher_group_end_all(struct publisher_group *group, enum reg_upda
     }
 }
 
+static bool publisher_group_needs_reading(const struct publisher_group *group,
+                                          const struct subscription *joining)
+{
+    const struct publisher *publisher = group->publisher;
+    if (group->records.hash == 0 || !list_empty(&group->link)) {
+        return true;
+    }
+    if (joining == NULL || joining->hash == group->records.hash) {
+        return false;
+    }
+    /* Retained items must not be older than another group's reading. */
+    return group->complete.len == 0 ||
+           reg_reader_seen(publisher->options.reader) < publisher->store_index;
+}
+
 void publisher_group_publish(struct publisher_group *group, struct subscription *joining)
 {
-    struct group_reading reading = {.changes = BUF_INIT, .complete = BUF_INIT};
-    const bool is_current = group->records.hash != 0 && list_empty(&group->link);
-    int rc = 0;
-    if (!is_current || (joining != NULL && joining->hash != group->records.hash)) {
-        rc = publisher_group_read(group, joining != NULL, &reading);
+    struct group_reading reading = {.changes = BUF_INIT};
+    const bool reads = publisher_group_needs_reading(group, joining);
+    const int rc = reads ? publisher_group_read(group, joining != NULL, &reading) : 0;
+    if (rc == E_TOOBIG || !buf_ok(&group->complete)) {
+        publisher_group_note_oversized(group);
     }
     if (rc != 0) {
         publisher_group_end_all(group, rc == E_TOOBIG ? REG_DENIAL_SIZE : REG_DENIAL_LIMIT);
@@ -290,9 +351,11 @@ void publisher_group_publish(struct publisher_group *group, struct subscription 
         publisher_group_broadcast(group, &reading);
     }
     if (rc == 0 && joining != NULL) {
-        publisher_group_admit(joining, &reading.complete);
+        publisher_group_admit(joining);
+    }
+    if (reads) {
+        publisher_group_retain_complete(group);
     }
     buf_fini(&reading.changes);
-    buf_fini(&reading.complete);
     publisher_group_release(group);
 }

@@ -14,7 +14,7 @@
 #include "cluster/server/publisher.h"
 #include "cluster/server/publisher_rights.h"
 
-enum { GROUP_WATCHES = 4, ACL_WATCHES = 3 };
+enum { GROUP_WATCHES = 4, ACL_WATCHES = 3, RETAINED_GROUPS = 8, OVERSIZED_SLOTS = 64 };
 
 struct publisher_watch {
     struct reg_sub sub;
@@ -41,6 +41,14 @@ struct publisher {
     uint64_t acl_generation;
     struct publisher_watch acl_watches[ACL_WATCHES];
 
+    /* These two tables keep many agents from making the server read a large service again. */
+    struct publisher_group *retained[RETAINED_GROUPS]; /* groups with `complete`, or NULL */
+    unsigned next_retained;
+    struct oversized_service {
+        uint64_t key; /* its watch key */
+        uint64_t until_ms;
+    } oversized[OVERSIZED_SLOTS];
+
     uv_timer_t pass_timer;
     uv_timer_t expiry_timer;
     int64_t expiry_ns; /* when the expiry timer fires, as Unix time; INT64_MAX: never */
@@ -55,6 +63,7 @@ struct publisher_group {
     struct list subscriptions;
     struct list link; /* in `changed` or `due`, unless the last reading is current */
     struct publisher_watch watches[GROUP_WATCHES];
+    struct buf complete; /* all items of the last reading, if they are retained */
     char name[];
 };
 
@@ -105,6 +114,8 @@ struct publisher_group *publisher_group_find(struct publisher *publisher,
 struct publisher_group *publisher_group_new(struct publisher *publisher,
                                             enum reg_cache_kind kind,
                                             struct slice name);
+/* Returns whether @service was recently found to be too large for an update. */
+bool publisher_is_oversized(const struct publisher *publisher, struct slice service);
 /* Frees @group if it has no subscriptions. */
 void publisher_group_release(struct publisher_group *group);
 /* Sends the changes of @group to its current subscriptions, and makes the pending subscription

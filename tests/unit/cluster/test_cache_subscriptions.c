@@ -317,6 +317,49 @@ static void test_a_service_that_is_too_large_is_denied(void **state)
     free(tag);
     connect_agent();
     assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), E_DENIED);
+
+    /* The server remembers the size, and does not read the service again. */
+    (void)test_deregister(&F.server, "n1", NULL, NULL);
+    subscriptions_tokens_changed(F.subscriptions);
+    assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), E_DENIED);
+}
+
+/* Subscribes to "web" again, and returns the number of instances in the server's response. */
+static unsigned count_in_complete_update(void)
+{
+    struct buf payload = BUF_INIT;
+    struct reg_update update;
+    struct reg_update_item item;
+    uint8_t type;
+    unsigned count = 0;
+    reg_subscribe_encode(&payload, &(struct reg_subscribe){REG_CACHE_SERVICE, SLICE_LIT("web"), 0});
+    assert_int_equal(subscriber_on_frame(F.subscriber, AGENT_SUBSCRIBE, buf_slice(&payload)), 0);
+    buf_reset(&payload);
+    assert_true(wire_pop(&F.to_agent, &type, &payload));
+    assert_int_equal(reg_update_decode(buf_slice(&payload), &update), 0);
+    for (struct rd in = rd_of(update.items); reg_update_next(&in, &item);) {
+        count += item.type == REG_ITEM_SERVICE;
+    }
+    buf_fini(&payload);
+    return count;
+}
+
+static void test_the_retained_records_of_a_large_service_are_never_stale(void **state)
+{
+    (void)state;
+    char node[16];
+    for (int i = 0; i < 200; i++) {
+        (void)snprintf(node, sizeof node, "n%d", i);
+        add_instance(node, "w", "web");
+    }
+    connect_agent();
+    assert_int_equal(count_in_complete_update(), 200);
+    assert_int_equal(count_in_complete_update(), 200);
+    add_instance("new", "w", "web");
+    assert_int_equal(count_in_complete_update(), 201);
+    (void)test_deregister(&F.server, "n1", NULL, NULL);
+    pass_barrier();
+    assert_int_equal(count_in_complete_update(), 200);
 }
 
 static void test_only_a_clean_restart_keeps_the_cache(void **state)
@@ -494,6 +537,7 @@ int main(void)
         TEST(test_fetches_share_a_subscription_and_fail_with_the_connection),
         TEST(test_unknown_names_have_their_own_limit),
         TEST(test_a_service_that_is_too_large_is_denied),
+        TEST(test_the_retained_records_of_a_large_service_are_never_stale),
         TEST(test_only_a_clean_restart_keeps_the_cache),
         TEST(test_the_state_of_a_server_is_not_used_as_a_cache),
         TEST(test_one_token_must_read_the_service_and_all_nodes),
