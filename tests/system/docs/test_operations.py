@@ -10,7 +10,7 @@ from tests.support.harness import ROOT, until
 
 pytestmark = pytest.mark.release
 
-SOURCE_DIRS = ("agent", "api", "base", "cluster", "dns", "healthcheck", "raft", "registry", "transport")
+SOURCE_DIRS = "agent api base cluster dns healthcheck raft registry transport".split()
 STRING = r'"(?:[^"\\\n]|\\.)*"'
 # Comments and character constants match too, so that a quote in them does not start a string.
 TOKEN = re.compile(
@@ -36,8 +36,8 @@ def source_strings():
 
 
 @pytest.fixture
-def exported_metrics(server, binary, tmp_path):
-    """The type and labels of each metric of a server with TLS, snapshots and a restore."""
+def exported_metrics(server, client_agent, binary, tmp_path):
+    """The type and labels of each metric of a client agent, and of a server with all features."""
     for command in (["ca", "create"], ["cert", "create", "-server"]):
         subprocess.run([binary, "tls", *command], cwd=tmp_path, capture_output=True, check=True)
     files = {
@@ -49,8 +49,11 @@ def exported_metrics(server, binary, tmp_path):
     node = server(config={"tls": {"defaults": files}, "snapshot_agent": snapshots})
     node.put("/v1/snapshot", node.request("GET", "/v1/snapshot").body)
 
+    agent = client_agent(node)
+
     def scrape():
-        return node.request("GET", "/v1/agent/metrics?format=prometheus").text
+        path = "/v1/agent/metrics?format=prometheus"
+        return agent.request("GET", path).text + node.request("GET", path).text
 
     until("the certificate metrics", lambda: "rollcall_tls_chain_expiry" in scrape())
     text, metrics = scrape(), {}
