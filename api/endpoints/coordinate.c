@@ -1,5 +1,5 @@
-/* Network coordinates (docs/internals/consul.md 1.3). This server measures none itself yet; they come from
- * whoever does, through coordinate/update. */
+/* Network coordinates (docs/internals/consul.md 1.3). They come from coordinate/update, and in a
+ * cluster with client agents from the measurements in cluster/. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"

@@ -71,10 +71,11 @@ static struct listener_metrics listener_declare_metrics(void)
                                       "Client agents that are connected to this server."),
         .pending = listener_declare(METRIC_GAUGE, "rollcall.agent_listener.pending",
                                     "Connections of client agents that wait for admission."),
-        .rejected = listener_declare(METRIC_COUNTER, "rollcall.agent_listener.rejected",
+        .rejected = listener_declare(METRIC_COUNTER, "rollcall.agent_listener.rejected_total",
                                      "Connections of client agents that were rejected or delayed."),
-        .update_bytes = listener_declare(METRIC_COUNTER, "rollcall.agent_listener.update_bytes",
-                                         "Bytes of cache updates sent to client agents."),
+        .update_bytes =
+            listener_declare(METRIC_COUNTER, "rollcall.agent_listener.update_bytes_total",
+                             "Bytes of cache updates sent to client agents."),
         .loop_time = listener_declare(
             METRIC_SUMMARY, "rollcall.agent_listener.loop_time",
             "Busy time of one iteration of the agent listener's event loop, in milliseconds."),

@@ -256,7 +256,7 @@ def test_one_change_of_a_large_service_is_a_small_update(server, client_agent):
     leader = server(config=METRICS)
     agent = client_agent(leader, config=METRICS)
     register_many(leader, "web", 2000)
-    counter = "rollcall_agent_listener_update_bytes"
+    counter = "rollcall_agent_listener_update_bytes_total"
     names = metric(agent, "rollcall_client_cache_names")
     empty = metric(leader, counter)
     assert_same_lookups(agent, leader)

@@ -120,7 +120,7 @@ def test_unsupported_auth_method_is_rejected(secured, kind):
     assert secured.request("PUT", "/v1/acl/auth-method", method).status != 200
 
 
-@row("`down_policy` and ACL replication")
+@row("ACL replication")
 def test_acl_replication_is_disabled(secured):
     assert secured.get("/v1/acl/replication")["Enabled"] is False
 
@@ -132,11 +132,6 @@ def test_jwks_url_is_not_fetched_when_the_auth_method_is_created(secured):
         secured.put(
             "/v1/acl/auth-method", {"Name": name, "Type": "jwt", "Config": {"JWKSURL": url}}
         )
-
-
-@row("Client agents")
-def test_client_agent_joins_through_the_server_port(server, client_agent):
-    assert client_agent(server()).get("/v1/agent/self")["Config"]["Server"] is False
 
 
 @row("Watches in configuration files")
@@ -219,12 +214,6 @@ def test_reload_names_settings_that_need_a_restart(server):
 @row("Settings of unimplemented features")
 def test_unimplemented_setting_is_logged(server):
     server(config={"auto_reload_config": True}).wait_logged(f"{UNSUPPORTED}auto_reload_config")
-
-
-@row("`auto_encrypt.allow_tls`")
-def test_auto_encrypt_is_logged_as_unsupported(server):
-    node = server(config={"auto_encrypt": {"allow_tls": True}})
-    node.wait_logged(f"{UNSUPPORTED}auto_encrypt.allow_tls")
 
 
 @row("`retry_join` with `provider=` or `exec=`")
