@@ -4,7 +4,7 @@
 
 #include <assert.h>
 
-static unsigned admission_delay_ms(struct admission *admission, uint64_t now_ms)
+unsigned admission_delay_ms(struct admission *admission, uint64_t now_ms)
 {
     const uint64_t earliest_us = (now_ms + ADMISSION_QUEUE_MS / 2) * 1000;
     if (admission->reserved_us < earliest_us) {
@@ -12,10 +12,11 @@ static unsigned admission_delay_ms(struct admission *admission, uint64_t now_ms)
     }
     const uint64_t delay_ms = admission->reserved_us / 1000 - now_ms;
     if (delay_ms < ADMISSION_DELAY_MAX_MS) {
-        admission->reserved_us += admission->cost_us;
+        admission->reserved_us += admission->cost_us / ADMISSION_SERVERS_ASKED;
         return (unsigned)delay_ms;
     }
-    const uint64_t offset_ms = admission->overflows++ * admission->cost_us / 1000;
+    const uint64_t offset_ms =
+        admission->overflows++ * admission->cost_us / ADMISSION_SERVERS_ASKED / 1000;
     return ADMISSION_DELAY_MAX_MS - (unsigned)(offset_ms % (ADMISSION_DELAY_MAX_MS / 2));
 }
 

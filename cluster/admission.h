@@ -13,6 +13,8 @@ enum {
     ADMISSION_QUEUE_MS = 1000,
     ADMISSION_TUNNEL_RESERVE_MS = 100, /* of the queue, for agents that are already connected */
     ADMISSION_DELAY_MAX_MS = 60000,
+    /* A delayed agent gets a time from each server and uses only one, so times are overbooked. */
+    ADMISSION_SERVERS_ASKED = 5,
     /* The handshakes that start in one loop iteration. Heartbeats are served between them. */
     ADMISSION_BATCH = 16
 };
@@ -27,14 +29,16 @@ enum {
 /* Initialize it with only @cost_us set. */
 struct admission {
     unsigned cost_us;
-    unsigned queued;       /* handshakes that were admitted and have not started */
-    uint64_t reserved_us;  /* the latest retry time that an agent was given */
-    uint64_t overflows;    /* agents for which no time within the maximum delay was left */
+    unsigned queued;      /* handshakes that were admitted and have not started */
+    uint64_t reserved_us; /* the latest retry time that an agent was given */
+    uint64_t overflows;   /* agents for which no time within the maximum delay was left */
 };
 
 /* Returns 0 if the caller must queue the handshake, or else the milliseconds after which the agent
  * should retry. */
 unsigned admission_request(struct admission *admission, bool tunnel, uint64_t now_ms);
+/* Returns a retry delay, also for a queued handshake that has waited too long. */
+unsigned admission_delay_ms(struct admission *admission, uint64_t now_ms);
 /* Records that a handshake left the queue. */
 void admission_dequeue(struct admission *admission);
 

@@ -1,6 +1,7 @@
-/* A socket waits in a queue until its handshake starts. An idle handle starts ADMISSION_BATCH
- * handshakes in each loop iteration, so the rate follows the available CPU time, and the frames of
- * connected agents are read between the batches. */
+/* A socket waits in a queue until its handshake starts. At most ADMISSION_BATCH handshakes start in
+ * one loop iteration, and at most ACTIVE_MAX run at once. The rate therefore follows the available
+ * CPU time, and the frames of connected agents are read in between. The cost of a handshake is only
+ * an estimate, so a socket that has waited too long also gets a retry delay. */
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -11,7 +12,9 @@
 #include "cluster/connection_parts.h"
 
 enum {
-    ACTIVE_MAX = 1024, /* handshakes in progress; another one replaces the oldest */
+    ACTIVE_MAX = 64,  /* handshakes in progress that began within SLOW_MS */
+    SLOW_MS = 1000,   /* after this time a silent peer no longer blocks other agents */
+    BLOCKED_MS = 100, /* the interval of checks while ACTIVE_MAX is reached */
     LOG_PERIOD_MS = 60000,
     LOG_MAX = 20 /* rejections that are logged in one period */
 };
@@ -19,6 +22,7 @@ enum {
 struct queued_socket {
     struct list node;
     int fd;
+    uint64_t since_ms;
 };
 
 struct cluster_acceptor {
@@ -28,13 +32,25 @@ struct cluster_acceptor {
     struct list active; /* handshakes in progress, the oldest first */
     struct list open;   /* authenticated connections, which their owners close */
     unsigned n_active;
-    uv_idle_t starter;
+    uv_timer_t starter;
     uv_async_t keys_changed;
     uint64_t delayed;
     uint64_t rejected;
     uint64_t log_period_end_ms;
     unsigned n_logged;
 };
+
+static void acceptor_start_batch(uv_timer_t *starter);
+
+/* Starts queued handshakes after @ms. A delay of 0 would not let the loop read in between. */
+static void acceptor_schedule(struct cluster_acceptor *acceptor, unsigned ms)
+{
+    uv_timer_t *starter = &acceptor->starter;
+    if (!list_empty(&acceptor->queue) &&
+        (!uv_is_active((uv_handle_t *)starter) || uv_timer_get_due_in(starter) > ms)) {
+        (void)uv_timer_start(starter, acceptor_start_batch, ms, 0); /* it has a callback */
+    }
+}
 
 /* ---- handshakes in progress ---- */
 
@@ -57,6 +73,7 @@ static void acceptor_log_rejection(struct cluster_acceptor *acceptor,
 static void acceptor_drop(struct cluster_conn *conn)
 {
     conn->acceptor->n_active--;
+    acceptor_schedule(conn->acceptor, 1);
     conn->acceptor = NULL;
     cluster_conn_close(conn);
 }
@@ -78,6 +95,7 @@ void cluster_acceptor_finish(struct cluster_conn *conn)
     struct cluster_acceptor *acceptor = conn->acceptor;
     conn->acceptor = NULL;
     acceptor->n_active--;
+    acceptor_schedule(acceptor, 1);
     list_remove(&conn->node);
     list_push(&acceptor->open, &conn->node);
     acceptor->options.accepted(acceptor->options.arg, conn, conn->purpose);
@@ -108,10 +126,7 @@ static void acceptor_start_handshake(struct cluster_acceptor *acceptor, int fd)
         close(fd);
         return;
     }
-    if (acceptor->n_active == ACTIVE_MAX) {
-        acceptor->rejected++;
-        acceptor_drop(container_of(acceptor->active.next, struct cluster_conn, node));
-    }
+    conn->started_ms = clock_mono_ms();
     conn->accepted = true;
     conn->acceptor = acceptor;
     conn->state = CLUSTER_CONN_PREAMBLE;
@@ -143,19 +158,6 @@ static int acceptor_dequeue(struct cluster_acceptor *acceptor)
     return fd;
 }
 
-static void acceptor_start_batch(uv_idle_t *starter)
-{
-    struct cluster_acceptor *acceptor = container_of(starter, struct cluster_acceptor, starter);
-    for (unsigned i = 0; i < ADMISSION_BATCH; i++) {
-        const int fd = acceptor_dequeue(acceptor);
-        if (fd < 0) {
-            (void)uv_idle_stop(starter); /* always succeeds */
-            return;
-        }
-        acceptor_start_handshake(acceptor, fd);
-    }
-}
-
 static bool acceptor_is_tunnel(int fd)
 {
     char bytes[HANDSHAKE_PREAMBLE_SIZE];
@@ -176,6 +178,49 @@ static void acceptor_send_delay(int fd, unsigned delay_ms)
         (void)send(fd, reply.p, reply.len, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
     buf_fini(&reply);
+}
+
+static bool acceptor_has_room(const struct cluster_acceptor *acceptor, uint64_t now_ms)
+{
+    if (acceptor->n_active < ACTIVE_MAX) {
+        return true;
+    }
+    struct list *l = acceptor->active.prev;
+    for (unsigned i = 1; i < ACTIVE_MAX; i++) {
+        l = l->prev;
+    }
+    return container_of(l, struct cluster_conn, node)->started_ms + SLOW_MS <= now_ms;
+}
+
+/* Sends a retry delay to the agents at the head of the queue that have waited too long. */
+static void acceptor_expire_queue(struct cluster_acceptor *acceptor, uint64_t now_ms)
+{
+    while (!list_empty(&acceptor->queue)) {
+        const struct queued_socket *first =
+            container_of(acceptor->queue.next, struct queued_socket, node);
+        if (now_ms <= first->since_ms + ADMISSION_QUEUE_MS) {
+            return;
+        }
+        const int fd = acceptor_dequeue(acceptor);
+        acceptor->delayed++;
+        acceptor_send_delay(fd, admission_delay_ms(&acceptor->admission, now_ms));
+        close(fd);
+    }
+}
+
+static void acceptor_start_batch(uv_timer_t *starter)
+{
+    struct cluster_acceptor *acceptor = container_of(starter, struct cluster_acceptor, starter);
+    const uint64_t now_ms = clock_mono_ms();
+    for (unsigned i = 0; i < ADMISSION_BATCH; i++) {
+        acceptor_expire_queue(acceptor, now_ms);
+        if (list_empty(&acceptor->queue) || !acceptor_has_room(acceptor, now_ms)) {
+            acceptor_schedule(acceptor, BLOCKED_MS);
+            return;
+        }
+        acceptor_start_handshake(acceptor, acceptor_dequeue(acceptor));
+    }
+    acceptor_schedule(acceptor, 1);
 }
 
 static unsigned acceptor_cost_us(const struct cluster_trust *trust)
@@ -204,9 +249,10 @@ void cluster_acceptor_add(struct cluster_acceptor *acceptor, int fd)
         return;
     }
     queued->fd = fd;
+    queued->since_ms = clock_mono_ms();
     /* A request waits for each tunnel, so tunnels go to the front. */
     list_push(tunnel ? acceptor->queue.next : &acceptor->queue, &queued->node);
-    (void)uv_idle_start(&acceptor->starter, acceptor_start_batch); /* it has a callback */
+    acceptor_schedule(acceptor, 1);
 }
 
 /* ---- key changes ---- */
@@ -238,7 +284,7 @@ struct cluster_acceptor *cluster_acceptor_new(const struct cluster_acceptor_opti
         free(acceptor);
         return NULL;
     }
-    (void)uv_idle_init(options->loop, &acceptor->starter); /* always succeeds */
+    (void)uv_timer_init(options->loop, &acceptor->starter); /* always succeeds */
     acceptor->options = *options;
     list_init(&acceptor->queue);
     list_init(&acceptor->active);

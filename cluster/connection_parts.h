@@ -50,7 +50,7 @@ struct cluster_role {
 
 struct cluster_conn {
     struct link link;
-    uv_timer_t timer; /* the deadline of the handshake or of lingering */
+    uv_timer_t timer; /* the deadline of the handshake, of silence or of lingering */
     const struct cluster_role *role;
     const struct cluster_trust *trust;
     const struct cluster_conn_events *events;
@@ -66,6 +66,7 @@ struct cluster_conn {
     bool accepted;
     struct cluster_acceptor *acceptor; /* NULL after the handshake */
     struct list node;                  /* in a list of the acceptor */
+    uint64_t started_ms;               /* of the handshake */
     uint64_t renew_after_ms;
     char certified_node[CERTIFICATE_NODE_SIZE];
 };

@@ -10,7 +10,7 @@
 
 #include "cluster/connection_parts.h"
 
-enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000 };
+enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000, SILENCE_MS = 3000 };
 
 struct dead_link_options {
     int idle_s;
@@ -19,7 +19,7 @@ struct dead_link_options {
     int user_timeout_ms;
 };
 
-static const struct dead_link_options control_options = {1, 1, 3, 3000};
+static const struct dead_link_options control_options = {1, 1, 3, SILENCE_MS};
 /* TCP_USER_TIMEOUT would also close a tunnel whose reader is only slow. */
 static const struct dead_link_options tunnel_options = {5, 2, 3, 0};
 
@@ -60,6 +60,41 @@ static void cluster_conn_link_failed(struct cluster_conn *conn, int status)
         conn->role->explain(conn, &error);
     }
     cluster_conn_fail(conn, &error);
+}
+
+/* ---- silence ---- */
+
+static void cluster_conn_check_silence(uv_timer_t *timer);
+
+/* Unacknowledged data suspends keepalive, and TCP_USER_TIMEOUT then counts from the write. This
+ * timer counts from the peer's last packet instead. Returns false if that time has passed. */
+static bool cluster_conn_watch_silence(struct cluster_conn *conn, bool before_write)
+{
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    if (getsockopt(link_socket(&conn->link), IPPROTO_TCP, TCP_INFO, &info, &size) != 0 ||
+        (!before_write && info.tcpi_unacked == 0)) {
+        return true; /* keepalive watches the link */
+    }
+    const unsigned silent_ms = info.tcpi_last_ack_recv < info.tcpi_last_data_recv
+                                   ? info.tcpi_last_ack_recv
+                                   : info.tcpi_last_data_recv;
+    const bool overdue = silent_ms >= SILENCE_MS;
+    /* The call has a callback, so it succeeds. */
+    (void)uv_timer_start(&conn->timer, cluster_conn_check_silence,
+                         overdue ? 1 : SILENCE_MS - silent_ms, 0);
+    return !overdue;
+}
+
+static void cluster_conn_check_silence(uv_timer_t *timer)
+{
+    struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
+    if (cluster_conn_watch_silence(conn, false)) {
+        return;
+    }
+    const struct linger reset = {.l_onoff = 1}; /* without it, closing only takes longer */
+    (void)setsockopt(link_socket(&conn->link), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    cluster_conn_link_failed(conn, E_TIMEOUT);
 }
 
 /* ---- closing ---- */
@@ -233,6 +268,10 @@ static int cluster_conn_queue(struct cluster_conn *conn, unsigned type, struct s
     size_t at;
     if (payload.len > FRAME_MAX) {
         return E_FULL;
+    }
+    if (conn->state == CLUSTER_CONN_OPEN && conn->purpose == CLUSTER_CONTROL &&
+        !uv_is_active((uv_handle_t *)&conn->timer)) {
+        (void)cluster_conn_watch_silence(conn, true); /* the timer reports a failure */
     }
     buf_add_slice(link_frame_begin(&conn->link, (enum frame_type)type, &at), payload);
     const int rc = link_frame_end(&conn->link, at);

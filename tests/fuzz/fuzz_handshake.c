@@ -130,6 +130,7 @@ static void accept_stream(struct slice in, struct keyring *ring)
     }
     write_stream(pair[0], in);
     cluster_acceptor_add(acceptor, pair[1]);
+    (void)usleep(1100); /* the handshake starts after a millisecond */
     for (unsigned i = 0; i < TURNS; i++) {
         (void)uv_run(&loop, UV_RUN_NOWAIT);
     }
