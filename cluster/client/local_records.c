@@ -140,7 +140,7 @@ static int records_remove_obsolete(struct local_node *node, struct errmsg *e)
     int rc = 0;
     records_list_obsolete(node, &keys);
     for (struct rd in = rd_of(local_buf_content(&keys)); rc == 0 && rd_left(&in) > 0;) {
-        struct local_key key = {.kind = (enum local_kind)rd_u8(&in)};
+        struct local_key key = {.kind = rd_u8(&in) == LOCAL_CHECK ? LOCAL_CHECK : LOCAL_SERVICE};
         key.id = rd_bytes(&in);
         rc = records_remove(node, key, e);
     }

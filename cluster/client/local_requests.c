@@ -96,9 +96,9 @@ static void change_free(struct local_node *node, struct local_change *change)
 
 static void change_free_all(struct local_node *node, struct local_request *request)
 {
-    struct list *link;
-    while ((link = list_pop(&request->changes)) != NULL) {
-        change_free(node, container_of(link, struct local_change, in_request));
+    for (struct list *at = request->changes.next, *next; at != &request->changes; at = next) {
+        next = at->next;
+        change_free(node, container_of(at, struct local_change, in_request));
     }
 }
 
@@ -198,6 +198,7 @@ static void change_previous_record(const struct local_change *change, struct buf
 
 static void change_revert(struct local_node *node, struct local_change *change)
 {
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): change_free() unlinks a freed change */
     struct local_entry *entry = change->entry;
     if (entry->sequence != change->request->sequence) {
         /* A later request has replaced the change. If that fails too, it must undo both. */
@@ -486,8 +487,8 @@ uint64_t local_requests_step(struct local_node *node)
 
 void local_requests_cancel(struct local_node *node)
 {
-    struct list *link;
-    while ((link = list_pop(&node->requests)) != NULL) {
-        request_finish(node, container_of(link, struct local_request, link), E_CANCELED);
+    for (struct list *at = node->requests.next, *next; at != &node->requests; at = next) {
+        next = at->next;
+        request_finish(node, container_of(at, struct local_request, link), E_CANCELED);
     }
 }

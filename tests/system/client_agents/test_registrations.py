@@ -276,7 +276,8 @@ def test_snapshot_restore_loses_no_instance(server, client_agent):
 
 def test_tokens_authorize_registrations(server, client_agent):
     only = server(acl=True)
-    web, db = (only.create_token(f'service "{name}" {{ policy = "write" }}') for name in ("web", "db"))
+    web = only.create_token('service "web" { policy = "write" }')
+    db = only.create_token('service "db" { policy = "write" }')
     node = only.create_token('node_prefix "" { policy = "write" }')
     config = {
         "acl": {"enabled": True, "default_policy": "deny", "tokens": {"agent": node}},
@@ -338,7 +339,7 @@ def test_frozen_agent_gives_expired_ttls_another_period(agent):
 
 
 def time_registrations(server, agent, prefix, count):
-    """Register services, and print the latency. Each must be on the server when its call returns."""
+    """Register services and print the latency. Each must be visible when its call returns."""
     times_ms = []
     for i in range(count):
         began = time.monotonic()

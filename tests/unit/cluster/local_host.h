@@ -1,8 +1,15 @@
 /* A simulated host for tests of cluster/client/local_node.h. It runs the real synchronization code
  * and cache against a real server store. The test decides when a write ends, when the server
- * applies a call, and when updates and responses arrive. Include it after <cmocka.h>. */
+ * applies a call, and when updates and responses arrive. */
 #ifndef TESTS_UNIT_CLUSTER_LOCAL_HOST_H_
 #define TESTS_UNIT_CLUSTER_LOCAL_HOST_H_
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
 
 #include "base/vector.h"
 #include "cluster/client/local_node.h"
