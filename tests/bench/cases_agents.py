@@ -20,6 +20,7 @@ from tests.support.harness import Server, until
 from tests.support.network import Network, enter_network_namespace, ip
 
 HOSTS, SERVICES = 8, 5
+ETHERNET_HEADER = 14
 PORTS = {"http": 8500, "dns": 8600, "server": 8300}
 ANTI_ENTROPY_S = 130  # Consul compares a node with the catalog every 60 to 120 s
 
@@ -29,11 +30,11 @@ def cpu_time_s(agent):
     return sum(int(path.read_text().split()[0]) for path in tasks) / 1e9
 
 
-def traffic_bytes(agent):
-    """Return the bytes that the host has received and sent, including Ethernet headers."""
+def traffic_of(agent):
+    """Return the bytes, with Ethernet headers, and the frames that a host has received and sent."""
     devices = Path(f"/proc/{agent.process.pid}/net/dev").read_text()
     counters = devices.partition("eth0:")[2].split()
-    return int(counters[0]) + int(counters[8])
+    return int(counters[0]) + int(counters[8]), int(counters[1]) + int(counters[9])
 
 
 def ttl_service(name):
@@ -53,7 +54,7 @@ class Datacenter:
         for server in self.servers:
             server.config.update(config, bootstrap_expect=3)
         for node in self.servers + self.agents:
-            node.config["disable_update_check"] = True
+            node.config.update(disable_update_check=True, disable_coordinates=False)
             node.start(wait=False)
         for agent in self.agents:
             agent.wait_ready()
@@ -77,14 +78,15 @@ class Datacenter:
         agent, seconds = self.agents[0], 3 if self.bench.quick else 60
         agent.disconnect()
         time.sleep(seconds / 3)
-        cpu, traffic = cpu_time_s(agent), traffic_bytes(agent)
+        cpu, traffic = cpu_time_s(agent), traffic_of(agent)
         time.sleep(seconds)
         percent = (cpu_time_s(agent) - cpu) / seconds * 100
-        rate = (traffic_bytes(agent) - traffic) / seconds
+        rate, frames = ((b - a) / seconds for a, b in zip(traffic, traffic_of(agent), strict=True))
         memory = memory_of(agent)
         yield Row("idle-memory", "≤ 14 MiB", memory[0] / MIB, f"{memory[0] / MIB:.1f} MiB")
         yield Row("idle-cpu", "≤ 0.05 %", percent, f"{percent:.3f} %")
         yield Row("idle-traffic", "≤ 250 B/s", rate, f"{rate:.0f} B/s")
+        yield Row("idle-traffic-ip", "", figure=f"{rate - ETHERNET_HEADER * frames:.0f} B/s")
 
     def detection(self, name, target, fail, recover):
         """Return a row with the longest time from a failure to a critical serfHealth."""
