@@ -261,7 +261,7 @@ test-all: runner-deps
 
 ## make bench           run the benchmarks and compare the results with their targets; ARGS="--quick 'kv-*'" selects some
 .PHONY: bench
-bench: all $(B)/bench-load
+bench: all $(B)/bench-load $(B)/light-agents
 	@deploy/install-packages python3 python3-dnspython
 	@tests/bench/run $(B)/rollcall $(ARGS)
 

@@ -18,6 +18,7 @@ from tests.bench.cases import case
 from tests.bench.kit import MIB, Row, Wrong, memory_of, micro
 from tests.support.harness import Server, until
 from tests.support.network import Network, enter_network_namespace, ip
+from tests.system.client_agents.light_agents import LightAgents
 
 HOSTS, SERVICES = 8, 5
 ETHERNET_HEADER = 14
@@ -235,3 +236,19 @@ def measure_agents(bench, name, _):
                 row.target, row.wrong = "(reference)", ""
         results += rows
     return results
+
+
+@case("agents-5000", "≤ 3 %")
+def measure_many_agents(bench, name, target):
+    """The idle cost of a server with simulated agents, which have two services each."""
+    count, seconds = (500, 1) if bench.quick else (5000, 30)
+    with bench.server() as server, LightAgents([server], count=count, services=2) as agents:
+        agents.wait("ready", timeout_s=300)
+        before = cpu_time_s(server)
+        time.sleep(seconds)
+        percent = (cpu_time_s(server) - before) / seconds * 100
+        memory = memory_of(server)[0] / MIB
+    return [
+        Row(f"{name}-cpu", target, percent, f"{percent:.2f} %"),
+        Row(f"{name}-memory", "≤ 200 MiB", memory, f"{memory:.0f} MiB"),
+    ]

@@ -62,7 +62,7 @@ def test_too_many_calls_close_the_connection(shared):
     with LightAgents([shared], prefix="calls", mode="many-calls") as agent:
         agent.wait(("refused", "failed"))
     assert shared.logged("Rejected a client agent", "node=calls-0", "more than 16 calls")
-    assert metric(shared, "rejected") >= 1
+    assert metric(shared, "rejected_total") >= 1
 
 
 def test_a_tunnel_needs_the_ticket_of_a_connected_agent(shared):
