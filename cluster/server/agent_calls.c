@@ -44,7 +44,9 @@ void agent_calls_resume(struct agent_conn *agent)
     if (!subscriber_flush(agent->subscriber)) {
         return;
     }
-    for (struct list *link; (link = list_pop(&agent->calls.finished)) != NULL;) {
+    struct list *head = &agent->calls.finished;
+    for (struct list *link = head->next, *next; link != head; link = next) {
+        next = link->next;
         agent_call_respond(container_of(link, struct pending_call, queue_link));
     }
 }
@@ -160,8 +162,11 @@ void agent_calls_on_frame(struct agent_conn *agent, struct slice payload)
 
 void agent_calls_cancel(struct agent_conn *agent)
 {
-    for (struct list *link; (link = list_pop(&agent->calls.all)) != NULL;) {
+    struct list *head = &agent->calls.all;
+    for (struct list *link = head->next, *next; link != head; link = next) {
         struct pending_call *call = container_of(link, struct pending_call, link);
+        next = link->next;
+        list_remove(link);
         call->agent = NULL;
         list_remove(&call->queue_link);
         if (!agent_proposals_in_flight(call->batch)) {

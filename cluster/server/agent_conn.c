@@ -437,7 +437,14 @@ static void agent_conn_free(struct agent_conn *agent)
 
 void agent_conn_free_closed(struct agent_listener *listener)
 {
-    for (struct list *link; (link = list_pop(&listener->closed)) != NULL;) {
-        agent_conn_free(container_of(link, struct agent_conn, link));
+    /* Freeing a connection can close others. */
+    while (!list_empty(&listener->closed)) {
+        struct list closed;
+        list_init(&closed);
+        list_splice(&closed, &listener->closed);
+        for (struct list *link = closed.next, *next; link != &closed; link = next) {
+            next = link->next;
+            agent_conn_free(container_of(link, struct agent_conn, link));
+        }
     }
 }

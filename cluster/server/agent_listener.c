@@ -114,8 +114,9 @@ static void listener_take_sockets(struct agent_listener *listener)
     struct list sockets;
     list_init(&sockets);
     (void)queue_take(&listener->sockets, &sockets); /* the loop below counts them */
-    for (struct list *link; (link = list_pop(&sockets)) != NULL;) {
+    for (struct list *link = sockets.next, *next; link != &sockets; link = next) {
         struct waiting_socket *socket = container_of(link, struct waiting_socket, link);
+        next = link->next;
         if (listener->stopping) {
             (void)close(socket->fd); /* nothing was written */
         } else {
