@@ -12,8 +12,8 @@ enum {
     HEARTBEAT_MIN_MS = 100,
     HEARTBEAT_MAX_MS = 60000,
     HEARTBEAT_WAIT_MS = 500, /* for the server's heartbeat, before the agent sends its own */
-    MOVE_MAX_MS = 1000,   /* for which reads wait while the agent moves to another server */
-    SHORT_LIVED_MS = 2000 /* a connection that ends this soon counts as a rejection */
+    MOVE_MAX_MS = 1000,      /* for which reads wait while the agent moves to another server */
+    SHORT_LIVED_MS = 2000    /* a connection that ends this soon counts as a rejection */
 };
 
 static int control_send_frame(struct control *control, enum agent_frame type, struct slice payload)
