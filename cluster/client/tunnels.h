@@ -20,7 +20,7 @@ struct tunnel_opener {
     struct client_state *state;
     struct queue requests;
     struct list waiting; /* requests that exceed the limit of handshakes */
-    struct list opening; /* the oldest first */
+    struct list opening;
     size_t n_opening;
 };
 

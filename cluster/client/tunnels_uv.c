@@ -106,26 +106,23 @@ static void tunnel_dial(struct tunnel_opener *opener,
     opener->n_opening++;
 }
 
-static struct opening_tunnel *tunnel_oldest(const struct tunnel_opener *opener)
-{
-    return list_empty(&opener->opening)
-               ? NULL
-               : container_of(opener->opening.next, struct opening_tunnel, link);
-}
-
 static void tunnel_fail_all(struct tunnel_opener *opener, int status, const char *why)
 {
-    for (struct list *link; (link = list_pop(&opener->opening)) != NULL;) {
-        tunnel_finish(container_of(link, struct opening_tunnel, link), status, why);
+    for (struct list *link = opener->opening.next; link != &opener->opening;) {
+        struct opening_tunnel *tunnel = container_of(link, struct opening_tunnel, link);
+        link = link->next;
+        tunnel_finish(tunnel, status, why);
     }
     for (struct list *link; (link = list_pop(&opener->waiting)) != NULL;) {
         tunnel_reply(container_of(link, struct reg_tunnel_req, reply.link), status, why);
     }
 }
 
-/* Ends the handshakes that took too long, or whose control connection has been replaced. */
-static void tunnel_expire(struct tunnel_opener *opener, uint64_t generation)
+/* Ends the handshakes that took too long, or whose control connection has been replaced. Returns
+ * the earliest deadline of the other handshakes and of any that begins now. */
+static uint64_t tunnel_expire(struct tunnel_opener *opener, uint64_t generation)
 {
+    uint64_t next_ms = uv_now(opener->loop) + TUNNEL_OPEN_MS;
     for (struct list *link = opener->opening.next; link != &opener->opening;) {
         struct opening_tunnel *tunnel = container_of(link, struct opening_tunnel, link);
         link = link->next;
@@ -133,8 +130,11 @@ static void tunnel_expire(struct tunnel_opener *opener, uint64_t generation)
             tunnel_finish(tunnel, E_CONN, "the agent has moved to another server");
         } else if (tunnel->deadline_ms <= uv_now(opener->loop)) {
             tunnel_finish(tunnel, E_CONN, "the server did not respond in time");
+        } else {
+            next_ms = MIN(next_ms, tunnel->deadline_ms);
         }
     }
+    return next_ms;
 }
 
 uint64_t tunnel_opener_update(struct tunnel_opener *opener, const struct tunnel_target *target)
@@ -149,13 +149,12 @@ uint64_t tunnel_opener_update(struct tunnel_opener *opener, const struct tunnel_
         tunnel_fail_all(opener, E_CONN, why.text);
         return UINT64_MAX;
     }
-    tunnel_expire(opener, target->generation);
+    const uint64_t next_ms = tunnel_expire(opener, target->generation);
     while (opener->n_opening < TUNNEL_OPENING_MAX && !list_empty(&opener->waiting)) {
         struct list *link = list_pop(&opener->waiting);
         tunnel_dial(opener, target, container_of(link, struct reg_tunnel_req, reply.link));
     }
-    const struct opening_tunnel *oldest = tunnel_oldest(opener);
-    return oldest == NULL ? UINT64_MAX : oldest->deadline_ms;
+    return opener->n_opening == 0 ? UINT64_MAX : next_ms;
 }
 
 int tunnel_opener_submit(struct tunnel_opener *opener, struct reg_tunnel_req *req)

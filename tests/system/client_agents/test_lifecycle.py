@@ -97,8 +97,8 @@ def test_data_directory_of_the_other_role_is_refused(server, client_agent, serve
 
     before = files()
     command = [owner.binary, "agent", f"-data-dir={owner.data_dir}", "-bind=127.0.0.1", *flags]
-    ports = [f"-{name}-port={port}" for name, port in zip(("http", "dns", "server"), free_ports(3))]
-    result = subprocess.run([*command, *ports], capture_output=True, text=True, timeout=30)
+    command += [f"-{name}-port={port}" for name, port in owner.config["ports"].items()]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
     role = "a server" if server_first else "a client agent"
     assert result.returncode == 1 and f"belongs to {role}" in result.stderr
     assert files() == before
