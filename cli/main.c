@@ -9,7 +9,9 @@
 #include "cli/args.h"
 #include "cli/command.h"
 
-enum { SECRETS_SIZE = 256 * 1024, SECRET_MIN = 64 };
+/* Each open TLS session keeps its ephemeral key there, so the size limits the sessions to about
+ * 130,000. Pages are used on demand, and the size is within the usual RLIMIT_MEMLOCK. */
+enum { SECRETS_SIZE = 8 * 1024 * 1024, SECRET_MIN = 64 };
 
 /* JSON brings keys and tokens: nothing of it stays in memory that is free. */
 static void wipe_and_free(void *p)

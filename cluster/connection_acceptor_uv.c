@@ -2,6 +2,7 @@
  * one loop iteration, and at most ACTIVE_MAX run at once. The rate therefore follows the available
  * CPU time, and the frames of connected agents are read in between. The cost of a handshake is only
  * an estimate, so a socket that has waited too long also gets a retry delay. */
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -144,13 +145,11 @@ static void acceptor_start_handshake(struct cluster_acceptor *acceptor, int fd)
 
 /* ---- the queue ---- */
 
-/* Returns the first queued socket, or -1. */
+/* Removes and returns the first socket. The queue must not be empty. */
 static int acceptor_dequeue(struct cluster_acceptor *acceptor)
 {
     struct list *first = list_pop(&acceptor->queue);
-    if (first == NULL) {
-        return -1;
-    }
+    assert(first != NULL);
     struct queued_socket *queued = container_of(first, struct queued_socket, node);
     const int fd = queued->fd;
     free(queued);
@@ -320,8 +319,8 @@ void cluster_acceptor_close(struct cluster_acceptor *acceptor)
     if (acceptor->options.trust->keys != NULL) {
         keyring_watch(acceptor->options.trust->keys, NULL, NULL);
     }
-    for (int fd; (fd = acceptor_dequeue(acceptor)) >= 0;) {
-        close(fd);
+    while (!list_empty(&acceptor->queue)) {
+        close(acceptor_dequeue(acceptor));
     }
     while (!list_empty(&acceptor->active)) {
         acceptor_drop(container_of(acceptor->active.next, struct cluster_conn, node));

@@ -42,7 +42,11 @@ static void cluster_conn_check(struct cluster_conn *conn, int status, const stru
         return;
     }
     struct cluster_conn_error error = {.status = status, .retry_after_ms = conn->retry_after_ms};
-    (void)err_set(&error.why, status, "%s", why->text[0] != '\0' ? why->text : err_text(status));
+    if (why->text[0] != '\0') {
+        error.why = *why;
+    } else {
+        link_end_text(&conn->link, status, error.why.text, sizeof error.why.text);
+    }
     cluster_conn_fail(conn, &error);
 }
 
@@ -273,7 +277,7 @@ static int cluster_conn_queue(struct cluster_conn *conn, unsigned type, struct s
         !uv_is_active((uv_handle_t *)&conn->timer)) {
         (void)cluster_conn_watch_silence(conn, true); /* the timer reports a failure */
     }
-    buf_add_slice(link_frame_begin(&conn->link, (enum frame_type)type, &at), payload);
+    buf_add_slice(link_frame_begin(&conn->link, (uint8_t)type, &at), payload);
     const int rc = link_frame_end(&conn->link, at);
     return rc == E_TOOBIG ? E_NOMEM : rc;
 }

@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define KEY "YWFhYWFhYWFhYWFhYWFhYQ=="
 
-enum { INPUT_MAX = 8192, TURNS = 6 };
+enum { INPUT_MAX = 8192, TURNS = 6, TYPE_AT = 5 /* in a frame */ };
 enum subject { AGENT_DECODERS, SIGNER, OPEN_ACCEPTOR, KEYED_ACCEPTOR, SUBJECTS };
 
 static uv_loop_t loop;
@@ -110,7 +110,8 @@ static void write_stream(int fd, struct slice in)
     buf_add_slice(&stream,
                   rd_raw(&rd, in.len < HANDSHAKE_PREAMBLE_SIZE ? in.len : HANDSHAKE_PREAMBLE_SIZE));
     while (rd_left(&rd) >= 2) {
-        const size_t at = frame_begin(&stream, (enum frame_type)rd_u8(&rd));
+        const size_t at = frame_begin(&stream, FRAME_HELLO);
+        stream.p[at + TYPE_AT] = (char)rd_u8(&rd); /* any type, also one without a name */
         const size_t len = rd_u8(&rd);
         buf_add_slice(&stream, rd_raw(&rd, len < rd_left(&rd) ? len : rd_left(&rd)));
         frame_end(&stream, at);
