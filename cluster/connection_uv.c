@@ -277,7 +277,9 @@ static int cluster_conn_queue(struct cluster_conn *conn, unsigned type, struct s
         !uv_is_active((uv_handle_t *)&conn->timer)) {
         (void)cluster_conn_watch_silence(conn, true); /* the timer reports a failure */
     }
-    buf_add_slice(link_frame_begin(&conn->link, (uint8_t)type, &at), payload);
+    /* A frame has any 8-bit type; enum frame_type names only those of servers. */
+    /* NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange) */
+    buf_add_slice(link_frame_begin(&conn->link, (enum frame_type)type, &at), payload);
     const int rc = link_frame_end(&conn->link, at);
     return rc == E_TOOBIG ? E_NOMEM : rc;
 }
