@@ -59,7 +59,8 @@ static bool trust_book_allows(struct acl_book *book, struct slice token, struct 
     if (!acl_book_mode(book).on || acl_book_find(book, secret, clock_wall_ns(), &who) != 0) {
         return false;
     }
-    const bool allowed = acl_check(who->acl, ACL_NODE, node, ACL_WRITE);
+    /* The token replaces a certificate here, so a default policy of "allow" is not enough. */
+    const bool allowed = !who->anonymous && acl_check(who->acl, ACL_NODE, node, ACL_WRITE);
     acl_who_unref(who);
     return allowed;
 }

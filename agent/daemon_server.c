@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "agent/config/config_exposed.h"
 #include "agent/config/config_values.h"
 #include "agent/daemon_parts.h"
 #include "agent/reconciler/raft_id.h"
@@ -212,6 +213,7 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
         .leader_calls = repl_leader_calls(d->repl),
         .acl = d->acl == NULL ? NULL : &d->acl->config,
         .trust = agent_trust_get(d->trust),
+        .refusal = config_exposed_refusal_of_agents(d->config),
         .insecure = agent_trust_insecure(d->trust),
         .reconnect_timeout_ms = (uint64_t)(d->config->reconnect_ns / 1000000),
         .files_max = files_for_many(),

@@ -236,6 +236,7 @@ struct config {
     bool connect_enabled;  /* the mesh's authority has roots: agent/authority.h */
     const char *encrypt;   /* the join secret; NULL or "": none */
     const char *encrypt_servers; /* the key that only servers have; NULL or "": none */
+    enum config_switch accept_client_agents;
     bool encrypt_verify_incoming;
     bool encrypt_verify_outgoing;
     bool disable_keyring_file;

@@ -27,6 +27,32 @@ static bool exposed_has_server_key(const struct config *c)
     return c->encrypt_servers != NULL && c->encrypt_servers[0] != '\0';
 }
 
+static bool exposed_requires_key(const struct config *c)
+{
+    return c->encrypt != NULL && c->encrypt[0] != '\0' && c->encrypt_verify_incoming;
+}
+
+static bool exposed_acls_deny(const struct config *c)
+{
+    return c->acl_enabled == CONFIG_ON && c->acl_default_policy != NULL &&
+           strcmp(c->acl_default_policy, "deny") == 0;
+}
+
+const char *config_exposed_refusal_of_agents(const struct config *c)
+{
+    if (c->accept_client_agents == CONFIG_OFF) {
+        return "this server has accept_client_agents = false";
+    }
+    /* Here only the name in a certificate keeps other holders of certificates off the port. */
+    const bool name_is_only_guard = c->rpc.verify_incoming && c->rpc.peer_name != NULL &&
+                                    !exposed_requires_key(c) && !exposed_acls_deny(c);
+    if (c->accept_client_agents == CONFIG_UNSET && name_is_only_guard && !c->auto_encrypt_allow) {
+        return "any certificate of the CA would give access to the HTTP API: on the servers, set "
+               "encrypt, acl.default_policy = \"deny\" or accept_client_agents = true";
+    }
+    return NULL;
+}
+
 const char *config_exposed_to_agents(const struct config *c)
 {
     if (exposed_has_server_key(c)) {
@@ -48,8 +74,7 @@ const char *config_exposed_to_agents(const struct config *c)
 /* What is open to who reaches the servers' port, or NULL. */
 static const char *between_servers(const struct config *c)
 {
-    bool secret = c->encrypt != NULL && c->encrypt[0] != '\0' && c->encrypt_verify_incoming;
-    secret = secret || exposed_has_server_key(c);
+    const bool secret = exposed_requires_key(c) || exposed_has_server_key(c);
     if (c->rpc.verify_incoming) {
         return secret || c->rpc.peer_name != NULL
                    ? NULL
@@ -59,6 +84,10 @@ static const char *between_servers(const struct config *c)
     if (!secret) {
         return "any host that can reach the server port can join and read all data: set encrypt "
                "or, preferably, tls.internal_rpc with verify_incoming";
+    }
+    if (!exposed_requires_key(c) && c->accept_client_agents != CONFIG_OFF) {
+        return "any host that can reach the server port can connect as a client agent and use the "
+               "HTTP API: set encrypt, or accept_client_agents = false";
     }
     return c->rpc.verify_outgoing ? "servers can still connect without a certificate: set "
                                     "tls.internal_rpc.verify_incoming"

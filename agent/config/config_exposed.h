@@ -10,5 +10,7 @@ enum { EXPOSED_MAX = 8 };
 unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX]);
 /* Returns the warning that applies to a server once client agents connect to it, or NULL. */
 const char *config_exposed_to_agents(const struct config *c);
+/* Returns the reason why this server refuses all client agents, or NULL if it accepts them. */
+const char *config_exposed_refusal_of_agents(const struct config *c);
 
 #endif

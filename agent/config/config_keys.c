@@ -101,6 +101,7 @@ const struct config_key config_keys[] = {
     QUIET("retry_max_wan", INT),
     QUIET("rejoin_after_leave", BOOL),
     USED("encrypt", SECRET, encrypt),
+    USED("accept_client_agents", SWITCH, accept_client_agents),
     USED("encrypt_servers", SECRET, encrypt_servers),
     USED("encrypt_verify_incoming", BOOL, encrypt_verify_incoming),
     USED("encrypt_verify_outgoing", BOOL, encrypt_verify_outgoing),

@@ -172,7 +172,8 @@ static bool agent_conn_may_write_node(const struct agent_conn *agent)
     if (!agent->store_is_current && vet_has_acls(&context)) {
         return false;
     }
-    return vet_may_write_node(&context, tokens->agent.len > 0 ? tokens->agent : tokens->fallback);
+    return vet_may_write_node(&context, tokens->agent.len > 0 ? tokens->agent : tokens->fallback,
+                              agent->hello.node.id);
 }
 
 static void agent_conn_join(struct agent_conn *agent)
@@ -263,6 +264,10 @@ static bool agent_conn_take_hello(struct agent_conn *agent, struct slice payload
     struct errmsg why;
     if (payload.len > AGENT_HELLO_MAX || agent_hello_decode(payload, &hello) != 0) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER, "the agent's HELLO is malformed");
+        return false;
+    }
+    if (agent->listener->options.refusal != NULL) {
+        agent_conn_refuse(agent, AGENT_REFUSED_OTHER, "%s", agent->listener->options.refusal);
         return false;
     }
     if (vet_hello(&hello, agent->listener->options.datacenter,

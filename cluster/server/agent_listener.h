@@ -25,6 +25,7 @@ struct agent_listener_options {
     struct reg_leader_calls *leader_calls;
     struct acl_config *acl; /* NULL: ACLs are off */
     const struct cluster_trust *trust;
+    const char *refusal;           /* if not NULL, every agent is refused with this text */
     const char *insecure;          /* logged when the first agent connects; may be NULL */
     uint64_t reconnect_timeout_ms; /* after which a failed agent's node is removed */
     unsigned files_max;            /* the limit of file descriptors of the process */

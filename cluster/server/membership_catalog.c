@@ -37,6 +37,15 @@ uint8_t claim_check_servers(struct reg_reader *rd,
     return 0;
 }
 
+/* Node IDs are not secret, so an ID alone does not permit a change of the node. */
+static bool claim_is_same_agent(struct reg_reader *rd,
+                                const struct reg_node *node,
+                                const struct reg_node *holder)
+{
+    return slice_ieq(holder->id, node->id) && slice_eq(holder->address, node->address) &&
+           reg_node_is_client_agent(rd, holder->name);
+}
+
 uint8_t claim_check_catalog(struct reg_reader *rd,
                             const struct reg_cluster_view *view,
                             const struct member_claim *claim,
@@ -49,7 +58,7 @@ uint8_t claim_check_catalog(struct reg_reader *rd,
         return reason;
     }
     if (reg_node_find_id(rd, node->id, &holder) && !slice_ieq(holder.name, node->name) &&
-        !reg_node_is_client_agent(rd, holder.name)) {
+        (!claim->may_write_node || !reg_node_is_client_agent(rd, holder.name))) {
         (void)err_set(why, E_EXISTS,
                       "node ID %.*s belongs to another node in the catalog; deregister that node, "
                       "or give this agent another node_id",
@@ -57,10 +66,11 @@ uint8_t claim_check_catalog(struct reg_reader *rd,
         return AGENT_REFUSED_SAME_ID;
     }
     if (!claim->may_write_node && reg_node_find(rd, node->name, &holder) &&
-        !slice_ieq(holder.id, node->id)) {
+        !claim_is_same_agent(rd, node, &holder)) {
         (void)err_set(why, E_EXISTS,
-                      "node name \"%.*s\" belongs to another node in the catalog; deregister that "
-                      "node, or set acl.tokens.agent to a token with node:write on the name",
+                      "node name \"%.*s\" belongs to another node or address in the catalog; "
+                      "deregister that node, or set acl.tokens.agent to a token with node:write on "
+                      "the name",
                       SLICE_ARGS(node->name));
         return AGENT_REFUSED_SAME_NAME;
     }

@@ -195,14 +195,22 @@ static int vet_find_token(const struct vet_context *context,
                          context->now_ns, out);
 }
 
-bool vet_may_write_node(const struct vet_context *context, struct slice secret)
+bool vet_may_write_node(const struct vet_context *context,
+                        struct slice secret,
+                        struct slice node_id)
 {
     struct acl_who *token = NULL;
     if (!vet_has_acls(context)) {
         return true;
     }
-    const bool allowed = vet_find_token(context, secret, &token) == 0 &&
-                         acl_check(token->acl, ACL_NODE, context->node, ACL_WRITE);
+    bool allowed = vet_find_token(context, secret, &token) == 0 &&
+                   acl_check(token->acl, ACL_NODE, context->node, ACL_WRITE);
+    struct reg_node holder;
+    reg_read_begin(context->reader);
+    if (allowed && reg_node_find_id(context->reader, node_id, &holder)) {
+        allowed = acl_check(token->acl, ACL_NODE, holder.name, ACL_WRITE);
+    }
+    reg_read_end(context->reader);
     acl_who_unref(token);
     return allowed;
 }

@@ -32,8 +32,11 @@ struct vet_context {
 };
 
 bool vet_has_acls(const struct vet_context *context);
-/* Returns true if ACLs are off, or if the token @secret has node:write on the context's node. */
-bool vet_may_write_node(const struct vet_context *context, struct slice secret);
+/* Returns true if ACLs are off, or if the token @secret has node:write on the context's node and on
+ * the node that has @node_id now, which a rename would remove. */
+bool vet_may_write_node(const struct vet_context *context,
+                        struct slice secret,
+                        struct slice node_id);
 
 /* Validates and authorizes @command. On success, it writes the command for the log to the empty
  * buffer @out: without probe definitions and tokens, and signed with its author.

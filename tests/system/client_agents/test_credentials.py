@@ -34,7 +34,7 @@ def pki(release_binary, tmp_path_factory):
 
 def server_tls(pki, automatic=False):
     tls = {"internal_rpc": pki.stanza(pki.server, **VERIFY)}
-    return {"tls": tls, "auto_encrypt": {"allow_tls": automatic}}
+    return {"tls": tls, "auto_encrypt": {"allow_tls": automatic}, "accept_client_agents": True}
 
 
 def client_tls(pki):
@@ -79,6 +79,31 @@ def test_agent_joins(server, client_agent, pki, certificates, keyed):
     assert_forwards(agent)
     assert bool(node.logged(NOT_SECURE)) == (certificates == "none")
     assert bool(agent.logged(ISSUED)) == automatic
+
+
+def test_server_that_relies_on_certificate_names_refuses_agents(server, client_agent, pki):
+    """An upgrade must not open the HTTP API to every holder of a certificate."""
+    node = server(config={**server_tls(pki), "accept_client_agents": None})
+    agent = start_unready(client_agent, node, config=client_tls(pki))
+    agent.wait_logged("accept_client_agents = true")
+
+
+def test_agents_can_be_refused(server, client_agent):
+    agent = start_unready(client_agent, server(config={"accept_client_agents": False}))
+    agent.wait_logged("accept_client_agents = false")
+
+
+def test_anonymous_token_gets_no_certificate(server, client_agent, pki):
+    node = server(acl=True, config={**server_tls(pki, True), "acl": {"default_policy": "allow"}})
+    agent = start_unready(client_agent, node, config=auto_encrypt(pki))
+    agent.wait_logged("node:write")
+    assert not agent.logged(ISSUED)
+
+
+def test_server_key_alone_leaves_the_port_open_to_agents(server):
+    node = server(start=False, config={"encrypt_servers": SERVER_KEY, "bind_addr": "0.0.0.0"})
+    node.write_config()
+    assert "can connect as a client agent" in node.output("validate", str(node.config_path))
 
 
 def test_wrong_credentials_are_explained(server, client_agent, pki):

@@ -161,3 +161,24 @@ def test_acls_limit_the_node_record_and_the_list(server, client_agent):
     assert statuses(node, token=nodes_only) == {"db": ALIVE, "plain": ALIVE}
     assert node.request("PUT", "/v1/agent/force-leave/db", token=token).status == 403
     assert "plain" not in json.dumps(node.get("/v1/agent/members", token=None))
+
+
+def test_a_node_id_alone_does_not_permit_a_change_of_its_node(server, client_agent):
+    node = server(acl=True)
+    external = {"Node": "db", "ID": "8f2a6d0e-6f6b-4c55-9d0a-1f6f2f1a7c01", "Address": "10.0.0.9"}
+    node.put("/v1/catalog/register", external)
+    failed = client_agent(node, name="web", acl=True)
+    failed_id = node_record(node, "web")["ID"]
+    failed.kill()
+    wait_health(node, "web", "critical")
+    own_name = {"tokens": {"agent": node.create_token('node "mine" { policy = "write" }')}}
+    for claim in (
+        {"node_name": "db", "node_id": external["ID"]},
+        {"node_name": "web", "node_id": failed_id, "advertise_addr": "10.0.0.66"},
+        {"node_name": "mine", "node_id": failed_id, "acl": own_name},
+    ):
+        agent = client_agent(node, acl=True, config=claim, start=False)
+        agent.start(wait=False)
+        agent.wait_logged("belongs to another node")
+    assert node_record(node, "db")["Address"] == "10.0.0.9"
+    assert node_record(node, "web")["Address"] == failed.host

@@ -227,7 +227,7 @@ static void a_registration_needs_its_own_token(void **state)
     assert_int_equal(vet_registration(&registration, SECRET), E_DENIED);
     assert_string_equal(why.text, "Permission denied: token with AccessorID '" ACCESSOR
                                   "' lacks permission 'service:write' on \"db\"");
-    assert_false(vet_may_write_node(&context, SLICE_LIT(SECRET)));
+    assert_false(vet_may_write_node(&context, SLICE_LIT(SECRET), SLICE_LIT("")));
 }
 
 static void an_agent_removes_its_entries_after_their_token_is_deleted(void **state)
