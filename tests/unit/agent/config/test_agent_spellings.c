@@ -136,10 +136,10 @@ static void documented_keys_are_taken(void **state)
     assert_int_equal(c.http_idle_ns, INT64_C(60000000000));
     unsigned told = 0;
     for (size_t i = 0; i < c.notes.n; i++) {
-        told += strcmp(c.notes.items[i], "auto_encrypt.allow_tls") == 0;
+        assert_string_not_equal(c.notes.items[i], "auto_encrypt.allow_tls"); /* it has an effect */
         told += strcmp(c.notes.items[i], "raft_prevote_disabled") == 0;
     }
-    assert_int_equal(told, 2); /* once each */
+    assert_int_equal(told, 1);
     config_fini(&c);
 }
 
