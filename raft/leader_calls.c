@@ -122,10 +122,11 @@ static void leader_calls_publish(struct repl *repl)
 static void leader_calls_drain(struct repl *repl, bool cancel)
 {
     struct list submitted;
-    struct list *link;
     list_init(&submitted);
     (void)queue_take(&repl->leader_calls.in, &submitted); /* the count is not needed */
-    while ((link = list_pop(&submitted)) != NULL) {
+    for (struct list *link = submitted.next, *next; link != &submitted; link = next) {
+        next = link->next;
+        list_remove(link);
         struct reg_leader_call *call = container_of(link, struct reg_leader_call, reply.link);
         if (cancel) {
             leader_calls_finish(call, E_CANCELED);

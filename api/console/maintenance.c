@@ -1,8 +1,9 @@
 /* PUT /v1/x/maintenance: enables or disables maintenance mode for instances of a service.
  *
  * It writes the same check as /v1/agent/service/maintenance, also for instances without an agent.
- * Either endpoint, and `rollcall maint`, can therefore disable it. On the node of a client agent the
- * check belongs to the catalog, because that agent removes agent checks that it does not know. */
+ * Either endpoint, and `rollcall maint`, can therefore disable it. On the node of a client agent
+ * the check belongs to the catalog, because that agent removes agent checks that it does not know.
+ */
 #include "registry/catalog/maintenance.h"
 
 #include "api/console/bulk.h"

@@ -235,18 +235,19 @@ static void fix_client_check(struct api_req *r,
     if (is_ttl) {
         http_escape_path(path, check->check_id);
     }
-    out->fix = handler_printf(r, "%s The client agent of the instance %s.", describe_recovery(r, check),
-                              is_ttl ? "waits for the application's heartbeats" : "runs the check");
+    out->fix =
+        handler_printf(r, "%s The client agent of the instance %s.", describe_recovery(r, check),
+                       is_ttl ? "waits for the application's heartbeats" : "runs the check");
     out->command = curl(r, is_ttl ? " -X PUT" : "", agent_url(r, check, out), buf_slice(path));
 }
 
 static void fix_client_agent(struct api_req *r, struct slice node, struct explain_result *out)
 {
-    out->fix = handler_printf(
-        r,
-        "The instance is included again when the client agent on node %.*s is running and can reach "
-        "a server on port %u. If the node is permanently gone, remove it.",
-        SLICE_ARGS(node), (unsigned)r->server->server_port);
+    out->fix = handler_printf(r,
+                              "The instance is included again when the client agent on node %.*s "
+                              "is running and can reach a server on port %u. If the node is "
+                              "permanently gone, remove it.",
+                              SLICE_ARGS(node), (unsigned)r->server->server_port);
     out->command = handler_printf(r, "rollcall force-leave %s", remedy_quote(r, node));
 }
 

@@ -59,8 +59,7 @@ static struct local_change *change_newest(const struct local_entry *entry)
 
 static void change_add(struct local_request *request, struct local_entry *entry, bool named)
 {
-    const struct local_change *newest = change_newest(entry);
-    if (newest != NULL && newest->request == request) {
+    if (!list_empty(&entry->changes) && change_newest(entry)->request == request) {
         return;
     }
     struct local_change *change = local_allocate(sizeof *change);

@@ -69,8 +69,8 @@ static void reported_free(struct reporter *reporter, struct reported_connection 
 
 static void reported_free_all(struct reporter *reporter, struct list *connections)
 {
-    struct list *link;
-    while ((link = list_pop(connections)) != NULL) {
+    for (struct list *link = connections->next, *next; link != connections; link = next) {
+        next = link->next;
         reported_free(reporter, container_of(link, struct reported_connection, link));
     }
 }

@@ -38,7 +38,8 @@ def test_explain_and_history_name_the_client_agent(hosts):
     assert "/v1/agent/check/pass/service" in text
 
     agent.kill()
-    until("a failed node", lambda: node.get(f"/v1/health/node/{agent.name}")[0]["Status"] != "passing")
+    health = f"/v1/health/node/{agent.name}"
+    until("a failed node", lambda: node.get(health)[0]["Status"] != "passing")
     text = " ".join(node.cli("explain", "web").stdout.decode().split())
     assert f"the client agent on node {agent.name} is running" in text
     assert f"rollcall force-leave '{agent.name}'" in text

@@ -10,7 +10,17 @@ from tests.support.harness import ROOT, until
 
 pytestmark = pytest.mark.release
 
-SOURCE_DIRS = "agent api base cluster dns healthcheck raft registry transport".split()
+SOURCE_DIRS = [
+    "agent",
+    "api",
+    "base",
+    "cluster",
+    "dns",
+    "healthcheck",
+    "raft",
+    "registry",
+    "transport",
+]
 STRING = r'"(?:[^"\\\n]|\\.)*"'
 # Comments and character constants match too, so that a quote in them does not start a string.
 TOKEN = re.compile(

@@ -7,7 +7,19 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
-SOURCE_FOLDERS = "agent api base cli client cluster dns healthcheck raft registry transport".split()
+SOURCE_FOLDERS = [
+    "agent",
+    "api",
+    "base",
+    "cli",
+    "client",
+    "cluster",
+    "dns",
+    "healthcheck",
+    "raft",
+    "registry",
+    "transport",
+]
 
 # Phrases that readers do not understand or cannot search for, and the terms to use instead.
 REPLACEMENTS = {
