@@ -10,7 +10,7 @@
 
 #include "cluster/connection_parts.h"
 
-enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000, SILENCE_MS = 3000 };
+enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000, SILENCE_MS = 3000, RESPONSE_MS = 100 };
 
 struct dead_link_options {
     int idle_s;
@@ -68,32 +68,22 @@ static void cluster_conn_link_failed(struct cluster_conn *conn, int status)
 
 /* ---- silence ---- */
 
-static void cluster_conn_check_silence(uv_timer_t *timer);
-
 /* Unacknowledged data suspends keepalive, and TCP_USER_TIMEOUT then counts from the write. This
- * timer counts from the peer's last packet instead. Returns false if that time has passed. */
-static bool cluster_conn_watch_silence(struct cluster_conn *conn, bool before_write)
-{
-    struct tcp_info info;
-    socklen_t size = sizeof info;
-    if (getsockopt(link_socket(&conn->link), IPPROTO_TCP, TCP_INFO, &info, &size) != 0 ||
-        (!before_write && info.tcpi_unacked == 0)) {
-        return true; /* keepalive watches the link */
-    }
-    const unsigned silent_ms = info.tcpi_last_ack_recv < info.tcpi_last_data_recv
-                                   ? info.tcpi_last_ack_recv
-                                   : info.tcpi_last_data_recv;
-    const bool overdue = silent_ms >= SILENCE_MS;
-    /* The call has a callback, so it succeeds. */
-    (void)uv_timer_start(&conn->timer, cluster_conn_check_silence,
-                         overdue ? 1 : SILENCE_MS - silent_ms, 0);
-    return !overdue;
-}
-
+ * timer counts from the peer's last packet instead. A write starts it and a received frame stops
+ * it, so a peer that responds within RESPONSE_MS causes no system call. */
 static void cluster_conn_check_silence(uv_timer_t *timer)
 {
     struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
-    if (cluster_conn_watch_silence(conn, false)) {
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    if (getsockopt(link_socket(&conn->link), IPPROTO_TCP, TCP_INFO, &info, &size) != 0 ||
+        info.tcpi_unacked == 0) {
+        return; /* keepalive watches the link */
+    }
+    const unsigned silent_ms = MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv);
+    if (silent_ms < SILENCE_MS) {
+        /* The call has a callback, so it succeeds. */
+        (void)uv_timer_start(timer, cluster_conn_check_silence, SILENCE_MS - silent_ms, 0);
         return;
     }
     const struct linger reset = {.l_onoff = 1}; /* without it, closing only takes longer */
@@ -171,6 +161,9 @@ static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice 
 {
     struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
     if (conn->state == CLUSTER_CONN_OPEN && type >= AGENT_HELLO) {
+        if (conn->purpose == CLUSTER_CONTROL) {
+            (void)uv_timer_stop(&conn->timer); /* always succeeds */
+        }
         conn->events->frame(conn->owner, type, payload);
     } else if (conn->state <= CLUSTER_CONN_OPEN) {
         struct errmsg why = {""};
@@ -275,7 +268,8 @@ static int cluster_conn_queue(struct cluster_conn *conn, unsigned type, struct s
     }
     if (conn->state == CLUSTER_CONN_OPEN && conn->purpose == CLUSTER_CONTROL &&
         !uv_is_active((uv_handle_t *)&conn->timer)) {
-        (void)cluster_conn_watch_silence(conn, true); /* the timer reports a failure */
+        /* The call has a callback, so it succeeds. */
+        (void)uv_timer_start(&conn->timer, cluster_conn_check_silence, RESPONSE_MS, 0);
     }
     /* A frame has any 8-bit type; enum frame_type names only those of servers. */
     /* NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange) */
