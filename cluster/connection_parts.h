@@ -3,7 +3,8 @@
  *   connection_uv.c           a connection in either role: frames, failure, closing
  *   connection_dial.c         the agent's side of the handshake
  *   connection_accept.c       the server's side of the handshake
- *   connection_acceptor_uv.c  the server's queue of handshakes, and the distribution of keys */
+ *   connection_acceptor_uv.c  the server's queue of handshakes, and the distribution of keys
+ *   connection_silence_uv.c   the detection of a dead link */
 #ifndef CLUSTER_CONNECTION_PARTS_H_
 #define CLUSTER_CONNECTION_PARTS_H_
 
@@ -62,6 +63,9 @@ struct cluster_conn {
     bool owner_sent; /* `drained` is due when the queue is empty */
     unsigned retry_after_ms;
     char peer[INET6_ADDRSTRLEN];
+    /* Only on an agent: */
+    uint32_t segments; /* received until the last poll */
+    uint32_t quiet_ms; /* since a poll found a new packet */
     /* Only on a server: */
     bool accepted;
     struct cluster_acceptor *acceptor; /* NULL after the handshake */
@@ -80,6 +84,8 @@ struct cluster_conn *cluster_conn_new(uv_loop_t *loop,
                                       struct link_options *link_options);
 /* Makes the connection fail after @ms, unless it is open by then. */
 void cluster_conn_set_deadline(struct cluster_conn *conn, unsigned ms);
+/* Fails the connection with the error @status of its link. */
+void cluster_conn_link_failed(struct cluster_conn *conn, int status);
 /* Ends the handshake. The caller informs the owner. */
 void cluster_conn_set_open(struct cluster_conn *conn);
 /* Returns the HANDSHAKE_KEY flags of @trust for connections in one direction. */
@@ -88,6 +94,13 @@ unsigned cluster_key_flags(const struct cluster_trust *trust, bool incoming);
 int cluster_conn_send_buf(struct cluster_conn *conn, unsigned type, struct buf *payload);
 /* Queues @bytes without a frame, and frees them. */
 int cluster_conn_send_raw(struct cluster_conn *conn, struct buf *bytes);
+
+/* ---- connection_silence_uv.c ---- */
+
+/* Starts to watch a connection that has just opened. */
+void cluster_silence_start(struct cluster_conn *conn);
+void cluster_silence_on_write(struct cluster_conn *conn);
+void cluster_silence_on_frame(struct cluster_conn *conn);
 
 /* ---- connection_accept.c ---- */
 

@@ -3,25 +3,13 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "cluster/connection_parts.h"
 
-enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000, SILENCE_MS = 3000, RESPONSE_MS = 100 };
-
-struct dead_link_options {
-    int idle_s;
-    int interval_s;
-    int probes;
-    int user_timeout_ms;
-};
-
-static const struct dead_link_options control_options = {1, 1, 3, SILENCE_MS};
-/* TCP_USER_TIMEOUT would also close a tunnel whose reader is only slow. */
-static const struct dead_link_options tunnel_options = {5, 2, 3, 0};
+enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000 };
 
 /* ---- failure ---- */
 
@@ -50,7 +38,7 @@ static void cluster_conn_check(struct cluster_conn *conn, int status, const stru
     cluster_conn_fail(conn, &error);
 }
 
-static void cluster_conn_link_failed(struct cluster_conn *conn, int status)
+void cluster_conn_link_failed(struct cluster_conn *conn, int status)
 {
     const int sys = conn->link.sys;
     const bool silent = status == E_TIMEOUT || sys == ETIMEDOUT || sys == EHOSTUNREACH ||
@@ -64,31 +52,6 @@ static void cluster_conn_link_failed(struct cluster_conn *conn, int status)
         conn->role->explain(conn, &error);
     }
     cluster_conn_fail(conn, &error);
-}
-
-/* ---- silence ---- */
-
-/* Unacknowledged data suspends keepalive, and TCP_USER_TIMEOUT then counts from the write. This
- * timer counts from the peer's last packet instead. A write starts it and a received frame stops
- * it, so a peer that responds within RESPONSE_MS causes no system call. */
-static void cluster_conn_check_silence(uv_timer_t *timer)
-{
-    struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
-    struct tcp_info info;
-    socklen_t size = sizeof info;
-    if (getsockopt(link_socket(&conn->link), IPPROTO_TCP, TCP_INFO, &info, &size) != 0 ||
-        info.tcpi_unacked == 0) {
-        return; /* keepalive watches the link */
-    }
-    const unsigned silent_ms = MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv);
-    if (silent_ms < SILENCE_MS) {
-        /* The call has a callback, so it succeeds. */
-        (void)uv_timer_start(timer, cluster_conn_check_silence, SILENCE_MS - silent_ms, 0);
-        return;
-    }
-    const struct linger reset = {.l_onoff = 1}; /* without it, closing only takes longer */
-    (void)setsockopt(link_socket(&conn->link), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
-    cluster_conn_link_failed(conn, E_TIMEOUT);
 }
 
 /* ---- closing ---- */
@@ -161,9 +124,7 @@ static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice 
 {
     struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
     if (conn->state == CLUSTER_CONN_OPEN && type >= AGENT_HELLO) {
-        if (conn->purpose == CLUSTER_CONTROL) {
-            (void)uv_timer_stop(&conn->timer); /* always succeeds */
-        }
+        cluster_silence_on_frame(conn);
         conn->events->frame(conn->owner, type, payload);
     } else if (conn->state <= CLUSTER_CONN_OPEN) {
         struct errmsg why = {""};
@@ -230,25 +191,13 @@ void cluster_conn_set_deadline(struct cluster_conn *conn, unsigned ms)
     (void)uv_timer_start(&conn->timer, cluster_conn_on_deadline, ms, 0); /* it has a callback */
 }
 
-/* Without one of these options, heartbeats still detect a dead link, only later. */
-static void cluster_conn_detect_dead_link(int fd, const struct dead_link_options *o)
-{
-    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &o->idle_s, sizeof(int));
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &o->interval_s, sizeof(int));
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &o->probes, sizeof(int));
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &o->user_timeout_ms, sizeof(int));
-}
-
 void cluster_conn_set_open(struct cluster_conn *conn)
 {
     conn->state = CLUSTER_CONN_OPEN;
     (void)uv_timer_stop(&conn->timer); /* always succeeds */
     explicit_bzero(&conn->talk, sizeof conn->talk);
     link_limit(&conn->link, AGENT_HELLO_MAX);
-    cluster_conn_detect_dead_link(link_socket(&conn->link), conn->purpose == CLUSTER_CONTROL
-                                                                ? &control_options
-                                                                : &tunnel_options);
+    cluster_silence_start(conn);
 }
 
 unsigned cluster_key_flags(const struct cluster_trust *trust, bool incoming)
@@ -266,11 +215,7 @@ static int cluster_conn_queue(struct cluster_conn *conn, unsigned type, struct s
     if (payload.len > FRAME_MAX) {
         return E_FULL;
     }
-    if (conn->state == CLUSTER_CONN_OPEN && conn->purpose == CLUSTER_CONTROL &&
-        !uv_is_active((uv_handle_t *)&conn->timer)) {
-        /* The call has a callback, so it succeeds. */
-        (void)uv_timer_start(&conn->timer, cluster_conn_check_silence, RESPONSE_MS, 0);
-    }
+    cluster_silence_on_write(conn);
     /* A frame has any 8-bit type; enum frame_type names only those of servers. */
     /* NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange) */
     buf_add_slice(link_frame_begin(&conn->link, (enum frame_type)type, &at), payload);

@@ -130,7 +130,7 @@ static int control_on_heartbeat(struct control *control, struct slice payload)
         return E_PROTO;
     }
     control_apply_status(control, &status);
-    /* Responding at once saves a wake-up, and a round of TCP keepalive probes on each side. */
+    /* Responding at once saves a wake-up, and one of the server's keepalive probes. */
     if (control->times.heard_ms + control->times.heartbeat_ms / 2 >= control->next_heartbeat_ms) {
         control->next_heartbeat_ms = control->times.heard_ms;
     }

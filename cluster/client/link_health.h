@@ -1,6 +1,6 @@
 /* Judges a control connection from the times of its events. The function is pure.
  *
- * TCP keepalive detects a dead link. These rules detect a server whose kernel still responds: one
+ * A connection detects a dead link. These rules detect a server whose kernel still responds: one
  * that is frozen, or cut off from the leader. The agent first looks for another server while it
  * keeps the connection, so a wrong suspicion costs only a handshake. */
 #ifndef CLUSTER_CLIENT_LINK_HEALTH_H_

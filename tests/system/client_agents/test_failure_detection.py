@@ -195,6 +195,19 @@ def test_a_silent_host_fails_and_a_cut_off_server_causes_no_failure(network):
     assert health(others[0], "live") == untouched
 
 
+@pytest.mark.parametrize("direction", ["to the server", "to the agent"])
+def test_a_link_that_fails_in_one_direction_causes_no_failure(network, direction):
+    servers = network.cluster()
+    agent = network.client_agent(servers, name="live")
+    wait_health(servers[0], "live", "passing")
+    untouched = health(servers[0], "live")
+    lost = server_of(agent, servers)
+    network.drop(*((agent, lost) if direction == "to the server" else (lost, agent)))
+    until("a new server", lambda: connected_server(agent) not in (None, lost.name))
+    time.sleep(3)  # the grace period of a silent agent ends
+    assert health(servers[0], "live") == untouched
+
+
 def test_a_server_without_a_leader_admits_an_agent_provisionally(cluster, client_agent):
     servers = cluster()
     client_agent(servers, name="host")

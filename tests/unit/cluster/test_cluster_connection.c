@@ -344,21 +344,48 @@ static void only_a_control_connection_times_out_a_slow_reader(void **state)
     end();
 }
 
-static void a_write_during_silence_does_not_restart_the_timeout(void **state)
+/* Makes a socket receive nothing, and turns the kernel's own timeouts off. */
+static void drop_incoming_packets(const struct side *side)
 {
-    (void)state;
     struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
     const struct sock_fprog filter = {1, &drop};
-    begin(&(struct credentials){.key = NULL}, &(struct credentials){.key = NULL});
-    assert_contains(dial(CLUSTER_CONTROL), "");
-    /* The socket receives nothing from now on, and the kernel's own timeouts are off. */
-    const int fd = link_socket(&agent.conn->link);
+    const int fd = link_socket(&side->conn->link);
     assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter), 0);
     assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){0}, sizeof(int)), 0);
     assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int)), 0);
+}
+
+static void a_write_during_silence_does_not_restart_the_timeout(void **state)
+{
+    (void)state;
+    begin(&(struct credentials){.key = NULL}, &(struct credentials){.key = NULL});
+    assert_contains(dial(CLUSTER_CONTROL), "");
+    drop_incoming_packets(&server);
     (void)usleep(2500 * 1000);
-    assert_int_equal(cluster_conn_send(agent.conn, AGENT_HEARTBEAT, SLICE_LIT("")), 0);
-    assert_true(uv_timer_get_due_in(&agent.conn->timer) < 1000);
+    assert_int_equal(cluster_conn_send(server.conn, AGENT_HEARTBEAT, SLICE_LIT("")), 0);
+    while (server.error.status == 0) {
+        assert_true(uv_is_active((uv_handle_t *)&server.conn->timer));
+        assert_true(uv_timer_get_due_in(&server.conn->timer) < 1000);
+        turn();
+    }
+    assert_true(server.error.silent && server.error.status == E_TIMEOUT);
+    end();
+}
+
+static void an_agent_tells_missing_probes_from_a_dead_link(void **state)
+{
+    (void)state;
+    begin(&(struct credentials){.key = NULL}, &(struct credentials){.key = NULL});
+    assert_contains(dial(CLUSTER_CONTROL), "");
+    /* Behind a proxy, the agent receives no probes. */
+    const int fd = link_socket(&server.conn->link);
+    assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){0}, sizeof(int)), 0);
+    for (unsigned heartbeats = 0; heartbeats < 2; heartbeats++) {
+        server.received = SIZE_MAX;
+        RUN_UNTIL(server.received == 0);
+    }
+    assert_int_equal(agent.error.status, 0);
+    drop_incoming_packets(&agent);
     RUN_UNTIL(agent.error.status != 0);
     assert_true(agent.error.silent && agent.error.status == E_TIMEOUT);
     end();
@@ -468,6 +495,7 @@ int main(void)
         cmocka_unit_test(other_listeners_get_an_explanation),
         cmocka_unit_test(only_a_control_connection_times_out_a_slow_reader),
         cmocka_unit_test(a_write_during_silence_does_not_restart_the_timeout),
+        cmocka_unit_test(an_agent_tells_missing_probes_from_a_dead_link),
         cmocka_unit_test(key_changes_reach_an_agent_that_has_any_of_the_keys),
         cmocka_unit_test(proofs_of_agents_and_servers_are_not_interchangeable),
         cmocka_unit_test(a_certificate_is_due_after_36_hours_and_valid_for_72),

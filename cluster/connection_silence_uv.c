@@ -1,0 +1,115 @@
+/* Detects a dead link. A control connection fails at most SILENCE_MS after the peer's last packet.
+ *
+ * The server's kernel sends a keepalive probe every second. The agent sends none, which halves the
+ * idle traffic: it watches the number of packets that it receives instead. */
+#include <netinet/tcp.h>
+
+#include "cluster/connection_parts.h"
+#include "cluster/tcp_activity.h"
+
+enum {
+    SILENCE_MS = 3000,
+    RESPONSE_MS = 100, /* after a server's write, until it queries the socket */
+    POLL_MS = 500,     /* between an agent's queries */
+    PROBE_MS = 1500    /* of silence, until an agent sends a heartbeat */
+};
+
+static void silence_fail(struct cluster_conn *conn)
+{
+    const struct linger reset = {.l_onoff = 1}; /* without it, closing only takes longer */
+    (void)setsockopt(link_socket(&conn->link), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    cluster_conn_link_failed(conn, E_TIMEOUT);
+}
+
+/* ---- on a server ---- */
+
+/* Unacknowledged data suspends keepalive, and TCP_USER_TIMEOUT then counts from the write. This
+ * timer counts from the agent's last packet instead. A write starts it and a received frame stops
+ * it, so an agent that responds within RESPONSE_MS causes no system call. */
+static void silence_check_write(uv_timer_t *timer)
+{
+    struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
+    struct tcp_activity activity;
+    if (!tcp_activity_read(link_socket(&conn->link), &activity) || !activity.unacknowledged) {
+        return; /* keepalive watches the link */
+    }
+    if (activity.silent_ms >= SILENCE_MS) {
+        silence_fail(conn);
+        return;
+    }
+    /* The call has a callback, so it succeeds. */
+    (void)uv_timer_start(timer, silence_check_write, SILENCE_MS - activity.silent_ms, 0);
+}
+
+static bool silence_watches_writes(const struct cluster_conn *conn)
+{
+    return conn->accepted && conn->purpose == CLUSTER_CONTROL && conn->state == CLUSTER_CONN_OPEN;
+}
+
+void cluster_silence_on_write(struct cluster_conn *conn)
+{
+    if (silence_watches_writes(conn) && !uv_is_active((uv_handle_t *)&conn->timer)) {
+        /* The call has a callback, so it succeeds. */
+        (void)uv_timer_start(&conn->timer, silence_check_write, RESPONSE_MS, 0);
+    }
+}
+
+void cluster_silence_on_frame(struct cluster_conn *conn)
+{
+    if (silence_watches_writes(conn)) {
+        (void)uv_timer_stop(&conn->timer); /* always succeeds */
+    }
+}
+
+/* ---- on an agent ---- */
+
+/* The silence is counted in polls, so a stall of this thread does not add to it. */
+static void silence_poll(uv_timer_t *timer)
+{
+    struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
+    struct tcp_activity activity;
+    if (!tcp_activity_read(link_socket(&conn->link), &activity)) {
+        return;
+    }
+    const bool heard = activity.segments != conn->segments || activity.silent_ms < POLL_MS;
+    conn->segments = activity.segments;
+    conn->quiet_ms = heard ? 0 : conn->quiet_ms + POLL_MS;
+    if (conn->quiet_ms + POLL_MS >= SILENCE_MS) { /* the last packet is up to one poll older */
+        silence_fail(conn);
+    } else if (conn->quiet_ms >= PROBE_MS && !activity.unacknowledged) {
+        /* A probe was lost, or a proxy does not pass probes. A live peer acknowledges this frame.
+         * If it cannot be queued, the silence goes on. */
+        (void)cluster_conn_send(conn, AGENT_HEARTBEAT, slice_of(NULL, 0));
+    }
+}
+
+/* ---- start ---- */
+
+/* Without one of the socket options, heartbeats still detect a dead link, only later. */
+static void silence_set_option(const struct cluster_conn *conn, int level, int name, int value)
+{
+    (void)setsockopt(link_socket(&conn->link), level, name, &value, sizeof value);
+}
+
+static void silence_send_probes(const struct cluster_conn *conn, int idle_s, int interval_s)
+{
+    silence_set_option(conn, SOL_SOCKET, SO_KEEPALIVE, 1);
+    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPIDLE, idle_s);
+    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPINTVL, interval_s);
+    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
+
+void cluster_silence_start(struct cluster_conn *conn)
+{
+    const bool is_control = conn->purpose == CLUSTER_CONTROL;
+    /* The timeout would also close a tunnel whose reader is only slow. */
+    silence_set_option(conn, IPPROTO_TCP, TCP_USER_TIMEOUT, is_control ? SILENCE_MS : 0);
+    if (!is_control) {
+        silence_send_probes(conn, 5, 2);
+    } else if (conn->accepted) {
+        silence_send_probes(conn, 1, 1);
+    } else {
+        /* The call has a callback, so it succeeds. */
+        (void)uv_timer_start(&conn->timer, silence_poll, POLL_MS, POLL_MS);
+    }
+}
