@@ -21,8 +21,8 @@ from tests.support.network import Network, enter_network_namespace, ip
 from tests.system.client_agents.light_agents import LightAgents
 
 HOSTS, SERVICES = 8, 5
-ETHERNET_HEADER = 14
 PORTS = {"http": 8500, "dns": 8600, "server": 8300}
+SETTLE_S = 70  # until the agent has closed the tunnels of the start, after a minute without use
 ANTI_ENTROPY_S = 130  # Consul compares a node with the catalog every 60 to 120 s
 
 
@@ -32,10 +32,10 @@ def cpu_time_s(agent):
 
 
 def traffic_of(agent):
-    """Return the bytes, with Ethernet headers, and the frames that a host has received and sent."""
+    """Return the bytes that a host has received and sent, with Ethernet headers."""
     devices = Path(f"/proc/{agent.process.pid}/net/dev").read_text()
     counters = devices.partition("eth0:")[2].split()
-    return int(counters[0]) + int(counters[8]), int(counters[1]) + int(counters[9])
+    return int(counters[0]) + int(counters[8])
 
 
 def ttl_service(name):
@@ -78,16 +78,15 @@ class Datacenter:
     def idle(self):
         agent, seconds = self.agents[0], 3 if self.bench.quick else 60
         agent.disconnect()
-        time.sleep(seconds / 3)
+        time.sleep(1 if self.bench.quick else SETTLE_S)
         cpu, traffic = cpu_time_s(agent), traffic_of(agent)
         time.sleep(seconds)
         percent = (cpu_time_s(agent) - cpu) / seconds * 100
-        rate, frames = ((b - a) / seconds for a, b in zip(traffic, traffic_of(agent), strict=True))
+        rate = (traffic_of(agent) - traffic) / seconds
         memory = memory_of(agent)
         yield Row("idle-memory", "≤ 14 MiB", memory[0] / MIB, f"{memory[0] / MIB:.1f} MiB")
         yield Row("idle-cpu", "≤ 0.05 %", percent, f"{percent:.3f} %")
         yield Row("idle-traffic", "≤ 250 B/s", rate, f"{rate:.0f} B/s")
-        yield Row("idle-traffic-ip", "", figure=f"{rate - ETHERNET_HEADER * frames:.0f} B/s")
 
     def detection(self, name, target, fail, recover):
         """Return a row with the longest time from a failure to a critical serfHealth."""
