@@ -144,7 +144,10 @@ class Model:
         """Create many rows, and remove them with each kind of large delete."""
         self.add_keys("bulk/", size.bulk_keys)
         self.add_instances(size.instances)
-        session = self.server.put("/v1/session/create", {"Behavior": "delete", "NodeChecks": []})
+        # A session on a server's node would end when a snapshot is restored to another server.
+        self.server.put("/v1/catalog/register", {"Node": "holder", "Address": "127.0.0.3"})
+        options = {"Node": "holder", "Behavior": "delete", "NodeChecks": []}
+        session = self.server.put("/v1/session/create", options)
         self.add_keys("held/", size.held_keys, Verb="lock", Session=session["ID"])
         deletes = [
             ({"bulk/": (0, 0)}, "DELETE", "/v1/kv/bulk/?recurse"),
