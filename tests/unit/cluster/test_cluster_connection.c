@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 #include <fcntl.h>
-#include <linux/filter.h>
 #include <netinet/tcp.h>
 #include <openssl/pem.h>
 #include <signal.h>
@@ -347,10 +346,8 @@ static void only_a_control_connection_times_out_a_slow_reader(void **state)
 /* Makes a socket receive nothing, and turns the kernel's own timeouts off. */
 static void drop_incoming_packets(const struct side *side)
 {
-    struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
-    const struct sock_fprog filter = {1, &drop};
     const int fd = link_socket(&side->conn->link);
-    assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter), 0);
+    assert_int_equal(setsockopt(fd, IPPROTO_IP, IP_MINTTL, &(int){255}, sizeof(int)), 0);
     assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){0}, sizeof(int)), 0);
     assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int)), 0);
 }
