@@ -14,8 +14,8 @@ enum {
     TICK_MAX_MS = 2 * TICK_MS,
     HEARTBEAT_MS = 5000,
     HEARTBEAT_SLOW_MS = 10000,
-    SLOW_ABOVE_AGENTS = 10000,
-    FAST_BELOW_AGENTS = 9000, /* lower, so that the interval does not flap */
+    SLOW_ABOVE_AGENTS = 3000,
+    FAST_BELOW_AGENTS = 2700, /* lower, so that the interval does not flap */
     MISSED_HEARTBEATS_MAX = 3
 };
 
