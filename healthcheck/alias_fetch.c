@@ -1,7 +1,7 @@
 /* One timer retries a failed fetch. While the node is cached, the same timer marks it as used, so
  * that a node without changes is not evicted.
  *
- * A reply of E_DENIED can also mean a timeout or a full cache. The cache remembers only a refusal
+ * A reply of E_DENIED can also mean a timeout or a full cache. The cache retains only a refusal
  * by the servers, and then fails the next fetch immediately. The retry therefore tells them apart.
  */
 #include "healthcheck/alias_fetch.h"

@@ -23,7 +23,7 @@ struct reg_fetch_req {
 };
 
 struct reg_cache_port {
-    /* Returns 0, E_FULL or E_CANCELED. It remembers a denial for a while, and then returns E_DENIED
+    /* Returns 0, E_FULL or E_CANCELED. It caches a denial for a while, and then returns E_DENIED
      * at once. */
     int (*fetch)(struct reg_cache_port *self, struct reg_fetch_req *req);
     /* Protects a cached service or node from eviction. @key is its reg_watch_key() with

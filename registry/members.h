@@ -2,7 +2,7 @@
  *
  * A client agent is a node whose serfHealth check has the origin REG_ORIGIN_SYSTEM, and that has no
  * `consul` instance of that origin. Only the leader writes such a check. Agents that have left are
- * not in the catalog, and each server remembers them in memory. */
+ * not in the catalog, and each server keeps them in memory. */
 #ifndef REGISTRY_MEMBERS_H_
 #define REGISTRY_MEMBERS_H_
 

@@ -48,7 +48,7 @@ static struct cache_entry *subscriptions_add(struct subscriptions *subscriptions
 
 /* ---- denials ---- */
 
-/* Returns the key under which a denial is remembered. A token has none. */
+/* Returns the key under which a denial is cached. A token has none. */
 static uint64_t subscriptions_denial_key(enum reg_cache_kind kind, struct slice name)
 {
     if (kind != REG_CACHE_SERVICE && kind != REG_CACHE_NODE) {

@@ -42,7 +42,7 @@ int subscriptions_on_update(struct subscriptions *subscriptions, struct slice pa
 bool subscriptions_ready(const struct subscriptions *subscriptions);
 /* Fails the pending requests with E_CONN. */
 void subscriptions_disconnect(struct subscriptions *subscriptions);
-/* Forgets remembered denials. Call it after the agent has sent new tokens. */
+/* Discards cached denials. Call it after the agent has sent new tokens. */
 void subscriptions_tokens_changed(struct subscriptions *subscriptions);
 
 /* Writes the cluster and the highest index that the cache has seen, for HELLO. */

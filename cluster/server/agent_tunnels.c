@@ -1,7 +1,7 @@
 /* A tunnel presents the ticket of its agent's control connection, which binds it to that node.
  *
  * A serving thread then owns the socket, and does not report when it closes it. To enforce the
- * limit, the listener remembers each socket's descriptor and inode. At the limit it forgets the
+ * limit, the listener records each socket's descriptor and inode. At the limit it drops the
  * sockets whose descriptor is closed or refers to another file. */
 #include "cluster/server/listener_private.h"
 

@@ -127,7 +127,8 @@ void tracked_lose(struct tracker *tracker,
                   uint64_t now_ms);
 /* Removes a failed agent at once, and any other agent at its deadline. */
 void tracked_leave(struct tracker *tracker, struct tracked_agent *agent);
-/* Returns true if the servers have confirmed the past time @time_ms. Otherwise they are polled. */
+/* Returns true if the servers have confirmed the earlier time @time_ms. Otherwise they are polled.
+ */
 bool tracker_confirm(struct tracker *tracker, uint64_t time_ms);
 
 /* ---- liveness_servers.c ---- */

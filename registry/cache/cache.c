@@ -130,7 +130,7 @@ int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errm
                        "\"%s\" holds the state of a server. Give the client agent another data_dir",
                        r->dir);
     }
-    /* Without a Raft log, a checkpoint could bring back tokens that were deleted long ago. */
+    /* Without a Raft log, a checkpoint could restore tokens that were deleted long ago. */
     const int rc = checkpoint_discard(r, e);
     if (rc != 0) {
         return rc;

@@ -1,6 +1,6 @@
 /* Reads the records of one name from a server's store, and encodes them as the items of an update.
  *
- * An export remembers the records of its last reading, so that it can encode only the differences.
+ * An export retains the records of its last reading, so that it can encode only the differences.
  * It omits secrets, but it does not check permissions. One thread at a time. */
 #ifndef REGISTRY_CACHE_EXPORT_H_
 #define REGISTRY_CACHE_EXPORT_H_

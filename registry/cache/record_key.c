@@ -1,4 +1,4 @@
-/* A list holds the type, node and ID of each key, one after the other. */
+/* A list is the concatenation of the type, node and ID of each key. */
 #include "registry/cache/record_key.h"
 
 #include "base/hash.h"

@@ -70,7 +70,7 @@ uint64_t exchange_patience_s(const struct exchange *x);
 void exchange_answer(struct exchange *x, struct answer *answer, bool linger);
 /* Its query is parked in @g. E_NOMEM: it is not. */
 int exchange_park(struct exchange *x, struct group *g, uint64_t index, uint64_t deadline_ms);
-/* Marks a request that waits for a change elsewhere. Like a parked query, it is not counted as
+/* Marks a request that waits for a change elsewhere. Like a blocking query, it is not counted as
  * load, and it ends when its client closes the connection. */
 void exchange_set_waiting(struct exchange *x, bool waiting);
 /* Its query was parked and goes on as @r. */

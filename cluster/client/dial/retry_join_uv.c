@@ -1,4 +1,4 @@
-/* Each address remembers its last result, so that a new result replaces it in the server list. A
+/* The last result of each address is stored, so that a new result replaces it in the server list. A
  * failed lookup keeps the last result. */
 #include "cluster/client/dial/retry_join.h"
 

@@ -318,7 +318,7 @@ static void test_a_service_that_is_too_large_is_denied(void **state)
     connect_agent();
     assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), E_DENIED);
 
-    /* The server remembers the size, and does not read the service again. */
+    /* The server has recorded the size, and does not read the service again. */
     (void)test_deregister(&F.server, "n1", NULL, NULL);
     subscriptions_tokens_changed(F.subscriptions);
     assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), E_DENIED);
@@ -457,7 +457,7 @@ static void test_one_token_must_read_the_service_and_all_nodes(void **state)
     assert_int_equal(fetch(REG_CACHE_NODE, "n1"), E_DENIED);
 
     write_policy(REG_ACL_UPDATE, "p2", READ_NODES READ_WEB);
-    assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), E_DENIED); /* it is remembered */
+    assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), E_DENIED); /* the denial is cached */
     subscriptions_tokens_changed(F.subscriptions);
     assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), 0);
     assert_int_equal(fetch(REG_CACHE_NODE, "n1"), 0);
