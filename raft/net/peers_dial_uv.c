@@ -121,9 +121,11 @@ void dial_ourselves(struct peers *p, struct row *r, const char *at)
         here = row_add(p, 0, at); /* without room for it, it will be tried once more */
     }
     if (here != NULL && here->pub.raft_id == 0) {
-        here->ourselves = true;
+        here->ourselves = true; /* it is not dialed again, so nothing else would end its joins */
+        dial_joins_end(p, here, 0, "the address is this server's own");
     }
     r->suspect = false;
+    r->pub.why[0] = '\0';
     if (here != r && r->next_found != NULL) {
         dial_next(p, r);
         return;

@@ -60,6 +60,26 @@ static void a_server_that_reaches_itself_remembers_so(void **state)
     assert_null(peers_at(nodes[1].p, 0));
 }
 
+static void a_waiting_join_ends_when_a_name_resolves_to_the_own_address(void **state)
+{
+    (void)state;
+    start(1, 0);
+    struct peers *peers = nodes[1].p;
+    char own[WIRE_ADDRESS];
+    (void)snprintf(own, sizeof own, "%s", address_of(1));
+    memset(&joined, 0, sizeof joined);
+    peers_join(peers, own, on_joined, NULL);
+
+    /* The connection of the name completes before the joined address is dialed. */
+    struct row *named = row_add(peers, 0, "localhost:1");
+    named->wanted = true;
+    (void)snprintf(named->pub.why, sizeof named->pub.why, "no such host");
+    dial_ourselves(peers, named, own);
+    assert_string_equal(named->pub.why, "");
+    WAIT_FOR(join_told);
+    assert_int_equal(joined.status, 0);
+}
+
 static void a_server_of_the_configuration_is_found_without_joining(void **state)
 {
     (void)state;
@@ -638,6 +658,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(servers_that_join_in_a_chain_all_meet, setup, teardown),
         cmocka_unit_test_setup_teardown(a_server_that_reaches_itself_remembers_so, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_waiting_join_ends_when_a_name_resolves_to_the_own_address,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(a_server_of_the_configuration_is_found_without_joining,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(joining_tells_how_it_went, setup, teardown),
