@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -146,6 +147,19 @@ class Server:
             )
         if wait:
             self.wait_ready()
+
+    def wait_listening(self):
+        """Wait until the HTTP port accepts connections, or the process has exited.
+
+        Raft starts first, so a server can log and join a cluster before it listens for HTTP.
+        """
+
+        def listening():
+            if self.running:
+                socket.create_connection((self.host, self.http_port), TIMEOUT_S).close()
+            return True
+
+        until(f"{self.name} to listen", listening)
 
     def wait_ready(self):
         """Wait until the server has a leader and is registered in the catalog."""

@@ -23,9 +23,10 @@ def machines(server):
 
 
 def launch(node, *flags, join=()):
-    """Start a server with exactly these additional flags. Do not wait for it."""
+    """Start a server with exactly these additional flags. Do not wait for a leader."""
     node.args = [*flags, *(f"-retry-join={peer.host}" for peer in join)]
     node.start(wait=False)
+    node.wait_listening()
 
 
 def form_cluster(machine, *flags):

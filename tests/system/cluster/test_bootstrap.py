@@ -68,6 +68,7 @@ def test_servers_with_the_same_name_do_not_bootstrap(cluster):
         each.start(wait=False)
     for each in servers:
         each.wait_logged("unique node names; another server has the same name as")
+        each.wait_listening()
         assert each.get("/v1/status/leader") == ""
     assert "Two servers have the same name" in servers[0].log()
 
@@ -103,6 +104,7 @@ def test_survivor_reports_peers_that_returned_without_data(cluster):
         shutil.rmtree(each.data_dir)
     for each in servers:
         each.start(wait=False)
+        each.wait_listening()
     servers[0].wait_logged("returned without data")
     report = next(line for line in servers[0].log().splitlines() if "returned without" in line)
     assert "1 of 3 voters have their data" in report and "operator recover" in report
