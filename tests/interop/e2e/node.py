@@ -28,7 +28,7 @@ def run_node(script, env, output, timeout_s):
         stdin=subprocess.DEVNULL,
         stdout=output,
         stderr=output,
-        start_new_session=True,
+        process_group=0,
     )
     try:
         return process.wait(timeout_s)

@@ -264,7 +264,7 @@ class ApisixEtcd:
                 stdout=log,
                 stderr=log,
                 cwd=self.folder,
-                start_new_session=True,
+                process_group=0,
             )
 
     def kill(self, name: str) -> None:

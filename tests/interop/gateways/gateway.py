@@ -138,7 +138,7 @@ class Gateway:
                     stdin=subprocess.DEVNULL,
                     cwd=self.folder,
                     env=self.environment(),
-                    start_new_session=True,
+                    process_group=0,
                 )
             )
         return self.procs[-1]

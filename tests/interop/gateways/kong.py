@@ -104,7 +104,7 @@ class KongNode:
                 stderr=log,
                 cwd=self.folder,
                 env=self.environment(),
-                start_new_session=True,
+                process_group=0,
             )
 
         def responds():
