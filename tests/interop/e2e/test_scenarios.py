@@ -7,7 +7,14 @@ import pytest
 
 from tests.interop.e2e.node import run_scenario
 
-pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.parallel(8)]
+# The simulated services are Node.js processes that must answer their checks within 1 s. On a busy
+# machine they miss that limit, and become critical for real.
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.release,
+    pytest.mark.exclusive,
+    pytest.mark.parallel(4),
+]
 
 HERE = Path(__file__).parent
 SCRIPTS = {

@@ -73,12 +73,12 @@ async function withoutLoss(story) {
   });
   try {
     await story();
+    await until('more than 20 calls', () => calls > 20 || failures.length > 0, LEAVES);
   } finally {
     ending = true;
     await Promise.all(lanes);
   }
   assert.deepEqual(failures.slice(0, 3), [], `${failures.length} calls failed`);
-  assert.ok(calls > 20, `only ${calls} calls`);
 }
 
 scenario.atEnd(() => Promise.all(cluster.running().map((server) => server.stop())));
