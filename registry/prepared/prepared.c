@@ -185,6 +185,12 @@ static bool is_named(const struct reg_prepared *q)
     return q->name.len > 0 || q->template_type.len > 0;
 }
 
+bool prepared_name_key(struct key *k, const struct reg_prepared *q)
+{
+    name_key(k, q->name);
+    return is_named(q);
+}
+
 static bool name_allowed(struct reg *r, const struct reg_prepared *q, struct reg_result *out)
 {
     struct reg_prepared other;
@@ -253,8 +259,7 @@ static void write_query(struct reg *r, const struct reg_prepared *asked, const u
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");
     id_key(&k, q.id);
     tx_put(r->tx, T_QUERIES, key_slice(&k), buf_slice(&r->scratch));
-    if (is_named(&q)) {
-        name_key(&k, q.name);
+    if (prepared_name_key(&k, &q)) {
         tx_put(r->tx, T_QUERY_NAMES, key_slice(&k), q.id);
     }
     index_bump(r, REG_W_QUERIES, none);

@@ -52,6 +52,10 @@ int reg_prepared_op_decode(struct slice body, struct reg_prepared_op *c);
 void reg_prepared_encode(struct buf *b, const struct reg_prepared *q);
 int reg_prepared_decode(struct slice s, struct reg_prepared *q);
 
+struct key;
+/* Sets @k to the key of @q in the table of names. Returns false if @q has no row there. */
+bool prepared_name_key(struct key *k, const struct reg_prepared *q);
+
 bool reg_prepared_find(struct reg_reader *rd, struct slice id, struct reg_prepared *out);
 bool reg_prepared_find_name(struct reg_reader *rd, struct slice name, struct reg_prepared *out);
 /* The template with the longest name that @name begins with. */
