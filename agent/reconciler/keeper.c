@@ -24,6 +24,7 @@
 
 #include "agent/reconciler/acl_setup.h"
 #include "agent/reconciler/definitions_sync.h"
+#include "agent/reconciler/imported_checks.h"
 #include "agent/reconciler/own_entries.h"
 #include "agent/reconciler/propose.h"
 #include "agent/reconciler/reconcile.h"
@@ -77,6 +78,7 @@ struct keeper {
     uint64_t stuck_until_ms;   /* until then instances of this node are left where they are */
     char stuck_node[sizeof((struct reconcile_step *)0)->node];
     struct reg_maintenance maintenance;
+    struct imported_checks imported;
     struct jump_filter jumps;
     int64_t confirmed_ns;   /* the wall time of the last look, without unconfirmed jumps */
     uint64_t twin_since_ms; /* 0: nobody else has our name */
@@ -479,7 +481,12 @@ static int keeper_write_as_leader(struct keeper *k, struct errmsg *e)
     }
     rc = keeper_has_acls(k) ? keeper_write_acls(k, e) : 0;
     rc = rc == 0 ? keeper_end_maintenance(k, e) : rc;
-    return rc == 0 ? keeper_write_servers(k, e) : rc;
+    rc = rc == 0 ? keeper_write_servers(k, e) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    return imported_checks_expire(&k->imported, k->reader, &k->leader.proposer,
+                                  k->confirmed_ns / 1000000, e);
 }
 
 /* The living server that has our name in the catalog; NULL: none. */
@@ -597,6 +604,9 @@ static const char *keeper_due(const struct keeper *k)
     if (k->leading_since_ms != 0 && k->maintenance.next_ns != 0 &&
         k->maintenance.next_ns <= k->confirmed_ns) {
         return "maintenance";
+    }
+    if (k->leading_since_ms != 0 && imported_checks_due(&k->imported, k->confirmed_ns / 1000000)) {
+        return "imported";
     }
     return now_ms >= k->next_ms ? "time" : NULL;
 }

@@ -1,0 +1,27 @@
+/* The time is in the probe's header list, which a check that is not probed does not otherwise use.
+ * The record format therefore stays the same. */
+#include "registry/catalog/imported.h"
+
+#define UNTIL_KEY "imported"
+
+void reg_check_set_imported(struct reg_check *check, int64_t until_ms, struct buf *storage)
+{
+    struct buf value = BUF_INIT;
+    struct reg_list_builder map;
+    buf_put_u64(&value, (uint64_t)until_ms);
+    reg_list_begin(&map, storage);
+    reg_list_add(&map, SLICE_LIT(UNTIL_KEY));
+    reg_list_add(&map, buf_slice(&value));
+    storage->failed = storage->failed || !buf_ok(&value);
+    buf_fini(&value);
+    check->probe = (struct reg_probe){.kind = REG_PROBE_NONE, .header = reg_list_end(&map)};
+}
+
+int64_t reg_check_imported_until_ms(const struct reg_check *check)
+{
+    if (check->probe.kind != REG_PROBE_NONE) {
+        return 0;
+    }
+    struct rd value = rd_of(reg_map_value(check->probe.header, UNTIL_KEY));
+    return (int64_t)rd_u64(&value);
+}
