@@ -12,11 +12,11 @@ CLANG    ?= clang
 
 # What building needs; what running the tests needs on top. Installed when missing.
 LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmdb-dev libssl-dev \
-                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev
+                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev libmpack-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
                  python3-pytest-xdist python3-dnspython python3-h2 python3-jwt python3-cryptography \
-                 e2fsprogs xz-utils procps mount jq
+                 python3-msgpack e2fsprogs xz-utils procps mount jq
 # The test runner starts with these, and installs the other packages while it builds the program.
 RUNNER_PACKAGES := python3-minimal libpython3-stdlib
 # Real clients and gateways. A test that lacks one of them fails, unless tests/expected-skips.txt lists it.
@@ -34,7 +34,8 @@ WARN += -Werror
 endif
 BASE_CFLAGS := -std=c11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) -fstack-protector-strong -fno-omit-frame-pointer \
                -pthread -MMD -MP -g
-LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz -llz4 -lpcre2-8 -lm -pthread
+LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz -llz4 -lpcre2-8 -lmpack -lm \
+        -pthread
 
 # The client library: its own folder, and what it uses of base/.
 CLIENT_SRCS := $(sort $(wildcard client/*.c)) \

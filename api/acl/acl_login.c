@@ -394,6 +394,12 @@ static void login(struct api_req *r)
         api_reply_denied(r, "ACL not found: the auth method does not exist");
         return;
     }
+    if (method.local) {
+        api_reply_denied(r,
+                         "Permission denied: this auth method was imported from Consul, and "
+                         "Rollcall does not support its type or Config; update or replace it");
+        return;
+    }
     json_t *config = acl_method_config(&method);
     struct errmsg e;
     int rc = verify_bearer(r, &method, config, &c, &e);

@@ -1,4 +1,4 @@
-/* For registration*.c only: what the halves of that work share. */
+/* The steps of a registration, for registration*.c and the import of Consul snapshots. */
 #ifndef API_JSON_REGISTRATION_PARTS_H_
 #define API_JSON_REGISTRATION_PARTS_H_
 

@@ -10,7 +10,9 @@
  *
  * The server saves an undo copy (snapshot_undo.h) before it proposes the first piece. If other
  * commands were applied between that and the end, it replaces the copy with the state immediately
- * before the end, so that an undo loses no acknowledged write. */
+ * before the end, so that an undo loses no acknowledged write.
+ *
+ * A Consul snapshot is converted to the same rows during both readings (snapshot_consul.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -22,6 +24,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/snapshot/snapshot_consul.h"
 #include "api/snapshot/snapshot_report.h"
 #include "api/snapshot/snapshot_undo.h"
 #include "base/clock.h"
@@ -57,6 +60,8 @@ struct restoring {
     uint64_t copy_index; /* the registry index at which the copy was saved */
     bool copy_is_exact;  /* it has every write up to the end of the restore */
     struct restore_report report;
+    struct consul_import_options consul_options;
+    struct consul_import *consul; /* exists from the first reading on */
     struct buf omitted; /* u64 position of each deregistered instance among the archive's rows */
     struct rd next_omitted;
     uint64_t position; /* of the current row in the archive, from 1 */
@@ -221,6 +226,9 @@ static int on_header(void *arg, const struct state_header *h, struct slice body)
 {
     struct restoring *w = arg;
     w->header = *h;
+    if (consul_import_is_active(w->consul) && w->options == 0) {
+        w->options = REG_RESTORE_TRUST_HEALTH; /* nothing could give its checks a fresh result */
+    }
     w->past_from = reg_snapshot_past(h);
     buf_reset(&w->header_body);
     buf_add_slice(&w->header_body, body);
@@ -331,6 +339,9 @@ static int read_archive(struct restoring *w, struct errmsg *e)
     off_t cut = 0;
     int rc = r == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
     ssize_t n = w->fd < 0 ? 0 : 1;
+    if (r != NULL) {
+        archive_reader_accept_consul(r, consul_import_begin(w->consul, &visitor));
+    }
     while (rc == 0 && n > 0) {
         n = pread(w->fd, bytes, sizeof bytes, at);
         at += n;
@@ -352,6 +363,10 @@ static int read_archive(struct restoring *w, struct errmsg *e)
 /* All of the archive is good. Can it be restored here? */
 static int check_fits(struct restoring *w)
 {
+    if (consul_import_is_active(w->consul) && reg_rules(w->server->store) < FEATURE_CLIENT_AGENTS) {
+        return err_set(&w->e, E_UNSUPPORTED,
+                       "some servers cannot restore a Consul snapshot: finish the upgrade first");
+    }
     if (w->past_from != 0 && reg_rules(w->server->store) < FEATURE_HISTORY) {
         return err_set(&w->e, E_UNSUPPORTED,
                        "the snapshot contains history, which some servers do not support: upgrade "
@@ -367,7 +382,8 @@ static int check_fits(struct restoring *w)
 
 static int examine_archive(struct restoring *w)
 {
-    int rc = report_begin(&w->report, w->server->store);
+    w->consul = consul_import_new(&w->consul_options);
+    int rc = w->consul == NULL ? E_NOMEM : report_begin(&w->report, w->server->store);
     if (rc != 0) {
         return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
     }
@@ -457,6 +473,9 @@ static int propose_all(struct restoring *w)
         w->next_omitted = rd_of(buf_slice(&w->omitted));
         rc = read_archive(w, &ignored);
     }
+    if (rc == 0 && !is_kv_only(w)) {
+        snapshot_consul_check_cluster(w->consul, w->server->store);
+    }
     if (rc == 0) {
         rc = propose_piece(w);
     }
@@ -490,6 +509,7 @@ static void restore(void *arg)
     settle_copy(w);
     if (rc == 0) {
         metrics_gauge_set(w->gauge, 1);
+        consul_report_log(consul_import_report(w->consul));
     } else {
         log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
     }
@@ -522,6 +542,10 @@ static void reply_report(struct api_req *r, const struct restoring *w, struct sl
         json_obj_end(&j);
     }
     report_render(&w->report, &j);
+    if (consul_import_is_active(w->consul)) {
+        json_key(&j, "Consul");
+        consul_report_render(consul_import_report(w->consul), &j);
+    }
     json_obj_end(&j);
     api_reply(r, 200, "application/json", buf_slice(body));
 }
@@ -530,6 +554,7 @@ static void on_restored(struct api_req *r, void *arg)
 {
     struct restoring *w = arg;
     struct restore_report report = w->report; /* @w ends with the response */
+    struct consul_import *consul = w->consul;
     struct buf *undo_id = api_buf(r);
     if (w->copy.number != 0) {
         buf_printf(undo_id, "%" PRId64 "@%s", w->copy.number, r->server->node);
@@ -547,6 +572,7 @@ static void on_restored(struct api_req *r, void *arg)
         api_reply_empty(r);
     }
     report_fini(&report);
+    consul_import_free(consul);
 }
 
 /* Reads ?undo. Returns false if it has answered the request with an error. */
@@ -589,7 +615,7 @@ static void start_restore(struct api_req *r, uint8_t options)
         api_reply_error(r, 400,
                         "a restore of only the KV store, or with ?trust-health, needs this version "
                         "on all servers; finish the upgrade first");
-    } else if (read_undo(r, w)) {
+    } else if (read_undo(r, w) && snapshot_consul_options(r, &w->consul_options)) {
         api_work(r, restore, w, on_restored);
     }
 }

@@ -26,7 +26,7 @@ enum { REG_ACL_SALT = 16, REG_ACL_HASH = 32 };
 
 struct reg_acl {
     uint8_t kind; /* enum reg_acl_kind */
-    bool local;   /* token */
+    bool local;   /* token. Method: it was imported with an invalid Config, and refuses logins */
     struct slice id;
     struct slice name; /* policy, role, token; method: DisplayName */
     struct slice description;

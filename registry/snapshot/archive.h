@@ -52,6 +52,19 @@ struct archive_reader;
  * state.bin are refused. NULL without memory. */
 struct archive_reader *archive_reader_new(const struct state_visitor *visitor, uint64_t state_max);
 void archive_reader_free(struct archive_reader *r);
+
+/* A reader of the state.bin of Consul, which has another format. */
+struct archive_consul_state {
+    void (*feed)(void *arg, struct slice bytes);
+    /* Called when the checksums are verified. Its error is that of archive_reader_end(). */
+    int (*end)(void *arg, const struct archive_meta *meta, struct errmsg *e);
+    void *arg;
+};
+/* Lets @r read Consul's archives too. Their state goes to @state, which is borrowed, and not to the
+ * visitor. If @state is NULL, only their checksums are verified. */
+void archive_reader_accept_consul(struct archive_reader *r,
+                                  const struct archive_consul_state *state);
+
 /* The next bytes of the archive. Any error is final; @e is worded as Consul's
  * ("failed to decompress snapshot: ..."). E_CORRUPT, E_TOOBIG, E_UNSUPPORTED, E_NOMEM, or what the
  * visitor returned. */

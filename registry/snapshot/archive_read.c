@@ -18,12 +18,18 @@
 
 enum { OUT_SIZE = 64 * 1024, LEAD = 10 }; /* a gzip header is at least 10 bytes */
 
+/* Consul's state begins with a MessagePack map of one entry. */
+#define CONSUL_FIRST_BYTE '\x81'
+
 enum where { HEADER, DATA, PADDING, END };
 enum file { META, STATE, SUMS, FILES };
 static const char *const names[FILES] = {"meta.json", "state.bin", "SHA256SUMS"};
 
 struct archive_reader {
     struct state_reader state;
+    const struct archive_consul_state *consul; /* may be NULL */
+    bool accepts_consul;
+    bool is_consul;
     z_stream z;
     char lead[LEAD];
     unsigned n_lead;
@@ -74,6 +80,28 @@ void archive_reader_free(struct archive_reader *r)
     free(r);
 }
 
+void archive_reader_accept_consul(struct archive_reader *r,
+                                  const struct archive_consul_state *state)
+{
+    r->accepts_consul = true;
+    r->consul = state;
+}
+
+/* Passes @in, which is not empty, to the reader for the format of state.bin. */
+static int archive_state_data(struct archive_reader *r, struct slice in)
+{
+    if (r->left == r->state_size) {
+        r->is_consul = r->accepts_consul && in.p[0] == CONSUL_FIRST_BYTE;
+    }
+    if (!r->is_consul) {
+        return state_reader_feed(&r->state, in);
+    }
+    if (r->consul != NULL) {
+        r->consul->feed(r->consul->arg, in);
+    }
+    return 0;
+}
+
 /* ---- tar ---- */
 
 static int file_begin(struct archive_reader *r, struct errmsg *e)
@@ -119,7 +147,7 @@ static int file_data(struct archive_reader *r, struct slice in, struct errmsg *e
         buf_add_slice(&r->text[r->file], in);
         rc = buf_ok(&r->text[r->file]) ? 0 : E_NOMEM;
     } else {
-        rc = state_reader_feed(&r->state, in);
+        rc = archive_state_data(r, in);
     }
     r->left -= in.len;
     rc = rc == 0 && !hashed ? E_NOMEM : rc;
@@ -360,10 +388,16 @@ int archive_reader_end(struct archive_reader *r,
                            names[f]);
         }
     }
-    if (r->where != END || !state_reader_complete(&r->state)) {
+    if (r->where != END || !(r->is_consul || state_reader_complete(&r->state))) {
         return err_set(e, E_CORRUPT, "failed to read snapshot file: unexpected EOF");
     }
     int rc = check_sums(r, e);
     *rows = r->state.rows;
-    return rc == 0 ? read_meta(r, meta, e) : rc;
+    if (rc == 0) {
+        rc = read_meta(r, meta, e);
+    }
+    if (rc != 0 || !r->is_consul || r->consul == NULL) {
+        return rc;
+    }
+    return r->consul->end(r->consul->arg, meta, e);
 }

@@ -42,6 +42,7 @@ int snapshot_file_open(struct snapshot_file **out, const char *path, struct errm
         snapshot_file_drop(f);
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
+    archive_reader_accept_consul(f->reader, NULL);
     f->fd = open(f->name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (f->fd < 0) {
         int sys = errno;

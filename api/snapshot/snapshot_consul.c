@@ -1,0 +1,44 @@
+#include "api/snapshot/snapshot_consul.h"
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "registry/snapshot/snapshot.h"
+
+#define MINUTE_NS INT64_C(60000000000)
+#define GRACE_DEFAULT_NS (15 * MINUTE_NS)
+#define GRACE_MAX_NS (24 * 60 * MINUTE_NS)
+
+bool snapshot_consul_options(struct api_req *r, struct consul_import_options *options)
+{
+    *options = (struct consul_import_options){.skip_unknown = api_flag(r, "skip-unknown"),
+                                              .now_ns = clock_wall_ns(),
+                                              .grace_ns = GRACE_DEFAULT_NS,
+                                              .datacenter = r->server->datacenter,
+                                              .acl = r->server->acl};
+    struct slice grace;
+    if (api_param(r, "health-grace", &grace) &&
+        (duration_parse(grace, &options->grace_ns) != 0 || options->grace_ns < 0 ||
+         options->grace_ns > GRACE_MAX_NS)) {
+        api_reply_error(r, 400, "health-grace must be a duration from 0s to 24h, such as 30m");
+        return false;
+    }
+    return true;
+}
+
+void snapshot_consul_check_cluster(struct consul_import *import, struct reg *store)
+{
+    struct reg_reader *reader = NULL;
+    if (!consul_import_is_active(import) || reg_reader_open(store, NULL, NULL, &reader) != 0) {
+        return;
+    }
+    reg_read_begin(reader);
+    const bool restored_before = reg_restored_index(reader) != 0;
+    reg_read_end(reader);
+    reg_reader_close(reader);
+    if (restored_before) {
+        consul_report_warn(consul_import_report(import),
+                           "This cluster has restored a snapshot before. Its nodes, instances, "
+                           "sessions and locks were kept, even if they differ from this snapshot. "
+                           "After a rehearsal, migrate into a cluster with empty data directories");
+    }
+}

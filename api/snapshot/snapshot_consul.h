@@ -1,0 +1,15 @@
+/* The parts of a restore that concern only Consul snapshots. */
+#ifndef API_SNAPSHOT_SNAPSHOT_CONSUL_H_
+#define API_SNAPSHOT_SNAPSHOT_CONSUL_H_
+
+#include "api/http/endpoint.h"
+#include "api/migration/consul_import.h"
+
+/* Reads ?skip-unknown and ?health-grace. Returns false after it has answered the request with an
+ * error. */
+bool snapshot_consul_options(struct api_req *r, struct consul_import_options *options);
+
+/* Adds a warning to the report of an active @import if @store has restored a snapshot before. */
+void snapshot_consul_check_cluster(struct consul_import *import, struct reg *store);
+
+#endif
