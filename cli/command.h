@@ -122,6 +122,7 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_event)                         \
     X(cli_explain)                       \
     X(cli_feed)                          \
+    X(cli_follow)                        \
     X(cli_force_leave)                   \
     X(cli_history)                       \
     X(cli_info)                          \

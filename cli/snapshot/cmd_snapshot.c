@@ -12,6 +12,7 @@
 #include "cli/api_call.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
+#include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"
 
@@ -211,16 +212,23 @@ struct restore_values {
     bool quiet;
     bool kv_only;
     bool skip_save;
+    bool skip_unknown;
     bool trust_health;
+    const char *health_grace;
     const char *undo;
 };
 
 static const struct flag restore_flags[] = {
+    {"health-grace", FLAG_STRING, offsetof(struct restore_values, health_grace), "duration",
+     "For a Consul snapshot: how long a node keeps its saved health while no Rollcall agent has "
+     "claimed it. The default is 15m, and the maximum is 24h."},
     {"kv-only", FLAG_BOOL, offsetof(struct restore_values, kv_only), NULL,
      "Restore only the KV store. Services, sessions, ACLs and prepared queries are unchanged."},
     {"quiet", FLAG_BOOL, offsetof(struct restore_values, quiet), NULL, CLI_QUIET_HELP},
     {"skip-save", FLAG_BOOL, offsetof(struct restore_values, skip_save), NULL,
      "Do not save the current state first. The restore cannot be undone."},
+    {"skip-unknown", FLAG_BOOL, offsetof(struct restore_values, skip_unknown), NULL,
+     CLI_SKIP_UNKNOWN_HELP},
     {"trust-health", FLAG_BOOL, offsetof(struct restore_values, trust_health), NULL,
      "Restore instances that are not registered now with their saved health, including those that "
      "were deregistered since. Use it only if you know that they are running."},
@@ -385,6 +393,7 @@ static int print_report(const struct restore_values *v, struct slice body)
     buf_add_str(&out, "Restored snapshot\n");
     add_tokens(&out, "Tokens restored", json_object_get(report, "TokensRestored"));
     add_tokens(&out, "Tokens removed", json_object_get(report, "TokensRemoved"));
+    cli_consul_report_add(&out, json_object_get(report, "Consul"));
     const int status = cli_print(&out);
     if (deregistered > 0) {
         (void)cli_error(
@@ -401,8 +410,9 @@ static void build_target(struct buf *target, const struct restore_values *v)
 {
     buf_add_str(target, v->kv_only ? "/v1/snapshot/kv?" : "/v1/snapshot?");
     query_add(target, "undo", v->undo);
-    buf_printf(target, "%s%sreport", v->skip_save ? "skip-save&" : "",
-               v->trust_health ? "trust-health&" : "");
+    query_add(target, "health-grace", v->health_grace);
+    buf_printf(target, "%s%s%sreport", v->skip_save ? "skip-save&" : "",
+               v->skip_unknown ? "skip-unknown&" : "", v->trust_health ? "trust-health&" : "");
     buf_add_char(target, '\0');
 }
 
@@ -444,7 +454,10 @@ const struct cli_command cli_snapshot_restore = {
         "Restores the archive FILE, or standard input for -. It replaces the KV store, ACLs and "
         "prepared queries. Registered instances, sessions and held locks are unchanged. Instances "
         "that only the archive has are critical until they have a fresh check result. The server "
-        "saves the current state first, and the command prints how to undo the restore.",
+        "saves the current state first, and the command prints how to undo the restore.\n"
+        "\n"
+        "FILE can also be a snapshot of Consul. Its instances keep their saved health, and the "
+        "command lists the data that it dropped.",
     .example = "rollcall snapshot restore backup.snap",
     .flags = restore_flags,
     .values_size = sizeof(struct restore_values),

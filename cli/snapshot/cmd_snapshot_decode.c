@@ -12,6 +12,7 @@
 #include "api/json/prepared_body.h"
 #include "api/json/render.h"
 #include "cli/command.h"
+#include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/catalog/coord.h"
 #include "registry/event.h"
@@ -282,7 +283,11 @@ static int decode_row(void *arg, unsigned table, struct slice key, struct slice 
 }
 
 /* Read the archive to its end, with or without printing its rows. */
-static int decode_pass(FILE *f, bool print, struct archive_meta *meta, struct errmsg *e)
+static int decode_pass(FILE *f,
+                       struct consul_import *consul,
+                       bool print,
+                       struct archive_meta *meta,
+                       struct errmsg *e)
 {
     struct decoding d = {.print = print};
     const struct state_visitor visitor = {decode_header, decode_row, &d};
@@ -291,6 +296,9 @@ static int decode_pass(FILE *f, bool print, struct archive_meta *meta, struct er
     char bytes[PIECE_SIZE];
     uint64_t rows;
     size_t n;
+    if (r != NULL) {
+        archive_reader_accept_consul(r, consul_import_begin(consul, &visitor));
+    }
     rewind(f);
     while (rc == 0 && (n = fread(bytes, 1, sizeof bytes, f)) > 0) {
         rc = archive_reader_feed(r, slice_of(bytes, n), e);
@@ -322,8 +330,19 @@ static int print_header(const struct archive_meta *meta)
     return status;
 }
 
+struct decode_values {
+    bool skip_unknown;
+};
+
+static const struct flag decode_flags[] = {
+    {"skip-unknown", FLAG_BOOL, offsetof(struct decode_values, skip_unknown), NULL,
+     CLI_SKIP_UNKNOWN_HELP},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
 static int decode_run(struct cli_call *call)
 {
+    const struct decode_values *v = call->values;
     struct archive_meta meta;
     struct errmsg e = {""};
     if (call->n_args != 1) {
@@ -336,27 +355,37 @@ static int decode_run(struct cli_call *call)
         return cli_error("Error opening snapshot file: open %s: %s", call->args[0],
                          strerror(errno));
     }
+    struct consul_import *consul =
+        consul_import_new(&(struct consul_import_options){.skip_unknown = v->skip_unknown});
     int status = 0;
-    if (decode_pass(f, false, &meta, &e) != 0) {
+    if (consul == NULL) {
+        status = cli_error("%s", err_text(E_NOMEM));
+    } else if (decode_pass(f, consul, false, &meta, &e) != 0) {
         status = cli_error("Error reading snapshot: %s", e.text);
     } else if (print_header(&meta) != 0) {
         status = 1;
-    } else if (decode_pass(f, true, &meta, &e) != 0 || fflush(stdout) != 0) {
+    } else if (decode_pass(f, consul, true, &meta, &e) != 0 || fflush(stdout) != 0) {
         status = cli_error("Error decoding snapshot: %s", e.text);
+    } else {
+        cli_consul_report_advise(consul);
     }
+    consul_import_free(consul);
     (void)fclose(f); /* only read from */
     return status;
 }
 
 const struct cli_command cli_snapshot_decode = {
     .name = "snapshot decode",
-    .args = "FILE",
+    .args = "[options] FILE",
     .synopsis = "Print the contents of a snapshot file as JSON lines",
     .help =
         "Verifies the archive FILE and prints each entry as a JSON line, such as `{\"Data\": "
         "{...}, \"Type\": \"KVS\"}`. An archive with history also produces lines such as "
         "`{\"Until\": 28, \"Was\": {...}}`, which give the value of an entry before the change at "
-        "that index. The output contains no token secrets. The command does not need an agent.",
+        "that index. For a snapshot of Consul, it prints the entries that a restore would keep. "
+        "The output contains no token secrets. The command does not need an agent.",
     .example = "rollcall snapshot decode backup.snap",
+    .flags = decode_flags,
+    .values_size = sizeof(struct decode_values),
     .run = decode_run,
 };

@@ -8,6 +8,7 @@
 
 #include "cli/command.h"
 #include "cli/progress.h"
+#include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/table.h"
 #include "registry/model.h"
@@ -25,6 +26,7 @@ struct contents {
     uint64_t rows;
     uint64_t sum;
     struct snapshot_keys *keys; /* NULL: not asked for */
+    struct consul_import *consul;
 };
 
 /* Consul's name for what the table holds; its own name where Consul has none. */
@@ -48,20 +50,37 @@ static const char *type_name(const char *table)
     return table;
 }
 
+/* Returns the position of the type @name in c->types, and adds it if it is new. */
+static unsigned inspect_type_position(struct contents *c, const char *name)
+{
+    unsigned i = 0;
+    while (i < c->n_types && strcmp(c->types[i].name, name) != 0) {
+        i++;
+    }
+    c->n_types = i == c->n_types ? i + 1 : c->n_types;
+    c->types[i].name = name;
+    return i;
+}
+
+static int inspect_on_consul_record(void *arg, const struct consul_record_info *record)
+{
+    struct contents *c = arg;
+    struct snapshot_size *type = &c->types[inspect_type_position(c, record->type)];
+    type->count++;
+    type->sum += record->size;
+    c->sum += record->size;
+    return c->keys == NULL || record->key.len == 0
+               ? 0
+               : snapshot_keys_add(c->keys, record->key, record->size);
+}
+
 static int on_header(void *arg, const struct state_header *h, struct slice body)
 {
     struct contents *c = arg;
     (void)body;
     c->header = *h;
     for (unsigned t = 0; t < h->n_tables; t++) {
-        const char *name = type_name(c->header.tables[t]);
-        unsigned i = 0;
-        while (i < c->n_types && strcmp(c->types[i].name, name) != 0) {
-            i++;
-        }
-        c->n_types = i == c->n_types ? i + 1 : c->n_types;
-        c->types[i].name = name;
-        c->type_of[t] = i;
+        c->type_of[t] = inspect_type_position(c, type_name(c->header.tables[t]));
         c->kv = strcmp(c->header.tables[t], "kv") == 0 ? t + 1 : c->kv;
     }
     return 0;
@@ -93,6 +112,9 @@ static int read_contents(FILE *f, struct contents *c, struct cli_progress *p, st
     uint64_t done;
     uint64_t size;
     size_t n;
+    if (r != NULL) {
+        archive_reader_accept_consul(r, consul_import_begin(c->consul, &state_pass_over));
+    }
     while (rc == 0 && (n = fread(bytes, 1, sizeof bytes, f)) > 0) {
         rc = archive_reader_feed(r, slice_of(bytes, n), e);
         archive_reader_progress(r, &done, &size);
@@ -114,6 +136,7 @@ struct inspect_values {
     uint64_t kv_depth;
     const char *kv_filter;
     bool quiet;
+    bool skip_unknown;
 };
 
 static const struct flag inspect_flags[] = {
@@ -126,6 +149,8 @@ static const struct flag inspect_flags[] = {
     {"kvfilter", FLAG_STRING, offsetof(struct inspect_values, kv_filter), "prefix",
      "With -kvdetails: include only keys with this prefix."},
     {"quiet", FLAG_BOOL, offsetof(struct inspect_values, quiet), NULL, CLI_QUIET_HELP},
+    {"skip-unknown", FLAG_BOOL, offsetof(struct inspect_values, skip_unknown), NULL,
+     CLI_SKIP_UNKNOWN_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -284,8 +309,11 @@ static int inspect_run(struct cli_call *call)
     struct cli_progress progress;
     struct contents *c = calloc(1, sizeof *c);
     cli_progress_begin(&progress, "Reading", v->quiet);
-    int rc = c == NULL ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
+    struct consul_import *consul = consul_import_new(&(struct consul_import_options){
+        .skip_unknown = v->skip_unknown, .on_record = inspect_on_consul_record, .arg = c});
+    int rc = c == NULL || consul == NULL ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
     if (rc == 0) {
+        c->consul = consul;
         c->keys = v->kv_details ? &keys : NULL;
         rc = read_contents(f, c, &progress, &e);
     }
@@ -300,6 +328,10 @@ static int inspect_run(struct cli_call *call)
         (json ? print_json : print_pretty)(c, &out);
     }
     int status = rc == 0 ? cli_print(&out) : cli_error("Error reading snapshot: %s", e.text);
+    if (status == 0) {
+        cli_consul_report_advise(consul);
+    }
+    consul_import_free(consul);
     buf_fini(&out);
     snapshot_keys_fini(&keys);
     free(c);
@@ -312,7 +344,8 @@ const struct cli_command cli_snapshot_inspect = {
     .synopsis = "Verify and summarize a snapshot file",
     .help =
         "Verifies the archive FILE and prints its metadata and the number and size of its entries "
-        "by type. The command does not need an agent.",
+        "by type. For a snapshot of Consul, it also lists the data that a restore would drop. The "
+        "command does not need an agent.",
     .example = "rollcall snapshot inspect -kvdetails backup.snap",
     .flags = inspect_flags,
     .values_size = sizeof(struct inspect_values),

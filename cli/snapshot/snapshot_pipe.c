@@ -128,6 +128,7 @@ int cli_snapshot_print(const struct http_client *c,
     if (o.reader == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
+    archive_reader_accept_consul(o.reader, NULL);
     cli_progress_begin(&o.progress, "Saving", wish->quiet);
     int rc = pour(&o, c, cli_snapshot_path(wish), e);
     cli_progress_end(&o.progress);

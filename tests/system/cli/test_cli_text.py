@@ -21,6 +21,7 @@ NOT_RUN = {
     "completion zsh",
     "debug",
     "feed",
+    "follow",
     "force-leave",
     "join",
     "login",

@@ -1,6 +1,5 @@
 """The HTTP API differs from Consul's as docs/reference/differences.md says."""
 
-import hashlib
 import io
 import itertools
 import socket
@@ -11,6 +10,7 @@ import pytest
 from tests.support.harness import until
 from tests.support.ports import free_subnet
 from tests.system.docs.differences import row
+from tests.system.migration.consul_snapshots import KV, archive_of, record
 
 pytestmark = pytest.mark.release
 
@@ -211,21 +211,12 @@ def test_state_size_is_limited(server):
 
 
 @row("Snapshot format")
-def test_consul_snapshot_is_rejected(node):
-    files = {
-        "meta.json": b'{"Version":1,"ID":"2-9-1","Index":9,"Term":2}',
-        "state.bin": b"\x81\xa9LastIndex\x09",
-    }
-    sums = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files.items())
-    archive = io.BytesIO()
-    with tarfile.open(fileobj=archive, mode="w:gz") as tar:
-        for name, data in {**files, "SHA256SUMS": sums.encode()}.items():
-            info = tarfile.TarInfo(name)
-            info.size = len(data)
-            tar.addfile(info, io.BytesIO(data))
-    response = node.request("PUT", "/v1/snapshot", archive.getvalue())
-    assert response.status != 200
-    assert "state.bin: written by another program or an unsupported version" in response.text
+def test_consul_snapshot_is_restored_and_saved_in_another_format(server):
+    node = server()
+    node.put("/v1/snapshot", archive_of(b"\x81\xa9LastIndex\x09" + record(KV, {"Key": "k"})))
+    assert node.get("/v1/kv/?keys") == ["k"]
+    with tarfile.open(fileobj=io.BytesIO(node.request("GET", "/v1/snapshot").body)) as saved:
+        assert saved.extractfile("state.bin").read(8) == b"RCSTATE1"
 
 
 @row("Indexes after a restore")

@@ -1,0 +1,290 @@
+/* follow -check-only: imports a snapshot of a running Consul without storing it, and reports the
+ * parts that would not carry over. It sends only GET requests. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/migration/consul_survey.h"
+#include "base/escape.h"
+#include "cli/api_call.h"
+#include "cli/command.h"
+#include "cli/progress.h"
+#include "cli/snapshot/consul_output.h"
+
+enum { EXIT_NEEDS_ATTENTION = 2, ROLLCALL_TIMEOUT_S = 10 };
+
+struct follow_values {
+    bool check_only;
+    bool quiet;
+    bool skip_unknown;
+    const char *format;
+    struct http_flag_values consul;
+};
+
+#define FOLLOW_AT(member) offsetof(struct follow_values, member)
+
+static const struct flag follow_flags[] = {
+    {"check-only", FLAG_BOOL, FOLLOW_AT(check_only), NULL,
+     "Report the parts that would not carry over, and change nothing. This flag is required."},
+    {"consul-ca-file", FLAG_STRING, FOLLOW_AT(consul.ca_file), "path",
+     "CA certificate that verifies Consul's HTTPS certificate."},
+    {"consul-client-cert", FLAG_STRING, FOLLOW_AT(consul.client_cert), "path",
+     "Client certificate for Consul."},
+    {"consul-client-key", FLAG_STRING, FOLLOW_AT(consul.client_key), "path",
+     "Private key of that client certificate."},
+    {"consul-tls-server-name", FLAG_STRING, FOLLOW_AT(consul.tls_server_name), "name",
+     "Name that Consul's certificate must have."},
+    {"consul-token", FLAG_STRING, FOLLOW_AT(consul.token), "secret",
+     "Consul token with `acl = \"write\"`, which snapshots require. The default is "
+     "`CONSUL_HTTP_TOKEN`."},
+    {"consul-token-file", FLAG_STRING, FOLLOW_AT(consul.token_file), "path",
+     "File that contains the Consul token."},
+    {"format", FLAG_STRING, FOLLOW_AT(format), "pretty|json",
+     "Output format: pretty (default) or json."},
+    {"quiet", FLAG_BOOL, FOLLOW_AT(quiet), NULL, CLI_QUIET_HELP},
+    {"skip-unknown", FLAG_BOOL, FOLLOW_AT(skip_unknown), NULL, CLI_SKIP_UNKNOWN_HELP},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static const struct {
+    const char *field;
+    const char *label;
+} COUNT_NAMES[SURVEY_COUNTS] = {
+    [SURVEY_NODES] = {"Nodes", "Nodes"},
+    [SURVEY_INSTANCES] = {"Instances", "Service instances"},
+    [SURVEY_CHECKS] = {"Checks", "Checks"},
+    [SURVEY_KEYS] = {"Keys", "KV entries"},
+    [SURVEY_SESSIONS] = {"Sessions", "Sessions"},
+    [SURVEY_QUERIES] = {"PreparedQueries", "Prepared queries"},
+    [SURVEY_TOKENS] = {"Tokens", "ACL tokens"},
+    [SURVEY_POLICIES] = {"Policies", "ACL policies"},
+    [SURVEY_ROLES] = {"Roles", "ACL roles"},
+    [SURVEY_AUTH_METHODS] = {"AuthMethods", "Auth methods"},
+    [SURVEY_BINDING_RULES] = {"BindingRules", "Binding rules"},
+};
+
+struct follow_check {
+    struct http_client consul;
+    json_t *rollcall_servers; /* catalog entries; NULL if no Rollcall cluster responded */
+    struct buf server_names;
+    struct consul_survey survey;
+    struct consul_import *import;
+    struct archive_reader *reader;
+    struct cli_progress progress;
+    struct errmsg read_error;
+};
+
+/* ---- requests ---- */
+
+static int follow_connect(struct http_client *consul,
+                          const struct follow_values *values,
+                          const char *url,
+                          struct errmsg *e)
+{
+    struct http_flag_values flags = values->consul;
+    flags.address = url;
+    if (flags.token == NULL && flags.token_file == NULL) { /* never send ROLLCALL_HTTP_TOKEN */
+        const char *token = getenv("CONSUL_HTTP_TOKEN");
+        flags.token = token == NULL ? "" : token;
+    }
+    return http_client_init(consul, &flags, e);
+}
+
+/* The default address may belong to a Consul agent, which lacks /v1/status/cluster. */
+static void follow_read_rollcall(struct follow_check *check, struct http_client *rollcall)
+{
+    json_t *status = NULL;
+    rollcall->progress_s = ROLLCALL_TIMEOUT_S;
+    if (answer_get(rollcall, "/v1/status/cluster", &status, NULL) != 0) {
+        return;
+    }
+    json_decref(status);
+    json_t *servers = NULL;
+    if (answer_get(rollcall, "/v1/catalog/service/consul", &servers, NULL) != 0) {
+        return;
+    }
+    if (json_array_size(servers) == 0) { /* the token may not read them */
+        json_decref(servers);
+        return;
+    }
+    struct reg_list_builder names;
+    reg_list_begin(&names, &check->server_names);
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        reg_list_add(&names, slice_str(answer_str(json_array_get(servers, i), "Node")));
+    }
+    check->survey.servers = reg_list_end(&names);
+    check->rollcall_servers = servers;
+}
+
+static int follow_on_piece(void *arg, struct slice piece)
+{
+    struct follow_check *check = arg;
+    uint64_t done;
+    uint64_t size;
+    const int rc = archive_reader_feed(check->reader, piece, &check->read_error);
+    archive_reader_progress(check->reader, &done, &size);
+    cli_progress_at(&check->progress, done, size);
+    return rc;
+}
+
+static int follow_read_snapshot(struct follow_check *check, bool quiet, struct errmsg *e)
+{
+    const struct state_visitor visitor = consul_survey_visitor(&check->survey);
+    const struct http_transfer transfer = {.take = follow_on_piece, .arg = check};
+    struct http_answer answer = {.status = 0};
+    archive_reader_accept_consul(check->reader, consul_import_begin(check->import, &visitor));
+    cli_progress_begin(&check->progress, "Reading", quiet);
+    int rc = http_transfer(&check->consul, "GET", "/v1/snapshot", &transfer, &answer, e);
+    cli_progress_end(&check->progress);
+    buf_fini(&answer.body);
+    if (check->read_error.text[0] != '\0') {
+        *e = check->read_error;
+    } else if (answer.status == 403) {
+        err_prefix(e, "set -consul-token to a token with acl = \"write\"");
+    }
+    struct archive_meta meta;
+    uint64_t rows;
+    if (rc == 0) {
+        rc = archive_reader_end(check->reader, &meta, &rows, e);
+    }
+    if (rc == 0 && !consul_import_is_active(check->import)) {
+        return err_set(e, E_INVAL, "this address belongs to Rollcall; give the address of Consul");
+    }
+    return rc;
+}
+
+static int follow_check_datacenters(struct follow_check *check, struct errmsg *e)
+{
+    json_t *datacenters = NULL;
+    const int rc = answer_get(&check->consul, "/v1/catalog/datacenters", &datacenters, e);
+    if (json_array_size(datacenters) > 1) {
+        consul_report_warn(consul_import_report(check->import),
+                           "This datacenter is one of %zu federated datacenters. Rollcall has no "
+                           "federation, so ?dc=, failover of prepared queries and ACL replication "
+                           "would stop working",
+                           json_array_size(datacenters));
+    }
+    json_decref(datacenters);
+    return rc;
+}
+
+static int follow_examine(struct follow_check *check,
+                          const struct follow_values *values,
+                          struct errmsg *e)
+{
+    const json_t *server = json_array_get(check->rollcall_servers, 0);
+    check->import = consul_import_new(&(struct consul_import_options){
+        .skip_unknown = values->skip_unknown,
+        .datacenter = server == NULL ? NULL : answer_str(server, "Datacenter")});
+    check->reader = archive_reader_new(&state_pass_over, UINT64_MAX);
+    if (check->import == NULL || check->reader == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    const int rc = follow_read_snapshot(check, values->quiet, e);
+    if (rc != 0) {
+        return rc;
+    }
+    consul_survey_report(&check->survey, consul_import_report(check->import));
+    return follow_check_datacenters(check, e);
+}
+
+/* ---- output ---- */
+
+static void follow_add_json(struct buf *out, const struct follow_check *check)
+{
+    struct json json = json_to(out);
+    json_obj(&json);
+    json_obj_member(&json, "Imported");
+    for (unsigned i = 0; i < SURVEY_COUNTS; i++) {
+        json_put_u64(&json, COUNT_NAMES[i].field, check->survey.counts[i]);
+    }
+    json_obj_end(&json);
+    json_key(&json, "Consul");
+    consul_report_render(consul_import_report(check->import), &json);
+    json_put_bool(&json, "ComparedWithRollcall", check->rollcall_servers != NULL);
+    json_obj_end(&json);
+    buf_add_char(out, '\n');
+}
+
+static void follow_add_text(struct buf *out, const struct follow_check *check)
+{
+    buf_add_str(out, "Consul data that Rollcall imports:\n");
+    for (unsigned i = 0; i < SURVEY_COUNTS; i++) {
+        if (check->survey.counts[i] > 0) {
+            buf_printf(out, "  %s: %" PRIu64 "\n", COUNT_NAMES[i].label, check->survey.counts[i]);
+        }
+    }
+    json_t *report = cli_consul_report_json(consul_import_report(check->import));
+    out->failed = out->failed || report == NULL;
+    cli_consul_report_add(out, report);
+    json_decref(report);
+    if (check->rollcall_servers == NULL) {
+        buf_add_str(out,
+                    "Node and datacenter names were not compared with a Rollcall cluster. To "
+                    "compare them, set -http-addr and -token.\n");
+    }
+}
+
+static int follow_print(const struct follow_check *check, bool as_json)
+{
+    struct buf out = BUF_INIT;
+    (as_json ? follow_add_json : follow_add_text)(&out, check);
+    const int status = cli_print(&out);
+    buf_fini(&out);
+    if (status == 0 && consul_report_needs_attention(consul_import_report(check->import))) {
+        return EXIT_NEEDS_ATTENTION;
+    }
+    return status;
+}
+
+static int follow_run(struct cli_call *call)
+{
+    const struct follow_values *values = call->values;
+    const bool as_json = values->format != NULL && strcmp(values->format, "json") == 0;
+    if (call->n_args != 1) {
+        return cli_misuse(call, "Give the URL of one Consul agent, such as http://10.0.0.10:8500");
+    }
+    if (!values->check_only) {
+        return cli_misuse(call,
+                          "Rollcall cannot mirror a running Consul, so -check-only is required. To "
+                          "move the data, use `snapshot restore`");
+    }
+    if (!as_json && values->format != NULL && strcmp(values->format, "pretty") != 0) {
+        return cli_error("Unknown format: %s (use pretty or json)", values->format);
+    }
+    struct follow_check check = {.import = NULL};
+    struct errmsg e = {""};
+    if (follow_connect(&check.consul, values, call->args[0], &e) != 0) {
+        return cli_error("Error connecting to Consul: %s", e.text);
+    }
+    follow_read_rollcall(&check, &call->client);
+    const int status = follow_examine(&check, values, &e) == 0
+                           ? follow_print(&check, as_json)
+                           : cli_error("Error reading from Consul: %s", e.text);
+    archive_reader_free(check.reader);
+    consul_import_free(check.import);
+    consul_survey_fini(&check.survey);
+    buf_fini(&check.server_names);
+    json_decref(check.rollcall_servers);
+    http_client_fini(&check.consul);
+    return status;
+}
+
+const struct cli_command cli_follow = {
+    .name = "follow",
+    .args = "-check-only [options] URL",
+    .synopsis = "Check which parts of a running Consul would carry over",
+    .help =
+        "Reads a snapshot from the Consul agent at URL, and reports the data that a restore would "
+        "import and drop. It warns of other datacenters, mesh services, Docker and script checks, "
+        "unsupported auth methods, nodes that hold locks, and names that conflict with the "
+        "Rollcall cluster at -http-addr. It changes nothing in either cluster.\n"
+        "\n"
+        "Exits with 0 if all data of users carries over, with 2 if the report needs attention, and "
+        "with 1 after an error.",
+    .example = "rollcall follow -check-only -consul-token-file=consul.token http://10.0.0.10:8500",
+    .flags = follow_flags,
+    .values_size = sizeof(struct follow_values),
+    .http = true,
+    .run = follow_run,
+};
