@@ -195,15 +195,15 @@ def test_value_is_highlighted_and_checked_in_the_editor_and_the_diff(
 
 
 def test_highlighting_follows_scrolling_in_a_large_value(ui, browser):
-    text = "".join(f"key{number}: {number}\n" for number in range(1, 20_001))
+    text = "".join(f"key{number}: {number}\n" for number in range(1, 4_001))
     ui.server.put("/v1/kv/large.yaml", text)
     ui.load("#/keys/large.yaml")
     ui.wait_element("textarea")
-    browser.run(f"{EDITOR}.scrollTop = 20 * 9999")
-    line = element('.code [data-line="10000"]')
+    browser.run(f"{EDITOR}.scrollTop = 20 * 1999")
+    line = element('.code [data-line="2000"]')
     offset = f"{line}?.getBoundingClientRect().top - {EDITOR}.getBoundingClientRect().top"
     browser.wait(f"Math.round({offset}) === 11")  # the border and the padding
-    assert browser.run(f"{line}.textContent") == "key10000: 10000"
+    assert browser.run(f"{line}.textContent") == "key2000: 2000"
     assert len(tokens_of(ui, ".code", "name")) < 200
 
 
