@@ -7,6 +7,7 @@
  * `_node_maintenance:<id>`; else this server, and what lives and dies with it. */
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
+#include "registry/catalog/maintenance.h"
 
 /* ?enable= as a boolean. False: the request was answered. */
 static bool wanted(struct api_req *r, bool *enable)
@@ -83,6 +84,14 @@ static void maintenance_put(struct api_req *r, struct reg_check *c, struct slice
     handler_register(r, &reg, on_set);
 }
 
+/* Returns true if enabling maintenance must replace @check, which has its ID. A restored Consul
+ * snapshot has such checks without an owner, and `services import` first registers a TTL check. */
+static bool maintenance_is_placeholder(const struct reg_check *check)
+{
+    return check->probe.kind == REG_PROBE_TTL ||
+           (check->origin == REG_ORIGIN_CATALOG && reg_maintenance_until(check) == 0);
+}
+
 /* Make the check exist or not, on this node or where its service lives. False: the request is under
  * way or answered; true: all is so already. */
 static bool maintenance_is_set(struct api_req *r, const struct wish *w)
@@ -105,7 +114,8 @@ static bool maintenance_is_set(struct api_req *r, const struct wish *w)
     struct reg_check c = {.check_id = buf_slice(check_id), .service_id = id};
     struct reg_check was;
     reg_read_begin(r->reader);
-    bool is = reg_check_find(r->reader, host, c.check_id, &was);
+    bool is = reg_check_find(r->reader, host, c.check_id, &was) &&
+              !(w->enable && maintenance_is_placeholder(&was));
     reg_read_end(r->reader);
     if (is == w->enable) {
         return true;
