@@ -14,6 +14,7 @@
 #include "healthcheck/alias_fetch.h"
 #include "healthcheck/core.h"
 #include "healthcheck/probes/result.h"
+#include "registry/catalog/imported_check.h"
 #include "registry/catalog/owned.h"
 
 #include <assert.h>
@@ -22,6 +23,7 @@ struct verdict {
     struct hc *hc;
     const struct hc_check *self;
     bool local;
+    bool incomplete; /* an imported check has no status yet */
     enum reg_status status;
 };
 
@@ -36,6 +38,10 @@ static bool alias_count_checks(struct verdict *verdict, struct reg_iter *it)
             slice_eq(rec.check_id, verdict->self->id) && slice_ieq(rec.node, verdict->self->node);
         if (itself || (verdict->local && !reg_origin_is_agent(rec.origin))) {
             continue; /* an alias that saw itself would stay critical for ever */
+        }
+        if (verdict->local && slice_is(rec.output, REG_IMPORTED_OUTPUT)) {
+            verdict->incomplete = true;
+            continue;
         }
         enum reg_status status = reg_status_of(rec.status);
         if (status == REG_CRITICAL || status == REG_WARNING) {
@@ -188,5 +194,7 @@ void hc_alias_eval(struct hc_check *check)
                    service.p, (int)other.len, other.len == 0 ? "" : other.p);
     }
     reg_read_end(hc->reader);
-    hc_publish(check, verdict.status, buf_slice(&hc->text));
+    if (!verdict.incomplete || verdict.status == REG_CRITICAL) {
+        hc_publish(check, verdict.status, buf_slice(&hc->text));
+    }
 }

@@ -18,6 +18,7 @@
 #include "base/log/metrics.h"
 #include "healthcheck/probes/result.h"
 #include "registry/cache/rebooted_check.h"
+#include "registry/catalog/imported_check.h"
 #include "registry/catalog/restored_check.h"
 
 /* The run is over: its probe may serve the next check. */
@@ -338,6 +339,7 @@ static void check_start_probes(struct hc_check *check)
 {
     struct hc *hc = check->hc;
     const bool restored = check->output_hash == hash64(0, SLICE_LIT(REG_RESTORED_OUTPUT)) ||
+                          check->output_hash == hash64(0, SLICE_LIT(REG_IMPORTED_OUTPUT)) ||
                           check->output_hash == hash64(0, SLICE_LIT(REG_REBOOTED_OUTPUT));
     if (!restored && !check_is_untried(check)) {
         hc_threshold_hold(&check->threshold, check->status);
