@@ -355,6 +355,7 @@ static const struct part {
     {"catch-up", SERVER, daemon_await_catch_up, NULL},
     /* Before the first connection, so that the servers never see outdated definitions. */
     {"definitions", CLIENT, daemon_register_definitions, NULL},
+    {"Consul import", CLIENT, daemon_import_registrations, NULL},
     {"first connection", CLIENT, daemon_connect, NULL},
     {"serving threads", BOTH, start_serving, stop_serving},
     /* It passes tunnels to the serving threads. */
@@ -574,5 +575,8 @@ void daemon_refresh(struct daemon *d)
     assert(owner_is_here(&d->owner));
     identities_refresh(&d->identities);
     agent_trust_refresh(d->trust);
+    if (!d->config->server) {
+        (void)daemon_import_registrations(d, NULL); /* it logs its errors */
+    }
     health_cache_expire(d->pictures, clock_mono_ms());
 }

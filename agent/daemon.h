@@ -24,6 +24,7 @@ struct daemon_identity {
     struct addresses dns;
 };
 
+struct from_consul;
 struct daemon;
 
 /* How the daemon reaches the process. */
@@ -34,6 +35,7 @@ struct daemon_hooks {
     void (*left)(void);              /* the response to a leave request has been sent */
     void (*on_twin)(const char *at); /* of a server: see keeper.h; may be NULL */
     void (*on_clone)(void); /* of a client agent: a live node has the same ID; may be NULL */
+    struct from_consul *import; /* the registrations of -from-consul; may be NULL */
 };
 
 enum daemon_exit {

@@ -1,5 +1,6 @@
 /* The parts that only a client agent has. Their order is in the table of daemon.c. */
 #include "agent/daemon_parts.h"
+#include "agent/import/from_consul.h"
 #include "agent/reconciler/definitions_sync.h"
 #include "base/clock.h"
 #include "base/log/log.h"
@@ -82,6 +83,15 @@ int daemon_register_definitions(struct daemon *d, struct errmsg *e)
                   "Failed to register the configured services and checks. Fix the cause and run "
                   "`rollcall reload`: error=\"%s\"",
                   e->text);
+    }
+    return 0;
+}
+
+int daemon_import_registrations(struct daemon *d, struct errmsg *e)
+{
+    (void)e;
+    if (d->hooks.import != NULL) {
+        from_consul_step(d->hooks.import, d->store, d->proposer, SIZE_MAX);
     }
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "agent/config/config_exposed.h"
 #include "agent/config/config_values.h"
 #include "agent/daemon_parts.h"
+#include "agent/import/from_consul.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/stale_entries.h"
 #include "agent/recovery.h"
@@ -124,6 +125,14 @@ void daemon_stop_stale_entries(struct daemon *d)
     stale_entries_stop(d->stale_entries);
 }
 
+/* The limit lets the reconciler do its other work during a large import. */
+static void daemon_import_some(void *arg)
+{
+    enum { REGISTRATIONS_PER_PASS = 256 };
+    const struct daemon *d = arg;
+    from_consul_step(d->hooks.import, d->store, d->proposer, REGISTRATIONS_PER_PASS);
+}
+
 /* A server that leads when repl_start() returns can write at once, and does; any other server's
  * keeper writes when there is a leader. */
 int daemon_start_own_entries(struct daemon *d, struct errmsg *e)
@@ -137,6 +146,8 @@ int daemon_start_own_entries(struct daemon *d, struct errmsg *e)
         .cluster = repl_cluster(d->repl),
         .on_twin = d->hooks.on_twin,
         .registrations = d->registrations,
+        .on_registered = d->hooks.import == NULL ? NULL : daemon_import_some,
+        .arg = d,
         .read_barrier = repl_read_barrier(d->repl),
         .sealer = d->acl == NULL ? (struct acl_sealer){.arg = NULL} : d->acl->config.sealer,
     };

@@ -21,6 +21,7 @@
 #include "agent/config/config_exposed.h"
 #include "agent/confine.h"
 #include "agent/daemon.h"
+#include "agent/import/from_consul.h"
 #include "agent/leaving.h"
 #include "agent/notify.h"
 #include "agent/reload.h"
@@ -319,12 +320,17 @@ static int process_until_signal(const struct config_sources *from,
 static int process_serve(const struct config_sources *from,
                          struct config *c,
                          const struct datadir *dir,
+                         struct from_consul *import,
                          struct errmsg *e)
 {
     struct running run = {.config = c, .dir = dir};
     sigset_t set;
     bool own_name = false;
     int rc = c->server ? datadir_wants_own_name(dir, &own_name, e) : 0;
+    const char *consul_id = import != NULL ? from_consul_node_id(import) : NULL;
+    if (rc == 0 && consul_id != NULL) {
+        rc = datadir_node_id(dir, consul_id, run.id.node_id, e);
+    }
     if (rc != 0 || (rc = daemon_identify(&run.id, c, dir, e)) != 0) {
         return rc;
     }
@@ -335,12 +341,16 @@ static int process_serve(const struct config_sources *from,
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     banner_print(c, &run.id);
     warn_of_exposure(c);
+    if (from->from_consul == NULL) {
+        from_consul_warn_if_needed(dir->path);
+    }
     notify_start_begin();
     run.hooks = (struct daemon_hooks){.leave = leaving_ask,
                                       .reload = reload_ask,
                                       .left = leaving_answered,
                                       .on_twin = own_name ? process_end_twin : NULL,
-                                      .on_clone = c->node_id == NULL ? process_on_clone : NULL};
+                                      .on_clone = c->node_id == NULL ? process_on_clone : NULL,
+                                      .import = import};
     rc = daemon_start(&run.daemon, c, dir, &run.id, &run.hooks, e);
     notify_start_end();
     if (rc != 0) {
@@ -391,7 +401,12 @@ static int process_begin(const struct config_sources *from,
     }
     (void)umask(027);
     process_confine(c);
-    rc = process_serve(from, c, &dir, e);
+    struct from_consul *import = NULL;
+    if (from->from_consul != NULL) {
+        rc = from_consul_open(&import, from->from_consul, c, dir.path, e);
+    }
+    rc = rc == 0 ? process_serve(from, c, &dir, import, e) : rc;
+    from_consul_free(import);
     datadir_close(&dir);
     return rc;
 }

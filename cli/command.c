@@ -25,7 +25,7 @@ const struct cli_group cli_groups[] = {
     {"kv", "Read and write the KV store"},
     {"operator", "Inspect and repair the server cluster"},
     {"routes", "Inspect routes and generate gateway configurations"},
-    {"services", "Register, deregister and restore service instances"},
+    {"services", "Register, deregister, import and restore service instances"},
     {"snapshot", "Back up and restore the cluster state"},
     {"tls", "Create a CA and TLS certificates"},
     {"troubleshoot", "Diagnose connection problems"},

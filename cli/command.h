@@ -169,6 +169,7 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_routes_sync_kong)              \
     X(cli_rtt)                           \
     X(cli_services_deregister)           \
+    X(cli_services_import)               \
     X(cli_services_register)             \
     X(cli_services_undo)                 \
     X(cli_snapshot_agent)                \

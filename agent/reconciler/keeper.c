@@ -260,7 +260,11 @@ static int keeper_write_own(struct keeper *k, struct errmsg *e)
         k->unsynced = rc != 0;
         k->node_created = rc == 0 ? index : k->node_created;
     }
-    return rc == 0 ? keeper_put_back(k, index, fresh, e) : rc;
+    rc = rc == 0 ? keeper_put_back(k, index, fresh, e) : rc;
+    if (rc == 0 && fresh && k->o.on_registered != NULL) {
+        k->o.on_registered(k->o.arg);
+    }
+    return rc;
 }
 
 static bool keeper_autopilot_same(const struct config_autopilot *a, const struct reg_autopilot *b)

@@ -36,6 +36,9 @@ struct keeper_options {
     void (*on_twin)(const char *at);
     /* What clients had registered here; taken over if keeper_new() succeeds. NULL: nothing. */
     struct registrations *registrations;
+    /* Called in each pass once the store is current and has this server's node. May be NULL. */
+    void (*on_registered)(void *arg);
+    void *arg;
     struct reg_read_barrier *read_barrier; /* NULL: the store is always fresh */
     struct acl_sealer sealer;              /* of the token that the configuration has made */
 };

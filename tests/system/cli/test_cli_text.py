@@ -34,6 +34,7 @@ NOT_RUN = {
     "routes release",
     "routes sync apisix",
     "routes sync kong",
+    "services import",
     "snapshot agent",
     "troubleshoot ports",
 }

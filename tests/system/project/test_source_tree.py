@@ -45,6 +45,7 @@ LAYERS = [
     ["api"],
     ["agent/config"],
     ["agent/reconciler"],
+    ["agent/import"],
     ["agent/watches"],
     ["agent"],
     ["cli"],

@@ -1,0 +1,260 @@
+/* Every Consul agent creates serf/, and node-id unless its ID is configured. Any other directory
+ * is examined further only to explain the mistake. */
+#include "agent/import/consul_files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/text.h"
+
+static int files_fail(struct errmsg *e, const char *dir, const char *name)
+{
+    const int sys = errno;
+    return err_set(e, sys == EACCES ? E_DENIED : err_from_errno(sys), "cannot read %s%s%s: %s%s",
+                   dir, name[0] != '\0' ? "/" : "", name, strerror(sys),
+                   sys == EACCES ? ". Run Rollcall as Consul's user or as root, or use a readable "
+                                   "copy of the directory"
+                                 : "");
+}
+
+/* Opens @name in @dir. It does not wait for the writer of a named pipe. */
+static int files_open(const char *dir, const char *name, int flags)
+{
+    char path[PATH_MAX];
+    if ((size_t)snprintf(path, sizeof path, "%s/%s", dir, name) >= sizeof path) {
+        errno = ENAMETOOLONG;
+        return -1;
+    }
+    return open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | flags);
+}
+
+static bool files_exists(const char *dir, const char *name)
+{
+    const int fd = files_open(dir, name, O_PATH);
+    if (fd >= 0) {
+        (void)close(fd); /* nothing was written */
+    }
+    return fd >= 0;
+}
+
+static bool files_has_suffix(const char *name, const char *suffix)
+{
+    const size_t len = strlen(name);
+    return len >= strlen(suffix) && strcmp(name + len - strlen(suffix), suffix) == 0;
+}
+
+bool consul_files_is_temporary(const char *name)
+{
+    return files_has_suffix(name, "tmp");
+}
+
+/* ---- folders ---- */
+
+static int files_name_order(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static bool files_is_folder(DIR *stream, const char *name)
+{
+    struct stat st;
+    return fstatat(dirfd(stream), name, &st, 0) == 0 && S_ISDIR(st.st_mode);
+}
+
+/* Returns 0 or a value of errno, which is EFBIG for too many files. */
+static int files_collect(DIR *stream, struct consul_listing *out)
+{
+    for (;;) {
+        errno = 0;
+        const struct dirent *entry = readdir(stream);
+        if (entry == NULL) {
+            return errno;
+        }
+        if (entry->d_type == DT_DIR || files_is_folder(stream, entry->d_name)) {
+            continue;
+        }
+        if (out->names.len == CONSUL_FOLDER_FILES_MAX) {
+            return EFBIG;
+        }
+        char *name = strdup(entry->d_name);
+        if (name == NULL || !vector_push(&out->names, &name)) {
+            free(name);
+            return ENOMEM;
+        }
+    }
+}
+
+int consul_files_list(const char *dir,
+                      const char *folder,
+                      struct consul_listing *out,
+                      struct errmsg *e)
+{
+    *out = (struct consul_listing){0};
+    const int fd = files_open(dir, folder, O_DIRECTORY);
+    if (fd < 0) {
+        return errno == ENOENT ? 0 : files_fail(e, dir, folder);
+    }
+    DIR *stream = fdopendir(fd);
+    if (stream == NULL) {
+        const int rc = files_fail(e, dir, folder);
+        (void)close(fd); /* nothing was written */
+        return rc;
+    }
+    const int sys = files_collect(stream, out);
+    (void)closedir(stream); /* nothing was written */
+    if (sys == EFBIG) {
+        return err_set(e, E_TOOBIG, "%s/%s has more than %d files. Import them in several parts",
+                       dir, folder, CONSUL_FOLDER_FILES_MAX);
+    }
+    if (sys != 0) {
+        errno = sys;
+        return files_fail(e, dir, folder);
+    }
+    if (out->names.len > 0) {
+        qsort(out->names.items, out->names.len, sizeof *out->names.items, files_name_order);
+    }
+    return 0;
+}
+
+void consul_listing_fini(struct consul_listing *listing)
+{
+    for (size_t i = 0; i < listing->names.len; i++) {
+        free(listing->names.items[i]);
+    }
+    vector_fini(&listing->names);
+}
+
+/* ---- the directory ---- */
+
+static bool files_has_configuration(const struct consul_listing *listing)
+{
+    for (size_t i = 0; i < listing->names.len; i++) {
+        const char *name = listing->names.items[i];
+        if (files_has_suffix(name, ".hcl") ||
+            (files_has_suffix(name, ".json") && strcmp(name, "acl-tokens.json") != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if @dir is a folder of a data directory that the reader uses. */
+static bool files_is_subfolder(const char *dir)
+{
+    char resolved[PATH_MAX];
+    return realpath(dir, resolved) != NULL &&
+           (files_has_suffix(resolved, "/services") || files_has_suffix(resolved, "/checks") ||
+            files_has_suffix(resolved, "/checks/state"));
+}
+
+static int files_classify(const char *dir, const struct consul_listing *top, struct errmsg *e)
+{
+    if (files_exists(dir, "node-id") || files_exists(dir, "serf")) {
+        return 0;
+    }
+    if (files_has_configuration(top)) {
+        return err_set(e, E_INVAL,
+                       "%s is a configuration directory. Specify the directory that Consul's "
+                       "setting data_dir names. Configuration files need no import: pass them to "
+                       "the agent with -config-dir",
+                       dir);
+    }
+    if (files_exists(dir, "services") || files_exists(dir, "checks")) {
+        return 0; /* a partial copy */
+    }
+    if (files_is_subfolder(dir)) {
+        return err_set(e, E_INVAL,
+                       "%s is a subfolder of a data directory. Specify the data directory itself, "
+                       "which contains services/ and checks/",
+                       dir);
+    }
+    return err_set(e, E_INVAL,
+                   "%s is not a Consul data directory: it has no node-id, serf/, services/ or "
+                   "checks/. Specify the directory that Consul's setting data_dir names",
+                   dir);
+}
+
+int consul_files_verify(const char *dir, struct errmsg *e)
+{
+    struct stat st;
+    const bool found = stat(dir, &st) == 0;
+    if (!found && errno != ENOENT) {
+        return files_fail(e, dir, "");
+    }
+    if (!found || !S_ISDIR(st.st_mode)) {
+        return err_set(e, E_INVAL,
+                       "\"%s\" %s. Specify the directory that Consul's setting data_dir names, "
+                       "such as /opt/consul",
+                       dir, found ? "is not a directory" : "does not exist");
+    }
+    if (faccessat(AT_FDCWD, dir, R_OK | X_OK, AT_EACCESS) != 0) {
+        return files_fail(e, dir, "");
+    }
+    struct consul_listing top;
+    int rc = consul_files_list(dir, "", &top, e);
+    rc = rc == 0 ? files_classify(dir, &top, e) : rc;
+    consul_listing_fini(&top);
+    return rc;
+}
+
+/* ---- files ---- */
+
+/* Returns false, and sets errno, if the file cannot be read. Stops after the size limit. */
+static bool files_read(int fd, struct buf *out)
+{
+    char chunk[4096];
+    ssize_t n = 1;
+    while (n > 0 && out->len <= CONSUL_FILE_SIZE_MAX && buf_ok(out)) {
+        n = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof chunk));
+        buf_add(out, chunk, n > 0 ? (size_t)n : 0);
+    }
+    explicit_bzero(chunk, sizeof chunk);
+    return n >= 0;
+}
+
+static int files_decode(struct buf *text, struct errmsg *e)
+{
+    if (text->len > CONSUL_FILE_SIZE_MAX) {
+        return err_set(e, E_CORRUPT, "the file is larger than 1 MiB");
+    }
+    text_to_utf8(text);
+    if (!buf_ok(text)) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    return text->len > 0 ? 0 : err_set(e, E_CORRUPT, "the file is empty");
+}
+
+int consul_files_load(const char *dir, const char *name, struct buf *out, struct errmsg *e)
+{
+    struct stat st;
+    int rc = 0;
+    const int fd = files_open(dir, name, 0);
+    if (fd < 0) {
+        return errno == ENOENT ? err_set(e, E_NOTFOUND, "the file does not exist")
+                               : files_fail(e, dir, name);
+    }
+    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
+        rc = err_set(e, E_CORRUPT, "it is not a regular file");
+    } else {
+        rc = files_read(fd, out) ? files_decode(out, e) : files_fail(e, dir, name);
+    }
+    (void)close(fd); /* nothing was written */
+    return rc;
+}
+
+int64_t consul_files_modified_s(const char *dir, const char *name)
+{
+    struct stat st;
+    const int fd = files_open(dir, name, O_PATH);
+    if (fd < 0) {
+        return 0;
+    }
+    const int64_t modified_s = fstat(fd, &st) == 0 ? st.st_mtime : 0;
+    (void)close(fd); /* nothing was written */
+    return modified_s;
+}

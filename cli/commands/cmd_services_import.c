@@ -1,0 +1,281 @@
+/* services import: sends the registrations of a Consul data directory to an agent.
+ *
+ * A registration that the agent already has is left alone, because it may be newer than the file.
+ * Each one takes up to three kinds of request: the registration itself, the output of its TTL
+ * checks, and its maintenance mode. */
+#include "agent/import/consul_dir.h"
+#include "agent/import/consul_record.h"
+#include "base/clock.h"
+#include "base/escape.h"
+#include "cli/api_call.h"
+#include "cli/command.h"
+
+struct services_import_values {
+    bool dry_run;
+    bool ignore_tokens;
+};
+
+static const struct flag services_import_flags[] = {
+    {"dry-run", FLAG_BOOL, offsetof(struct services_import_values, dry_run), NULL,
+     "List the registrations in DIR without contacting the agent."},
+    {"ignore-tokens", FLAG_BOOL, offsetof(struct services_import_values, ignore_tokens), NULL,
+     "Register everything with this command's token. By default, each registration uses the token "
+     "that Consul stored for it."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+struct services_import {
+    const struct services_import_values *values;
+    struct consul_dir dir;
+    struct http_client client; /* borrows the token of the current registration */
+    int http_status;           /* of the last response; 0 if none arrived */
+    size_t imported;
+    size_t skipped;
+    size_t failed;
+};
+
+/* ---- requests ---- */
+
+/* Sends a request to @path, which it frees. @body and @response may be NULL. */
+static int services_import_call(struct services_import *import,
+                                const char *method,
+                                struct buf *path,
+                                const json_t *body,
+                                json_t **response,
+                                struct errmsg *e)
+{
+    struct http_answer answer = {.status = 0};
+    char *text = body != NULL ? json_dumps(body, JSON_COMPACT) : strdup("");
+    buf_add_char(path, '\0');
+    const int rc = text != NULL && buf_ok(path)
+                       ? http_call_ok(&import->client, method, path->p, slice_str(text), &answer, e)
+                       : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    import->http_status = answer.status;
+    if (rc == 0 && response != NULL) {
+        *response = json_loadb(answer.body.p, answer.body.len, JSON_ALLOW_NUL, NULL);
+    }
+    if (rc == 0) {
+        buf_fini(&answer.body);
+    }
+    free(text);
+    buf_fini(path);
+    return rc;
+}
+
+static struct buf services_import_path(const char *prefix, const char *id)
+{
+    struct buf path = BUF_INIT;
+    buf_add_str(&path, prefix);
+    http_escape_path(&path, slice_str(id));
+    return path;
+}
+
+/* Returns 0 if the agent lacks @registration, E_EXISTS if it has it, or another error. */
+static int services_import_find(struct services_import *import,
+                                const struct consul_registration *registration,
+                                struct errmsg *e)
+{
+    json_t *found = NULL;
+    struct buf path = registration->is_service
+                          ? services_import_path("/v1/agent/service/", registration->id)
+                          : services_import_path("/v1/agent/checks", "");
+    const int rc = services_import_call(import, "GET", &path, NULL, &found, e);
+    if (rc != 0) {
+        /* 400: a path cannot express the ID. */
+        return import->http_status == 404 || import->http_status == 400 ? 0 : rc;
+    }
+    /* A server also finds an instance of another host that has the same ID. */
+    const bool exists =
+        registration->is_service
+            ? strcmp(answer_str(found, "Address"), answer_str(registration->body, "Address")) == 0
+            : json_object_get(found, registration->id) != NULL;
+    json_decref(found);
+    return exists ? E_EXISTS : 0;
+}
+
+static int services_import_maintenance(struct services_import *import,
+                                       const char *service_id,
+                                       const char *reason,
+                                       struct errmsg *e)
+{
+    struct buf path = services_import_path(
+        service_id[0] != '\0' ? "/v1/agent/service/maintenance/" : "/v1/agent/maintenance",
+        service_id);
+    buf_add_str(&path, "?enable=true&reason=");
+    http_escape_query(&path, slice_str(reason));
+    return services_import_call(import, "PUT", &path, NULL, NULL, e);
+}
+
+/* Sets the state of a registered @check that its definition cannot express. */
+static int services_import_state(struct services_import *import,
+                                 const struct consul_registration *registration,
+                                 const json_t *check,
+                                 struct errmsg *e)
+{
+    const char *id = consul_record_check_id(check);
+    if (consul_record_is_maintenance(id)) {
+        const char *service_id =
+            registration->is_service ? registration->id : answer_str(check, "ServiceID");
+        return services_import_maintenance(import, service_id, answer_str(check, "Notes"), e);
+    }
+    const json_t *status = json_object_get(import->dir.statuses, id);
+    if (status == NULL || json_object_get(check, "TTL") == NULL) {
+        return 0;
+    }
+    struct buf path = services_import_path("/v1/agent/check/update/", id);
+    return services_import_call(import, "PUT", &path, status, NULL, e);
+}
+
+static int services_import_send(struct services_import *import,
+                                const struct consul_registration *registration,
+                                struct errmsg *e)
+{
+    int rc = services_import_find(import, registration, e);
+    if (rc != 0) {
+        return rc;
+    }
+    struct buf path = BUF_INIT;
+    buf_printf(&path, "/v1/agent/%s/register", consul_registration_noun(registration));
+    rc = services_import_call(import, "PUT", &path, registration->body, NULL, e);
+    const json_t *check;
+    for (size_t i = 0; rc == 0 && (check = consul_registration_check(registration, i)) != NULL;
+         i++) {
+        rc = services_import_state(import, registration, check, e);
+    }
+    return rc;
+}
+
+/* ---- output ---- */
+
+/* Prints and frees @line. Returns the exit status. */
+static int services_import_print(struct buf *line)
+{
+    const int status = cli_print(line);
+    buf_fini(line);
+    return status;
+}
+
+/* Prints and frees @line, which ends with a line feed, as an error. */
+static void services_import_print_failure(struct services_import *import, struct buf *line)
+{
+    import->failed++;
+    (void)cli_error("%.*s", line->len > 0 ? (int)line->len - 1 : 0, line->len > 0 ? line->p : "");
+    buf_fini(line);
+}
+
+static void services_import_report_omission(struct services_import *import,
+                                            const struct consul_omission *omission)
+{
+    struct buf line = BUF_INIT;
+    escape_line(&line, "%s %s: %s", omission->damaged ? "Error importing" : "Skipped",
+                omission->subject, omission->reason);
+    if (omission->damaged) {
+        services_import_print_failure(import, &line);
+        return;
+    }
+    import->skipped++;
+    (void)services_import_print(&line); /* the summary reports a broken output */
+}
+
+static void services_import_report(struct services_import *import,
+                                   const struct consul_registration *registration,
+                                   int rc,
+                                   const struct errmsg *e)
+{
+    struct buf line = BUF_INIT;
+    const char *noun = consul_registration_noun(registration);
+    const size_t checks = json_array_size(json_object_get(registration->body, "Checks"));
+    const char *verb = import->values->dry_run ? "Would import" : "Imported";
+    if (rc != 0 && rc != E_EXISTS) {
+        const bool stored_token = import->client.token == registration->token;
+        escape_line(&line, "Error importing %s \"%s\": %s%s", noun, registration->id, e->text,
+                    import->http_status == 403 && stored_token
+                        ? ". The request used the token that Consul stored. Restore Consul's "
+                          "snapshot first, or use -ignore-tokens"
+                        : "");
+        services_import_print_failure(import, &line);
+        return;
+    }
+    import->imported += rc == 0;
+    import->skipped += rc != 0;
+    if (rc == E_EXISTS) {
+        escape_line(&line, "Skipped %s \"%s\": it is already registered", noun, registration->id);
+    } else if (checks > 0) {
+        escape_line(&line, "%s %s \"%s\" with %zu check%s", verb, noun, registration->id, checks,
+                    checks == 1 ? "" : "s");
+    } else {
+        escape_line(&line, "%s %s \"%s\"", verb, noun, registration->id);
+    }
+    (void)services_import_print(&line); /* the summary reports a broken output */
+}
+
+static int services_import_summarize(const struct services_import *import)
+{
+    struct buf line = BUF_INIT;
+    if (import->imported + import->skipped + import->failed == 0) {
+        escape_line(&line,
+                    "The directory has no registrations. Services in configuration files "
+                    "need no import.");
+    } else {
+        escape_line(&line, "%zu %s, %zu skipped, %zu failed", import->imported,
+                    import->values->dry_run ? "to import" : "imported", import->skipped,
+                    import->failed);
+    }
+    return services_import_print(&line) != 0 || import->failed > 0;
+}
+
+/* ---- the command ---- */
+
+static int services_import_all(struct services_import *import, char *own_token)
+{
+    for (size_t i = 0; i < import->dir.registrations.len; i++) {
+        const struct consul_registration *registration = &import->dir.registrations.items[i];
+        const bool use_stored = registration->token[0] != '\0' && !import->values->ignore_tokens;
+        struct errmsg e;
+        import->client.token = use_stored ? registration->token : own_token;
+        const int rc = import->values->dry_run ? 0 : services_import_send(import, registration, &e);
+        if (rc != 0 && import->http_status == 0) {
+            return cli_error("The import is incomplete, and can be repeated: %s", e.text);
+        }
+        services_import_report(import, registration, rc, &e);
+    }
+    for (size_t i = 0; i < import->dir.omissions.len; i++) {
+        services_import_report_omission(import, &import->dir.omissions.items[i]);
+    }
+    return services_import_summarize(import);
+}
+
+static int services_import_run(struct cli_call *call)
+{
+    if (call->n_args != 1) {
+        return cli_misuse(call, "Specify exactly one directory: the data_dir of the Consul agent");
+    }
+    struct services_import import = {.values = call->values, .client = call->client};
+    struct errmsg e;
+    const int rc = consul_dir_read(&import.dir, call->args[0], clock_wall_ns() / 1000000000, &e);
+    const int status =
+        rc == 0 ? services_import_all(&import, call->client.token) : cli_error("Error: %s", e.text);
+    consul_dir_fini(&import.dir);
+    return status;
+}
+
+const struct cli_command cli_services_import = {
+    .name = "services import",
+    .args = "[options] DIR",
+    .synopsis = "Import the registrations of a Consul agent",
+    .help =
+        "Registers the services and checks that a Consul agent stored in its data directory DIR, "
+        "with their maintenance mode and TTL status. Stop the Consul agent first, and send the "
+        "registrations to the Rollcall agent that replaces it. DIR is never modified.\n\n"
+        "The command skips mesh proxies, Docker checks, and registrations that the agent already "
+        "has, so it can be repeated. It exits with 1 if a file is damaged or the agent rejects a "
+        "registration. To adopt the node ID and the agent's tokens too, use `rollcall agent "
+        "-from-consul` instead.",
+    .example =
+        "rollcall services import -dry-run /opt/consul\n"
+        "rollcall services import /opt/consul",
+    .flags = services_import_flags,
+    .values_size = sizeof(struct services_import_values),
+    .http = true,
+    .run = services_import_run,
+};
