@@ -60,14 +60,14 @@ static int files_name_order(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static bool files_is_folder(DIR *stream, const char *name)
+static bool files_is_folder(int parent_fd, const char *name)
 {
     struct stat st;
-    return fstatat(dirfd(stream), name, &st, 0) == 0 && S_ISDIR(st.st_mode);
+    return fstatat(parent_fd, name, &st, 0) == 0 && S_ISDIR(st.st_mode);
 }
 
 /* Returns 0 or a value of errno, which is EFBIG for too many files. */
-static int files_collect(DIR *stream, struct consul_listing *out)
+static int files_collect(DIR *stream, int fd, struct consul_listing *out)
 {
     for (;;) {
         errno = 0;
@@ -75,7 +75,7 @@ static int files_collect(DIR *stream, struct consul_listing *out)
         if (entry == NULL) {
             return errno;
         }
-        if (entry->d_type == DT_DIR || files_is_folder(stream, entry->d_name)) {
+        if (entry->d_type == DT_DIR || files_is_folder(fd, entry->d_name)) {
             continue;
         }
         if (out->names.len == CONSUL_FOLDER_FILES_MAX) {
@@ -105,7 +105,7 @@ int consul_files_list(const char *dir,
         (void)close(fd); /* nothing was written */
         return rc;
     }
-    const int sys = files_collect(stream, out);
+    const int sys = files_collect(stream, fd, out);
     (void)closedir(stream); /* nothing was written */
     if (sys == EFBIG) {
         return err_set(e, E_TOOBIG, "%s/%s has more than %d files. Import them in several parts",

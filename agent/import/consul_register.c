@@ -42,19 +42,35 @@ static struct slice register_member(const json_t *object, const char *key)
     return slice_of(json_string_value(value), json_string_length(value));
 }
 
-/* Records that a snapshot has brought to the node have no owner, and are replaced. */
+static bool register_has_service(const struct consul_target *target, struct slice id)
+{
+    struct reg_service service;
+    struct reg_iter it;
+    struct reg_check check;
+    if (!reg_service_find(target->reader, target->node, id, &service)) {
+        return false;
+    }
+    bool defined = service.origin == REG_ORIGIN_FILE || service.origin == REG_ORIGIN_CLUSTER;
+    reg_instance_checks(target->reader, &it, target->node, id);
+    while (!defined && reg_checks_next(&it, &check)) {
+        defined = check.probe.kind != REG_PROBE_NONE;
+    }
+    reg_iter_end(&it);
+    return defined;
+}
+
+/* Returns true if the agent has a definition of its own. Records without a probe are replaced,
+ * because they may come from a Consul snapshot. */
 static bool register_exists(const struct consul_target *target,
                             const struct consul_registration *registration)
 {
     const struct slice id = slice_str(registration->id);
-    struct reg_service service;
     struct reg_check check;
     reg_read_begin(target->reader);
     const bool exists = registration->is_service
-                            ? reg_service_find(target->reader, target->node, id, &service) &&
-                                  service.origin != REG_ORIGIN_CATALOG
+                            ? register_has_service(target, id)
                             : reg_check_find(target->reader, target->node, id, &check) &&
-                                  check.origin != REG_ORIGIN_CATALOG;
+                                  check.probe.kind != REG_PROBE_NONE;
     reg_read_end(target->reader);
     return exists;
 }

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/durable.h"
 #include "base/log/log.h"
+#include "registry/catalog/imported_check.h"
 #include "registry/feature.h"
 #include "registry/members.h"
 #include "registry/query.h"
@@ -214,13 +215,12 @@ static int import_continue(struct from_consul *import,
     return import_finish(import, target, e);
 }
 
-static void import_review_record(const char *noun, struct slice id, uint8_t origin)
+static void import_review_record(const char *noun, struct slice id, bool unmanaged)
 {
-    if (origin == REG_ORIGIN_CATALOG) {
+    if (unmanaged) {
         log_warn(IMPORT_LOG,
                  "The catalog has a %s on this node that was not imported, so this agent does not "
-                 "update it. Register it again, or remove it with PUT /v1/catalog/deregister: "
-                 "%s=%.*s",
+                 "update it. Register it again or deregister it: %s=%.*s",
                  noun, noun, SLICE_ARGS(id));
     }
 }
@@ -232,18 +232,21 @@ static bool import_review(const struct consul_target *target)
     struct reg_iter it;
     struct reg_service service;
     struct reg_check check;
-    if (!reg_node_is_server(target->reader, target->node) &&
-        !reg_node_is_client_agent(target->reader, target->node)) {
+    /* A client agent removes the checks without a definition when it synchronizes. */
+    const bool is_server = reg_node_is_server(target->reader, target->node);
+    if (!is_server && !reg_node_is_client_agent(target->reader, target->node)) {
         return false;
     }
     reg_node_services(target->reader, &it, target->node);
     while (reg_node_services_next(&it, &service)) {
-        import_review_record("service", service.id, service.origin);
+        import_review_record("service", service.id, service.origin == REG_ORIGIN_CATALOG);
     }
     reg_iter_end(&it);
     reg_node_checks(target->reader, &it, target->node);
     while (reg_checks_next(&it, &check)) {
-        import_review_record("check", check.check_id, check.origin);
+        import_review_record("check", check.check_id,
+                             check.origin == REG_ORIGIN_CATALOG ||
+                                 (is_server && reg_check_lacks_definition(&check)));
     }
     reg_iter_end(&it);
     return true;

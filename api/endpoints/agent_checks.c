@@ -8,6 +8,7 @@
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "registry/acl/visibility.h"
+#include "registry/catalog/imported_check.h"
 
 /* ---- reading ---- */
 
@@ -27,7 +28,7 @@ static bool render_checks(struct api_req *r,
     struct reg_check c;
     bool all = true;
     while (reg_checks_next(it, &c)) {
-        if (!reg_origin_is_agent(c.origin)) {
+        if (!reg_origin_is_agent(c.origin) || reg_check_lacks_definition(&c)) {
             continue;
         }
         if (!reg_check_is_visible_on_any_node(r->acl, &c)) {

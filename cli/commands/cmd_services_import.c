@@ -20,7 +20,7 @@ static const struct flag services_import_flags[] = {
      "List the registrations in DIR without contacting the agent."},
     {"ignore-tokens", FLAG_BOOL, offsetof(struct services_import_values, ignore_tokens), NULL,
      "Register everything with this command's token. By default, each registration uses the token "
-     "that Consul stored for it."},
+     "that DIR has for it."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -70,27 +70,68 @@ static struct buf services_import_path(const char *prefix, const char *id)
     return path;
 }
 
-/* Returns 0 if the agent lacks @registration, E_EXISTS if it has it, or another error. */
-static int services_import_find(struct services_import *import,
-                                const struct consul_registration *registration,
-                                struct errmsg *e)
+/* The next functions return 0 if the agent lacks a record, E_EXISTS if it has it, or an error. */
+
+/* Looks for a check whose @field is @id. With @needs_probe, maintenance does not count. */
+static int services_import_find_check(struct services_import *import,
+                                      const char *field,
+                                      const char *id,
+                                      bool needs_probe,
+                                      struct errmsg *e)
+{
+    struct buf filter = BUF_INIT;
+    struct buf path = BUF_INIT;
+    json_t *checks = NULL;
+    if (strchr(id, '`') == NULL) { /* a filter cannot quote this character */
+        buf_printf(&filter, "%s == `%s`", field, id);
+    }
+    buf_add_str(&path, "/v1/agent/checks?filter=");
+    http_escape_query(&path, buf_slice(&filter));
+    buf_fini(&filter);
+    int rc = services_import_call(import, "GET", &path, NULL, &checks, e);
+    for (void *at = json_object_iter(checks); at != NULL; at = json_object_iter_next(checks, at)) {
+        if (strcmp(answer_str(json_object_iter_value(at), field), id) == 0 &&
+            !(needs_probe && consul_record_is_maintenance(json_object_iter_key(at)))) {
+            rc = E_EXISTS;
+        }
+    }
+    json_decref(checks);
+    return rc;
+}
+
+static bool services_import_has_probe(const struct consul_registration *registration)
+{
+    const json_t *check;
+    for (size_t i = 0; (check = consul_registration_check(registration, i)) != NULL; i++) {
+        if (!consul_record_is_maintenance(consul_record_check_id(check))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A service that a Consul snapshot has restored counts as missing, because no check runs for it. */
+static int services_import_find_service(struct services_import *import,
+                                        const struct consul_registration *service,
+                                        struct errmsg *e)
 {
     json_t *found = NULL;
-    struct buf path = registration->is_service
-                          ? services_import_path("/v1/agent/service/", registration->id)
-                          : services_import_path("/v1/agent/checks", "");
+    struct buf path = services_import_path("/v1/agent/service/", service->id);
     const int rc = services_import_call(import, "GET", &path, NULL, &found, e);
     if (rc != 0) {
         /* 400: a path cannot express the ID. */
         return import->http_status == 404 || import->http_status == 400 ? 0 : rc;
     }
     /* A server also finds an instance of another host that has the same ID. */
-    const bool exists =
-        registration->is_service
-            ? strcmp(answer_str(found, "Address"), answer_str(registration->body, "Address")) == 0
-            : json_object_get(found, registration->id) != NULL;
+    const bool same_host =
+        strcmp(answer_str(found, "Address"), answer_str(service->body, "Address")) == 0;
     json_decref(found);
-    return exists ? E_EXISTS : 0;
+    if (!same_host) {
+        return 0;
+    }
+    return services_import_has_probe(service)
+               ? services_import_find_check(import, "ServiceID", service->id, true, e)
+               : E_EXISTS;
 }
 
 static int services_import_maintenance(struct services_import *import,
@@ -130,7 +171,9 @@ static int services_import_send(struct services_import *import,
                                 const struct consul_registration *registration,
                                 struct errmsg *e)
 {
-    int rc = services_import_find(import, registration, e);
+    int rc = registration->is_service
+                 ? services_import_find_service(import, registration, e)
+                 : services_import_find_check(import, "CheckID", registration->id, false, e);
     if (rc != 0) {
         return rc;
     }
@@ -262,11 +305,13 @@ static int services_import_run(struct cli_call *call)
 const struct cli_command cli_services_import = {
     .name = "services import",
     .args = "[options] DIR",
-    .synopsis = "Import the registrations of a Consul agent",
+    .synopsis = "Import registrations from a data directory",
     .help =
         "Registers the services and checks that a Consul agent stored in its data directory DIR, "
-        "with their maintenance mode and TTL status. Stop the Consul agent first, and send the "
-        "registrations to the Rollcall agent that replaces it. DIR is never modified.\n\n"
+        "as far as they are compatible with Rollcall. Maintenance mode and the status of TTL "
+        "checks "
+        "are kept. Stop the old agent first, and send the registrations to the agent that replaces "
+        "it. DIR is never modified.\n\n"
         "The command skips mesh proxies, Docker checks, and registrations that the agent already "
         "has, so it can be repeated. It exits with 1 if a file is damaged or the agent rejects a "
         "registration. To adopt the node ID and the agent's tokens too, use `rollcall agent "

@@ -128,6 +128,8 @@ def migrate(agent, consul, way="flag", status=0):
     """Start the agent and import the directory. Return the command's output, or the log."""
     if way == "command":
         agent.start()
+        if agent.config["server"]:
+            agent.wait_logged("Synced node info")
         return agent.output("services", "import", consul.path, status=status)
     agent.args = [f"-from-consul={consul.path}"]
     agent.start()
@@ -140,7 +142,8 @@ def catalog_checks(node):
 
 
 def catalog_services(node):
-    return sorted(node.get("/v1/catalog/node/host-a")["Services"].keys() - {"consul"})
+    found = node.get("/v1/catalog/node/host-a")
+    return found and sorted(found["Services"].keys() - {"consul"})
 
 
 def statuses(checks):
@@ -181,9 +184,10 @@ def test_sample_has_the_responses_of_consul(host, consul, target, role, way):
 
 @BOTH_WAYS
 def test_every_type_of_check_is_imported(host, consul, target, way):
+    agent, _ = host("server", {"enable_script_checks": True})
     probes = {
         "h2ping": {"H2PING": target.address, "H2PingUseTLS": False},
-        "udp": {"UDP": target.address},
+        "udp": {"UDP": f"{agent.host}:{agent.dns_port}"},
         "tcp": {"TCP": target.address, "TCPUseTLS": True, "TLSServerName": "web.example"},
         "grpc": {"GRPC": target.address, "GRPCUseTLS": True, "TLSSkipVerify": True},
         "script": {"ScriptArgs": [sys.executable, "-c", "print('script ran')"]},
@@ -192,7 +196,6 @@ def test_every_type_of_check_is_imported(host, consul, target, way):
     for name, probe in probes.items():
         consul.check(name, "web-1", Interval=SECOND, **probe)
     consul.check("_node_maintenance", notes="new kernel & more")
-    agent, _ = host("server", {"enable_script_checks": True})
     migrate(agent, consul, way)
 
     checks = agent.get("/v1/agent/checks")
@@ -349,7 +352,7 @@ def test_agent_imports_its_own_data_directory_once(host, consul, role):
 
     migrate(agent, consul)
     until("the services", lambda: catalog_services(leader) == ["web-1", "web-2"])
-    until("the status", lambda: catalog_checks(leader)["from-file"]["Output"] == "still fine")
+    assert agent.get("/v1/agent/checks")["from-file"]["Output"] == "still fine"
     agent.put("/v1/agent/service/deregister/web-2")
     agent.restart()
     assert agent.logged("Ignoring -from-consul")
@@ -358,7 +361,7 @@ def test_agent_imports_its_own_data_directory_once(host, consul, role):
     agent.args = []
     agent.restart()
     assert len(agent.logged(WARNING)) == 1
-    assert leader.get("/v1/catalog/node/host-a")["Node"]["ID"] == consul.node_id
+    assert agent.get("/v1/agent/self")["Config"]["NodeID"] == consul.node_id
     assert before.items() <= consul.contents().items()
 
 
@@ -389,7 +392,7 @@ def test_server_imports_when_it_has_a_leader(cluster, consul):
 
 
 def restore_node(leader, consul, checks):
-    """Write the rows that a restored snapshot has for host-a. checks has (service, status)."""
+    """Write rows for host-a that no agent owns. checks has (service, status)."""
     node = {"Node": "host-a", "ID": consul.node_id, "Address": "127.0.0.1"}
     for check_id, (service_id, status) in {"serfHealth": ("", "passing"), **checks}.items():
         service = {"ID": service_id, "Service": "web", "Port": 80} if service_id else None
@@ -450,3 +453,31 @@ def test_restored_records_without_a_file_are_reported(server, consul):
         "service=web-2",
         "check=gone",
     ]
+
+
+@pytest.mark.parametrize(
+    ("role", "way"), [("client", "flag"), ("server", "flag"), ("server", "command")]
+)
+def test_agent_rows_without_definitions_are_replaced(
+    server, client_agent, consul, target, role, way
+):
+    """A killed client agent leaves rows that have an agent's origin and no probe."""
+    leader = server()
+    node = {"node_name": "host-a", "node_id": consul.node_id}
+    previous = client_agent(leader, name="previous", config=node, start=False)
+    previous.name = "host-a"
+    previous.start()
+    check = {"CheckID": "http", "TTL": "1h", "Status": "passing"}
+    previous.put("/v1/agent/service/register", {"ID": "web-1", "Name": "web", "Check": check})
+    until("the check", lambda: "http" in catalog_checks(leader))
+    session_id = leader.put("/v1/session/create", {"Node": "host-a", "Checks": ["http"]})["ID"]
+    previous.kill()
+
+    consul.service("web-1")
+    consul.check("http", "web-1", HTTP=f"http://{target.address}/", Interval=SECOND, Timeout=HOUR)
+    node.update(server=role == "server", bootstrap_expect=None, retry_join=[leader.server_address])
+    agent = server(name="host-a", config=node, start=False)
+    migrate(agent, consul, way)
+    until("a probe", lambda: target.requests)
+    until("the new definition", lambda: catalog_checks(leader)["http"]["Type"] == "http")
+    assert leader.get(f"/v1/session/info/{session_id}")
