@@ -101,10 +101,10 @@ static void import_log_omissions(struct from_consul *import)
 }
 
 int from_consul_open(struct from_consul **out,
-                       const char *source,
-                       const struct config *config,
-                       const char *data_dir,
-                       struct errmsg *e)
+                     const char *source,
+                     const struct config *config,
+                     const char *data_dir,
+                     struct errmsg *e)
 {
     *out = NULL;
     if (import_has_file(data_dir, IMPORT_MARKER)) {
@@ -253,9 +253,9 @@ static bool import_review(const struct consul_target *target)
 }
 
 void from_consul_step(struct from_consul *import,
-                        struct reg *store,
-                        struct reg_proposer *proposer,
-                        size_t limit)
+                      struct reg *store,
+                      struct reg_proposer *proposer,
+                      size_t limit)
 {
     if (import->reviewed) {
         return;

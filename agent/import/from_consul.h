@@ -15,10 +15,10 @@ struct from_consul;
 /* Reads the directory @source, and copies its tokens to @data_dir. All arguments are borrowed until
  * from_consul_free(). *@out is NULL if the import was completed earlier. */
 int from_consul_open(struct from_consul **out,
-                       const char *source,
-                       const struct config *config,
-                       const char *data_dir,
-                       struct errmsg *e);
+                     const char *source,
+                     const struct config *config,
+                     const char *data_dir,
+                     struct errmsg *e);
 void from_consul_free(struct from_consul *import);
 
 /* Returns the node ID that the agent must adopt, or NULL. */
@@ -29,9 +29,9 @@ const char *from_consul_node_id(const struct from_consul *import);
  * agent has claimed its node, one call warns of the node's records that were not replaced. Call it
  * periodically, from one thread at a time. */
 void from_consul_step(struct from_consul *import,
-                        struct reg *store,
-                        struct reg_proposer *proposer,
-                        size_t limit);
+                      struct reg *store,
+                      struct reg_proposer *proposer,
+                      size_t limit);
 
 /* Logs a warning if @data_dir has Consul registrations that were not imported. */
 void from_consul_warn_if_needed(const char *data_dir);

@@ -6,7 +6,7 @@
 #include "agent/reconciler/propose.h"
 #include "base/log/log.h"
 #include "base/vector.h"
-#include "registry/catalog/imported.h"
+#include "registry/catalog/imported_check.h"
 #include "registry/members.h"
 #include "registry/snapshot/snapshot.h"
 

@@ -1,5 +1,5 @@
 /* Ends the grace period of checks that were imported from a Consul snapshot and that no agent has
- * taken over (registry/catalog/imported.h). The leader runs this. */
+ * taken over (registry/catalog/imported_check.h). The leader runs this. */
 #ifndef AGENT_RECONCILER_IMPORTED_CHECKS_H_
 #define AGENT_RECONCILER_IMPORTED_CHECKS_H_
 

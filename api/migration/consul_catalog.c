@@ -7,7 +7,7 @@
 #include "api/json/registration_parts.h"
 #include "api/migration/consul_import_private.h"
 #include "base/hash.h"
-#include "registry/catalog/imported.h"
+#include "registry/catalog/imported_check.h"
 #include "registry/members.h"
 
 static uint64_t catalog_node_hash(struct slice name)

@@ -1,14 +1,27 @@
-/* Checks that an agent has imported from a Consul data directory.
+/* Checks that come from Consul. Pure.
  *
- * The directory has the status of TTL checks only. Any other check starts as critical, with a fixed
- * output, until it has a result or adopts the status in the catalog. The probe thread runs such a
- * check at once, and an alias check does not repeat its status. */
+ * A Consul snapshot has the status of an agent's check but not its definition, so nothing runs it.
+ * Such a check carries the time until which its status is trusted. An agent that registers the
+ * check again replaces the record, and with it that time.
+ *
+ * A Consul data directory has the definitions, but the status of TTL checks only. Any other check
+ * starts as critical, with a fixed output, until it has a result or adopts the status in the
+ * catalog. The probe thread runs such a check at once, and an alias check does not repeat its
+ * status. */
 #ifndef REGISTRY_CATALOG_IMPORTED_CHECK_H_
 #define REGISTRY_CATALOG_IMPORTED_CHECK_H_
 
 #include "registry/catalog/maintenance.h"
 
 #define REG_IMPORTED_OUTPUT "Imported from Consul, and has no result yet"
+#define REG_IMPORTED_EXPIRED_OUTPUT \
+    "Imported from a Consul snapshot, and no Rollcall agent has taken over this check"
+
+/* Marks @check as one from a snapshot, trusted until the Unix time @until_ms. The check then points
+ * into @storage, which must be empty. */
+void reg_check_set_imported(struct reg_check *check, int64_t until_ms, struct buf *storage);
+/* Returns the time until which the status of @check is trusted, or 0 if it has no such mark. */
+int64_t reg_check_imported_until_ms(const struct reg_check *check);
 
 /* Returns true if @check, on the agent's own node, has a type but nothing to run. A Consul snapshot
  * has such checks, because it lacks their definitions. */

@@ -1,6 +1,6 @@
 /* The time is in the probe's header list, which a check that is not probed does not otherwise use.
  * The record format therefore stays the same. */
-#include "registry/catalog/imported.h"
+#include "registry/catalog/imported_check.h"
 
 #define UNTIL_KEY "imported"
 
