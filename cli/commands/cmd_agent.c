@@ -138,8 +138,8 @@
         {"config-format", FLAG_STRING, offsetof(struct config_sources, format), "format",      \
          "Parse all configuration files as hcl or json, regardless of their extension."},      \
         {"from-consul", FLAG_STRING, offsetof(struct config_sources, from_consul), "path",     \
-         "Import the node ID, tokens and compatible registrations from the data directory of " \
-         "a stopped Consul agent, once. It can be the same as -data-dir."},                    \
+         "Import the node ID, tokens and registrations from the data directory of a stopped "  \
+         "Consul agent, once. It can be the same as -data-dir."},                              \
         {"hcl", FLAG_LIST, offsetof(struct config_sources, hcl), "text",                       \
          "Inline HCL configuration; may be repeated. Takes precedence over files and other "   \
          "flags."},                                                                            \

@@ -305,13 +305,11 @@ static int services_import_run(struct cli_call *call)
 const struct cli_command cli_services_import = {
     .name = "services import",
     .args = "[options] DIR",
-    .synopsis = "Import registrations from a data directory",
+    .synopsis = "Import the registrations of a Consul agent",
     .help =
-        "Registers the services and checks that a Consul agent stored in its data directory DIR, "
-        "as far as they are compatible with Rollcall. Maintenance mode and the status of TTL "
-        "checks "
-        "are kept. Stop the old agent first, and send the registrations to the agent that replaces "
-        "it. DIR is never modified.\n\n"
+        "Registers the services and checks that a Consul agent stored in its data directory DIR. "
+        "Maintenance mode and the status of TTL checks are kept. Stop the old agent first, and "
+        "send the registrations to the agent that replaces it. DIR is never modified.\n\n"
         "The command skips mesh proxies, Docker checks, and registrations that the agent already "
         "has, so it can be repeated. It exits with 1 if a file is damaged or the agent rejects a "
         "registration. To adopt the node ID and the agent's tokens too, use `rollcall agent "

@@ -456,7 +456,7 @@ const struct cli_command cli_snapshot_restore = {
         "that only the archive has are critical until they have a fresh check result. The server "
         "saves the current state first, and the command prints how to undo the restore.\n"
         "\n"
-        "FILE can also be a snapshot of Consul. Its instances keep their saved health, and the "
+        "FILE can also be a Consul snapshot. Its instances keep their saved health, and the "
         "command lists the data that it dropped.",
     .example = "rollcall snapshot restore backup.snap",
     .flags = restore_flags,

@@ -382,7 +382,7 @@ const struct cli_command cli_snapshot_decode = {
         "Verifies the archive FILE and prints each entry as a JSON line, such as `{\"Data\": "
         "{...}, \"Type\": \"KVS\"}`. An archive with history also produces lines such as "
         "`{\"Until\": 28, \"Was\": {...}}`, which give the value of an entry before the change at "
-        "that index. For a snapshot of Consul, it prints the entries that a restore would keep. "
+        "that index. For a Consul snapshot, it prints the entries that a restore would keep. "
         "The output contains no token secrets. The command does not need an agent.",
     .example = "rollcall snapshot decode backup.snap",
     .flags = decode_flags,

@@ -344,7 +344,7 @@ const struct cli_command cli_snapshot_inspect = {
     .synopsis = "Verify and summarize a snapshot file",
     .help =
         "Verifies the archive FILE and prints its metadata and the number and size of its entries "
-        "by type. For a snapshot of Consul, it also lists the data that a restore would drop. The "
+        "by type. For a Consul snapshot, it also lists the data that a restore would drop. The "
         "command does not need an agent.",
     .example = "rollcall snapshot inspect -kvdetails backup.snap",
     .flags = inspect_flags,

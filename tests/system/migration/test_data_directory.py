@@ -441,6 +441,19 @@ def test_restored_node_keeps_its_statuses_and_sessions(server, host, consul, tar
     assert len(leader.get("/v1/health/service/web?passing")) == 2
 
 
+def test_host_moves_after_a_real_snapshot_and_keeps_its_sessions(host, consul, target):
+    consul.load_sample("agents", target)
+    agent, leader = host()
+    leader.output("snapshot", "restore", SAMPLES / "agents/state.snap")
+    sessions = leader.get("/v1/session/node/host-a")
+    saved = {k: v for k, v in statuses(catalog_checks(leader)).items() if "metrics" not in k}
+    migrate(agent, consul)
+
+    until("the claim", lambda: "host-a" in leader.output("members"))
+    until("Consul's statuses", lambda: statuses(catalog_checks(leader)) == saved)
+    assert len(sessions) == 2 and leader.get("/v1/session/node/host-a") == sessions
+
+
 def test_restored_records_without_a_file_are_reported(server, consul):
     consul.service("web-1")
     leader = server()
