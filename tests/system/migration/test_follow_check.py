@@ -63,7 +63,8 @@ def test_a_cluster_that_carries_over_exits_with_0(node, consul):
     output = check(node, consul, status=0)
     assert "  Nodes: 4\n" in output and "  Prepared queries: 2\n" in output
     assert "Warnings" not in output and "not compared" not in output
-    assert [request[1] for request in consul.requests] == ["/v1/snapshot", "/v1/catalog/datacenters"]
+    paths = [request[1] for request in consul.requests]
+    assert paths == ["/v1/snapshot", "/v1/catalog/datacenters"]
     assert node.get("/v1/catalog/nodes") == before
 
 

@@ -281,7 +281,7 @@ REFUSED = {
         "(KVS big): the record is larger than Rollcall's limit of 4 MiB",
     ),
     "invalid expiry": (
-        extended("plain", record(TOKEN, {"AccessorID": UUID, "SecretID": "s", "ExpirationTime": 1})),
+        extended("plain", record(TOKEN, {"AccessorID": "a", "SecretID": "s", "ExpirationTime": 1})),
         "ExpirationTime",
     ),
     "invalid rules": (
