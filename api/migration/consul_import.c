@@ -155,9 +155,9 @@ static int import_step(struct consul_import *import, struct slice *in)
 static void import_describe_error(struct import_pass *pass, int rc)
 {
     if (pass->error.text[0] == '\0') {
-        (void)err_set(
-            &pass->error, rc, "%s",
-            rc == E_TOOBIG ? "the record is larger than Rollcall's limit of 4 MiB" : err_text(rc));
+        (void)err_set(&pass->error, rc, "%s",
+                      rc == E_TOOBIG ? "the record exceeds Rollcall's limit of 4 MiB or 32 levels"
+                                     : err_text(rc));
     }
     struct slice name = pass->record_name;
     name.len = name.len < NAME_SHOWN_MAX ? name.len : NAME_SHOWN_MAX;
@@ -261,6 +261,11 @@ const struct archive_consul_state *consul_import_begin(struct consul_import *imp
 bool consul_import_is_active(const struct consul_import *import)
 {
     return import->pass.started;
+}
+
+bool consul_import_is_bootstrapped(const struct consul_import *import)
+{
+    return import->pass.bootstrap_index != 0;
 }
 
 struct consul_report *consul_import_report(struct consul_import *import)

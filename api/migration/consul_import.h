@@ -46,6 +46,8 @@ const struct archive_consul_state *consul_import_begin(struct consul_import *imp
 
 /* Returns true once the current pass has received Consul's state. */
 bool consul_import_is_active(const struct consul_import *import);
+/* Returns true if the current pass has found that ACL bootstrap was used. */
+bool consul_import_is_bootstrapped(const struct consul_import *import);
 /* Returns the report of the current pass. The caller may add warnings. */
 struct consul_report *consul_import_report(struct consul_import *import);
 

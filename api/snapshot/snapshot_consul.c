@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "registry/acl/acl_mode.h"
 #include "registry/snapshot/snapshot.h"
 
 #define MINUTE_NS INT64_C(60000000000)
@@ -31,10 +32,18 @@ void snapshot_consul_check_cluster(struct consul_import *import, struct reg *sto
     if (!consul_import_is_active(import) || reg_reader_open(store, NULL, NULL, &reader) != 0) {
         return;
     }
+    struct acl_agreed acls;
     reg_read_begin(reader);
+    acl_agreed(reader, &acls);
     const bool restored_before = reg_restored_index(reader) != 0;
     reg_read_end(reader);
     reg_reader_close(reader);
+    if (acls.on && !consul_import_is_bootstrapped(import)) {
+        consul_report_warn(consul_import_report(import),
+                           "This cluster uses ACLs, but they were never bootstrapped in Consul. "
+                           "Unless acl.tokens.initial_management is set, any client can now "
+                           "bootstrap them: run `rollcall acl bootstrap` at once");
+    }
     if (restored_before) {
         consul_report_warn(consul_import_report(import),
                            "This cluster has restored a snapshot before. Its nodes, instances, "

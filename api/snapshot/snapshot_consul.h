@@ -9,7 +9,7 @@
  * error. */
 bool snapshot_consul_options(struct api_req *r, struct consul_import_options *options);
 
-/* Adds a warning to the report of an active @import if @store has restored a snapshot before. */
+/* Adds the warnings that depend on the current state to the report of an active @import. */
 void snapshot_consul_check_cluster(struct consul_import *import, struct reg *store);
 
 #endif

@@ -160,13 +160,14 @@ def test_an_agent_claims_its_node_and_keeps_its_sessions(server, client_agent):
 
     until("the removal of unknown instances", lambda: services() == {"orders-host-a"})
     until("the removal of checks", lambda: health_of(node, "host-a") == {"serfHealth": "passing"})
-    assert "host-a" in node.output("members")
+    until("the claim", lambda: "host-a" in node.output("members"))
     assert node.get(f"/v1/session/info/{LEADER_SESSION}")
 
 
 def test_unclaimed_nodes_fail_after_the_grace_period_under_a_new_leader(cluster):
     servers = cluster(config=NO_PROBES)
-    follower, leader = servers.followers()[0], servers.leader()
+    leader = servers.leader()
+    follower = next(each for each in servers if each is not leader)
     restore(follower, "agents", "-health-grace=3s")
     leader.kill()
     servers.leader()
@@ -241,6 +242,11 @@ def test_warnings_for_another_datacenter_and_a_second_restore(server):
     assert "restored a snapshot before" not in first and "restored a snapshot before" in second
 
 
+def test_warning_for_a_snapshot_that_reopens_acl_bootstrap(server):
+    assert "any client can now bootstrap" in restore(start(server, acl=True), "plain")
+    assert "Warnings" not in restore(start(server, acl=True), "acl")
+
+
 def test_only_the_keys_can_be_restored(server):
     node = start(server)
     restore(node, "agents", "-kv-only")
@@ -278,7 +284,7 @@ REFUSED = {
     "long array": (extended("plain", b"\x02\xdd\xff\xff\xff\xff"), "Rollcall's limit"),
     "large value": (
         extended("plain", record(KV, {"Key": "big", "Value": bytes(5 << 20)})),
-        "(KVS big): the record is larger than Rollcall's limit of 4 MiB",
+        "(KVS big): the record exceeds Rollcall's limit of 4 MiB",
     ),
     "invalid expiry": (
         extended("plain", record(TOKEN, {"AccessorID": "a", "SecretID": "s", "ExpirationTime": 1})),
