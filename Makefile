@@ -184,7 +184,7 @@ client: $(B)/$(CLIENT_SO) $(B)/librollcall.a $(EXAMPLES:client/examples/%.c=$(B)
 run: all
 	$(B)/rollcall agent -dev $(ARGS)
 
-## make test            build and run the unit tests and the quick system tests (at most 10 minutes on 2 cores)
+## make test            build and run the unit tests and the quick system tests (about 15 minutes on 2 cores)
 ## make test-long       run the slow suites: chaos, fuzzing, thread sanitizer, deployments, the other Debian release
 .PHONY: test test-long runner-deps
 test: runner-deps

@@ -41,6 +41,7 @@ int daemon_start_cache(struct daemon *d, struct errmsg *e);
 int daemon_start_connection(struct daemon *d, struct errmsg *e);
 void daemon_stop_connection(struct daemon *d);
 int daemon_register_definitions(struct daemon *d, struct errmsg *e);
+/* Continues the import of -from-consul, if there is one. It logs its errors and returns 0. */
 int daemon_import_registrations(struct daemon *d, struct errmsg *e);
 int daemon_connect(struct daemon *d, struct errmsg *e);
 /* Applies the node metadata and the definitions of @config, which is borrowed until the next call.

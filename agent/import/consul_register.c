@@ -139,7 +139,7 @@ static int register_propose(const struct consul_target *target,
     return rejected || rc == E_TOOBIG ? E_INVAL : rc;
 }
 
-/* The saved status is newer than the status that a snapshot has brought to the catalog. */
+/* The saved status is newer than a status that was restored from a snapshot. */
 static int register_status(const struct consul_target *target,
                            struct slice check_id,
                            const json_t *saved,

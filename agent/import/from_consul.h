@@ -1,8 +1,8 @@
 /* `rollcall agent -from-consul`: the one-time import of a Consul agent's data directory.
  *
  * A complete import creates the file consul-imported in the agent's own data directory. While that
- * file exists, the Consul directory is not read again, so a restart does not bring back a service
- * that was deregistered. An interrupted import continues at the next start. */
+ * file exists, the Consul directory is not read again, so a deregistered service stays deregistered
+ * after a restart. An interrupted import continues at the next start. */
 #ifndef AGENT_IMPORT_FROM_CONSUL_H_
 #define AGENT_IMPORT_FROM_CONSUL_H_
 

@@ -112,7 +112,7 @@ static int builder_emit(struct snapshot_builder *builder, enum table table, stru
     return rc;
 }
 
-/* A restore derives the key of a record from the record, so any key will do. */
+/* A restore derives the key of a record from the record, so this key is a placeholder. */
 static int builder_emit_record(struct snapshot_builder *builder, enum table table)
 {
     return builder_emit(builder, table, SLICE_LIT("-"));
