@@ -594,7 +594,7 @@ static int ask(const struct http_client *c,
 /* Appends a remedy to the error @rc in @e, if @c is a command line client and one is known. */
 static void append_hint(const struct http_client *c, int rc, struct errmsg *e)
 {
-    if (c->hint == NULL) {
+    if (c->hint == NULL || e == NULL) {
         return;
     }
     const char *hint = rc == E_CONN ? c->hint : "";

@@ -6,6 +6,7 @@ import threading
 
 import pytest
 
+from tests.support.ports import free_ports
 from tests.system.migration.consul_snapshots import REGISTER, extended, record, snapshot_of
 
 TOKEN = "consul-secret"
@@ -102,6 +103,13 @@ def test_dropped_configuration_entries_need_attention(node, consul):
 
 def test_consul_is_not_mistaken_for_the_rollcall_cluster(node, consul):
     assert "not compared" in check(node, consul, f"-http-addr={consul.url}", status=0)
+
+
+def test_the_check_needs_no_rollcall_cluster(node, consul):
+    [unused_port] = free_ports(1)
+    assert "not compared" in check(node, consul, f"-http-addr=127.0.0.1:{unused_port}", status=0)
+    output = node.output("follow", "-check-only", f"127.0.0.1:{unused_port}", status=1)
+    assert "Error reading from Consul" in output and "connection refused" in output
 
 
 def test_consul_never_receives_the_token_of_rollcall(node, consul):
