@@ -7,6 +7,7 @@
 #include "healthcheck/core.h"
 
 #include "base/log/log.h"
+#include "registry/migration.h"
 
 static void on_expired(struct hc_leases *set, struct slice id)
 {
@@ -40,6 +41,14 @@ static int session_lease_keep(struct hc *hc, const struct reg_session *session, 
     return rc;
 }
 
+/* Returns true while Consul receives the renewals. Call it inside a read transaction. */
+static bool sessions_are_consuls(struct hc *hc)
+{
+    struct reg_migration migration;
+    reg_migration_get(hc->reader, &migration);
+    return migration_rules_of(migration.phase)->rejects_writes;
+}
+
 void hc_sessions_read(struct hc *hc)
 {
     struct reg_iter it;
@@ -50,8 +59,9 @@ void hc_sessions_read(struct hc *hc)
     }
     hc_leases_begin(&hc->leases);
     reg_read_begin(hc->reader);
+    const bool expire = !sessions_are_consuls(hc);
     reg_sessions(hc->reader, &it);
-    while (reg_sessions_next(&it, &session)) {
+    while (expire && reg_sessions_next(&it, &session)) {
         (void)session_lease_keep(hc, &session, now_ns); /* logged; tried again at the next change */
     }
     reg_iter_end(&it);
@@ -85,8 +95,11 @@ int hc_session_renew(struct hc *hc, struct slice id)
     reg_reader_sync(hc->reader); /* may touch */
     reg_read_begin(hc->reader);
     bool found = reg_session_find(hc->reader, id, &session);
-    bool leased = found && session.ttl_ns > 0;
-    int rc = found ? session_lease_keep(hc, &session, now_ns) : E_NOTFOUND;
+    bool leased = found && session.ttl_ns > 0 && !sessions_are_consuls(hc);
+    int rc = found ? 0 : E_NOTFOUND;
+    if (leased) {
+        rc = session_lease_keep(hc, &session, now_ns);
+    }
     reg_read_end(hc->reader);
     return rc == 0 && leased ? hc_leases_renew(&hc->leases, id, now_ns) : rc;
 }

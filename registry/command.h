@@ -55,6 +55,7 @@ enum reg_command_type {
     REG_CMD_ACL,                /* tokens, policies and the like: registry/acl/acl_object.h */
     REG_CMD_HISTORY,            /* forget some of the past: registry/history/history.h */
     REG_CMD_ELECTION = 40,      /* a report of an election: registry/cluster_event.h */
+    REG_CMD_MIGRATION = 44,     /* a live migration from Consul: registry/migration.h */
     REG_CMD_RESTORE_BEGIN = 48, /* a restore: what is to come ... */
     REG_CMD_RESTORE_ROWS,       /* ... some rows ... */
     REG_CMD_RESTORE_END         /* ... that was all: put them in the place of all there is */

@@ -55,6 +55,8 @@ int reg_decode(struct reg_decoded *d, uint8_t type, struct slice body)
             return reg_history_op_decode(body, &d->history);
         case REG_CMD_ELECTION:
             return reg_election_decode(body, &d->election);
+        case REG_CMD_MIGRATION:
+            return reg_migration_op_decode(body, &d->migration);
         case REG_CMD_SUPERSEDE:
             return reg_supersede_decode(body, &d->supersede);
         case REG_CMD_AUTOPILOT:
@@ -245,7 +247,8 @@ static bool is_for_leaders(const struct reg_decoded *d)
 {
     return d->type == REG_CMD_STATE_HASH || d->type == REG_CMD_REHOME ||
            (d->type == REG_CMD_HISTORY && d->history.verb == REG_HISTORY_FORGET) ||
-           (d->type == REG_CMD_ACL && replaces_salt(&d->acl)) || d->type == REG_CMD_SUPERSEDE;
+           (d->type == REG_CMD_ACL && replaces_salt(&d->acl)) || d->type == REG_CMD_SUPERSEDE ||
+           (d->type == REG_CMD_MIGRATION && d->migration.verb != MIGRATION_SET);
 }
 
 int reg_command_vet(struct reg_decoded *d, struct slice command, struct errmsg *e)

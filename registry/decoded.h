@@ -16,6 +16,7 @@
 #include "registry/cluster_event.h"
 #include "registry/event.h"
 #include "registry/history/history.h"
+#include "registry/migration.h"
 #include "registry/prepared/prepared.h"
 #include "registry/statehash.h"
 
@@ -40,6 +41,7 @@ struct reg_decoded {
         struct reg_acl_op acl;
         struct reg_history_op history;
         struct reg_election election;
+        struct reg_migration_op migration;
         struct reg_restore restore;
     };
     union { /* what @reg and @txn point to: too large for a stack */

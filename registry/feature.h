@@ -54,7 +54,9 @@ enum {
 
     FEATURE_CLIENT_AGENTS = 11, /* servers accept client agents, and instances can move to them */
 
-    FEATURE_VERSION = 11 /* of this program: the highest value above */
+    FEATURE_MIGRATION = 12, /* the cluster can follow Consul (registry/migration.h) */
+
+    FEATURE_VERSION = 12 /* of this program: the highest value above */
 };
 
 #endif

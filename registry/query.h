@@ -107,6 +107,10 @@ bool reg_kvs_next(struct reg_iter *it, struct reg_kv *out);
 /* The index at which @kv_key, or the last key below @prefix, was deleted; 0: not in 15 minutes. */
 uint64_t reg_kv_gone(struct reg_reader *rd, struct slice kv_key);
 uint64_t reg_prefix_gone(struct reg_reader *rd, struct slice prefix);
+/* Calls @each for every tombstone: a deleted key or prefix, with the index of its deletion. */
+void reg_kv_each_tombstone(struct reg_reader *rd,
+                           void (*each)(void *arg, struct slice key, uint64_t index),
+                           void *arg);
 /* @missing is no key: the length of its beginning whose neighbourhood a client hears of that waits
  * for it (kv_branch.c). */
 size_t reg_kv_branch(struct reg_reader *rd, struct slice missing);

@@ -230,6 +230,9 @@ static void apply_decoded(struct reg *r,
         case REG_CMD_ELECTION:
             apply_election(r, &c->election, raft_term);
             break;
+        case REG_CMD_MIGRATION:
+            apply_migration(r, &c->migration, out);
+            break;
         case REG_CMD_MOVE:
             apply_move(r, &c->move, out);
             break;
@@ -253,7 +256,7 @@ static int apply_command(struct reg *r,
     const char *lacks = rc == 0 ? reg_decoded_lacks(&r->decoded) : NULL;
     if (lacks != NULL) {
         result_fail(out, E_INVAL, "cannot store %s", lacks);
-    } else if (rc == 0) {
+    } else if (rc == 0 && !migration_rejects(r, &r->decoded, out)) {
         apply_decoded(r, &r->decoded, raft_term, out);
     }
     return rc;
@@ -315,7 +318,7 @@ void reg_apply(struct reg *r,
     while (rc == 0 && (rc = reg_batch_next(&batch, &type, &body)) == 0) {
         struct reg_result unwanted;
         struct reg_result *out = *n < results_max ? &results[*n] : &unwanted;
-        r->state.index++;
+        r->state.index = migration_command_index(type, body, r->state.index + 1);
         history_command(r, batch.by);
         r->tomb_seq = 0;
         out->status = 0;

@@ -356,7 +356,7 @@ static int keeper_write_acls(struct keeper *k, struct errmsg *e)
         k->managed_since_ms = k->leading_since_ms;
         k->managed_restored = restored;
     }
-    return rc;
+    return rc == E_BUSY ? 0 : rc; /* tokens belong to Consul: registry/migration.h */
 }
 
 static const char *keeper_step_text(enum reconcile_act act)

@@ -6,9 +6,9 @@
 
 #include "api/gateways/gateway_report.h"
 #include "base/text/json.h"
+#include "registry/routes/route.h"
 #include "registry/routes/route_json.h"
 
-#define GATEWAY_PREFIX "rollcall/gateways/"
 
 enum report_member {
     REPORT_FORMAT,

@@ -52,6 +52,22 @@ static uint64_t dead_index(struct reg_reader *rd, struct slice prefix, const str
     return max;
 }
 
+void reg_kv_each_tombstone(struct reg_reader *rd,
+                           void (*each)(void *arg, struct slice key, uint64_t index),
+                           void *arg)
+{
+    struct slice row;
+    struct slice value;
+    void *cursor = tx_cursor(rd->tx, T_TOMBS);
+    for (bool more = tx_seek(cursor, slice_of(NULL, 0), &row, &value); more;
+         more = tx_next(cursor, &row, &value)) {
+        struct rd tombstone = rd_of(value);
+        const uint64_t index = rd_u64(&tombstone);
+        each(arg, rd_bytes(&tombstone), index);
+    }
+    tx_cursor_free(cursor);
+}
+
 uint64_t reg_kv_gone(struct reg_reader *rd, struct slice kv_key)
 {
     struct key k;

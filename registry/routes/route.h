@@ -41,6 +41,8 @@ enum route_source {
 
 /* The key of the gateway policy (api/gateways/gateway_policy.h). */
 #define ROUTE_POLICY_KEY "routes/_policy"
+/* The prefix of the keys with the reports of gateways (api/gateways/gateway_record.h). */
+#define GATEWAY_PREFIX "rollcall/gateways/"
 
 struct reg_route {
     struct slice service; /* as the service spells it; in lower case where only a key defines it */

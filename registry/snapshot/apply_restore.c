@@ -58,6 +58,7 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
     const uint8_t options = take_options(r, &plain);
     if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
+        (r->rules < FEATURE_MIGRATION && (options & REG_RESTORE_TAKE_OVER) != 0) ||
         (r->rules < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
@@ -316,8 +317,13 @@ void restore_finish(struct reg *r,
 
 bool restore_replaces(enum table t, uint8_t options, bool past)
 {
+    const bool has_keys = t == T_KV || t == T_TOMBS || t == T_TOMB_ORDER || t == T_HELD;
+    if ((options & REG_RESTORE_TAKE_OVER) != 0) {
+        return has_keys || t == T_SESSIONS || t == T_SESSION_BY_NODE || t == T_SESSION_BY_CHECK ||
+               t == T_DELAYS || t == T_DELAY_ORDER || t == T_QUERIES || t == T_QUERY_NAMES;
+    }
     if ((options & REG_RESTORE_KV_ONLY) != 0) {
-        return t == T_KV || t == T_TOMBS || t == T_TOMB_ORDER || t == T_HELD;
+        return has_keys;
     }
     return table_is_data(t) || t == T_ADDRESSES || t == T_MIRRORS || (past && table_is_past(t));
 }
@@ -326,6 +332,12 @@ bool reg_restore_is_kv_table(const char *table)
 {
     enum table t;
     return table_of_name(table, &t) && restore_replaces(t, REG_RESTORE_KV_ONLY, false);
+}
+
+bool reg_restore_is_take_over_table(const char *table)
+{
+    enum table t;
+    return table_of_name(table, &t) && restore_replaces(t, REG_RESTORE_TAKE_OVER, false);
 }
 
 /* Moves the archive into the tables, and the previous state into the shadow tables. */
@@ -364,7 +376,13 @@ void restore_switch(struct reg *r,
     replace_tables(r, h, options);
     store_restored_index(r, c->id);
     r->all = true;
-    if ((options & REG_RESTORE_KV_ONLY) != 0) {
+    if ((options & REG_RESTORE_TAKE_OVER) != 0) {
+        index_bump(r, REG_W_KVS, slice_of(NULL, 0));
+        index_bump(r, REG_W_SESSIONS, slice_of(NULL, 0));
+        index_bump(r, REG_W_QUERIES, slice_of(NULL, 0));
+        merge_validate_sessions(&m);
+        migration_complete_take_over(r);
+    } else if ((options & REG_RESTORE_KV_ONLY) != 0) {
         index_bump(r, REG_W_KVS, slice_of(NULL, 0));
         merge_locks(&m);
     } else {

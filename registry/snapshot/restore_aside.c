@@ -295,7 +295,11 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         result_fail(out, E_UNSUPPORTED, "a server running an older version has joined the cluster");
         return true;
     }
-    if ((a.options & REG_RESTORE_KV_ONLY) != 0 && tx_lags(r->tx)) {
+    if (migration_rejects_restore(r, (a.options & REG_RESTORE_TAKE_OVER) != 0, out)) {
+        aside_forget(r);
+        return true;
+    }
+    if ((a.options & (REG_RESTORE_KV_ONLY | REG_RESTORE_TAKE_OVER)) != 0 && tx_lags(r->tx)) {
         result_fail(out, E_BUSY, "a large deletion is still in progress");
         return true;
     }

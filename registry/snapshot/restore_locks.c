@@ -259,3 +259,26 @@ void merge_locks(const struct merge *m)
     }
     buf_fini(&displaced);
 }
+
+void merge_validate_sessions(const struct merge *m)
+{
+    struct buf invalid = BUF_INIT;
+    struct reg_session s;
+    struct reg_node node;
+    struct slice key;
+    struct slice record;
+    void *cursor = tx_cursor(m->r->tx, T_SESSIONS);
+    for (bool more = tx_seek(cursor, none, &key, &record); more;
+         more = tx_next(cursor, &key, &record)) {
+        stored_must(reg_session_decode(record, &s), "session");
+        if (!rows_find_node(m->r, s.node, &node) || !checks_permit_session(m->r, &s)) {
+            buf_put_bytes(&invalid, s.id);
+        }
+    }
+    tx_cursor_free(cursor);
+    stored_must(buf_ok(&invalid) ? 0 : E_NOMEM, "list of sessions");
+    for (struct rd it = rd_of(buf_slice(&invalid)); rd_left(&it) > 0;) {
+        invalidate_session(m, rd_bytes(&it));
+    }
+    buf_fini(&invalid);
+}

@@ -48,5 +48,8 @@ void merge_catalog(struct merge *m);
 void merge_rehome(const struct merge *m);
 /* restore_locks.c: keeps the live sessions and their locks. It follows merge_catalog(). */
 void merge_locks(const struct merge *m);
+/* restore_locks.c: invalidates the restored sessions whose node or checks are missing or critical.
+ * It is for a restore that keeps the catalog and no live session. */
+void merge_validate_sessions(const struct merge *m);
 
 #endif

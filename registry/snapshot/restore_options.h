@@ -13,11 +13,17 @@ enum {
     REG_RESTORE_KV_ONLY = 1,
     /* Instances that only the archive has keep their saved health. */
     REG_RESTORE_TRUST_HEALTH = 2,
-    REG_RESTORE_OPTIONS = 3 /* all known options */
+    /* Replace only keys, sessions and prepared queries, without keeping live locks, and complete
+     * the take-over from Consul (registry/migration.h). It can fail like REG_RESTORE_KV_ONLY. */
+    REG_RESTORE_TAKE_OVER = 4,
+    REG_RESTORE_OPTIONS = 7 /* all known options */
 };
 
 /* Returns true if a restore with REG_RESTORE_KV_ONLY uses the archive's table named @table. */
 bool reg_restore_is_kv_table(const char *table);
+
+/* Likewise for REG_RESTORE_TAKE_OVER. */
+bool reg_restore_is_take_over_table(const char *table);
 
 /* Asks this server to open a snapshot immediately before it applies the end of the restore @id.
  * It cancels an earlier request. reg_restore_capture_take() must follow. Any thread. */

@@ -8,6 +8,7 @@
 #include "registry/catalog/owned.h"
 #include "registry/cluster_event.h"
 #include "registry/command.h"
+#include "registry/migration.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -81,6 +82,13 @@ static void try_one(uint8_t type, struct slice body)
                 reg_command_move(&again, &move);
             }
             break;
+        case REG_CMD_MIGRATION: {
+            struct reg_migration_op migration;
+            if (reg_migration_op_decode(body, &migration) == 0) {
+                reg_command_migration(&again, &migration);
+            }
+            break;
+        }
         case REG_CMD_ELECTION: {
             struct reg_election election;
             if (reg_election_decode(body, &election) == 0) {
