@@ -6,6 +6,7 @@
 #include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
 #include "api/gateways/handlers.h"
+#include "api/migration/handlers.h"
 #include "api/steps/stepped_write.h"
 
 #define READ(find_, render_) .find = (find_), .render = (render_)
@@ -702,6 +703,18 @@ const struct api_endpoint api_endpoints[] = {
      .missing = "Missing feature gate name",
      .get = operator_feature,
      .put = operator_feature},
+    {.pattern = "/v1/operator/migration",
+     .on_client = ON_CLIENT_FORWARDED,
+     .authorize = AUTHORIZE_OPERATOR,
+     .flags = API_DC | API_NO_SPACES,
+     .get = migration_status_get},
+    {.pattern = "/v1/operator/migration/",
+     .on_client = ON_CLIENT_FORWARDED,
+     .authorize = AUTHORIZE_MANAGE,
+     .write_params = "",
+     .flags = API_DC | API_NO_SPACES | API_TAIL,
+     .missing = "Missing action",
+     .put = migration_action_put},
     {.pattern = "/v1/operator/utilization",
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_OPEN,

@@ -8,6 +8,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"
+#include "registry/migration.h"
 
 /* Returns true if this server reaches @server, directly or through the leader. */
 static bool is_reachable(const struct reg_server *server)
@@ -93,6 +94,17 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
     reg_read_end(r->reader);
 }
 
+static void put_migration(struct api_req *r, struct json *j)
+{
+    struct reg_migration state;
+    reg_read_begin(r->reader);
+    reg_migration_get(r->reader, &state);
+    reg_read_end(r->reader);
+    if (state.phase != MIGRATION_OFF) {
+        json_put_cstr(j, "Migration", migration_rules_of(state.phase)->name);
+    }
+}
+
 void status_cluster(struct api_req *r)
 {
     static const char *const contact_names[] = {
@@ -116,6 +128,7 @@ void status_cluster(struct api_req *r)
     if (age_ms != REG_AGE_UNKNOWN_MS) {
         json_put_u64(&j, "DataAgeMs", age_ms);
     }
+    put_migration(r, &j);
     put_servers(r, &j, view);
     json_obj_end(&j);
     api_reply_json(r, buf_slice(j.b));

@@ -11,6 +11,7 @@
 #include "api/http/conn/exchange.h"
 #include "api/http/event_stream.h"
 #include "api/http/forward/client_route.h"
+#include "api/http/forward/consul_gate.h"
 #include "api/http/forward/forward.h"
 #include "api/http/front.h"
 #include "api/http/heartbeat.h"
@@ -459,6 +460,6 @@ void request_run(struct request *r)
     if (r->pub.server->client != NULL) {
         client_route_prepare(r, dispatch_prepared);
     } else {
-        dispatch_prepared(r);
+        consul_gate_admit(r, dispatch_prepared);
     }
 }

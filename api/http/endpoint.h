@@ -167,6 +167,7 @@ struct api_server {
     bool never_stale;            /* discovery_max_stale is set to 0 explicitly */
     bool acl_down_deny;          /* acl.down_policy is "deny" */
     struct api_authority authority;
+    struct acl_sealer migration_sealer; /* of a server: seals the token for Consul */
     /* Where replication stands; any thread. */
     void (*leadership)(void *arg, bool *known, char address[128], uint64_t *last_contact_ms);
     void (*raft)(void *arg, struct api_raft *out); /* any thread */

@@ -68,7 +68,9 @@ struct api_loop {
     struct measure *measure;
     struct acl_book *book;         /* NULL: ACLs are off, whatever the cluster has */
     struct acl_config *tunnel_acl; /* for the book of a tunnel loop: it has none of our tokens */
-    struct forwarder *forwarder;   /* of a client agent: api/http/forward/forward.h */
+    struct forwarder *forwarder;   /* api/http/forward/forward.h */
+    struct consul_gate *consul_gate; /* of a server: api/http/forward/consul_gate.h */
+    bool may_follow_consul;          /* then only the catalog is served from the cache */
     struct acl_mode acl_mode;      /* loop_has_acls() */
     bool settled;                  /* the store had what the leader has: authorize_request() */
     struct acl *nobody;            /* the rights of who has none; the same */

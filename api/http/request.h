@@ -83,7 +83,7 @@ struct request {
     const struct filter *filter;   /* ?filter= of a read; NULL: none so far */
     struct api_kept *kept;         /* of a read that is done on a thread */
     struct long_read *long_read;   /* a read that is done on a thread, or waits for that */
-    struct forward *forward;       /* of a request that a client agent forwards; else NULL */
+    struct forward *forward;       /* of a request that is forwarded; else NULL */
     struct read_barrier_wait wait; /* at the read barrier */
     api_call_fn passed;            /* a call that waits there */
     api_call_fn stream_sent;       /* streams only: api/http/endpoint.h */

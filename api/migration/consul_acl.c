@@ -263,7 +263,7 @@ int import_auth_method(struct consul_import *import, const struct msgpack_value 
     import->pass.record_name = method.id;
     method.name = field_bytes(f, record, "DisplayName");
     method.type = field_bytes(f, record, "Type");
-    method.ttl_ns = field_i64(f, record, "MaxTokenTTL");
+    method.ttl_ns = field_duration_ns(f, record, "MaxTokenTTL");
     method.locality = field_bytes(f, record, "TokenLocality");
     method.bind_name = field_bytes(f, record, "TokenNameFormat");
     if (field_map(f, record, "Config") != NULL) {

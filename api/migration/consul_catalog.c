@@ -213,10 +213,10 @@ static struct define_catalog_probe catalog_read_probe(struct fields *f,
                                                       const struct msgpack_value *definition)
 {
     return (struct define_catalog_probe){
-        .interval_ns = field_i64(f, definition, "Interval"),
-        .timeout_ns = field_i64(f, definition, "Timeout"),
-        .deregister_after_ns = field_i64(f, definition, "DeregisterCriticalServiceAfter"),
-        .ttl_ns = field_i64(f, definition, "TTL"),
+        .interval_ns = field_duration_ns(f, definition, "Interval"),
+        .timeout_ns = field_duration_ns(f, definition, "Timeout"),
+        .deregister_after_ns = field_duration_ns(f, definition, "DeregisterCriticalServiceAfter"),
+        .ttl_ns = field_duration_ns(f, definition, "TTL"),
         .http = field_bytes(f, definition, "HTTP"),
         .tls_server_name = field_bytes(f, definition, "TLSServerName"),
         .method = field_bytes(f, definition, "Method"),

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/date.h"
+#include "base/duration.h"
 #include "base/log/log.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -166,6 +168,19 @@ int32_t field_i32(struct fields *f, const struct msgpack_value *map, const char 
     return (int32_t)number;
 }
 
+int64_t field_duration_ns(struct fields *f, const struct msgpack_value *map, const char *name)
+{
+    const struct msgpack_value *value = msgpack_member(map, name);
+    int64_t ns = 0;
+    if (value == NULL || value->type != MSGPACK_BYTES) {
+        return field_i64(f, map, name);
+    }
+    if (value->bytes.len > 0 && duration_parse(value->bytes, &ns) != 0) {
+        fields_reject(f, name);
+    }
+    return ns;
+}
+
 static uint64_t fields_big_endian(const char *bytes, size_t len)
 {
     uint64_t number = 0;
@@ -180,8 +195,12 @@ static uint64_t fields_big_endian(const char *bytes, size_t len)
 int64_t field_time_ns(struct fields *f, const struct msgpack_value *map, const char *name)
 {
     const struct slice time = field_bytes(f, map, name);
-    if (time.len == 0) {
+    int64_t unix_ns;
+    if (time.len == 0 || slice_starts(time, SLICE_LIT("0001-01-01T"))) {
         return 0;
+    }
+    if (date_parse(time, &unix_ns) == 0) {
+        return unix_ns > 0 ? unix_ns : 1;
     }
     if (!(time.len == 15 && time.p[0] == 1) && !(time.len == 16 && time.p[0] == 2)) {
         fields_reject(f, name);

@@ -43,6 +43,8 @@ bool field_bool(struct fields *f, const struct msgpack_value *map, const char *n
 uint64_t field_u64(struct fields *f, const struct msgpack_value *map, const char *name);
 int64_t field_i64(struct fields *f, const struct msgpack_value *map, const char *name);
 int32_t field_i32(struct fields *f, const struct msgpack_value *map, const char *name);
+/* These two also accept the text that Consul's HTTP API has in place of the binary value. */
+int64_t field_duration_ns(struct fields *f, const struct msgpack_value *map, const char *name);
 /* Returns a timestamp as Unix time, or 0 for Go's zero time. */
 int64_t field_time_ns(struct fields *f, const struct msgpack_value *map, const char *name);
 /* Returns any value as JSON text. */

@@ -8,13 +8,7 @@
 #include "api/migration/consul_import_private.h"
 #include "base/rand.h"
 
-enum {
-    HEADER = -1,
-    TYPE_KV = 2,
-    TYPE_CHUNKS = 29, /* always present, and normally empty */
-    FIRST_ENTERPRISE_TYPE = 64,
-    NAME_SHOWN_MAX = 128
-};
+enum { HEADER = -1, FIRST_ENTERPRISE_TYPE = 64, NAME_SHOWN_MAX = 128 };
 
 struct record_type {
     const char *name;
@@ -23,27 +17,27 @@ struct record_type {
 };
 
 static const struct record_type TYPES[] = {
-    [0] = {"Register", .convert = import_registration},
-    [TYPE_KV] = {"KVS", .convert = import_kv},
-    [3] = {"Session", .convert = import_session},
+    [CONSUL_REGISTER] = {"Register", .convert = import_registration},
+    [CONSUL_KV] = {"KVS", .convert = import_kv},
+    [CONSUL_SESSION] = {"Session", .convert = import_session},
     [4] = {"ACL", .drop = CONSUL_DROP_LEGACY_ACL},
-    [5] = {"Tombstone", .convert = import_tombstone},
+    [CONSUL_TOMBSTONE] = {"Tombstone", .convert = import_tombstone},
     [6] = {"CoordinateBatchUpdate", .drop = CONSUL_DROP_COORDINATES},
-    [7] = {"PreparedQuery", .convert = import_query},
+    [CONSUL_QUERY] = {"PreparedQuery", .convert = import_query},
     [9] = {"Autopilot", .drop = CONSUL_DROP_AUTOPILOT},
     [11] = {"ACLBootstrap", .drop = CONSUL_DROP_INTERNAL},
     [12] = {"Intention", .drop = CONSUL_DROP_CONFIG_ENTRIES},
     [13] = {"ConnectCA", .drop = CONSUL_DROP_MESH},
     [14] = {"ConnectCAProviderState", .drop = CONSUL_DROP_MESH},
     [15] = {"ConnectCAConfig", .drop = CONSUL_DROP_MESH},
-    [16] = {"Index", .convert = import_index},
-    [17] = {"ACLToken", .convert = import_token},
-    [19] = {"ACLPolicy", .convert = import_policy},
+    [CONSUL_INDEX] = {"Index", .convert = import_index},
+    [CONSUL_TOKEN] = {"ACLToken", .convert = import_token},
+    [CONSUL_POLICY] = {"ACLPolicy", .convert = import_policy},
     [22] = {"ConfigEntry", .drop = CONSUL_DROP_CONFIG_ENTRIES},
-    [23] = {"ACLRole", .convert = import_role},
-    [25] = {"ACLBindingRule", .convert = import_binding_rule},
-    [27] = {"ACLAuthMethod", .convert = import_auth_method},
-    [TYPE_CHUNKS] = {"ChunkingState", .drop = CONSUL_DROP_INTERNAL},
+    [CONSUL_ROLE] = {"ACLRole", .convert = import_role},
+    [CONSUL_BINDING_RULE] = {"ACLBindingRule", .convert = import_binding_rule},
+    [CONSUL_AUTH_METHOD] = {"ACLAuthMethod", .convert = import_auth_method},
+    [CONSUL_CHUNKS] = {"ChunkingState", .drop = CONSUL_DROP_INTERNAL},
     [30] = {"FederationState", .drop = CONSUL_DROP_FEDERATION},
     [31] = {"SystemMetadata", .drop = CONSUL_DROP_INTERNAL},
     [32] = {"ServiceVirtualIP", .drop = CONSUL_DROP_MESH},
@@ -99,7 +93,7 @@ static int import_convert(struct consul_import *import, const struct msgpack_val
     struct import_pass *pass = &import->pass;
     const struct record_type *type = import_type_of(pass->type);
     if (type->convert == NULL) {
-        pass->report.dropped[type->drop] += pass->type != TYPE_CHUNKS;
+        pass->report.dropped[type->drop] += pass->type != CONSUL_CHUNKS;
         return 0;
     }
     if (record->type != MSGPACK_MAP) {
@@ -122,7 +116,7 @@ static int import_end_record(struct consul_import *import, const struct msgpack_
         const struct consul_record_info info = {
             .type = import_type_of(pass->type)->name,
             .size = pass->record_size,
-            .key = pass->type == TYPE_KV ? pass->record_name : slice_of(NULL, 0)};
+            .key = pass->type == CONSUL_KV ? pass->record_name : slice_of(NULL, 0)};
         rc = import->options.on_record(import->options.arg, &info);
     }
     if (rc == 0) {
@@ -230,7 +224,11 @@ struct consul_import *consul_import_new(const struct consul_import_options *opti
     }
     import->options = *options;
     import->input = (struct archive_consul_state){import_feed, import_end, import};
-    rand_bytes(import->salt, sizeof import->salt);
+    if (options->salt != NULL) {
+        memcpy(import->salt, options->salt, sizeof import->salt);
+    } else {
+        rand_bytes(import->salt, sizeof import->salt);
+    }
     return import;
 }
 

@@ -9,6 +9,7 @@
 #ifndef API_MIGRATION_CONSUL_IMPORT_H_
 #define API_MIGRATION_CONSUL_IMPORT_H_
 
+#include "api/migration/consul_record_type.h"
 #include "api/migration/consul_report.h"
 #include "registry/acl/acl_config.h"
 #include "registry/snapshot/archive.h"
@@ -27,6 +28,7 @@ struct consul_import_options {
     int64_t grace_ns;             /* how long the status of an agent's check is trusted */
     const char *datacenter;       /* another datacenter in the snapshot causes a warning */
     const struct acl_config *acl; /* seals the secrets of tokens */
+    const char *salt;             /* REG_ACL_SALT bytes for their hashes; NULL: a new one */
     /* Called for each record, also for a dropped one. An error ends the import. */
     int (*on_record)(void *arg, const struct consul_record_info *record);
     void *arg;

@@ -16,6 +16,7 @@
 
 #include "api/http/conn/conn_h2.h"
 #include "api/http/conn/conn_uv.h"
+#include "api/http/forward/consul_gate.h"
 #include "api/http/forward/forward.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/read.h"
@@ -255,9 +256,7 @@ static void on_tick(uv_timer_t *timer)
     metrics_roll(clock_mono_ms(), clock_wall_ns());
     request_tick(a);
     channels_tick(a);
-    if (a->forwarder != NULL) {
-        forwarder_tick(a->forwarder);
-    }
+    forwarder_tick(a->forwarder);
     if (a->accept_paused && !a->stopping) {
         a->accept_paused = uv_poll_start(&a->listener, UV_READABLE, on_listener) != 0;
     }
@@ -388,6 +387,7 @@ static void free_parts(struct api_loop *a)
     cache_free(a->cache);
     blocking_free(a->blocking);
     forwarder_free(a->forwarder);
+    consul_gate_free(a->consul_gate);
     acl_book_free(a->book);
     if (a->tunnel_acl != NULL) {
         a->tunnel_acl->used = NULL; /* it belongs to the server's settings */
@@ -501,13 +501,13 @@ int api_loop_start(struct api_loop **out,
     a->blocking = blocking_new(reg_reader_watch(reader), a->opts.names_max);
     a->cache = cache_new(reg_reader_watch(reader), a->opts.cache_bytes);
     a->read_buf = malloc(LOOP_READ_SIZE);
-    const bool decrypts = a->opts.tls != NULL || a->opts.tunnels || server->client != NULL;
-    a->plain = decrypts ? malloc(LOOP_PLAIN_SIZE) : NULL;
-    a->forwarder = server->client != NULL ? forwarder_new(a) : NULL;
+    a->plain = malloc(LOOP_PLAIN_SIZE);
+    a->forwarder = server->client != NULL ? forwarder_new(a, NULL) : NULL;
+    a->consul_gate = server->client == NULL ? consul_gate_new(a) : NULL;
     int rv = E_NOMEM;
     if (open_book(a) && a->router != NULL && a->measure != NULL && a->blocking != NULL &&
-        a->cache != NULL && a->read_buf != NULL && (!decrypts || a->plain != NULL) &&
-        (server->client == NULL || a->forwarder != NULL)) {
+        a->cache != NULL && a->read_buf != NULL && a->plain != NULL && a->forwarder != NULL &&
+        (server->client != NULL || a->consul_gate != NULL)) {
         rv = open_listener(a, e);
     } else {
         err_set(e, rv, "%s", err_text(rv));
@@ -520,7 +520,9 @@ int api_loop_start(struct api_loop **out,
         free_parts(a);
         return rv;
     }
-    if (a->forwarder != NULL) {
+    if (a->consul_gate != NULL) {
+        consul_gate_start(a->consul_gate);
+    } else {
         forwarder_start(a->forwarder);
     }
     *out = a;
@@ -607,9 +609,10 @@ void api_loop_stop(struct api_loop *a, void (*cb)(void *arg), void *arg)
     a->stopping = true;
     a->stopped = cb;
     a->stopped_arg = arg;
-    if (a->forwarder != NULL) {
-        forwarder_stop(a->forwarder);
+    if (a->consul_gate != NULL) {
+        consul_gate_stop(a->consul_gate);
     }
+    forwarder_stop(a->forwarder);
     read_wake_all(a);
     struct list *next;
     for (struct list *l = a->conns.next; l != &a->conns; l = next) {

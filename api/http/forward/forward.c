@@ -14,8 +14,6 @@
 #include "api/http/audit/audit.h"
 #include "api/http/conn/exchange.h"
 #include "api/http/forward/forward_request.h"
-#include "api/http/forward/forward_response.h"
-#include "api/http/forward/tunnel_pool.h"
 #include "api/http/read/read_client.h"
 #include "registry/client_agent.h"
 
@@ -42,6 +40,7 @@ struct forward {
     struct list link;
     struct forwarder *forwarder;
     struct request *request;
+    struct forward_external *external; /* NULL on a client agent */
     enum forward_state state;
     struct tunnel_waiter waiter;
     struct tunnel *tunnel; /* NULL while it is queued, and after the response is complete */
@@ -78,14 +77,26 @@ static void forward_release_tunnel(struct forward *f, bool reusable)
     }
 }
 
+/* It may run twice. */
 static void on_forward_request_freed(void *arg)
 {
     struct forward *f = arg;
     list_remove(&f->link);
     f->forwarder->n_blocking -= f->blocking ? 1 : 0;
+    f->blocking = false;
     tunnel_pool_cancel(&f->forwarder->pool, &f->waiter);
     forward_release_tunnel(f, false);
     forward_response_fini(&f->response);
+}
+
+void forward_cancel(struct request *r)
+{
+    struct forward *f = r->forward;
+    if (f->blocking) {
+        exchange_set_waiting(r->exchange, false);
+    }
+    r->forward = NULL;
+    on_forward_request_freed(f);
 }
 
 /* ---- failures ---- */
@@ -182,6 +193,11 @@ static void forward_respond(struct forward *f)
     request_finish(f->request, answer, false);
 }
 
+void forward_finish(struct request *r)
+{
+    forward_respond(r->forward);
+}
+
 static void on_forward_cache_updated(struct request *r, int status)
 {
     (void)status; /* the write has succeeded in any case */
@@ -193,6 +209,10 @@ static void on_forward_cache_updated(struct request *r, int status)
 static void forward_complete(struct forward *f)
 {
     struct request *r = f->request;
+    if (f->external != NULL) {
+        f->external->on_response(f->external, &f->response);
+        return;
+    }
     const bool changed_catalog = r->pub.method == API_PUT && f->response.status == 200 &&
                                  r->pub.endpoint != NULL &&
                                  slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"));
@@ -252,6 +272,9 @@ static void forward_begin_stream(struct forward *f)
 static bool forward_should_stream(const struct forward *f)
 {
     const struct forward_response *response = &f->response;
+    if (f->external != NULL && (f->external->collects || response->status != 200)) {
+        return false;
+    }
     return response->has_head && !f->request->spooling && f->request->pub.method != API_HEAD &&
            (response->body.len >= FORWARD_BUFFER_SIZE || !response->keep_alive);
 }
@@ -338,6 +361,12 @@ static void on_forward_tunnel_granted(struct tunnel_waiter *waiter, struct tunne
     f->tunnel = tunnel;
     f->sent_ms = f->progress_ms = forward_now_ms(f);
     tunnel_own(tunnel, &events, f);
+    if (f->external != NULL) {
+        forward_request_external(f->request, f->external, forward_remaining_wait_ms(f), &out);
+        tunnel_write(tunnel, &out);
+        buf_fini(&out);
+        return;
+    }
     f->chunked = forward_request_head(f->request, forward_remaining_wait_ms(f), &out);
     forward_send(f, &out);
 }
@@ -361,9 +390,11 @@ static bool forward_is_blocking(struct request *r)
 static bool forward_admit(struct request *r, bool blocking)
 {
     const struct forwarder *forwarder = r->loop->forwarder;
+    const unsigned blocking_max =
+        r->pub.server->client != NULL ? FORWARD_BLOCKING_MAX : FORWARD_EXTERNAL_BLOCKING_MAX;
     if (r->loop->stopping) {
         forward_reject(r, 500, "The agent is shutting down");
-    } else if (blocking && forwarder->n_blocking >= FORWARD_BLOCKING_MAX) {
+    } else if (blocking && forwarder->n_blocking >= blocking_max) {
         forward_reject(r, 429,
                        "This agent forwards too many blocking queries. Watch a prefix instead of "
                        "single keys, or send the queries to a server");
@@ -375,7 +406,7 @@ static bool forward_admit(struct request *r, bool blocking)
     return false;
 }
 
-bool forward_start(struct request *r)
+static bool forward_begin(struct request *r, struct forward_external *external)
 {
     struct forwarder *forwarder = r->loop->forwarder;
     const bool blocking = forward_is_blocking(r);
@@ -385,6 +416,7 @@ bool forward_start(struct request *r)
     struct forward *f = api_alloc(&r->pub, sizeof *f);
     *f = (struct forward){.forwarder = forwarder,
                           .request = r,
+                          .external = external,
                           .waiter.granted = on_forward_tunnel_granted,
                           .blocking = blocking};
     f->started_ms = f->progress_ms = forward_now_ms(f);
@@ -408,6 +440,16 @@ bool forward_start(struct request *r)
     return true;
 }
 
+bool forward_start(struct request *r)
+{
+    return forward_begin(r, NULL);
+}
+
+void forward_start_external(struct request *r, struct forward_external *external)
+{
+    (void)forward_begin(r, external); /* it responds in either case */
+}
+
 /* ---- all requests of a loop ---- */
 
 /* The server of an earlier control connection may be unreachable. A read moves to the current
@@ -429,7 +471,7 @@ static void forward_check(struct forward *f)
 {
     const struct forwarder *forwarder = f->forwarder;
     if (f->state == FORWARD_SENT && f->response.complete) {
-        return; /* it waits at the read barrier */
+        return; /* it waits at the read barrier, or for forward_finish() */
     }
     if (forwarder->loop->stopping &&
         (f->blocking || f->state == FORWARD_QUEUED ||
@@ -483,7 +525,7 @@ static void on_forwarder_notice(struct reg_reply *notice)
     }
 }
 
-struct forwarder *forwarder_new(struct api_loop *a)
+struct forwarder *forwarder_new(struct api_loop *a, struct tunnel_source *source)
 {
     struct forwarder *forwarder = calloc(1, sizeof *forwarder);
     if (forwarder == NULL) {
@@ -494,13 +536,20 @@ struct forwarder *forwarder_new(struct api_loop *a)
     forwarder->notice = (struct reg_reply){.to = a->replies, .done = on_forwarder_notice};
     list_init(&forwarder->notice.link);
     list_init(&forwarder->forwards);
-    tunnel_pool_init(&forwarder->pool, a);
+    tunnel_pool_init(&forwarder->pool, a, source);
     return forwarder;
 }
 
 void forwarder_start(struct forwarder *forwarder)
 {
     forwarder_follow(forwarder);
+}
+
+void forwarder_reset(struct forwarder *forwarder, uint64_t generation)
+{
+    if (!forwarder->loop->stopping) {
+        tunnel_pool_reset(&forwarder->pool, generation);
+    }
 }
 
 void forwarder_tick(struct forwarder *forwarder)
@@ -512,7 +561,7 @@ void forwarder_tick(struct forwarder *forwarder)
 void forwarder_stop(struct forwarder *forwarder)
 {
     struct reg_client *client = forwarder->loop->server->client;
-    if (!client->notify(client, &forwarder->notice, false)) {
+    if (client != NULL && !client->notify(client, &forwarder->notice, false)) {
         loop_retain(forwarder->loop); /* until the queued notice arrives */
     }
     forwarder->stopped_ms = uv_now(forwarder->loop->uv);

@@ -11,12 +11,15 @@
 #include "api/http/tunnel_origin.h"
 #include "base/encoding.h"
 
-static void forward_request_add_line(const struct request *r, uint64_t wait_ms, struct buf *out)
+static void forward_request_add_line(const struct request *r,
+                                     struct slice path,
+                                     uint64_t wait_ms,
+                                     struct buf *out)
 {
     /* The agent needs the body for Content-Length, and omits it when it responds to HEAD. */
     buf_add_slice(out, r->pub.method == API_HEAD ? SLICE_LIT("GET") : r->pub.method_text);
     buf_add_char(out, ' ');
-    buf_add_slice(out, r->raw_path);
+    buf_add_slice(out, path);
     if (wait_ms > 0) {
         const size_t path_end = out->len;
         target_shared_query(r->raw_query, false, out);
@@ -45,7 +48,9 @@ static bool forward_request_lists(struct slice list, struct slice name)
     return false;
 }
 
-static void forward_request_copy_headers(const struct request *r, struct buf *out)
+static void forward_request_copy_headers(const struct request *r,
+                                         bool uncompressed,
+                                         struct buf *out)
 {
     const struct slice connection = api_header(&r->pub, "Connection");
     for (unsigned i = 0; i < r->n_fields; i++) {
@@ -53,6 +58,7 @@ static void forward_request_copy_headers(const struct request *r, struct buf *ou
         if (forward_is_hop_header(field->name) || forward_request_lists(connection, field->name) ||
             slice_ieq(field->name, SLICE_LIT("Host")) ||
             slice_ieq(field->name, SLICE_LIT("Expect")) ||
+            (uncompressed && slice_ieq(field->name, SLICE_LIT("Accept-Encoding"))) ||
             slice_istarts(field->name, SLICE_LIT(ORIGIN_HEADER_PREFIX)) || field->value.len == 0) {
             continue;
         }
@@ -118,8 +124,8 @@ bool forward_request_head(struct request *r, uint64_t wait_ms, struct buf *out)
 {
     /* A chunked body stays chunked, because some endpoints ignore a body without a length. */
     const bool chunked = r->body_announced == 0 && (r->spooling || r->body.len > 0);
-    forward_request_add_line(r, wait_ms, out);
-    forward_request_copy_headers(r, out);
+    forward_request_add_line(r, r->raw_path, wait_ms, out);
+    forward_request_copy_headers(r, false, out);
     forward_request_add_origin(r, out);
     if (chunked) {
         buf_add_str(out, "Transfer-Encoding: chunked\r\n");
@@ -128,6 +134,29 @@ bool forward_request_head(struct request *r, uint64_t wait_ms, struct buf *out)
     }
     buf_add_str(out, "\r\n");
     return chunked;
+}
+
+/* Without a token, Consul would apply the default token of its own agent. The default token of this
+ * server does not apply to the callers of a client agent. */
+void forward_request_external(struct request *r,
+                              const struct forward_external *external,
+                              uint64_t wait_ms,
+                              struct buf *out)
+{
+    forward_request_add_line(r, external->path, wait_ms, out);
+    forward_request_copy_headers(r, external->collects, out);
+    if (r->pub.token.len == 0 && r->loop->acl_mode.on && !slice_is(r->pub.path, "/v1/acl/login")) {
+        const struct slice secret = r->loop->opts.tunnels ? r->pub.token : request_secret(r);
+        answer_header(out, "X-Consul-Token",
+                      forward_request_is_header_value(secret) ? secret : SLICE_LIT("anonymous"));
+    }
+    if (r->pub.method != API_GET) {
+        buf_printf(out, "Content-Length: %zu\r\n", external->body.len);
+    }
+    buf_add_str(out, "\r\n");
+    if (r->pub.method != API_GET) {
+        buf_add_slice(out, external->body);
+    }
 }
 
 void forward_request_body(struct slice part, bool chunked, bool last, struct buf *out)

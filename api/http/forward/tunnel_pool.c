@@ -13,9 +13,9 @@ struct tunnel_opening {
     uint64_t generation; /* of the pool when the request was made */
 };
 
-void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a)
+void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunnel_source *source)
 {
-    *pool = (struct tunnel_pool){.loop = a};
+    *pool = (struct tunnel_pool){.loop = a, .source = source};
     list_init(&pool->waiters);
     list_init(&pool->idle);
 }
@@ -118,7 +118,7 @@ static int tunnel_pool_open(struct tunnel_pool *pool)
     struct reg_client *client = pool->loop->server->client;
     struct tunnel_opening *opening = calloc(1, sizeof *opening);
     if (opening == NULL) {
-        return E_NOMEM;
+        return err_set(&pool->failure, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     opening->pool = pool;
     opening->generation = pool->generation;
@@ -126,8 +126,11 @@ static int tunnel_pool_open(struct tunnel_pool *pool)
     opening->request.reply =
         (struct reg_reply){.to = pool->loop->replies, .done = on_tunnel_opened};
     list_init(&opening->request.reply.link);
-    const int rc = client->open_tunnel(client, &opening->request);
+    const int rc = pool->source != NULL ? pool->source->open(pool->source, &opening->request)
+                                        : client->open_tunnel(client, &opening->request);
     if (rc != 0) {
+        const char *why = opening->request.why.text;
+        (void)err_set(&pool->failure, rc, "%s", why[0] != '\0' ? why : err_text(rc));
         free(opening);
         return rc;
     }
@@ -138,9 +141,9 @@ static int tunnel_pool_open(struct tunnel_pool *pool)
 
 static bool tunnel_pool_should_open(const struct tunnel_pool *pool)
 {
+    const unsigned max = pool->source != NULL ? TUNNEL_POOL_EXTERNAL_MAX : TUNNEL_POOL_MAX;
     return pool->generation != 0 && !pool->backing_off && pool->n_opening < pool->n_waiters &&
-           pool->n_opening < TUNNEL_POOL_OPENING_MAX &&
-           pool->n_tunnels + pool->n_opening < TUNNEL_POOL_MAX;
+           pool->n_opening < TUNNEL_POOL_OPENING_MAX && pool->n_tunnels + pool->n_opening < max;
 }
 
 /* Gives the idle tunnels to waiters, and opens tunnels for the remaining ones. */
@@ -153,11 +156,7 @@ static void tunnel_pool_dispatch(struct tunnel_pool *pool)
         waiter->granted(waiter, tunnel);
     }
     while (tunnel_pool_should_open(pool)) {
-        const int rc = tunnel_pool_open(pool);
-        if (rc != 0) {
-            pool->backing_off = true;
-            (void)err_set(&pool->failure, rc, "%s", err_text(rc));
-        }
+        pool->backing_off = tunnel_pool_open(pool) != 0;
     }
 }
 

@@ -8,10 +8,19 @@
 #include "api/http/forward/tunnel_uv.h"
 
 enum {
-    TUNNEL_POOL_MAX = 320, /* tunnels that are idle, in use or being opened */
+    TUNNEL_POOL_MAX = 320,           /* tunnels that are idle, in use or being opened */
+    TUNNEL_POOL_EXTERNAL_MAX = 8448, /* the same with a tunnel_source */
     TUNNEL_POOL_OPENING_MAX = 8,
     TUNNEL_POOL_IDLE_MAX = 4, /* further idle tunnels are closed after a second */
     TUNNEL_POOL_IDLE_MS = 60 * 1000
+};
+
+struct reg_tunnel_req;
+
+/* Opens the connections of a pool that does not belong to a client agent. */
+struct tunnel_source {
+    /* Works like reg_client.open_tunnel. After an error, request->why may give the reason. */
+    int (*open)(struct tunnel_source *source, struct reg_tunnel_req *request);
 };
 
 struct tunnel_waiter {
@@ -26,6 +35,7 @@ struct tunnel_pool {
     unsigned n_waiters;
     /* Private. */
     struct api_loop *loop;
+    struct tunnel_source *source;
     struct list waiters;
     struct list idle; /* the most recently used tunnel is last */
     unsigned n_idle;
@@ -34,7 +44,8 @@ struct tunnel_pool {
     bool backing_off; /* no tunnel is opened until the next tick or generation */
 };
 
-void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a);
+/* Without a @source, the tunnels lead to the server of this client agent. */
+void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunnel_source *source);
 /* Closes the idle tunnels, because their server may be gone, and uses @generation from now on. With
  * 0, no tunnel is opened or kept. */
 void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation);

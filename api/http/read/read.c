@@ -98,6 +98,10 @@ struct answer *read_cached(struct api_loop *a,
 {
     char accessor[UUID_LEN + 1] = "";
     loop_sync(a);
+    if (a->may_follow_consul && !slice_starts(head->target, SLICE_LIT("/v1/health/")) &&
+        !slice_starts(head->target, SLICE_LIT("/v1/catalog/"))) {
+        return NULL;
+    }
     struct answer *answer = loop_has_acls(a) ? read_find_for_sender(a, head, accessor)
                                              : cache_find(a->cache, head->target);
     if (answer == NULL || !read_kept_may_go(a, answer)) {

@@ -1,0 +1,486 @@
+/* A request that concerns Consul's data is in at most one list of the gate:
+ *
+ *     decide ──► served here
+ *       │  ▲──── HELD ◄── the phase holds writes, or Consul has rejected the write for now
+ *       ▼
+ *     FORWARDED ──► AWAITING_TOKEN ──► response
+ *
+ * A change of the state only starts the timer, because it is announced in the middle of other
+ * work. The timer examines all lists, and repeats while a request waits. */
+#include "api/http/forward/consul_gate.h"
+
+#include <stdlib.h>
+
+#include "api/http/forward/consul_connection.h"
+#include "api/http/forward/consul_route.h"
+#include "api/http/forward/consul_session.h"
+#include "api/http/forward/forward.h"
+#include "api/http/forward/forward_request.h"
+#include "api/http/read/read.h"
+#include "base/hash.h"
+#include "registry/acl/acl_object.h"
+#include "registry/routes/route_json.h"
+
+enum {
+    GATE_POLL_MS = 50,
+    GATE_MIRROR_WAIT_MS = 2000, /* for the mirror to copy a token, or to export a node */
+    GATE_SECOND_WAKE_MS = 1000
+};
+
+struct consul_gate {
+    struct api_loop *loop;
+    struct tunnel_source source;
+    struct reg_sub sub;
+    bool outdated; /* the store has a newer state */
+    struct reg_migration state;
+    struct buf storage;
+    struct consul_connection *connection; /* NULL until it is needed */
+    uint64_t settings_hash;
+    uint64_t generation;
+    bool blocks_locally; /* blocking queries on Consul's kinds of data may wait in this cluster */
+    uint64_t second_wake_ms; /* 0: none is due */
+    uv_timer_t timer;
+    bool has_timer;
+    struct list requests;
+    unsigned n_held;
+};
+
+enum gated_state { GATED_DECIDING, GATED_HELD, GATED_FORWARDED, GATED_AWAITING_TOKEN };
+
+/* It lives in the arena of its request. */
+struct gated {
+    struct list link;
+    struct consul_gate *gate;
+    struct request *request;
+    void (*serve)(struct request *r);
+    enum consul_route route;
+    enum gated_state state;
+    uint64_t arrived_ms;
+    uint64_t sent_version; /* of the migration's state */
+    bool is_exported_session;
+    struct slice accessor; /* of the token that it awaits */
+    uint64_t awaits_until_ms;
+    struct forward_external external;
+};
+
+static void on_gate_timer(uv_timer_t *timer);
+
+static uint64_t gate_now_ms(const struct consul_gate *gate)
+{
+    return uv_now(gate->loop->uv);
+}
+
+static const struct migration_rules *gate_rules(const struct consul_gate *gate)
+{
+    return migration_rules_of(gate->state.phase);
+}
+
+static void gate_schedule(struct consul_gate *gate, uint64_t delay_ms)
+{
+    if (gate->has_timer && (delay_ms == 0 || !uv_is_active((uv_handle_t *)&gate->timer))) {
+        (void)uv_timer_start(&gate->timer, on_gate_timer, delay_ms, 0); /* it is not closing */
+    }
+}
+
+/* ---- the state and the connection ---- */
+
+static void on_gate_touched(struct reg_sub *sub)
+{
+    struct consul_gate *gate = container_of(sub, struct consul_gate, sub);
+    gate->outdated = gate->loop->may_follow_consul = true;
+    gate_schedule(gate, 0);
+}
+
+static void gate_refresh(struct consul_gate *gate)
+{
+    if (!gate->outdated) {
+        return;
+    }
+    gate->outdated = reg_migration_copy(gate->loop->reader, &gate->storage, &gate->state) != 0;
+    gate->loop->may_follow_consul = gate->outdated || gate_rules(gate)->reads_from_consul;
+    const struct migration_consul *consul = &gate->state.consul;
+    const uint64_t hash = hash64(hash64_pair(consul->addresses, consul->ca_file) ^
+                                     hash64_pair(consul->client_cert, consul->client_key),
+                                 consul->tls_server_name);
+    if (hash != gate->settings_hash) {
+        gate->settings_hash = hash;
+        consul_connection_unref(gate->connection);
+        gate->connection = NULL;
+        forwarder_reset(gate->loop->forwarder, ++gate->generation);
+    }
+}
+
+struct gate_dial {
+    struct work work;
+    struct consul_connection *connection;
+    struct reg_tunnel_req *request;
+};
+
+static void gate_dial(void *arg)
+{
+    const struct gate_dial *dial = arg;
+    consul_connection_dial(dial->connection, dial->request);
+}
+
+static void on_gate_dialed(struct reg_reply *reply)
+{
+    struct gate_dial *dial = container_of(reply, struct gate_dial, work.reply);
+    struct reg_tunnel_req *request = dial->request;
+    work_end(&dial->work);
+    consul_connection_unref(dial->connection);
+    free(dial);
+    request->reply.done(&request->reply);
+}
+
+/* The pool limits the number of these threads. */
+static int gate_open_tunnel(struct tunnel_source *source, struct reg_tunnel_req *request)
+{
+    struct consul_gate *gate = container_of(source, struct consul_gate, source);
+    if (gate->connection == NULL) {
+        const int rc = consul_connection_new(&gate->connection, &gate->state.consul,
+                                             slice_of(NULL, 0), &request->why);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    struct gate_dial *dial = malloc(sizeof *dial);
+    if (dial == NULL) {
+        return E_NOMEM;
+    }
+    request->generation = gate->generation;
+    *dial =
+        (struct gate_dial){.work = {.reply = {.to = gate->loop->replies, .done = on_gate_dialed},
+                                    .run = gate_dial,
+                                    .arg = dial},
+                           .connection = consul_connection_ref(gate->connection),
+                           .request = request};
+    if (!work_begin(&dial->work)) {
+        consul_connection_unref(dial->connection);
+        free(dial);
+        return E_NOMEM;
+    }
+    return 0;
+}
+
+/* ---- one request ---- */
+
+static void gated_enter(struct gated *g, enum gated_state state)
+{
+    g->gate->n_held -= g->state == GATED_HELD;
+    g->gate->n_held += state == GATED_HELD;
+    g->state = state;
+    list_remove(&g->link);
+    if (state != GATED_DECIDING) {
+        list_push(&g->gate->requests, &g->link);
+    }
+    if (state == GATED_HELD || state == GATED_AWAITING_TOKEN) {
+        gate_schedule(g->gate, GATE_POLL_MS);
+    }
+}
+
+static void on_gated_request_freed(void *arg)
+{
+    gated_enter(arg, GATED_DECIDING);
+}
+
+static uint64_t gated_age_ms(const struct gated *g)
+{
+    return gate_now_ms(g->gate) - g->arrived_ms;
+}
+
+static void gated_reject(struct gated *g, int status, const char *text)
+{
+    struct answer *answer = request_answer_failure(g->request, status, text);
+    if (status == 503) {
+        buf_add_str(&answer->head, "Retry-After: 1\r\n");
+    }
+    request_finish(g->request, answer, false);
+}
+
+static void gated_hold(struct gated *g)
+{
+    const struct consul_gate *gate = g->gate;
+    if (gate->loop->stopping || gated_age_ms(g) >= CONSUL_HOLD_MS ||
+        gate->n_held >= CONSUL_HELD_MAX) {
+        gated_reject(g, 503,
+                     "Writes are paused while the data moves between Consul and Rollcall, so "
+                     "nothing was changed. Try again, and see `rollcall follow status`");
+    } else {
+        gated_enter(g, GATED_HELD);
+    }
+}
+
+static bool gated_is_blocking(const struct gated *g)
+{
+    const struct slice index = api_value(&g->request->pub, "index");
+    return g->route == CONSUL_ROUTE_READ && index.len > 0 && !slice_is(index, "0");
+}
+
+/* A query that has already waited elsewhere must not outlast its client's timeout. */
+static void gated_stop_blocking(struct gated *g)
+{
+    struct api_req *pub = &g->request->pub;
+    for (unsigned i = 0; i < pub->n_params; i++) {
+        if (slice_is(pub->params[i].name, "index")) {
+            pub->params[i].value = SLICE_LIT("0");
+        }
+    }
+}
+
+static bool gate_response_contains(const struct forward_response *response, const char *text)
+{
+    return response->body.len > 0 &&
+           memmem(response->body.p, response->body.len, text, strlen(text)) != NULL;
+}
+
+/* Returns true if Consul has not applied the write, and a later attempt can succeed. */
+static bool gated_can_repeat(const struct gated *g, const struct forward_response *response)
+{
+    const struct reg_migration *state = &g->gate->state;
+    if (response->status == 429 || response->status == 503) {
+        return g->route == CONSUL_ROUTE_WRITE &&
+               gate_response_contains(response, MIGRATION_FENCE_TEXT) &&
+               (state->phase != MIGRATION_FOLLOWING || state->version != g->sent_version);
+    }
+    return response->status == 500 && g->is_exported_session &&
+           gated_age_ms(g) < GATE_MIRROR_WAIT_MS &&
+           (gate_response_contains(response, "Missing node registration") ||
+            gate_response_contains(response, "Missing check"));
+}
+
+static void on_gated_response(struct forward_external *external, struct forward_response *response)
+{
+    struct gated *g = container_of(external, struct gated, external);
+    struct request *r = g->request;
+    struct rj_value accessor;
+    gate_refresh(g->gate);
+    if (gated_can_repeat(g, response)) {
+        forward_cancel(r);
+        gated_hold(g);
+    } else if (response->status == 200 && consul_route_creates_token(r) &&
+               rj_member(buf_slice(&response->body), "AccessorID", &accessor)) {
+        struct buf *text = api_buf(&r->pub);
+        rj_text(&accessor, text);
+        g->accessor = buf_slice(text);
+        g->awaits_until_ms = gate_now_ms(g->gate) + GATE_MIRROR_WAIT_MS;
+        gated_enter(g, GATED_AWAITING_TOKEN);
+    } else {
+        if (response->status == 200 && consul_session_is_listed(r)) {
+            consul_session_translate_response(r, &response->body);
+        }
+        forward_finish(r);
+    }
+}
+
+static void gated_forward(struct gated *g)
+{
+    struct request *r = g->request;
+    g->external = (struct forward_external){
+        .path = r->raw_path,
+        .body = r->pub.body,
+        .collects = consul_session_is_listed(r) || consul_route_creates_token(r),
+        .on_response = on_gated_response};
+    g->is_exported_session =
+        consul_session_translate_request(r, &g->external.path, &g->external.body);
+    g->sent_version = g->gate->state.version;
+    gated_enter(g, GATED_FORWARDED);
+    forward_start_external(r, &g->external);
+}
+
+static void gated_decide(struct gated *g)
+{
+    const struct migration_rules *rules = gate_rules(g->gate);
+    const bool is_read = g->route == CONSUL_ROUTE_READ;
+    gated_enter(g, GATED_DECIDING);
+    if (g->route == CONSUL_ROUTE_UNAVAILABLE && rules->reads_from_consul) {
+        gated_reject(
+            g, 409,
+            "This request is unavailable while Rollcall follows Consul, because Consul "
+            "stores the keys and sessions. Use /v1/kv and /v1/session until the take-over");
+    } else if (g->route == CONSUL_ROUTE_UNAVAILABLE) {
+        g->serve(g->request);
+    } else if (rules->holds_writes &&
+               (!is_read || (gated_is_blocking(g) && !rules->reads_from_consul))) {
+        gated_hold(g);
+    } else if (!rules->reads_from_consul || g->route == CONSUL_ROUTE_MEMBER_WRITE) {
+        g->serve(g->request);
+    } else if (g->route == CONSUL_ROUTE_MIXED_TXN) {
+        gated_reject(g, 409,
+                     "While Rollcall follows Consul, a transaction cannot combine the node of a "
+                     "Rollcall agent with keys or other nodes. Split the transaction");
+    } else {
+        gated_forward(g);
+    }
+}
+
+/* ---- the timer ---- */
+
+static bool gated_has_token(const struct gated *g)
+{
+    struct reg_reader *reader = g->gate->loop->reader;
+    struct reg_acl token;
+    reg_read_begin(reader);
+    const bool found = reg_acl_find(reader, REG_ACL_TOKEN, g->accessor, &token);
+    reg_read_end(reader);
+    return found;
+}
+
+static void gated_examine(struct gated *g)
+{
+    struct consul_gate *gate = g->gate;
+    struct request *r = g->request;
+    if (g->state == GATED_HELD) {
+        gated_decide(g);
+    } else if (g->state == GATED_AWAITING_TOKEN) {
+        if (gate->loop->stopping || gate_now_ms(gate) >= g->awaits_until_ms || gated_has_token(g)) {
+            forward_finish(r);
+        } else {
+            gate_schedule(gate, GATE_POLL_MS);
+        }
+    } else if (g->route == CONSUL_ROUTE_READ && !gate_rules(gate)->reads_from_consul &&
+               !r->answered) {
+        forward_cancel(r);
+        gated_stop_blocking(g);
+        gated_decide(g);
+    }
+}
+
+/* Deciding on one request may free or start others, so each is taken from a separate list. */
+static void gate_examine_all(struct consul_gate *gate)
+{
+    struct list unexamined;
+    struct list *link;
+    list_init(&unexamined);
+    list_splice(&unexamined, &gate->requests);
+    while ((link = list_pop(&unexamined)) != NULL) {
+        list_push(&gate->requests, link);
+        gated_examine(container_of(link, struct gated, link));
+    }
+}
+
+/* A blocking query that waits here would miss the changes in Consul. The second wake-up reaches
+ * the queries that were between the gate and their wait during the first. */
+static void gate_wake_blocking_queries(struct consul_gate *gate)
+{
+    const bool blocks_locally =
+        !gate_rules(gate)->holds_writes && !gate_rules(gate)->rejects_writes;
+    const bool is_first = gate->blocks_locally && !blocks_locally;
+    gate->blocks_locally = blocks_locally;
+    if (is_first || (gate->second_wake_ms != 0 && gate_now_ms(gate) >= gate->second_wake_ms)) {
+        gate->second_wake_ms = is_first ? gate_now_ms(gate) + GATE_SECOND_WAKE_MS : 0;
+        read_wake_all(gate->loop);
+    }
+    if (gate->second_wake_ms != 0) {
+        gate_schedule(gate, GATE_POLL_MS);
+    }
+}
+
+static void on_gate_timer(uv_timer_t *timer)
+{
+    struct consul_gate *gate = container_of(timer, struct consul_gate, timer);
+    loop_sync(gate->loop);
+    (void)loop_has_acls(gate->loop); /* refreshes the ACL mode for the requests that are served */
+    gate_refresh(gate);
+    gate_wake_blocking_queries(gate);
+    gate_examine_all(gate);
+}
+
+/* ---- admission ---- */
+
+static void on_gate_barrier(struct request *r, int status)
+{
+    struct gated *g = r->pub.user;
+    r->pub.user = NULL;
+    if (status != 0) {
+        read_barrier_refuse(r, status);
+        return;
+    }
+    loop_sync(r->loop);
+    gate_refresh(g->gate);
+    gated_decide(g);
+}
+
+/* A read must not go to the cluster that has just stopped being the writer, so it first learns the
+ * current phase. A write needs no such step: the write fence or the state machine rejects it. */
+void consul_gate_admit(struct request *r, void (*serve)(struct request *r))
+{
+    struct consul_gate *gate = r->loop->consul_gate;
+    gate_refresh(gate);
+    const enum consul_route route =
+        gate->state.phase == MIGRATION_OFF ? CONSUL_ROUTE_NONE : consul_route_of(r);
+    if (route == CONSUL_ROUTE_NONE) {
+        serve(r);
+        return;
+    }
+    struct gated *g = api_alloc(&r->pub, sizeof *g);
+    *g = (struct gated){.gate = gate,
+                        .request = r,
+                        .serve = serve,
+                        .route = route,
+                        .arrived_ms = gate_now_ms(gate)};
+    list_init(&g->link);
+    api_at_end(&r->pub, on_gated_request_freed, g);
+    if (route != CONSUL_ROUTE_READ || api_flag(&r->pub, "stale")) {
+        gated_decide(g);
+        return;
+    }
+    r->pub.user = g;
+    const bool is_open = read_barrier_open(r->loop, false);
+    const int rc = is_open ? 0 : read_barrier_wait(r, false, on_gate_barrier);
+    if (is_open || rc != 0) {
+        on_gate_barrier(r, rc);
+    }
+}
+
+/* ---- life cycle ---- */
+
+struct consul_gate *consul_gate_new(struct api_loop *a)
+{
+    struct consul_gate *gate = calloc(1, sizeof *gate);
+    if (gate == NULL) {
+        return NULL;
+    }
+    *gate = (struct consul_gate){.loop = a,
+                                 .source.open = gate_open_tunnel,
+                                 .sub.touched = on_gate_touched,
+                                 .outdated = true,
+                                 .blocks_locally = true};
+    list_init(&gate->sub.link);
+    list_init(&gate->requests);
+    a->forwarder = forwarder_new(a, &gate->source);
+    if (a->forwarder == NULL || reg_watch_add(reg_reader_watch(a->reader), &gate->sub, REG_W_AGENT,
+                                              SLICE_LIT(MIGRATION_WATCH_NAME)) != 0) {
+        free(gate);
+        return NULL;
+    }
+    return gate;
+}
+
+void consul_gate_start(struct consul_gate *gate)
+{
+    gate->has_timer = uv_timer_init(gate->loop->uv, &gate->timer) == 0; /* it cannot fail */
+    gate_refresh(gate);
+}
+
+static void on_gate_timer_closed(uv_handle_t *handle)
+{
+    loop_release(container_of((uv_timer_t *)handle, struct consul_gate, timer)->loop);
+}
+
+void consul_gate_stop(struct consul_gate *gate)
+{
+    gate->has_timer = false;
+    loop_retain(gate->loop);
+    uv_close((uv_handle_t *)&gate->timer, on_gate_timer_closed);
+    gate_examine_all(gate);
+}
+
+void consul_gate_free(struct consul_gate *gate)
+{
+    if (gate != NULL) {
+        reg_watch_remove(reg_reader_watch(gate->loop->reader), &gate->sub);
+        consul_connection_unref(gate->connection);
+        buf_fini(&gate->storage);
+        free(gate);
+    }
+}

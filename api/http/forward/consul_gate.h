@@ -1,0 +1,27 @@
+/* Serves, holds or forwards a server's requests according to the phase of a live migration.
+ *
+ * A write that Consul's write fence has rejected was not applied, so it is held and decided again.
+ * No other write is sent twice. Each serving loop of a server has one gate. */
+#ifndef API_HTTP_FORWARD_CONSUL_GATE_H_
+#define API_HTTP_FORWARD_CONSUL_GATE_H_
+
+#include "api/http/request.h"
+
+enum {
+    CONSUL_HOLD_MS = 10000, /* a write that is held for longer fails with 503 */
+    CONSUL_HELD_MAX = 8192  /* requests on one loop; further ones fail with 503 */
+};
+
+/* Creates the gate and a->forwarder. Returns NULL without memory. */
+struct consul_gate *consul_gate_new(struct api_loop *a);
+/* Opens the gate's timer. */
+void consul_gate_start(struct consul_gate *gate);
+/* Fails the held requests, and closes the timer. */
+void consul_gate_stop(struct consul_gate *gate);
+/* Frees the gate of a loop that has stopped or never started. NULL is allowed. */
+void consul_gate_free(struct consul_gate *gate);
+
+/* Calls @serve, now or later, if this cluster serves @r. Otherwise it responds. */
+void consul_gate_admit(struct request *r, void (*serve)(struct request *r));
+
+#endif

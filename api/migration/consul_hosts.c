@@ -1,0 +1,40 @@
+#include "api/migration/consul_hosts.h"
+
+#include "registry/members.h"
+
+bool consul_hosts_has_agent(struct reg_reader *reader, struct slice node)
+{
+    struct reg_check health;
+    return reg_check_find(reader, node, SLICE_LIT(REG_SERF_HEALTH), &health) &&
+           health.origin != REG_ORIGIN_SYSTEM && reg_status_of(health.status) == REG_PASSING;
+}
+
+static bool hosts_has_services(struct reg_reader *reader, struct slice node)
+{
+    struct reg_iter all;
+    struct reg_service service;
+    reg_node_services(reader, &all, node);
+    const bool found = reg_node_services_next(&all, &service);
+    reg_iter_end(&all);
+    return found;
+}
+
+void consul_hosts_count(struct reg_reader *reader, struct consul_hosts *out)
+{
+    struct reg_iter all;
+    struct reg_node node;
+    *out = (struct consul_hosts){.moved = 0};
+    reg_nodes(reader, &all);
+    while (reg_nodes_next(&all, &node)) {
+        if (reg_node_is_client_agent(reader, node.name)) {
+            out->moved++;
+        } else if (consul_hosts_has_agent(reader, node.name) &&
+                   hosts_has_services(reader, node.name)) {
+            if (out->remaining < CONSUL_HOSTS_LISTED) {
+                out->examples[out->remaining] = node.name;
+            }
+            out->remaining++;
+        }
+    }
+    reg_iter_end(&all);
+}

@@ -1,0 +1,20 @@
+/* The progress of a live migration: the hosts that have moved, and those that have not. */
+#ifndef API_MIGRATION_CONSUL_HOSTS_H_
+#define API_MIGRATION_CONSUL_HOSTS_H_
+
+#include "registry/query.h"
+
+enum { CONSUL_HOSTS_LISTED = 100 };
+
+struct consul_hosts {
+    unsigned moved;                             /* Rollcall client agents */
+    unsigned remaining;                         /* running Consul agents that have services */
+    struct slice examples[CONSUL_HOSTS_LISTED]; /* the first of those; they point into the store */
+};
+
+/* Call it inside a read transaction. */
+void consul_hosts_count(struct reg_reader *reader, struct consul_hosts *out);
+/* Returns true if the mirrored @node has a Consul agent that is running. Likewise. */
+bool consul_hosts_has_agent(struct reg_reader *reader, struct slice node);
+
+#endif

@@ -1,0 +1,89 @@
+/* GET /v1/operator/migration: the phase, the leader's last report and the progress of the hosts. */
+#include "api/migration/consul_hosts.h"
+#include "api/migration/handlers.h"
+#include "base/clock.h"
+#include "base/text/json.h"
+#include "base/vector.h"
+#include "registry/migration.h"
+
+static void status_render_hosts(struct api_req *r,
+                                const struct reg_migration *state,
+                                struct json *j)
+{
+    struct consul_hosts hosts = {.moved = 0};
+    struct migration_host moving;
+    if (state->phase != MIGRATION_OFF) {
+        consul_hosts_count(r->reader, &hosts);
+    }
+    json_obj_member(j, "Hosts");
+    json_put_u64(j, "Moved", hosts.moved);
+    json_put_u64(j, "Remaining", hosts.remaining);
+    json_put_strs(j, "RemainingNames", hosts.examples, MIN(hosts.remaining, CONSUL_HOSTS_LISTED));
+    json_arr_member(j, "Moving");
+    for (struct rd all = rd_of(state->moving); migration_moving_next(&all, &moving);) {
+        json_str(j, moving.node);
+    }
+    json_arr_end(j);
+    json_obj_end(j);
+}
+
+static void status_render_mirror(const struct reg_migration *state,
+                                 const struct reg_migration_report *report,
+                                 struct json *j)
+{
+    json_key(j, "Mirror");
+    if (!migration_has_mirror(state, report)) {
+        json_nil(j);
+        return;
+    }
+    json_obj(j);
+    json_put_ms(j, "LastSync", report->synced_ms);
+    json_put_u64(j, "Version", report->synced_version);
+    json_put_u64(j, "LagMs", migration_lag_ms(report, clock_wall_ns() / 1000000));
+    json_put_u64(j, "Differences", report->differences);
+    json_put_bool(j, "ConsulIndexAhead", report->consul_index_ahead);
+    json_obj_end(j);
+}
+
+static const char *status_writer(uint8_t phase)
+{
+    const struct migration_rules *rules = migration_rules_of(phase);
+    if (rules->holds_writes) {
+        return "paused";
+    }
+    return rules->reads_from_consul ? "consul" : "rollcall";
+}
+
+/* The caller has operator:read, which also shows the names of all nodes here. */
+static void status_render(struct api_req *r, struct buf *out)
+{
+    struct json j = json_to(out);
+    struct reg_migration state;
+    struct reg_migration_report report;
+    const struct acl *filter = reg_read_as(r->reader, NULL);
+    reg_migration_get(r->reader, &state);
+    reg_migration_get_report(r->reader, &report);
+    json_obj(&j);
+    json_put_cstr(&j, "Phase", migration_rules_of(state.phase)->name);
+    json_put_u64(&j, "Version", state.version);
+    json_put_ms(&j, "Since", state.since_ms);
+    json_put_cstr(&j, "Writer", status_writer(state.phase));
+    json_put_str(&j, "Consul", state.consul.addresses);
+    json_put_str(&j, "Failure", state.failure);
+    json_put_str(&j, "Error", state.phase == MIGRATION_OFF ? slice_of(NULL, 0) : report.error);
+    json_put_u64(&j, "PauseMs", state.pause_ms);
+    status_render_mirror(&state, &report, &j);
+    status_render_hosts(r, &state, &j);
+    json_obj_end(&j);
+    (void)reg_read_as(r->reader, filter);
+}
+
+static void status_reply(struct api_req *r)
+{
+    api_reply_render(r, status_render);
+}
+
+void migration_status_get(struct api_req *r)
+{
+    api_await_read(r, status_reply);
+}
