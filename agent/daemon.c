@@ -231,6 +231,9 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
     d->stats.client = d->client;
     d->stats.cluster = d->cluster;
     d->server = daemon_api_server(d);
+    if (d->secrets != NULL) {
+        d->server.migration_sealer = token_secrets_sealer(d->secrets);
+    }
     d->server.leave = on_leave;
     d->server.left = on_left;
     d->server.reload = on_reload;
@@ -362,6 +365,7 @@ static const struct part {
     {"agent listener thread", SERVER, daemon_start_listener, daemon_stop_listener},
     {"keeper", SERVER, daemon_start_keeper, NULL},
     {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
+    {"migration", SERVER, daemon_start_migrator, daemon_stop_migrator},
     {"watches", BOTH, start_watches, end_watches}, /* they ask the serving threads */
     /* Stops first, and in daemon_retire() already: it would write what is about to change. */
     {"keeper shutdown", SERVER, NULL, daemon_stop_keeper},

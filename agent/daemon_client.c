@@ -1,12 +1,49 @@
 /* The parts that only a client agent has. Their order is in the table of daemon.c. */
+#include <time.h>
+
+#include "agent/config/config_addresses.h"
+#include "agent/daemon_options.h"
 #include "agent/daemon_parts.h"
 #include "agent/import/from_consul.h"
+#include "agent/notify.h"
 #include "agent/reconciler/definitions_sync.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 
 /* For this long at most, the first requests wait in the sockets for a connection to a server. */
 enum { FIRST_CONNECTION_MS = 1000 };
+
+enum { POLL_NS = 20000000, POLLS_PER_SECOND = 50, WAIT_MAX_S = 3600 };
+
+/* Consul closes its DNS port before its HTTP ports, so only the latter are watched. */
+void daemon_await_consul_agent(struct config *config, const char *data_dir)
+{
+    struct config_addresses addresses;
+    struct errmsg e = {""};
+    if (config->server || from_consul_is_complete(data_dir) ||
+        config_find_addresses(&addresses, config, &e) != 0) {
+        return; /* the start reports an error again */
+    }
+    addresses.dns.n = 0;
+    const struct serve_options ports = {.http = &addresses.http,
+                                        .https = &addresses.https,
+                                        .dns = &addresses.dns,
+                                        .http_port = daemon_port(config->port_http),
+                                        .https_port = daemon_port(config->port_https)};
+    for (unsigned poll = 0;
+         poll < WAIT_MAX_S * POLLS_PER_SECOND && serve_probe(&ports, &e) == E_ADDRINUSE; poll++) {
+        if (poll == 0) {
+            log_warn("agent.import",
+                     "Waiting for the Consul agent to stop. To keep this host's instances "
+                     "meanwhile, first run `rollcall follow move-host %s`: reason=\"%s\"",
+                     config->node_name, e.text);
+        }
+        if (poll % POLLS_PER_SECOND == 0) {
+            notify("EXTEND_TIMEOUT_USEC=60000000");
+        }
+        (void)nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL); /* less does no harm */
+    }
+}
 
 int daemon_start_cache(struct daemon *d, struct errmsg *e)
 {

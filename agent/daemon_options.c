@@ -56,7 +56,7 @@ struct repl_options daemon_repl_options(const struct daemon *d)
         .dead_ms = (unsigned)(c->dead_server_ns / 1000000),
         .departs = c->leave_after_terminate,
         .trust = agent_trust_for_raft(d->trust),
-        .own_keys = d->secrets != NULL || c->connect_enabled || c->auto_encrypt_allow
+        .own_keys = (d->acl != NULL && c->acl_readable) || c->connect_enabled || c->auto_encrypt_allow
                         ? d->server_keys.own
                         : NULL,
     };

@@ -54,7 +54,7 @@ struct daemon {
     struct audit *audit;   /* NULL: no trail is kept */
     struct keyring *keys;
     struct server_keys server_keys;
-    struct token_secrets *secrets; /* NULL: only hashes are stored */
+    struct token_secrets *secrets; /* of a server */
     struct authority authority;
     uint64_t map_size; /* of the state file: registry/storage/mapping.h */
     struct reg *store;
@@ -72,6 +72,7 @@ struct daemon {
     struct serve *serve;
     struct keeper *keeper;
     struct stale_entries *stale_entries;
+    struct migrator *migrator;
     struct backups *backups;             /* NULL: there is no schedule */
     struct registrations *registrations; /* until the keeper has them */
     struct watches *watches;             /* NULL: without HTTP there are none */

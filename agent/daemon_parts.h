@@ -26,6 +26,8 @@ void daemon_stop_stale_entries(struct daemon *d);
 int daemon_start_own_entries(struct daemon *d, struct errmsg *e);
 int daemon_start_backups(struct daemon *d, struct errmsg *e);
 void daemon_stop_backups(struct daemon *d);
+int daemon_start_migrator(struct daemon *d, struct errmsg *e);
+void daemon_stop_migrator(struct daemon *d);
 int daemon_start_keeper(struct daemon *d, struct errmsg *e);
 void daemon_stop_keeper(struct daemon *d);
 int daemon_await_catch_up(struct daemon *d, struct errmsg *e);

@@ -7,6 +7,7 @@
 #include "agent/config/config_values.h"
 #include "agent/daemon_parts.h"
 #include "agent/import/from_consul.h"
+#include "agent/migration/migrator.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/stale_entries.h"
 #include "agent/recovery.h"
@@ -24,14 +25,16 @@ int daemon_start_server_keys(struct daemon *d, struct errmsg *e)
     const char *dir = d->dir->temporary ? NULL : d->dir->path;
     int rc = server_keys_open(&d->server_keys, d->keys, dir, e);
     d->authority = (struct authority){.keys = &d->server_keys};
-    if (rc != 0 || d->acl == NULL || !d->config->acl_readable) {
+    if (rc != 0) {
         return rc;
     }
     d->secrets = token_secrets_new(&d->server_keys);
     if (d->secrets == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    d->acl->config.sealer = token_secrets_sealer(d->secrets);
+    if (d->acl != NULL && d->config->acl_readable) {
+        d->acl->config.sealer = token_secrets_sealer(d->secrets);
+    }
     return 0;
 }
 
@@ -191,6 +194,25 @@ int daemon_start_backups(struct daemon *d, struct errmsg *e)
 void daemon_stop_backups(struct daemon *d)
 {
     backups_stop(d->backups);
+}
+
+int daemon_start_migrator(struct daemon *d, struct errmsg *e)
+{
+    const struct migrator_options options = {
+        .node = d->config->node_name,
+        .datacenter = d->config->datacenter,
+        .store = d->store,
+        .proposer = d->proposer,
+        .acl = d->server.acl,
+        .sealer = d->server.migration_sealer,
+        .state_max = d->server.state_max,
+    };
+    return migrator_start(&d->migrator, &options, e);
+}
+
+void daemon_stop_migrator(struct daemon *d)
+{
+    migrator_stop(d->migrator);
 }
 
 int daemon_start_keeper(struct daemon *d, struct errmsg *e)

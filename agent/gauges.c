@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log/metrics.h"
 #include "base/version.h"
+#include "registry/migration.h"
 #include "registry/query.h"
 #include "registry/storage/capacity.h"
 
@@ -29,6 +30,10 @@
     X(GW_REFUSED, "rollcall.gateways.refused", "Gateways that rejected newer routes.", NULL)       \
     X(GW_WAITING, "rollcall.gateways.waiting", "Gateways that are delaying newer routes.", NULL)   \
     X(GW_SILENT, "rollcall.gateways.silent", "Gateways that have stopped reporting.", NULL)        \
+    X(MIRROR_LAG, "rollcall.migration.lag_seconds",                                                \
+      "Lag of the mirror while the cluster follows Consul, otherwise 0.", NULL)                    \
+    X(MIGRATION_FAILING, "rollcall.migration.failing",                                             \
+      "1 if the leader reports an error in the migration from Consul, otherwise 0.", NULL)         \
     X(USED, "rollcall.state.used_bytes", "Size of the stored data in bytes.", NULL)                \
     X(DISK, "rollcall.state.disk_bytes", "Disk space used by the state files in bytes.", NULL)     \
     X(FREE, "rollcall.state.free_bytes",                                                           \
@@ -78,8 +83,9 @@ static void set_connection(const struct stats *s)
     static const struct metric_spec spec = {
         .kind = METRIC_GAUGE,
         .name = "rollcall.client.disconnected_seconds",
-        .help = "Seconds since this client agent was last connected to a server with a leader; 0 "
-                "while it is connected."};
+        .help =
+            "Seconds since this client agent was last connected to a server with a leader; 0 "
+            "while it is connected."};
     const uint64_t disconnected_ms = cluster_client_info(s->client).disconnected_ms;
     metrics_gauge_set(metrics_declare(&spec), (double)disconnected_ms / 1000);
 }
@@ -111,6 +117,22 @@ static void set_state(const struct stats *s, struct reg_reader *reader)
     gauges_set_one(s, GAUGE_GW_REFUSED, gateways[GATEWAY_REFUSED]);
     gauges_set_one(s, GAUGE_GW_WAITING, gateways[GATEWAY_WAITING]);
     gauges_set_one(s, GAUGE_GW_SILENT, gateways[GATEWAY_SILENT]);
+}
+
+static void set_migration(const struct stats *s, struct reg_reader *reader)
+{
+    struct reg_migration state;
+    struct reg_migration_report report;
+    reg_read_begin(reader);
+    reg_migration_get(reader, &state);
+    reg_migration_get_report(reader, &report);
+    reg_read_end(reader);
+    const uint64_t lag_ms = migration_has_mirror(&state, &report)
+                                ? migration_lag_ms(&report, clock_wall_ns() / 1000000)
+                                : 0;
+    gauges_set_one(s, GAUGE_MIRROR_LAG, (double)lag_ms / 1000);
+    gauges_set_one(s, GAUGE_MIGRATION_FAILING,
+                   state.phase != MIGRATION_OFF && report.error.len > 0);
 }
 
 static void set_space(const struct stats *s, struct reg_reader *reader)
@@ -192,6 +214,7 @@ void gauges_set(void *arg, struct reg_reader *reader)
         set_connection(s);
     } else {
         set_state(s, reader);
+        set_migration(s, reader);
         set_space(s, reader);
         set_raft(s);
     }

@@ -100,6 +100,11 @@ static void import_log_omissions(struct from_consul *import)
     }
 }
 
+bool from_consul_is_complete(const char *data_dir)
+{
+    return import_has_file(data_dir, IMPORT_MARKER);
+}
+
 int from_consul_open(struct from_consul **out,
                      const char *source,
                      const struct config *config,
@@ -107,7 +112,7 @@ int from_consul_open(struct from_consul **out,
                      struct errmsg *e)
 {
     *out = NULL;
-    if (import_has_file(data_dir, IMPORT_MARKER)) {
+    if (from_consul_is_complete(data_dir)) {
         log_info(IMPORT_LOG,
                  "Ignoring -from-consul, because the import was completed earlier. To repeat it, "
                  "delete the marker file: path=%s/" IMPORT_MARKER,
@@ -298,7 +303,7 @@ static size_t import_count_files(const char *data_dir, const char *folder)
 
 void from_consul_warn_if_needed(const char *data_dir)
 {
-    if (import_has_file(data_dir, IMPORT_MARKER)) {
+    if (from_consul_is_complete(data_dir)) {
         return;
     }
     const size_t services = import_count_files(data_dir, "services");

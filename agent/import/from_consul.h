@@ -12,6 +12,9 @@
 
 struct from_consul;
 
+/* Returns true if the import into @data_dir was completed earlier. */
+bool from_consul_is_complete(const char *data_dir);
+
 /* Reads the directory @source, and copies its tokens to @data_dir. All arguments are borrowed until
  * from_consul_free(). *@out is NULL if the import was completed earlier. */
 int from_consul_open(struct from_consul **out,

@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: "{{ $value }} gateways are not running the latest routes"
           description: These gateways have rejected the routes or stopped reporting. Run "rollcall routes gateways" for their names and the reasons.
+      - alert: RollcallMigration
+        expr: max by (job) (rollcall_migration_failing) > 0 or max by (job) (rollcall_migration_lag_seconds) > 10
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The migration from Consul needs attention
+          description: The mirror is out of date, or Consul accepts writes after the take-over. Run "rollcall follow status" for the cause.
       - alert: RollcallDnsOverload
         expr: rate(rollcall_dns_shed[5m]) > 1
         for: 5m

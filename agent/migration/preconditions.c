@@ -1,0 +1,231 @@
+/* The conditions for following a Consul cluster. Each error says how to meet its condition. */
+#include <jansson.h>
+
+#include "agent/migration/migrator_private.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_mode.h"
+#include "registry/members.h"
+#include "registry/prepared/prepared.h"
+#include "registry/routes/route.h"
+
+/* Sets *@out to the JSON body of a 200 response, or to NULL. */
+static int preconditions_get(struct migrator *m,
+                             const char *path,
+                             int *status,
+                             json_t **out,
+                             struct errmsg *e)
+{
+    struct http_answer response;
+    const int rc = http_call(&m->connection->client, "GET", path, slice_of(NULL, 0), &response, e);
+    *out = NULL;
+    if (rc != 0) {
+        err_prefix(e, "cannot reach Consul");
+        return rc;
+    }
+    *status = response.status;
+    if (response.status == 200 && response.body.len > 0) {
+        *out = json_loadb(response.body.p, response.body.len, JSON_DECODE_INT_AS_REAL, NULL);
+    }
+    buf_fini(&response.body);
+    return 0;
+}
+
+static bool preconditions_is_management(const json_t *token)
+{
+    const json_t *policies = json_object_get(token, "Policies");
+    for (size_t i = 0; i < json_array_size(policies); i++) {
+        const char *id = json_string_value(json_object_get(json_array_get(policies, i), "ID"));
+        if (id != NULL && strcmp(id, ACL_MANAGEMENT_ID) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* With different ACL modes, one cluster would expose the data that the other protects. */
+static int preconditions_check_token(struct migrator *m, struct errmsg *e)
+{
+    json_t *token;
+    int status = 0;
+    const int rc = preconditions_get(m, "/v1/acl/token/self", &status, &token, e);
+    const bool is_management = preconditions_is_management(token);
+    json_decref(token);
+    if (rc != 0) {
+        return rc;
+    }
+    if (status != 200 && status != 401 && status != 403) {
+        return err_set(e, E_CONN,
+                       "Consul has returned %d for /v1/acl/token/self. Check the address, and "
+                       "that Consul has a leader",
+                       status);
+    }
+    reg_read_begin(m->reader);
+    const bool has_acls = m->options.acl != NULL && acl_mode(m->reader, m->options.acl).on;
+    reg_read_end(m->reader);
+    if (has_acls != (status != 401)) {
+        return err_set(e, E_INVAL,
+                       "ACLs are enabled only in %s. Give both clusters the same acl settings",
+                       has_acls ? "Rollcall" : "Consul");
+    }
+    if (has_acls && !is_management) {
+        return err_set(e, E_DENIED,
+                       "set -consul-token to a Consul token with the policy global-management");
+    }
+    return 0;
+}
+
+static int preconditions_check_agent(const struct migrator *m, const json_t *self, struct errmsg *e)
+{
+    const json_t *config = json_object_get(self, "Config");
+    const char *datacenter = json_string_value(json_object_get(config, "Datacenter"));
+    const char *policy = json_string_value(json_object_get(
+        json_object_get(json_object_get(self, "DebugConfig"), "ACLResolverSettings"),
+        "ACLDefaultPolicy"));
+    if (datacenter == NULL) {
+        return err_set(e, E_INVAL, "the address does not belong to a Consul agent");
+    }
+    /* A client agent retries a rejected write for several seconds, which would prolong the pause.
+     */
+    if (!json_is_true(json_object_get(config, "Server"))) {
+        return err_set(
+            e, E_INVAL,
+            "the address belongs to a client agent. Give the addresses of Consul's servers");
+    }
+    if (strcasecmp(datacenter, m->options.datacenter) != 0) {
+        return err_set(e, E_INVAL,
+                       "Consul's datacenter is \"%s\", but Rollcall's is \"%s\". Start Rollcall "
+                       "with the same datacenter",
+                       datacenter, m->options.datacenter);
+    }
+    reg_read_begin(m->reader);
+    const struct acl_mode mode = m->options.acl == NULL ? (struct acl_mode){.on = false}
+                                                        : acl_mode(m->reader, m->options.acl);
+    reg_read_end(m->reader);
+    if (mode.on && policy != NULL && (strcmp(policy, "allow") == 0) != mode.allow) {
+        return err_set(e, E_INVAL,
+                       "acl.default_policy differs between the clusters. Set it to Consul's "
+                       "value on the Rollcall servers");
+    }
+    return 0;
+}
+
+/* Only Rollcall has /v1/status/cluster. */
+static int preconditions_check_server(struct migrator *m, struct errmsg *e)
+{
+    json_t *body;
+    int status = 0;
+    int rc = preconditions_get(m, "/v1/status/cluster", &status, &body, e);
+    json_decref(body);
+    if (rc == 0 && status == 200) {
+        return err_set(e, E_INVAL,
+                       "the address belongs to Rollcall. Give the addresses of Consul's servers");
+    }
+    if (rc != 0 || (rc = preconditions_check_token(m, e)) != 0) {
+        return rc;
+    }
+    rc = preconditions_get(m, "/v1/agent/self", &status, &body, e);
+    if (rc == 0) {
+        rc = preconditions_check_agent(m, body, e);
+    }
+    json_decref(body);
+    return rc;
+}
+
+int preconditions_check_consul(struct migrator *m, struct errmsg *e)
+{
+    int rc = consul_api_connect(m, e);
+    if (rc != 0 || m->verified) {
+        return rc;
+    }
+    struct http_addresses *addresses = m->connection->client.to;
+    for (unsigned next = 0; rc == 0 && next < addresses->n;) {
+        addresses->at = next;
+        rc = preconditions_check_server(m, e);
+        /* The client skips the addresses that refuse a connection. */
+        next = addresses->at >= next ? addresses->at + 1 : addresses->n;
+    }
+    m->verified = rc == 0;
+    return rc;
+}
+
+/* ---- before the first comparison ---- */
+
+/* Returns the kind of data that the mirror or the take-over would remove, or NULL. */
+static const char *preconditions_find_own_data(struct reg_reader *reader)
+{
+    const char *found = NULL;
+    struct reg_iter all;
+    struct reg_kv entry;
+    struct reg_session session;
+    struct reg_prepared query;
+    struct reg_node node;
+    reg_nodes(reader, &all);
+    while (found == NULL && reg_nodes_next(&all, &node)) {
+        found = migration_is_member(reader, node.name) ? NULL : "external nodes";
+    }
+    reg_iter_end(&all);
+    reg_prepareds(reader, &all);
+    found = reg_prepareds_next(&all, &query) ? "prepared queries" : found;
+    reg_iter_end(&all);
+    reg_sessions(reader, &all);
+    found = reg_sessions_next(&all, &session) ? "sessions" : found;
+    reg_iter_end(&all);
+    reg_kvs(reader, &all, slice_of(NULL, 0), slice_of(NULL, 0));
+    while (found == NULL && reg_kvs_next(&all, &entry)) {
+        found = slice_starts(entry.key, SLICE_LIT(GATEWAY_PREFIX)) ? NULL : "keys";
+    }
+    reg_iter_end(&all);
+    return found;
+}
+
+static int preconditions_check_node(struct migrator *m,
+                                    const struct rj_value *node,
+                                    struct slice name,
+                                    struct errmsg *e)
+{
+    struct slice stripped = name;
+    if (mirror_is_exported(node, &stripped)) {
+        return 0;
+    }
+    if (migration_strip_suffix(&stripped) || slice_ieq(name, SLICE_LIT(MIGRATION_SHARED_NODE))) {
+        return err_set(e, E_EXISTS,
+                       "the Consul node %.*s has a name that the migration needs. Rename it",
+                       SLICE_ARGS(name));
+    }
+    reg_read_begin(m->reader);
+    const bool is_server = reg_node_is_server(m->reader, name);
+    reg_read_end(m->reader);
+    return is_server ? err_set(e, E_EXISTS,
+                               "a Rollcall server and a Consul node are both named %.*s. Give "
+                               "the server another node_name",
+                               SLICE_ARGS(name))
+                     : 0;
+}
+
+int preconditions_check_start(struct migrator *m, struct errmsg *e)
+{
+    reg_read_begin(m->reader);
+    const char *own_data = preconditions_find_own_data(m->reader);
+    reg_read_end(m->reader);
+    if (own_data != NULL) {
+        return err_set(e, E_EXISTS,
+                       "this Rollcall cluster has %s, which Consul's data would replace. "
+                       "Delete them, or use a new cluster",
+                       own_data);
+    }
+    struct http_answer catalog;
+    int rc = preconditions_check_consul(m, e);
+    if (rc != 0 || (rc = consul_api_get(m, "/v1/internal/ui/nodes", &catalog, e)) != 0) {
+        return rc;
+    }
+    struct buf name = BUF_INIT;
+    struct rj_iter nodes;
+    struct rj_value node;
+    rc = mirror_open_list(buf_slice(&catalog.body), &nodes, e);
+    while (rc == 0 && rj_next(&nodes, NULL, &node)) {
+        rc = preconditions_check_node(m, &node, mirror_member_text(&node, "Node", &name), e);
+    }
+    buf_fini(&name);
+    buf_fini(&catalog.body);
+    return rc;
+}
