@@ -22,6 +22,7 @@ const struct cli_group cli_groups[] = {
     {"acl", "Manage ACL tokens, policies, roles and auth methods"},
     {"catalog", "List datacenters, nodes and services"},
     {"completion", "Print a shell completion script"},
+    {"follow", "Migrate from a running Consul, and back"},
     {"kv", "Read and write the KV store"},
     {"operator", "Inspect and repair the server cluster"},
     {"routes", "Inspect routes and generate gateway configurations"},
@@ -93,6 +94,7 @@ static void top_usage(struct buf *out, const char *program)
         const char *space = strchr(cmd->name, ' ');
         if (space == NULL) {
             command_add_row(out, NAME_WIDTH, cmd->name, cmd->synopsis);
+            last = find_group(cmd->name); /* a command can have subcommands */
             continue;
         }
         char word[32];
@@ -117,10 +119,13 @@ static const char *subcommand_name(const struct cli_command *cmd, const struct c
                                                                           : NULL;
 }
 
-static void group_usage(struct buf *out, const char *program, const struct cli_group *group)
+/* Appends nothing if @group is NULL. */
+static void add_subcommands(struct buf *out, const struct cli_group *group)
 {
-    buf_printf(out, "Usage: %s %s <subcommand> [options] [args]\n\n  %s.\n\nSubcommands:\n",
-               program, group->name, group->synopsis);
+    if (group == NULL) {
+        return;
+    }
+    buf_add_str(out, "\nSubcommands:\n");
     size_t width = NAME_WIDTH;
     for (size_t i = 0; i < cli_commands_count; i++) {
         const char *name = subcommand_name(cli_commands[i], group);
@@ -134,6 +139,13 @@ static void group_usage(struct buf *out, const char *program, const struct cli_g
             command_add_row(out, width, name, cli_commands[i]->synopsis);
         }
     }
+}
+
+static void group_usage(struct buf *out, const char *program, const struct cli_group *group)
+{
+    buf_printf(out, "Usage: %s %s <subcommand> [options] [args]\n\n  %s.\n", program, group->name,
+               group->synopsis);
+    add_subcommands(out, group);
 }
 
 /* The flag groups of a command; returns how many of the three there are. */
@@ -260,6 +272,7 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
     if (rc == FLAGS_HELP) {
         struct buf out = BUF_INIT;
         help_command(&out, program, cmd);
+        add_subcommands(&out, find_group(cmd->name));
         status = cli_print(&out);
         buf_fini(&out);
     } else if (rc != 0) {
@@ -333,7 +346,7 @@ int cli_run(int argc, char **argv)
     bool help_first = is_help(argv[0]); /* help kv get = kv get --help */
     argc -= help_first ? 1 : 0;
     argv += help_first ? 1 : 0;
-    for (size_t i = 0; i < cli_commands_count; i++) {
+    for (size_t i = cli_commands_count; i-- > 0;) { /* "follow stop" before "follow" */
         int words = command_match(cli_commands[i]->name, argc, argv);
         if (words > 0) {
             char ask[] = "-help";

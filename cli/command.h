@@ -123,6 +123,11 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_explain)                       \
     X(cli_feed)                          \
     X(cli_follow)                        \
+    X(cli_follow_hand_back)              \
+    X(cli_follow_move_host)              \
+    X(cli_follow_status)                 \
+    X(cli_follow_stop)                   \
+    X(cli_follow_take_over)              \
     X(cli_force_leave)                   \
     X(cli_history)                       \
     X(cli_info)                          \

@@ -66,6 +66,7 @@ void complete_words(struct buf *out, const char *line)
     struct slice rest = slice_str(line);
     struct buf path = BUF_INIT; /* the words of a name, each with a blank behind it */
     struct slice word = complete_next(&rest);
+    const size_t start = out->len;
     bool flags = false;
     for (word = complete_next(&rest); rest.len > 0; word = complete_next(&rest)) {
         flags = flags || (word.len > 0 && word.p[0] == '-');
@@ -80,6 +81,7 @@ void complete_words(struct buf *out, const char *line)
         size_t n = strlen(c->name);
         bool is_it = name.len > n && name.p[n] == ' ' && memcmp(name.p, c->name, n) == 0;
         if (is_it && word.len > 0 && word.p[0] == '-') {
+            out->len = start; /* a subcommand follows its command, and replaces its flags */
             complete_add(out, word, SLICE_LIT("-help"));
             complete_flags(out, word, c->flags);
             complete_flags(out, word, c->http ? http_client_flags : NULL);

@@ -80,14 +80,14 @@ def read_commands(binary: str, group: str = "") -> list[Command]:
     for word, synopsis in rows(read_help(binary, *group.split())):
         name = f"{group} {word}".strip()
         sections = split_sections(read_help(binary, *name.split()))
+        if "Example" in sections:  # a group of commands has none
+            usage = next(iter(sections))
+            description = sections.pop(usage)
+            commands.append(
+                Command(name, synopsis, usage.removeprefix("Usage: "), description, sections)
+            )
         if "Subcommands:" in sections:
             commands += read_commands(binary, name)
-            continue
-        usage = next(iter(sections))
-        description = sections.pop(usage)
-        commands.append(
-            Command(name, synopsis, usage.removeprefix("Usage: "), description, sections)
-        )
     return commands
 
 

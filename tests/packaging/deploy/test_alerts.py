@@ -19,6 +19,8 @@ from tests.packaging.deploy.shipped import require, run
 from tests.support.harness import until
 from tests.support.machine import IS_ROOT
 from tests.support.ports import free_ports
+from tests.system.migration.consul_stand_in import ConsulStandIn
+from tests.system.migration.following import follow
 
 pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.parallel(4)]
 
@@ -300,6 +302,16 @@ def test_gateway_rejects_routes(metrics, server):
     metrics.record_healthy(node)
     node.put(path, {**report, "Refused": {"Index": 9, "Error": "exit status 1"}})
     until("the metric", lambda: metrics.total(node, "gateways_refused"))
+    metrics.check_alerts()
+
+
+@fires("Migration")
+def test_followed_consul_is_unreachable(metrics, server, tmp_path):
+    node = server(acl=True)
+    with ConsulStandIn(tmp_path / "fence") as consul:
+        follow([node], consul)
+        metrics.record_healthy(node)
+    until("the metric", lambda: metrics.total(node, "migration_failing"))
     metrics.check_alerts()
 
 

@@ -22,6 +22,10 @@ NOT_RUN = {
     "debug",
     "feed",
     "follow",
+    "follow hand-back",
+    "follow move-host",
+    "follow stop",
+    "follow take-over",
     "force-leave",
     "join",
     "login",
@@ -102,7 +106,7 @@ def examples(pages):
     """The example of each command."""
     found = {}
     for name, page in pages.items():
-        if name != "options" and not command_rows(page):
+        if name not in ("", "options") and "<subcommand>" not in page:
             match = re.search(r"^Example\n\n((?:  .*\n)+)", page, flags=re.MULTILINE)
             assert match and f"rollcall {name}" in match[1], f"{name} has no example"
             found[name] = textwrap.dedent(match[1])
@@ -125,7 +129,7 @@ def test_help_names_consul_only_for_compatibility_and_migration(pages):
     for name, page in pages.items():
         assert not re.search(r" $|^   \S", page, flags=re.MULTILINE), f"{name}: stray spaces"
         assert "gossip" not in page.lower(), name
-        for paragraph in [] if name == "follow" else page.split("\n\n"):
+        for paragraph in [] if name.partition(" ")[0] == "follow" else page.split("\n\n"):
             for sentence in re.split(r"(?<=\.) ", " ".join(paragraph.split())):
                 assert "Consul" not in sentence or allowed.search(sentence), f"{name}: {sentence}"
 

@@ -36,9 +36,17 @@ def record(kind, body, **options):
     return bytes([kind]) + msgpack.packb(body, **{"use_bin_type": False, **options})
 
 
-def archive_of(state, hashed_state=None):
+def records_of(archive):
+    """Return the header and the (kind, body) pairs of the archive. Strings are decoded as UTF-8."""
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        state = files.extractfile("state.bin")
+        header, *values = msgpack.Unpacker(state, unicode_errors="surrogateescape")
+    return header, list(zip(values[::2], values[1::2], strict=True))
+
+
+def archive_of(state, hashed_state=None, index=100):
     """Return an archive with this state.bin. Its checksum is that of hashed_state, if given."""
-    meta = {"Version": 1, "ID": "2-100-1", "Index": 100, "Term": 2, "Size": len(state)}
+    meta = {"Version": 1, "ID": f"2-{index}-1", "Index": index, "Term": 2, "Size": len(state)}
     files = {"meta.json": json.dumps(meta).encode(), "state.bin": state}
     hashed = {**files, "state.bin": hashed_state or state}
     sums = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in hashed.items())

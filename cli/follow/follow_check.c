@@ -6,45 +6,11 @@
 
 #include "api/migration/consul_survey.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
-#include "cli/command.h"
+#include "cli/follow/follow.h"
 #include "cli/progress.h"
 #include "cli/snapshot/consul_output.h"
 
-enum { EXIT_NEEDS_ATTENTION = 2, ROLLCALL_TIMEOUT_S = 10 };
-
-struct follow_values {
-    bool check_only;
-    bool quiet;
-    bool skip_unknown;
-    const char *format;
-    struct http_flag_values consul;
-};
-
-#define FOLLOW_AT(member) offsetof(struct follow_values, member)
-
-static const struct flag follow_flags[] = {
-    {"check-only", FLAG_BOOL, FOLLOW_AT(check_only), NULL,
-     "Report the parts that would not carry over, and change nothing. This flag is required."},
-    {"consul-ca-file", FLAG_STRING, FOLLOW_AT(consul.ca_file), "path",
-     "CA certificate that verifies Consul's HTTPS certificate."},
-    {"consul-client-cert", FLAG_STRING, FOLLOW_AT(consul.client_cert), "path",
-     "Client certificate for Consul."},
-    {"consul-client-key", FLAG_STRING, FOLLOW_AT(consul.client_key), "path",
-     "Private key of that client certificate."},
-    {"consul-tls-server-name", FLAG_STRING, FOLLOW_AT(consul.tls_server_name), "name",
-     "Name that Consul's certificate must have."},
-    {"consul-token", FLAG_STRING, FOLLOW_AT(consul.token), "secret",
-     "Consul token with `acl = \"write\"`, which snapshots require. The default is "
-     "`CONSUL_HTTP_TOKEN`."},
-    {"consul-token-file", FLAG_STRING, FOLLOW_AT(consul.token_file), "path",
-     "File that contains the Consul token."},
-    {"format", FLAG_STRING, FOLLOW_AT(format), "pretty|json",
-     "Output format: pretty (default) or json."},
-    {"quiet", FLAG_BOOL, FOLLOW_AT(quiet), NULL, CLI_QUIET_HELP},
-    {"skip-unknown", FLAG_BOOL, FOLLOW_AT(skip_unknown), NULL, CLI_SKIP_UNKNOWN_HELP},
-    {NULL, FLAG_BOOL, 0, NULL, NULL},
-};
+enum { ROLLCALL_TIMEOUT_S = 10 };
 
 static const struct {
     const char *field;
@@ -75,20 +41,6 @@ struct follow_check {
 };
 
 /* ---- requests ---- */
-
-static int follow_connect(struct http_client *consul,
-                          const struct follow_values *values,
-                          const char *url,
-                          struct errmsg *e)
-{
-    struct http_flag_values flags = values->consul;
-    flags.address = url;
-    if (flags.token == NULL && flags.token_file == NULL) { /* never send ROLLCALL_HTTP_TOKEN */
-        const char *token = getenv("CONSUL_HTTP_TOKEN");
-        flags.token = token == NULL ? "" : token;
-    }
-    return http_client_init(consul, &flags, e);
-}
 
 /* The default address may belong to a Consul agent, which lacks /v1/status/cluster. */
 static void follow_read_rollcall(struct follow_check *check, struct http_client *rollcall)
@@ -232,29 +184,24 @@ static int follow_print(const struct follow_check *check, bool as_json)
     const int status = cli_print(&out);
     buf_fini(&out);
     if (status == 0 && consul_report_needs_attention(consul_import_report(check->import))) {
-        return EXIT_NEEDS_ATTENTION;
+        return FOLLOW_EXIT_NEEDS_ATTENTION;
     }
     return status;
 }
 
-static int follow_run(struct cli_call *call)
+int follow_check_run(struct cli_call *call)
 {
     const struct follow_values *values = call->values;
     const bool as_json = values->format != NULL && strcmp(values->format, "json") == 0;
     if (call->n_args != 1) {
         return cli_misuse(call, "Give the URL of one Consul agent, such as http://10.0.0.10:8500");
     }
-    if (!values->check_only) {
-        return cli_misuse(call,
-                          "Rollcall cannot mirror a running Consul, so -check-only is required. To "
-                          "move the data, use `snapshot restore`");
-    }
     if (!as_json && values->format != NULL && strcmp(values->format, "pretty") != 0) {
         return cli_error("Unknown format: %s (use pretty or json)", values->format);
     }
     struct follow_check check = {.import = NULL};
     struct errmsg e = {""};
-    if (follow_connect(&check.consul, values, call->args[0], &e) != 0) {
+    if (follow_connect(&check.consul, values->consul, call->args[0], &e) != 0) {
         return cli_error("Error connecting to Consul: %s", e.text);
     }
     follow_read_rollcall(&check, &call->client);
@@ -269,22 +216,3 @@ static int follow_run(struct cli_call *call)
     http_client_fini(&check.consul);
     return status;
 }
-
-const struct cli_command cli_follow = {
-    .name = "follow",
-    .args = "-check-only [options] URL",
-    .synopsis = "Check which parts of a running Consul would carry over",
-    .help =
-        "Reads a snapshot from the Consul agent at URL, and reports the data that a restore would "
-        "import and drop. It warns of other datacenters, mesh services, Docker and script checks, "
-        "unsupported auth methods, nodes that hold locks, and names that conflict with the "
-        "Rollcall cluster at -http-addr. It changes nothing in either cluster.\n"
-        "\n"
-        "Exits with 0 if all data of users carries over, with 2 if the report needs attention, and "
-        "with 1 after an error.",
-    .example = "rollcall follow -check-only -consul-token-file=consul.token http://10.0.0.10:8500",
-    .flags = follow_flags,
-    .values_size = sizeof(struct follow_values),
-    .http = true,
-    .run = follow_run,
-};

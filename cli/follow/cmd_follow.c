@@ -1,0 +1,223 @@
+/* follow, follow move-host and follow stop. */
+#include <string.h>
+
+#include "cli/follow/follow.h"
+#include "cli/progress.h"
+#include "cli/snapshot/consul_output.h"
+
+enum { MIRROR_WAIT_MS = 60000, MOVE_TIMEOUT_S = 600 };
+
+/* Waits until the leader has left @phase. */
+static int follow_await_step(struct follow_watch *watch, const char *phase, struct errmsg *e)
+{
+    int rc;
+    do {
+        rc = follow_poll(watch, e);
+    } while (rc == 0 && follow_is_in(watch, phase));
+    const char *failure = answer_str(watch->status, "Failure");
+    return rc == 0 && failure[0] != '\0' ? err_set(e, E_INVAL, "%s", failure) : rc;
+}
+
+/* ---- follow ---- */
+
+static int follow_start(struct follow_watch *watch, json_t *settings)
+{
+    struct errmsg e = {""};
+    if (follow_act(watch, "follow", settings, &e) != 0 ||
+        follow_await_step(watch, "starting", &e) != 0) {
+        return cli_error("Cannot follow Consul: %s", e.text);
+    }
+    if (!follow_is_in(watch, "following")) {
+        return follow_say("Replaced the settings for Consul.");
+    }
+    (void)follow_say(
+        "Copying the catalog from Consul ..."); /* the last line reports a closed output */
+    if (follow_await_mirror(watch, MIRROR_WAIT_MS, &e) != 0) {
+        return cli_error(
+            "Rollcall follows Consul, but the mirror is incomplete: %s\n"
+            "The leader keeps trying. See `rollcall follow status`.",
+            e.text);
+    }
+    return follow_say(
+        "Rollcall follows Consul. Next, point resolvers and gateways at Rollcall, and move each\n"
+        "host with `rollcall follow move-host NODE`. Hosts to move: %lld",
+        answer_int(json_object_get(watch->status, "Hosts"), "Remaining"));
+}
+
+static int follow_run(struct cli_call *call)
+{
+    const struct follow_values *values = call->values;
+    if (values->check_only) {
+        return follow_check_run(call);
+    }
+    if (call->n_args != 1 || strstr(call->args[0], "://") == NULL) {
+        return cli_misuse(call,
+                          "Give the URLs of Consul's servers, such as "
+                          "http://10.0.0.10:8500,http://10.0.0.11:8500, "
+                          "or a subcommand: status, move-host, take-over, hand-back or stop");
+    }
+    if (values->format != NULL) {
+        return cli_misuse(call, "-format needs -check-only");
+    }
+    struct follow_watch watch = {.client = &call->client};
+    json_t *settings = json_object();
+    if (!follow_add_settings(settings, values, call->args[0])) {
+        json_decref(settings);
+        return 1;
+    }
+    const int status = follow_start(&watch, settings);
+    json_decref(watch.status);
+    return status;
+}
+
+static const struct flag follow_flags[] = {
+    {"check-only", FLAG_BOOL, FOLLOW_AT(check_only), NULL,
+     "Report the parts that would not carry over, and change nothing."},
+    FOLLOW_CONSUL_FLAGS,
+    {"format", FLAG_STRING, FOLLOW_AT(format), "pretty|json",
+     "Output format of -check-only: pretty (default) or json."},
+    {"quiet", FLAG_BOOL, FOLLOW_AT(quiet), NULL, CLI_QUIET_HELP},
+    {"skip-unknown", FLAG_BOOL, FOLLOW_AT(skip_unknown), NULL, CLI_SKIP_UNKNOWN_HELP},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+const struct cli_command cli_follow = {
+    .name = "follow",
+    .args = "[options] URL[,URL...]",
+    .synopsis = "Migrate from a running Consul, and back",
+    .help =
+        "Makes the Rollcall cluster at -http-addr follow the Consul servers at the URLs. Rollcall "
+        "mirrors the catalog, the ACLs and the prepared queries, and forwards requests for keys, "
+        "sessions and ACLs to Consul. The cluster must have no keys, sessions or external nodes of "
+        "its own. Each Rollcall server reads the certificate files at the given paths. Run the "
+        "command again to replace the URLs, the token or the paths.\n"
+        "\n"
+        "With -check-only, the command reads a snapshot from Consul, and changes nothing in either "
+        "cluster. It reports the data that Rollcall would import and drop, and warns of other "
+        "datacenters, mesh services, Docker and script checks, unsupported auth methods, nodes "
+        "that hold locks, and conflicts of names. It exits with 0 if all data of users carries "
+        "over, with 2 if the report needs attention, and with 1 after an error.",
+    .example =
+        "rollcall follow -check-only -consul-token-file=consul.token http://10.0.0.10:8500\n"
+        "rollcall follow -consul-token-file=consul.token \\\n"
+        "    http://10.0.0.10:8500,http://10.0.0.11:8500,http://10.0.0.12:8500",
+    .flags = follow_flags,
+    .values_size = sizeof(struct follow_values),
+    .http = true,
+    .run = follow_run,
+};
+
+/* ---- follow move-host ---- */
+
+static int follow_move_hosts(struct follow_watch *watch,
+                             const struct cli_call *call,
+                             unsigned timeout_s)
+{
+    struct errmsg e = {""};
+    for (int i = 0; i < call->n_args; i++) {
+        json_t *body = json_pack("{s:s, s:o}", "Node", call->args[i], "Timeout",
+                                 json_sprintf("%us", timeout_s));
+        if (body == NULL) {
+            return cli_error("A node name must be valid UTF-8");
+        }
+        if (follow_act(watch, "move-host", body, &e) != 0) {
+            return cli_error("Cannot move %s: %s", call->args[i], e.text);
+        }
+    }
+    if (follow_await_mirror(watch, MIRROR_WAIT_MS, &e) != 0) {
+        return cli_error("Do not stop the Consul agent yet, because the export is incomplete: %s",
+                         e.text);
+    }
+    return follow_say(
+        "Both clusters now keep the instances of %s for %u s. On %s, stop\n"
+        "Consul's agent, and start `rollcall agent -from-consul=DIR`.",
+        call->n_args == 1 ? call->args[0] : "these hosts", timeout_s,
+        call->n_args == 1 ? "that host" : "each");
+}
+
+static int follow_move_host_run(struct cli_call *call)
+{
+    const struct follow_values *values = call->values;
+    struct follow_watch watch = {.client = &call->client};
+    unsigned timeout_s = MOVE_TIMEOUT_S;
+    if (call->n_args == 0) {
+        return cli_misuse(
+            call, "Give the node name of a Consul agent. `rollcall follow status` lists them");
+    }
+    if (!follow_parse_timeout(values->timeout, &timeout_s)) {
+        return 1;
+    }
+    const int status = follow_move_hosts(&watch, call, timeout_s);
+    json_decref(watch.status);
+    return status;
+}
+
+static const struct flag move_host_flags[] = {
+    {"timeout", FLAG_STRING, FOLLOW_AT(timeout), "duration",
+     "Time in which the Rollcall agent must start. The default is 10m, and the maximum is 1h."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+const struct cli_command cli_follow_move_host = {
+    .name = "follow move-host",
+    .args = "[options] NODE...",
+    .synopsis = "Keep a host's instances while its agent is replaced",
+    .help =
+        "Consul removes the instances of an agent that stops. This command copies them to the "
+        "Consul node NODE-rollcall, and makes Rollcall keep them until an agent with -from-consul "
+        "claims the node. It returns when the Consul agent can be stopped.\n"
+        "\n"
+        "Until the agent stops, Consul lists each instance twice. The sessions of that agent are "
+        "invalidated when it stops, as in any restart.",
+    .example = "rollcall follow move-host web-1",
+    .flags = move_host_flags,
+    .values_size = sizeof(struct follow_values),
+    .http = true,
+    .run = follow_move_host_run,
+};
+
+/* ---- follow stop ---- */
+
+static int follow_stop_run(struct cli_call *call)
+{
+    const struct follow_values *values = call->values;
+    struct follow_watch watch = {.client = &call->client};
+    struct errmsg e = {""};
+    if (cli_no_arguments(call) != 0) {
+        return 1;
+    }
+    int status;
+    if (follow_act(&watch, "stop", json_pack("{s:b}", "Force", values->force), &e) != 0) {
+        status = cli_error("Cannot stop the migration: %s", e.text);
+    } else if (follow_await_step(&watch, "stopping", &e) != 0) {
+        status = cli_error("The migration is stopping, but needs attention: %s", e.text);
+    } else {
+        status = follow_say("Rollcall no longer contacts Consul.");
+    }
+    json_decref(watch.status);
+    return status;
+}
+
+static const struct flag stop_flags[] = {
+    {"force", FLAG_BOOL, FOLLOW_AT(force), NULL,
+     "Stop before the take-over even if Consul then loses the services of Rollcall's client "
+     "agents."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+const struct cli_command cli_follow_stop = {
+    .name = "follow stop",
+    .args = "[options]",
+    .synopsis = "End or abandon the migration",
+    .help =
+        "After the take-over, this command only deletes the address and the token for Consul.\n"
+        "\n"
+        "Before the take-over, it abandons the migration. It removes the mirrored nodes, prepared "
+        "queries and routes from Rollcall, and the exported nodes from Consul. Point all clients "
+        "at Consul first. The mirrored ACL objects remain.",
+    .example = "rollcall follow stop",
+    .flags = stop_flags,
+    .values_size = sizeof(struct follow_values),
+    .http = true,
+    .run = follow_stop_run,
+};
