@@ -5,6 +5,7 @@ import { liveIndicator, outageBanner, unreachableServers } from './cluster.js';
 import { explain } from './explain.js';
 import { keys, keysRead } from './keys.js';
 import { login } from './login.js';
+import { migrationBanner } from './migration.js';
 import { node, nodes } from './nodes.js';
 import { alarms, overview } from './overview.js';
 import { place, to } from './place.js';
@@ -40,7 +41,7 @@ function person() {
 function banners() {
   const t = past();
   const old = html`<div class="banner old" role="status"><p>You are viewing the state on <b>${full(t)}</b>. History is read-only.</p></div>`;
-  return html`${outageBanner()}${t > 0 && old}`;
+  return html`${outageBanner()}${migrationBanner()}${t > 0 && old}`;
 }
 /** A fault in one screen leaves the others and the frame. */
 function screen() {

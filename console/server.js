@@ -22,7 +22,8 @@ import { draw, drawing } from './view.js';
 /** @typedef {{ Name: string, Address: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
 /**
  * The response of /v1/status/cluster.
- * @typedef {{ Contact: string, Reason?: string, Quorum: boolean, Readable: boolean, DataAgeMs?: number, Servers: Member[] }} Cluster
+ * @typedef {{ Contact: string, Reason?: string, Quorum: boolean, Readable: boolean, DataAgeMs?: number, Migration?: string,
+ *             Servers: Member[] }} Cluster
  */
 
 export const NO_LEADER = 'This action requires a cluster leader';
@@ -292,6 +293,8 @@ async function followChanges() {
 // ---- the cluster status ----
 
 const STATUS_TIMEOUT_MS = 4 * SECOND;
+/** No blocking query reports changes of this read, so it is reloaded with the cluster status. */
+export const MIGRATION_PATH = 'operator/migration';
 
 /** Loads the cluster status. A frozen server keeps its connections open, so only this timeout detects it. */
 async function loadStatus() {
@@ -305,6 +308,8 @@ async function loadStatus() {
   const withoutAge = (status) => JSON.stringify({ ...status, DataAgeMs: 0 });
   cluster = answer.body;
   dataCurrentAt = Date.now() - (answer.body.DataAgeMs ?? Infinity);
+  const migration = reads.get(MIGRATION_PATH);
+  if (migration && migration.used >= drawing() - 1) void load(migration);
   if (before && withoutAge(before) === withoutAge(answer.body)) return;
   if (before) {
     blockingQuery.abort(); // Its next response carries the new age of the data.

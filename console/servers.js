@@ -1,6 +1,7 @@
 /** The Servers screen: the health of each server, changes of the membership, and snapshots. */
 
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
+import { migrationSection } from './migration.js';
 import { cluster, leaderMissing, permissionMissing, request, stir, writeBlocked } from './server.js';
 import { age } from './signs.js';
 import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
@@ -154,5 +155,5 @@ export function serversScreen() {
     </table>
     ${trouble(error)}
     <div class="acts below">${button('Join a cluster…', join, permissionMissing('agent', ownName))}</div>
-    ${snapshots()}`;
+    ${migrationSection()}${snapshots()}`;
 }

@@ -11,6 +11,8 @@ from tests.support.browser import TIMEOUT_S, element
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.system.console.helpers import timestamp
 from tests.system.console.ui import NO_LEADER, UI_ENABLED, Console, register
+from tests.system.migration.consul_stand_in import ConsulStandIn
+from tests.system.migration.following import follow, take_over
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
@@ -294,3 +296,25 @@ def test_login_is_remembered_for_the_tab_on_request(acl_ui, browser):
     ui.wait_text("Token secret ID")
     assert stored() is False
     ui.assert_no_errors()
+
+
+@pytest.mark.parametrize("mode", ["healthy"], indirect=True)
+def test_a_migration_shows_its_progress_and_errors(acl_ui, browser, tmp_path):
+    ui = acl_ui
+    with ConsulStandIn(tmp_path / "fence") as consul:
+        follow([ui.server], consul)
+        ui.load("#/servers")
+        ui.wait_text("Rollcall follows Consul", ".banner.migration")
+        ui.wait_text("operator", "#migration")  # the missing permission
+        ui.log_in()
+        ui.navigate("#/servers", "Still on Consul")
+        for text in ("Go to Consul", "Lag", "Differences", "0 of 1", "host-a"):
+            ui.wait_text(text, "#migration")
+        with consul.change():
+            del consul.nodes["host-a"]
+        take_over(ui.server, consul)
+        ui.wait_text("Go to Rollcall", "#migration")
+        consul.fence_path.unlink()
+        ui.wait_text("Consul accepts writes", ".banner.migration")
+        ui.server.output("follow", "stop")
+    browser.wait(f"!{element('.banner.migration')} && !{element('#migration')}")
