@@ -197,19 +197,6 @@ static void gated_reject(struct gated *g, int status, const char *text)
     request_finish(g->request, answer, false);
 }
 
-static void gated_hold(struct gated *g)
-{
-    const struct consul_gate *gate = g->gate;
-    if (gate->loop->stopping || gated_age_ms(g) >= CONSUL_HOLD_MS ||
-        gate->n_held >= CONSUL_HELD_MAX) {
-        gated_reject(g, 503,
-                     "Writes are paused while the data moves between Consul and Rollcall, so "
-                     "nothing was changed. Try again, and see `rollcall follow status`");
-    } else {
-        gated_enter(g, GATED_HELD);
-    }
-}
-
 static bool gated_is_blocking(const struct gated *g)
 {
     const struct slice index = api_value(&g->request->pub, "index");
@@ -224,6 +211,25 @@ static void gated_stop_blocking(struct gated *g)
         if (slice_is(pub->params[i].name, "index")) {
             pub->params[i].value = SLICE_LIT("0");
         }
+    }
+}
+
+/* A lock holder gives up after a failed renewal or a failed read of its key. A renewal therefore
+ * waits longer than other writes, and a blocking query returns the unchanged data. */
+static void gated_hold(struct gated *g)
+{
+    const struct consul_gate *gate = g->gate;
+    const bool is_renewal = slice_starts(g->request->pub.path, SLICE_LIT("/v1/session/renew/"));
+    const uint64_t limit_ms = is_renewal ? CONSUL_RENEWAL_HOLD_MS : CONSUL_HOLD_MS;
+    if (!gate->loop->stopping && gated_age_ms(g) < limit_ms && gate->n_held < CONSUL_HELD_MAX) {
+        gated_enter(g, GATED_HELD);
+    } else if (g->route == CONSUL_ROUTE_READ) {
+        gated_stop_blocking(g);
+        g->serve(g->request);
+    } else {
+        gated_reject(g, 503,
+                     "Writes are paused while the data moves between Consul and Rollcall, so "
+                     "nothing was changed. Try again, and see `rollcall follow status`");
     }
 }
 

@@ -8,8 +8,9 @@
 #include "api/http/request.h"
 
 enum {
-    CONSUL_HOLD_MS = 10000, /* a write that is held for longer fails with 503 */
-    CONSUL_HELD_MAX = 8192  /* requests on one loop; further ones fail with 503 */
+    CONSUL_HOLD_MS = 10000,         /* a write that is held for longer fails with 503 */
+    CONSUL_RENEWAL_HOLD_MS = 60000, /* likewise for the renewal of a session */
+    CONSUL_HELD_MAX = 8192          /* requests on one loop; further ones fail with 503 */
 };
 
 /* Creates the gate and a->forwarder. Returns NULL without memory. */

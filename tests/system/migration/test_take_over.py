@@ -142,6 +142,23 @@ def test_blocking_queries_return_when_the_writer_changes(node, consul):
         assert waiting.result()[0]["Key"] == "orders/limit"
 
 
+def test_a_long_pause_fails_only_ordinary_writes(node, consul):
+    session = acquire_locks(node)["lock/ttl"]
+    take_over(node, consul)
+    node.put(f"{STATUS}/hand-back", {"Timeout": "1m"})
+    wait_status(node, Phase="hand-back-unfence")
+    with ThreadPoolExecutor(3) as pool:
+        renewal = pool.submit(node.put, f"/v1/session/renew/{session}")
+        watch = pool.submit(node.get, f"/v1/kv/lock/ttl?index={2**50}")
+        write = node.request("PUT", "/v1/kv/late", "1")
+        assert (write.status, write.headers["Retry-After"]) == (503, "1")
+        assert watch.result()[0]["Session"] == session
+        consul.fence_path.unlink()
+        node.put(f"{STATUS}/continue")
+        assert renewal.result()[0]["ID"] == session
+    assert node.request("GET", "/v1/kv/late").status == 404
+
+
 def test_remaining_hosts_prevent_the_take_over(server, tmp_path, consul):
     alive = {"CheckID": "serfHealth", "Status": "passing"}
     with consul.change():
