@@ -100,6 +100,7 @@ int consul_api_get(struct migrator *m,
                    struct errmsg *e)
 {
     struct buf target = BUF_INIT;
+    *response = (struct http_answer){.body = BUF_INIT};
     buf_add_str(&target, path);
     if (strstr(path, "?stale") == NULL) {
         buf_printf(&target, "%cconsistent", strchr(path, '?') == NULL ? '?' : '&');

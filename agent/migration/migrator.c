@@ -399,7 +399,8 @@ int migrator_start(struct migrator **out, const struct migrator_options *options
         rc = reg_watch_add(reg_reader_watch(m->reader), &m->sub, REG_W_AGENT,
                            SLICE_LIT(MIGRATION_WATCH_NAME));
     }
-    if (rc != 0 || (rc = migrator_start_thread(m)) != 0) {
+    rc = rc == 0 ? migrator_start_thread(m) : rc;
+    if (rc != 0) {
         migrator_free(m);
         return err_set(e, rc, "cannot start the migration thread: %s", err_text(rc));
     }

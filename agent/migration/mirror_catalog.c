@@ -141,16 +141,16 @@ static int catalog_mirror_node(struct catalog_pass *c, struct slice name, struct
         mirror_note_difference(c->pass, c->e);
         return 0;
     }
-    /* A peer's node has no content. A moving host's failure only means that its agent has stopped.
-     */
+    /* A peer's node has no content. A moving host fails only because its agent has stopped. */
     if (c->want.exists && (!local.is_moving || c->want.is_alive)) {
         int rc = catalog_load(c, &c->have, NODE_VIEW_STORED, name);
-        if (rc != 0 || (rc = catalog_apply(c)) != 0) {
+        rc = rc == 0 ? catalog_apply(c) : rc;
+        if (rc != 0) {
             return rc;
         }
     }
-    (void)hash_map_put(&c->settled, key,
-                       local.signature); /* without memory, it is compared again */
+    /* Without memory, the next pass compares the node again. */
+    (void)hash_map_put(&c->settled, key, local.signature);
     return 0;
 }
 

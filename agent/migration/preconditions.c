@@ -120,7 +120,8 @@ static int preconditions_check_server(struct migrator *m, struct errmsg *e)
         return err_set(e, E_INVAL,
                        "the address belongs to Rollcall. Give the addresses of Consul's servers");
     }
-    if (rc != 0 || (rc = preconditions_check_token(m, e)) != 0) {
+    rc = rc == 0 ? preconditions_check_token(m, e) : rc;
+    if (rc != 0) {
         return rc;
     }
     rc = preconditions_get(m, "/v1/agent/self", &status, &body, e);
@@ -215,7 +216,8 @@ int preconditions_check_start(struct migrator *m, struct errmsg *e)
     }
     struct http_answer catalog;
     int rc = preconditions_check_consul(m, e);
-    if (rc != 0 || (rc = consul_api_get(m, "/v1/internal/ui/nodes", &catalog, e)) != 0) {
+    rc = rc == 0 ? consul_api_get(m, "/v1/internal/ui/nodes", &catalog, e) : rc;
+    if (rc != 0) {
         return rc;
     }
     struct buf name = BUF_INIT;

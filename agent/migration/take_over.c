@@ -215,7 +215,8 @@ static int take_over_mirror(struct migrator *m, enum mirror_mode mode, struct er
 {
     struct mirror_pass pass;
     int rc = preconditions_check_consul(m, e);
-    if (rc != 0 || (rc = mirror_run(m, mode, &pass, e)) != 0) {
+    rc = rc == 0 ? mirror_run(m, mode, &pass, e) : rc;
+    if (rc != 0) {
         return rc;
     }
     if (pass.differences > 0) {
@@ -260,9 +261,10 @@ static int take_over_read_stable(struct migrator *m, struct copy *copy, struct e
         uint64_t before;
         uint64_t after;
         int rc = take_over_read_indexes(m, &before, e);
-        if (rc != 0 || (rc = copy_read(m, copy, e)) != 0 ||
-            (rc = take_over_mirror(m, MIRROR_FINAL, e)) != 0 ||
-            (rc = take_over_read_indexes(m, &after, e)) != 0) {
+        rc = rc == 0 ? copy_read(m, copy, e) : rc;
+        rc = rc == 0 ? take_over_mirror(m, MIRROR_FINAL, e) : rc;
+        rc = rc == 0 ? take_over_read_indexes(m, &after, e) : rc;
+        if (rc != 0) {
             return rc;
         }
         if (before == after) {

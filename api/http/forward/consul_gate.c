@@ -297,15 +297,14 @@ static void gated_decide(struct gated *g)
 {
     const struct migration_rules *rules = gate_rules(g->gate);
     const bool is_read = g->route == CONSUL_ROUTE_READ;
+    const bool is_unavailable = g->route == CONSUL_ROUTE_UNAVAILABLE;
     gated_enter(g, GATED_DECIDING);
-    if (g->route == CONSUL_ROUTE_UNAVAILABLE && rules->reads_from_consul) {
+    if (is_unavailable && rules->reads_from_consul) {
         gated_reject(
             g, 409,
             "This request is unavailable while Rollcall follows Consul, because Consul "
             "stores the keys and sessions. Use /v1/kv and /v1/session until the take-over");
-    } else if (g->route == CONSUL_ROUTE_UNAVAILABLE) {
-        g->serve(g->request);
-    } else if (rules->holds_writes &&
+    } else if (!is_unavailable && rules->holds_writes &&
                (!is_read || (gated_is_blocking(g) && !rules->reads_from_consul))) {
         gated_hold(g);
     } else if (!rules->reads_from_consul || g->route == CONSUL_ROUTE_MEMBER_WRITE) {

@@ -107,7 +107,9 @@ class ConsulStandIn(http.server.ThreadingHTTPServer):
         """Return the sorted names of the nodes that have the service."""
         with self.changed:
             nodes = self.nodes.values()
-            return sorted(n["Node"] for n in nodes for s in n["Services"] if s["Service"] == service)
+            return sorted(
+                n["Node"] for n in nodes for s in n["Services"] if s["Service"] == service
+            )
 
     def check(self, node, check_id):
         with self.changed:
@@ -132,7 +134,9 @@ class ConsulStandIn(http.server.ThreadingHTTPServer):
             *((KV, entry) for entry in self.keys.values()),
         ]
         encoded = (record(kind, body, unicode_errors="surrogateescape") for kind, body in records)
-        return archive_of(msgpack.packb({"LastIndex": self.index}) + b"".join(encoded), index=self.index)
+        return archive_of(
+            msgpack.packb({"LastIndex": self.index}) + b"".join(encoded), index=self.index
+        )
 
     # ---- the catalog ----
 

@@ -121,7 +121,9 @@ def test_consul_never_receives_the_token_of_rollcall(node, consul):
 
 
 def test_errors_name_their_cause(node, consul):
-    assert "-format needs -check-only" in node.output("follow", "-format=json", consul.url, status=1)
+    assert "-format needs -check-only" in node.output(
+        "follow", "-format=json", consul.url, status=1
+    )
     output = node.output("follow", "-check-only", node.http_address, status=1)
     assert "this address belongs to Rollcall" in output
     consul.snapshot = consul.snapshot[:-100]

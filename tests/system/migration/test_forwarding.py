@@ -30,7 +30,10 @@ def test_keys_are_in_consul_and_use_the_token_of_the_caller(node, consul):
     for value in [b"old", b"new"]:  # the response cache must not hide a change in Consul
         with consul.change():
             consul.put_key("orders/limit", value, {})
-        assert node.get("/v1/kv/orders/limit")[0]["ModifyIndex"] == consul.keys["orders/limit"]["ModifyIndex"]
+        assert (
+            node.get("/v1/kv/orders/limit")[0]["ModifyIndex"]
+            == consul.keys["orders/limit"]["ModifyIndex"]
+        )
 
 
 def test_a_blocking_query_waits_in_consul(node, consul):
@@ -66,7 +69,9 @@ def test_a_catalog_write_goes_to_the_owner_of_its_node(node, consul):
     service = {"ID": "db", "Service": "db"}
     node.put("/v1/catalog/register", {"Node": "ext", "Address": "192.0.2.9", "Service": service})
     assert consul.instances("db") == ["ext"]
-    node.put("/v1/catalog/register", {"Node": node.name, "SkipNodeUpdate": True, "Service": service})
+    node.put(
+        "/v1/catalog/register", {"Node": node.name, "SkipNodeUpdate": True, "Service": service}
+    )
     assert node.name in nodes_with(node, "db")
     until("both", lambda: nodes_with(node, "db") == sorted(["ext", node.name]))
 
@@ -103,7 +108,9 @@ def test_consul_with_mutual_tls(server, tmp_path):
             (trusted, "-consul-tls-server-name=other.example", *identity),
             (trusted,),
         ]:
-            output = node.output("follow", f"-consul-token={CONSUL_TOKEN}", *flags, consul.url, status=1)
+            output = node.output(
+                "follow", f"-consul-token={CONSUL_TOKEN}", *flags, consul.url, status=1
+            )
             assert "cannot reach Consul" in output
         assert consul.requests == []
         output = node.output("follow", "-consul-ca-file=/missing.pem", consul.url, status=1)

@@ -50,7 +50,9 @@ def test_lookups_equal_the_recorded_responses(node, consul):
 def test_changes_of_the_catalog_arrive(node, consul):
     with consul.change():
         consul.check("host-a", "batch-ttl")["Status"] = "critical"
-        consul.register({"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}})
+        consul.register(
+            {"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}}
+        )
     until("the new node", lambda: nodes_with(node, "p") == ["db"])
     assert nodes_with(node, "batch", "?passing") == []
     with consul.change():
@@ -66,7 +68,9 @@ def test_tokens_work_until_consul_deletes_them(node, consul):
     with consul.change():
         replace(consul.answers["/v1/acl/tokens"], "Description", "gateway")
     path = "/v1/health/service/orders"
-    until("the revocation", lambda: node.request("GET", path, token=SECRETS["gateway"]).status == 403)
+    until(
+        "the revocation", lambda: node.request("GET", path, token=SECRETS["gateway"]).status == 403
+    )
     assert node.get(path, token=MANAGEMENT_TOKEN)
 
 
@@ -136,7 +140,9 @@ def test_a_host_moves_without_a_gap(node, consul, client_agent, tmp_path):
     assert consul.instances("batch") == ["host-a", "host-a-rollcall"]
     with consul.change():  # the agent leaves
         del consul.nodes["host-a"]
-        consul.register({"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}})
+        consul.register(
+            {"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}}
+        )
     until("the next comparison", lambda: nodes_with(node, "p"))
     assert nodes_with(node, "batch", "?passing") == ["host-a"]
     assert node.get(STATUS)["Hosts"]["Moving"] == ["host-a"]
@@ -148,7 +154,9 @@ def test_a_host_moves_without_a_gap(node, consul, client_agent, tmp_path):
     assert node.get(STATUS)["Hosts"]["Moved"] == 1
     assert nodes_with(node, "batch") == ["host-a"]
     agent.put("/v1/agent/check/fail/batch-ttl", token=CONSUL_TOKEN)
-    until("the export", lambda: consul.check("host-a-rollcall", "batch-ttl")["Status"] == "critical")
+    until(
+        "the export", lambda: consul.check("host-a-rollcall", "batch-ttl")["Status"] == "critical"
+    )
 
     assert "would lose the services of 1 host" in node.output("follow", "stop", status=1)
     node.output("follow", "stop", "-force")
@@ -178,7 +186,12 @@ def test_each_unmet_condition_is_named_and_changes_nothing(server, consul):
     for settings, field, value, error in [
         (consul.agent["Config"], "Server", False, "belongs to a client agent"),
         (consul.agent["Config"], "Datacenter", "dc2", 'datacenter is "dc2"'),
-        (consul.agent["DebugConfig"]["ACLResolverSettings"], "ACLDefaultPolicy", "allow", "differs"),
+        (
+            consul.agent["DebugConfig"]["ACLResolverSettings"],
+            "ACLDefaultPolicy",
+            "allow",
+            "differs",
+        ),
         (consul.nodes["server-1"], "Node", node.name, "are both named"),
         (consul.nodes["server-1"], "Node", "x-rollcall", "name that the migration needs"),
         (vars(consul), "has_acls", False, "enabled only in Rollcall"),

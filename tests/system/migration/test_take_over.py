@@ -123,7 +123,11 @@ def test_the_archive_for_consul_has_the_changes_since_the_take_over(node, consul
 
     header, records = records_of(consul.restored)
     assert header["LastIndex"] > index
-    services = [(b["Node"], b["Service"]["Service"]) for k, b in records if k == REGISTER and b.get("Service")]
+    services = [
+        (b["Node"], b["Service"]["Service"])
+        for k, b in records
+        if k == REGISTER and b.get("Service")
+    ]
     assert sorted(services) == sorted([(f"{node.name}-rollcall", "pay"), ("server-1", "consul")])
     (tmp_path / "consul.snap").write_bytes(consul.restored)
     reader = server(acl=True)
@@ -162,7 +166,14 @@ def test_a_long_pause_fails_only_ordinary_writes(node, consul):
 def test_remaining_hosts_prevent_the_take_over(server, tmp_path, consul):
     alive = {"CheckID": "serfHealth", "Status": "passing"}
     with consul.change():
-        consul.register({"Node": "web-1", "Address": "192.0.2.9", "Service": {"ID": "w", "Service": "w"}, "Checks": [alive]})
+        consul.register(
+            {
+                "Node": "web-1",
+                "Address": "192.0.2.9",
+                "Service": {"ID": "w", "Service": "w"},
+                "Checks": [alive],
+            }
+        )
     node = server(acl=True)
     follow([node], consul)
     assert "such as web-1" in take_over(node, consul, status=1)
@@ -207,9 +218,13 @@ def test_the_leader_decides_if_the_command_line_disappears(node, consul):
 def test_a_failed_hand_back_leaves_rollcall_writable(node, consul):
     holders = acquire_locks(node)
     take_over(node, consul)
-    assert "Consul still rejects writes" in node.output("follow", "hand-back", "-exec=true", status=1)
+    assert "Consul still rejects writes" in node.output(
+        "follow", "hand-back", "-exec=true", status=1
+    )
     assert_writer(node, consul, "rollcall")
-    consul.before_request = lambda *request: request == ("PUT", "/v1/snapshot") and (500, "disk full")
+    consul.before_request = lambda *request: (
+        request == ("PUT", "/v1/snapshot") and (500, "disk full")
+    )
     output = hand_back(node, consul, status=1)
     assert "disk full" in output and "Rollcall still has all data" in output
     assert_writer(node, consul, "rollcall")
@@ -222,7 +237,9 @@ def test_a_failed_hand_back_leaves_rollcall_writable(node, consul):
 
 def test_stop_keeps_the_data_and_a_later_hand_back_works(node, consul):
     with consul.change():
-        consul.register({"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}})
+        consul.register(
+            {"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}}
+        )
     take_over(node, consul)
     node.output("follow", "stop")
     assert node.get(STATUS)["Consul"] == "" and "Migration" not in node.get("/v1/status/cluster")
@@ -263,7 +280,9 @@ def test_the_next_leader_completes_the_step(cluster, consul, phase):
         if method:
             action(node, consul)
         else:
-            name, fence = ("take-over", fence_on) if action is take_over else ("hand-back", fence_off)
+            name, fence = (
+                ("take-over", fence_on) if action is take_over else ("hand-back", fence_off)
+            )
             node.output("follow", name, f"-exec=kill -9 {leader.process.pid}; {fence(consul)}")
         writer.wait_progress()
     assert leader.wait_exit() == -9
