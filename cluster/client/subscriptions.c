@@ -276,8 +276,7 @@ static int subscriptions_apply_essential(struct subscriptions *subscriptions,
         rc = E_TOOBIG;
     }
     if (rc == 0) {
-        rc = reg_cache_apply_update(subscriptions->options.store, &update);
-        reg_commit(subscriptions->options.store);
+        rc = subscriptions_store_update(subscriptions, &update);
     }
     if (rc == E_NOSPACE) { /* the registrations must still reach the catalog */
         subscriptions_warn(subscriptions, entry->kind, entry->name, "the disk is full");
@@ -305,8 +304,7 @@ static void subscriptions_apply(struct subscriptions *subscriptions,
     struct reg_update update;
     int rc = reg_update_decode(payload, &update);
     if (rc == 0) {
-        rc = reg_cache_apply_update(subscriptions->options.store, &update);
-        reg_commit(subscriptions->options.store);
+        rc = subscriptions_store_update(subscriptions, &update);
     }
     if (rc == 0 && update.items.len > 0 && !subscriptions_fit_size(subscriptions, entry)) {
         rc = E_FULL;

@@ -159,6 +159,15 @@ static void subscriptions_renew_outdated(struct subscriptions *subscriptions)
     subscriptions->has_outdated = false;
 }
 
+int subscriptions_store_update(struct subscriptions *subscriptions, const struct reg_update *update)
+{
+    struct reg *store = subscriptions->options.store;
+    const int rc = reg_cache_apply_update(store, update, cache_entry_mark_outdated, subscriptions);
+    reg_commit(store);
+    subscriptions_renew_outdated(subscriptions);
+    return rc;
+}
+
 void cache_entry_drop(struct subscriptions *subscriptions, struct cache_entry *entry)
 {
     struct reg *store = subscriptions->options.store;

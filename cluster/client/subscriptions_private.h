@@ -76,6 +76,9 @@ void cache_entry_subscribe(struct subscriptions *subscriptions,
                            uint64_t hash);
 /* Notes the server's response, and replies to the waiters with @status. */
 void cache_entry_settle(struct subscriptions *subscriptions, struct cache_entry *entry, int status);
+/* Applies and commits @update. Returns the result of reg_cache_apply_update(). */
+int subscriptions_store_update(struct subscriptions *subscriptions,
+                               const struct reg_update *update);
 /* Removes @entry from the store and from the server, and frees it. Its waiters receive E_DENIED. */
 void cache_entry_drop(struct subscriptions *subscriptions, struct cache_entry *entry);
 void subscriptions_reply(struct reg_fetch_req *req, int status);

@@ -212,10 +212,13 @@ static int cache_admit_update(struct reg *r, const struct reg_update *update)
     return cache_space_reserve(r, update->items.len, use) ? 0 : E_NOSPACE;
 }
 
-static int cache_apply_items(struct reg *r, const struct reg_update *update)
+static int cache_apply_items(struct reg *r,
+                             const struct reg_update *update,
+                             reg_cache_name_fn *resubscribe,
+                             void *arg)
 {
     if (update->kind == REG_CACHE_SERVICE || update->kind == REG_CACHE_NODE) {
-        return cache_catalog_apply(r, update);
+        return cache_catalog_apply(r, update, resubscribe, arg);
     }
     cache_name_apply(r, update);
     if (update->status == REG_UPDATE_COMPLETE) {
@@ -224,7 +227,10 @@ static int cache_apply_items(struct reg *r, const struct reg_update *update)
     return 0;
 }
 
-int reg_cache_apply_update(struct reg *r, const struct reg_update *update)
+int reg_cache_apply_update(struct reg *r,
+                           const struct reg_update *update,
+                           reg_cache_name_fn *resubscribe,
+                           void *arg)
 {
     cache_begin(r);
     r->state.index = MAX(r->state.index, update->store_index + 1);
@@ -232,7 +238,7 @@ int reg_cache_apply_update(struct reg *r, const struct reg_update *update)
     if (rc != 0) {
         return rc;
     }
-    rc = cache_apply_items(r, update);
+    rc = cache_apply_items(r, update, resubscribe, arg);
     if (rc != 0) {
         return rc;
     }

@@ -39,16 +39,19 @@ bool reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, struct 
 
 /* ---- For the owner of the subscriptions. Readers see each change after reg_commit(). ---- */
 
+/* Receives a name that keeps a record which has left another name. The name has lost its hash, and
+ * must be subscribed again. The function may be called repeatedly, and must not write. */
+typedef void reg_cache_name_fn(void *arg, enum reg_cache_kind kind, struct slice name);
+
 /* Applies a valid update that is not REG_UPDATE_DENIED. Updates must be applied in the order of
  * their store_index. Returns 0, E_PROTO for changes to a name that is not cached, E_NOSPACE or
  * E_NOMEM. After an error nothing has changed, and the caller must drop the name. */
-int reg_cache_apply_update(struct reg *r, const struct reg_update *update);
+int reg_cache_apply_update(struct reg *r,
+                           const struct reg_update *update,
+                           reg_cache_name_fn *resubscribe,
+                           void *arg);
 
-typedef void reg_cache_name_fn(void *arg, enum reg_cache_kind kind, struct slice name);
-
-/* Removes @name and the records that no other name needs. If another name keeps some of its
- * instances, that name loses its hash and is passed to @resubscribe, once or more often.
- * That function must not write. */
+/* Removes @name and the records that no other name needs. */
 void reg_cache_drop(struct reg *r,
                     enum reg_cache_kind kind,
                     struct slice name,

@@ -7,7 +7,8 @@
  *  3. Release the checks and nodes that no cached name needs any more.
  *
  * A record can leave a service and still exist, for example when an instance is renamed. Step 2
- * therefore removes a record only while its stored version belongs to the service. */
+ * therefore removes a record only while its stored version belongs to the service. If another name
+ * keeps a check that has left, that name is subscribed again. */
 #include "base/hash_map.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/record_key.h"
@@ -88,6 +89,47 @@ static void cache_list_records(struct reg *r,
     } else {
         cache_list_node(r, name, keys);
     }
+}
+
+/* ---- records that another name keeps ---- */
+
+struct cache_drop {
+    struct reg *store;
+    enum reg_cache_kind kind;
+    reg_cache_name_fn *resubscribe;
+    void *arg;
+};
+
+/* Returns true if @name is cached, and so keeps a record that has left another name. That record
+ * may be deleted before the server reads @name, so only a complete update can remove it. */
+static bool cache_hand_over(const struct cache_drop *drop,
+                            enum reg_cache_kind kind,
+                            struct slice name)
+{
+    if (!cache_has_name(drop->store, kind, name)) {
+        return false;
+    }
+    cache_name_forget_hash(drop->store, kind, name);
+    drop->resubscribe(drop->arg, kind, name);
+    return true;
+}
+
+static void cache_hand_over_check(const struct cache_drop *drop, struct record_key key)
+{
+    struct reg *r = drop->store;
+    struct buf copy = BUF_INIT;
+    struct buf instance_name = BUF_INIT;
+    struct reg_check check;
+    if (rows_keep_check(r, key.node, key.id, &copy, &check) && check.service_id.len > 0 &&
+        !cache_is_owned(r, key.node, check.origin)) {
+        buf_add_slice(&instance_name, cache_instance_name(r, &check));
+        /* cache_release_check() decides whether the check stays. */
+        (void)cache_hand_over(drop, REG_CACHE_NODE, key.node);
+        (void)cache_hand_over(drop, REG_CACHE_SERVICE, check.service_name);
+        (void)cache_hand_over(drop, REG_CACHE_SERVICE, buf_slice(&instance_name));
+    }
+    buf_fini(&instance_name);
+    buf_fini(&copy);
 }
 
 /* ---- updates ---- */
@@ -228,8 +270,22 @@ static void cache_release_records(struct reg *r, struct slice keys)
     }
 }
 
-int cache_catalog_apply(struct reg *r, const struct reg_update *update)
+static void cache_hand_over_checks(const struct cache_drop *drop, struct slice keys)
 {
+    struct record_key key;
+    for (struct rd in = rd_of(keys); record_key_next(&in, &key);) {
+        if (key.type == REG_ITEM_CHECK) {
+            cache_hand_over_check(drop, key);
+        }
+    }
+}
+
+int cache_catalog_apply(struct reg *r,
+                        const struct reg_update *update,
+                        reg_cache_name_fn *resubscribe,
+                        void *arg)
+{
+    const struct cache_drop drop = {r, update->kind, resubscribe, arg};
     struct buf removed = BUF_INIT;
     struct reg_update_item item;
     if (update->status == REG_UPDATE_COMPLETE) {
@@ -248,33 +304,13 @@ int cache_catalog_apply(struct reg *r, const struct reg_update *update)
         }
     }
     cache_remove_records(r, update, buf_slice(&removed));
+    cache_hand_over_checks(&drop, buf_slice(&removed));
     cache_release_records(r, buf_slice(&removed));
     buf_fini(&removed);
     return 0;
 }
 
 /* ---- dropping ---- */
-
-struct cache_drop {
-    struct reg *store;
-    enum reg_cache_kind kind;
-    reg_cache_name_fn *resubscribe;
-    void *arg;
-};
-
-/* Returns true if @name is cached, and so keeps a record of the dropped name. That record may have
- * been deleted before the server has read @name, so only a complete update can remove it. */
-static bool cache_hand_over(const struct cache_drop *drop,
-                            enum reg_cache_kind kind,
-                            struct slice name)
-{
-    if (!cache_has_name(drop->store, kind, name)) {
-        return false;
-    }
-    cache_name_forget_hash(drop->store, kind, name);
-    drop->resubscribe(drop->arg, kind, name);
-    return true;
-}
 
 static void cache_drop_instance(const struct cache_drop *drop, struct record_key key)
 {
@@ -293,24 +329,6 @@ static void cache_drop_instance(const struct cache_drop *drop, struct record_key
     buf_fini(&copy);
 }
 
-static void cache_drop_check(const struct cache_drop *drop, struct record_key key)
-{
-    struct reg *r = drop->store;
-    struct buf copy = BUF_INIT;
-    struct buf instance_name = BUF_INIT;
-    struct reg_check check;
-    if (rows_keep_check(r, key.node, key.id, &copy, &check) && check.service_id.len > 0 &&
-        !cache_is_owned(r, key.node, check.origin)) {
-        buf_add_slice(&instance_name, cache_instance_name(r, &check));
-        /* cache_release_check() decides whether the check stays. */
-        (void)cache_hand_over(drop, REG_CACHE_NODE, key.node);
-        (void)cache_hand_over(drop, REG_CACHE_SERVICE, check.service_name);
-        (void)cache_hand_over(drop, REG_CACHE_SERVICE, buf_slice(&instance_name));
-    }
-    buf_fini(&instance_name);
-    buf_fini(&copy);
-}
-
 void cache_catalog_drop(struct reg *r,
                         enum reg_cache_kind kind,
                         struct slice name,
@@ -326,7 +344,7 @@ void cache_catalog_drop(struct reg *r,
         if (key.type == REG_ITEM_SERVICE) {
             cache_drop_instance(&drop, key);
         } else if (key.type == REG_ITEM_CHECK) {
-            cache_drop_check(&drop, key);
+            cache_hand_over_check(&drop, key);
         }
     }
     cache_release_records(r, buf_slice(&keys));

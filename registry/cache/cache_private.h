@@ -59,7 +59,10 @@ void cache_set_warmup(struct reg *r, struct slice node, struct slice id, unsigne
 /* ---- cache_catalog.c: the records of a service or a node ---- */
 
 /* Applies the update with its name. Returns 0, or E_NOMEM before it has written anything. */
-int cache_catalog_apply(struct reg *r, const struct reg_update *update);
+int cache_catalog_apply(struct reg *r,
+                        const struct reg_update *update,
+                        reg_cache_name_fn *resubscribe,
+                        void *arg);
 /* Removes the records of a name whose row is gone. See reg_cache_drop(). */
 void cache_catalog_drop(struct reg *r,
                         enum reg_cache_kind kind,

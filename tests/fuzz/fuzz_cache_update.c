@@ -77,7 +77,7 @@ static void act(struct test_store *store, enum action action, struct slice paylo
         reg_cache_set_connected(store->reg, payload.len > 0);
     } else if (action == ACTION_UPDATE) {
         if (reg_update_decode(payload, &update) == 0 && update.status != REG_UPDATE_DENIED) {
-            (void)reg_cache_apply_update(store->reg, &update);
+            (void)reg_cache_apply_update(store->reg, &update, ignore_name, NULL);
             reg_commit(store->reg);
             export_name(store->rd, update.kind, update.name);
         }

@@ -204,7 +204,8 @@ static inline void host_update(struct host *host)
                                       .rules = FEATURE_VERSION,
                                       .hash = host->export.hash,
                                       .items = buf_slice(&items)};
-    assert_int_equal(reg_cache_apply_update(host->cache.reg, &update), 0);
+    /* No record can leave a node and stay in the cache, so nothing is subscribed again. */
+    assert_int_equal(reg_cache_apply_update(host->cache.reg, &update, NULL, NULL), 0);
     reg_commit(host->cache.reg);
     local_node_on_update(host->node, &update);
     buf_fini(&items);

@@ -220,6 +220,36 @@ static void test_only_differences_are_sent(void **state)
     assert_in_range(F.update_bytes, 100, 500);
 }
 
+/* Makes the server read and send only this service. */
+static void publish_service(const char *name)
+{
+    struct buf payload = BUF_INIT;
+    reg_subscribe_encode(&payload, &(struct reg_subscribe){REG_CACHE_SERVICE, slice_str(name), 0});
+    assert_int_equal(subscriber_on_frame(F.subscriber, AGENT_SUBSCRIBE, buf_slice(&payload)), 0);
+    buf_fini(&payload);
+    deliver_all();
+}
+
+static void test_a_deleted_check_of_a_renamed_instance_leaves_the_cache(void **state)
+{
+    (void)state;
+    struct buf command = BUF_INIT;
+    connect_agent();
+    assert_int_equal(fetch(REG_CACHE_SERVICE, "old"), 0);
+    assert_int_equal(fetch(REG_CACHE_SERVICE, "new"), 0);
+    add_instance("n1", "i", "old");
+    (void)test_service(&F.server, "n1", "i", "new", "", 80, NULL, NULL);
+    publish_service("new");
+    assert_int_equal(counts_of(&F.agent).checks, 1);
+
+    reg_command_deregister(&command, &(struct reg_deregister){.node = SLICE_LIT("n1")});
+    assert_int_equal(test_store_apply(&F.server, &command, 0).status, 0);
+    buf_fini(&command);
+    publish_service("new");
+    pass_barrier();
+    assert_int_equal(counts_of(&F.agent).checks, 0);
+}
+
 static void test_a_backlog_holds_back_updates_and_the_barrier(void **state)
 {
     (void)state;
@@ -532,6 +562,7 @@ int main(void)
         TEST(test_a_server_index_that_equals_a_local_one_is_still_a_change),
         TEST(test_a_new_cluster_replaces_records_with_the_same_indexes),
         TEST(test_only_differences_are_sent),
+        TEST(test_a_deleted_check_of_a_renamed_instance_leaves_the_cache),
         TEST(test_a_backlog_holds_back_updates_and_the_barrier),
         TEST(test_an_older_update_closes_the_connection),
         TEST(test_fetches_share_a_subscription_and_fail_with_the_connection),
