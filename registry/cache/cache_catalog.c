@@ -199,6 +199,8 @@ static void cache_store_item(struct reg *r,
         cache_put_service(r, &item->service);
         if (update->kind == REG_CACHE_SERVICE) {
             cache_set_warmup(r, item->service.node, item->service.id, item->warmup_step);
+            /* The step may be the only change, and a reconnecting agent keeps its local index. */
+            index_touch(r, REG_W_SERVICE, update->name);
         }
     } else if (item->extra.type == REG_EXTRA_INVENTORY) {
         cache_apply_inventory(r, item->extra.body);

@@ -487,10 +487,18 @@ static void test_an_agent_reads_the_same_as_its_server(void **state)
     }
 }
 
+/* In this history, an update changes only a warm-up step while the agent reconnects. */
+static void test_a_warmup_step_notifies_the_readers(void **state)
+{
+    (void)state;
+    seed = 90424;
+    run_history();
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_agent_reads_the_same_as_its_server)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_agent_reads_the_same_as_its_server),
+                                       cmocka_unit_test(test_a_warmup_step_notifies_the_readers)};
     log_set_level(LOG_LEVEL_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
