@@ -134,7 +134,31 @@ static void cache_hand_over_check(const struct cache_drop *drop, struct record_k
 
 /* ---- updates ---- */
 
-/* Appends the keys of the stored records that the complete @update lacks. */
+/* Appends the keys of the stored checks of each instance that @update adds to a service. Such an
+ * update has all checks of the instance, and the previous service no longer lists them. */
+static void cache_list_adopted_checks(struct reg *r,
+                                      const struct reg_update *update,
+                                      struct buf *keys)
+{
+    struct buf ids = BUF_INIT;
+    struct reg_update_item item;
+    struct reg_service stored;
+    for (struct rd in = rd_of(update->items); reg_update_next(&in, &item);) {
+        const struct reg_service *instance = &item.service;
+        if (item.type != REG_ITEM_SERVICE || item.removed ||
+            cache_is_owned(r, instance->node, instance->origin)) {
+            continue;
+        }
+        if (!rows_find_service(r, instance->node, instance->id, &stored) ||
+            !slice_ieq(stored.name, instance->name)) {
+            rows_instance_check_ids(r, instance->node, instance->id, &ids);
+            cache_append_ids(keys, REG_ITEM_CHECK, instance->node, &ids);
+        }
+    }
+    buf_fini(&ids);
+}
+
+/* Appends the keys of the stored records that @update would have if they still existed. */
 static void cache_list_missing(struct reg *r, const struct reg_update *update, struct buf *missing)
 {
     struct hash_map present = {0};
@@ -146,7 +170,10 @@ static void cache_list_missing(struct reg *r, const struct reg_update *update, s
             (void)hash_map_put(&present, record_key_hash(record_key_of(&item)), 0); /* a set */
         }
     }
-    cache_list_records(r, update->kind, update->name, &stored);
+    cache_list_adopted_checks(r, update, &stored);
+    if (update->status == REG_UPDATE_COMPLETE) {
+        cache_list_records(r, update->kind, update->name, &stored);
+    }
     for (struct rd in = rd_of(buf_slice(&stored)); record_key_next(&in, &key);) {
         if (hash_map_find(&present, record_key_hash(key)) == NULL) {
             record_key_append(missing, key);
@@ -290,11 +317,8 @@ int cache_catalog_apply(struct reg *r,
     const struct cache_drop drop = {r, update->kind, resubscribe, arg};
     struct buf removed = BUF_INIT;
     struct reg_update_item item;
-    if (update->status == REG_UPDATE_COMPLETE) {
-        cache_list_missing(r, update, &removed);
-    } else {
-        cache_list_removed(update, &removed);
-    }
+    cache_list_missing(r, update, &removed);
+    cache_list_removed(update, &removed);
     if (!buf_ok(&removed)) {
         buf_fini(&removed);
         return E_NOMEM;

@@ -487,18 +487,23 @@ static void test_an_agent_reads_the_same_as_its_server(void **state)
     }
 }
 
-/* In this history, an update changes only a warm-up step while the agent reconnects. */
-static void test_a_warmup_step_notifies_the_readers(void **state)
+static void test_rare_histories(void **state)
 {
+    static const uint64_t seeds[] = {
+        90424, /* an update changes only a warm-up step while the agent reconnects */
+        90454, /* an instance changes its service while the agent has one of its deleted checks */
+    };
     (void)state;
-    seed = 90424;
-    run_history();
+    for (size_t i = 0; i < COUNT(seeds); i++) {
+        seed = seeds[i];
+        run_history();
+    }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_agent_reads_the_same_as_its_server),
-                                       cmocka_unit_test(test_a_warmup_step_notifies_the_readers)};
+                                       cmocka_unit_test(test_rare_histories)};
     log_set_level(LOG_LEVEL_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
