@@ -208,6 +208,25 @@ static int on_content_record(void *arg, const char *table, struct slice record)
     return 0;
 }
 
+static int content_require_unique_ids(const struct node_content *content, struct errmsg *e)
+{
+    const struct reg_service *services = content->services.items;
+    const struct reg_check *checks = content->checks.items;
+    for (size_t i = 1; i < content->services.len; i++) {
+        if (content_order_services(&services[i - 1], &services[i]) == 0) {
+            return err_set(e, E_INVAL, "the service ID \"%.*s\" is listed twice",
+                           SLICE_ARGS(services[i].id));
+        }
+    }
+    for (size_t i = 1; i < content->checks.len; i++) {
+        if (content_order_checks(&checks[i - 1], &checks[i]) == 0) {
+            return err_set(e, E_INVAL, "the check ID \"%.*s\" is listed twice",
+                           SLICE_ARGS(checks[i].check_id));
+        }
+    }
+    return 0;
+}
+
 int node_content_parse(struct node_content *content,
                        enum node_view view,
                        struct slice text,
@@ -220,7 +239,10 @@ int node_content_parse(struct node_content *content,
     if (rc != 0) {
         return rc;
     }
-    return content_end(content) == 0 ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    if (content_end(content) != 0) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    return content_require_unique_ids(content, e);
 }
 
 int node_content_shared(struct node_content *content)
