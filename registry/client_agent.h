@@ -31,12 +31,15 @@ struct reg_cache_port {
     void (*used)(struct reg_cache_port *self, uint64_t key);
 };
 
+enum { REG_DATACENTER_SIZE = 64 }; /* bytes of a name with its terminator */
+
 enum reg_tunnel_kind { REG_TUNNEL_HTTP = 1, REG_TUNNEL_DNS };
 
 /* A request for a tunnel: an authenticated connection that carries HTTP/1.1 or DNS over TCP. */
 struct reg_tunnel_req {
     struct reg_reply reply;
     enum reg_tunnel_kind kind;
+    char datacenter[REG_DATACENTER_SIZE]; /* "" on a client agent */
     int status;          /* 0; E_CONN: no server is reachable; E_FULL; E_CANCELED */
     int fd;              /* non-blocking; the requester owns it */
     struct tls *tls;     /* NULL: not encrypted; the requester owns it */
@@ -76,7 +79,7 @@ struct reg_tunnel {
     enum reg_tunnel_kind kind;
     int fd;                             /* non-blocking */
     struct tls *tls;                    /* NULL: not encrypted */
-    char node[REG_TUNNEL_TEXT];         /* the authenticated client agent */
+    char node[REG_TUNNEL_TEXT];         /* the authenticated client agent; "": another datacenter */
     char dns_token[ACL_SECRET_MAX + 1]; /* dns/ stores the first message of the tunnel here */
 };
 

@@ -123,6 +123,7 @@ struct reg_cluster_req {
     enum reg_cluster_op op;
     struct slice target;
     bool prune;
+    bool wan; /* JOIN and FORCE_LEAVE: the request is for registry/federation.h */
     uint64_t index;
     struct reg_keyring *keyring;
     /* Answer. 0; E_NOTFOUND: no such server; E_NOTLEADER: no leader in time; E_CONN: JOIN reached

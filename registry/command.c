@@ -282,7 +282,8 @@ enum reg_growth reg_command_growth(struct slice command)
         case REG_CMD_PREPARED:
             return verb != REG_PREPARED_DELETE ? REG_GROWS_ROWS : REG_GROWS_NOT;
         case REG_CMD_ACL: /* each login makes a token */
-            return verb == REG_ACL_CREATE || verb == REG_ACL_UPDATE ? REG_GROWS_ROWS
+            return verb == REG_ACL_CREATE || verb == REG_ACL_UPDATE || verb == REG_ACL_REPLICATE
+                       ? REG_GROWS_ROWS
                                                                     : REG_GROWS_NOT;
         default:
             return REG_GROWS_NOT;

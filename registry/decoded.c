@@ -247,7 +247,9 @@ static bool is_for_leaders(const struct reg_decoded *d)
 {
     return d->type == REG_CMD_STATE_HASH || d->type == REG_CMD_REHOME ||
            (d->type == REG_CMD_HISTORY && d->history.verb == REG_HISTORY_FORGET) ||
-           (d->type == REG_CMD_ACL && replaces_salt(&d->acl)) || d->type == REG_CMD_SUPERSEDE ||
+           (d->type == REG_CMD_ACL &&
+            (replaces_salt(&d->acl) || d->acl.verb == REG_ACL_REPLICATE)) ||
+           d->type == REG_CMD_SUPERSEDE ||
            (d->type == REG_CMD_MIGRATION && d->migration.verb != MIGRATION_SET);
 }
 

@@ -54,7 +54,9 @@ enum {
 
     FEATURE_CLIENT_AGENTS = 11, /* servers accept client agents, and instances can move to them */
 
-    FEATURE_MIGRATION = 12, /* the cluster can follow Consul (registry/migration.h) */
+    FEATURE_MIGRATION = 12,       /* the cluster can follow Consul (registry/migration.h) */
+    FEATURE_ACL_REPLICATION = 12, /* a secondary datacenter stores the primary's ACL objects */
+    FEATURE_ROUTE_FALLBACK = 12,  /* a change of a fallback key is a change of the routes */
 
     FEATURE_VERSION = 12 /* of this program: the highest value above */
 };

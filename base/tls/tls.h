@@ -67,6 +67,8 @@ void tls_binding(const struct tls *t, uint8_t out[TLS_BINDING]);
 struct x509_st *tls_peer_certificate(const struct tls *t);
 /* Returns 0 if the configured CAs accept the peer's certificate, or else E_DENIED. */
 int tls_peer_verify(const struct tls *t, struct errmsg *e);
+/* Returns true if the peer's certificate, which may be unverified, is for the host @name. */
+bool tls_peer_has_name(const struct tls *t, const char *name);
 /* Nothing that came is still unread. */
 bool tls_is_idle(const struct tls *t);
 /* Append all of @plain, encrypted, to @out. E_PROTO: the session is broken; E_NOMEM. */

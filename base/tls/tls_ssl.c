@@ -302,6 +302,14 @@ int tls_peer_verify(const struct tls *t, struct errmsg *e)
     return why == X509_V_OK ? 0 : certificate_error(t->ssl, why, e);
 }
 
+bool tls_peer_has_name(const struct tls *t, const char *name)
+{
+    X509 *certificate = tls_peer_certificate(t);
+    const unsigned flags =
+        X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+    return certificate != NULL && X509_check_host(certificate, name, 0, flags, NULL) == 1;
+}
+
 static int session_error(SSL *ssl, struct errmsg *e)
 {
     unsigned long code = ERR_peek_error();

@@ -19,7 +19,7 @@ enum acl_own_token {
     ACL_OWN_DEFAULT,      /* of requests that bring none */
     ACL_OWN_AGENT,        /* Consul's own writes; not needed here */
     ACL_OWN_RECOVERY,     /* opens the agent's routes even when no other token can be looked up */
-    ACL_OWN_REPLICATION,  /* of other datacenters; kept, not used */
+    ACL_OWN_REPLICATION,  /* authorizes ACL replication in the primary datacenter */
     ACL_OWN_REGISTRATION, /* of services in files; kept, not used */
     ACL_OWN_DNS,          /* of DNS; empty: the default one */
     ACL_OWN_TOKENS

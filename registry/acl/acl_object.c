@@ -86,7 +86,7 @@ int reg_acl_op_decode(struct slice body, struct reg_acl_op *c)
     struct rd r = rd_of(body);
     c->verb = rd_u8(&r);
     c->reset = rd_u64(&r);
-    bool good = rd_ok(&r) && c->verb >= REG_ACL_CREATE && c->verb <= REG_ACL_INIT;
+    bool good = rd_ok(&r) && c->verb >= REG_ACL_CREATE && c->verb <= REG_ACL_REPLICATE;
     return good ? reg_acl_decode(rd_raw(&r, rd_left(&r)), &c->object) : E_CORRUPT;
 }
 

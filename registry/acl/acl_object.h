@@ -16,7 +16,8 @@ enum reg_acl_kind {
     REG_ACL_ROLE,
     REG_ACL_METHOD,
     REG_ACL_BINDING,
-    REG_ACL_SYSTEM, /* "system": @secret is the salt, @create_index that of the bootstrap or 0;
+    REG_ACL_SYSTEM, /* "system": @secret is the salt, @create_index that of the bootstrap or 0,
+                     * @name the primary datacenter of a replica (acl_replica.h);
                      * "settings": @type is the default policy, @local: all servers had ACLs on
                      * (acl_mode.h) */
     REG_ACL_KINDS
@@ -57,7 +58,9 @@ enum reg_acl_verb {
     REG_ACL_UPDATE,    /* it must exist; what cannot change is kept: secret, times, method, local */
     REG_ACL_DELETE,    /* only kind and id; a method takes its tokens and binding rules along */
     REG_ACL_BOOTSTRAP, /* the first token; @reset: the index of the bootstrap that is given up */
-    REG_ACL_INIT       /* kind SYSTEM, with a salt; nothing if there is one */
+    REG_ACL_INIT,      /* kind SYSTEM, with a salt; nothing if there is one */
+    /* Stores an object of the primary datacenter, and deletes those that have its name or secret */
+    REG_ACL_REPLICATE
 };
 
 struct reg_acl_op {

@@ -331,6 +331,47 @@ static void bootstrap(struct reg *r, const struct reg_acl_op *c, struct reg_resu
     }
 }
 
+/* Deletes the object that has the name or the secret of @a, if that is another one. */
+static void drop_conflict(struct reg *r, const struct reg_acl *a)
+{
+    char room[1 + REG_ACL_HASH];
+    struct reg_acl other = {.id = none};
+    struct buf id = BUF_INIT;
+    const bool found =
+        has_name(a->kind) ? acl_get_name(r->tx, (enum reg_acl_kind)a->kind, a->name, &other)
+                          : tx_get(r->tx, T_ACL_KEYS, acl_secret_key(room, a->secret.p), &other.id);
+    if (found && !slice_ieq(other.id, a->id)) {
+        buf_add_slice(&id, other.id);
+        stored_must(buf_ok(&id) ? 0 : E_NOMEM, "ACL object ID");
+        (void)drop(r, (enum reg_acl_kind)a->kind, buf_slice(&id)); /* an orphan is taken later */
+    }
+    buf_fini(&id);
+}
+
+static void replicate(struct reg *r, const struct reg_acl *given, struct reg_result *out)
+{
+    struct reg_acl a = *given;
+    struct reg_acl was;
+    const size_t secret_size = a.kind == REG_ACL_SYSTEM ? REG_ACL_SALT : REG_ACL_HASH;
+    const bool has_secret = a.kind == REG_ACL_SYSTEM || a.kind == REG_ACL_TOKEN;
+    if (r->rules < FEATURE_ACL_REPLICATION ||
+        (has_secret ? a.secret.len != secret_size : !has_name(a.kind) || a.name.len == 0)) {
+        result_fail(out, E_INVAL, "This ACL object cannot be replicated");
+        return;
+    }
+    const bool existed = acl_get(r->tx, (enum reg_acl_kind)a.kind, a.id, &was);
+    a.create_index = existed && was.create_index != 0 ? was.create_index : r->state.index;
+    a.modify_index = r->state.index;
+    if (a.kind != REG_ACL_SYSTEM) {
+        drop_conflict(r, &a);
+    }
+    if (existed) {
+        acl_take(r, (enum reg_acl_kind)a.kind, a.id);
+    }
+    take_orphans(r, &a);
+    put(r, &a);
+}
+
 void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out)
 {
     switch ((enum reg_acl_verb)c->verb) {
@@ -348,6 +389,9 @@ void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out
             break;
         case REG_ACL_INIT:
             init(r, &c->object, out);
+            break;
+        case REG_ACL_REPLICATE:
+            replicate(r, &c->object, out);
             break;
     }
 }

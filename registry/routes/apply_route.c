@@ -5,6 +5,7 @@
 #include "registry/gc/collector.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
+#include "registry/routes/route_fallback.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes_private.h"
@@ -69,6 +70,10 @@ void routes_note_key(struct reg *r, struct slice key)
 {
     struct slice service;
     struct slice id;
+    if (r->rules >= FEATURE_ROUTE_FALLBACK && slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX))) {
+        index_bump(r, REG_W_ROUTES, none);
+        index_bump(r, REG_W_ROUTE_USE, none);
+    }
     if (!route_key_split(key, &service, &id) || key.p[key.len - 1] == '/') {
         return;
     }

@@ -366,7 +366,7 @@ static uint64_t acl_size(struct estimate *e, struct reg_acl object)
 static void count_acl(struct estimate *e, const struct reg_acl_op *op)
 {
     struct reg_acl stored;
-    if (op->verb == REG_ACL_CREATE || op->verb == REG_ACL_UPDATE) {
+    if (op->verb == REG_ACL_CREATE || op->verb == REG_ACL_UPDATE || op->verb == REG_ACL_REPLICATE) {
         const bool exists =
             reg_acl_find(e->rd, (enum reg_acl_kind)op->object.kind, op->object.id, &stored);
         growth_count(e, exists ? acl_size(e, stored) : 0, acl_size(e, op->object));

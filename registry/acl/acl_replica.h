@@ -1,0 +1,22 @@
+/* The ACLs of a secondary datacenter, which replicates policies, roles and global tokens from the
+ * primary datacenter. Call these functions inside a read transaction. */
+#ifndef REGISTRY_ACL_ACL_REPLICA_H_
+#define REGISTRY_ACL_ACL_REPLICA_H_
+
+#include "registry/acl/acl_object.h"
+
+/* Where the global ACL objects of a cluster come from. */
+enum acl_origin {
+    ACL_ORIGIN_NONE,   /* it was neither bootstrapped nor has it replicated */
+    ACL_ORIGIN_OWN,    /* it was bootstrapped */
+    ACL_ORIGIN_PRIMARY /* it has completed a replication */
+};
+
+/* The record "system" holds the origin: its name is that of the primary datacenter. */
+enum acl_origin acl_origin(struct reg_reader *reader);
+/* Returns true if @secret belongs to a token that is valid only in this datacenter. */
+bool acl_secret_is_local(struct reg_reader *reader, struct slice secret);
+/* Finds the token of @secret. */
+bool acl_find_by_secret(struct reg_reader *reader, struct slice secret, struct reg_acl *out);
+
+#endif

@@ -1,0 +1,220 @@
+/* Anybody with write access to the key can change its value, so reading trusts none of it. */
+#include "registry/routes/route_fallback.h"
+
+#include "base/text/json.h"
+#include "registry/acl/visibility.h"
+#include "registry/catalog/ports.h"
+#include "registry/catalog/wan_address.h"
+
+void route_fallback_key(struct buf *out, struct slice service)
+{
+    buf_add_str(out, ROUTE_FALLBACK_PREFIX);
+    for (size_t i = 0; i < service.len; i++) {
+        buf_add_char(out, slice_lower(service.p[i]));
+    }
+}
+
+/* ---- writing ---- */
+
+static bool fallback_is_healthy(struct reg_reader *reader, const struct reg_service *instance)
+{
+    struct reg_iter checks;
+    reg_instance_checks(reader, &checks, instance->node, instance->id);
+    if (reg_checks_bar(&checks, true)) {
+        return false;
+    }
+    reg_host_checks(reader, &checks, instance);
+    return !reg_checks_bar(&checks, true);
+}
+
+bool route_fallback_has_healthy(struct reg_reader *reader, struct slice service)
+{
+    struct reg_iter instances;
+    struct reg_service instance;
+    bool found = false;
+    reg_instances(reader, &instances, service);
+    while (!found && reg_instances_next(&instances, &instance)) {
+        found = fallback_is_healthy(reader, &instance);
+    }
+    reg_iter_end(&instances);
+    return found;
+}
+
+static void fallback_put_instance(struct json *j,
+                                  const struct reg_service *instance,
+                                  const struct reg_node *node)
+{
+    struct slice tag;
+    struct reg_port port;
+    json_obj(j);
+    json_put_str(j, "ID", instance->id);
+    json_put_str(j, "Node", node->name);
+    json_put_str(j, "Address", instance->address.len > 0 ? instance->address : node->address);
+    json_put_i64(j, "Port", instance->port);
+    json_put_i64(j, "Weight", instance->weight_passing);
+    json_key(j, "Tags");
+    json_arr(j);
+    for (struct rd tags = reg_list_iter(instance->tags); reg_list_next(&tags, &tag);) {
+        json_str(j, tag);
+    }
+    json_arr_end(j);
+    json_key(j, "Ports");
+    json_obj(j);
+    for (struct rd ports = rd_of(instance->ports); reg_ports_next(&ports, &port);) {
+        json_key_slice(j, port.name);
+        json_i64(j, port.port);
+    }
+    json_obj_end(j);
+    json_obj_end(j);
+}
+
+void route_fallback_encode(struct reg_reader *reader,
+                           struct slice service,
+                           const char *datacenter,
+                           bool translates,
+                           struct buf *out)
+{
+    struct buf list = BUF_INIT;
+    struct json j = json_to(&list);
+    struct reg_iter instances;
+    struct reg_service instance;
+    struct reg_node node;
+    unsigned count = 0;
+    json_obj(&j);
+    json_put_cstr(&j, "Datacenter", datacenter);
+    json_key(&j, "Instances");
+    json_arr(&j);
+    reg_instances(reader, &instances, service);
+    while (count < ROUTE_FALLBACK_INSTANCES_MAX && list.len < ROUTE_FALLBACK_BYTES_MAX &&
+           reg_instances_next(&instances, &instance)) {
+        if (!reg_node_find(reader, instance.node, &node) ||
+            !fallback_is_healthy(reader, &instance)) {
+            continue;
+        }
+        if (translates) {
+            wan_address_of_node(&node);
+            wan_address_of_instance(&instance);
+        }
+        fallback_put_instance(&j, &instance, &node);
+        count++;
+    }
+    reg_iter_end(&instances);
+    json_arr_end(&j);
+    json_obj_end(&j);
+    if (count > 0 && buf_ok(&list)) {
+        buf_add_slice(out, buf_slice(&list));
+    }
+    buf_fini(&list);
+}
+
+/* ---- reading ---- */
+
+bool route_fallback_open(struct reg_reader *reader, struct slice service, struct rj_iter *out)
+{
+    struct buf key = BUF_INIT;
+    struct reg_kv entry;
+    struct rj_value instances;
+    route_fallback_key(&key, service);
+    const struct acl *caller = reg_read_as(reader, NULL); /* a gateway needs no key:read */
+    const bool found = buf_ok(&key) && reg_kv_find(reader, buf_slice(&key), &entry) &&
+                       rj_member(entry.value, "Instances", &instances) &&
+                       instances.type == RJ_ARRAY;
+    (void)reg_read_as(reader, caller);
+    buf_fini(&key);
+    if (found) {
+        *out = rj_iter(&instances);
+    }
+    return found;
+}
+
+/* Returns the text of a string between its quotes, or an empty slice. */
+static struct slice fallback_text(const struct rj_value *value)
+{
+    return value->type == RJ_STRING ? slice_of(value->raw.p + 1, value->raw.len - 2)
+                                    : slice_of(NULL, 0);
+}
+
+/* Returns a whole number from 0 to 65535, or else 0. */
+static int32_t fallback_number(const struct rj_value *value)
+{
+    int32_t number = 0;
+    for (size_t i = 0; i < value->raw.len; i++) {
+        const char digit = value->raw.p[i];
+        if (digit < '0' || digit > '9' || number * 10 + (digit - '0') > UINT16_MAX) {
+            return 0;
+        }
+        number = number * 10 + (digit - '0');
+    }
+    return number;
+}
+
+static bool fallback_has_tag(const struct rj_value *tags, struct slice subset)
+{
+    struct rj_value tag;
+    for (struct rj_iter all = rj_iter(tags); rj_next(&all, NULL, &tag);) {
+        struct buf text = BUF_INIT;
+        rj_text(&tag, &text);
+        const bool is_equal = slice_eq(buf_slice(&text), subset);
+        buf_fini(&text);
+        if (is_equal) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int32_t fallback_named_port(const struct rj_value *ports, struct slice name)
+{
+    struct slice key;
+    struct rj_value value;
+    for (struct rj_iter all = rj_iter(ports); rj_next(&all, &key, &value);) {
+        if (slice_ieq(key, name)) {
+            return fallback_number(&value);
+        }
+    }
+    return 0;
+}
+
+static bool fallback_read_instance(const struct rj_value *object,
+                                   struct slice subset,
+                                   struct slice port,
+                                   struct route_fallback_instance *out)
+{
+    struct slice key;
+    struct rj_value value;
+    bool has_subset = subset.len == 0;
+    *out = (struct route_fallback_instance){.port = 0};
+    for (struct rj_iter members = rj_iter(object); rj_next(&members, &key, &value);) {
+        if (slice_is(key, "ID")) {
+            out->id = fallback_text(&value);
+        } else if (slice_is(key, "Node")) {
+            out->node = fallback_text(&value);
+        } else if (slice_is(key, "Address")) {
+            out->address = fallback_text(&value);
+        } else if (slice_is(key, "Weight")) {
+            out->weight = fallback_number(&value);
+        } else if (slice_is(key, "Port") && port.len == 0) {
+            out->port = fallback_number(&value);
+        } else if (slice_is(key, "Ports") && port.len > 0 && value.type == RJ_OBJECT) {
+            out->port = fallback_named_port(&value, port);
+        } else if (slice_is(key, "Tags") && !has_subset && value.type == RJ_ARRAY) {
+            has_subset = fallback_has_tag(&value, subset);
+        }
+    }
+    return has_subset && out->port != 0 && out->id.len > 0 && out->id.len <= REG_NAME_MAX &&
+           out->node.len > 0 && out->node.len <= REG_NAME_MAX && out->address.len > 0;
+}
+
+bool route_fallback_next(struct rj_iter *instances,
+                         struct slice subset,
+                         struct slice port,
+                         struct route_fallback_instance *out)
+{
+    struct rj_value entry;
+    while (rj_next(instances, NULL, &entry)) {
+        if (entry.type == RJ_OBJECT && fallback_read_instance(&entry, subset, port, out)) {
+            return true;
+        }
+    }
+    return false;
+}
