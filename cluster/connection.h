@@ -1,4 +1,4 @@
-/* An authenticated connection between a client agent and a server.
+/* An authenticated connection to a server, from a client agent or from another datacenter.
  *
  * This module handles the preamble, admission control, TLS, the proof of the encryption key,
  * automatic certificates and the detection of a dead link. Its owner sees only the frames of
@@ -17,7 +17,20 @@ struct cluster_acceptor;
 struct certificate_signer;
 struct certificate_holder;
 
-enum cluster_purpose { CLUSTER_CONTROL = 1, CLUSTER_HTTP_TUNNEL, CLUSTER_DNS_TUNNEL };
+enum cluster_purpose {
+    CLUSTER_CONTROL = 1,
+    CLUSTER_HTTP_TUNNEL,
+    CLUSTER_DNS_TUNNEL,
+    /* Between servers: */
+    CLUSTER_WAN,
+    CLUSTER_WAN_HTTP_TUNNEL,
+    CLUSTER_WAN_DNS_TUNNEL
+};
+
+static inline bool cluster_purpose_is_wan(enum cluster_purpose purpose)
+{
+    return purpose >= CLUSTER_WAN;
+}
 
 /* The credentials of one side. All pointers are borrowed, and each may be NULL. */
 struct cluster_trust {
@@ -25,6 +38,8 @@ struct cluster_trust {
     struct keyring *keys;
     struct certificate_signer *signer; /* of a server with auto_encrypt.allow_tls */
     struct certificate_holder *holder; /* of a client agent with auto_encrypt.tls */
+    const struct cluster_trust *wan;   /* of a server: the credentials for the WAN purposes */
+    const char *server_domain;         /* in those, with verify_server_hostname: "consul." */
 };
 
 struct cluster_conn_error {
@@ -93,6 +108,10 @@ void cluster_conn_maintain(struct cluster_conn *conn);
 
 /* Returns the node name in the peer's automatic certificate, or "" if it has none. */
 const char *cluster_conn_certified_node(const struct cluster_conn *conn);
+/* Returns 0 unless the peer's certificate must be one of a server of @datacenter, and is not. */
+int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
+                                   const char *datacenter,
+                                   struct errmsg *e);
 /* Returns the peer's IP address as text. */
 const char *cluster_conn_peer(const struct cluster_conn *conn);
 

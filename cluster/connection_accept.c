@@ -56,22 +56,27 @@ static int accept_on_preamble(struct cluster_conn *conn, struct slice bytes, str
         return err_set(e, E_PROTO, "malformed preamble");
     }
     if (preamble.version != HANDSHAKE_VERSION || preamble.purpose < CLUSTER_CONTROL ||
-        preamble.purpose > CLUSTER_DNS_TUNNEL) {
+        preamble.purpose >
+            (conn->trust->wan != NULL ? CLUSTER_WAN_DNS_TUNNEL : CLUSTER_DNS_TUNNEL)) {
         (void)accept_reply(conn, HANDSHAKE_UNSUPPORTED, HANDSHAKE_VERSION); /* it is closed */
         return err_set(e, E_UNSUPPORTED,
                        "unsupported handshake version %u or purpose %u; upgrade the servers first",
                        preamble.version, preamble.purpose);
+    }
+    conn->purpose = (enum cluster_purpose)preamble.purpose;
+    const bool is_wan = cluster_purpose_is_wan(conn->purpose);
+    if (is_wan) {
+        conn->trust = conn->trust->wan;
     }
     const unsigned own_flags = accept_own_flags(conn->trust);
     const int rc = accept_reply(conn, HANDSHAKE_GO, own_flags);
     if (rc != 0) {
         return rc;
     }
-    const char *mismatch = handshake_mismatch(preamble.flags, own_flags);
+    const char *mismatch = handshake_mismatch(preamble.flags, own_flags, is_wan);
     if (mismatch != NULL) { /* the agent derives the same text from the reply */
         return err_set(e, E_DENIED, "%s", mismatch);
     }
-    conn->purpose = (enum cluster_purpose)preamble.purpose;
     conn->flags = (preamble.flags & own_flags) | (own_flags & HANDSHAKE_TLS_REQUIRED);
     memcpy(conn->talk.caller, preamble.nonce, sizeof preamble.nonce);
     if ((conn->flags & HANDSHAKE_TLS) == 0) {
@@ -91,7 +96,9 @@ static int accept_on_link_open(struct cluster_conn *conn, struct errmsg *e)
 static int accept_on_proof(struct cluster_conn *conn, struct slice proof, struct errmsg *e)
 {
     if (!keyring_accepts(conn->trust->keys, &conn->talk, proof)) {
-        (void)err_set(e, E_DENIED, CLUSTER_KEYS_DIFFER);
+        (void)err_set(
+            e, E_DENIED, "%s",
+            cluster_purpose_is_wan(conn->purpose) ? CLUSTER_WAN_KEYS_DIFFER : CLUSTER_KEYS_DIFFER);
         return accept_refuse(conn, e);
     }
     conn->state = CLUSTER_CONN_GREETING;
@@ -147,11 +154,11 @@ static int accept_certify(struct cluster_conn *conn,
     const bool valid = accept_verify_certificate(conn, &why) == 0;
     if (request == NULL || (valid && !request->due)) {
         certificate_grant_encode(out, &(struct certificate_grant){{NULL, 0}, {NULL, 0}});
-        return valid ? 0
-                     : err_set(e, E_DENIED,
-                               "%s; give the client agent a certificate from the servers' CA, or "
-                               "use auto_encrypt",
-                               why.text);
+        const char *advice =
+            cluster_purpose_is_wan(conn->purpose)
+                ? "the servers of all datacenters need certificates from a common CA"
+                : "give the client agent a certificate from the servers' CA, or use auto_encrypt";
+        return valid ? 0 : err_set(e, E_DENIED, "%s; %s", why.text, advice);
     }
     if (accept_issue(conn, request, out, e) != 0) {
         return valid ? 0 : E_DENIED;

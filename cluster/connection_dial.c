@@ -19,6 +19,8 @@ enum {
     "it may be starting or stopping, or its version does not accept client agents; upgrade the " \
     "servers first"
 
+#define NO_WAN_HINT "upgrade it, and do not set ports.serf_wan to -1"
+
 static unsigned dial_own_flags(const struct cluster_trust *trust)
 {
     const bool tls =
@@ -77,7 +79,8 @@ static int dial_on_link_open(struct cluster_conn *conn, struct errmsg *e)
 
 static int dial_on_go(struct cluster_conn *conn, unsigned server_flags, struct errmsg *e)
 {
-    const char *mismatch = handshake_mismatch(conn->flags, server_flags);
+    const char *mismatch =
+        handshake_mismatch(conn->flags, server_flags, cluster_purpose_is_wan(conn->purpose));
     if (mismatch != NULL) {
         return err_set(e, E_DENIED, "%s", mismatch);
     }
@@ -94,6 +97,11 @@ static int dial_on_reply(struct cluster_conn *conn, struct slice bytes, struct e
 {
     struct handshake_reply reply;
     const int rc = handshake_reply_decode(bytes, &reply);
+    const bool is_unsupported =
+        rc == E_UNSUPPORTED || (rc == 0 && reply.kind == HANDSHAKE_UNSUPPORTED);
+    if (is_unsupported && cluster_purpose_is_wan(conn->purpose)) {
+        return err_set(e, E_UNSUPPORTED, "the server accepts no WAN connections; " NO_WAN_HINT);
+    }
     if (rc == E_UNSUPPORTED) {
         return err_set(e, rc,
                        "the server's version does not accept client agents; upgrade the servers");
@@ -124,6 +132,9 @@ static int dial_on_challenge(struct cluster_conn *conn, struct slice challenge, 
     const int rc = keyring_answer(conn->trust->keys, &conn->talk, challenge, &proof);
     /* An empty proof tells the server why the connection ends. */
     const int sent = cluster_conn_send_buf(conn, FRAME_PROOF, &proof);
+    if (rc == E_DENIED && cluster_purpose_is_wan(conn->purpose)) {
+        return err_set(e, rc, CLUSTER_WAN_KEYS_DIFFER);
+    }
     if (rc == E_DENIED) {
         return err_set(e, rc,
                        CLUSTER_KEYS_DIFFER ", and delete serf/local.keyring in its data directory");
@@ -166,7 +177,7 @@ static int dial_on_welcome(struct cluster_conn *conn, struct slice payload)
 static int dial_on_keys(struct cluster_conn *conn, struct slice list, struct errmsg *e)
 {
     struct keyring *keys = conn->trust->keys;
-    if ((conn->flags & HANDSHAKE_KEY) == 0) {
+    if ((conn->flags & HANDSHAKE_KEY) == 0 || cluster_purpose_is_wan(conn->purpose)) {
         return 0;
     }
     const unsigned version = keyring_version(keys);
@@ -213,7 +224,13 @@ static int dial_on_frame(struct cluster_conn *conn,
 static void dial_explain(const struct cluster_conn *conn, struct cluster_conn_error *error)
 {
     const struct errmsg cause = error->why;
-    if (conn->link.sys == ECONNREFUSED) {
+    if (cluster_purpose_is_wan(conn->purpose)) {
+        if (conn->state == CLUSTER_CONN_PREAMBLE && !error->silent) {
+            (void)err_set(&error->why, 0,
+                          "the server closed the connection: it may be starting or stopping, or "
+                          "its version has no WAN federation");
+        }
+    } else if (conn->link.sys == ECONNREFUSED) {
         (void)err_set(&error->why, 0,
                       "%s: the server is down, or this address is not a server (client agents do "
                       "not accept joins)",

@@ -21,6 +21,9 @@ enum { CLUSTER_HANDSHAKE_MS = 5000 };
 #define CLUSTER_KEYS_DIFFER \
     "cluster encryption keys differ; set encrypt on the client agent to the servers' key"
 
+#define CLUSTER_WAN_KEYS_DIFFER \
+    "cluster encryption keys differ; set the same encrypt and encrypt_servers in all datacenters"
+
 /* A connection passes through the states in this order, and skips those that do not apply. */
 enum cluster_conn_state {
     CLUSTER_CONN_CONNECTING,

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -260,7 +261,8 @@ int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct s
     if (conn->state != CLUSTER_CONN_OPEN) {
         return E_CONN;
     }
-    if (conn->accepted && conn->purpose != CLUSTER_CONTROL && type == AGENT_WELCOME) {
+    const bool is_tunnel = conn->purpose != CLUSTER_CONTROL && conn->purpose != CLUSTER_WAN;
+    if (conn->accepted && is_tunnel && type == AGENT_WELCOME) {
         link_pause(&conn->link); /* the next bytes are for the tunnel's new owner */
     }
     conn->owner_sent = true;
@@ -282,6 +284,26 @@ void cluster_conn_maintain(struct cluster_conn *conn)
 const char *cluster_conn_certified_node(const struct cluster_conn *conn)
 {
     return conn->certified_node;
+}
+
+int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
+                                   const char *datacenter,
+                                   struct errmsg *e)
+{
+    const char *domain = conn->trust->server_domain;
+    char name[ERRMSG_SIZE];
+    if (domain == NULL || (conn->accepted && (conn->flags & HANDSHAKE_TLS_REQUIRED) == 0)) {
+        return 0;
+    }
+    /* The domain ends with a dot. A truncated name matches no certificate. */
+    (void)snprintf(name, sizeof name, "server.%s.%.*s", datacenter, (int)strlen(domain) - 1,
+                   domain);
+    if ((conn->flags & HANDSHAKE_TLS) == 0 || !tls_peer_has_name(conn->link.tls, name)) {
+        return err_set(e, E_DENIED,
+                       "a server of the datacenter %s needs a certificate for the name %.150s",
+                       datacenter, name);
+    }
+    return 0;
 }
 
 const char *cluster_conn_peer(const struct cluster_conn *conn)

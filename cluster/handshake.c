@@ -59,22 +59,36 @@ int handshake_reply_decode(struct slice in, struct handshake_reply *out)
     }
 }
 
-const char *handshake_mismatch(unsigned agent_flags, unsigned server_flags)
+const char *handshake_mismatch(unsigned agent_flags, unsigned server_flags, bool is_wan)
 {
+    static const char wan_tls[] =
+        "only one of the two servers uses TLS; use the same tls.internal_rpc settings in all "
+        "datacenters";
+    static const char wan_key[] =
+        "only one of the two servers has a cluster encryption key; set the same encrypt in all "
+        "datacenters";
     if ((agent_flags & HANDSHAKE_TLS) != 0 && (server_flags & HANDSHAKE_TLS) == 0) {
-        return "the client agent uses TLS, but the server has no certificate; set "
-               "tls.internal_rpc.cert_file and key_file on the servers";
+        return is_wan ? wan_tls
+                      : "the client agent uses TLS, but the server has no certificate; set "
+                        "tls.internal_rpc.cert_file and key_file on the servers";
     }
     if ((agent_flags & HANDSHAKE_TLS) == 0 && (server_flags & HANDSHAKE_TLS_REQUIRED) != 0) {
-        return "the server accepts only TLS connections (verify_incoming); on the client agent, "
-               "set tls.internal_rpc.verify_outgoing and a certificate, or auto_encrypt.tls";
+        return is_wan
+                   ? wan_tls
+                   : "the server accepts only TLS connections (verify_incoming); on the client "
+                     "agent, "
+                     "set tls.internal_rpc.verify_outgoing and a certificate, or auto_encrypt.tls";
     }
     if ((agent_flags & HANDSHAKE_KEY) == 0 && (server_flags & HANDSHAKE_KEY_REQUIRED) != 0) {
-        return "the client agent has no cluster encryption key; set encrypt to the servers' key";
+        return is_wan ? wan_key
+                      : "the client agent has no cluster encryption key; set encrypt to the "
+                        "servers' key";
     }
     if ((server_flags & HANDSHAKE_KEY) == 0 && (agent_flags & HANDSHAKE_KEY_REQUIRED) != 0) {
-        return "the server has no cluster encryption key, but the client agent has one; set "
-               "encrypt to the same key on all nodes";
+        return is_wan
+                   ? wan_key
+                   : "the server has no cluster encryption key, but the client agent has one; set "
+                     "encrypt to the same key on all nodes";
     }
     return NULL;
 }

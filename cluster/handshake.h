@@ -65,8 +65,9 @@ void handshake_reply_encode(struct buf *out, const struct handshake_reply *reply
 /* Returns E_UNSUPPORTED for the start of a frame, which only an old server sends. */
 int handshake_reply_decode(struct slice in, struct handshake_reply *out);
 
-/* Returns why an agent and a server with these flags cannot connect, or NULL. */
-const char *handshake_mismatch(unsigned agent_flags, unsigned server_flags);
+/* Returns why an agent and a server with these flags cannot connect, or NULL. With @is_wan, the
+ * agent is a server too. */
+const char *handshake_mismatch(unsigned agent_flags, unsigned server_flags, bool is_wan);
 
 /* A request for an automatic certificate. */
 struct certificate_request {

@@ -36,7 +36,8 @@ enum agent_frame {
     AGENT_UNSUBSCRIBE,
     AGENT_UPDATE,
     AGENT_CALL,
-    AGENT_RESPONSE
+    AGENT_RESPONSE,
+    AGENT_FORGET /* only between servers (federation/wan_protocol.h) */
 };
 
 /* The tokens of an agent's configuration. Each may be empty. */
@@ -122,7 +123,11 @@ enum agent_call_kind {
     /* Body: u8 enum agent_leave. The response has no body. */
     AGENT_CALL_LEAVE,
     /* No body. The response is a struct coordinate_survey (coordinates.h). */
-    AGENT_CALL_COORDINATES
+    AGENT_CALL_COORDINATES,
+    /* Only between servers (federation/acl_diff.h). The body of an error is its text. */
+    AGENT_CALL_ACL_DIFF,
+    /* Likewise (federation/fallback_protocol.h). */
+    AGENT_CALL_FALLBACK
 };
 
 enum agent_leave {

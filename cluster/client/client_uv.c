@@ -18,6 +18,8 @@ enum { LEAVE_MS = 5000 };
 /* What the owner asks of the thread. */
 enum client_order { ORDER_CONNECT = 1, ORDER_ANNOUNCE = 2, ORDER_LEAVE = 4, ORDER_STOP = 8 };
 
+enum { TUNNELS_OPENING_MAX = 32 };
+
 struct client_leave {
     enum agent_leave mode;
     bool begun;
@@ -243,8 +245,7 @@ static uint64_t client_update(struct cluster_client *client, uint64_t now_ms)
     struct client_leave *leave = &client->leave;
     uint64_t next_ms = control_update(control);
     const bool open = control->phase != CONTROL_CLOSED;
-    const uint64_t tunnel_ms =
-        tunnel_opener_update(&client->tunnels, open ? &control->target : NULL);
+    const uint64_t tunnel_ms = tunnel_opener_update(&client->tunnels);
     next_ms = MIN(next_ms, tunnel_ms);
     if (leave->begun) {
         if (now_ms >= leave->deadline_ms) {
@@ -307,6 +308,27 @@ static void *client_thread(void *arg)
 }
 
 /* ---- interfaces for other threads ---- */
+
+static bool client_find_tunnel_target(void *arg,
+                                      const struct reg_tunnel_req *req,
+                                      struct tunnel_target *out,
+                                      struct errmsg *why)
+{
+    struct cluster_client *client = arg;
+    (void)req;
+    if (client->control.phase == CONTROL_CLOSED) {
+        client_state_explain(&client->state, why);
+        return false;
+    }
+    *out = client->control.target;
+    return true;
+}
+
+static void client_encode_tunnel_hello(void *arg, struct buf *out)
+{
+    const struct cluster_client *client = arg;
+    agent_tunnel_hello_encode(out, &client->control.tunnel_hello);
+}
 
 static int client_open_tunnel(struct reg_client *self, struct reg_tunnel_req *req)
 {
@@ -398,8 +420,15 @@ static void client_init_parts(struct cluster_client *client)
                                                    .rng = &client->rng};
     client_barrier_init(&client->barrier, &client->state, &client->control.link, client_wake,
                         client);
-    tunnel_opener_init(&client->tunnels, &client->loop, options->trust, &client->state, client_wake,
-                       client);
+    tunnel_opener_init(&client->tunnels,
+                       &(struct tunnel_opener_options){.loop = &client->loop,
+                                                       .trust = options->trust,
+                                                       .opening_max = TUNNELS_OPENING_MAX,
+                                                       .find_target = client_find_tunnel_target,
+                                                       .encode_hello = client_encode_tunnel_hello,
+                                                       .arg = client,
+                                                       .wake = client_wake,
+                                                       .wake_arg = client});
     join_requests_init(&client->joins, &client->loop, &client->servers, ports, client_wake, client);
     if (!options->disable_coordinates) {
         client_coordinates_start(&client->coordinates,

@@ -193,7 +193,7 @@ void control_adopt(struct control *control,
     control->opened_ms = now_ms;
     control->times = (struct link_times){.heard_ms = now_ms, .agents = control->times.agents};
     control->target.generation++;
-    memcpy(control->target.hello.ticket, welcome->ticket, sizeof welcome->ticket);
+    memcpy(control->tunnel_hello.ticket, welcome->ticket, sizeof welcome->ticket);
     (void)server_list_sockaddr(address, &control->target.server); /* it has just been dialed */
     (void)snprintf(control->address, sizeof control->address, "%s", address);
     (void)snprintf(control->server, sizeof control->server, "%.*s",

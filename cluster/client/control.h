@@ -12,11 +12,12 @@
 
 #include "cluster/client/barrier.h"
 #include "cluster/client/calls.h"
+#include "cluster/client/client_state.h"
 #include "cluster/client/dial/server_file.h"
 #include "cluster/client/link_health.h"
 #include "cluster/client/local_sync.h"
 #include "cluster/client/subscriptions.h"
-#include "cluster/client/tunnels.h"
+#include "cluster/tunnel_opener.h"
 
 enum control_phase {
     CONTROL_CLOSED,
@@ -47,6 +48,7 @@ struct control {
     struct link_health health;
     struct link_times times;
     struct tunnel_target target;
+    struct agent_tunnel_hello tunnel_hello;
     char address[SERVER_ADDRESS_SIZE];
     char server[SERVER_NAME_SIZE];
     uint64_t redial_ms; /* after a loss, when the first attempt may begin */

@@ -135,6 +135,9 @@ static void listener_begin_stop(struct agent_listener *listener)
     if (listener->acceptor != NULL) {
         cluster_acceptor_close(listener->acceptor);
     }
+    if (listener->federation != NULL) {
+        federation_stop(listener->federation);
+    }
     agent_conn_close_all(listener);
     agent_conn_free_closed(listener);
     if (listener->publisher != NULL) {
@@ -149,6 +152,7 @@ static void listener_begin_stop(struct agent_listener *listener)
 static bool listener_is_idle(const struct agent_listener *listener)
 {
     return listener->proposals_in_flight == 0 &&
+           (listener->federation == NULL || federation_is_idle(listener->federation)) &&
            server_coordinates_is_idle(&listener->coordinates) &&
            shared_barrier_is_idle(&listener->default_barrier) &&
            shared_barrier_is_idle(&listener->consistent_barrier) &&
@@ -173,6 +177,9 @@ static void listener_on_iteration_end(uv_prepare_t *handle)
     struct agent_listener *listener = container_of(handle, struct agent_listener, iteration_end);
     agent_conn_free_closed(listener);
     if (!listener->stopping && listener->started) {
+        if (listener->federation != NULL) {
+            federation_update(listener->federation);
+        }
         listener_record_metrics(listener);
     } else if (listener->stopping && listener_is_idle(listener)) {
         uv_close((uv_handle_t *)&listener->timer, NULL);
@@ -241,6 +248,42 @@ static int listener_start_coordinates(struct agent_listener *listener)
     return server_coordinates_start(&listener->coordinates, &coordinates);
 }
 
+static void listener_on_accepted(void *arg, struct cluster_conn *conn, enum cluster_purpose purpose)
+{
+    struct agent_listener *listener = arg;
+    if (cluster_purpose_is_wan(purpose)) {
+        federation_accept(listener->federation, conn, purpose);
+    } else {
+        agent_conn_accept(listener, conn, purpose);
+    }
+}
+
+static bool listener_create_federation(struct agent_listener *listener)
+{
+    const struct agent_listener_options *options = &listener->options;
+    if (options->trust->wan == NULL) {
+        return true;
+    }
+    listener->federation = federation_new(&(struct federation_options){
+        .settings = options->federation,
+        .state = {.acl = options->acl,
+                  .tokens = listener->tokens,
+                  .store = options->store,
+                  .reader = listener->reader,
+                  .proposer = options->proposer,
+                  .barrier = &listener->default_barrier,
+                  .replies = &listener->replies},
+        .loop = &listener->loop,
+        .trust = options->trust->wan,
+        .cluster = options->cluster,
+        .adopt_tunnel = options->adopt_tunnel,
+        .adopt_arg = options->arg,
+        .wake = listener_wake,
+        .wake_arg = listener,
+    });
+    return listener->federation != NULL;
+}
+
 static int listener_create_parts(struct agent_listener *listener)
 {
     const struct agent_listener_options *options = &listener->options;
@@ -257,7 +300,7 @@ static int listener_create_parts(struct agent_listener *listener)
     listener->acceptor = cluster_acceptor_new(&(struct cluster_acceptor_options){
         .loop = &listener->loop,
         .trust = options->trust,
-        .accepted = agent_conn_accept,
+        .accepted = listener_on_accepted,
         .arg = listener,
     });
     listener->publisher = publisher_new(&(struct publisher_options){
@@ -277,8 +320,8 @@ static int listener_create_parts(struct agent_listener *listener)
         .leader_calls = options->leader_calls,
         .reconnect_timeout_ms = options->reconnect_timeout_ms,
     });
-    const bool complete =
-        listener->acceptor != NULL && listener->publisher != NULL && listener->membership != NULL;
+    const bool complete = listener->acceptor != NULL && listener->publisher != NULL &&
+                          listener->membership != NULL && listener_create_federation(listener);
     return complete ? listener_start_coordinates(listener) : E_NOMEM;
 }
 
@@ -336,6 +379,7 @@ void agent_listener_free(struct agent_listener *listener)
     if (listener->membership != NULL) {
         membership_free(listener->membership);
     }
+    federation_free(listener->federation);
     acl_book_free(listener->tokens);
     reg_reader_close(listener->reader);   /* it may wake the loop until here */
     (void)uv_loop_close(&listener->loop); /* all handles are closed */
@@ -370,4 +414,9 @@ void agent_listener_set_limits(struct agent_listener *listener,
 struct reg_members *agent_listener_members(struct agent_listener *listener)
 {
     return membership_interface(listener->membership);
+}
+
+struct reg_federation *agent_listener_federation(struct agent_listener *listener)
+{
+    return listener->federation != NULL ? federation_port(listener->federation) : NULL;
 }

@@ -1,4 +1,4 @@
-/* The agent listener: the thread of a server that serves client agents.
+/* The agent listener: the thread of a server that serves client agents and other datacenters.
  *
  * It owns the control connections, their subscriptions and this server's part in failure detection.
  * It never blocks. The Raft core accepts connections on the server port, and passes on those of
@@ -7,6 +7,7 @@
 #define CLUSTER_SERVER_AGENT_LISTENER_H_
 
 #include "cluster/connection.h"
+#include "cluster/federation/federation.h"
 #include "registry/client_agent.h"
 #include "registry/store.h"
 
@@ -30,6 +31,7 @@ struct agent_listener_options {
     uint64_t reconnect_timeout_ms; /* after which a failed agent's node is removed */
     unsigned files_max;            /* the limit of file descriptors of the process */
     bool disable_coordinates;
+    struct federation_settings federation; /* used if trust->wan is set */
     /* Passes a tunnel to a serving thread. Returns 0 if it took ownership. */
     int (*adopt_tunnel)(void *arg, struct reg_tunnel *tunnel);
     void *arg;
@@ -53,5 +55,7 @@ void agent_listener_set_limits(struct agent_listener *listener,
                                uint64_t live_max);
 /* Returns the interface for agent/members and force-leave, which lives as long as @listener. */
 struct reg_members *agent_listener_members(struct agent_listener *listener);
+/* Returns the interface to the other datacenters likewise, or NULL if federation is disabled. */
+struct reg_federation *agent_listener_federation(struct agent_listener *listener);
 
 #endif

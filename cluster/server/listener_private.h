@@ -14,8 +14,8 @@
 #include "cluster/server/membership.h"
 #include "cluster/server/publisher.h"
 #include "cluster/server/server_coordinates.h"
-#include "cluster/server/shared_barrier.h"
 #include "cluster/server/vetting.h"
+#include "cluster/shared_barrier.h"
 #include "registry/storage/admission.h"
 
 /*     NEW ─► SYNCING ─► JOINING ─► ADMITTED     a control connection
@@ -104,6 +104,7 @@ struct agent_listener {
     struct cluster_acceptor *acceptor;
     struct membership *membership;
     struct publisher *publisher;
+    struct federation *federation; /* NULL: disabled */
     struct server_coordinates coordinates;
     struct shared_barrier default_barrier;
     struct shared_barrier consistent_barrier;

@@ -1,14 +1,15 @@
-/*     dial ─► open ─ HELLO with the ticket ─► WELCOME ─ all is sent ─► detach ─► reply */
-#include "cluster/client/tunnels.h"
+/*     dial ─► open ─ HELLO ─► WELCOME ─ all is sent ─► detach ─► reply */
+#include "cluster/tunnel_opener.h"
 
-enum { TUNNEL_REQUESTS_MAX = 4096, TUNNEL_OPENING_MAX = 32, TUNNEL_OPEN_MS = 5000 };
+#include "base/vector.h"
+
+enum { TUNNEL_REQUESTS_MAX = 4096, TUNNEL_OPEN_MS = 5000 };
 
 struct opening_tunnel {
     struct list link;
     struct tunnel_opener *opener;
     struct reg_tunnel_req *req;
     struct cluster_conn *conn;
-    struct agent_tunnel_hello hello;
     uint64_t deadline_ms;
     bool welcomed;
 };
@@ -31,8 +32,16 @@ static void tunnel_finish(struct opening_tunnel *tunnel, int status, const char 
 static void tunnel_on_open(void *owner)
 {
     struct opening_tunnel *tunnel = owner;
+    const struct tunnel_opener_options *options = &tunnel->opener->options;
+    const char *datacenter = tunnel->req->datacenter;
     struct buf hello = BUF_INIT;
-    agent_tunnel_hello_encode(&hello, &tunnel->hello);
+    struct errmsg why;
+    if (datacenter[0] != '\0' &&
+        cluster_conn_verify_datacenter(tunnel->conn, datacenter, &why) != 0) {
+        tunnel_finish(tunnel, E_CONN, why.text);
+        return;
+    }
+    options->encode_hello(options->arg, &hello);
     const int rc =
         buf_ok(&hello) ? cluster_conn_send(tunnel->conn, AGENT_HELLO, buf_slice(&hello)) : E_NOMEM;
     buf_fini(&hello);
@@ -76,27 +85,38 @@ static void tunnel_on_failed(void *owner, const struct cluster_conn_error *error
     tunnel_finish(owner, E_CONN, error->why.text);
 }
 
-static void tunnel_dial(struct tunnel_opener *opener,
-                        const struct tunnel_target *target,
-                        struct reg_tunnel_req *req)
+static enum cluster_purpose tunnel_purpose(const struct reg_tunnel_req *req)
+{
+    if (req->datacenter[0] != '\0') {
+        return req->kind == REG_TUNNEL_DNS ? CLUSTER_WAN_DNS_TUNNEL : CLUSTER_WAN_HTTP_TUNNEL;
+    }
+    return req->kind == REG_TUNNEL_DNS ? CLUSTER_DNS_TUNNEL : CLUSTER_HTTP_TUNNEL;
+}
+
+static void tunnel_dial(struct tunnel_opener *opener, struct reg_tunnel_req *req)
 {
     static const struct cluster_conn_events events = {.open = tunnel_on_open,
                                                       .frame = tunnel_on_frame,
                                                       .drained = tunnel_try_detach,
                                                       .failed = tunnel_on_failed};
+    const struct tunnel_opener_options *options = &opener->options;
+    struct tunnel_target target;
+    struct errmsg why;
+    if (!options->find_target(options->arg, req, &target, &why)) {
+        tunnel_reply(req, E_CONN, why.text);
+        return;
+    }
     struct opening_tunnel *tunnel = malloc(sizeof *tunnel);
     if (tunnel == NULL) {
         tunnel_reply(req, E_FULL, err_text(E_NOMEM));
         return;
     }
-    req->generation = target->generation;
-    *tunnel = (struct opening_tunnel){.opener = opener,
-                                      .req = req,
-                                      .hello = target->hello,
-                                      .deadline_ms = uv_now(opener->loop) + TUNNEL_OPEN_MS};
-    tunnel->conn = cluster_conn_dial(
-        opener->loop, opener->trust, (const struct sockaddr *)&target->server,
-        req->kind == REG_TUNNEL_DNS ? CLUSTER_DNS_TUNNEL : CLUSTER_HTTP_TUNNEL, &events, tunnel);
+    req->generation = target.generation;
+    *tunnel = (struct opening_tunnel){
+        .opener = opener, .req = req, .deadline_ms = uv_now(options->loop) + TUNNEL_OPEN_MS};
+    tunnel->conn =
+        cluster_conn_dial(options->loop, options->trust, (const struct sockaddr *)&target.server,
+                          tunnel_purpose(req), &events, tunnel);
     if (tunnel->conn == NULL) {
         free(tunnel);
         tunnel_reply(req, E_FULL, err_text(E_NOMEM));
@@ -118,17 +138,22 @@ static void tunnel_fail_all(struct tunnel_opener *opener, int status, const char
     }
 }
 
-/* Ends the handshakes that took too long, or whose control connection has been replaced. Returns
- * the earliest deadline of the other handshakes and of any that begins now. */
-static uint64_t tunnel_expire(struct tunnel_opener *opener, uint64_t generation)
+/* Ends the handshakes that took too long, or whose target has been replaced. Returns the earliest
+ * deadline of the other handshakes and of any that begins now. */
+static uint64_t tunnel_expire(struct tunnel_opener *opener)
 {
-    uint64_t next_ms = uv_now(opener->loop) + TUNNEL_OPEN_MS;
+    const struct tunnel_opener_options *options = &opener->options;
+    uint64_t next_ms = uv_now(options->loop) + TUNNEL_OPEN_MS;
     for (struct list *link = opener->opening.next; link != &opener->opening;) {
         struct opening_tunnel *tunnel = container_of(link, struct opening_tunnel, link);
+        struct tunnel_target target;
+        struct errmsg why;
         link = link->next;
-        if (tunnel->req->generation != generation) {
+        if (!options->find_target(options->arg, tunnel->req, &target, &why)) {
+            tunnel_finish(tunnel, E_CONN, why.text);
+        } else if (tunnel->req->generation != target.generation) {
             tunnel_finish(tunnel, E_CONN, "the agent has moved to another server");
-        } else if (tunnel->deadline_ms <= uv_now(opener->loop)) {
+        } else if (tunnel->deadline_ms <= uv_now(options->loop)) {
             tunnel_finish(tunnel, E_CONN, "the server did not respond in time");
         } else {
             next_ms = MIN(next_ms, tunnel->deadline_ms);
@@ -137,22 +162,13 @@ static uint64_t tunnel_expire(struct tunnel_opener *opener, uint64_t generation)
     return next_ms;
 }
 
-uint64_t tunnel_opener_update(struct tunnel_opener *opener, const struct tunnel_target *target)
+uint64_t tunnel_opener_update(struct tunnel_opener *opener)
 {
     (void)queue_take(&opener->requests, &opener->waiting); /* the list has them */
-    if (list_empty(&opener->waiting) && list_empty(&opener->opening)) {
-        return UINT64_MAX;
-    }
-    if (target == NULL) {
-        struct errmsg why;
-        client_state_explain(opener->state, &why);
-        tunnel_fail_all(opener, E_CONN, why.text);
-        return UINT64_MAX;
-    }
-    const uint64_t next_ms = tunnel_expire(opener, target->generation);
-    while (opener->n_opening < TUNNEL_OPENING_MAX && !list_empty(&opener->waiting)) {
+    const uint64_t next_ms = tunnel_expire(opener);
+    while (opener->n_opening < opener->options.opening_max && !list_empty(&opener->waiting)) {
         struct list *link = list_pop(&opener->waiting);
-        tunnel_dial(opener, target, container_of(link, struct reg_tunnel_req, reply.link));
+        tunnel_dial(opener, container_of(link, struct reg_tunnel_req, reply.link));
     }
     return opener->n_opening == 0 ? UINT64_MAX : next_ms;
 }
@@ -164,15 +180,10 @@ int tunnel_opener_submit(struct tunnel_opener *opener, struct reg_tunnel_req *re
     return queue_push(&opener->requests, &req->reply.link);
 }
 
-void tunnel_opener_init(struct tunnel_opener *opener,
-                        uv_loop_t *loop,
-                        const struct cluster_trust *trust,
-                        struct client_state *state,
-                        void (*wake)(void *),
-                        void *wake_arg)
+void tunnel_opener_init(struct tunnel_opener *opener, const struct tunnel_opener_options *options)
 {
-    *opener = (struct tunnel_opener){.loop = loop, .trust = trust, .state = state};
-    queue_init(&opener->requests, TUNNEL_REQUESTS_MAX, wake, wake_arg);
+    *opener = (struct tunnel_opener){.options = *options};
+    queue_init(&opener->requests, TUNNEL_REQUESTS_MAX, options->wake, options->wake_arg);
     list_init(&opener->waiting);
     list_init(&opener->opening);
 }

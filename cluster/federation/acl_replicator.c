@@ -1,0 +1,281 @@
+/* The secondary datacenter's side of ACL replication. Only the leader runs it:
+ *
+ *     PAUSED ─ request ─► WAITING ─ response ─► APPLYING ─ all proposals have ended ─► PAUSED
+ *
+ * Each round compares the stores anew, so a failed round needs no repair. The primary's salt is
+ * stored with the round that leaves no difference. Until then none of its tokens works here. */
+#include "cluster/federation/federation_private.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/log/log.h"
+#include "registry/acl/acl_replica.h"
+
+enum {
+    PAUSE_FACTOR = 4, /* times the duration of the comparison, which limits its share of a core */
+    RETRY_MS = 1000,
+    STARTUP_MS = 10000,
+    STARTUP_RETRY_MS = 100,
+    RESPONSE_TIMEOUT_MS = 45000,
+    ERROR_SHOWN_MAX = 200
+};
+
+static void replicator_on_timer(uv_timer_t *timer)
+{
+    struct acl_replicator *replicator = container_of(timer, struct acl_replicator, timer);
+    replicator->is_due = true;
+}
+
+static void replicator_enter(struct acl_replicator *replicator,
+                             enum replicator_state state,
+                             uint64_t timeout_ms)
+{
+    replicator->state = state;
+    replicator->is_due = timeout_ms == 0;
+    if (uv_is_closing((uv_handle_t *)&replicator->timer) == 0) {
+        (void)uv_timer_start(&replicator->timer, replicator_on_timer, timeout_ms, 0);
+    }
+}
+
+static void replicator_fail(struct federation *federation, const char *why)
+{
+    struct reg_acl_replication *status = &federation->acl_replication;
+    const bool is_new = status->last_error_ns <= status->last_success_ns ||
+                        strncmp(status->last_error, why, ERROR_SHOWN_MAX / 4) != 0;
+    if (is_new) {
+        log_warn(WAN_LOG, "ACL replication has failed; retrying: error=\"%s\"", why);
+    }
+    (void)snprintf(status->last_error, sizeof status->last_error, "%.255s", why);
+    status->last_error_ns = clock_wall_ns();
+    federation->replicator.may_wait = false;
+    federation->dirty = true;
+    replicator_enter(&federation->replicator, REPLICATOR_PAUSED, RETRY_MS);
+}
+
+static void replicator_finish_round(struct federation *federation)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    struct reg_acl_replication *status = &federation->acl_replication;
+    if (replicator->failure.text[0] != '\0') {
+        replicator_fail(federation, replicator->failure.text);
+        return;
+    }
+    if (replicator->plan.is_complete) {
+        if (status->last_success_ns <= status->last_error_ns) {
+            log_info(WAN_LOG, "The ACLs match those of the primary datacenter: index=%llu",
+                     (unsigned long long)replicator->plan.index);
+        }
+        status->index = replicator->plan.index;
+        status->last_success_ns = clock_wall_ns();
+        federation->dirty = true;
+    }
+    replicator->may_wait = replicator->plan.is_complete;
+    replicator_enter(replicator, REPLICATOR_PAUSED, PAUSE_FACTOR * replicator->scan_ms);
+}
+
+/* ---- applying ---- */
+
+static void replicator_note_failure(struct acl_replicator *replicator, const char *why)
+{
+    (void)err_set(&replicator->failure, E_IO, "cannot store the primary's changes: %.200s", why);
+}
+
+static void replicator_on_applied(struct federation *federation, const char *failure)
+{
+    if (failure != NULL) {
+        replicator_note_failure(&federation->replicator, failure);
+    }
+    if (--federation->replicator.n_proposals == 0) {
+        replicator_finish_round(federation);
+    }
+}
+
+static void replicator_apply(struct federation *federation)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    int rc = 0;
+    replicator->state = REPLICATOR_APPLYING;
+    replicator->failure.text[0] = '\0';
+    for (struct rd in = rd_of(buf_slice(&replicator->plan.commands));
+         rc == 0 && rd_left(&in) > 0;) {
+        rc = federation_propose(federation, rd_bytes(&in), replicator->term, replicator_on_applied);
+        replicator->n_proposals += rc == 0;
+    }
+    if (rc != 0) {
+        replicator_note_failure(replicator, err_text(rc));
+    }
+    if (replicator->n_proposals == 0) {
+        replicator_finish_round(federation);
+    }
+}
+
+/* Adds the primary's salt to a complete plan. Returns an error if the plan would replace ACLs that
+ * were created in this datacenter. Call it inside a read transaction. */
+static int replicator_plan_salt(struct federation *federation, struct errmsg *e)
+{
+    const struct federation_state *state = &federation->options.state;
+    struct acl_diff_plan *plan = &federation->replicator.plan;
+    const enum acl_origin origin = acl_origin(state->reader);
+    struct reg_acl system;
+    const bool has_salt =
+        reg_acl_find(state->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) &&
+        slice_eq(system.secret, plan->salt);
+    if (origin == ACL_ORIGIN_OWN && !has_salt && !federation->options.settings.replaces_own_acls) {
+        return err_set(e, E_EXISTS,
+                       "this datacenter has its own tokens, which replication would invalidate. To "
+                       "replace all its policies, roles and tokens, set "
+                       "acl.replace_with_primary = true");
+    }
+    if (plan->is_complete && (!has_salt || origin != ACL_ORIGIN_PRIMARY)) {
+        acl_diff_plan_add(
+            plan, REG_ACL_REPLICATE,
+            (struct reg_acl){.kind = REG_ACL_SYSTEM,
+                             .id = SLICE_LIT("system"),
+                             .name = slice_str(federation->options.settings.primary_datacenter),
+                             .secret = plan->salt});
+    }
+    return 0;
+}
+
+void replicator_on_response(struct federation *federation, const struct agent_response *response)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    struct reg_reader *reader = federation->options.state.reader;
+    struct errmsg e = {"the primary datacenter sent a malformed response"};
+    if (replicator->state != REPLICATOR_WAITING || response->id != replicator->call_id) {
+        return;
+    }
+    if (response->status != 0) {
+        const struct slice text =
+            slice_of(response->body.p, MIN(response->body.len, (size_t)ERROR_SHOWN_MAX));
+        (void)err_set(&e, response->status, "%.*s", SLICE_ARGS(text));
+        replicator_fail(federation, e.text);
+        return;
+    }
+    acl_diff_plan_fini(&replicator->plan);
+    reg_read_begin(reader);
+    int rc = acl_diff_plan(reader, response->body, replicator->now_ns, &replicator->plan);
+    if (rc == 0) {
+        rc = replicator_plan_salt(federation, &e);
+    }
+    reg_read_end(reader);
+    if (rc != 0) {
+        acl_diff_plan_fini(&replicator->plan);
+        replicator->plan.since = ACL_SINCE_UNKNOWN;
+        replicator_fail(federation, rc == E_NOMEM ? err_text(rc) : e.text);
+    } else {
+        replicator_apply(federation);
+    }
+}
+
+/* ---- requesting ---- */
+
+static int replicator_send(struct federation *federation, struct wan_link *link, struct slice token)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    struct reg_reader *reader = federation->options.state.reader;
+    struct acl_diff_request request = {.token = token,
+                                       .may_wait = replicator->may_wait,
+                                       .now_ns = clock_wall_ns(),
+                                       .since = replicator->plan.since,
+                                       .wanted = buf_slice(&replicator->plan.wanted)};
+    struct buf body = BUF_INIT;
+    const uint64_t began_ms = clock_mono_ms();
+    reg_read_begin(reader);
+    acl_diff_digest(reader, request.now_ns, request.digests);
+    reg_read_end(reader);
+    replicator->scan_ms = clock_mono_ms() - began_ms;
+    replicator->now_ns = request.now_ns;
+    acl_diff_request_encode(&body, &request);
+    const int rc = buf_ok(&body) ? wan_link_call(link, AGENT_CALL_ACL_DIFF, buf_slice(&body),
+                                                 &replicator->call_id)
+                                 : E_NOMEM;
+    buf_fini(&body);
+    return rc;
+}
+
+static void replicator_fail_unreachable(struct federation *federation)
+{
+    const char *name = federation->options.settings.primary_datacenter;
+    struct reg_datacenter primary = {.why = "it has not been joined; set retry_join_wan"};
+    struct errmsg e;
+    (void)federation->port.find(&federation->port, slice_str(name), &primary); /* see above */
+    (void)err_set(&e, E_CONN, "the primary datacenter %s is unreachable: %.150s", name,
+                  primary.why);
+    replicator_fail(federation, e.text);
+}
+
+static void replicator_begin_round(struct federation *federation, const struct wan_member *primary)
+{
+    const struct federation_state *state = &federation->options.state;
+    char room[ACL_SECRET_MAX + 1];
+    const struct slice token = acl_own_get(state->acl, ACL_OWN_REPLICATION, room);
+    const bool is_supported = reg_rules(state->store) >= FEATURE_ACL_REPLICATION;
+    /* A new cluster agrees on its features only after its first election. */
+    const bool is_new_leader = clock_mono_ms() - federation->replicator.elected_ms < STARTUP_MS;
+    if (token.len == 0) {
+        replicator_fail(federation, "no replication token is set; set acl.tokens.replication");
+    } else if (!is_supported && is_new_leader) {
+        replicator_enter(&federation->replicator, REPLICATOR_PAUSED, STARTUP_RETRY_MS);
+    } else if (!is_supported) {
+        replicator_fail(federation, "some servers of this datacenter have not been upgraded yet");
+    } else if (primary == NULL) {
+        replicator_fail_unreachable(federation);
+    } else if (replicator_send(federation, primary->link, token) != 0) {
+        replicator_fail(federation, "cannot send the request to the primary datacenter");
+    } else {
+        federation->replicator.generation = primary->generation;
+        replicator_enter(&federation->replicator, REPLICATOR_WAITING, RESPONSE_TIMEOUT_MS);
+    }
+    explicit_bzero(room, sizeof room);
+}
+
+/* ---- the schedule ---- */
+
+bool replicator_is_configured(const struct federation *federation)
+{
+    return federation->options.settings.primary_datacenter != NULL &&
+           federation->options.state.tokens != NULL;
+}
+
+/* Returns true if this server replicates. */
+static bool replicator_follow_leadership(struct federation *federation)
+{
+    const struct federation_state *state = &federation->options.state;
+    struct acl_replicator *replicator = &federation->replicator;
+    const struct reg_proposer_status status = reg_proposer_status(state->proposer);
+    reg_reader_sync(state->reader);
+    const uint64_t term = status.leads && acl_book_mode(state->tokens).on ? status.term : 0;
+    if (term != replicator->term) {
+        replicator->term = term;
+        replicator->elected_ms = clock_mono_ms();
+        replicator->may_wait = false;
+        replicator->plan.since = ACL_SINCE_UNKNOWN;
+        replicator_enter(replicator, REPLICATOR_PAUSED, 0);
+        federation->acl_replication.running = term != 0;
+        federation->dirty = true;
+    }
+    return term != 0;
+}
+
+void replicator_update(struct federation *federation)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    if (!replicator_is_configured(federation) || replicator->state == REPLICATOR_APPLYING ||
+        !replicator_follow_leadership(federation)) {
+        return;
+    }
+    const struct wan_member *primary =
+        directory_target(&federation->directory, federation->options.settings.primary_datacenter);
+    const bool is_waiting = replicator->state == REPLICATOR_WAITING;
+    if (is_waiting && primary != NULL && primary->generation == replicator->generation) {
+        if (replicator->is_due) {
+            replicator_fail(federation, "the primary datacenter did not respond in time");
+        } else if (replicator->may_wait && primary->has_leader) {
+            federation->acl_replication.last_success_ns = clock_wall_ns(); /* nothing has changed */
+        }
+    } else if (is_waiting || replicator->is_due) {
+        replicator_begin_round(federation, primary);
+    }
+}

@@ -1,0 +1,387 @@
+/* The members are sorted, so the servers of one datacenter are adjacent. */
+#include "cluster/federation/directory.h"
+
+#include <stdio.h>
+
+#include "base/hash.h"
+
+enum { NS_PER_MS = 1000000 };
+
+void directory_fini(struct directory *directory)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        free(directory->members.items[i]);
+    }
+    vector_fini(&directory->members);
+}
+
+static bool member_is_in(const struct wan_member *member, const char *datacenter)
+{
+    return strcmp(member->server.datacenter, datacenter) == 0;
+}
+
+struct wan_member *directory_find(const struct directory *directory,
+                                  const char *datacenter,
+                                  const char *name)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *member = directory->members.items[i];
+        if (member_is_in(member, datacenter) && strcmp(member->server.name, name) == 0) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+bool directory_is_local(const struct directory *directory, const struct wan_member *member)
+{
+    return member_is_in(member, directory->self.server.datacenter);
+}
+
+/* Returns the position after the servers of the datacenter that begins at @first. */
+static size_t directory_datacenter_end(const struct directory *directory, size_t first)
+{
+    struct wan_member *const *members = directory->members.items;
+    size_t end = first + 1;
+    while (end < directory->members.len &&
+           member_is_in(members[end], members[first]->server.datacenter)) {
+        end++;
+    }
+    return end;
+}
+
+/* Returns the number of other datacenters, without the one named @except. */
+static unsigned directory_count_datacenters(const struct directory *directory, const char *except)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < directory->members.len; i = directory_datacenter_end(directory, i)) {
+        const struct wan_member *first = directory->members.items[i];
+        count += !directory_is_local(directory, first) && !member_is_in(first, except);
+    }
+    return count;
+}
+
+bool directory_is_federated(const struct directory *directory)
+{
+    return directory_count_datacenters(directory, "") > 0;
+}
+
+/* ---- adding ---- */
+
+static int member_order(const void *a, const void *b)
+{
+    const struct reg_wan_server *left = &(*(struct wan_member *const *)a)->server;
+    const struct reg_wan_server *right = &(*(struct wan_member *const *)b)->server;
+    const int order = strcmp(left->datacenter, right->datacenter);
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+/* Returns the member with the name of @server, which is added if necessary, or NULL at a limit. */
+static struct wan_member *directory_add(struct directory *directory,
+                                        const struct reg_wan_server *server)
+{
+    struct wan_member *member = directory_find(directory, server->datacenter, server->name);
+    if (member != NULL) {
+        return member;
+    }
+    const bool is_local = strcmp(server->datacenter, directory->self.server.datacenter) == 0;
+    if (directory->members.len >= REG_WAN_MEMBERS_MAX ||
+        (!is_local &&
+         directory_count_datacenters(directory, server->datacenter) >= REG_DATACENTERS_MAX)) {
+        return NULL;
+    }
+    member = calloc(1, sizeof *member);
+    if (member == NULL || !vector_push(&directory->members, &member)) {
+        free(member);
+        return NULL;
+    }
+    member->server = *server;
+    qsort((void *)directory->members.items, directory->members.len, sizeof(struct wan_member *),
+          member_order);
+    return member;
+}
+
+static void member_set_address(struct wan_member *member, const char *host, uint16_t port)
+{
+    (void)server_address_format(host, port, member->address); /* an IP address fits */
+}
+
+/* Returns true if another cluster than that of @hello has the name of its datacenter. */
+static bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello)
+{
+    if (strcmp(hello->server.datacenter, directory->self.server.datacenter) == 0) {
+        return memcmp(hello->cluster, directory->self.cluster, AGENT_CLUSTER_ID) != 0;
+    }
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (member->alive && member_is_in(member, hello->server.datacenter) &&
+            memcmp(member->cluster, hello->cluster, AGENT_CLUSTER_ID) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct wan_member *directory_admit(struct directory *directory,
+                                   const struct wan_hello *hello,
+                                   struct errmsg *e)
+{
+    if (directory_has_namesake(directory, hello)) {
+        (void)err_set(e, E_EXISTS,
+                      "two clusters have the datacenter name \"%s\"; give each cluster its own",
+                      hello->server.datacenter);
+        return NULL;
+    }
+    struct wan_member *member = directory_add(directory, &hello->server);
+    if (member == NULL) {
+        (void)err_set(e, E_FULL,
+                      "the limit of %d other servers or %d other datacenters is reached; remove "
+                      "unused servers with `rollcall force-leave -wan`",
+                      REG_WAN_MEMBERS_MAX, REG_DATACENTERS_MAX);
+        return NULL;
+    }
+    member->server = hello->server;
+    member->removed = false;
+    memcpy(member->cluster, hello->cluster, sizeof member->cluster);
+    if (!directory_is_local(directory, member) || member->address[0] == '\0') {
+        member_set_address(member, hello->server.host, hello->server.port);
+    }
+    return member;
+}
+
+void directory_learn(struct directory *directory, struct slice servers)
+{
+    struct reg_wan_server server;
+    for (struct rd in = rd_of(servers); wan_server_next(&in, &server);) {
+        if (strcmp(server.datacenter, directory->self.server.datacenter) == 0) {
+            continue;
+        }
+        struct wan_member *member = directory_add(directory, &server);
+        if (member != NULL && !member->alive) {
+            member->server = server;
+            member_set_address(member, server.host, server.port);
+        }
+    }
+}
+
+/* ---- removing ---- */
+
+static bool directory_lists(struct slice names, const char *name)
+{
+    for (struct rd in = rd_of(names); rd_left(&in) > 0;) {
+        if (slice_is(rd_bytes(&in), name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void directory_hear(struct directory *directory,
+                    struct wan_member *member,
+                    const struct wan_status *status,
+                    uint64_t rtt_ns)
+{
+    member->alive = true;
+    member->has_leader = status->has_leader;
+    member->rtt_ns[member->n_samples++ % WAN_RTT_SAMPLES] = MAX(rtt_ns, 1);
+    if (!status->has_lists) {
+        return;
+    }
+    directory_learn(directory, status->servers);
+    /* A server without a leader may not know all servers of its cluster. */
+    if (!status->has_leader || directory_is_local(directory, member)) {
+        return;
+    }
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *other = directory->members.items[i];
+        if (!other->alive && member_is_in(other, member->server.datacenter) &&
+            !directory_lists(status->cluster_names, other->server.name)) {
+            other->removed = true;
+        }
+    }
+}
+
+int directory_forget(struct directory *directory, struct slice wan_name)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *member = directory->members.items[i];
+        char name[sizeof member->server.name + sizeof member->server.datacenter];
+        (void)snprintf(name, sizeof name, "%s.%s", member->server.name, member->server.datacenter);
+        if (slice_ieq(wan_name, slice_str(name))) {
+            member->removed = !member->alive;
+            return member->alive ? E_BUSY : 0;
+        }
+    }
+    return E_NOTFOUND;
+}
+
+static void directory_add_local(struct directory *directory, const struct reg_server *peer)
+{
+    struct reg_wan_server server = directory->self.server;
+    (void)snprintf(server.name, sizeof server.name, "%s", peer->name); /* all of these fit */
+    (void)snprintf(server.node_id, sizeof server.node_id, "%s", peer->node_id);
+    (void)snprintf(server.host, sizeof server.host, "%s", peer->host);
+    server.port = peer->port;
+    struct wan_member *member = directory_add(directory, &server);
+    if (member != NULL) {
+        member->removed = false;
+        member_set_address(member, peer->host, peer->port);
+    }
+}
+
+void directory_follow_cluster(struct directory *directory, const struct reg_cluster_view *view)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *member = directory->members.items[i];
+        member->removed = member->removed || directory_is_local(directory, member);
+    }
+    const unsigned n_peers = directory_is_federated(directory) ? view->n : 0;
+    for (unsigned i = 0; i < n_peers; i++) {
+        const struct reg_server *peer = &view->servers[i];
+        if (!peer->self && peer->name[0] != '\0' && peer->status != REG_SERVER_LEFT &&
+            strcmp(peer->name, directory->self.server.name) != 0 &&
+            !reg_server_replaced(view, peer)) {
+            directory_add_local(directory, peer);
+        }
+    }
+}
+
+void directory_sweep(struct directory *directory)
+{
+    size_t n_kept = 0;
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *member = directory->members.items[i];
+        if (member->removed) {
+            free(member);
+        } else {
+            directory->members.items[n_kept++] = member;
+        }
+    }
+    directory->members.len = n_kept;
+}
+
+/* ---- targets ---- */
+
+/* Prefers a server with a leader, and then the current target. The hash spreads the servers of this
+ * datacenter over those of the other. */
+static uint64_t directory_rank(const struct directory *directory, const struct wan_member *member)
+{
+    const uint64_t own = hash64(HASH64_INIT, slice_str(directory->self.server.node_id));
+    const uint64_t spread = hash64_mix(hash64(own, slice_str(member->server.name))) >> 2;
+    return (uint64_t)member->has_leader << 63 | (uint64_t)(member->generation != 0) << 62 | spread;
+}
+
+static void directory_choose_among(struct directory *directory, size_t first, size_t end)
+{
+    struct wan_member *best = NULL;
+    for (size_t i = first; i < end; i++) {
+        struct wan_member *member = directory->members.items[i];
+        if (member->alive &&
+            (best == NULL || directory_rank(directory, member) > directory_rank(directory, best))) {
+            best = member;
+        }
+    }
+    const uint64_t kept = best == NULL ? 0 : best->generation;
+    for (size_t i = first; i < end; i++) {
+        directory->members.items[i]->generation = 0;
+    }
+    if (best != NULL) {
+        best->generation = kept != 0 ? kept : ++directory->last_generation;
+    }
+}
+
+void directory_choose_targets(struct directory *directory)
+{
+    for (size_t first = 0, end; first < directory->members.len; first = end) {
+        end = directory_datacenter_end(directory, first);
+        if (!directory_is_local(directory, directory->members.items[first])) {
+            directory_choose_among(directory, first, end);
+        }
+    }
+}
+
+const struct wan_member *directory_target(const struct directory *directory, const char *datacenter)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (member->generation != 0 && member_is_in(member, datacenter)) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+/* ---- distances ---- */
+
+static int directory_order_numbers(const void *a, const void *b)
+{
+    const uint64_t left = *(const uint64_t *)a;
+    const uint64_t right = *(const uint64_t *)b;
+    return (left > right) - (left < right);
+}
+
+/* Sorts @numbers, and returns the lower median, or 0 if there are none. */
+static uint64_t directory_median(uint64_t *numbers, size_t count)
+{
+    qsort(numbers, count, sizeof *numbers, directory_order_numbers);
+    return count == 0 ? 0 : numbers[(count - 1) / 2];
+}
+
+uint64_t wan_member_rtt_ns(const struct wan_member *member)
+{
+    uint64_t samples[WAN_RTT_SAMPLES];
+    memcpy(samples, member->rtt_ns, sizeof samples);
+    return directory_median(samples, MIN(member->n_samples, (unsigned)WAN_RTT_SAMPLES));
+}
+
+static void directory_describe(struct wan_member *const *members,
+                               size_t count,
+                               struct reg_datacenter *out)
+{
+    uint64_t rtts[REG_WAN_MEMBERS_MAX];
+    size_t n_rtts = 0;
+    *out = (struct reg_datacenter){.n_servers = (unsigned)count};
+    memcpy(out->name, members[0]->server.datacenter, sizeof out->name);
+    for (size_t i = 0; i < count; i++) {
+        out->generation = MAX(out->generation, members[i]->generation);
+        out->n_reachable += members[i]->alive;
+        if (members[i]->n_samples > 0) {
+            rtts[n_rtts++] = wan_member_rtt_ns(members[i]);
+        }
+    }
+    out->rtt_ns = directory_median(rtts, n_rtts);
+    if (out->generation == 0) {
+        const char *why = members[0]->why.text;
+        (void)snprintf(out->why, sizeof out->why, "%.45s: %.200s", members[0]->address,
+                       why[0] != '\0' ? why : "no connection has been established yet");
+    }
+}
+
+/* Whole milliseconds keep jitter from reordering datacenters at the same distance. */
+static uint64_t datacenter_distance_ms(const struct reg_datacenter *datacenter)
+{
+    return datacenter->rtt_ns == 0 ? UINT64_MAX : datacenter->rtt_ns / NS_PER_MS;
+}
+
+static int datacenter_order(const void *a, const void *b)
+{
+    const struct reg_datacenter *left = a;
+    const struct reg_datacenter *right = b;
+    const uint64_t distances[] = {datacenter_distance_ms(left), datacenter_distance_ms(right)};
+    const int order = directory_order_numbers(&distances[0], &distances[1]);
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+unsigned directory_datacenters(const struct directory *directory,
+                               struct reg_datacenter out[REG_DATACENTERS_MAX])
+{
+    unsigned count = 0;
+    for (size_t first = 0, end; first < directory->members.len; first = end) {
+        end = directory_datacenter_end(directory, first);
+        if (!directory_is_local(directory, directory->members.items[first])) {
+            directory_describe(directory->members.items + first, end - first, &out[count++]);
+        }
+    }
+    qsort(out, count, sizeof *out, datacenter_order);
+    return count;
+}

@@ -1,0 +1,81 @@
+/* The servers of all datacenters that this server knows, and the rules by which that list changes.
+ *
+ * A server is added when it announces itself, or when another server reports that it reaches it.
+ * It is removed when its own cluster no longer lists it, or by an operator, but never while it is
+ * alive and never by a timeout. The directory makes no system calls. */
+#ifndef CLUSTER_FEDERATION_DIRECTORY_H_
+#define CLUSTER_FEDERATION_DIRECTORY_H_
+
+#include "base/vector.h"
+#include "cluster/federation/wan_protocol.h"
+#include "transport/address.h"
+
+enum { WAN_RTT_SAMPLES = 5 };
+
+struct wan_link;
+
+struct wan_member {
+    struct reg_wan_server server;
+    char address[SERVER_ADDRESS_SIZE]; /* to dial: the LAN address of a local server */
+    uint8_t cluster[AGENT_CLUSTER_ID]; /* valid while it is alive */
+    bool alive;
+    bool has_leader;
+    bool removed;        /* the owner must close the link, and call directory_sweep() */
+    uint64_t generation; /* not 0: the tunnels to its datacenter lead to this server */
+    struct errmsg why;   /* the last failure */
+    uint64_t rtt_ns[WAN_RTT_SAMPLES];
+    unsigned n_samples;
+    /* For the owner: */
+    struct wan_link *link;
+    unsigned failures;   /* in a row */
+    unsigned wait_ticks; /* until the next attempt */
+};
+
+struct directory {
+    struct wan_hello self;
+    VECTOR(struct wan_member *) members; /* by datacenter and name; without this server */
+    uint64_t last_generation;
+};
+
+void directory_fini(struct directory *directory);
+struct wan_member *directory_find(const struct directory *directory,
+                                  const char *datacenter,
+                                  const char *name);
+bool directory_is_local(const struct directory *directory, const struct wan_member *member);
+/* Returns true if a server of another datacenter is known. */
+bool directory_is_federated(const struct directory *directory);
+
+/* Records a server that has announced itself. Returns NULL, with the reason in @e, if it conflicts
+ * with a known cluster or exceeds a limit. */
+struct wan_member *directory_admit(struct directory *directory,
+                                   const struct wan_hello *hello,
+                                   struct errmsg *e);
+/* Adds the unknown servers of other datacenters in a list of wan_server_encode(), and updates the
+ * addresses of those that are not alive. */
+void directory_learn(struct directory *directory, struct slice servers);
+/* Records a heartbeat of @member, which is alive from now on. */
+void directory_hear(struct directory *directory,
+                    struct wan_member *member,
+                    const struct wan_status *status,
+                    uint64_t rtt_ns);
+/* Removes the server "node.datacenter". Returns 0, E_NOTFOUND, or E_BUSY if it is alive. */
+int directory_forget(struct directory *directory, struct slice wan_name);
+/* Makes the local members match @view. There are none unless the directory is federated. */
+void directory_follow_cluster(struct directory *directory, const struct reg_cluster_view *view);
+/* Frees the removed members. */
+void directory_sweep(struct directory *directory);
+
+/* Chooses the server of each datacenter to which tunnels lead. A choice stays while that server is
+ * alive and has a leader. */
+void directory_choose_targets(struct directory *directory);
+/* Returns the chosen server of @datacenter, or NULL. */
+const struct wan_member *directory_target(const struct directory *directory,
+                                          const char *datacenter);
+
+/* Returns the median of the last round-trip times, or 0. */
+uint64_t wan_member_rtt_ns(const struct wan_member *member);
+/* Describes the other datacenters, the nearest first. Returns their number. */
+unsigned directory_datacenters(const struct directory *directory,
+                               struct reg_datacenter out[REG_DATACENTERS_MAX]);
+
+#endif

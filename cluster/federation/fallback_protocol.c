@@ -1,0 +1,75 @@
+/* The token sees the instances that it would see in health/service. */
+#include "cluster/federation/fallback_protocol.h"
+
+#include "base/clock.h"
+#include "registry/acl/visibility.h"
+#include "registry/routes/route_fallback.h"
+
+enum { RESPONSE_BYTES_MAX = 512 * 1024 };
+
+void fallback_request_encode(struct buf *out, const struct fallback_request *request)
+{
+    buf_put_bytes(out, request->token);
+    buf_put_u8(out, request->translates);
+    buf_put_bytes(out, request->services);
+}
+
+int fallback_request_decode(struct slice body, struct fallback_request *out)
+{
+    struct rd in = rd_of(body);
+    out->token = rd_bytes(&in);
+    out->translates = rd_u8(&in) != 0;
+    out->services = rd_bytes(&in);
+    unsigned count = 0;
+    for (struct rd names = rd_of(out->services); rd_left(&names) > 0;) {
+        const struct slice name = rd_bytes(&names);
+        if (name.len == 0 || name.len > REG_NAME_MAX || ++count > FALLBACK_SERVICES_MAX) {
+            return E_PROTO;
+        }
+    }
+    return rd_ok(&in) ? 0 : E_PROTO;
+}
+
+static void fallback_list(struct reg_reader *reader,
+                          const char *datacenter,
+                          const struct fallback_request *request,
+                          struct buf *out)
+{
+    struct buf value = BUF_INIT;
+    for (struct rd names = rd_of(request->services); rd_left(&names) > 0;) {
+        const struct slice service = rd_bytes(&names);
+        buf_reset(&value);
+        if (out->len < RESPONSE_BYTES_MAX) {
+            route_fallback_encode(reader, service, datacenter, request->translates, &value);
+        }
+        buf_put_bytes(out, buf_ok(&value) ? buf_slice(&value) : slice_of(NULL, 0));
+    }
+    buf_fini(&value);
+}
+
+int fallback_respond(struct reg_reader *reader,
+                     struct acl_book *tokens,
+                     const char *datacenter,
+                     const struct fallback_request *request,
+                     struct buf *out)
+{
+    struct acl_who *who = NULL;
+    if (tokens != NULL && acl_book_mode(tokens).on) {
+        const struct slice secret =
+            request->token.len > 0 ? request->token : SLICE_LIT("anonymous");
+        if (acl_book_find(tokens, secret, clock_wall_ns(), &who) != 0 ||
+            !acl_check_any(who->acl, ACL_SERVICE, ACL_READ) ||
+            !acl_check_any(who->acl, ACL_NODE, ACL_READ)) {
+            acl_who_unref(who);
+            buf_add_str(out,
+                        "acl.tokens.agent must be a global token with service:read and node:read");
+            return E_DENIED;
+        }
+    }
+    reg_read_begin(reader);
+    (void)reg_read_as(reader, who != NULL ? who->acl : NULL); /* until the transaction ends */
+    fallback_list(reader, datacenter, request, out);
+    reg_read_end(reader);
+    acl_who_unref(who);
+    return 0;
+}

@@ -1,0 +1,186 @@
+/* The state that the files of this folder share. Events only record what happened and set `dirty`.
+ * federation_update() then dials, removes and publishes. */
+#ifndef CLUSTER_FEDERATION_FEDERATION_PRIVATE_H_
+#define CLUSTER_FEDERATION_FEDERATION_PRIVATE_H_
+
+#include <pthread.h>
+
+#include "cluster/federation/acl_diff.h"
+#include "cluster/federation/directory.h"
+#include "cluster/federation/federation.h"
+#include "cluster/tunnel_opener.h"
+
+#define WAN_LOG "agent.wan"
+
+enum { WAN_TICK_MS = 1000 };
+
+/* The copy of the directory that other threads read. */
+struct federation_snapshot {
+    pthread_mutex_t lock;
+    VECTOR(struct reg_datacenter) datacenters;
+    VECTOR(struct reg_wan_member) members;
+    struct reg_acl_replication acl_replication;
+};
+
+enum replicator_state { REPLICATOR_PAUSED, REPLICATOR_WAITING, REPLICATOR_APPLYING };
+
+struct acl_replicator {
+    enum replicator_state state;
+    uv_timer_t timer;
+    bool is_due;         /* the pause or the wait has ended */
+    uint64_t term;       /* in which this server is the leader and replicates, or 0 */
+    uint64_t elected_ms; /* when that term began */
+    uint64_t generation; /* of the primary's server that has the request */
+    uint64_t call_id;
+    int64_t now_ns; /* of the request */
+    bool may_wait;  /* the last round left no difference */
+    uint64_t scan_ms;
+    struct acl_diff_plan plan; /* of the last response */
+    unsigned n_proposals;
+    struct errmsg failure; /* of a proposal of this round */
+};
+
+struct fallback_call {
+    uint64_t id; /* 0 after its response */
+    struct buf response;
+};
+
+struct fallback_watcher {
+    uint64_t term;
+    struct buf services;                /* of this round, by buf_put_bytes() */
+    VECTOR(struct fallback_call) calls; /* in the order of preference */
+    unsigned n_awaited;
+    unsigned waited_ticks;
+    unsigned n_proposals;
+    unsigned quiet_ticks; /* until the next warning */
+};
+
+struct federation {
+    struct reg_federation port;
+    struct federation_options options;
+    struct directory directory;
+    struct federation_snapshot snapshot;
+    struct tunnel_opener tunnels;
+    struct queue requests; /* struct reg_cluster_req */
+    struct list inbound;   /* accepted connections */
+    unsigned n_inbound;
+    struct list acl_sources; /* those of them that replicate ACLs from this server */
+    struct acl_replicator replicator;
+    struct fallback_watcher fallback;
+    uint64_t last_call_id;
+    struct list seeds; /* join addresses */
+    unsigned n_seeds;
+    uv_timer_t timer;
+    bool dirty;
+    bool stopped;
+    /* The local cluster, as of the last federation_update(): */
+    bool has_cluster;
+    bool has_leader;
+    struct buf cluster_names;                   /* as in struct wan_status */
+    struct buf servers;                         /* likewise */
+    uint64_t lists_hash;                        /* of these two and has_leader */
+    struct reg_acl_replication acl_replication; /* a follower copies it from the leader */
+    /* known_servers_uv.c */
+    uint64_t saved_hash;
+    bool saving;
+};
+
+/* ---- federation_uv.c ---- */
+
+/* Reads the state of the local cluster. */
+void federation_refresh(struct federation *federation);
+/* Decodes and verifies the HELLO or WELCOME that came on @conn. */
+int federation_read_hello(const struct federation *federation,
+                          const struct cluster_conn *conn,
+                          struct slice payload,
+                          struct wan_hello *out,
+                          struct errmsg *e);
+/* Sends this server's struct wan_hello. */
+int federation_send_hello(const struct federation *federation,
+                          struct cluster_conn *conn,
+                          enum agent_frame type);
+
+/* Receives the outcome of a proposal: NULL, or the reason for its failure. */
+typedef void federation_proposed_fn(struct federation *federation, const char *failure);
+/* Proposes a copy of @command as the leader of @term. After 0, @done runs later. */
+int federation_propose(struct federation *federation,
+                       struct slice command,
+                       uint64_t term,
+                       federation_proposed_fn *done);
+
+/* ---- snapshot.c ---- */
+
+/* Fills in the functions of the port that read the snapshot. */
+void snapshot_init(struct federation *federation);
+/* Copies the directory, and logs the datacenters whose reachability has changed. */
+void snapshot_publish(struct federation *federation);
+void snapshot_fini(struct federation *federation);
+
+/* ---- outbound.c ---- */
+
+/* Receives the outcome of a probe: NULL after a WELCOME, or else the reason for its failure. */
+typedef void wan_probe_fn(void *arg, const char *failure);
+
+/* Exchanges HELLO and WELCOME with the server at "ip:port", which adds it to the directory. The
+ * link is closed before @done runs. Returns NULL without memory. */
+struct wan_link *wan_link_probe(struct federation *federation,
+                                const char *address,
+                                wan_probe_fn *done,
+                                void *arg);
+/* Sends a call to a live member, and stores its ID in @id. Returns 0, E_CONN, E_FULL or E_NOMEM. */
+int wan_link_call(struct wan_link *link,
+                  enum agent_call_kind kind,
+                  struct slice body,
+                  uint64_t *id);
+/* Closes @link without an event. NULL is allowed. */
+void wan_link_close(struct wan_link *link);
+/* Dials the members that are due, and closes the links of removed members. */
+void outbound_update(struct federation *federation);
+/* Sends heartbeats, and closes the links that do not respond. */
+void outbound_tick(struct federation *federation);
+/* Makes all connected servers remove "node.datacenter". */
+void outbound_forget(struct federation *federation, struct slice wan_name);
+
+/* ---- inbound.c ---- */
+
+/* Sends the ACL changes that secondary datacenters wait for. */
+void inbound_update(struct federation *federation);
+/* Closes the connections that are silent. */
+void inbound_tick(struct federation *federation);
+void inbound_close_all(struct federation *federation);
+
+/* ---- seeds.c ---- */
+
+/* Adds a join address. With a @request it is tried once, and the request gets the result. */
+void seeds_add(struct federation *federation, struct slice text, struct reg_cluster_req *request);
+/* Starts the attempts that are due. */
+void seeds_update(struct federation *federation);
+void seeds_tick(struct federation *federation);
+void seeds_close_all(struct federation *federation);
+
+/* ---- acl_replicator.c ---- */
+
+/* Returns true in a secondary datacenter whose ACLs are not disabled. */
+bool replicator_is_configured(const struct federation *federation);
+/* Starts the round that is due. */
+void replicator_update(struct federation *federation);
+/* Takes a RESPONSE from the server that has the request. It ignores those to other calls. */
+void replicator_on_response(struct federation *federation, const struct agent_response *response);
+
+/* ---- fallback_watcher.c ---- */
+
+void fallback_tick(struct federation *federation);
+/* Takes a RESPONSE from a server of @datacenter. It ignores those to other calls. */
+void fallback_on_response(struct federation *federation,
+                          const char *datacenter,
+                          const struct agent_response *response);
+/* Abandons the current round. */
+void fallback_reset(struct federation *federation);
+
+/* ---- known_servers_uv.c ---- */
+
+void known_servers_load(struct federation *federation);
+/* Saves the servers of the other datacenters in the background, if they have changed. */
+void known_servers_save(struct federation *federation);
+
+#endif

@@ -1,0 +1,97 @@
+/* The file wan-servers.bin, with which a server finds the other datacenters after a restart. It is
+ * a list of wan_server_encode(). A server works without it, so errors are only logged. */
+#include "cluster/federation/federation_private.h"
+
+#include <limits.h>
+#include <stdio.h>
+
+#include "base/durable.h"
+#include "base/hash.h"
+#include "base/log/log.h"
+
+enum { FILE_SIZE_MAX = REG_WAN_MEMBERS_MAX * (sizeof(struct reg_wan_server) + 32) };
+
+struct saving {
+    uv_work_t work;
+    struct federation *federation;
+    struct buf content;
+};
+
+static void known_servers_path(const struct federation *federation, char path[PATH_MAX])
+{
+    /* agent/datadir.h limits the length of the directory. */
+    (void)snprintf(path, PATH_MAX, "%s/wan-servers.bin", federation->options.settings.data_dir);
+}
+
+static uint64_t known_servers_encode(const struct directory *directory, struct buf *out)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        if (!directory_is_local(directory, directory->members.items[i])) {
+            wan_server_encode(out, &directory->members.items[i]->server);
+        }
+    }
+    return out->len == 0 ? 0 : hash64(HASH64_INIT, buf_slice(out));
+}
+
+void known_servers_load(struct federation *federation)
+{
+    char path[PATH_MAX];
+    if (federation->options.settings.data_dir == NULL) {
+        return;
+    }
+    known_servers_path(federation, path);
+    FILE *in = fopen(path, "re");
+    if (in == NULL) {
+        return;
+    }
+    char *bytes = malloc(FILE_SIZE_MAX);
+    const struct slice content =
+        slice_of(bytes, bytes == NULL ? 0 : fread(bytes, 1, FILE_SIZE_MAX, in));
+    (void)fclose(in);                                 /* only read from */
+    directory_learn(&federation->directory, content); /* it stops at a damaged entry */
+    federation->saved_hash = content.len == 0 ? 0 : hash64(HASH64_INIT, content);
+    free(bytes);
+}
+
+static void known_servers_write(uv_work_t *work)
+{
+    const struct saving *saving = container_of(work, struct saving, work);
+    char path[PATH_MAX];
+    struct errmsg e;
+    known_servers_path(saving->federation, path);
+    struct durable_file file = {.path = path};
+    if (durable_replace(&file, buf_slice(&saving->content), &e) != 0) {
+        log_warn(WAN_LOG, "Cannot save the servers of the other datacenters: error=\"%s\"", e.text);
+    }
+}
+
+static void known_servers_on_written(uv_work_t *work, int status)
+{
+    struct saving *saving = container_of(work, struct saving, work);
+    (void)status; /* it is never canceled */
+    saving->federation->saving = false;
+    saving->federation->dirty = true;
+    buf_fini(&saving->content);
+    free(saving);
+}
+
+void known_servers_save(struct federation *federation)
+{
+    struct buf content = BUF_INIT;
+    if (federation->options.settings.data_dir == NULL || federation->saving) {
+        return;
+    }
+    const uint64_t hash = known_servers_encode(&federation->directory, &content);
+    struct saving *saving =
+        buf_ok(&content) && hash != federation->saved_hash ? malloc(sizeof *saving) : NULL;
+    if (saving == NULL) {
+        buf_fini(&content);
+        return;
+    }
+    *saving = (struct saving){.federation = federation, .content = content};
+    federation->saved_hash = hash;
+    federation->saving = true;
+    /* It fails only without a callback. */
+    (void)uv_queue_work(federation->options.loop, &saving->work, known_servers_write,
+                        known_servers_on_written);
+}

@@ -1,0 +1,47 @@
+/* The messages between servers of different datacenters, after the connection is authenticated.
+ *
+ *     dialer                                  acceptor
+ *     HELLO ─────────────────────────────────►
+ *           ◄───────────────────────────────── WELCOME or REFUSED
+ *     HEARTBEAT (empty) ─────────────────────►
+ *           ◄───────────────────────────────── HEARTBEAT with a struct wan_status
+ *     CALL ──────────────────────────────────►
+ *           ◄───────────────────────────────── RESPONSE (acl_diff.h, fallback_protocol.h)
+ *     FORGET "node.datacenter" ──────────────►
+ *
+ * HELLO and WELCOME both have a struct wan_hello. A tunnel sends the same HELLO, and receives an
+ * empty WELCOME. A decoder returns 0 or E_PROTO. It validates all names,
+ * and ignores trailing bytes, so that a later version can append fields. */
+#ifndef CLUSTER_FEDERATION_WAN_PROTOCOL_H_
+#define CLUSTER_FEDERATION_WAN_PROTOCOL_H_
+
+#include "cluster/connection.h"
+#include "registry/federation.h"
+
+struct wan_hello {
+    struct reg_wan_server server;
+    uint8_t cluster[AGENT_CLUSTER_ID];
+};
+void wan_hello_encode(struct buf *out, const struct wan_hello *hello);
+int wan_hello_decode(struct slice payload, struct wan_hello *out);
+
+/* Both lists are omitted if they have not changed on this connection. */
+struct wan_status {
+    bool has_leader;
+    bool has_lists;
+    struct slice cluster_names; /* the servers of the sender's datacenter, by buf_put_bytes() */
+    struct slice servers;       /* those that the sender reaches, by wan_server_encode() */
+    struct reg_acl_replication acl_replication; /* `running` only if the sender replicates */
+};
+void wan_status_encode(struct buf *out, const struct wan_status *status);
+/* The slices of @out point into @payload. */
+int wan_status_decode(struct slice payload, struct wan_status *out);
+
+void wan_server_encode(struct buf *out, const struct reg_wan_server *server);
+/* Decodes the next server of a list. Returns false at its end. @in fails if it is malformed. */
+bool wan_server_next(struct rd *in, struct reg_wan_server *out);
+
+/* Sends @response. Returns 0, E_CONN, E_FULL or E_NOMEM. */
+int wan_respond(struct cluster_conn *conn, const struct agent_response *response);
+
+#endif

@@ -1,0 +1,182 @@
+/* cluster/federation/directory.h: how servers are added, removed, chosen and ordered. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "cluster/federation/directory.h"
+
+enum { NS_PER_MS = 1000000 };
+
+static struct directory directory;
+
+/* The cluster ID is derived from the last letter of @datacenter. */
+static struct wan_hello hello_of(const char *datacenter, const char *name)
+{
+    struct wan_hello hello = {.server = {.host = "192.0.2.1", .port = 8300}};
+    (void)snprintf(hello.server.datacenter, sizeof hello.server.datacenter, "%s", datacenter);
+    (void)snprintf(hello.server.name, sizeof hello.server.name, "%s", name);
+    hello.cluster[0] = (uint8_t)datacenter[strlen(datacenter) - 1];
+    return hello;
+}
+
+static struct wan_member *admit(const char *datacenter, const char *name)
+{
+    const struct wan_hello hello = hello_of(datacenter, name);
+    return directory_admit(&directory, &hello, NULL);
+}
+
+static struct wan_member *connect_to(const char *datacenter, const char *name, uint64_t rtt_ms)
+{
+    struct wan_member *member = admit(datacenter, name);
+    assert_non_null(member);
+    directory_hear(&directory, member, &(struct wan_status){.has_leader = true},
+                   rtt_ms * NS_PER_MS);
+    return member;
+}
+
+static void assert_order(const char *expected)
+{
+    struct reg_datacenter datacenters[REG_DATACENTERS_MAX];
+    struct buf names = BUF_INIT;
+    const unsigned count = directory_datacenters(&directory, datacenters);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&names, "%s%s", i > 0 ? " " : "", datacenters[i].name);
+    }
+    buf_add_char(&names, '\0');
+    assert_string_equal(names.p, expected);
+    buf_fini(&names);
+}
+
+static void test_datacenters_are_ordered_by_their_median_distance(void **state)
+{
+    (void)state;
+    (void)admit("new", "n");
+    (void)connect_to("dc1", "peer", 0);
+    (void)connect_to("far", "f", 80);
+    (void)connect_to("near", "a", 20);
+    (void)connect_to("near", "b", 21);
+    (void)connect_to("near", "slow", 900);
+    (void)connect_to("equal", "e", 21);
+    assert_order("equal near far new");
+    (void)connect_to("equal", "e", 500); /* one slow heartbeat */
+    directory_find(&directory, "far", "f")->alive = false;
+    assert_order("equal near far new");
+}
+
+static void test_tunnels_move_only_when_their_server_fails_or_loses_its_leader(void **state)
+{
+    (void)state;
+    struct wan_member *first = connect_to("dc2", "a", 1);
+    directory_choose_targets(&directory);
+    const uint64_t generation = first->generation;
+    struct wan_member *second = connect_to("dc2", "b", 1);
+    directory_choose_targets(&directory);
+    assert_ptr_equal(directory_target(&directory, "dc2"), first);
+    assert_int_equal(first->generation, generation);
+
+    first->has_leader = false;
+    directory_choose_targets(&directory);
+    assert_ptr_equal(directory_target(&directory, "dc2"), second);
+    assert_true(second->generation > generation);
+    second->alive = false;
+    directory_choose_targets(&directory);
+    assert_ptr_equal(directory_target(&directory, "dc2"), first); /* it serves stale reads */
+    first->alive = false;
+    directory_choose_targets(&directory);
+    assert_null(directory_target(&directory, "dc2"));
+}
+
+static void test_only_a_cluster_with_a_leader_removes_its_failed_servers(void **state)
+{
+    (void)state;
+    struct buf names = BUF_INIT;
+    struct wan_member *reporter = connect_to("dc2", "reporter", 1);
+    const struct wan_member *alive = connect_to("dc2", "alive", 1);
+    const struct wan_member *failed = admit("dc2", "failed");
+    const struct wan_member *foreign = admit("dc3", "failed");
+    buf_put_bytes(&names, SLICE_LIT("reporter"));
+    struct wan_status status = {.has_lists = true, .cluster_names = buf_slice(&names)};
+    directory_hear(&directory, reporter, &status, 1);
+    assert_false(failed->removed);
+    status.has_leader = true;
+    directory_hear(&directory, reporter, &status, 1);
+    assert_true(failed->removed && !alive->removed && !foreign->removed);
+    buf_fini(&names);
+}
+
+static void test_a_report_does_not_change_the_address_of_a_live_server(void **state)
+{
+    (void)state;
+    struct buf servers = BUF_INIT;
+    const struct wan_member *alive = connect_to("dc2", "alive", 1);
+    const struct wan_member *failed = admit("dc2", "failed");
+    struct wan_hello reports[] = {hello_of("dc2", "alive"), hello_of("dc2", "failed"),
+                                  hello_of("dc1", "local"), hello_of("dc3", "new")};
+    for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
+        reports[i].server.port = 9000;
+        wan_server_encode(&servers, &reports[i].server);
+    }
+    directory_learn(&directory, buf_slice(&servers));
+    assert_string_equal(alive->address, "192.0.2.1:8300");
+    assert_string_equal(failed->address, "192.0.2.1:9000");
+    assert_null(directory_find(&directory, "dc1", "local"));
+    assert_non_null(directory_find(&directory, "dc3", "new"));
+    buf_fini(&servers);
+}
+
+static void test_a_rebuilt_cluster_is_accepted_after_the_old_one_has_failed(void **state)
+{
+    (void)state;
+    struct wan_hello rebuilt = hello_of("dc2", "new");
+    rebuilt.cluster[1] = 1;
+    struct wan_member *old = connect_to("dc2", "old", 1);
+    assert_null(directory_admit(&directory, &rebuilt, NULL));
+    old->alive = false;
+    assert_non_null(directory_admit(&directory, &rebuilt, NULL));
+}
+
+static void test_datacenters_and_servers_have_limits(void **state)
+{
+    (void)state;
+    char name[16];
+    for (int i = 0; i < REG_WAN_MEMBERS_MAX; i++) {
+        (void)snprintf(name, sizeof name, "d%d", i);
+        assert_non_null(admit(i < REG_DATACENTERS_MAX ? name : "d0", name));
+        assert_true(i != REG_DATACENTERS_MAX || admit("another", "a") == NULL);
+    }
+    assert_null(admit("d0", "another"));
+    assert_non_null(admit("d0", "d0"));
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    directory = (struct directory){.self = hello_of("dc1", "self")};
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    directory_fini(&directory);
+    return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_datacenters_are_ordered_by_their_median_distance),
+        TEST(test_tunnels_move_only_when_their_server_fails_or_loses_its_leader),
+        TEST(test_only_a_cluster_with_a_leader_removes_its_failed_servers),
+        TEST(test_a_report_does_not_change_the_address_of_a_live_server),
+        TEST(test_a_rebuilt_cluster_is_accepted_after_the_old_one_has_failed),
+        TEST(test_datacenters_and_servers_have_limits),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
