@@ -103,7 +103,7 @@ const struct api_endpoint api_endpoints[] = {
     {.pattern = "/v1/status/cluster",
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_OPEN,
-     .flags = API_NO_SPACES,
+     .flags = API_NO_SPACES | API_DC,
      .get = status_cluster},
 
     {.pattern = "/v1/openapi.json",

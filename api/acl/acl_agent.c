@@ -2,6 +2,8 @@
  * state of a replication that there is not. */
 #include "api/acl/acl_body.h"
 #include "api/acl/handlers.h"
+#include "base/date.h"
+#include "registry/federation.h"
 
 /* ---- agent/token ---- */
 
@@ -143,13 +145,42 @@ void acl_authorize(struct api_req *r)
 
 /* ---- acl/replication ---- */
 
-/* One datacenter: all servers have the same tokens through the log, and nothing comes from afar. */
+static void put_time(struct json *j, const char *key, int64_t unix_ns, struct buf *room)
+{
+    buf_reset(room);
+    if (unix_ns == 0) {
+        buf_add_str(room, "0001-01-01T00:00:00Z");
+    } else {
+        date_format(room, unix_ns - unix_ns % 1000000000);
+    }
+    json_key(j, key);
+    json_str(j, buf_slice(room));
+}
+
+/* Policies, roles and tokens are replicated together, so their indexes are equal. */
 void acl_replication(struct api_req *r)
 {
-    api_reply_json(r,
-                   SLICE_LIT("{\"Enabled\":false,\"Running\":false,\"SourceDatacenter\":\"\","
-                             "\"ReplicationType\":\"\",\"ReplicatedIndex\":0,"
-                             "\"ReplicatedRoleIndex\":0,\"ReplicatedTokenIndex\":0,"
-                             "\"LastSuccess\":\"0001-01-01T00:00:00Z\","
-                             "\"LastError\":\"0001-01-01T00:00:00Z\",\"LastErrorMessage\":\"\"}"));
+    struct reg_federation *federation = r->server->federation;
+    const bool enabled = r->server->primary_datacenter != NULL && federation != NULL;
+    const struct reg_acl_replication state =
+        enabled ? federation->acl_replication(federation) : (struct reg_acl_replication){0};
+    struct buf *b = api_buf(r);
+    struct buf *room = api_buf(r);
+    struct json j = json_to(b);
+    json_obj(&j);
+    json_put_bool(&j, "Enabled", enabled);
+    json_put_bool(&j, "Running", state.running);
+    json_key(&j, "SourceDatacenter");
+    json_cstr(&j, enabled ? r->server->primary_datacenter : "");
+    json_key(&j, "ReplicationType");
+    json_cstr(&j, enabled ? "tokens" : "");
+    json_put_u64(&j, "ReplicatedIndex", state.index);
+    json_put_u64(&j, "ReplicatedRoleIndex", state.index);
+    json_put_u64(&j, "ReplicatedTokenIndex", state.index);
+    put_time(&j, "LastSuccess", state.last_success_ns, room);
+    put_time(&j, "LastError", state.last_error_ns, room);
+    json_key(&j, "LastErrorMessage");
+    json_cstr(&j, state.last_error);
+    json_obj_end(&j);
+    api_reply_json(r, buf_slice(b));
 }

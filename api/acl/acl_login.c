@@ -314,7 +314,7 @@ static void make_token(struct api_req *r,
     if (acl_claims_name(c, method, false, name) != 0) {
         buf_reset(name); /* a name is no reason to keep anybody out */
     }
-    struct reg_acl a = {.local = !slice_is(method->locality, "global"),
+    struct reg_acl a = {.local = !slice_is(method->locality, "global") || acl_is_replica(r),
                         .name = buf_slice(name),
                         .description = describe(r, in->meta),
                         .method = method->id,

@@ -7,6 +7,7 @@
 #include "api/acl/handlers.h"
 #include "base/rand.h"
 #include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_rules.h"
 
 struct slice acl_new_id(struct api_req *r)
@@ -285,6 +286,12 @@ void acl_method_put(struct api_req *r)
         api_reply_error(r, 500, "%s", e.text);
         return;
     }
+    if (slice_is(a.locality, "global") && acl_is_replica(r)) {
+        api_reply_error(r, 500,
+                        "Invalid Auth Method: TokenLocality 'global' can only be used in the "
+                        "primary datacenter");
+        return;
+    }
     write_object(r, &a, is_new && r->tail.len == 0);
 }
 
@@ -368,4 +375,15 @@ void acl_method_delete(struct api_req *r)
 void acl_binding_delete(struct api_req *r)
 {
     acl_delete(r, REG_ACL_BINDING, r->tail, "Cannot find binding rule to delete");
+}
+
+bool acl_is_replica(struct api_req *r)
+{
+    if (r->server->primary_datacenter == NULL) {
+        return false;
+    }
+    reg_read_begin(r->reader);
+    const bool is_replica = acl_origin(r->reader) != ACL_ORIGIN_OWN;
+    reg_read_end(r->reader);
+    return is_replica;
 }

@@ -25,4 +25,7 @@ void acl_make_token(struct api_req *r,
                     struct reg_acl *a,
                     struct slice secret);
 
+/* Returns true if the global ACL objects come from a primary datacenter. */
+bool acl_is_replica(struct api_req *r);
+
 #endif

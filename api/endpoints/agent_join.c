@@ -1,5 +1,4 @@
-/* Joining, leaving and reloading. Whoever names this server's own address has joined it already;
- * servers of other datacenters cannot be joined. */
+/* Joining, leaving and reloading. Whoever names this server's own address has joined it already. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 
@@ -50,12 +49,14 @@ void agent_join(struct api_req *r)
                         "1 error occurred:\n\t* Failed to resolve : lookup : no such host\n\n");
     } else if (slice_ieq(host, slice_str(r->server->address)) && (port == 0 || port == own)) {
         api_reply_empty(r);
-    } else if (is_wan || r->server->cluster == NULL) {
+    } else if (is_wan && r->server->federation == NULL) {
         reply_failed(r, host,
-                     is_wan ? "joining other datacenters is not supported"
-                            : "this server is not running in cluster mode");
+                     r->server->client != NULL ? "only a server can join another datacenter"
+                                               : "WAN federation is disabled by ports.serf_wan");
+    } else if (r->server->cluster == NULL) {
+        reply_failed(r, host, "this server is not running in cluster mode");
     } else {
-        const struct reg_cluster_req q = {.op = REG_CLUSTER_JOIN, .target = r->tail};
+        const struct reg_cluster_req q = {.op = REG_CLUSTER_JOIN, .target = r->tail, .wan = is_wan};
         api_cluster(r, &q, on_joined);
     }
 }

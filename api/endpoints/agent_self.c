@@ -48,7 +48,8 @@ static void config(struct json *j, const struct api_server *s)
     json_key(j, "Config");
     json_obj(j);
     str(j, "Datacenter", s->datacenter);
-    str(j, "PrimaryDatacenter", s->datacenter);
+    str(j, "PrimaryDatacenter",
+        s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter);
     str(j, "NodeName", s->node);
     str(j, "NodeID", s->node_id);
     str(j, "BindAddr", s->bind);
@@ -110,7 +111,8 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     json_u64(j, s->kv_value_max);
     str(j, "NodeID", s->node_id);
     str(j, "NodeName", s->node);
-    str(j, "PrimaryDatacenter", s->datacenter);
+    str(j, "PrimaryDatacenter",
+        s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter);
     str(j, "Revision", s->revision);
     json_key(j, "SerfAdvertiseAddrLAN");
     add_endpoint(j, "tcp", s->address, s->serf_lan_port);

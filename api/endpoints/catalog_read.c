@@ -7,6 +7,7 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "registry/catalog/wan_address.h"
 #include "registry/acl/visibility.h"
 
 /* The node of the current row. */
@@ -43,6 +44,7 @@ void catalog_nodes_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     struct reg_iter it;
     struct filter_node n = {.datacenter = dc};
+    const bool translates = handler_translates(r);
     struct near near;
     near_begin(&near, r);
     json_arr(&j);
@@ -50,6 +52,9 @@ void catalog_nodes_render(struct api_req *r, struct buf *out)
     while (reg_nodes_next(&it, &n.node)) {
         if (handler_node_meta(r, n.node.meta) && (f == NULL || filter_match(f, &n))) {
             near_row(&near, out, n.node.name);
+            if (translates) {
+                wan_address_of_node(&n.node);
+            }
             render_node(&j, dc, &n.node);
         }
     }
@@ -188,6 +193,7 @@ void catalog_service_render(struct api_req *r, struct buf *out)
     struct reg_iter it;
     struct near near;
     const bool foreign = handler_of_peer(r);
+    const bool translates = handler_translates(r);
     near_begin(&near, r);
     json_arr(&j);
     reg_instances(r->reader, &it, r->tail);
@@ -198,7 +204,11 @@ void catalog_service_render(struct api_req *r, struct buf *out)
         view.node = row.node;
         if (f == NULL || filter_match(f, &view)) {
             near_row(&near, out, row.node.name);
-            render_service_node(&j, view.datacenter, &row.node, &view.service);
+            if (translates) {
+                wan_address_of_node(&view.node);
+                wan_address_of_instance(&view.service);
+            }
+            render_service_node(&j, view.datacenter, &view.node, &view.service);
         }
     }
     reg_iter_end(&it);
@@ -240,6 +250,9 @@ static void node_services(struct api_req *r, struct json *j, struct slice node, 
         if (by_id) {
             json_key_slice(j, s.id);
         }
+        if (handler_translates(r)) {
+            wan_address_of_instance(&s);
+        }
         render_node_service(j, &s);
     }
     reg_iter_end(&it);
@@ -255,6 +268,9 @@ void catalog_node_render(struct api_req *r, struct buf *out)
     }
     json_obj(&j);
     json_key(&j, "Node");
+    if (handler_translates(r)) {
+        wan_address_of_node(&n);
+    }
     render_node(&j, handler_datacenter(r), &n);
     json_key(&j, "Services");
     json_obj(&j);
@@ -271,6 +287,9 @@ void catalog_node_services_render(struct api_req *r, struct buf *out)
     json_obj(&j);
     json_key(&j, "Node");
     if (known) {
+        if (handler_translates(r)) {
+            wan_address_of_node(&n);
+        }
         render_node(&j, handler_datacenter(r), &n);
     } else {
         json_nil(&j);
@@ -295,6 +314,11 @@ void catalog_datacenters(struct api_req *r)
     struct json j = json_to(b);
     json_arr(&j);
     json_str(&j, handler_datacenter(r));
+    unsigned count;
+    const struct reg_datacenter *others = wan_datacenters(r, &count);
+    for (unsigned i = 0; i < count; i++) {
+        json_cstr(&j, others[i].name);
+    }
     json_arr_end(&j);
     api_reply_json(r, buf_slice(b));
 }

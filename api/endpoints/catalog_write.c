@@ -6,7 +6,7 @@
 
 #define ARGS(s) (int)(s).len, (s).len == 0 ? "" : (s).p
 
-/* Consul refuses a body for another datacenter; ?dc= is not looked at. */
+/* A body for a known datacenter has been forwarded already. ?dc= is not looked at. */
 static bool other_datacenter(struct api_req *r, struct slice dc)
 {
     bool other = dc.len > 0 && !slice_eq(dc, handler_datacenter(r));

@@ -361,6 +361,12 @@ struct slice handler_datacenter(const struct api_req *r)
     return slice_str(r->server->datacenter);
 }
 
+bool handler_translates(const struct api_req *r)
+{
+    const struct slice caller = api_value(r, TRANSLATE_PARAM);
+    return caller.len > 0 && !slice_is(caller, r->server->datacenter);
+}
+
 struct slice handler_node(const struct api_req *r)
 {
     return r->agent_node.len > 0 ? r->agent_node : slice_str(r->server->node);

@@ -7,6 +7,7 @@
 #include "api/json/decode.h"
 #include "api/json/filter/filter.h"
 #include "api/json/registration.h"
+#include "registry/federation.h"
 #include "registry/routes/route_publish.h"
 
 /* The request's arena as the decoders want it. */
@@ -136,6 +137,17 @@ const char *handler_limit(const struct api_req *r, uint64_t fallback, uint64_t m
 /* Go's strconv.ParseUint(s, 10, 64): false for all but digits. */
 bool handler_uint(struct slice s, uint64_t *out);
 
+/* ---- the datacenters (wan.c). The lists are in the memory of the request. ---- */
+
+enum { WAN_NAME_SIZE = 256 };
+
+/* Returns the other datacenters, the nearest first. */
+const struct reg_datacenter *wan_datacenters(struct api_req *r, unsigned *count);
+/* Returns this server, followed by the other servers of all datacenters. */
+const struct reg_wan_member *wan_members(struct api_req *r, unsigned *count);
+/* Writes "node.datacenter" to @out, and returns it. */
+const char *wan_name(const struct reg_wan_server *server, char out[WAN_NAME_SIZE]);
+
 /* ---- the servers (servers.c, members.c) ---- */
 
 /* What there is to be said of the servers now; in the request's memory. */
@@ -231,5 +243,8 @@ void live_ask(struct api_req *r, void (*done)(struct api_req *r, struct reg_prob
 void live_sort(struct reg_probe_req *live);
 /* Put what is newer into @c, if it is of this server's node; the slices live as long as @live. */
 void live_apply(const struct api_req *r, const struct reg_probe_req *live, struct reg_check *c);
+
+/* Returns true if the caller is in another datacenter, and has translate_wan_addrs. */
+bool handler_translates(const struct api_req *r);
 
 #endif

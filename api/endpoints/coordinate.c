@@ -94,28 +94,48 @@ void coordinate_node_render(struct api_req *r, struct buf *out)
     json_arr_end(&j);
 }
 
-/* The servers of each datacenter; there is one server of one datacenter, and it lies where every
- * coordinate begins. */
+/* This server is at the origin, and the height of each other server is its round-trip time. Only
+ * the distances from this server are therefore measured. */
+static void render_datacenter(struct json *j,
+                              const char *name,
+                              const struct reg_wan_member *members,
+                              unsigned count)
+{
+    json_obj(j);
+    json_key(j, "Datacenter");
+    json_cstr(j, name);
+    json_key(j, "AreaID");
+    json_cstr(j, "wan");
+    json_key(j, "Coordinates");
+    json_arr(j);
+    for (unsigned i = 0; i < count; i++) {
+        char node[WAN_NAME_SIZE];
+        struct reg_coord c;
+        if (strcmp(members[i].server.datacenter, name) != 0 || (i > 0 && members[i].rtt_ns == 0)) {
+            continue;
+        }
+        reg_coord_origin(&c);
+        c.node = slice_str(wan_name(&members[i].server, node));
+        c.height = i == 0 ? c.height : (double)members[i].rtt_ns / 1e9;
+        render_coordinate(j, &c);
+    }
+    json_arr_end(j);
+    json_obj_end(j);
+}
+
 void coordinate_datacenters(struct api_req *r)
 {
-    struct buf *name = api_buf(r);
     struct buf *b = api_buf(r);
-    struct reg_coord c;
-    buf_printf(name, "%s.%s", r->server->node, r->server->datacenter);
-    reg_coord_origin(&c);
-    c.node = buf_slice(name);
     struct json j = json_to(b);
+    unsigned n_members;
+    unsigned n_others;
+    const struct reg_wan_member *members = wan_members(r, &n_members);
+    const struct reg_datacenter *others = wan_datacenters(r, &n_others);
     json_arr(&j);
-    json_obj(&j);
-    json_key(&j, "Datacenter");
-    json_str(&j, handler_datacenter(r));
-    json_key(&j, "AreaID");
-    json_cstr(&j, "wan");
-    json_key(&j, "Coordinates");
-    json_arr(&j);
-    render_coordinate(&j, &c);
-    json_arr_end(&j);
-    json_obj_end(&j);
+    render_datacenter(&j, r->server->datacenter, members, n_members);
+    for (unsigned i = 0; i < n_others; i++) {
+        render_datacenter(&j, others[i].name, members, n_members);
+    }
     json_arr_end(&j);
     api_reply_json(r, buf_slice(b));
 }

@@ -6,6 +6,7 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "registry/catalog/wan_address.h"
 #include "registry/catalog/zone.h"
 #include "registry/catalog/zone_rule.h"
 
@@ -126,6 +127,7 @@ void health_mesh_find(struct api_req *r, struct api_resource *res)
 
 /* What the node of the current row contributes: to what the cluster owns, or to the rest. */
 struct row_node {
+    bool translates; /* handler_translates() */
     bool owned;
     struct filter_node node;
     struct buf object; /* rendered */
@@ -152,7 +154,11 @@ static void row_node(struct api_req *r, struct row_node *row, const struct reg_s
         return;
     }
     struct json j = json_to(&row->object);
-    render_node(&j, row->node.datacenter, &row->node.node);
+    struct reg_node shown = row->node.node;
+    if (row->translates) {
+        wan_address_of_node(&shown);
+    }
+    render_node(&j, row->node.datacenter, &shown);
     struct json checks = json_to(&row->checks);
     struct reg_iter it;
     struct reg_check c;
@@ -265,7 +271,8 @@ static struct slice health_preferred_zone(struct api_req *r,
 void health_service_render(struct api_req *r, struct buf *out)
 {
     const struct filter *f = handler_filter(r, &filter_type_health, NULL);
-    struct row_node row = {.node.datacenter = handler_datacenter(r), .known = false};
+    struct row_node row = {.node.datacenter = handler_datacenter(r),
+                           .translates = handler_translates(r)};
     struct json j = json_to(out);
     struct reg_iter it;
     struct reg_service s;
@@ -287,6 +294,9 @@ void health_service_render(struct api_req *r, struct buf *out)
         near.remote = zone.len > 0 && !slice_eq(zone_of_instance(&s, &row.node.node), zone);
         if (!near.remote || !passing) {
             near_row(&near, out, s.node);
+            if (row.translates) {
+                wan_address_of_instance(&s);
+            }
             render_instance(r, &j, &row, &s);
         }
     }

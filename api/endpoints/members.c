@@ -97,15 +97,6 @@ void render_member(struct json *j, struct api_req *r, const struct reg_server *s
     render(j, &m);
 }
 
-/* The wide-area pool has one member: other datacenters cannot be joined. */
-static struct filter_member wan_member(struct api_req *r, const struct reg_server *self)
-{
-    struct buf *name = api_buf(r);
-    buf_printf(name, "%s.%s", self->name, self->datacenter);
-    buf_add_char(name, '\0');
-    return member(r, self, buf_ok(name) ? name->p : self->name, r->server->serf_wan_port, true);
-}
-
 /* ---- the list ---- */
 
 struct member_list {
@@ -131,19 +122,44 @@ static void members_add_servers(struct member_list *list)
     for (unsigned i = 0; i < list->view->n; i++) {
         const struct reg_server *s = &list->view->servers[i];
         /* Of one without a name nothing is known yet. */
-        if (list->wan ? !s->self : s->name[0] == '\0' || reg_server_replaced(list->view, s)) {
+        if (s->name[0] == '\0' || reg_server_replaced(list->view, s)) {
             continue;
         }
         if (!acl_may(r->acl, ACL_NODE, slice_str(s->name), ACL_READ)) {
             continue;
         }
-        if (!list->wan && s->status == REG_SERVER_LEFT &&
+        if (s->status == REG_SERVER_LEFT &&
             reg_node_is_client_agent(r->reader, slice_str(s->name))) {
             continue; /* its host runs a client agent now */
         }
-        const struct filter_member m =
-            list->wan ? wan_member(r, s) : member(r, s, s->name, s->serf_port, false);
+        const struct filter_member m = member(r, s, s->name, s->serf_port, false);
         members_add(list, &m);
+    }
+}
+
+static void members_add_wan_servers(struct member_list *list)
+{
+    struct api_req *r = list->r;
+    unsigned count;
+    const struct reg_wan_member *members = wan_members(r, &count);
+    for (unsigned i = 0; i < count; i++) {
+        const struct reg_wan_server *wan = &members[i].server;
+        struct reg_server s = {.port = wan->port,
+                               .status = members[i].alive ? REG_SERVER_ALIVE : REG_SERVER_FAILED};
+        char name[WAN_NAME_SIZE];
+        memcpy(s.node_id, wan->node_id, sizeof s.node_id);
+        memcpy(s.host, wan->host, sizeof s.host);
+        memcpy(s.datacenter, wan->datacenter, sizeof s.datacenter);
+        memcpy(s.version, wan->version, sizeof s.version);
+        for (unsigned k = 0; k < list->view->n; k++) {
+            s.expect = strcmp(list->view->servers[k].node_id, s.node_id) == 0
+                           ? list->view->servers[k].expect
+                           : s.expect;
+        }
+        if (acl_may(r->acl, ACL_NODE, slice_str(wan->name), ACL_READ)) {
+            const struct filter_member m = member(r, &s, wan_name(wan, name), wan->serf_port, true);
+            members_add(list, &m);
+        }
     }
 }
 
@@ -229,7 +245,7 @@ static void members_render(struct api_req *r, struct buf *out)
     struct json json = json_to(out);
     list->json = &json;
     json_arr(&json);
-    members_add_servers(list);
+    (list->wan ? members_add_wan_servers : members_add_servers)(list);
     if (!list->wan && members != NULL &&
         (members->in_use(members) || reg_restored_index(r->reader) != 0)) {
         members_add_clients(list);
@@ -342,6 +358,21 @@ static bool members_remove_client(struct api_req *r)
     return true;
 }
 
+/* Returns true if the request names a server of another datacenter. Consul needs no ?wan for it. */
+static bool members_names_wan_server(struct api_req *r)
+{
+    unsigned count;
+    const struct reg_wan_member *members = wan_members(r, &count);
+    for (unsigned i = 0; i < count; i++) {
+        char name[WAN_NAME_SIZE];
+        if (strcmp(members[i].server.datacenter, r->server->datacenter) != 0 &&
+            slice_ieq(r->tail, slice_str(wan_name(&members[i].server, name)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* As serf, which lets a living node refute it: who names this server changes nothing. */
 void agent_force_leave(struct api_req *r)
 {
@@ -349,6 +380,10 @@ void agent_force_leave(struct api_req *r)
         api_reply_empty(r);
     } else if (r->server->cluster == NULL) {
         reply_no_node(r);
+    } else if (members_names_wan_server(r)) {
+        const struct reg_cluster_req q = {
+            .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .wan = true};
+        api_cluster(r, &q, on_left);
     } else if (!members_remove_client(r)) {
         const struct reg_cluster_req q = {
             .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .prune = api_flag(r, "prune")};

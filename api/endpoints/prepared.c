@@ -1,7 +1,7 @@
 /* Prepared queries over HTTP (docs/internals/consul.md 1.4, 4.6). One endpoint serves query/:id,
  * query/:id/execute and query/:id/explain, as in Consul, and switches methods by itself.
  *
- * There is one datacenter, so an empty result has nowhere to fail over to: Failovers is 0. */
+ * api/http/forward/query_failover.h handles an empty result, and corrects Failovers. */
 #include <stdlib.h>
 
 #include "api/endpoints/acl_secret.h"
@@ -10,10 +10,12 @@
 #include "api/json/prepared_body.h"
 #include "api/json/render.h"
 #include "base/clock.h"
+#include "base/encoding.h"
 #include "base/rand.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/coord.h"
+#include "registry/catalog/wan_address.h"
 #include "registry/catalog/zone.h"
 #include "registry/catalog/zone_rule.h"
 #include "registry/prepared/prepared_run.h"
@@ -161,6 +163,28 @@ static void refuse_param(struct api_req *r,
     res->bare = true;
 }
 
+/* As reg_prepared_begin(), but executes the definition that another datacenter has sent, if there
+ * is one. api/http/forward/datacenter_route.h rejects it from all other callers. */
+static int query_begin(struct api_req *r,
+                       struct reg_prepared_run *run,
+                       struct slice id,
+                       struct errmsg *e)
+{
+    const struct slice text = api_value(r, QUERY_DEFINITION_PARAM);
+    struct slice unused;
+    if (text.len == 0 || ask_of(r, &unused) != ASK_EXECUTE || slice_eq(id, r->tail)) {
+        return reg_prepared_begin(run, r->reader, id, e);
+    }
+    char *bytes = api_alloc(r, text.len);
+    size_t size;
+    run->blocks = NULL;
+    if (!base64_decode(text, bytes, &size) ||
+        reg_prepared_decode(slice_of(bytes, size), &run->q) != 0) {
+        return err_set(e, E_INVAL, "The query definition is malformed");
+    }
+    return 0;
+}
+
 /* For execute and explain: does the query exist, and can it be run? */
 static void find_run(struct api_req *r, struct api_resource *res, struct slice id, bool explain)
 {
@@ -185,7 +209,7 @@ static void find_run(struct api_req *r, struct api_resource *res, struct slice i
         refuse_param(r, res, "Error parsing 'connect' value", "ParseBool", connect);
         return;
     }
-    int rc = reg_prepared_begin(&run, r->reader, id, &e);
+    int rc = query_begin(r, &run, id, &e);
     const char *denied = rc == 0 && explain ? explain_denial(r, &run.q) : NULL;
     reg_prepared_end(&run);
     if (!api_find_allowed(res, denied)) {
@@ -363,6 +387,10 @@ static void render_row(struct api_req *r, struct json *j, const struct row *row)
         !reg_service_find(r->reader, row->node, row->service_id, &s)) {
         return; /* cannot be: the bracket has not ended since it was gathered */
     }
+    if (handler_translates(r)) {
+        wan_address_of_node(&n);
+        wan_address_of_instance(&s);
+    }
     json_obj(j);
     json_key(j, "Node");
     render_node(j, handler_datacenter(r), &n);
@@ -430,7 +458,7 @@ void prepared_get_render(struct api_req *r, struct buf *out)
             show(r, &j, &run.q, api_buf(r));
         }
         json_arr_end(&j);
-    } else if (reg_prepared_begin(&run, r->reader, id, &e) != 0) {
+    } else if (query_begin(r, &run, id, &e) != 0) {
         json_nil(&j); /* cannot be: it was found in this bracket */
     } else if (ask == ASK_EXECUTE) {
         render_execute(r, &run.q, out);

@@ -4,6 +4,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/route_backend.h"
+#include "api/gateways/route_fallback.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_path.h"
 
@@ -116,6 +117,11 @@ static bool is_served(struct api_req *r, const struct reg_route *route)
     route_backends_begin(&b, r->reader, route->service, route->subset, route->port);
     bool served = route_backends_next(&b, &any);
     route_backends_end(&b);
+    if (!served) {
+        struct buf fallback = BUF_INIT;
+        served = route_fallback_list(r, route->service, route->subset, route->port, &fallback) > 0;
+        buf_fini(&fallback);
+    }
     return served;
 }
 

@@ -9,6 +9,7 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_doubt.h"
+#include "api/gateways/route_fallback.h"
 #include "api/gateways/route_priority.h"
 #include "api/gateways/route_tls.h"
 #include "api/gateways/route_zone.h"
@@ -327,7 +328,8 @@ static unsigned upstream_of(struct gathering *a,
 
 static void list_backends(struct rendering *g,
                           struct route_upstream *u,
-                          struct route_backends *walk)
+                          struct route_backends *walk,
+                          bool may_fall_back)
 {
     struct route_backend b;
     struct buf *list = api_buf(g->r);
@@ -342,7 +344,10 @@ static void list_backends(struct rendering *g,
         u->n_backends++;
     }
     route_backends_end(walk);
-    if (buf_ok(list)) {
+    if (u->n_backends == 0 && may_fall_back) {
+        u->n_backends = route_fallback_list(g->r, u->service, u->subset, u->port, list);
+        u->falls_back = u->n_backends > 0;
+    } else if (buf_ok(list)) {
         route_backends_warm((struct route_backend *)(void *)list->p, u->n_backends);
         if (u->zoned) {
             route_zone_split(g->r, u, (struct route_backend *)(void *)list->p);
@@ -487,8 +492,13 @@ static void link_upstreams(struct gathering *a)
     g->denied = (const bool *)(const void *)a->denied->p;
     g->upstreams = upstreams_of(a);
     struct route_backends walk = {.rd = NULL};
+    const bool is_gateway =
+        a->format->render != route_to_prometheus && a->format->render != route_to_openapi;
     for (unsigned i = 0; g->listed && i < g->n_upstreams; i++) {
-        list_backends(g, &upstreams_of(a)[i], &walk);
+        list_backends(g, &upstreams_of(a)[i], &walk, is_gateway);
+    }
+    if (!g->listed && is_gateway && g->r->server->has_route_fallback) {
+        route_lossy(g, "fallback"); /* the gateway's discovery finds only local instances */
     }
 }
 

@@ -30,6 +30,7 @@ struct route_upstream {
     const struct route_backend *backends; /* only where `rendering.listed` */
     unsigned n_backends;
     unsigned n_backups; /* instances in other zones, which follow @n_backends: route_zone.h */
+    bool falls_back;    /* the backends are those of another datacenter: route_fallback.h */
     bool zoned;         /* the service is zone-aware, and the request has a zone or ?zone= */
     /* Routes with different upstream settings have upstreams with the same name. All but one of
      * these have a variant other than 0; see route_upstream_id(). */

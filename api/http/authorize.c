@@ -212,6 +212,11 @@ static const char *unknown_text(struct request *r)
     const bool begun = !reg_acl_find(r->pub.reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) ||
                        system.create_index != 0;
     reg_read_end(r->pub.reader);
+    if (!begun && r->pub.server->primary_datacenter != NULL) {
+        return "ACL not found: this datacenter has not replicated the ACLs of the primary "
+               "datacenter "
+               "yet; see /v1/acl/replication";
+    }
     return begun ? "ACL not found"
                  : "ACL system must be bootstrapped before making any requests that require "
                    "authorization: ACL not found";

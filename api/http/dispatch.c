@@ -12,6 +12,7 @@
 #include "api/http/event_stream.h"
 #include "api/http/forward/client_route.h"
 #include "api/http/forward/consul_gate.h"
+#include "api/http/forward/datacenter_route.h"
 #include "api/http/forward/forward.h"
 #include "api/http/front.h"
 #include "api/http/heartbeat.h"
@@ -78,6 +79,12 @@ void request_finish(struct request *r, struct answer *answer, bool linger)
 {
     struct exchange *x = r->exchange;
     assert(!r->answered);
+    if (r->intercept != NULL) {
+        void (*intercept)(struct request *r, struct answer *answer) = r->intercept;
+        r->intercept = NULL;
+        intercept(r, answer);
+        return;
+    }
     bool refused = answer->status == 403 || answer->status == 409; /* 409: what txn refuses */
     audit_request(r->loop->server->audit, &r->pub, answer->status,
                   refused ? buf_slice(&answer->body) : SLICE_LIT(""));
@@ -262,20 +269,6 @@ static bool refused_enterprise(struct request *r)
     return false;
 }
 
-/* ?dc= names another datacenter: nobody there to ask. ?datacenter= wins. */
-static bool refused_datacenter(struct request *r)
-{
-    struct slice dc = {NULL, 0};
-    if ((!api_param(&r->pub, "datacenter", &dc) || dc.len == 0) && !api_param(&r->pub, "dc", &dc)) {
-        return false;
-    }
-    if (dc.len == 0 || slice_is(dc, r->loop->server->datacenter)) {
-        return false;
-    }
-    request_finish(r, request_answer_failure(r, 500, "No path to datacenter"), false);
-    return true;
-}
-
 static bool refused_without_acls(struct request *r)
 {
     if ((r->pub.endpoint->flags & API_ACL) == 0 || r->loop->acl_mode.on) {
@@ -385,7 +378,7 @@ static bool answered_by_rules(struct request *r)
         request_finish(r, request_answer_text(400, endpoint->missing), false);
         return true;
     }
-    return (endpoint->flags & API_DC) != 0 && refused_datacenter(r);
+    return r->pub.server->client == NULL && datacenter_route_take(r);
 }
 
 /* The caller may ask this: the handler answers, now or later. */
@@ -423,7 +416,8 @@ static void dispatch_prepared(struct request *r)
  * false if @r was rejected. */
 static bool dispatch_to_server(struct request *r)
 {
-    return !refused_blocked(r) && !refused_write(r) && !refused_foreign(r) && forward_start(r);
+    return !refused_blocked(r) && !refused_write(r) && !refused_foreign(r) &&
+           (r->pub.server->client != NULL ? forward_start(r) : datacenter_route_upload(r));
 }
 
 static void dispatch_begin(struct request *r)

@@ -163,6 +163,11 @@ struct api_server {
     struct reg_cluster *cluster; /* NULL in tests: this server is all there is */
     struct reg_client *client;   /* of a client agent (registry/client_agent.h); NULL on a server */
     struct reg_members *members; /* of a server (registry/members.h); may be NULL */
+    struct reg_federation *federation; /* of a server (registry/federation.h); may be NULL */
+    const char *primary_datacenter;    /* NULL: this one */
+    const char *wan_address;           /* the IP address for other datacenters; NULL: @address */
+    bool translate_wan_addrs;
+    bool has_route_fallback; /* registry/routes/route_fallback.h */
     uint64_t hold_ms;            /* rpc_hold_timeout */
     bool never_stale;            /* discovery_max_stale is set to 0 explicitly */
     bool acl_down_deny;          /* acl.down_policy is "deny" */
@@ -213,6 +218,7 @@ struct api_req {
      * send and must not learn. */
     bool has_default_token;
     struct slice agent_node; /* the client agent that forwarded the request; empty: none did */
+    bool is_from_wan;        /* a server of another datacenter forwarded it */
     struct acl_who
         *who; /* whose it is; NULL: ACLs are off, or nobody's on an endpoint for everybody */
     const struct acl *acl; /* what they may do; NULL: everything, ACLs are off */
@@ -592,6 +598,10 @@ bool api_suspend_for_thread(struct api_req *r,
                             void *arg,
                             void (*done)(struct api_req *r));
 
+/* Query parameters that agents add to the requests that they forward. */
+#define TRANSLATE_PARAM "translate-for"      /* a datacenter with translate_wan_addrs */
+#define QUERY_DEFINITION_PARAM "definition" /* a prepared query that fails over, in base64 */
+
 /* ---- the table ---- */
 
 enum api_endpoint_flags {
@@ -599,7 +609,7 @@ enum api_endpoint_flags {
     API_CONSISTENCY = 2, /* also X-Consul-Effective-Consistency */
     API_TAIL = 4,        /* the pattern ends with "/" and takes the rest of the path */
     API_NO_BODY_LIMIT = 8, /* KV: its own limit applies */
-    API_DC = 16,           /* refuses ?dc= of another datacenter */
+    API_DC = 16,           /* ?dc= forwards the request to another datacenter */
     /* X-Consul-Index alone, of a resource whose indexes have no order: blocks while it is equal to
      * ?index=, and is answered by any server. */
     API_UNORDERED = 32,

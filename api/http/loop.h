@@ -69,6 +69,7 @@ struct api_loop {
     struct acl_book *book;         /* NULL: ACLs are off, whatever the cluster has */
     struct acl_config *tunnel_acl; /* for the book of a tunnel loop: it has none of our tokens */
     struct forwarder *forwarder;   /* api/http/forward/forward.h */
+    struct datacenter_pool *datacenter_pools; /* api/http/forward/datacenter_pool.h */
     struct consul_gate *consul_gate; /* of a server: api/http/forward/consul_gate.h */
     bool may_follow_consul;          /* then only the catalog is served from the cache */
     struct acl_mode acl_mode;      /* loop_has_acls() */

@@ -18,6 +18,7 @@
 #include "base/err.h"
 #include "base/log/metrics.h"
 #include "base/text/json.h"
+#include "registry/federation.h"
 #include "registry/history/author.h"
 
 void request_add_json(const struct request *r, struct answer *a, struct slice json)
@@ -351,7 +352,9 @@ void api_cluster(struct api_req *pub,
     list_init(&r->cluster.reply.link);
     r->clustered = done;
     r->pending = 1;
-    if (cluster->submit(cluster, &r->cluster) != 0) {
+    struct reg_federation *federation = r->loop->server->federation;
+    if ((q->wan ? federation->submit(federation, &r->cluster)
+                : cluster->submit(cluster, &r->cluster)) != 0) {
         r->pending = 0;
         request_busy(pub);
     }

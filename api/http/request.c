@@ -12,6 +12,7 @@
 
 #include "api/http/authorize.h"
 #include "api/http/conn/exchange.h"
+#include "api/http/forward/datacenter_route.h"
 #include "api/http/forward/forward.h"
 #include "api/http/heartbeat.h"
 #include "api/http/read/long_read.h"
@@ -137,7 +138,7 @@ static bool spool_has_room(struct request *r, uint64_t len)
     return r->pub.body_len >= SPOOL_UNKNOWN || len < SPOOL_UNKNOWN || authorize_upload(r);
 }
 
-/* A client agent streams the body to a server, and needs no file. */
+/* The body of a forwarded request is streamed, and needs no file. */
 static bool request_relay_body(struct request *r)
 {
     if (r->forward == NULL && !request_run_upload(r)) {
@@ -156,7 +157,7 @@ bool request_spool(struct request *r)
         return false;
     }
     r->spooling = true;
-    if (r->pub.server->client != NULL) {
+    if (r->pub.server->client != NULL || datacenter_route_named(r).len > 0) {
         return request_relay_body(r);
     }
     if (s.len > 0 && r->pub.body_fd < 0 &&
@@ -234,6 +235,7 @@ static void reset(struct request *r)
     spool_close(r);
     r->spooling = false;
     r->forward = NULL;
+    r->intercept = NULL;
     buf_fini(&r->extra);
     r->first_used = 0;
     r->exchange = NULL;
@@ -254,7 +256,7 @@ static void reset(struct request *r)
     acl_who_unref(r->pub.who);
     r->pub.who = NULL;
     r->pub.acl = NULL;
-    r->pub.has_length = r->pub.has_default_token = false;
+    r->pub.has_length = r->pub.has_default_token = r->pub.is_from_wan = false;
     r->pub.agent_node = slice_of(NULL, 0);
     r->read = (struct read_options){.index = 0};
     r->filter = NULL;

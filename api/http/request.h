@@ -83,6 +83,8 @@ struct request {
     const struct filter *filter;   /* ?filter= of a read; NULL: none so far */
     struct api_kept *kept;         /* of a read that is done on a thread */
     struct long_read *long_read;   /* a read that is done on a thread, or waits for that */
+    /* If set, it receives the first response in place of the client, and must finish @r. */
+    void (*intercept)(struct request *r, struct answer *answer);
     struct forward *forward;       /* of a request that is forwarded; else NULL */
     struct read_barrier_wait wait; /* at the read barrier */
     api_call_fn passed;            /* a call that waits there */
@@ -120,7 +122,7 @@ static inline bool request_is_large(const struct request *r)
 void request_reopen(struct request *r, struct slice target);
 /* The body is complete: answer, now or later. May free @r. */
 void request_run(struct request *r);
-/* On a client agent, forwards @r while its body still arrives. Returns false if @r was rejected and
+/* Forwards @r while its body still arrives. Returns false if @r was rejected and
  * is gone. */
 bool request_run_upload(struct request *r);
 /* Returns the secret that authorizes @r: its token, else the default token, else "anonymous". It

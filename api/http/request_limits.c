@@ -129,7 +129,7 @@ uint64_t request_limits_take(struct request_limits *l,
     const bool alive = is_sign_of_life(r->path);
     const bool writes = !alive && (r->method & (API_GET | API_HEAD | API_OPTIONS)) == 0;
     /* The applications behind a client agent share an address, and that agent limits each one. */
-    const size_t address_size = r->agent_node.len > 0 ? 0 : ACCESS_ADDRESS;
+    const size_t address_size = r->agent_node.len > 0 || r->is_from_wan ? 0 : ACCESS_ADDRESS;
     const struct slice callers[SCOPES] = {
         [SCOPE_ADDRESS] = slice_of((const char *)address, address_size),
         [SCOPE_TOKEN] = r->token,

@@ -33,6 +33,7 @@ void tunnel_origin_read(struct request *r, const char *node)
 {
     const struct slice zone = api_header(&r->pub, ORIGIN_HEADER_ZONE);
     r->pub.agent_node = api_copy(&r->pub, slice_str(node));
+    r->pub.is_from_wan = node[0] == '\0';
     r->pub.has_default_token = api_header(&r->pub, ORIGIN_HEADER_DEFAULT_TOKEN).len > 0;
     tunnel_origin_read_caller(r);
     if (zone.len > 0) {

@@ -18,8 +18,11 @@
 #define ORIGIN_HEADER_DEFAULT_TOKEN ORIGIN_HEADER_PREFIX "Default-Token"
 /* The path at which the agent serves the web UI. */
 #define ORIGIN_HEADER_UI_PATH ORIGIN_HEADER_PREFIX "Ui-Path"
+/* It is present if a secondary datacenter sends an ACL write to its primary datacenter. */
+#define ORIGIN_HEADER_PRIMARY ORIGIN_HEADER_PREFIX "Primary"
 
-/* Sets the node, caller and zone of @r, whose headers came on a tunnel of the agent @node. */
+/* Sets the node, caller and zone of @r, whose headers came on a tunnel of the agent @node. It is
+ * "" for a tunnel from another datacenter. */
 void tunnel_origin_read(struct request *r, const char *node);
 /* Returns the path of the web UI for @r, which ends with a slash, or NULL if there is no UI. */
 const char *tunnel_origin_ui_path(struct request *r);

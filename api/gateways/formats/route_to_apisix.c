@@ -132,7 +132,7 @@ static bool apisix_is_discovered(const struct rendering *g, const struct route_u
         named =
             (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
     }
-    bool all = u->subset.len == 0 && u->port.len == 0 && !u->zoned;
+    bool all = u->subset.len == 0 && u->port.len == 0 && !u->zoned && !u->falls_back;
     for (unsigned i = 0; all && i < u->n_backends; i++) {
         all = !u->backends[i].at_node && route_address_is_ip(u->backends[i].address);
     }

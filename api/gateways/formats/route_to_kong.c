@@ -277,8 +277,8 @@ static bool kong_is_label(struct slice s)
 /* Does DNS find its instances? Else they are listed. */
 static bool kong_is_discovered(const struct rendering *g, const struct route_upstream *u)
 {
-    return !g->instances && !(u->zoned && g->listed) && kong_is_label(u->service) &&
-           kong_is_label(u->subset) && kong_is_label(u->port);
+    return !g->instances && !(u->zoned && g->listed) && !u->falls_back &&
+           kong_is_label(u->service) && kong_is_label(u->subset) && kong_is_label(u->port);
 }
 
 /* The name of an upstream of Kong, which must be a host name and no address. */

@@ -17,6 +17,7 @@
 #include "api/http/conn/conn_h2.h"
 #include "api/http/conn/conn_uv.h"
 #include "api/http/forward/consul_gate.h"
+#include "api/http/forward/datacenter_pool.h"
 #include "api/http/forward/forward.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/read.h"
@@ -257,6 +258,7 @@ static void on_tick(uv_timer_t *timer)
     request_tick(a);
     channels_tick(a);
     forwarder_tick(a->forwarder);
+    datacenter_pools_tick(a);
     if (a->accept_paused && !a->stopping) {
         a->accept_paused = uv_poll_start(&a->listener, UV_READABLE, on_listener) != 0;
     }
@@ -387,6 +389,7 @@ static void free_parts(struct api_loop *a)
     cache_free(a->cache);
     blocking_free(a->blocking);
     forwarder_free(a->forwarder);
+    datacenter_pools_free(a);
     consul_gate_free(a->consul_gate);
     acl_book_free(a->book);
     if (a->tunnel_acl != NULL) {
@@ -613,6 +616,7 @@ void api_loop_stop(struct api_loop *a, void (*cb)(void *arg), void *arg)
         consul_gate_stop(a->consul_gate);
     }
     forwarder_stop(a->forwarder);
+    datacenter_pools_stop(a);
     read_wake_all(a);
     struct list *next;
     for (struct list *l = a->conns.next; l != &a->conns; l = next) {

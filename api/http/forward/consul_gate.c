@@ -290,7 +290,7 @@ static void gated_forward(struct gated *g)
         consul_session_translate_request(r, &g->external.path, &g->external.body);
     g->sent_version = g->gate->state.version;
     gated_enter(g, GATED_FORWARDED);
-    forward_start_external(r, &g->external);
+    (void)forward_start_with(r->loop->forwarder, r, &g->external); /* it responds in either case */
 }
 
 static void gated_decide(struct gated *g)

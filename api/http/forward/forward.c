@@ -15,12 +15,13 @@
 #include "api/http/conn/exchange.h"
 #include "api/http/forward/forward_request.h"
 #include "api/http/read/read_client.h"
-#include "registry/client_agent.h"
+#include "registry/federation.h"
 
 enum {
     FORWARD_BUFFER_SIZE = 64 * 1024, /* a longer response is streamed */
     FORWARD_ATTEMPTS_MAX = 4,        /* in a row that each failed within FORWARD_ATTEMPT_MS */
     FORWARD_ATTEMPT_MS = 1000,
+    FORWARD_POLL_MS = 5,
     FORWARD_STOP_MS = 2000
 };
 
@@ -51,6 +52,10 @@ struct forward {
     unsigned quick_failures;
     bool blocking;
     bool chunked; /* the request's body */
+    /* Of a request with a timeout, and of forward_finish_when(): */
+    uv_timer_t *timer;
+    uint64_t deadline_ms;
+    bool (*is_ready)(struct forward_external *external);
 };
 
 static uint64_t forward_now_ms(const struct forward *f)
@@ -61,6 +66,18 @@ static uint64_t forward_now_ms(const struct forward *f)
 static uint64_t forward_hold_ms(const struct forward *f)
 {
     return reg_hold_limit_ms(f->request->pub.server->hold_ms);
+}
+
+/* Returns NULL unless the requests go to another datacenter. */
+static const struct reg_datacenter *forwarder_datacenter(const struct forwarder *forwarder)
+{
+    return forwarder->pool.source == NULL ? NULL : forwarder->pool.source->datacenter;
+}
+
+static bool forwarder_is_cut_off(const struct forwarder *forwarder)
+{
+    return forwarder_datacenter(forwarder) != NULL && forwarder->pool.generation == 0 &&
+           !forwarder->loop->stopping;
 }
 
 static bool forward_is_read(const struct forward *f)
@@ -77,16 +94,31 @@ static void forward_release_tunnel(struct forward *f, bool reusable)
     }
 }
 
+static void on_forward_timer_closed(uv_handle_t *timer)
+{
+    loop_release(timer->data);
+    free(timer);
+}
+
 /* It may run twice. */
 static void on_forward_request_freed(void *arg)
 {
     struct forward *f = arg;
+    if (f->forwarder == NULL) {
+        return;
+    }
     list_remove(&f->link);
     f->forwarder->n_blocking -= f->blocking ? 1 : 0;
     f->blocking = false;
     tunnel_pool_cancel(&f->forwarder->pool, &f->waiter);
     forward_release_tunnel(f, false);
     forward_response_fini(&f->response);
+    if (f->timer != NULL) {
+        f->timer->data = f->forwarder->loop;
+        uv_close((uv_handle_t *)f->timer, on_forward_timer_closed);
+        f->timer = NULL;
+    }
+    f->forwarder = NULL; /* which may be freed before the request */
 }
 
 void forward_cancel(struct request *r)
@@ -101,8 +133,18 @@ void forward_cancel(struct request *r)
 
 /* ---- failures ---- */
 
-static void forward_reject(struct request *r, int status, const char *text)
+void forward_reject(struct request *r,
+                    struct forward_external *external,
+                    int status,
+                    const char *text)
 {
+    if (external != NULL && external->on_failure != NULL && !r->loop->stopping) {
+        if (r->forward != NULL) {
+            forward_cancel(r);
+        }
+        external->on_failure(external);
+        return;
+    }
     struct answer *answer = r->pub.endpoint == NULL ? answer_plain(status, text)
                                                     : request_answer_failure(r, status, text);
     if (status == 429) {
@@ -116,20 +158,27 @@ static void forward_fail(struct forward *f, const char *text)
     if (f->state == FORWARD_STREAMING) {
         exchange_abort(f->request->exchange);
     } else {
-        forward_reject(f->request, 500, text);
+        forward_reject(f->request, f->external, 500, text);
     }
 }
 
 static void forward_fail_queued(struct forward *f)
 {
     const struct tunnel_pool *pool = &f->forwarder->pool;
-    if (pool->generation == 0) {
+    const struct reg_datacenter *datacenter = forwarder_datacenter(f->forwarder);
+    const char *failure = pool->failure.text[0] != '\0' ? pool->failure.text : "the server is busy";
+    if (pool->generation == 0 && datacenter == NULL) {
         forward_fail(f, read_client_explain(f->request));
         return;
     }
     struct buf *text = api_buf(&f->request->pub);
-    buf_printf(text, "No connection to a server became available, so the request failed: %s",
-               pool->failure.text[0] != '\0' ? pool->failure.text : "the server is busy");
+    if (datacenter != NULL) { /* Consul's clients compare the beginning */
+        buf_printf(text, "Remote DC has no server currently reachable: datacenter %s: %s",
+                   datacenter->name, pool->generation == 0 ? datacenter->why : failure);
+    } else {
+        buf_printf(text, "No connection to a server became available, so the request failed: %s",
+                   failure);
+    }
     buf_add_char(text, '\0');
     forward_fail(f, buf_ok(text) ? text->p : NULL);
 }
@@ -142,7 +191,7 @@ static bool forward_has_waited_enough(const struct forward *f)
     const bool outage = forward_is_read(f) && forwarder->pool.generation == 0;
     const uint64_t since_ms =
         outage && forwarder->lost_ms < f->progress_ms ? forwarder->lost_ms : f->progress_ms;
-    return forward_now_ms(f) - since_ms >= forward_hold_ms(f);
+    return forwarder_is_cut_off(forwarder) || forward_now_ms(f) - since_ms >= forward_hold_ms(f);
 }
 
 static void forward_enqueue(struct forward *f)
@@ -165,6 +214,8 @@ static void on_forward_tunnel_failed(void *owner)
     } else if (f->state == FORWARD_STREAMING || f->quick_failures >= FORWARD_ATTEMPTS_MAX ||
                f->forwarder->loop->stopping) {
         forward_fail(f, "The connection to the server was lost; repeat the request");
+    } else if (forwarder_is_cut_off(f->forwarder)) {
+        forward_fail_queued(f);
     } else {
         forward_response_fini(&f->response);
         forward_response_init(&f->response);
@@ -198,6 +249,41 @@ void forward_finish(struct request *r)
     forward_respond(r->forward);
 }
 
+static void on_forward_timer(uv_timer_t *timer);
+
+static void forward_poll(struct forward *f, uint64_t delay_ms)
+{
+    if (f->timer == NULL) {
+        f->timer = must(malloc(sizeof *f->timer));
+        (void)uv_timer_init(f->forwarder->loop->uv, f->timer); /* neither call can fail */
+        f->timer->data = f;
+        loop_retain(f->forwarder->loop);
+    }
+    (void)uv_timer_start(f->timer, on_forward_timer, delay_ms, 0);
+}
+
+static void on_forward_timer(uv_timer_t *timer)
+{
+    struct forward *f = timer->data;
+    if (f->is_ready == NULL) {
+        forward_fail(f, "The other datacenter did not respond in time");
+    } else if (forward_now_ms(f) >= f->deadline_ms || f->is_ready(f->external)) {
+        forward_respond(f);
+    } else {
+        forward_poll(f, FORWARD_POLL_MS);
+    }
+}
+
+void forward_finish_when(struct request *r,
+                         bool (*is_ready)(struct forward_external *external),
+                         unsigned limit_ms)
+{
+    struct forward *f = r->forward;
+    f->is_ready = is_ready;
+    f->deadline_ms = forward_now_ms(f) + limit_ms;
+    forward_poll(f, 0);
+}
+
 static void on_forward_cache_updated(struct request *r, int status)
 {
     (void)status; /* the write has succeeded in any case */
@@ -213,8 +299,8 @@ static void forward_complete(struct forward *f)
         f->external->on_response(f->external, &f->response);
         return;
     }
-    const bool changed_catalog = r->pub.method == API_PUT && f->response.status == 200 &&
-                                 r->pub.endpoint != NULL &&
+    const bool changed_catalog = r->pub.server->client != NULL && r->pub.method == API_PUT &&
+                                 f->response.status == 200 && r->pub.endpoint != NULL &&
                                  slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"));
     if (!changed_catalog || read_barrier_wait(r, false, on_forward_cache_updated) != 0) {
         forward_respond(f);
@@ -361,13 +447,14 @@ static void on_forward_tunnel_granted(struct tunnel_waiter *waiter, struct tunne
     f->tunnel = tunnel;
     f->sent_ms = f->progress_ms = forward_now_ms(f);
     tunnel_own(tunnel, &events, f);
-    if (f->external != NULL) {
+    const bool is_wan = forwarder_datacenter(f->forwarder) != NULL;
+    if (f->external != NULL && !is_wan) {
         forward_request_external(f->request, f->external, forward_remaining_wait_ms(f), &out);
         tunnel_write(tunnel, &out);
         buf_fini(&out);
         return;
     }
-    f->chunked = forward_request_head(f->request, forward_remaining_wait_ms(f), &out);
+    f->chunked = forward_request_head(f->request, f->external, forward_remaining_wait_ms(f), &out);
     forward_send(f, &out);
 }
 
@@ -387,30 +474,33 @@ static bool forward_is_blocking(struct request *r)
     return r->read.index > 0;
 }
 
-static bool forward_admit(struct request *r, bool blocking)
+static bool forward_admit(const struct forwarder *forwarder,
+                          struct request *r,
+                          struct forward_external *external,
+                          bool blocking)
 {
-    const struct forwarder *forwarder = r->loop->forwarder;
     const unsigned blocking_max =
         r->pub.server->client != NULL ? FORWARD_BLOCKING_MAX : FORWARD_EXTERNAL_BLOCKING_MAX;
     if (r->loop->stopping) {
-        forward_reject(r, 500, "The agent is shutting down");
+        forward_reject(r, external, 500, "The agent is shutting down");
     } else if (blocking && forwarder->n_blocking >= blocking_max) {
-        forward_reject(r, 429,
+        forward_reject(r, external, 429,
                        "This agent forwards too many blocking queries. Watch a prefix instead of "
                        "single keys, or send the queries to a server");
     } else if (forwarder->pool.n_waiters >= FORWARD_QUEUE_MAX) {
-        forward_reject(r, 429, "Too many requests wait for a server; try again later");
+        forward_reject(r, external, 429, "Too many requests wait for a server; try again later");
     } else {
         return true;
     }
     return false;
 }
 
-static bool forward_begin(struct request *r, struct forward_external *external)
+bool forward_start_with(struct forwarder *forwarder,
+                        struct request *r,
+                        struct forward_external *external)
 {
-    struct forwarder *forwarder = r->loop->forwarder;
     const bool blocking = forward_is_blocking(r);
-    if (!forward_admit(r, blocking)) {
+    if (!forward_admit(forwarder, r, external, blocking)) {
         return false;
     }
     struct forward *f = api_alloc(&r->pub, sizeof *f);
@@ -436,18 +526,16 @@ static bool forward_begin(struct request *r, struct forward_external *external)
     if (blocking) {
         exchange_set_waiting(r->exchange, true);
     }
+    if (external != NULL && external->timeout_ms > 0) {
+        forward_poll(f, external->timeout_ms);
+    }
     forward_enqueue(f);
     return true;
 }
 
 bool forward_start(struct request *r)
 {
-    return forward_begin(r, NULL);
-}
-
-void forward_start_external(struct request *r, struct forward_external *external)
-{
-    (void)forward_begin(r, external); /* it responds in either case */
+    return forward_start_with(r->loop->forwarder, r, NULL);
 }
 
 /* ---- all requests of a loop ---- */
@@ -464,7 +552,8 @@ static bool forward_has_lost_server(const struct forward *f)
     }
     const bool can_move =
         f->state == FORWARD_SENT && forward_is_read(f) && !f->forwarder->loop->stopping;
-    return can_move || forward_now_ms(f) - f->progress_ms >= forward_hold_ms(f);
+    return can_move || forwarder_is_cut_off(f->forwarder) ||
+           forward_now_ms(f) - f->progress_ms >= forward_hold_ms(f);
 }
 
 static void forward_check(struct forward *f)
@@ -547,7 +636,7 @@ void forwarder_start(struct forwarder *forwarder)
 
 void forwarder_reset(struct forwarder *forwarder, uint64_t generation)
 {
-    if (!forwarder->loop->stopping) {
+    if (!forwarder->loop->stopping && generation != forwarder->pool.generation) {
         tunnel_pool_reset(&forwarder->pool, generation);
     }
 }
@@ -567,6 +656,12 @@ void forwarder_stop(struct forwarder *forwarder)
     forwarder->stopped_ms = uv_now(forwarder->loop->uv);
     tunnel_pool_reset(&forwarder->pool, 0);
     forwarder_check_all(forwarder);
+}
+
+bool forwarder_is_idle(const struct forwarder *forwarder)
+{
+    return list_empty(&forwarder->forwards) &&
+           forwarder->pool.n_tunnels + forwarder->pool.n_opening == 0;
 }
 
 void forwarder_free(struct forwarder *forwarder)

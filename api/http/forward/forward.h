@@ -1,5 +1,6 @@
-/* Forwards requests from a client agent to a server, and passes the responses back. During a live
- * migration, a server forwards requests to Consul in the same way (consul_gate.h).
+/* Forwards requests from a client agent to a server, and passes the responses back. A server
+ * forwards requests in the same way: to other datacenters (datacenter_pool.h), and to Consul during
+ * a live migration (consul_gate.h).
  *
  * Large bodies are streamed in both directions, at the speed of the slower side. A read is repeated
  * on another tunnel if its caller has received nothing yet. A write is never sent twice. Freeing a
@@ -10,6 +11,7 @@
 #include "api/http/forward/forward_response.h"
 #include "api/http/forward/tunnel_pool.h"
 #include "api/http/request.h"
+#include "registry/routes/route_json.h"
 
 /* Further requests are rejected with 429. The limits apply to one loop. */
 enum {
@@ -23,12 +25,14 @@ enum {
 struct forwarder *forwarder_new(struct api_loop *a, struct tunnel_source *source);
 /* On a client agent, begins to follow the state of its connection. */
 void forwarder_start(struct forwarder *forwarder);
-/* On a server, replaces the connections with those of @generation, which is not 0. */
+/* On a server, replaces the connections if they are not of @generation. 0 means unreachable. */
 void forwarder_reset(struct forwarder *forwarder, uint64_t generation);
 /* Applies the timeouts. Call it once a second. */
 void forwarder_tick(struct forwarder *forwarder);
 /* Fails the requests that wait, and gives the others a moment to finish. */
 void forwarder_stop(struct forwarder *forwarder);
+/* Returns true if it has no request and no tunnel, and can be freed. */
+bool forwarder_is_idle(const struct forwarder *forwarder);
 /* Frees the state of a loop that has stopped. NULL is allowed. */
 void forwarder_free(struct forwarder *forwarder);
 
@@ -38,20 +42,40 @@ bool forward_start(struct request *r);
 /* Sends the part of the body in r->body. It is the last part unless r->spooling is set. */
 void forward_upload(struct request *r);
 
-/* How a server forwards a request to Consul. */
+/* How a server forwards a request whose response it examines. */
 struct forward_external {
-    struct slice path; /* in place of the request's */
-    struct slice body; /* likewise */
-    bool collects;     /* the response is neither compressed nor streamed */
+    struct slice path;   /* for Consul: in place of the request's */
+    struct slice body;   /* likewise */
+    struct slice param;  /* for another datacenter: "name=value" to add to the query */
+    bool is_for_primary; /* likewise: see ORIGIN_HEADER_PRIMARY */
+    bool collects;       /* the response is neither compressed nor streamed */
+    unsigned timeout_ms; /* 0: none */
     /* Receives a complete response that was not streamed. It must call forward_finish() or
      * forward_cancel(), now or later. */
     void (*on_response)(struct forward_external *external, struct forward_response *response);
+    /* Optional: runs in place of an error response, except during a shutdown. The forwarding has
+     * been canceled. */
+    void (*on_failure)(struct forward_external *external);
 };
-/* Works like forward_start(). @external must live as long as @r. */
-void forward_start_external(struct request *r, struct forward_external *external);
+/* Works like forward_start(). @external may be NULL, and must live as long as @r. */
+bool forward_start_with(struct forwarder *forwarder,
+                        struct request *r,
+                        struct forward_external *external);
+/* Responds with an error, or calls `on_failure` of @external, which may be NULL. */
+void forward_reject(struct request *r,
+                    struct forward_external *external,
+                    int status,
+                    const char *text);
+/* Calls forward_finish() as soon as @is_ready returns true, but after @limit_ms at the latest. */
+void forward_finish_when(struct request *r,
+                         bool (*is_ready)(struct forward_external *external),
+                         unsigned limit_ms);
 /* Sends the collected response to the caller. It may free @r. */
 void forward_finish(struct request *r);
 /* Abandons the forwarding of @r, which has no response yet, and can then be served in any way. */
 void forward_cancel(struct request *r);
+
+/* Finds a member of the JSON object @body, in any case of letters as Consul does. */
+bool forward_body_member(struct slice body, const char *name, struct rj_value *out);
 
 #endif

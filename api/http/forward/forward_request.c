@@ -4,30 +4,49 @@
 
 #include <inttypes.h>
 
-#include <openssl/crypto.h>
-
 #include "api/http/forward/forward_response.h"
 #include "api/http/target.h"
 #include "api/http/tunnel_origin.h"
 #include "base/encoding.h"
+#include "registry/acl/acl_replica.h"
+
+/* How a request differs from that of its caller. */
+struct forward_changes {
+    struct slice path;
+    struct slice param;
+    uint64_t wait_ms;
+    bool uncompressed;
+    bool drops_token;
+    bool translates;
+};
 
 static void forward_request_add_line(const struct request *r,
-                                     struct slice path,
-                                     uint64_t wait_ms,
+                                     const struct forward_changes *changes,
                                      struct buf *out)
 {
     /* The agent needs the body for Content-Length, and omits it when it responds to HEAD. */
     buf_add_slice(out, r->pub.method == API_HEAD ? SLICE_LIT("GET") : r->pub.method_text);
     buf_add_char(out, ' ');
-    buf_add_slice(out, path);
-    if (wait_ms > 0) {
-        const size_t path_end = out->len;
-        target_shared_query(r->raw_query, false, out);
-        buf_printf(out, "%cindex=%" PRIu64 "&wait=%" PRIu64 "ms", out->len > path_end ? '&' : '?',
-                   r->read.index, wait_ms);
+    buf_add_slice(out, changes->path);
+    const size_t path_end = out->len;
+    if (changes->wait_ms > 0 || changes->drops_token) {
+        const uint64_t wait_ms =
+            changes->wait_ms > 0 ? changes->wait_ms : (uint64_t)r->read.wait_ns / 1000000;
+        target_shared_query(r->raw_query, changes->drops_token, out);
+        if (r->read.index > 0) {
+            buf_printf(out, "%cindex=%" PRIu64 "&wait=%" PRIu64 "ms",
+                       out->len > path_end ? '&' : '?', r->read.index, wait_ms);
+        }
     } else if (r->raw_query.len > 0) {
         buf_add_char(out, '?');
         buf_add_slice(out, r->raw_query);
+    }
+    if (changes->param.len > 0) {
+        buf_printf(out, "%c%.*s", out->len > path_end ? '&' : '?', SLICE_ARGS(changes->param));
+    }
+    if (changes->translates) {
+        buf_printf(out, "%c" TRANSLATE_PARAM "=%s", out->len > path_end ? '&' : '?',
+                   r->pub.server->datacenter);
     }
     buf_add_str(out, " HTTP/1.1\r\nHost: localhost\r\n");
 }
@@ -49,7 +68,7 @@ static bool forward_request_lists(struct slice list, struct slice name)
 }
 
 static void forward_request_copy_headers(const struct request *r,
-                                         bool uncompressed,
+                                         const struct forward_changes *changes,
                                          struct buf *out)
 {
     const struct slice connection = api_header(&r->pub, "Connection");
@@ -58,7 +77,9 @@ static void forward_request_copy_headers(const struct request *r,
         if (forward_is_hop_header(field->name) || forward_request_lists(connection, field->name) ||
             slice_ieq(field->name, SLICE_LIT("Host")) ||
             slice_ieq(field->name, SLICE_LIT("Expect")) ||
-            (uncompressed && slice_ieq(field->name, SLICE_LIT("Accept-Encoding"))) ||
+            (changes->uncompressed && slice_ieq(field->name, SLICE_LIT("Accept-Encoding"))) ||
+            (changes->drops_token && (slice_ieq(field->name, SLICE_LIT("X-Consul-Token")) ||
+                                      slice_ieq(field->name, SLICE_LIT("Authorization")))) ||
             slice_istarts(field->name, SLICE_LIT(ORIGIN_HEADER_PREFIX)) || field->value.len == 0) {
             continue;
         }
@@ -79,18 +100,37 @@ static bool forward_request_is_header_value(struct slice value)
     return value.len > 0;
 }
 
-static void forward_request_add_default_token(const struct request *r, struct buf *out)
+/* Returns the secret that authorizes @r. The default token of a server does not apply to the
+ * requests that were forwarded to it. */
+static struct slice forward_request_secret(struct request *r)
 {
-    if (r->pub.token.len > 0 || r->pub.server->acl == NULL) {
-        return;
+    return r->loop->opts.tunnels ? r->pub.token : request_secret(r);
+}
+
+/* A local token would be unknown in another datacenter, and must not leave this one. */
+static bool forward_request_has_local_token(struct request *r)
+{
+    if (r->pub.server->client != NULL || !r->loop->acl_mode.on) {
+        return false;
     }
-    char room[ACL_SECRET_MAX + 1];
-    const struct slice token = acl_own_get(r->pub.server->acl, ACL_OWN_DEFAULT, room);
-    if (forward_request_is_header_value(token)) {
-        answer_header(out, "X-Consul-Token", token);
+    const struct slice secret = forward_request_secret(r);
+    reg_read_begin(r->pub.reader);
+    const bool is_local = acl_secret_is_local(r->pub.reader, secret);
+    reg_read_end(r->pub.reader);
+    return is_local;
+}
+
+static void forward_request_add_default_token(struct request *r, struct buf *out)
+{
+    const struct slice secret = forward_request_secret(r);
+    const bool adds_token = r->pub.token.len == 0 && forward_request_is_header_value(secret) &&
+                            !slice_is(secret, "anonymous");
+    if (adds_token) {
+        answer_header(out, "X-Consul-Token", secret);
+    }
+    if (adds_token || r->pub.has_default_token) {
         answer_header(out, ORIGIN_HEADER_DEFAULT_TOKEN, SLICE_LIT("true"));
     }
-    OPENSSL_cleanse(room, sizeof room);
 }
 
 static void forward_request_add_zone(struct request *r, struct buf *out)
@@ -117,16 +157,34 @@ static void forward_request_add_origin(struct request *r, struct buf *out)
         answer_header(out, ORIGIN_HEADER_UI_PATH, slice_str(r->pub.server->ui_path));
     }
     forward_request_add_zone(r, out);
-    forward_request_add_default_token(r, out);
 }
 
-bool forward_request_head(struct request *r, uint64_t wait_ms, struct buf *out)
+bool forward_request_head(struct request *r,
+                          const struct forward_external *external,
+                          uint64_t wait_ms,
+                          struct buf *out)
 {
     /* A chunked body stays chunked, because some endpoints ignore a body without a length. */
     const bool chunked = r->body_announced == 0 && (r->spooling || r->body.len > 0);
-    forward_request_add_line(r, r->raw_path, wait_ms, out);
-    forward_request_copy_headers(r, false, out);
+    const struct forward_changes changes = {
+        .path = r->raw_path,
+        .param = external != NULL ? external->param : slice_of(NULL, 0),
+        .wait_ms = wait_ms,
+        .uncompressed = external != NULL && external->collects,
+        .drops_token = forward_request_has_local_token(r),
+        /* As in Consul, the agent that the caller has contacted decides. */
+        .translates = r->pub.server->translate_wan_addrs && !r->loop->opts.tunnels &&
+                      r->pub.method == API_GET && r->pub.endpoint != NULL &&
+                      (r->pub.endpoint->flags & API_CONSISTENCY) != 0};
+    forward_request_add_line(r, &changes, out);
+    forward_request_copy_headers(r, &changes, out);
     forward_request_add_origin(r, out);
+    if (!changes.drops_token) {
+        forward_request_add_default_token(r, out);
+    }
+    if (external != NULL && external->is_for_primary) {
+        answer_header(out, ORIGIN_HEADER_PRIMARY, SLICE_LIT("true"));
+    }
     if (chunked) {
         buf_add_str(out, "Transfer-Encoding: chunked\r\n");
     } else if (r->body_announced > 0) {
@@ -143,10 +201,12 @@ void forward_request_external(struct request *r,
                               uint64_t wait_ms,
                               struct buf *out)
 {
-    forward_request_add_line(r, external->path, wait_ms, out);
-    forward_request_copy_headers(r, external->collects, out);
+    const struct forward_changes changes = {
+        .path = external->path, .wait_ms = wait_ms, .uncompressed = external->collects};
+    forward_request_add_line(r, &changes, out);
+    forward_request_copy_headers(r, &changes, out);
     if (r->pub.token.len == 0 && r->loop->acl_mode.on && !slice_is(r->pub.path, "/v1/acl/login")) {
-        const struct slice secret = r->loop->opts.tunnels ? r->pub.token : request_secret(r);
+        const struct slice secret = forward_request_secret(r);
         answer_header(out, "X-Consul-Token",
                       forward_request_is_header_value(secret) ? secret : SLICE_LIT("anonymous"));
     }
@@ -173,4 +233,22 @@ void forward_request_body(struct slice part, bool chunked, bool last, struct buf
     if (last) {
         buf_add_str(out, "0\r\n\r\n");
     }
+}
+
+bool forward_body_member(struct slice body, const char *name, struct rj_value *out)
+{
+    struct rj_value object;
+    struct rj_value value;
+    struct slice key;
+    bool found = false;
+    if (!rj_parse(body, &object) || object.type != RJ_OBJECT) {
+        return false;
+    }
+    for (struct rj_iter members = rj_iter(&object); rj_next(&members, &key, &value);) {
+        if (slice_ieq(key, slice_str(name))) {
+            *out = value; /* the last one applies */
+            found = true;
+        }
+    }
+    return found;
 }

@@ -1,12 +1,16 @@
-/* Encodes a caller's request as the HTTP/1.1 request that a client agent sends to a server. */
+/* Encodes a caller's request as the HTTP/1.1 request that is forwarded. */
 #ifndef API_HTTP_FORWARD_FORWARD_REQUEST_H_
 #define API_HTTP_FORWARD_FORWARD_REQUEST_H_
 
 #include "api/http/forward/forward.h"
 
 /* Appends the request line and the headers of @r to @out. A @wait_ms above 0 replaces the wait
- * time of the blocking query. Returns true if the body must be sent in chunks. */
-bool forward_request_head(struct request *r, uint64_t wait_ms, struct buf *out);
+ * time of the blocking query. @external may be NULL. Returns true if the body must be sent in
+ * chunks. */
+bool forward_request_head(struct request *r,
+                          const struct forward_external *external,
+                          uint64_t wait_ms,
+                          struct buf *out);
 /* Appends a part of the body to @out. @last ends the body. */
 void forward_request_body(struct slice part, bool chunked, bool last, struct buf *out);
 /* Appends the complete request for Consul. @wait_ms is as for forward_request_head(). */

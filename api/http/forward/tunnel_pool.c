@@ -5,7 +5,7 @@
 
 #include "registry/client_agent.h"
 
-enum { TUNNEL_POOL_SURPLUS_MS = 1000 };
+enum { TUNNEL_POOL_SURPLUS_MS = 1000, TUNNEL_POOL_RENEW_MS = TUNNEL_POOL_IDLE_MS - 10 * 1000 };
 
 struct tunnel_opening {
     struct reg_tunnel_req request;
@@ -101,6 +101,9 @@ static void on_tunnel_opened(struct reg_reply *reply)
 {
     struct tunnel_opening *opening = container_of(reply, struct tunnel_opening, request.reply);
     struct tunnel_pool *pool = opening->pool;
+    if (pool->source != NULL && pool->source->on_opened != NULL) {
+        pool->source->on_opened(pool->source);
+    }
     pool->n_opening--;
     if (opening->request.status == 0) {
         tunnel_pool_add_opened(pool, &opening->request);
@@ -139,11 +142,30 @@ static int tunnel_pool_open(struct tunnel_pool *pool)
     return 0;
 }
 
+static bool tunnel_pool_is_wan(const struct tunnel_pool *pool)
+{
+    return pool->source != NULL && pool->source->datacenter != NULL;
+}
+
+/* A handshake with another datacenter takes several round trips, so such a pool keeps one tunnel
+ * ready, and replaces it before it expires. */
+static bool tunnel_pool_lacks_spare(const struct tunnel_pool *pool)
+{
+    return tunnel_pool_is_wan(pool) &&
+           (list_empty(&pool->idle) ||
+            uv_now(pool->loop->uv) -
+                    container_of(pool->idle.prev, struct tunnel, link)->idle_since_ms >=
+                TUNNEL_POOL_RENEW_MS);
+}
+
 static bool tunnel_pool_should_open(const struct tunnel_pool *pool)
 {
     const unsigned max = pool->source != NULL ? TUNNEL_POOL_EXTERNAL_MAX : TUNNEL_POOL_MAX;
-    return pool->generation != 0 && !pool->backing_off && pool->n_opening < pool->n_waiters &&
-           pool->n_opening < TUNNEL_POOL_OPENING_MAX && pool->n_tunnels + pool->n_opening < max;
+    const unsigned opening_max =
+        tunnel_pool_is_wan(pool) ? TUNNEL_POOL_WAN_OPENING_MAX : TUNNEL_POOL_OPENING_MAX;
+    const unsigned wanted = pool->n_waiters + (tunnel_pool_lacks_spare(pool) ? 1U : 0U);
+    return pool->generation != 0 && !pool->backing_off && pool->n_opening < wanted &&
+           pool->n_opening < opening_max && pool->n_tunnels + pool->n_opening < max;
 }
 
 /* Gives the idle tunnels to waiters, and opens tunnels for the remaining ones. */
@@ -203,8 +225,9 @@ void tunnel_pool_tick(struct tunnel_pool *pool)
     const uint64_t now_ms = uv_now(pool->loop->uv);
     while (!list_empty(&pool->idle)) {
         struct tunnel *oldest = container_of(pool->idle.next, struct tunnel, link);
-        const uint64_t keep_ms =
-            pool->n_idle > TUNNEL_POOL_IDLE_MAX ? TUNNEL_POOL_SURPLUS_MS : TUNNEL_POOL_IDLE_MS;
+        const uint64_t keep_ms = pool->n_idle > TUNNEL_POOL_IDLE_MAX && !tunnel_pool_is_wan(pool)
+                                     ? TUNNEL_POOL_SURPLUS_MS
+                                     : TUNNEL_POOL_IDLE_MS;
         if (now_ms - oldest->idle_since_ms < keep_ms) {
             break;
         }

@@ -11,16 +11,21 @@ enum {
     TUNNEL_POOL_MAX = 320,           /* tunnels that are idle, in use or being opened */
     TUNNEL_POOL_EXTERNAL_MAX = 8448, /* the same with a tunnel_source */
     TUNNEL_POOL_OPENING_MAX = 8,
-    TUNNEL_POOL_IDLE_MAX = 4, /* further idle tunnels are closed after a second */
+    TUNNEL_POOL_WAN_OPENING_MAX = 128, /* the same to another datacenter, where it takes longer */
+    TUNNEL_POOL_IDLE_MAX = 4,          /* further ones are closed after a second, except on a WAN */
     TUNNEL_POOL_IDLE_MS = 60 * 1000
 };
 
+struct reg_datacenter;
 struct reg_tunnel_req;
 
 /* Opens the connections of a pool that does not belong to a client agent. */
 struct tunnel_source {
     /* Works like reg_client.open_tunnel. After an error, request->why may give the reason. */
     int (*open)(struct tunnel_source *source, struct reg_tunnel_req *request);
+    /* Optional: runs before the pool examines the result of `open`. It may reset the pool. */
+    void (*on_opened)(struct tunnel_source *source);
+    const struct reg_datacenter *datacenter; /* to which the tunnels lead; NULL: to Consul */
 };
 
 struct tunnel_waiter {

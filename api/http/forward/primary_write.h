@@ -1,0 +1,15 @@
+/* In a secondary datacenter, forwards the writes of policies, roles and global tokens to the
+ * primary datacenter. The response waits until the change has been replicated back, so that the
+ * caller can use it in its next request. */
+#ifndef API_HTTP_FORWARD_PRIMARY_WRITE_H_
+#define API_HTTP_FORWARD_PRIMARY_WRITE_H_
+
+#include "api/http/request.h"
+
+/* Forwards or rejects @r, which may then be freed. Returns false if this datacenter serves it. */
+bool primary_write_take(struct request *r);
+/* Rejects a request that was sent to the primary datacenter, if this one is not a primary or if it
+ * is no ACL write. Returns false otherwise. */
+bool primary_write_reject_loop(struct request *r);
+
+#endif
