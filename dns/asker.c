@@ -16,6 +16,7 @@ static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n);
 static void on_confirmed(struct dns_confirm_wait *wait, bool confirmed);
 static void asker_on_fetched(struct dns_forward_wait *wait, int status, struct slice response);
 static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct slice response);
+static void asker_on_remote(struct dns_remote *remote, struct slice response);
 
 static int asker_forward(struct dns_asker *asker)
 {
@@ -23,10 +24,12 @@ static int asker_forward(struct dns_asker *asker)
     if (request->n > DNS_UPSTREAM_QUERY_MAX) {
         return E_TOOBIG;
     }
+    const bool translates = asker->responder->zone.options.translate_wan_addrs;
     asker->forward.done = asker_on_forwarded;
     return dns_forwarder_send(asker->responder->forwarder, &asker->forward,
                               slice_of((const char *)request->msg, request->n),
-                              request->transport == DNS_UDP);
+                              (request->transport == DNS_UDP ? DNS_FORWARD_ID_UDP : 0U) |
+                                  (translates ? DNS_FORWARD_ID_TRANSLATE : 0U));
 }
 
 /* Adds the missing data to the cache. If that is not possible, forwards the query. */
@@ -48,12 +51,40 @@ static int asker_fill_gap(struct dns_asker *asker)
     return rc == E_DENIED ? asker_forward(asker) : rc;
 }
 
+/* Sends the query to another datacenter, with the DNS token of the agent that received it. */
+static bool asker_send_remote(struct dns_asker *asker)
+{
+    const struct dns_request *request = &asker->request;
+    const struct dns_options *options = &asker->responder->zone.options;
+    const bool is_own = request->tunnel == NULL;
+    char room[ACL_SECRET_MAX + 1];
+    const struct dns_remote_query query = {
+        .message = {.query = slice_of((const char *)request->msg, request->n),
+                    .translates = is_own ? options->translate_wan_addrs : request->translates,
+                    .token = is_own ? dns_forwarder_token(options->acl, room) : request->token},
+        .is_udp = request->transport == DNS_UDP,
+        .is_failover = asker->up.remote == DNS_REMOTE_FAILOVER,
+        .name = slice_of((const char *)asker->up.name, asker->up.name_len),
+        .datacenters = asker->responder->datacenters,
+        .federation = options->federation,
+        .reader = asker->responder->rd,
+        .acl = options->acl};
+    asker->remote.done = asker_on_remote;
+    const bool is_sent = dns_remote_begin(&asker->remote, &query);
+    explicit_bzero(room, sizeof room);
+    return is_sent;
+}
+
 /* Begin a round. Returns what dns_relay_ask(), dns_confirm_wait() or the forwarder does. */
 static int asker_ask(struct dns_asker *asker)
 {
     if (asker->responder->upstream.gap != DNS_GAP_NONE) {
         asker->up = asker->responder->upstream;
         return asker_fill_gap(asker);
+    }
+    if (asker->responder->upstream.remote != DNS_REMOTE_NONE) {
+        asker->up = asker->responder->upstream;
+        return asker_send_remote(asker) ? 0 : E_CONN;
     }
     if (asker->responder->upstream.leader) {
         asker->up = asker->responder->upstream;
@@ -89,7 +120,7 @@ static size_t asker_give_up(struct dns_asker *asker, int rc, uint8_t *out)
             return 0;
         }
     }
-    if (!asker->up.host) {
+    if (!asker->up.host && asker->up.remote != DNS_REMOTE_FAILOVER) {
         enum dns_rcode rcode = rc == E_DENIED ? DNS_RCODE_REFUSED : DNS_RCODE_SERVFAIL;
         return dns_respond_error(asker->responder, &asker->request, rcode, out);
     }
@@ -180,6 +211,18 @@ static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct
     }
 }
 
+static void asker_on_remote(struct dns_remote *remote, struct slice response)
+{
+    struct dns_asker *asker = container_of(remote, struct dns_asker, remote);
+    uint8_t *out = asker->responder->late;
+    dns_responder_sync(asker->responder);
+    const size_t len = response.len > 0
+                           ? dns_respond_relayed(asker->responder, &asker->request,
+                                                 (const uint8_t *)response.p, response.len, out)
+                           : asker_give_up(asker, E_CONN, out);
+    asker->done(asker, out, len); /* our last touch */
+}
+
 size_t dns_asker_begin(struct dns_asker *asker, uint8_t *out)
 {
     assert(owner_is_here(&asker->responder->owner));
@@ -195,6 +238,8 @@ void dns_asker_cancel(struct dns_asker *asker)
     assert(owner_is_here(&asker->responder->owner));
     if (asker->up.gap != DNS_GAP_NONE) {
         dns_forwarder_cancel(asker->responder->forwarder, &asker->forward);
+    } else if (asker->up.remote != DNS_REMOTE_NONE) {
+        dns_remote_cancel(&asker->remote);
     } else if (asker->up.leader) {
         dns_confirm_cancel(&asker->wait);
     } else {

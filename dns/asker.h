@@ -10,6 +10,7 @@
 #include "dns/confirm_uv.h"
 #include "dns/forward/forwarder_uv.h"
 #include "dns/relay.h"
+#include "dns/forward/remote.h"
 #include "dns/respond.h"
 
 /* Each kind of round has its own limit: one fetch for the token, and one for each dependency. */
@@ -27,6 +28,7 @@ struct dns_asker {
     struct dns_relay_req req;
     struct dns_confirm_wait wait; /* in place of @req, while up.leader is set */
     struct dns_forward_wait forward; /* in place of @req, while up.gap is set */
+    struct dns_remote remote;        /* in place of @req, while up.remote is set */
     struct dns_upstream up;
     unsigned rounds;
     unsigned fetches;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "dns/confirm_uv.h"
+#include "dns/forward/datacenters_uv.h"
 #include "dns/tcp_uv.h"
 #include "dns/udp_uv.h"
 
@@ -19,6 +20,7 @@ struct dns {
     struct dns_tcp *tunnels; /* NULL until the first one, unless there are no sockets */
     uv_loop_t *loop;
     struct dns_relay *relay;
+    struct dns_datacenters datacenters;
     struct dns_sockets sockets; /* `udp` and the others own the descriptors */
     unsigned n_open;            /* sockets not yet closed */
     void (*on_stopped)(void *arg);
@@ -43,7 +45,7 @@ static void dns_close_forwarder(void *arg)
     if (dns->responder.forwarder != NULL) {
         dns_forwarder_close(dns->responder.forwarder, on_all_closed, dns);
     } else {
-        on_all_closed(dns);
+        dns_datacenters_close(&dns->datacenters, on_all_closed, dns);
     }
 }
 
@@ -231,6 +233,8 @@ int dns_start(struct dns **out,
         dns->responder.forwarder = dns_forwarder_new(loop, options->client, options->acl);
     }
     dns->loop = loop;
+    dns->datacenters = (struct dns_datacenters){.loop = loop, .federation = options->federation};
+    dns->responder.datacenters = &dns->datacenters;
     if ((options->read_barrier != NULL && dns->responder.confirm == NULL) ||
         (options->client != NULL && dns->responder.forwarder == NULL)) {
         sockets_close(&dns->sockets);

@@ -21,6 +21,7 @@
 
 struct dns;
 struct reg_client;
+struct reg_federation;
 struct reg_tunnel;
 struct rates;
 
@@ -78,6 +79,8 @@ struct dns_options {
     struct tls_identity *tls;      /* DNS over TLS: our certificate; NULL: off */
     uint16_t tls_port;
     struct reg_client *client; /* of a client agent (registry/client_agent.h); NULL on a server */
+    struct reg_federation *federation; /* of a server (registry/federation.h); may be NULL */
+    bool translate_wan_addrs;
 };
 
 /* Are the recursors of @options such as dns_start() takes? 0, or E_INVAL: @e says which is not.

@@ -244,6 +244,7 @@ bool instances_next(struct instances *is, struct instance *out)
     while (instances_next_in_any_zone(is, out)) {
         if (is->preferred_zone.len == 0 ||
             slice_eq(zone_of_instance(&out->service, &out->node), is->preferred_zone)) {
+            lookup_translate(is->lookup, &out->node, &out->service);
             return true;
         }
     }

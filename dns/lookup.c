@@ -14,6 +14,7 @@
 #include "registry/acl/visibility.h"
 #include "registry/cache/cache.h"
 #include "registry/lookups/demand.h"
+#include "registry/prepared/prepared_failover.h"
 #include "registry/prepared/prepared_token.h"
 
 enum {
@@ -218,8 +219,14 @@ static void plan_service(struct lookup *lookup)
                                          : address_units(lookup, &in, &n_aliases);
     }
     reg_iter_end(&is.it);
+    if (n_healthy == 0 && ask->definition != NULL) {
+        lookup_negative(lookup, DNS_RCODE_NXDOMAIN); /* the sender tries the next datacenter */
+        return;
+    }
     if (n_healthy == 0) {
         plan_missing(lookup, true, is.below || (ask->tag.len == 0 && name_is_open(ask->name)));
+        lookup->builder->head.fails_over =
+            lookup->prepared != NULL && prepared_fails_over(lookup->prepared);
         return;
     }
     if (ask->type != DNS_TYPE_SRV) {
@@ -322,7 +329,11 @@ static void plan_query(struct lookup *lookup)
     struct reg_prepared_run run;
     struct reg_coord_set from;
     lookup_dep_add(lookup, REG_W_QUERIES, slice_of(NULL, 0));
-    if (reg_prepared_begin(&run, lookup->rd, lookup->ask->name, NULL) == 0) {
+    const struct reg_prepared *given = lookup->ask->definition;
+    if (given != NULL) {
+        run = (struct reg_prepared_run){.q = *given};
+    }
+    if (given != NULL || reg_prepared_begin(&run, lookup->rd, lookup->ask->name, NULL) == 0) {
         lookup->prepared = &run.q;
         lookup->ttl = prepared_ttl(lookup, &run.q);
         const struct acl *own = reg_read_as(lookup->rd, NULL);
@@ -389,6 +400,7 @@ static void plan_node(struct lookup *lookup)
         plan_missing(lookup, false, instances_node_below(lookup, ask->name));
         return;
     }
+    lookup_translate(lookup, &node, NULL);
     dns_plan_begin(lookup->builder, DNS_RCODE_NOERROR);
     if (wants_address) {
         node_units(lookup, &node);
@@ -559,6 +571,7 @@ static void lookup_plan(struct lookup *lookup)
             assert(false); /* the caller refuses them */
             break;
         case DNS_ASK_NONE:
+            lookup->deps->asker = lookup->ask->datacenter.len > 0; /* that one may join later */
             lookup_negative(lookup, DNS_RCODE_NXDOMAIN);
             break;
         case DNS_ASK_EMPTY:
@@ -594,7 +607,7 @@ static void lookup_plan(struct lookup *lookup)
 static enum dns_gap lookup_find_gap(struct lookup *lookup)
 {
     struct dns_deps *deps = lookup->deps;
-    if (lookup->ask->kind == DNS_ASK_REVERSE ||
+    if (lookup->ask->kind == DNS_ASK_REVERSE || lookup->ask->datacenter.len > 0 ||
         (deps->any_change && lookup->ask->kind != DNS_ASK_ADDR)) {
         return DNS_GAP_OTHER;
     }
@@ -641,6 +654,8 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
         deps->gap = lookup_find_gap(&lookup);
     }
     reg_read_end(context->rd);
+    buf_fini(&lookup.node_addresses);
+    buf_fini(&lookup.instance_addresses);
     context->builder->head.subject = lookup.subject;
     if (deps->by_zone && context->zone->options.caller_zones.n_subnets > 0) {
         context->builder->head.for_subnet = true; /* resolvers must not share it between subnets */

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/encoding.h"
+#include "registry/catalog/wan_address.h"
 
 void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slice name)
 {
@@ -190,4 +191,17 @@ void lookup_texts_add(struct lookup *lookup,
         }
     }
     buf_fini(&text);
+}
+
+void lookup_translate(struct lookup *lookup, struct reg_node *node, struct reg_service *instance)
+{
+    if (!lookup->ask->translates) {
+        return;
+    }
+    wan_address_of_node(node);
+    node->tagged = wan_address_families(node->tagged, &lookup->node_addresses);
+    if (instance != NULL) {
+        wan_address_of_instance(instance);
+        instance->tagged = wan_address_families(instance->tagged, &lookup->instance_addresses);
+    }
 }

@@ -30,7 +30,13 @@ struct lookup {
     struct dns_health node_health[2]; /* [1]: for what the cluster owns, reg_host_checks() */
     uint32_t node_unit;               /* the first unit of this node's run */
     uint64_t subject;                 /* for the plan: the service that was asked for */
+    struct buf node_addresses;        /* lookup_translate() */
+    struct buf instance_addresses;
 };
+
+/* Gives @node and @instance, which may be NULL, their WAN addresses if the question asks for them.
+ * They are valid until the next call. */
+void lookup_translate(struct lookup *lookup, struct reg_node *node, struct reg_service *instance);
 
 /* The plan depends on this key. Beyond DNS_DEPS_MAX it depends on everything. */
 void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slice name);

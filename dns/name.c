@@ -158,6 +158,9 @@ void dns_ask_init(struct dns_ask *ask, const uint8_t *name, size_t len, uint16_t
     ask->plain = false;
     ask->caller_zone = slice_of(NULL, 0);
     ask->agent = NULL;
+    ask->datacenter = slice_of(NULL, 0);
+    ask->definition = NULL;
+    ask->translates = false;
     ask->zone_key = 0;
     ask->wire_len = len;
     for (size_t i = 0; i < len; i++) {
@@ -279,6 +282,12 @@ static void ask_reverse(struct dns_ask *ask, const struct labels *labels)
     }
 }
 
+static bool ask_is_our_datacenter(struct dns_ask *ask, struct slice name, struct slice ours)
+{
+    ask->datacenter = slice_ieq(name, ours) ? slice_of(NULL, 0) : name;
+    return ask->datacenter.len == 0;
+}
+
 /* What may follow the word of a form ("service", "node", ...): nothing, `<dc>`, or pairs in any
  * order:
  * `<dc>.dc` and `<port>.port`. It must be this datacenter. */
@@ -290,7 +299,7 @@ static bool ask_qualifiers(struct dns_ask *ask,
     const struct slice our_dc = slice_str(zone->options.datacenter);
     bool dc = false;
     if (labels->n - from == 1) {
-        return slice_ieq(labels_at(labels, from), our_dc);
+        return ask_is_our_datacenter(ask, labels_at(labels, from), our_dc);
     }
     if ((labels->n - from) % 2 != 0) {
         return false;
@@ -298,7 +307,7 @@ static bool ask_qualifiers(struct dns_ask *ask,
     for (unsigned i = from; i < labels->n; i += 2) {
         struct slice value = labels_at(labels, i);
         struct slice what = labels_at(labels, i + 1);
-        if (slice_is(what, "dc") && !dc && slice_ieq(value, our_dc)) {
+        if (slice_is(what, "dc") && !dc && ask_is_our_datacenter(ask, value, our_dc)) {
             dc = true;
         } else if (slice_is(what, "port") && ask->port.len == 0) {
             ask->port = value;

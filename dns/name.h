@@ -68,6 +68,8 @@ enum dns_ask_kind {
     DNS_ASK_QUERY    /* @name: a prepared query's name or id */
 };
 
+struct reg_prepared;
+
 struct dns_ask {
     enum dns_ask_kind kind;
     uint16_t type;
@@ -76,6 +78,9 @@ struct dns_ask {
     struct slice tag;
     struct slice port; /* the name of one of several: <service>.service.<port>.port */
     struct slice full; /* the whole name, lower case, dotted, without a dot at the end */
+    struct slice datacenter; /* another one that the name may belong to; the kind is NONE then */
+    const struct reg_prepared *definition; /* of a failover: it is run in place of @name */
+    bool translates;                       /* the records have the WAN addresses */
     uint8_t addr[16];
     uint8_t addr_len;           /* 4, 16 or 0 */
     uint8_t apex;               /* where the zone begins in @wire that negative answers name */

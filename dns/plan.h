@@ -79,6 +79,7 @@ struct dns_plan {
     bool denied;             /* the token for DNS may see nothing of the kind: REFUSED */
     bool shuffle;            /* the units may come in any order */
     bool ranked;             /* but those of a lower rank come first */
+    bool fails_over;         /* a prepared query without instances, which has other datacenters */
     bool for_subnet;         /* the answer is for the client's subnet only (ECS scope) */
     bool units_in_authority; /* the units' answers belong there (name servers of a SOA) */
     bool alias_ttl;          /* what the alias leads to lives no longer than the alias */

@@ -17,9 +17,10 @@
 #include "dns/recursors.h"
 #include "dns/text.h"
 #include "registry/catalog/zone.h"
-#include "registry/client_agent.h"
+#include "registry/federation.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
+#include "registry/prepared/prepared.h"
 
 static unsigned respond_metric(enum metric_kind kind,
                                const char *name,
@@ -256,6 +257,19 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder, const
     return plan;
 }
 
+/* Returns true if the parsed name belongs to another known datacenter. Only its first server
+ * forwards a query. */
+static bool respond_is_remote(const struct dns_responder *responder,
+                              const struct dns_request *request)
+{
+    struct reg_federation *federation = responder->zone.options.federation;
+    struct reg_datacenter datacenter;
+    return responder->ask.datacenter.len > 0 &&
+           (request->tunnel == NULL || request->tunnel->node[0] != '\0') &&
+           reg_federation_is_used(federation) &&
+           federation->find(federation, responder->ask.datacenter, &datacenter);
+}
+
 /* Find or make the plan for the question in responder->ask. False: the question is not ours. *@plan
  * may be NULL, as from respond_plan_make(). */
 static bool respond_plan_find(struct dns_responder *responder,
@@ -304,7 +318,7 @@ static void respond_set_agent_zone(struct dns_responder *responder, char room[DN
     reg_read_end(responder->rd);
 }
 
-/* As respond_plan_find(), for a query of a client agent. The plan depends on that agent's token and
+/* As respond_plan_find(), for a forwarded query. The plan depends on the sender's token and
  * node, so it is not cached. */
 static bool respond_plan_for_agent(struct dns_responder *responder,
                                    const struct dns_query *query,
@@ -320,8 +334,15 @@ static bool respond_plan_for_agent(struct dns_responder *responder,
     responder->ask.agent = request->tunnel->node;
     respond_set_agent_zone(responder, zone);
     respond_set_from(&responder->ask, query, request->from);
-    const struct acl *as = dns_rights_of_agent(&responder->rights, request->tunnel->dns_token, &who);
+    const struct acl *as = dns_rights_of_agent(&responder->rights, request->token, &who);
+    struct reg_prepared definition;
+    responder->ask.translates = request->translates && request->tunnel->node[0] == '\0';
+    if (request->definition.len > 0 && reg_prepared_decode(request->definition, &definition) == 0) {
+        responder->ask.kind = DNS_ASK_QUERY;
+        responder->ask.definition = &definition;
+    }
     *plan = respond_plan_make(responder, as);
+    responder->ask.definition = NULL;
     acl_who_unref(who);
     responder->ask.caller_zone = slice_of(NULL, 0);
     return true;
@@ -337,6 +358,17 @@ static enum dns_outcome respond_fill_gap(struct dns_responder *responder)
         up->name_len = deps->missing_service.len;
         memcpy(up->name, deps->missing_service.p, up->name_len);
     }
+    return DNS_RELAYED;
+}
+
+static enum dns_outcome respond_ask_remote(struct dns_responder *responder,
+                                           enum dns_remote_kind kind)
+{
+    struct dns_upstream *up = &responder->upstream;
+    const struct dns_ask *ask = &responder->ask;
+    const struct slice name = kind == DNS_REMOTE_FAILOVER ? ask->name : ask->datacenter;
+    *up = (struct dns_upstream){.remote = kind, .name_len = name.len};
+    memcpy(up->name, name.p, name.len);
     return DNS_RELAYED;
 }
 
@@ -399,11 +431,17 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         *len = dns_answer_refuse(query, DNS_RCODE_REFUSED, true, out);
     } else if (responder->deps.gap != DNS_GAP_NONE && may_relay) {
         return respond_fill_gap(responder);
+    } else if (may_relay && respond_is_remote(responder, request)) {
+        return respond_ask_remote(responder, DNS_REMOTE_DATACENTER);
     } else if (plan == NULL || !respond_store_is_filled(responder)) {
         *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
     } else if (responder->too_stale && round == ROUND_FIRST) {
         responder->upstream = (struct dns_upstream){.leader = true};
         return DNS_RELAYED;
+    } else if (may_relay && plan->fails_over &&
+               reg_federation_is_used(responder->zone.options.federation)) {
+        dns_ask_parse(&responder->ask, &responder->zone); /* the plan may come from the cache */
+        return respond_ask_remote(responder, DNS_REMOTE_FAILOVER);
     } else {
         *len = dns_answer_render(&responder->renderer, query, request->transport, plan,
                                  request->now, out);

@@ -15,8 +15,15 @@
 #include "dns/shed.h"
 
 struct dns_confirm;
+struct dns_datacenters;
 struct dns_forwarder;
 struct reg_tunnel;
+
+enum dns_remote_kind {
+    DNS_REMOTE_NONE,
+    DNS_REMOTE_DATACENTER, /* the query names the datacenter */
+    DNS_REMOTE_FAILOVER    /* the prepared query has no local result */
+};
 
 struct dns_responder {
     struct owner owner; /* the loop's thread, from its first batch of queries on */
@@ -26,10 +33,12 @@ struct dns_responder {
     struct dns_stats stats; /* the sockets count here, too */
     struct dns_confirm *confirm; /* set by the instance; NULL without a read barrier */
     struct dns_forwarder *forwarder; /* set by the instance; NULL on a server */
+    struct dns_datacenters *datacenters; /* set by the instance */
     /* After DNS_RELAYED: what a recursor is to be asked. */
     struct dns_upstream {
         bool leader; /* no recursor: the query waits for a leader to confirm the store */
         enum dns_gap gap; /* no recursor: a client agent needs a server. A service is in `name` */
+        enum dns_remote_kind remote; /* no recursor: `name` has the datacenter or the query */
         bool reverse;     /* with a gap: the query is a reverse lookup */
         bool host; /* `name`, to which the CNAME of the answer leads; else the query itself */
         uint16_t type;
@@ -82,7 +91,11 @@ struct dns_request {
     enum dns_transport transport;
     uint32_t now;                        /* unix time in seconds */
     const struct sockaddr_storage *from; /* the client's address; NULL: unknown */
-    const struct reg_tunnel *tunnel;     /* through which a client agent sent it, or NULL */
+    const struct reg_tunnel *tunnel;     /* through which it was forwarded, or NULL */
+    /* With a tunnel. The slices live as long as the message: */
+    struct slice token;      /* empty: anonymous */
+    struct slice definition; /* see struct wan_query */
+    bool translates;         /* the first agent has translate_wan_addrs */
 };
 
 /* Answer @request into @out, which has room for DNS_MESSAGE_MAX bytes; the length goes to @len.

@@ -92,7 +92,7 @@ struct slice dns_rights_uncached_token(struct dns_rights *rights, char room[ACL_
 }
 
 const struct acl *dns_rights_of_agent(struct dns_rights *rights,
-                                      const char *secret,
+                                      struct slice secret,
                                       struct acl_who **who)
 {
     *who = NULL;
@@ -100,7 +100,7 @@ const struct acl *dns_rights_of_agent(struct dns_rights *rights,
         return NULL;
     }
     /* An empty secret would select this server's default token. */
-    const struct slice token = slice_str(secret[0] != '\0' ? secret : "anonymous");
+    const struct slice token = secret.len > 0 ? secret : SLICE_LIT("anonymous");
     (void)acl_book_find(rights->book, token, clock_wall_ns(), who);
     return *who != NULL ? (*who)->acl : rights->nobody;
 }

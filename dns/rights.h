@@ -33,7 +33,7 @@ struct slice dns_rights_uncached_token(struct dns_rights *rights, char room[ACL_
 /* On a server, returns the permissions of a client agent whose DNS token is @secret, or NULL if ACLs
  * are off. The caller releases *@who with acl_who_unref(). */
 const struct acl *dns_rights_of_agent(struct dns_rights *rights,
-                                      const char *secret,
+                                      struct slice secret,
                                       struct acl_who **who);
 
 #endif

@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/log/log.h"
+#include "dns/forward/wan_query.h"
 
 enum {
     FRAME_HEADER = 2,
@@ -293,6 +294,22 @@ static void on_relayed(struct dns_asker *asker, const uint8_t *answer, size_t n)
     }
 }
 
+/* A tunnel carries the queries of many clients. */
+static unsigned connection_waiting_max(const struct connection *c)
+{
+    return c->tunnel != NULL ? DNS_FORWARD_PENDING_MAX : DNS_TCP_WAITING_MAX;
+}
+
+/* Copies @bytes to *@to, and advances that pointer. */
+static struct slice connection_keep(char **to, struct slice bytes)
+{
+    const struct slice copy = slice_of(*to, bytes.len);
+    if (bytes.len > 0) {
+        *to = mempcpy(*to, bytes.p, bytes.len);
+    }
+    return copy;
+}
+
 /* Let a query wait for a recursor. Returns 0; if that is not possible, the length of the answer in
  * @out. */
 static size_t connection_relay_frame(struct connection *c,
@@ -301,8 +318,10 @@ static size_t connection_relay_frame(struct connection *c,
 {
     const size_t n = request->n;
     struct dns_tcp *tcp = c->owner;
+    const size_t size =
+        sizeof(struct tcp_waiting) + n + request->token.len + request->definition.len;
     struct tcp_waiting *waiting =
-        c->n_waiting == DNS_TCP_WAITING_MAX ? NULL : calloc(1, sizeof(struct tcp_waiting) + n);
+        c->n_waiting == connection_waiting_max(c) ? NULL : calloc(1, size);
     if (waiting == NULL) {
         return dns_respond_error(tcp->responder, request, DNS_RCODE_SERVFAIL, out);
     }
@@ -314,6 +333,9 @@ static size_t connection_relay_frame(struct connection *c,
                                         .from = c->from,
                                         .done = on_relayed};
     waiting->asker.request.msg = waiting->query;
+    char *kept = (char *)waiting->query + n;
+    waiting->asker.request.token = connection_keep(&kept, request->token);
+    waiting->asker.request.definition = connection_keep(&kept, request->definition);
     list_push(&c->waiting, &waiting->link);
     c->n_waiting++;
     size_t len = dns_asker_begin(&waiting->asker, out);
@@ -322,7 +344,8 @@ static size_t connection_relay_frame(struct connection *c,
     }
     /* In a healthy cluster, pipelined queries must not fail for the limit on waiting ones. */
     const struct dns_upstream *up = &tcp->responder->upstream;
-    c->paused = c->n_waiting == DNS_TCP_WAITING_MAX && (up->leader || up->gap != DNS_GAP_NONE);
+    c->paused = c->n_waiting == connection_waiting_max(c) &&
+                (up->leader || up->gap != DNS_GAP_NONE || up->remote != DNS_REMOTE_NONE);
     return len;
 }
 
@@ -338,6 +361,26 @@ static bool connection_store_token(struct connection *c, const uint8_t *msg, siz
     return true;
 }
 
+/* Adds the sender's token and options to a forwarded @request. Returns false if it is malformed. */
+static bool connection_read_sender(const struct connection *c, struct dns_request *request)
+{
+    struct wan_query message;
+    if (c->tunnel->node[0] != '\0') {
+        request->token = slice_str(c->tunnel->dns_token);
+        request->translates =
+            request->n > 0 && (request->msg[0] << 8 & DNS_FORWARD_ID_TRANSLATE) != 0;
+        return true;
+    }
+    if (!wan_query_decode(slice_of((const char *)request->msg, request->n), &message)) {
+        return false;
+    }
+    request->n = message.query.len;
+    request->token = message.token;
+    request->definition = message.definition;
+    request->translates = message.translates;
+    return true;
+}
+
 /* Answer one message into the arena, or let it wait for a recursor. False: it is not a query, and
  * the connection is to be closed. */
 static bool connection_answer_frame(struct connection *c,
@@ -348,15 +391,21 @@ static bool connection_answer_frame(struct connection *c,
     if (c->tunnel != NULL && !c->has_token) {
         return connection_store_token(c, msg, n);
     }
+    if (c->tunnel != NULL && n == 0) {
+        return true; /* a heartbeat */
+    }
     struct dns_tcp *tcp = c->owner;
     uint8_t *at = tcp->arena + tcp->arena_len + FRAME_HEADER;
     const bool was_udp = c->tunnel != NULL && n > 0 && (msg[0] << 8 & DNS_FORWARD_ID_UDP) != 0;
-    const struct dns_request request = {.msg = msg,
-                                        .n = n,
-                                        .transport = was_udp ? DNS_UDP : DNS_TCP,
-                                        .now = now,
-                                        .from = &c->from,
-                                        .tunnel = c->tunnel};
+    struct dns_request request = {.msg = msg,
+                                  .n = n,
+                                  .transport = was_udp ? DNS_UDP : DNS_TCP,
+                                  .now = now,
+                                  .from = &c->from,
+                                  .tunnel = c->tunnel};
+    if (c->tunnel != NULL && !connection_read_sender(c, &request)) {
+        return false;
+    }
     size_t len = 0;
     switch (dns_respond(tcp->responder, &request, at, &len)) {
         case DNS_SILENT:

@@ -32,6 +32,7 @@ struct dns_forwarder {
     struct dns_tunnel *tunnel; /* may be NULL */
     uint64_t generation;       /* of @tunnel */
     unsigned token_version;    /* of the token that @tunnel has sent */
+    bool keeps_open;
     struct list queries;
     unsigned n_queries;
     uint16_t next_id;
@@ -228,6 +229,21 @@ static void forwarder_on_opened(struct reg_reply *reply)
     }
 }
 
+/* Sends an empty message as a heartbeat, or replaces a tunnel that has ended. After a failure, the
+ * next query tries again. */
+static void forwarder_keep_tunnel(struct dns_forwarder *forwarder)
+{
+    const uint64_t generation = forwarder->client->status(forwarder->client).generation;
+    if (generation != forwarder->generation) {
+        forwarder_drop_tunnel(forwarder);
+    }
+    if (forwarder->tunnel != NULL) {
+        (void)dns_tunnel_send(forwarder->tunnel, no_response, no_response);
+    } else if (generation != 0) {
+        (void)forwarder_request_tunnel(forwarder);
+    }
+}
+
 static void forwarder_on_timer(uv_timer_t *timer)
 {
     struct dns_forwarder *forwarder = container_of(timer, struct dns_forwarder, timer);
@@ -238,6 +254,10 @@ static void forwarder_on_timer(uv_timer_t *timer)
     }
     if (wait != NULL) {
         (void)uv_timer_start(timer, forwarder_on_timer, wait->deadline_ms - now_ms, 0);
+    } else if (forwarder->keeps_open && forwarder->closed == NULL) {
+        forwarder_keep_tunnel(forwarder);
+        /* It is no longer than the timeout of a query that is sent meanwhile. */
+        (void)uv_timer_start(timer, forwarder_on_timer, DNS_FORWARD_TIMEOUT_MS, 0);
     }
 }
 
@@ -245,7 +265,7 @@ static void forwarder_on_timer(uv_timer_t *timer)
 static uint16_t forwarder_next_id(struct dns_forwarder *forwarder)
 {
     do {
-        forwarder->next_id = (uint16_t)((forwarder->next_id + 1) % DNS_FORWARD_ID_UDP);
+        forwarder->next_id = (uint16_t)((forwarder->next_id + 1) % DNS_FORWARD_ID_TRANSLATE);
     } while (forwarder->slots[forwarder->next_id % DNS_FORWARD_PENDING_MAX] != NULL);
     return forwarder->next_id;
 }
@@ -253,7 +273,7 @@ static uint16_t forwarder_next_id(struct dns_forwarder *forwarder)
 int dns_forwarder_send(struct dns_forwarder *forwarder,
                        struct dns_forward_wait *wait,
                        struct slice query,
-                       bool udp)
+                       unsigned id_bits)
 {
     assert(query.len >= HEADER_SIZE);
     const uint64_t generation = forwarder->client->status(forwarder->client).generation;
@@ -269,7 +289,7 @@ int dns_forwarder_send(struct dns_forwarder *forwarder,
     }
     wait->fetch = NULL;
     wait->query = query;
-    wait->id = (uint16_t)(forwarder_next_id(forwarder) | (udp ? DNS_FORWARD_ID_UDP : 0));
+    wait->id = (uint16_t)(forwarder_next_id(forwarder) | id_bits);
     wait->attempts = 0;
     const int rc = forwarder->tunnel != NULL ? forwarder_send_query(forwarder, wait)
                                              : forwarder_request_tunnel(forwarder);
@@ -353,6 +373,11 @@ struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
     queue_init(&forwarder->replies, DNS_FORWARD_PENDING_MAX + 1, forwarder_wake, forwarder);
     list_init(&forwarder->queries);
     return forwarder;
+}
+
+void dns_forwarder_keep_open(struct dns_forwarder *forwarder)
+{
+    forwarder->keeps_open = true;
 }
 
 void dns_forwarder_close(struct dns_forwarder *forwarder, void (*closed)(void *arg), void *arg)

@@ -1,4 +1,5 @@
-/* Defers the DNS queries of a client agent that its cache cannot answer.
+/* Defers the DNS queries of a client agent that its cache cannot answer. A server uses one
+ * forwarder for each other datacenter (datacenters_uv.h).
  *
  * A query either waits until a name is cached, or is sent to a server. All forwarded queries of a
  * serving thread share one tunnel, which is opened on demand. Its first message is the agent's DNS
@@ -14,7 +15,8 @@ enum {
     DNS_FORWARD_PENDING_MAX = 1024, /* forwarded queries, and as many fetches */
     DNS_FORWARD_TIMEOUT_MS = 2000,
     /* This bit of a forwarded query's ID tells the server that the client used UDP. */
-    DNS_FORWARD_ID_UDP = 0x8000
+    DNS_FORWARD_ID_UDP = 0x8000,
+    DNS_FORWARD_ID_TRANSLATE = 0x4000 /* likewise: the agent has translate_wan_addrs */
 };
 
 struct dns_forwarder;
@@ -43,6 +45,8 @@ struct slice dns_forwarder_token(struct acl_config *acl, char room[ACL_SECRET_MA
 struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
                                         struct reg_client *client,
                                         struct acl_config *acl);
+/* Keeps a tunnel open from the first query on, because a handshake takes several round trips. */
+void dns_forwarder_keep_open(struct dns_forwarder *forwarder);
 /* Frees @forwarder, and then calls @closed from the loop. No query may be waiting. */
 void dns_forwarder_close(struct dns_forwarder *forwarder, void (*closed)(void *arg), void *arg);
 
@@ -52,12 +56,12 @@ int dns_forwarder_fetch(struct dns_forwarder *forwarder,
                         struct dns_forward_wait *wait,
                         enum reg_cache_kind kind,
                         struct slice name);
-/* Sends @query, which is borrowed until the wait ends, to a server. Returns 0, E_CONN, E_FULL,
- * E_NOMEM or E_CANCELED. */
+/* Sends @query, which is borrowed until the wait ends, to a server. @id_bits has the
+ * DNS_FORWARD_ID_* bits. Returns 0, E_CONN, E_FULL, E_NOMEM or E_CANCELED. */
 int dns_forwarder_send(struct dns_forwarder *forwarder,
                        struct dns_forward_wait *wait,
                        struct slice query,
-                       bool udp);
+                       unsigned id_bits);
 void dns_forwarder_cancel(struct dns_forwarder *forwarder, struct dns_forward_wait *wait);
 
 #endif
