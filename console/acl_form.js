@@ -1,6 +1,7 @@
 /** The form that creates or edits a token or a role. Both have policies, identities and templated policies. */
 
 import { changedFields, describeIdentity, splitNames, textField, updateFields } from './acl_common.js';
+import { selectedName } from './datacenters.js';
 import { read, request, stir, writeBlocked } from './server.js';
 import { cancel, choose, submit, typed } from './talk.js';
 import { draw, html, own } from './view.js';
@@ -25,7 +26,7 @@ const datacenterLimit = ({ datacenters }) => splitNames(datacenters).length > 0 
 
 /** @param {'token' | 'role'} kind @returns {GrantList[]} */
 function grantLists(kind) {
-  const [localDatacenter = ''] = readList('catalog/datacenters');
+  const localDatacenter = selectedName();
   /** @param {string} field @returns {GrantList} */
   const links = (field) => ({
     field,

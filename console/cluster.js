@@ -1,7 +1,7 @@
 /** The health of the cluster as the page shows it: the indicator in the header, the banner and the rows of the server tables. */
 
 import { to } from './place.js';
-import { cluster, dataCurrentAt, leaderMissing, link, read, responseAgeMs } from './server.js';
+import { cluster, datacenterFailure, dataCurrentAt, leaderMissing, link, read, responseAgeMs } from './server.js';
 import { sign } from './signs.js';
 import { clock, duration, names, past, SECOND } from './time.js';
 import { html } from './view.js';
@@ -28,6 +28,7 @@ function dataAgeMs() {
 /** Returns the indicator in the header. It says "live" only while the server has contact with a leader. */
 export function liveIndicator() {
   if (past()) return html`<span class="live">paused</span>`;
+  if (datacenterFailure) return html`<span class="live off">${sign('warning', true)}unavailable</span>`;
   const age = dataAgeMs();
   if (age) return html`<span class="live off">${sign('warning', true)}${age === Infinity ? 'stale' : `${duration(age)} old`}</span>`;
   if (cluster?.Contact === 'waiting') return html`<span class="live off">${sign('warning', true)}no leader</span>`;

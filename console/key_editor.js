@@ -4,6 +4,7 @@ import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from './code.j
 import { changes, tally } from './diff.js';
 import { revertKeys } from './key_revert.js';
 import { baseOf, decodeBytes, decodeText, keyPath, putKey } from './key_values.js';
+import { datacenter } from './place.js';
 import { read, request, stir, writeBlocked } from './server.js';
 import { lockHolder } from './sessions.js';
 import { age, sign } from './signs.js';
@@ -24,8 +25,10 @@ import { draw, each, html, own } from './view.js';
 /** The server recognizes this note, and marks the version as an undo. */
 const UNDO_NOTE = 'undo';
 
-/** Unsaved edits by key. They survive navigation within the console. @type {Map<string, { text: string, base: Base }>} */
+/** Unsaved edits by draftId(). They survive navigation within the console. @type {Map<string, { text: string, base: Base }>} */
 const drafts = new Map();
+/** @param {string} key */
+const draftId = (key) => `${datacenter()}/${key}`;
 addEventListener('beforeunload', (e) => {
   if (drafts.size) e.preventDefault();
 });
@@ -60,7 +63,7 @@ async function save({ key, entry, base, text, state }) {
   if (response.body === false) {
     state.reviewing = false; // The conflict banner appears when the new value has been read.
   } else if (told(response, 'Saved.', () => undoSave(key, entry, value))) {
-    drafts.delete(key);
+    drafts.delete(draftId(key));
     Object.assign(state, { reviewing: false, note: '' });
   }
   stir();
@@ -74,7 +77,7 @@ function deleteButton({ key, entry, blocked }) {
     // Undo cannot give a lock back to its session.
     const undo = entry.Session ? undefined : () => restore(key, entry, 0);
     if (response.body === false) say('Not deleted: another client modified the key.');
-    else if (told(response, `Deleted ${key}.`, undo)) drafts.delete(key);
+    else if (told(response, `Deleted ${key}.`, undo)) drafts.delete(draftId(key));
     stir();
   };
   const text = `Requests for this key will return 404.${entry.Session ? ' A session holds a lock on this key, and will lose it.' : ''}`;
@@ -88,12 +91,12 @@ function editView(editor) {
   if (entry && decodeText(entry.Value) === null) {
     return html`<p class="none">Binary value: ${count(decodeBytes(entry.Value).length, 'byte')}.${flags}</p><footer>${deleteButton(editor)}</footer>`;
   }
-  const modified = drafts.has(key);
+  const modified = drafts.has(draftId(key));
   const problem = checkSyntax(text, format);
   /** @param {HTMLTextAreaElement} field */
-  const input = ({ value }) => (value === base.text ? drafts.delete(key) : drafts.set(key, { text: value, base }));
+  const input = ({ value }) => (value === base.text ? drafts.delete(draftId(key)) : drafts.set(draftId(key), { text: value, base }));
   const review = () => {
-    drafts.set(key, { text, base });
+    drafts.set(draftId(key), { text, base });
     state.reviewing = true;
   };
   return html`${codeEditor({ label: `Value of ${key}`, text, format, readonly: !!blocked, errorLine: problem?.line, input })}
@@ -101,7 +104,7 @@ function editView(editor) {
     <footer>
       ${formatSelector(format, (chosen) => (state.format = chosen))}
       <span class="dim">${count(new TextEncoder().encode(text).length, 'byte')}${flags}</span><span class="push"></span>
-      ${modified ? button('Discard changes', () => void drafts.delete(key)) : entry && deleteButton(editor)}
+      ${modified ? button('Discard changes', () => void drafts.delete(draftId(key))) : entry && deleteButton(editor)}
       ${button(html`Review and save… <kbd>Ctrl S</kbd>`, review, blocked || (!modified && !!entry), 'main')}
     </footer>`;
 }
@@ -161,11 +164,11 @@ function historyList({ history, state }) {
 /** @param {Editor} editor */
 function conflictBanner({ key, stored, text, history: [latest], state }) {
   const compare = () => {
-    drafts.set(key, { text, base: stored });
+    drafts.set(draftId(key), { text, base: stored });
     state.reviewing = true;
   };
   const discard = () => {
-    drafts.delete(key);
+    drafts.delete(draftId(key));
     state.reviewing = false;
   };
   return html`<div class="banner warns">${sign('warning', true)}<p>
@@ -193,7 +196,7 @@ export function keyEditor(key) {
   const entry = error?.Status === 404 ? null : data?.[0];
   if (entry === undefined) return trouble(error);
   const stored = baseOf(entry);
-  const draft = past() ? undefined : drafts.get(key);
+  const draft = past() ? undefined : drafts.get(draftId(key));
   const { text, base } = draft || { text: stored.text, base: stored };
   const format = state.format || detectFormat(key, base.text || text);
   const history = Array.isArray(versions) ? versions : [];
@@ -205,8 +208,8 @@ export function keyEditor(key) {
     if (!e.ctrlKey && !e.metaKey) return false;
     if (e.key === 's') {
       e.preventDefault();
-      state.reviewing = drafts.has(key);
-    } else if (e.key === 'Enter' && state.reviewing && !editor.conflict && !blocked) void save({ ...editor, ...drafts.get(key) });
+      state.reviewing = drafts.has(draftId(key));
+    } else if (e.key === 'Enter' && state.reviewing && !editor.conflict && !blocked) void save({ ...editor, ...drafts.get(draftId(key)) });
     return true;
   };
   const position = history.findIndex((version) => version.Index === state.selected);

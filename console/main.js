@@ -2,16 +2,17 @@
 
 import { access } from './access.js';
 import { liveIndicator, outageBanner, unreachableServers } from './cluster.js';
+import { datacenterBanner, datacenterSwitch, datacentersScreen, selectedName } from './datacenters.js';
 import { explain } from './explain.js';
 import { keys, keysRead } from './keys.js';
 import { login } from './login.js';
 import { migrationBanner } from './migration.js';
 import { node, nodes } from './nodes.js';
 import { alarms, overview } from './overview.js';
-import { place, to } from './place.js';
+import { datacenter, place, to } from './place.js';
 import { routes } from './routes.js';
 import { help, search, SCREENS } from './search.js';
-import { follow, hasAcls, hasToken, leaderMissing, read, self, watch } from './server.js';
+import { datacenterNames, follow, hasAcls, hasToken, leaderMissing, self, watch } from './server.js';
 import { serversScreen } from './servers.js';
 import { service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
@@ -31,6 +32,7 @@ const screens = {
   keys: [keys, 'keys'],
   access: [access, 'access'],
   servers: [serversScreen, 'servers'],
+  datacenters: [datacentersScreen, 'datacenters'],
   login: [login, 'login'],
 };
 
@@ -41,7 +43,7 @@ function person() {
 function banners() {
   const t = past();
   const old = html`<div class="banner old" role="status"><p>You are viewing the state on <b>${full(t)}</b>. History is read-only.</p></div>`;
-  return html`${outageBanner()}${migrationBanner()}${t > 0 && old}`;
+  return html`${datacenterBanner() || outageBanner()}${migrationBanner()}${t > 0 && old}`;
 }
 /** A fault in one screen leaves the others and the frame. */
 function screen() {
@@ -60,7 +62,7 @@ let shown = '';
 let title = '';
 function settle() {
   const bad = alarms();
-  const now = [leaderMissing() && 'No leader', bad && `${bad} unhealthy`, 'Rollcall'].filter(Boolean).join(' · ');
+  const now = [leaderMissing() && 'No leader', bad && `${bad} unhealthy`, datacenterNames().length > 1 && selectedName(), 'Rollcall'].filter(Boolean).join(' · ');
   if (now !== title) {
     title = now;
     document.title = now;
@@ -70,7 +72,7 @@ function settle() {
 }
 function page() {
   const here = screens[place.screen]?.[1];
-  const pane = `${place.screen}/${['keys', 'access'].includes(place.screen) ? '' : place.args[0] || ''}`;
+  const pane = `${datacenter()}/${place.screen}/${['keys', 'access'].includes(place.screen) ? '' : place.args[0] || ''}`;
   if (pane !== shown) {
     shown = pane;
     afterDraw(() => {
@@ -87,13 +89,13 @@ function page() {
   };
   const unreachable = unreachableServers().length;
   const serverAlarm = unreachable > 0 && html`${sign('critical', true)}<span class="unseen">${count(unreachable, 'unreachable server')}: </span>`;
-  const menu = SCREENS.map(
+  const menu = SCREENS.filter(([s]) => s !== 'datacenters' || datacenterNames().length > 1).map(
     ([s, name]) => html`<a href=${to([s])} aria-current=${s === here ? 'page' : null}>${s === 'servers' && serverAlarm}${name}</a>`,
   );
   return html`<a class="skip" href="#main" @click=${skip}>Skip to content</a>
     <header class="top">
       <a class="brand" href=${to([''])} aria-label="Rollcall, overview"><svg class="logo" aria-hidden="true"><use href="#logo"></use></svg>rollcall</a>
-      <span class="site">${read('catalog/datacenters', { now: true, still: true }).data?.[0]}</span>
+      ${datacenterSwitch()}
       <nav aria-label="Screens">${menu}</nav>
       <span class="push"></span>
       <button type="button" class="find" @click=${search}><span>Search</span><kbd>/</kbd></button>

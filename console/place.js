@@ -3,7 +3,7 @@
 import { fromConsul } from './consul_links.js';
 import { draw } from './view.js';
 
-/** @typedef {{ screen: string, args: string[], query: URLSearchParams }} Place */
+/** @typedef {{ screen: string, args: string[], query: URLSearchParams, linked?: string }} Place */
 
 /** @param {string} text */
 const decoded = (text) => {
@@ -22,8 +22,9 @@ function read() {
   const path = mark < 0 ? hash : hash.slice(0, mark);
   const parts = path.split('/').map(decoded);
   const query = new URLSearchParams(mark < 0 ? '' : hash.slice(mark));
-  const [screen = '', ...args] = CONSUL.includes(parts[1]) && !OURS.includes(parts[0]) ? fromConsul(parts, query) : parts;
-  return { screen, args, query };
+  const isConsul = CONSUL.includes(parts[1]) && !OURS.includes(parts[0]);
+  const [screen = '', ...args] = isConsul ? fromConsul(parts, query) : parts;
+  return { screen, args, query, linked: isConsul ? parts[0] : '' };
 }
 export let place = read();
 const arrive = () => {
@@ -34,6 +35,13 @@ addEventListener('hashchange', arrive);
 
 /** @param {string} k */
 export const asked = (k) => place.query.get(k) || '';
+
+/** Returns the selected datacenter, or '' for the local one. */
+export const datacenter = () => asked('dc');
+/** Selects the datacenter in a link of Consul's UI if it is one of the others. @param {string[]} others */
+export function followLinkedDatacenter(others) {
+  if (place.linked && others.includes(place.linked)) set({ dc: place.linked });
+}
 
 /** @param {string[]} path @param {URLSearchParams} query */
 function address(path, query) {
@@ -50,11 +58,11 @@ function changed(query, changes) {
   return query;
 }
 /**
- * The address of a screen. Moment and span go along, as they are those of the whole page.
+ * The address of a screen. Datacenter, moment and span go along, as they are those of the whole page.
  * @param {string[]} path @param {Record<string, unknown>} [query]
  */
 export const to = (path, query = {}) =>
-  address(path, changed(new URLSearchParams(), { at: asked('at'), span: asked('span'), ...query }));
+  address(path, changed(new URLSearchParams(), { dc: datacenter(), at: asked('at'), span: asked('span'), ...query }));
 /** @param {string[]} path @param {Record<string, unknown>} [query] */
 export function go(path, query) {
   location.hash = to(path, query);

@@ -17,6 +17,7 @@ export const SCREENS = [
   ['keys', 'Key/Value', 'K'],
   ['access', 'ACL', 'A'],
   ['servers', 'Servers', 'V'],
+  ['datacenters', 'Datacenters', 'D'],
 ];
 
 /** @typedef {{ kind: string, name: string, detail?: string, state?: string, keys?: string, run: () => unknown }} Hit */

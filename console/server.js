@@ -11,8 +11,9 @@
  */
 
 import { parseJson } from './json.js';
+import { datacenter, followLinkedDatacenter } from './place.js';
 import { iso, past, SECOND } from './time.js';
-import { draw, drawing } from './view.js';
+import { discardOwned, draw, drawing } from './view.js';
 
 /** @typedef {{ Status: number, Message: string, Needs?: string }} Trouble */
 /**
@@ -40,6 +41,9 @@ export let cluster = null;
 /** The time at which the server's data was last known to be current, or -Infinity if that time is unknown. */
 export let dataCurrentAt = -Infinity;
 
+/** Why the selected datacenter does not respond, or '' if it does. */
+export let datacenterFailure = '';
+
 /**
  * Returns NO_LEADER if the server cannot accept writes, and otherwise null. An election among a reachable quorum is
  * not an outage: the server holds writes until it ends.
@@ -55,6 +59,10 @@ export function leaderMissing() {
 const headers = (token) => ({ 'X-Requested-With': 'rollcall', ...(token && { 'X-Consul-Token': token }) });
 /** @param {string} path @param {string} parameters */
 const withQuery = (path, parameters) => `${path}${path.includes('?') ? '&' : '?'}${parameters}`;
+/** These paths name their datacenter or concern the local one. A login stays valid when the datacenter changes. */
+const WITHOUT_DATACENTER = /^(agent\/|(catalog|coordinate)\/datacenters|acl\/(token\/self|login|logout))|[?&]dc=/;
+/** @param {string} path */
+const inDatacenter = (path) => (datacenter() && !WITHOUT_DATACENTER.test(path) ? withQuery(path, `dc=${encodeURIComponent(datacenter())}`) : path);
 /** @param {number} status @param {string} Message @returns {Answer} */
 const failure = (status, Message) => ({ status, body: null, error: { Status: status, Message }, index: '' });
 
@@ -112,7 +120,7 @@ export async function request(method, path, body, { signal, file, token = secret
   if (stale && !local && cluster?.Readable === false) return failure(503, STARTING);
   const raw = body === undefined || typeof body === 'string' || body instanceof Blob;
   try {
-    const response = await fetch(`/v1/${stale && !local ? withQuery(path, 'stale') : path}`, {
+    const response = await fetch(`/v1/${inDatacenter(stale && !local ? withQuery(path, 'stale') : path)}`, {
       method,
       signal,
       headers: headers(token),
@@ -166,6 +174,7 @@ const subjectOf = (path, exact) =>
  * @returns {{ data?: any, error?: Trouble, filtered?: boolean }}
  */
 export function read(path, { still, now, exact, body, method = body ? 'POST' : 'GET' } = {}) {
+  followDatacenter();
   if (!path) return {};
   const url = now ? path : atMoment(path);
   let entry = reads.get(url);
@@ -198,8 +207,10 @@ async function load(entry) {
   entry.busy = true;
   await firstStatus;
   const token = secret;
+  const selected = datacenter();
   const answer = await request(entry.method, entry.url, entry.body, { local: entry.method !== 'GET' });
   entry.busy = false;
+  if (selected !== datacenter()) return; // The entry has been dropped.
   if (token === secret) store(entry, answer);
   if (token !== secret || entry.again) {
     entry.again = false;
@@ -232,6 +243,30 @@ function refresh() {
 export function responseAgeMs() {
   const shown = [...reads.values()].filter((entry) => entry.live && entry.used >= drawing() - 1);
   return Math.max(0, ...shown.map((entry) => entry.ageMs || 0));
+}
+
+// ---- datacenters ----
+
+let cachedDatacenter = datacenter();
+/** Drops all data and the state of forms when another datacenter has been selected. */
+function followDatacenter() {
+  if (cachedDatacenter === datacenter()) return;
+  cachedDatacenter = datacenter();
+  reads.clear();
+  latest.clear();
+  discardOwned();
+  cluster = null;
+  datacenterFailure = '';
+  blockingQuery.abort();
+  void loadStatus();
+}
+/** @type {string[]} */
+let knownDatacenters = [];
+/** Returns the local datacenter, followed by the others in the order of their distance. */
+export function datacenterNames() {
+  knownDatacenters = read('catalog/datacenters', { now: true }).data || knownDatacenters;
+  queueMicrotask(() => followLinkedDatacenter(knownDatacenters.slice(1)));
+  return knownDatacenters;
 }
 
 // ---- following changes ----
@@ -274,12 +309,13 @@ async function followChanges() {
     await untilVisible();
     const path = watchedPath;
     const token = secret;
+    const selected = datacenter();
     const query = new AbortController();
     blockingQuery = query;
     const timer = setTimeout(() => query.abort(), 2 * WAIT_S * SECOND);
     const answer = await request('GET', withQuery(path, `index=${index}&wait=${WAIT_S}s`), undefined, { signal: query.signal });
     clearTimeout(timer);
-    const stillWatched = token === secret && path === watchedPath;
+    const stillWatched = token === secret && path === watchedPath && selected === datacenter();
     const entry = reads.get(path);
     if (stillWatched && entry && !query.signal.aborted) store(entry, answer);
     index = stillWatched ? answer.index : '';
@@ -300,8 +336,12 @@ export const MIGRATION_PATH = 'operator/migration';
 async function loadStatus() {
   const sentAt = Date.now();
   const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
+  const selected = datacenter();
   const answer = await request('GET', 'status/cluster', undefined, { signal, local: true });
-  if (signal.aborted && link.heard <= sentAt) markLinkDown();
+  if (selected !== datacenter()) return;
+  if (signal.aborted && link.heard <= sentAt && !selected) markLinkDown();
+  const failed = selected && answer.status !== 200 && (answer.status !== 0 || signal.aborted);
+  datacenterFailure = failed ? (signal.aborted ? 'It does not respond' : answer.error?.Message || '') : '';
   if (answer.status !== 200) return;
   const before = cluster;
   /** @param {Cluster} status */
@@ -413,6 +453,7 @@ export function permissionMissing(Resource, Segment = '', Access = 'write') {
  */
 export function writeBlocked(Resource, Segment, Access) {
   if (past()) return 'History is read-only';
+  if (datacenterFailure) return 'The datacenter is unavailable';
   return permissionMissing(Resource, Segment, Access) || (link.up ? leaderMissing() : NOT_RESPONDING);
 }
 

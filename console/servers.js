@@ -2,6 +2,7 @@
 
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
 import { migrationSection } from './migration.js';
+import { datacenter } from './place.js';
 import { cluster, leaderMissing, permissionMissing, request, stir, writeBlocked } from './server.js';
 import { age } from './signs.js';
 import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
@@ -154,6 +155,6 @@ export function serversScreen() {
       <tbody>${each(rows, (server) => server.Address, row)}</tbody>
     </table>
     ${trouble(error)}
-    <div class="acts below">${button('Join a cluster…', join, permissionMissing('agent', ownName))}</div>
+    <div class="acts below">${!datacenter() && button('Join a cluster…', join, permissionMissing('agent', ownName))}</div>
     ${migrationSection()}${snapshots()}`;
 }

@@ -1,7 +1,7 @@
 /** How the page talks with a person: dialogs, short messages with a way back, and what to do when something is refused. */
 
 import { hideTip, showTip, sign } from './signs.js';
-import { to } from './place.js';
+import { datacenter, to } from './place.js';
 import { cluster, hasAcls, hasToken, self, useToken } from './server.js';
 import { names } from './time.js';
 import { draw, drawNow, html, own } from './view.js';
@@ -10,14 +10,20 @@ import { draw, drawNow, html, own } from './view.js';
 
 /** @type {(() => unknown) | null} */
 let open = null;
+/** A dialog must not act on another datacenter than the one in which it was opened. */
+let openedIn = '';
 /** Opens the dialog that @f draws; the one before closes. @param {(() => unknown) | null} f */
 export function ask(f) {
   hideTip();
   open = f;
+  openedIn = datacenter();
   drawNow();
 }
 export const closeDialog = () => ask(null);
-export const dialogs = () => (open ? open() : null);
+export function dialogs() {
+  if (openedIn !== datacenter()) open = null;
+  return open ? open() : null;
+}
 
 /**
  * @param {string} title @param {unknown} content
@@ -89,7 +95,7 @@ export const confirmByName = ({ title, text, name, verb, act }) =>
 
 // ---- messages ----
 
-/** @type {{ text: string, undo?: () => unknown, id: number }[]} */
+/** @type {{ text: string, undo?: () => unknown, id: number, dc: string }[]} */
 let notes = [];
 let noted = 0;
 /** @param {number} id */
@@ -100,7 +106,7 @@ const drop = (id) => {
 /** Says @text for some seconds; @undo takes back what it tells of. @param {string} text @param {() => unknown} [undo] */
 export function say(text, undo) {
   const id = ++noted;
-  notes = [...notes.slice(-2), { text, undo, id }];
+  notes = [...notes.slice(-2), { text, undo, id, dc: datacenter() }];
   setTimeout(drop, undo ? 12000 : 6000, id);
   draw();
 }
@@ -108,6 +114,7 @@ export const messages = () => html`<div class="notes" role="status">
   ${notes.map((n) => ({
     ...html`<div>${n.text}${
       n.undo &&
+      n.dc === datacenter() &&
       html`<button type="button" @click=${() => {
         drop(n.id);
         void n.undo?.();

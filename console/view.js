@@ -297,3 +297,5 @@ export function own(key, first) {
   o.round = round;
   return o.value;
 }
+/** Discards the state of all forms. */
+export const discardOwned = () => owned.clear();

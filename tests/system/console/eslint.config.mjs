@@ -1,7 +1,7 @@
 // What eslint looks for in console/; all of it is part of eslint itself.
 const names = `AbortController Blob Comment Element Event File HTMLAnchorElement Intl NodeFilter ResizeObserver Response Text TextDecoder
     TextEncoder URL URLSearchParams addEventListener clearTimeout console document fetch getSelection history innerHeight innerWidth
-    localStorage location matchMedia navigator removeEventListener requestAnimationFrame scrollTo atob btoa sessionStorage AbortSignal
+    localStorage location matchMedia navigator queueMicrotask removeEventListener requestAnimationFrame scrollTo atob btoa sessionStorage AbortSignal
     setInterval setTimeout`;
 const rules = `array-callback-return constructor-super eqeqeq for-direction getter-return no-async-promise-executor no-case-declarations
     no-class-assign no-compare-neg-zero no-cond-assign no-const-assign no-constant-binary-expression no-constant-condition no-debugger
