@@ -21,6 +21,7 @@ struct agent_trust {
     struct cluster_trust cluster;
     /* Of a server: */
     struct tls_identity *listener;
+    struct cluster_trust wan;
     struct server_key server_key;
     char marker[PATH_MAX];
     /* Of a client agent: */
@@ -36,6 +37,14 @@ static struct tls_settings trust_listener_settings(const struct config *c)
     struct tls_settings settings = c->rpc;
     settings.alike = true; /* a certificate that the other servers reject is not loaded */
     settings.request_incoming = true;
+    return settings;
+}
+
+/* The name in a certificate is verified after the server has named its datacenter. */
+static struct tls_settings trust_wan_settings(const struct config *c)
+{
+    struct tls_settings settings = trust_listener_settings(c);
+    settings.peer_name = NULL;
     return settings;
 }
 
@@ -132,6 +141,20 @@ static int trust_open_server_key(struct agent_trust *trust, struct errmsg *e)
     return trust_was_member(data_dir) ? 0 : server_key_require(key, e);
 }
 
+/* Other datacenters need the credentials of a server, which client agents may lack. */
+static int trust_open_wan(struct agent_trust *trust, struct errmsg *e)
+{
+    const struct config *c = trust->options.config;
+    const struct tls_settings settings = trust_wan_settings(c);
+    if (c->port_serf_wan < 0) {
+        return 0;
+    }
+    trust->wan.keys = trust->server_key.ring != NULL ? trust->server_key.ring : trust->options.keys;
+    trust->wan.server_domain = c->rpc.peer_name != NULL ? c->domain : NULL;
+    trust->cluster.wan = &trust->wan;
+    return tls_identity_new(&trust->wan.tls, &settings, e);
+}
+
 static int trust_open_server(struct agent_trust *trust, struct errmsg *e)
 {
     const struct tls_settings settings = trust_listener_settings(trust->options.config);
@@ -142,6 +165,9 @@ static int trust_open_server(struct agent_trust *trust, struct errmsg *e)
     }
     trust->cluster.tls = trust->listener;
     rc = trust_open_server_key(trust, e);
+    if (rc == 0) {
+        rc = trust_open_wan(trust, e);
+    }
     if (rc != 0 || !trust->options.config->auto_encrypt_allow) {
         return rc;
     }
@@ -236,6 +262,7 @@ void agent_trust_close(struct agent_trust *trust)
     certificate_signer_free(trust->cluster.signer);
     certificate_holder_free(trust->cluster.holder);
     tls_identity_free(trust->listener);
+    tls_identity_free(trust->wan.tls);
     buf_fini(&trust->dns_names);
     buf_fini(&trust->addresses);
     free(trust);
@@ -263,7 +290,10 @@ const char *agent_trust_insecure(const struct agent_trust *trust)
 int agent_trust_reload(struct agent_trust *trust, const struct config *fresh, struct errmsg *e)
 {
     const struct tls_settings settings = trust_listener_settings(fresh);
-    return trust->listener != NULL ? tls_identity_set(trust->listener, &settings, e) : 0;
+    const struct tls_settings wan_settings = trust_wan_settings(fresh);
+    const int rc = trust->listener != NULL ? tls_identity_set(trust->listener, &settings, e) : 0;
+    return rc == 0 && trust->wan.tls != NULL ? tls_identity_set(trust->wan.tls, &wan_settings, e)
+                                             : rc;
 }
 
 void agent_trust_refresh(struct agent_trust *trust)
@@ -273,5 +303,8 @@ void agent_trust_refresh(struct agent_trust *trust)
     if (trust->listener != NULL) {
         /* identities_refresh() reads the same files, and logs the outcome. */
         (void)tls_identity_refresh(trust->listener, &changed, &e);
+    }
+    if (trust->wan.tls != NULL) {
+        (void)tls_identity_refresh(trust->wan.tls, &changed, &e);
     }
 }

@@ -229,6 +229,7 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
     d->stats.store = d->store;
     d->stats.repl = d->repl;
     d->stats.client = d->client;
+    d->stats.federation = d->listener != NULL ? agent_listener_federation(d->listener) : NULL;
     d->stats.cluster = d->cluster;
     d->server = daemon_api_server(d);
     if (d->secrets != NULL) {

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/config/config_cluster.h"
 #include "agent/gauges.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/resolve.h"
@@ -158,6 +159,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .scripts_local = c->enable_local_script_checks || c->enable_script_checks,
         .scripts_remote = c->enable_script_checks,
         .route_imports = c->route_imports,
+        .has_route_fallback = c->fallback_datacenters.n > 0,
         .zones = c->zones,
         .cluster_owned = c->server && strcmp(c->registration_scope, "node") != 0,
         .lists_by_host = c->server && strcmp(c->registration_scope, "host") == 0,
@@ -183,6 +185,10 @@ struct api_server daemon_api_server(struct daemon *d)
         .read_barrier = d->read_barrier,
         .cluster = d->cluster,
         .client = daemon_client_port(d),
+        .federation = c->server ? agent_listener_federation(d->listener) : NULL,
+        .primary_datacenter = c->primary_datacenter,
+        .wan_address = config_wan_address(c, d->id->address),
+        .translate_wan_addrs = c->translate_wan_addrs,
         .members = c->server ? agent_listener_members(d->listener) : NULL,
         .hold_ms = (uint64_t)(c->rpc_hold_ns / 1000000),
         .never_stale = c->never_stale,
@@ -238,6 +244,8 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .server_service = "consul",
         .caller_zones = d->config->zones, /* a reload does not change them */
         .read_barrier = d->read_barrier,
+        .federation = d->listener != NULL ? agent_listener_federation(d->listener) : NULL,
+        .translate_wan_addrs = c->translate_wan_addrs,
         .client = daemon_client_port(d),
         .limits_stale = max_stale_ms < REG_AGE_UNKNOWN_MS,
         .max_stale_ms = max_stale_ms,

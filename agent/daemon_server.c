@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
 #include "agent/config/config_values.h"
 #include "agent/daemon_parts.h"
@@ -234,6 +235,32 @@ static int daemon_adopt_tunnel(void *arg, struct reg_tunnel *tunnel)
     return serve_adopt_tunnel(d->serve, tunnel);
 }
 
+static struct federation_settings daemon_federation_settings(const struct daemon *d)
+{
+    const struct config *c = d->config;
+    struct federation_settings settings = {
+        .self = {.port = daemon_port(c->port_server), .serf_port = daemon_port(c->port_serf_wan)},
+        .join = c->join_wan.items,
+        .n_join = c->join_wan.n,
+        .data_dir = c->dev ? NULL : c->data_dir,
+        .primary_datacenter = c->primary_datacenter,
+        .replaces_own_acls = c->acl_replace_with_primary,
+        .fallback_datacenters = c->fallback_datacenters.items,
+        .n_fallback_datacenters = c->fallback_datacenters.n,
+        .fallback_services = c->fallback_services.items,
+        .n_fallback_services = c->fallback_services.n,
+        .imports_routes = c->route_imports,
+        .translates = c->translate_wan_addrs};
+    struct reg_wan_server *self = &settings.self;
+    /* The configuration limits the lengths. */
+    (void)snprintf(self->datacenter, sizeof self->datacenter, "%s", c->datacenter);
+    (void)snprintf(self->name, sizeof self->name, "%s", c->node_name);
+    (void)snprintf(self->node_id, sizeof self->node_id, "%s", d->id->node_id);
+    (void)snprintf(self->version, sizeof self->version, "%s", c->consul_version);
+    (void)snprintf(self->host, sizeof self->host, "%.63s", config_wan_address(c, d->id->address));
+    return settings;
+}
+
 int daemon_create_listener(struct daemon *d, struct errmsg *e)
 {
     const struct agent_listener_options options = {
@@ -251,6 +278,7 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
         .reconnect_timeout_ms = (uint64_t)(d->config->reconnect_ns / 1000000),
         .files_max = files_for_many(),
         .disable_coordinates = d->config->disable_coordinates,
+        .federation = daemon_federation_settings(d),
         .adopt_tunnel = daemon_adopt_tunnel,
         .arg = d,
     };

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log/metrics.h"
 #include "base/version.h"
+#include "registry/federation.h"
 #include "registry/migration.h"
 #include "registry/query.h"
 #include "registry/storage/capacity.h"
@@ -34,6 +35,15 @@
       "Lag of the mirror while the cluster follows Consul, otherwise 0.", NULL)                    \
     X(MIGRATION_FAILING, "rollcall.migration.failing",                                             \
       "1 if the leader reports an error in the migration from Consul, otherwise 0.", NULL)         \
+    X(DATACENTERS, "rollcall.wan.datacenters", "Other datacenters that are known.", NULL)          \
+    X(UNREACHABLE, "rollcall.wan.unreachable_datacenters",                                         \
+      "Other datacenters in which this server reaches no server.", NULL)                           \
+    X(WAN_FAILED, "rollcall.wan.unreachable_servers",                                              \
+      "Servers of other datacenters that this server does not reach.", NULL)                       \
+    X(ACL_FAILING, "rollcall.acl_replication.failing",                                             \
+      "1 if the last round of ACL replication has failed, otherwise 0.", NULL)                     \
+    X(ACL_LAG, "rollcall.acl_replication.lag_seconds",                                             \
+      "Time since the ACLs last matched those of the primary datacenter, otherwise 0.", NULL)      \
     X(USED, "rollcall.state.used_bytes", "Size of the stored data in bytes.", NULL)                \
     X(DISK, "rollcall.state.disk_bytes", "Disk space used by the state files in bytes.", NULL)     \
     X(FREE, "rollcall.state.free_bytes",                                                           \
@@ -135,6 +145,29 @@ static void set_migration(const struct stats *s, struct reg_reader *reader)
                    state.phase != MIGRATION_OFF && report.error.len > 0);
 }
 
+static void set_federation(const struct stats *s)
+{
+    struct reg_datacenter others[REG_DATACENTERS_MAX];
+    struct reg_acl_replication acls = {.running = false};
+    unsigned count = 0;
+    unsigned n_datacenters = 0;
+    unsigned n_servers = 0;
+    if (s->federation != NULL) {
+        count = s->federation->datacenters(s->federation, others);
+        acls = s->federation->acl_replication(s->federation);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        n_datacenters += others[i].n_reachable == 0;
+        n_servers += others[i].n_servers - others[i].n_reachable;
+    }
+    const int64_t lag_ns = acls.last_success_ns == 0 ? 0 : clock_wall_ns() - acls.last_success_ns;
+    gauges_set_one(s, GAUGE_DATACENTERS, count);
+    gauges_set_one(s, GAUGE_UNREACHABLE, n_datacenters);
+    gauges_set_one(s, GAUGE_WAN_FAILED, n_servers);
+    gauges_set_one(s, GAUGE_ACL_FAILING, acls.last_error_ns > acls.last_success_ns);
+    gauges_set_one(s, GAUGE_ACL_LAG, lag_ns > 0 ? (double)lag_ns / 1e9 : 0);
+}
+
 static void set_space(const struct stats *s, struct reg_reader *reader)
 {
     struct reg_capacity capacity;
@@ -215,6 +248,7 @@ void gauges_set(void *arg, struct reg_reader *reader)
     } else {
         set_state(s, reader);
         set_migration(s, reader);
+        set_federation(s);
         set_space(s, reader);
         set_raft(s);
     }

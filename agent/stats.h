@@ -20,6 +20,7 @@ struct stats {
     struct reg *store;
     struct repl *repl;             /* of a server */
     struct cluster_client *client; /* of a client agent */
+    struct reg_federation *federation; /* may be NULL */
     struct reg_cluster *cluster;
     _Atomic int64_t stable_since_ns; /* wall clock: the last change of leadership */
 };

@@ -108,6 +108,8 @@ struct config {
     uint32_t expect; /* after config_finish(): servers that begin a cluster; 0: join one */
     struct config_list retry_join;
     struct config_list start_join;
+    struct config_list retry_join_wan, start_join_wan;
+    struct config_list join_wan; /* both, after config_finish() */
     struct config_list join; /* both, after config_finish(), but for what is no address */
     bool non_voter;
     /* The next two as they were given. Their defaults depend on the role. */
@@ -125,6 +127,8 @@ struct config {
 
     const char *bind_addr;
     const char *advertise_addr;
+    const char *advertise_addr_wan; /* after config_finish(): an IP address, or NULL */
+    const char *primary_datacenter; /* after config_finish(): NULL if it is this one */
     const char *client_addr;    /* one or several IP literals, separated by spaces */
     const char *addresses_http; /* NULL: client_addr */
     const char *addresses_https;
@@ -188,6 +192,7 @@ struct config {
 
     bool external_probe; /* catalog checks of external nodes */
     bool route_imports;
+    struct config_list fallback_datacenters, fallback_services; /* route_fallback */
     const char *registration_scope; /* "cluster", "host" or "node", after config_finish() */
     bool unique_service_ids;
     bool enable_script_checks;
@@ -227,6 +232,7 @@ struct config {
     const char *acl_down_policy;    /* NULL: "extend-cache" */
     bool acl_down_deny;             /* after config_finish() */
     bool acl_key_list;
+    bool acl_replace_with_primary;
     bool acl_keep_tokens;
     bool acl_readable;                       /* secrets of tokens are sealed, else only hashed */
     const char *acl_management, *acl_master; /* the same, by its names of now and of old */

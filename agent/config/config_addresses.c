@@ -29,12 +29,11 @@ static int address_find_all(struct addresses *out,
     return rc;
 }
 
-/* The one address that @key stands for; "" when none is given or found. */
-static int address_find_one(char out[ADDRESS_SIZE],
-                            const char *key,
-                            const char *value,
-                            struct config *c,
-                            struct errmsg *e)
+int address_find_one(char out[ADDRESS_SIZE],
+                     const char *key,
+                     const char *value,
+                     struct config *c,
+                     struct errmsg *e)
 {
     struct addresses all;
     int rc = address_find_all(&all, key, value, c, e);

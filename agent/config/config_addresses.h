@@ -16,4 +16,11 @@ struct config_addresses {
  * warning in @c. E_INVAL, E_NOADDR, E_EXISTS: @e names the key. */
 int config_find_addresses(struct config_addresses *out, struct config *c, struct errmsg *e);
 
+/* Expands the @value of @key to one IP address. @out is "" if there is none. */
+int address_find_one(char out[ADDRESS_SIZE],
+                     const char *key,
+                     const char *value,
+                     struct config *c,
+                     struct errmsg *e);
+
 #endif

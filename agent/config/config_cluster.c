@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/address.h"
 #include "agent/config/address_template.h"
+#include "agent/config/config_addresses.h"
 #include "agent/config/config_load.h"
 #include "transport/keyring.h"
 
@@ -86,6 +88,7 @@ static void warn_of_join(struct config *c, const struct errmsg *why)
 
 static int add_join(struct config *c, const char *key, const char *address, struct errmsg *e)
 {
+    struct config_list *list = strstr(key, "_wan") != NULL ? &c->join_wan : &c->join;
     struct errmsg why = {""};
     if (address[0] == '\0') {
         return 0;
@@ -94,9 +97,9 @@ static int add_join(struct config *c, const char *key, const char *address, stru
         warn_of_join(c, &why);
         return 0;
     }
-    return c->join.n >= JOIN_MAX
+    return list->n >= JOIN_MAX
                ? err_set(e, E_TOOBIG, "%s: more than %d addresses to join", key, (int)JOIN_MAX)
-               : config_list_add(c, &c->join, address);
+               : config_list_add(c, list, address);
 }
 
 static int add_joins(struct config *c,
@@ -248,11 +251,74 @@ static void add_warnings(struct config *c)
     }
 }
 
+/* ---- other datacenters ---- */
+
+static int finish_primary(struct config *c, struct errmsg *e)
+{
+    const char *given = c->primary_datacenter;
+    if (given == NULL || given[0] == '\0') {
+        given = c->acl_datacenter; /* its former name */
+    }
+    c->primary_datacenter = NULL;
+    if (given == NULL || given[0] == '\0' || strcasecmp(given, c->datacenter) == 0) {
+        return 0;
+    }
+    const size_t length = strlen(given);
+    char *name = config_alloc(c, length + 1);
+    for (size_t i = 0; i <= length; i++) {
+        name[i] = slice_lower(given[i]);
+    }
+    c->primary_datacenter = name;
+    if (length > 63 || strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") != length) {
+        return err_set(
+            e, E_INVAL,
+            "primary_datacenter can only contain up to 63 lowercase alphanumeric, - or _ "
+            "characters.");
+    }
+    return 0;
+}
+
+static int finish_wan_address(struct config *c, struct errmsg *e)
+{
+    char address[ADDRESS_SIZE];
+    const int rc = address_find_one(address, "advertise_addr_wan", c->advertise_addr_wan, c, e);
+    if (rc != 0) {
+        return rc;
+    }
+    if (address_is_any(address)) {
+        return err_set(e, E_INVAL, "Advertise WAN address cannot be 0.0.0.0, :: or [::]");
+    }
+    c->advertise_addr_wan = address[0] == '\0' ? NULL : config_strdup(c, address);
+    return 0;
+}
+
+static int finish_wan(struct config *c, struct errmsg *e)
+{
+    int rc = add_joins(c, "retry_join_wan", &c->retry_join_wan, e);
+    rc = rc == 0 ? add_joins(c, "start_join_wan", &c->start_join_wan, e) : rc;
+    rc = rc == 0 ? finish_primary(c, e) : rc;
+    rc = rc == 0 ? finish_wan_address(c, e) : rc;
+    if (c->join_wan.n > 0 && (!c->server || c->port_serf_wan < 0)) {
+        (void)config_list_add(c, &c->warnings,
+                              c->server
+                                  ? "retry_join_wan has no effect, because ports.serf_wan is -1"
+                                  : "retry_join_wan has no effect on a client agent; set it "
+                                    "on the servers");
+    }
+    return rc;
+}
+
+const char *config_wan_address(const struct config *c, const char *advertised)
+{
+    return c->advertise_addr_wan != NULL ? c->advertise_addr_wan : advertised;
+}
+
 int config_finish_cluster(struct config *c, struct errmsg *e)
 {
     int rc = check_mode(c, e);
     rc = rc == 0 ? add_joins(c, "retry_join", &c->retry_join, e) : rc;
     rc = rc == 0 ? add_joins(c, "start_join", &c->start_join, e) : rc;
+    rc = rc == 0 ? finish_wan(c, e) : rc;
     if (rc != 0) {
         return rc;
     }

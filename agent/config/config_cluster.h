@@ -15,4 +15,7 @@ int config_finish_cluster(struct config *c, struct errmsg *e);
  * are not built (providers of clouds, exec=, templates). */
 int config_check_join(const char *key, const char *address, struct errmsg *e);
 
+/* Returns the IP address for other datacenters: advertise_addr_wan, or else @advertised. */
+const char *config_wan_address(const struct config *c, const char *advertised);
+
 #endif

@@ -15,6 +15,7 @@
 #include "base/rand.h"
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_replica.h"
 
 /* Names in the file, as in Consul's. */
 static const char *const names[ACL_OWN_TOKENS] = {
@@ -287,6 +288,15 @@ static int acl_setup_ensure_token(struct reg_reader *rd,
     return rc;
 }
 
+/* Returns true if replication supplies the global tokens. */
+static bool acl_setup_belongs_to_primary(const struct config *c, struct reg_reader *rd)
+{
+    reg_read_begin(rd);
+    const bool has_own = acl_origin(rd) == ACL_ORIGIN_OWN;
+    reg_read_end(rd);
+    return c->primary_datacenter != NULL && (!has_own || c->acl_replace_with_primary);
+}
+
 int acl_setup_cluster(const struct config *c,
                       const struct acl_sealer *sealer,
                       const struct acl_agreed *known,
@@ -307,6 +317,9 @@ int acl_setup_cluster(const struct config *c,
     rc = acl_setup_salt(rd, proposer, salt, e);
     if (rc != 0) {
         return rc;
+    }
+    if (acl_setup_belongs_to_primary(c, rd)) {
+        return 0;
     }
     rc = acl_setup_ensure_token(rd, proposer, REG_ACL_CREATE, salt, "anonymous", &anonymous, e);
     bool old = c->acl_master != NULL && c->acl_master[0] != '\0';

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/config_cluster.h"
 #include "agent/reconciler/propose.h"
 #include "base/log/log.h"
 #include "registry/query.h"
@@ -74,8 +75,9 @@ static int own_fill_tagged(struct own_entries *x, const struct own_server *own)
     }
     own_pairs_set(pairs, &n, "lan", own->address);
     own_pairs_set(pairs, &n, v6 ? "lan_ipv6" : "lan_ipv4", own->address);
-    own_pairs_set(pairs, &n, "wan", own->address);
-    own_pairs_set(pairs, &n, v6 ? "wan_ipv6" : "wan_ipv4", own->address);
+    const char *wan = config_wan_address(own->config, own->address);
+    own_pairs_set(pairs, &n, "wan", wan);
+    own_pairs_set(pairs, &n, strchr(wan, ':') != NULL ? "wan_ipv6" : "wan_ipv4", wan);
     x->node.tagged = own_pairs_map(&x->node_tagged, pairs, n);
     free(pairs);
     return 0;

@@ -16,7 +16,7 @@
     X("advertise", "advertise_addr", NOTE, "address",                                              \
       "Address at which other servers and clients reach this node.")                               \
     X("advertise-wan", "advertise_addr_wan", NOTE, "address",                                      \
-      "Accepted for Consul compatibility; has no effect.")                                         \
+      "Address at which other datacenters reach this node.")                                       \
     X("allow-write-http-from", "allow_write_http_from", NOTE, "cidr",                              \
       "Network from which the HTTP API accepts writes; may be repeated.")                          \
     X("alt-domain", "alt_domain", NOTE, "domain", "Additional DNS domain.")                        \
@@ -58,7 +58,7 @@
     X("https-port", "ports.https", NOTE, "port", "HTTPS port. HTTPS is disabled by default.")      \
     X("join", "start_join", NOTE, "address", "Same as -retry-join.")                               \
     X("join-wan", "start_join_wan", NOTE, "address",                                               \
-      "Accepted for Consul compatibility; has no effect.")                                         \
+      "Same as -retry-join-wan.")                                                                  \
     X("log-file", "log_file", NOTE, "path",                                                        \
       "Write the log to this file as well as to standard output.")                                 \
     X("log-json", "log_json", NOTE_BOOL, NULL, "Write log lines as JSON objects.")                 \
@@ -94,7 +94,7 @@
     X("retry-join", "retry_join", NOTE, "address",                                                 \
       "Address of a server to join; may be repeated. The agent retries until it succeeds.")        \
     X("retry-join-wan", "retry_join_wan", NOTE, "address",                                         \
-      "Accepted for Consul compatibility; has no effect.")                                         \
+      "Address of a server in another datacenter; may be repeated.")                               \
     X("retry-max", "retry_max", NOTE, "number",                                                    \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("retry-max-wan", "retry_max_wan", NOTE, "number",                                            \
@@ -111,7 +111,7 @@
     X("serf-wan-bind", "serf_wan", NOTE, "address",                                                \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("serf-wan-port", "ports.serf_wan", NOTE, "port",                                             \
-      "Accepted for Consul compatibility; nothing listens on this port.")                          \
+      "-1 disables WAN federation. Nothing listens on this port.")                                 \
     X("server", "server", NOTE_BOOL, NULL, "Run as a server. The default is a client agent.")      \
     X("server-port", "ports.server", NOTE, "port",                                                 \
       "Port on which servers accept other servers and client agents. The default is 8300.")        \

@@ -10,7 +10,7 @@ struct join_values {
 
 static const struct flag join_flags[] = {
     {"wan", FLAG_BOOL, offsetof(struct join_values, wan), NULL,
-     "Accepted for Consul compatibility. Joining another datacenter is not supported."},
+     "Connect this server's datacenter to the datacenter of the given servers."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -55,7 +55,7 @@ const struct cli_command cli_join = {
     .synopsis = "Join a server or a client agent to a cluster",
     .help =
         "Makes the agent join the servers at the given addresses. An address is \"host\" or "
-        "\"host:port\". Servers that belong to another cluster or datacenter are rejected.\n\n"
+        "\"host:port\". Without -wan, servers of another cluster or datacenter are rejected.\n\n"
         "On a client agent, each address must belong to a server. The agent retains its servers "
         "across restarts. If the server belongs to another cluster, the agent moves there.\n\n"
         "With ACLs enabled, a new server cannot verify tokens before it has joined. Run the "
@@ -75,7 +75,7 @@ static const struct flag force_flags[] = {
     {"prune", FLAG_BOOL, offsetof(struct force_values, prune), NULL,
      "Also remove the node from the member list."},
     {"wan", FLAG_BOOL, offsetof(struct force_values, wan), NULL,
-     "Accepted for Consul compatibility; has no effect."},
+     "Remove a failed server of another datacenter. NAME is NODE.DATACENTER."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 

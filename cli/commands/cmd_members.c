@@ -24,7 +24,7 @@ static const struct flag members_flags[] = {
     {"filter", FLAG_STRING, offsetof(struct members_values, filter), "expression",
      "Show only members that match this filter expression."},
     {"wan", FLAG_BOOL, offsetof(struct members_values, wan), NULL,
-     "Show the servers as WAN members, for Consul compatibility."},
+     "List the servers of all datacenters."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 

@@ -95,6 +95,26 @@ static void add_totals(struct buf *out, const json_t *usage)
     free(dcs);
 }
 
+/* Adds the datacenters that @usage lacks. */
+static int usage_add_datacenters(struct http_client client, json_t *usage, struct errmsg *e)
+{
+    json_t *names = NULL;
+    int rc = answer_get(&client, "/v1/catalog/datacenters", &names, e);
+    for (size_t i = 0; rc == 0 && i < json_array_size(names); i++) {
+        json_t *other = NULL;
+        client.datacenter = json_string_value(json_array_get(names, i));
+        if (client.datacenter != NULL && json_object_get(usage, client.datacenter) == NULL) {
+            rc = answer_get(&client, "/v1/operator/usage", &other, e);
+        }
+        if (other != NULL && json_object_update(usage, json_object_get(other, "Usage")) != 0) {
+            rc = err_set(e, E_PROTO, "the response of a datacenter has no Usage");
+        }
+        json_decref(other);
+    }
+    json_decref(names);
+    return rc;
+}
+
 static int usage_run(struct cli_call *call)
 {
     const struct usage_values *v = call->values;
@@ -106,8 +126,9 @@ static int usage_run(struct cli_call *call)
     if (v->billable && v->connect) {
         return cli_error("Cannot specify both -billable and -connect flags");
     }
-    const char *path = v->all ? "/v1/operator/usage?global=" : "/v1/operator/usage";
-    if (answer_get(&call->client, path, &root, &e) != 0) {
+    if (answer_get(&call->client, "/v1/operator/usage", &root, &e) != 0 ||
+        (v->all && usage_add_datacenters(call->client, json_object_get(root, "Usage"), &e) != 0)) {
+        json_decref(root);
         return cli_error("Error fetching usage information: %s", e.text);
     }
     struct buf out = BUF_INIT;

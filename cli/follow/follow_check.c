@@ -111,9 +111,9 @@ static int follow_check_datacenters(struct follow_check *check, struct errmsg *e
     const int rc = answer_get(&check->consul, "/v1/catalog/datacenters", &datacenters, e);
     if (json_array_size(datacenters) > 1) {
         consul_report_warn(consul_import_report(check->import),
-                           "This datacenter is one of %zu federated datacenters. Rollcall has no "
-                           "federation, so ?dc=, failover of prepared queries and ACL replication "
-                           "would stop working",
+                           "This datacenter is one of %zu federated datacenters. Rollcall cannot "
+                           "federate with Consul, so ?dc=, failover of prepared queries and ACL "
+                           "replication would stop working until all of them have moved",
                            json_array_size(datacenters));
     }
     json_decref(datacenters);

@@ -105,6 +105,20 @@ groups:
         annotations:
           summary: The migration from Consul needs attention
           description: The mirror is out of date, or Consul accepts writes after the take-over. Run "rollcall follow status" for the cause.
+      - alert: RollcallDatacenterUnreachable
+        expr: rollcall_wan_unreachable_datacenters > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Rollcall server {{ $labels.instance }} cannot reach another datacenter
+          description: Requests for that datacenter fail, and local requests are not affected. Run "rollcall members -wan", and check the server port between the datacenters.
+      - alert: RollcallAclReplication
+        expr: max by (job) (rollcall_acl_replication_failing) > 0 or max by (job) (rollcall_acl_replication_lag_seconds) > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: ACL replication from the primary datacenter has stopped
+          description: New global tokens do not work in this datacenter, and deleted ones still do. GET /v1/acl/replication returns the cause.
       - alert: RollcallDnsOverload
         expr: rate(rollcall_dns_shed[5m]) > 1
         for: 5m

@@ -19,6 +19,7 @@ from tests.packaging.deploy.shipped import require, run
 from tests.support.harness import until
 from tests.support.machine import IS_ROOT
 from tests.support.ports import free_ports
+from tests.system.datacenters.federation import secondary, settings
 from tests.system.migration.consul_stand_in import ConsulStandIn
 from tests.system.migration.following import follow
 
@@ -312,6 +313,17 @@ def test_followed_consul_is_unreachable(metrics, server, tmp_path):
         follow([node], consul)
         metrics.record_healthy(node)
     until("the metric", lambda: metrics.total(node, "migration_failing"))
+    metrics.check_alerts()
+
+
+@fires("DatacenterUnreachable", "AclReplication")
+def test_the_primary_datacenter_is_down(metrics, server):
+    primary = server(acl=True, config=settings("dc1"))
+    node = server(**secondary("dc2", primary))
+    until("the replication", lambda: not metrics.total(node, "acl_replication_failing"))
+    metrics.record_healthy(node)
+    primary.stop()
+    until("the metric", lambda: metrics.total(node, "acl_replication_failing"))
     metrics.check_alerts()
 
 

@@ -141,7 +141,7 @@ def test_response(node, method, path, body, status, text):
 
 
 @row("`agent/join?wan`")
-def test_wan_join_of_another_address_fails(node):
+def test_wan_join_of_a_closed_port_fails(node):
     assert node.request("PUT", f"/v1/agent/join/{free_subnet()}1?wan=1").status == 500
 
 
@@ -397,7 +397,7 @@ def test_session_has_at_most_1024_checks(node):
 
 
 @row("`Failover`")
-def test_query_failover_is_stored_but_has_no_effect(node):
+def test_query_failover_is_stored(node):
     failover = {"NearestN": 2, "Datacenters": ["dc9"]}
     path = create_query(node, "over", Failover=failover)
     assert failover.items() <= node.get(path)[0]["Service"]["Failover"].items()

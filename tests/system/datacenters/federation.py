@@ -1,0 +1,65 @@
+"""Helpers for tests with several datacenters."""
+
+import dns.rcode
+
+from tests.support.harness import MANAGEMENT_TOKEN, until
+
+KEY = "YWFhYWFhYWFhYWFhYWFhYQ=="
+UNKNOWN = "No path to datacenter"
+UNREACHABLE = "Remote DC has no server currently reachable"
+
+
+def settings(name, *peers, **more):
+    """Return the configuration of a server in the datacenter name that joins the peers."""
+    return {"datacenter": name, "retry_join_wan": [peer.server_address for peer in peers], **more}
+
+
+def secondary(name, primary, token=MANAGEMENT_TOKEN, acl=None, **more):
+    """Return the options of a server that replicates the ACLs of the server primary."""
+    acl = {"tokens": {"replication": token}, **(acl or {})}
+    config = settings(name, primary, primary_datacenter=primary.config["datacenter"], **more)
+    return {"acl": True, "config": {**config, "acl": acl}}
+
+
+def wan_members(node):
+    """Return the WAN members of node, each with whether it is alive."""
+    return {m["Name"]: m["Status"] == 1 for m in node.get("/v1/agent/members?wan=1")}
+
+
+def wait_federated(*servers):
+    """Wait until each server reaches exactly the others."""
+    expected = {f"{s.name}.{s.config['datacenter']}": True for s in servers}
+    for each in servers:
+        until(f"the WAN members of {each.name}", lambda each=each: wan_members(each) == expected)
+
+
+def wait_unreachable(node, datacenter):
+    """Wait until node has noticed an outage. Return its error message."""
+
+    def failure():
+        response = node.request("GET", f"/v1/status/leader?dc={datacenter}")
+        return response.text.startswith(UNREACHABLE) and response.text
+
+    return until(f"{datacenter} to be unreachable", failure)
+
+
+def register(node, service, address, tagged=None, **fields):
+    """Register an instance on a node of its own, whose name is derived from the address."""
+    host = {"Node": "host-" + address.replace(".", "-"), "Address": address}
+    instance = {"Service": service, "Port": 80, **fields}
+    node.put("/v1/catalog/register", {**host, "TaggedAddresses": tagged, "Service": instance})
+
+
+def lookup(node, name, kind="A", **options):
+    """Return the response code and the sorted records of a DNS query."""
+    response = node.query(name, kind, **options)
+    records = (str(record) for section in response.answer for record in section)
+    return dns.rcode.to_text(response.rcode()), sorted(records)
+
+
+def gauges(node):
+    return {g["Name"]: g["Value"] for g in node.get("/v1/agent/metrics")["Gauges"]}
+
+
+def gauge(node, suffix):
+    return next(value for name, value in gauges(node).items() if name.endswith(suffix))

@@ -1,0 +1,103 @@
+"""Gateway configurations list another datacenter's instances while no local one is healthy."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support.harness import MANAGEMENT_TOKEN, until
+from tests.system.datacenters.federation import secondary, settings, wait_federated
+
+FORMATS = ["apisix-json", "apisix-yaml", "caddy", "envoy", "haproxy", "kong", "nginx", "traefik"]
+ADDRESSES = ["10.1.0.1", "10.2.0.1", "10.2.0.2", "10.3.0.1", "203.0.113.2"]
+KEY = "/v1/kv/rollcall/fallback/web"
+
+
+def set_health(node, address, status, service="web", route="GET /web/*", **fields):
+    instance = {"Service": service, "Port": 80, "Meta": {"route-a": route}, **fields}
+    check = {"Name": "ready", "ServiceID": service, "Status": status}
+    host = {"Node": "host-" + address.replace(".", "-"), "Address": address}
+    node.put("/v1/catalog/register", {**host, "Service": instance, "Check": check})
+
+
+def listed(node, path="nginx", **options):
+    response = node.request("GET", f"/v1/routes/render/{path}", **options)
+    assert response.status == 200, response.text
+    return [address for address in ADDRESSES if address in response.text]
+
+
+def wait_listed(node, addresses, **options):
+    until(f"the instances {addresses}", lambda: listed(node, **options) == addresses)
+
+
+def fallback_to(*datacenters, **more):
+    return {"route_fallback": {"datacenters": list(datacenters), **more}}
+
+
+def test_gateways_follow_the_first_datacenter_with_a_healthy_instance(server):
+    local = server(config=settings("dc1", **fallback_to("dc9", "dc2", "dc3")))
+    second, third = (server(config=settings(name, local)) for name in ("dc2", "dc3"))
+    wait_federated(local, second, third)
+    set_health(local, "10.1.0.1", "passing")
+    set_health(second, "10.2.0.1", "passing")
+    set_health(second, "10.2.0.2", "critical")
+    set_health(third, "10.3.0.1", "passing")
+    assert listed(local) == ["10.1.0.1"]
+
+    set_health(local, "10.1.0.1", "critical")
+    wait_listed(local, ["10.2.0.1"])
+    for name in FORMATS:
+        assert listed(local, name) == ["10.2.0.1"], name
+    assert listed(local, "prometheus-sd") == ["10.1.0.1"]
+    assert len(local.get("/v1/routes")) == 1
+    discovery = local.request("GET", "/v1/routes/render/nginx?endpoints=discovery")
+    assert "fallback" in discovery.headers["X-Route-Lossy"]
+
+    index = local.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"]
+    with ThreadPoolExecutor(1) as pool:
+        watch = pool.submit(listed, local, f"nginx?index={index}&wait=50s")
+        set_health(second, "10.2.0.2", "passing")
+        assert watch.result() == ["10.2.0.1", "10.2.0.2"]
+
+    second.kill()
+    wait_listed(local, ["10.3.0.1"])
+    set_health(local, "10.1.0.1", "passing")
+    assert listed(local) == ["10.1.0.1"]
+    until("the removal of the key", lambda: local.request("GET", KEY).status == 404)
+
+
+def test_the_fallback_respects_services_subsets_and_translation(server):
+    config = settings("dc1", translate_wan_addrs=True, **fallback_to("*", services=["web"]))
+    local = server(config=config)
+    second = server(config=settings("dc2", local))
+    wan = {"wan": {"Address": "203.0.113.2", "Port": 8443}}
+    set_health(second, "10.2.0.1", "passing", Tags=["v2"], TaggedAddresses=wan)
+    set_health(second, "10.2.0.2", "passing", Tags=["v1"])
+    set_health(second, "10.3.0.1", "passing", service="db")
+    set_health(local, "10.1.0.9", "critical", service="db", route="GET /db/*")
+    set_health(local, "10.1.0.1", "critical", route="GET /web/* subset=v2")
+    wait_listed(local, ["203.0.113.2"])
+    assert "203.0.113.2:8443" in local.request("GET", "/v1/routes/render/nginx").text
+
+
+def test_the_agent_token_must_read_the_other_catalog(server):
+    primary = server(acl=True, config=settings("dc1"))
+    local = server(**secondary("dc2", primary, **fallback_to("dc1")))
+    set_health(primary, "10.1.0.1", "passing")
+    set_health(local, "10.2.0.1", "critical")
+    local.wait_logged("Cannot read fallback instances", "acl.tokens.agent")
+    assert listed(local) == []
+    local.put("/v1/agent/token/agent", {"Token": MANAGEMENT_TOKEN})
+    rules = 'service_prefix "" { policy = "read" } node_prefix "%s" { policy = "read" }'
+    wait_listed(local, ["10.1.0.1"], token=local.create_token(rules % ""))
+    assert listed(local, token=local.create_token(rules % "host-10-2")) == []
+
+
+@pytest.mark.parametrize("address", ["10.2.0.1;\nreturn 200", "", 7])
+def test_a_forged_key_cannot_change_more_than_the_instances(server, address):
+    local = server(config=settings("dc1", ports={"serf_wan": -1}, **fallback_to("dc2")))
+    set_health(local, "10.1.0.1", "critical")
+    instance = {"ID": 'a"; b', "Node": "n", "Port": 80}
+    instances = [{**instance, "Address": address}, None, {**instance, "Address": "10.3.0.1"}]
+    local.put(KEY, {"Instances": instances})
+    text = local.request("GET", "/v1/routes/render/haproxy").text
+    assert listed(local, "haproxy") == ["10.3.0.1"] and "; b" not in text

@@ -1,0 +1,139 @@
+"""Joining, listing, removing and authenticating datacenters."""
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.pki import Pki
+from tests.system.datacenters.federation import (
+    KEY,
+    UNKNOWN,
+    gauge,
+    settings,
+    wait_federated,
+    wait_unreachable,
+    wan_members,
+)
+
+OTHER_KEY = "YmJiYmJiYmJiYmJiYmJiYg=="
+SERVER_KEY = "Y2NjY2NjY2NjY2NjY2NjYw=="
+VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
+
+
+def join_error(node, peer):
+    return node.output("join", "-wan", peer.server_address, status=1)
+
+
+def test_one_join_connects_all_servers_and_survives_a_restart_of_all(cluster, server):
+    first = cluster(config=settings("dc1"))
+    second = server(config=settings("dc2"))
+    third = server(config=settings("dc3", second))
+    assert "Successfully joined" in first[1].output("join", "-wan", second.server_address)
+    assert "dc2" in first[1].get("/v1/catalog/datacenters")
+    wait_federated(*first, second, third)
+
+    names = first[0].get("/v1/catalog/datacenters")
+    assert names[0] == "dc1" and sorted(names) == ["dc1", "dc2", "dc3"]
+    assert f"{third.name}.dc3" in first[2].output("members", "-wan")
+    assert "using WAN coordinates" in first[0].output("rtt", "-wan", f"{third.name}.dc3")
+
+    for each in [*first, second, third]:
+        each.kill()
+    first.start()
+    second.start()
+    wait_unreachable(second, "dc3")
+    until("dc2", lambda: first[0].request("GET", "/v1/status/leader?dc=dc2").status == 200)
+
+
+def test_a_server_that_leaves_its_cluster_is_removed_everywhere(cluster, server):
+    first = cluster(config=settings("dc1"))
+    second = server(config=settings("dc2", first[0]))
+    wait_federated(*first, second)
+    first[2].output("leave")
+    first[2].wait_exit()
+    wait_federated(first[0], first[1], second)
+
+
+def test_force_leave_removes_a_datacenter_from_all_servers(cluster, server):
+    first = cluster(size=2, config=settings("dc1"))
+    second = server(config=settings("dc2", first[0]))
+    wait_federated(*first, second)
+    name = f"{second.name}.dc2"
+    assert "is alive" in first[0].output("force-leave", "-wan", name, status=1)
+
+    second.stop()
+    for each in first:
+        assert second.server_address in wait_unreachable(each, "dc2")
+    assert wan_members(first[0])[name] is False
+    assert gauge(first[0], "wan.unreachable_datacenters") == 1
+    first[0].output("force-leave", "-wan", name)
+    until("the removal", lambda: first[1].get("/v1/catalog/datacenters") == ["dc1"])
+    assert first[1].request("GET", "/v1/kv/a?dc=dc2").text == UNKNOWN
+    assert gauge(first[1], "wan.unreachable_datacenters") == 0
+
+
+def test_advertise_addr_wan_is_the_address_for_other_datacenters(server):
+    config = settings("dc1", bind_addr="0.0.0.0", advertise_addr="127.0.0.1")
+    first = server(config={**config, "advertise_addr_wan": "127.0.0.7"})
+    second = server(config=settings("dc2", first))
+    wait_federated(first, second)
+    addresses = {m["Name"]: m["Addr"] for m in second.get("/v1/agent/members?wan=1")}
+    assert addresses[f"{first.name}.dc1"] == "127.0.0.7"
+    node = second.get(f"/v1/catalog/node/{first.name}?dc=dc1")["Node"]
+    assert (node["Address"], node["TaggedAddresses"]["wan"]) == ("127.0.0.1", "127.0.0.7")
+
+
+def test_a_datacenter_name_belongs_to_one_cluster(server):
+    first, namesake = server(config=settings("dc1")), server(config=settings("dc1"))
+    assert 'two clusters have the datacenter name "dc1"' in join_error(namesake, first)
+    second = server(config=settings("dc2", first))
+    wait_federated(first, second)
+    assert 'two clusters have the datacenter name "dc1"' in join_error(namesake, second)
+
+
+def test_join_errors_name_the_cause(server, client_agent):
+    first = server(config=settings("dc1"))
+    closed = server(config=settings("dc2", ports={"serf_wan": -1}))
+    assert "ports.serf_wan" in join_error(first, closed)
+    assert "ports.serf_wan" in join_error(closed, first)
+    assert "only a server" in join_error(client_agent(first), closed)
+    closed.stop()
+    assert "refused" in join_error(first, closed)
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "error"),
+    [
+        ({"encrypt": KEY}, {"encrypt": OTHER_KEY}, "encryption keys differ"),
+        ({"encrypt": KEY}, {}, "only one of the two servers has a cluster encryption key"),
+        ({"encrypt": KEY, "encrypt_servers": SERVER_KEY}, {"encrypt": KEY}, "keys differ"),
+    ],
+)
+def test_a_datacenter_needs_the_keys_of_a_server(server, own, other, error):
+    first = server(config=settings("dc1", **own))
+    stranger = server(config=settings("dc3", **other))
+    assert error in join_error(stranger, first)
+    assert error in join_error(first, stranger)
+    second = server(config=settings("dc2", first, **own))
+    wait_federated(first, second)
+    assert first.put("/v1/kv/a?dc=dc2", b"1") is True
+
+
+def test_a_certificate_must_name_the_datacenter_of_its_server(server, release_binary, tmp_path):
+    pki = Pki(release_binary, tmp_path)
+
+    def start(name, pair):
+        return server(config=settings(name, tls={"internal_rpc": pki.stanza(pair, **VERIFY)}))
+
+    first = start("dc1", pki.server)
+    second = start("dc2", pki.issue("-server", "-dc=dc2"))
+    second.output("join", "-wan", first.server_address)
+    wait_federated(first, second)
+    assert first.put("/v1/kv/a?dc=dc2", b"1") is True
+
+    # It has a certificate of the CA, but for dc2, and does not verify names itself.
+    tls = {"internal_rpc": pki.stanza(pki.issue("-server", "-dc=dc2"), verify_outgoing=True)}
+    impostor = server(config=settings("dc3", tls=tls))
+    assert "server.dc3.consul" in join_error(impostor, first)
+    assert "server.dc3.consul" in join_error(first, impostor)
+    assert "uses TLS" in join_error(server(config=settings("dc4")), first)
+    assert first.get("/v1/catalog/datacenters") == ["dc1", "dc2"]
