@@ -115,7 +115,8 @@ static void render_datacenter(struct json *j,
             continue;
         }
         reg_coord_origin(&c);
-        c.node = slice_str(wan_name(&members[i].server, node));
+        /* Consul omits the datacenter. A single datacenter keeps the form of earlier releases. */
+        c.node = slice_str(count > 1 ? members[i].server.name : wan_name(&members[i].server, node));
         c.height = i == 0 ? c.height : (double)members[i].rtt_ns / 1e9;
         render_coordinate(j, &c);
     }

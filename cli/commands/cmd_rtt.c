@@ -1,5 +1,6 @@
 /* rtt: the estimated round-trip time between two nodes. */
 #include <jansson.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "cli/api_call.h"
@@ -49,10 +50,16 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
     if (!wan) {
         return find_in(root, node, c);
     }
-    for (size_t i = 0; i < json_array_size(root); i++) {
+    /* An entry is named NODE, or NODE.DATACENTER. */
+    char name[256];
+    const char *dot = strrchr(node, '.');
+    (void)snprintf(name, sizeof name, "%.*s", dot == NULL ? 0 : (int)(dot - node), node);
+    for (size_t i = 0; dot != NULL && i < json_array_size(root); i++) {
         const json_t *dc = json_array_get(root, i);
+        const json_t *list = json_object_get(dc, "Coordinates");
         if (strcmp(answer_str(dc, "AreaID"), "wan") == 0 &&
-            find_in(json_object_get(dc, "Coordinates"), node, c)) {
+            strcmp(answer_str(dc, "Datacenter"), dot + 1) == 0 &&
+            (find_in(list, name, c) || find_in(list, node, c))) {
             return true;
         }
     }

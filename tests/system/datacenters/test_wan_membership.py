@@ -35,6 +35,8 @@ def test_one_join_connects_all_servers_and_survives_a_restart_of_all(cluster, se
     assert names[0] == "dc1" and sorted(names) == ["dc1", "dc2", "dc3"]
     assert f"{third.name}.dc3" in first[2].output("members", "-wan")
     assert "using WAN coordinates" in first[0].output("rtt", "-wan", f"{third.name}.dc3")
+    coordinates = {d["Datacenter"]: d for d in first[0].get("/v1/coordinate/datacenters")}
+    assert [entry["Node"] for entry in coordinates["dc3"]["Coordinates"]] == [third.name]
 
     for each in [*first, second, third]:
         each.kill()
@@ -42,6 +44,13 @@ def test_one_join_connects_all_servers_and_survives_a_restart_of_all(cluster, se
     second.start()
     wait_unreachable(second, "dc3")
     until("dc2", lambda: first[0].request("GET", "/v1/status/leader?dc=dc2").status == 200)
+
+
+def test_a_single_datacenter_keeps_the_names_of_its_coordinates(server):
+    node = server(config=settings("dc1"))
+    [datacenter] = node.get("/v1/coordinate/datacenters")
+    assert datacenter["Coordinates"][0]["Node"] == f"{node.name}.dc1"
+    assert "using WAN coordinates" in node.output("rtt", "-wan", f"{node.name}.dc1")
 
 
 def test_a_server_that_leaves_its_cluster_is_removed_everywhere(cluster, server):
