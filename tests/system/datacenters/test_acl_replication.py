@@ -202,6 +202,8 @@ def test_replication_needs_a_token_with_acl_write(server):
     replica = start_unready(server, **options)
     wait_error(replica, "no replication token is set")
     assert "has not replicated" in replica.request("GET", "/v1/kv/a").text
+    path = "/v1/status/leader?dc=dc1"
+    until("the link", lambda: replica.request("GET", path, token=None).status == 200)
     assert "no longer allowed" in replica.request("PUT", "/v1/acl/bootstrap", token=None).text
 
     for token, error in [
