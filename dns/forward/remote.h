@@ -1,5 +1,5 @@
-/* A query that waits for other datacenters: for the one in its name, or for those to which its
- * prepared query fails over. Only dns/ includes this header. */
+/* Forwards one DNS query to the datacenter in its name, or to the failover datacenters of its
+ * prepared query. Only dns/ includes this header. */
 #ifndef DNS_FORWARD_REMOTE_H_
 #define DNS_FORWARD_REMOTE_H_
 
