@@ -373,6 +373,7 @@ struct api_resource {
     bool at_once; /* ?index= does not block */
     bool missing; /* what the path names is not there: who waits is told when it is */
     bool cached;  /* ?cached tells of a cache, though the row has no API_CACHED */
+    bool evicted; /* the service has left the cache of this client agent */
     bool private_body;        /* not to be kept (depends on more than the watch keys) */
     unsigned keep_ms;         /* it is kept no longer, as time changes it, too; 0: for ever */
     const char *content_type; /* NULL = application/json */

@@ -83,6 +83,7 @@ struct request *request_new(struct api_loop *a, struct exchange *x)
     r->pub.body_len = 0;
     r->missing_rule = slice_of(NULL, 0);
     list_push(&a->requests, &r->link);
+    r->on_evicted = NULL;
     return r;
 }
 

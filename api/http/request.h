@@ -62,6 +62,7 @@ struct request {
     struct list bufs;
     struct request_end *ends;              /* api_at_end(), in the arena */
     void (*authorized)(struct request *r); /* what follows authorize_request() */
+    void (*on_evicted)(struct request *r); /* forwards a lookup; NULL for a reopened query */
     unsigned pending;                      /* replies outstanding: 0 or 1 */
     bool in_call;                          /* the handler is on the stack */
     bool answered;

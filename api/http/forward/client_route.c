@@ -109,6 +109,7 @@ static void client_route_on_service(struct request *r, int status)
     }
     struct reg_cache_port *cache = r->pub.server->client->cache;
     cache->used(cache, reg_watch_key(REG_W_SERVICE, r->pub.tail));
+    r->on_evicted = client_route_forward;
     r->authorized(r);
 }
 

@@ -246,6 +246,9 @@ static void on_long_read(struct request *r,
                          const struct api_resource *res,
                          bool touched)
 {
+    if (read_client_forward(r, res)) {
+        return;
+    }
     if (answer != NULL) {
         request_finish(r, answer_ref(answer), false);
     } else if (r->exchange == NULL) {
@@ -285,6 +288,10 @@ void read_answer_or_park(struct request *r)
     struct api_resource res;
     bool cut;
     struct answer *answer = read_evaluate_on_loop(r, key, &aim, &res, &cut);
+    if (read_client_forward(r, &res)) {
+        answer_unref(answer);
+        return;
+    }
     if (answer != NULL) {
         (void)read_may_tell(r, answer, o->index); /* there was room */
         request_finish(r, answer, false);

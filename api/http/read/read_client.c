@@ -97,9 +97,21 @@ bool read_client_admits(struct request *r, struct api_resource *res)
         return read_client_refuse(res, 500, read_client_explain(r));
     }
     if (!reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail)) {
-        return read_client_refuse(
-            res, 500, "The service was removed from this agent's cache; repeat the request");
+        *res = (struct api_resource){
+            .status = 500,
+            .error = "The service was removed from this agent's cache; repeat the request",
+            .evicted = true};
+        return false;
     }
+    return true;
+}
+
+bool read_client_forward(struct request *r, const struct api_resource *res)
+{
+    if (!res->evicted || r->on_evicted == NULL || r->exchange == NULL) {
+        return false;
+    }
+    r->on_evicted(r);
     return true;
 }
 

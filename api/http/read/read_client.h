@@ -21,6 +21,9 @@ void read_client_wake_strict(struct api_loop *a);
 /* Returns true if the cache may serve @r. Otherwise sets the error in @res. Call it inside the read
  * transaction, on any thread. */
 bool read_client_admits(struct request *r, struct api_resource *res);
+/* Forwards @r to a server if its service left the cache while @r waited, for example at the read
+ * barrier. Returns false if the caller must send the response for @res instead. */
+bool read_client_forward(struct request *r, const struct api_resource *res);
 /* Returns true if a response from the loop's response cache may serve @r. */
 bool read_client_admits_cached(struct request *r);
 

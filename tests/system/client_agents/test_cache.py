@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -222,6 +223,28 @@ def test_the_agent_caches_only_services_that_its_token_may_read(server, client_a
     leader.kill()
     until("an error for web", lambda: read(agent, WEB + "?stale")[0] == 500)
     assert read(agent, database + "?stale")[0] == 500
+
+
+def test_a_lookup_is_forwarded_if_its_service_leaves_the_cache_meanwhile(server, client_agent):
+    names = [f"service-{number}" for number in range(30)]
+
+    def rules(readable):
+        return READ_NODES + "".join(f'service "{n}" {{ policy = "read" }}\n' for n in readable)
+
+    leader, agent, token = start_with_acls(server, client_agent, rules(names))
+    with contextlib.closing(agent.connect()) as connection:
+        while names:
+            name = names.pop()
+            path = f"/v1/health/service/{name}"
+            register(leader, "n1", name=name)
+            assert len(agent.get(path)) == 1
+            # The agent then receives the request and the denial of the service at the same time.
+            agent.signal(signal.SIGSTOP)
+            set_rules(leader, token, 'node "host" { policy = "write" }\n' + rules(names))
+            connection.request("GET", path, headers={"X-Consul-Token": agent.token})
+            agent.signal(signal.SIGCONT)
+            response = connection.getresponse()
+            assert (response.status, response.read().decode()) == read(leader, path)[::2]
 
 
 @pytest.mark.long
