@@ -316,6 +316,7 @@ void gc_entry_begin(struct reg *r)
     r->gc->lagged = tx_lags(r->tx);
     while (finish_now && tx_lags(r->tx)) {
         (void)collect_next(r); /* the cost has no limit here */
+        routes_unblock_sweep(r);
     }
 }
 

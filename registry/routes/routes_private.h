@@ -9,6 +9,7 @@ struct routes_state {
     struct names pending; /* the services to merge at the end of the entry */
     uint32_t route_seq;   /* orders the tombstones that one entry creates */
     bool routes_buried;   /* a lazy delete in this entry affected routes */
+    bool sweep_waits;     /* the last routes_sweep() did nothing, because services are pending */
 };
 
 #endif

@@ -400,6 +400,22 @@ static void base_paths_are_imported_when_all_servers_are_upgraded(void **state)
     assert_routes("base_path /b x1, base_path-health /b/health x1, base_path-prefix /b/ x1");
 }
 
+static void an_older_server_can_join_while_routes_are_read_again(void **state)
+{
+    (void)state;
+    S.old_rules = true;
+    test_put(&S, "routes/a/a", "/a");
+    test_put(&S, "routes/b/b", "/b");
+    test_put(&S, "routes/c/c", "/c");
+    S.old_rules = false;
+    test_put(&S, "any", "1");
+    S.old_rules = true; /* the entry must finish the work that the previous one left */
+    test_put(&S, "any", "2");
+    struct buf cmd = BUF_INIT;
+    assert_false(reg_gc_due(S.reg, &cmd));
+    assert_routes("a /a x0, b /b x0, c /c x0");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, open_it, close_it)
 
 int main(void)
@@ -418,6 +434,7 @@ int main(void)
         TEST(deletions_are_remembered_for_a_while),
         TEST(what_all_servers_know_at_last_is_read_again),
         TEST(base_paths_are_imported_when_all_servers_are_upgraded),
+        TEST(an_older_server_can_join_while_routes_are_read_again),
         TEST(a_file_that_never_had_routes_gets_them_when_it_is_opened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
