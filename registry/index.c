@@ -8,6 +8,7 @@
 #include "registry/cache/cache_state.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/live.h"
+#include "registry/recent_log.h"
 
 enum { KEYS_MAX = 1024 * 1024, HASHES_MAX = 65536 };
 
@@ -70,6 +71,7 @@ void index_touch_key(struct reg *r, struct slice kv_key)
     } else {
         buf_put_bytes(&r->keys, kv_key);
     }
+    recent_log_add(r->recent_keys, &(struct recent_entry){.tag = r->state.index, .key = kv_key});
     index_touch(r, REG_W_KEY, kv_key);
 }
 

@@ -184,9 +184,10 @@ static bool step(struct reg_iter *it, struct slice *k, struct slice *v)
         return false;
     }
     const struct live l = live_of(it);
-    bool more = it->started ? live_next(&l, k, v) : live_seek(&l, l.within, k, v);
+    const struct slice first = it->from.len > 0 ? it->from : l.within;
+    bool more = it->started ? live_next(&l, k, v) : live_seek(&l, first, k, v);
     it->started = true;
-    return more;
+    return more && (!it->only_prefix || k->len == it->prefix_len);
 }
 
 /* The next record, through the table of indexes if the range is over one. */
@@ -295,6 +296,32 @@ bool reg_instances_next(struct reg_iter *it, struct reg_service *out)
     while (step_record(it, T_SERVICES, &v)) {
         stored_must(reg_service_decode(v, out), "service");
         if (passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool reg_instances_next_with_id(struct reg_iter *it,
+                                const struct slice *ids,
+                                size_t n,
+                                struct reg_service *out)
+{
+    struct slice key;
+    struct slice at;
+    struct slice record;
+    while (step(it, &key, &at)) {
+        const char *separator = memrchr(at.p, '\0', at.len);
+        stored_must(separator != NULL ? 0 : E_CORRUPT, "index row");
+        const struct slice id = slice_from(at, (size_t)(separator + 1 - at.p));
+        if (!key_is_shortened(id) && (n == 1 ? !slice_eq(id, ids[0])
+                                             : !bsearch(&id, ids, n, sizeof *ids, slice_order))) {
+            continue;
+        }
+        stored_must(tx_get(it->rd->tx, T_SERVICES, at, &record) ? 0 : E_CORRUPT, "index row");
+        stored_must(reg_service_decode(record, out), "service");
+        if (bsearch(&out->id, ids, n, sizeof *ids, slice_order) != NULL &&
+            passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
             return true;
         }
     }
@@ -484,6 +511,22 @@ bool reg_kvs_next(struct reg_iter *it, struct reg_kv *out)
         }
     }
     return false;
+}
+
+void reg_kvs_skip(struct reg_iter *it, struct slice folder)
+{
+    if (folder.len == 0 || folder.len > KV_PLAIN_MAX || folder.p[folder.len - 1] == '\xff' ||
+        it->has_next || it->at_bucket < it->n_bucket) {
+        return;
+    }
+    struct key end;
+    key_kv(&end, folder);
+    end.p[end.len - 1] = (char)((unsigned char)end.p[end.len - 1] + 1);
+    const struct live l = live_of(it);
+    it->has_next = live_seek(&l, key_slice(&end), &it->next_key, &it->next_value);
+    if (!it->has_next) {
+        reg_iter_end(it);
+    }
 }
 
 /* ---- sessions ---- */

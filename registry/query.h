@@ -46,6 +46,8 @@ struct reg_iter {
     size_t n_bucket, at_bucket;
     struct slice next_key, next_value; /* KV: the row behind the bucket */
     bool has_next;
+    struct slice from;        /* reg_instances_from(); borrowed */
+    bool only_prefix;         /* reg_instance_with_key(): only the row whose key is the prefix */
     bool only_host;           /* reg_host_checks(): of the cluster's */
     struct slice only_status; /* reg_state_checks(), in the past; borrowed */
 };
@@ -71,6 +73,12 @@ void reg_node_services_like(struct reg_reader *rd,
 /* All instances of a service name. */
 void reg_instances(struct reg_reader *rd, struct reg_iter *it, struct slice service);
 bool reg_instances_next(struct reg_iter *it, struct reg_service *out);
+/* Like reg_instances_next(), for the instances that have one of the @n @ids, which are sorted. It
+ * does not read the records of the others. */
+bool reg_instances_next_with_id(struct reg_iter *it,
+                                const struct slice *ids,
+                                size_t n,
+                                struct reg_service *out);
 
 /* All instances there are, ordered by service name (lower case). */
 void reg_all_instances(struct reg_reader *rd, struct reg_iter *it);
@@ -103,6 +111,9 @@ bool reg_checks_bar(struct reg_iter *it, bool only_passing);
  * may be empty) so that a long scan can be resumed in a later bracket. */
 void reg_kvs(struct reg_reader *rd, struct reg_iter *it, struct slice prefix, struct slice after);
 bool reg_kvs_next(struct reg_iter *it, struct reg_kv *out);
+/* Skips the remaining keys that start with @folder, as the last key does. It can leave some of them
+ * if the keys are very long or are not UTF-8. */
+void reg_kvs_skip(struct reg_iter *it, struct slice folder);
 
 /* The index at which @kv_key, or the last key below @prefix, was deleted; 0: not in 15 minutes. */
 uint64_t reg_kv_gone(struct reg_reader *rd, struct slice kv_key);

@@ -9,6 +9,7 @@
 #include "base/log/log.h"
 #include "registry/history/history.h"
 #include "registry/lookups/demand_parts.h"
+#include "registry/recent_log.h"
 
 enum { INBOX_MAX = 512 };
 
@@ -182,6 +183,8 @@ uint64_t reg_reader_seen(const struct reg_reader *rd)
 
 void reg_read_begin(struct reg_reader *rd)
 {
+    /* The position is read first, so that the transaction sees at least the writes before it. */
+    rd->change_position = recent_log_committed(rd->reg->recent_instances);
     reader_take(rd);
     move_over(rd);
     rd->rows_left = UINT64_MAX;

@@ -22,6 +22,7 @@ struct reg_reader {
     struct reg *reg;
     struct tx *tx;
     struct state state; /* as of reg_read_begin() */
+    uint64_t change_position; /* reg_change_position() */
     atomic_int use;     /* enum reader_use */
     uint64_t rows_left; /* reg_read_bound() */
     bool cut;

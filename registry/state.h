@@ -55,6 +55,9 @@ struct reg {
     struct snapshot_state *snapshot;
     struct demand *demand;
     struct cache_state *cache; /* NULL on a server */
+    struct recent_log *recent_instances;     /* instance_log.h */
+    struct recent_log *recent_keys;          /* KV keys, tagged with the index of the write */
+    struct instance_groups *instance_groups; /* catalog/instance_groups.h */
 
     char *dir;
     struct tables *_Atomic tables; /* changed by reg_install(), under tables_lock */
@@ -94,6 +97,11 @@ struct tx *reg_read_tx_new(struct reg *r);
 
 /* Have a transaction in @r->tx; reg_commit() ends it. */
 void store_begin(struct reg *r);
+
+/* Reset the logs of recent writes before a change that they do not describe becomes visible, and
+ * commit them after any change has (recent_log.h). */
+void store_reset_recent(struct reg *r);
+void store_commit_recent(struct reg *r);
 
 /* @rules: those that all servers know. */
 void state_encode(struct buf *b, const struct state *s, uint8_t rules);

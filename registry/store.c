@@ -16,6 +16,7 @@
 #include "registry/cache/cache_state.h"
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/catalog_state.h"
+#include "registry/catalog/instance_groups.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/uptime.h"
 #include "registry/catalog/warmup.h"
@@ -27,6 +28,7 @@
 #include "registry/kv/kv_state.h"
 #include "registry/lookups/demand_parts.h"
 #include "registry/reader.h"
+#include "registry/recent_log.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
@@ -81,8 +83,12 @@ static bool create_subsystems(struct reg *r, const struct reg_options *o)
     r->routes = routes_state_new();
     r->snapshot = snapshot_state_new();
     r->demand = demand_new();
+    r->recent_instances = recent_log_new();
+    r->recent_keys = recent_log_new();
+    r->instance_groups = instance_groups_new();
     return r->storage != NULL && r->history != NULL && r->gc != NULL && r->catalog != NULL &&
-           r->kv != NULL && r->routes != NULL && r->snapshot != NULL && r->demand != NULL;
+           r->kv != NULL && r->routes != NULL && r->snapshot != NULL && r->demand != NULL &&
+           r->recent_instances != NULL && r->recent_keys != NULL && r->instance_groups != NULL;
 }
 
 static int open_state(struct reg *r, struct errmsg *e)
@@ -108,6 +114,9 @@ static void free_reg(struct reg *r)
     routes_state_free(r->routes);
     snapshot_state_free(r->snapshot);
     demand_free(r->demand);
+    recent_log_free(r->recent_instances);
+    recent_log_free(r->recent_keys);
+    instance_groups_free(r->instance_groups);
     cache_state_free(r->cache);
     tables_unref(r->tables);
     pthread_mutex_destroy(&r->readers_lock);
@@ -381,6 +390,18 @@ static struct reg_changes *take_changes(struct reg *r)
     return c;
 }
 
+void store_reset_recent(struct reg *r)
+{
+    recent_log_reset(r->recent_instances);
+    recent_log_reset(r->recent_keys);
+}
+
+void store_commit_recent(struct reg *r)
+{
+    recent_log_commit(r->recent_instances);
+    recent_log_commit(r->recent_keys);
+}
+
 void reg_commit(struct reg *r)
 {
     if (r->tx == NULL) {
@@ -391,7 +412,11 @@ void reg_commit(struct reg *r)
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "state row");
     tx_put(r->tx, T_META, state_key, buf_slice(&r->scratch));
     storage_before_commit(r);
+    if (r->all) {
+        store_reset_recent(r);
+    }
     tx_write_commit(r->tx);
+    store_commit_recent(r);
     r->tx = NULL;
     turn_give(&r->turn);
     state_hash_publish(r);

@@ -402,6 +402,18 @@ static bool grants(uint8_t have, enum acl_access need)
     return have != ACL_UNSET && have != ACL_DENY && have >= need;
 }
 
+bool acl_check_readable_tree(const struct acl *a, struct slice prefix)
+{
+    const enum acl_access rest = rule_for(a, ACL_KEY, prefix, true);
+    bool may = rest == ACL_UNSET ? a->allow : grants((uint8_t)rest, ACL_READ);
+    for (uint32_t i = a->first[ACL_KEY]; may && i < a->first[ACL_KEY + 1]; i++) {
+        const struct entry *e = &a->entries[i];
+        may = (e->exact != ACL_DENY && e->prefix != ACL_DENY) ||
+              !slice_starts(name_of(a, e), prefix);
+    }
+    return may;
+}
+
 bool acl_check_any(const struct acl *a, enum acl_resource resource, enum acl_access need)
 {
     enum acl_access rest = rule_for(a, resource, slice_of(NULL, 0), true);

@@ -96,6 +96,8 @@ bool acl_check(const struct acl *a,
                enum acl_access need);
 /* May all keys that begin with @prefix be written, whatever they are? */
 bool acl_check_tree(const struct acl *a, struct slice prefix);
+/* Returns true if every key that starts with @prefix may be read. */
+bool acl_check_readable_tree(const struct acl *a, struct slice prefix);
 
 /* Is there any name at all for which acl_check() says yes? For resources with names. */
 bool acl_check_any(const struct acl *a, enum acl_resource resource, enum acl_access need);

@@ -100,6 +100,7 @@ static void cache_clear(struct reg *r)
         }
     }
     memset(r->state.wide, 0, sizeof r->state.wide);
+    store_reset_recent(r);
 }
 
 /* Writes the configured record. An unchanged configuration does not replace the servers' copy. */

@@ -8,6 +8,7 @@
 #include "registry/gc/collector.h"
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
+#include "registry/instance_log.h"
 #include "registry/routes/routes.h"
 
 enum { DEAD_LOOKED_AT = 4 };
@@ -439,6 +440,7 @@ void rows_put_node(struct reg *r, const struct reg_node *n)
     struct key k;
     struct reg_node was;
     bool is_new = !rows_find_node(r, n->name, &was);
+    instance_log_node(r, n->name);
     node_key(&k, n->name);
     addresses_put_node(r->tx, is_new ? NULL : &was, n, key_slice(&k));
     buf_reset(&r->scratch);
@@ -460,6 +462,7 @@ void rows_put_service(struct reg *r, const struct reg_service *s)
     range_tombstone_split(r, T_SERVICES, key_slice(&k));
     bool is_new = !rows_find_service(r, s->node, s->id, &was);
     routes_note_service(r, is_new ? NULL : &was, s);
+    instance_log_record(r, s);
     addresses_put_service(r->tx, is_new ? NULL : &was, s, key_slice(&k));
     rows_name_key(&name, s);
     buf_reset(&r->scratch);
@@ -512,6 +515,7 @@ void rows_put_check(struct reg *r, const struct reg_check *c)
     struct key k;
     struct key i;
     pair_key(&k, c->node, c->check_id);
+    instance_log_check(r, c);
     make_way(r, &k, c);
     buf_reset(&r->scratch);
     reg_check_encode(&r->scratch, c);
@@ -541,6 +545,7 @@ void rows_unindex_node(struct reg *r, const struct reg_node *n)
 void rows_unindex_service(struct reg *r, const struct reg_service *s)
 {
     struct key k;
+    instance_log_record(r, s);
     rows_name_key(&k, s);
     drop(r, T_BY_NAME, &k);
 }
@@ -549,6 +554,9 @@ void rows_unindex_check(struct reg *r, const struct reg_check *c, const struct r
 {
     struct key k;
     struct key stays;
+    if (next == NULL || !slice_eq(c->service_id, next->service_id)) {
+        instance_log_check(r, c);
+    }
     for (unsigned n = 0; n < CHECK_INDEXES; n++) {
         if (check_index_key(n, &k, c) && !(next != NULL && check_index_key(n, &stays, next) &&
                                            slice_eq(key_slice(&k), key_slice(&stays)))) {
@@ -560,6 +568,7 @@ void rows_unindex_check(struct reg *r, const struct reg_check *c, const struct r
 void rows_drop_node(struct reg *r, const struct reg_node *n)
 {
     struct key k;
+    instance_log_node(r, n->name);
     rows_unindex_node(r, n);
     addresses_drop_node(r->tx, n);
     node_key(&k, n->name);

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "registry/acl/visibility.h"
 #include "registry/gc/live.h"
 #include "registry/history/mvcc.h"
 #include "registry/reader.h"
@@ -27,12 +28,11 @@ static bool name_lives(struct tx *tx, struct slice name)
 
 /* What the row says now, wherever the reader is: of a name that was gone meanwhile the past has the
  * value of before. */
-static uint64_t name_changed(struct reg_reader *rd, struct slice name)
+static uint64_t name_changed(struct reg_reader *rd, struct slice name, struct slice value)
 {
-    struct slice value;
     const uint64_t at = tx_read_index(rd->tx);
     tx_read_at(rd->tx, 0);
-    const bool found = tx_get(rd->tx, T_SERVICE_INDEX, name, &value);
+    const bool found = at == 0 || tx_get(rd->tx, T_SERVICE_INDEX, name, &value);
     const uint64_t changed =
         found ? index_of_row(rd->tx, &rd->state, T_SERVICE_INDEX, name, value) : 0;
     tx_read_at(rd->tx, at);
@@ -50,7 +50,7 @@ bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out)
         it->started = true;
         /* A forged archive may contain a name that is too long to be part of an instance's key. */
         if (more && out->key.len < KEY_SIZE && (!tx_lags(tx) || name_lives(tx, out->key))) {
-            out->changed = name_changed(it->rd, out->key);
+            out->changed = name_changed(it->rd, out->key, value);
             return true;
         }
         more = more && consumer_row(it->rd);
@@ -65,6 +65,17 @@ void reg_instances_keyed(struct reg_reader *rd, struct reg_iter *it, struct slic
     memcpy(k.p, key.p, key.len);
     key_separator(&k);
     scan_begin(rd, it, T_BY_NAME, k.p, k.len);
+}
+
+bool reg_service_spelling(struct reg_reader *rd, struct slice key, struct slice *name)
+{
+    struct reg_iter it;
+    struct reg_service first;
+    reg_instances_keyed(rd, &it, key);
+    const bool found = reg_instances_next_on_any_node(&it, &first);
+    reg_iter_end(&it);
+    *name = found ? first.name : slice_of(NULL, 0);
+    return found;
 }
 
 struct slice reg_service_key(struct reg_service_key *room, struct slice name)

@@ -18,6 +18,9 @@ void reg_service_names(struct reg_reader *rd, struct reg_iter *it);
 bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out);
 /* The instances of the name with this key; go on with reg_instances_next(). */
 void reg_instances_keyed(struct reg_reader *rd, struct reg_iter *it, struct slice key);
+/* Sets @name to the spelling of the first instance whose service the reader's ACLs allow. Returns
+ * false if there is none. */
+bool reg_service_spelling(struct reg_reader *rd, struct slice key, struct slice *name);
 
 /* The key of @name, in @room. */
 struct reg_service_key {

@@ -8,6 +8,7 @@
 #include "registry/history/mvcc.h"
 #include "registry/query.h"
 #include "registry/reader.h"
+#include "registry/recent_log.h"
 #include "registry/storage/scan.h"
 
 /* When the row of T_KV died, if it did: in @g, or with its session before. 0: it lives. */
@@ -100,8 +101,54 @@ uint64_t reg_prefix_gone(struct reg_reader *rd, struct slice prefix)
     return dead > max ? dead : max;
 }
 
+enum { RECENT_WRITES_MAX = 16 }; /* that are examined for the index of a prefix */
+
+struct recent_writes {
+    struct slice prefix;
+    uint64_t index_max; /* later writes are not visible to the reader */
+    unsigned n;
+    struct buf list; /* the index and key of each, newest first */
+};
+
+static bool recent_writes_visit(void *arg, const struct recent_entry *entry)
+{
+    struct recent_writes *writes = arg;
+    if (entry->tag <= writes->index_max && slice_starts(entry->key, writes->prefix)) {
+        buf_put_u64(&writes->list, entry->tag);
+        buf_put_bytes(&writes->list, entry->key);
+        writes->n++;
+    }
+    return writes->n < RECENT_WRITES_MAX;
+}
+
+/* Returns the index of the newest write below @prefix, or 0 if the log of recent writes has none.
+ * A write counts if its key or tombstone has its index. Otherwise it was rolled back. */
+static uint64_t recent_prefix_index(struct reg_reader *rd, struct slice prefix)
+{
+    if (tx_lags(rd->tx) || tx_read_index(rd->tx) != 0) {
+        return 0;
+    }
+    struct recent_writes writes = {.prefix = prefix, .index_max = rd->state.index};
+    (void)recent_log_visit(rd->reg->recent_keys, 0, recent_writes_visit, &writes);
+    uint64_t found = 0;
+    struct rd list = rd_of(buf_slice(&writes.list));
+    while (buf_ok(&writes.list) && found == 0 && rd_left(&list) > 0) {
+        struct reg_kv e;
+        const uint64_t index = rd_u64(&list);
+        const struct slice key = rd_bytes(&list);
+        const uint64_t stored = reg_kv_find(rd, key, &e) ? e.modify_index : reg_kv_gone(rd, key);
+        found = stored == index ? index : 0;
+    }
+    buf_fini(&writes.list);
+    return found;
+}
+
 static uint64_t prefix_index(struct reg_reader *rd, struct slice prefix)
 {
+    const uint64_t recent = recent_prefix_index(rd, prefix);
+    if (recent != 0) {
+        return recent;
+    }
     const struct acl *as = reg_read_as(rd, NULL); /* an index is the same for everybody */
     uint64_t max = reg_prefix_gone(rd, prefix);
     struct reg_iter it;

@@ -94,7 +94,8 @@ static unsigned settle(struct reg *r)
                               .r = r,
                               .rules = r->rules,
                               .index = r->state.index,
-                              .seq = r->routes->route_seq};
+                              .seq = r->routes->route_seq,
+                              .indexed = true};
     names_each(&r->routes->pending, merge_service, &to);
     r->routes->route_seq = to.seq;
     return to.cost_us;

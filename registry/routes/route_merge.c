@@ -16,6 +16,7 @@
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_publish.h"
+#include "registry/routes/route_publishers.h"
 
 enum {
     ERRORS_MAX = 32,
@@ -145,38 +146,71 @@ static void count_read(struct merge *m, size_t len)
     m->read += len > READ_LEAST ? len : READ_LEAST;
 }
 
-static void gather_instances(struct merge *m)
+/* Counts an instance. Returns true if it is the first to publish @hash, and must be gathered. */
+static bool publishes_new_set(struct merge *m, uint64_t hash, uint64_t create_index)
+{
+    const bool is_new = hash != 0 && !counted(m, hash, create_index);
+    m->read += is_new ? 0 : READ_ALIKE;
+    return is_new;
+}
+
+static void gather_instance(struct merge *m, struct slice record, uint64_t hash)
 {
     const struct route_sink sink = {add_candidate, add_error, m};
-    struct key prefix;
+    struct reg_service s;
+    stored_must(reg_service_decode(record, &s), "service");
+    count_read(m, record.len);
+    if (m->spelling.len == 0) {
+        buf_add_slice(&m->spelling, s.name);
+    }
+    (void)snprintf(m->instance, sizeof m->instance, "instance %.*s", (int)s.id.len, s.id.p);
+    add_set(m, &(struct set){.hash = hash, .index = s.create_index, .count = 1});
+    route_publish(&s, m->to->rules, &sink);
+}
+
+/* Returns the number of records that were read. */
+static size_t gather_records(struct merge *m, struct slice prefix)
+{
     struct slice k;
     struct slice at;
     struct slice record;
     struct reg_service s;
-    key_reset(&prefix);
-    key_name(&prefix, m->name);
-    key_separator(&prefix);
-    struct live l = live_begin(m->to->tx, T_BY_NAME, key_slice(&prefix));
+    size_t count = 0;
+    struct live l = live_begin(m->to->tx, T_BY_NAME, prefix);
     void *services = tx_cursor(m->to->tx, T_SERVICES);
-    bool more = live_seek(&l, key_slice(&prefix), &k, &at);
-    for (; more && may_read(m); more = live_next(&l, &k, &at)) {
+    bool more = live_seek(&l, prefix, &k, &at);
+    for (; more && may_read(m); more = live_next(&l, &k, &at), count++) {
         stored_must(tx_find(services, at, &record) ? 0 : E_CORRUPT, "index row");
         stored_must(reg_service_decode(record, &s), "service");
-        uint64_t hash = route_published(&s, m->to->rules);
-        if (hash == 0 || counted(m, hash, s.create_index)) {
-            m->read += READ_ALIKE;
-            continue;
+        const uint64_t hash = route_published(&s, m->to->rules);
+        if (publishes_new_set(m, hash, s.create_index)) {
+            gather_instance(m, record, hash);
         }
-        count_read(m, record.len);
-        if (m->spelling.len == 0) {
-            buf_add_slice(&m->spelling, s.name);
-        }
-        (void)snprintf(m->instance, sizeof m->instance, "instance %.*s", (int)s.id.len, s.id.p);
-        add_set(m, &(struct set){.hash = hash, .index = s.create_index, .count = 1});
-        route_publish(&s, m->to->rules, &sink);
     }
     tx_cursor_free(services);
     live_end(&l);
+    return count;
+}
+
+static void gather_instances(struct merge *m)
+{
+    struct key room;
+    const struct slice prefix = key_set_prefix(&room, m->name);
+    const struct instance_index *index =
+        m->to->indexed ? route_publishers_find(m->to->r, prefix) : NULL;
+    if (index == NULL) {
+        const size_t count = gather_records(m, prefix);
+        if (m->to->indexed && !m->left_out) {
+            route_publishers_note_scan(m->to->r, prefix, count);
+        }
+        return;
+    }
+    for (size_t i = 0; i < index->rows.len && may_read(m); i++) {
+        const struct instance_row *row = &index->rows.items[i];
+        if (publishes_new_set(m, row->values[PUBLISHED_HASH], row->values[PUBLISHED_INDEX])) {
+            gather_instance(m, instance_row_record(row, m->to->tx), row->values[PUBLISHED_HASH]);
+        }
+    }
 }
 
 static void gather_keys(struct merge *m)

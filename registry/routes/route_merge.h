@@ -14,6 +14,7 @@ struct route_target {
     uint64_t index;
     uint32_t seq;     /* of tombstones */
     unsigned cost_us; /* of what was merged, as it takes on a slow machine; the same everywhere */
+    bool indexed;     /* route_publishers.h may be used, because @tx is the writer's */
 };
 
 /* Merge what instances and keys say of the service @name, which is in lower case. */

@@ -3,6 +3,7 @@
 #ifndef REGISTRY_ROUTES_PRIVATE_H_
 #define REGISTRY_ROUTES_PRIVATE_H_
 
+#include "registry/routes/route_publishers.h"
 #include "registry/state.h"
 
 struct routes_state {
@@ -10,6 +11,7 @@ struct routes_state {
     uint32_t route_seq;   /* orders the tombstones that one entry creates */
     bool routes_buried;   /* a lazy delete in this entry affected routes */
     bool sweep_waits;     /* the last routes_sweep() did nothing, because services are pending */
+    struct route_publishers publishers;
 };
 
 #endif

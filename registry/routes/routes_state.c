@@ -16,6 +16,7 @@ void routes_state_free(struct routes_state *s)
         return;
     }
     buf_fini(&s->pending.text);
+    route_publishers_fini(&s->publishers);
     free(s);
 }
 

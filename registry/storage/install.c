@@ -141,7 +141,9 @@ static int install_settle(struct reg *r, struct fresh *f, const struct state *s,
     turn_take(&r->turn);
     int rc = checkpoint_store(r->dir, &f->c, e);
     if (rc == 0) {
+        store_reset_recent(r);
         switch_over(r, f, s);
+        store_commit_recent(r);
     }
     turn_give(&r->turn);
     pthread_mutex_unlock(&r->storage->durable_lock);

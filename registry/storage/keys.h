@@ -48,6 +48,12 @@ static inline struct slice key_set_prefix(struct key *k, struct slice name)
     return key_slice(k);
 }
 
+/* Returns true if the stored @component ends with a hash, which has 64 digits. */
+static inline bool key_is_shortened(struct slice component)
+{
+    return component.len > 64 && component.p[component.len - 65] == '\xff';
+}
+
 void key_kv(struct key *k, struct slice kv_key);
 /* True when @stored is the key of a bucket entry (a KV key above 440 bytes). */
 bool key_kv_is_long(struct slice stored);
