@@ -67,7 +67,7 @@ static void ref_put(struct answer *answer, const struct dns_ref *ref, bool compr
         return;
     }
     const struct dns_plan *plan = answer->plan;
-    assert(plan->text + ref->at + ref->len <= (const uint8_t *)plan + plan->size);
+    assert((size_t)ref->at + ref->len <= plan->text_len);
     dns_out_bytes(&answer->out, plan->text + ref->at, ref->len);
     suffix_put(answer, ref->suffix, compress);
 }

@@ -44,6 +44,7 @@ struct dns_cache {
     size_t entries;
     size_t bytes;
     size_t bytes_max;
+    unsigned refused;       /* cache_admits() */
     struct dns_plan *loose; /* the plan put last, when it could not be kept */
     struct entry *chain[DNS_CACHE_ENTRIES_MAX];
 };
@@ -83,7 +84,7 @@ static void entry_drop(struct entry *entry)
     cache->entries--;
     cache->bytes -= entry->size;
     entry_unsubscribe(entry);
-    free(entry->plan);
+    dns_plan_free(entry->plan);
     free(entry);
 }
 
@@ -134,7 +135,7 @@ void dns_cache_free(struct dns_cache *cache)
         return;
     }
     dns_cache_clear(cache);
-    free(cache->loose);
+    dns_plan_free(cache->loose);
     free(cache);
 }
 
@@ -162,6 +163,20 @@ struct dns_plan *dns_cache_find_late(struct dns_cache *cache,
     const struct entry *entry = entry_find(cache, ask);
     bool late = entry != NULL && now_ns - entry->touched_ns < (uint64_t)DNS_LATE_MAX_MS * 1000000;
     return late ? entry->plan : NULL;
+}
+
+struct dns_plan *dns_cache_find_outdated(struct dns_cache *cache, struct dns_ask *ask)
+{
+    const uint16_t zone_key = ask->zone_key;
+    ask->zone_key = 0;
+    const struct entry *entry = entry_find(cache, ask);
+    ask->zone_key = zone_key;
+    return entry != NULL ? entry->plan : NULL;
+}
+
+size_t dns_cache_plan_size_max(const struct dns_cache *cache)
+{
+    return cache->bytes_max / 4;
 }
 
 struct dns_plan *dns_cache_find(struct dns_cache *cache, const struct dns_ask *ask)
@@ -228,9 +243,19 @@ static bool entry_subscribe(struct entry *entry, const struct dns_deps *deps)
 
 struct dns_plan *dns_cache_lend(struct dns_cache *cache, struct dns_plan *plan)
 {
-    free(cache->loose);
+    dns_plan_free(cache->loose);
     cache->loose = plan;
     return plan;
+}
+
+/* A full cache admits every 16th plan of a missing name. A flood of random names then evicts few
+ * entries, and a name that is queried often is soon admitted. */
+static bool cache_admits(struct dns_cache *cache, const struct dns_plan *plan)
+{
+    if (cache->entries == DNS_CACHE_ENTRIES_MAX && plan->rcode == DNS_RCODE_NXDOMAIN) {
+        return ++cache->refused % 16 == 0;
+    }
+    return plan->size <= dns_cache_plan_size_max(cache);
 }
 
 struct dns_plan *dns_cache_put(struct dns_cache *cache,
@@ -238,14 +263,15 @@ struct dns_plan *dns_cache_put(struct dns_cache *cache,
                                struct dns_plan *plan,
                                const struct dns_deps *deps)
 {
-    free(cache->loose);
+    dns_plan_free(cache->loose);
     cache->loose = NULL;
     struct entry *entry = entry_find(cache, ask);
     if (entry != NULL) { /* it was touched */
+        entry->plan = entry->plan == plan ? NULL : entry->plan;
         entry_drop(entry);
         entry = NULL;
     }
-    if (!deps->asker && plan->size <= cache->bytes_max / 4) {
+    if (!deps->asker && cache_admits(cache, plan)) {
         entry = cache_entry_new(cache, ask, plan, deps);
     }
     if (entry == NULL || !entry_subscribe(entry, deps)) {

@@ -34,6 +34,12 @@ struct dns_plan *dns_cache_find_late(struct dns_cache *cache,
                                      const struct dns_ask *ask,
                                      uint64_t now_ns);
 
+/* Returns the plan for @ask that all zones share, however outdated, or NULL. It is borrowed as
+ * above. After an update, pass it to dns_cache_put() again. @ask is left unchanged. */
+struct dns_plan *dns_cache_find_outdated(struct dns_cache *cache, struct dns_ask *ask);
+/* Returns the size of the largest plan that is cached. */
+size_t dns_cache_plan_size_max(const struct dns_cache *cache);
+
 /* Keep @plan, which goes over to the cache in any case. Returns it, borrowed like above: when there
  * is no memory to keep it, or it is too large, it lives until the next call just the same. */
 struct dns_plan *dns_cache_put(struct dns_cache *cache,

@@ -9,6 +9,7 @@
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/zone.h"
 #include "registry/catalog/zone_rule.h"
+#include "registry/instance_changes.h"
 
 enum { CHASED_MAX = 256 }; /* records that aliases lead to, in one plan */
 
@@ -40,8 +41,7 @@ void instances_begin(struct lookup *lookup,
                      struct slice tag)
 {
     lookup_dep_add(lookup, REG_W_SERVICE, name);
-    *is = (struct instances){
-        .lookup = lookup, .service = name, .tag = tag, .warm_factor = warm_factor_of(lookup, name)};
+    *is = (struct instances){.lookup = lookup, .service = name, .tag = tag};
     lookup->node_known = false;
     reg_instances(lookup->rd, &is->it, name);
 }
@@ -124,7 +124,6 @@ static bool node_read(struct lookup *lookup, struct slice name)
     lookup->node_known = reg_node_find(lookup->rd, name, &lookup->node);
     if (lookup->node_known) {
         lookup->node_name = name;
-        lookup->node_unit = dns_plan_units(lookup->builder);
         lookup->rank = rank_of(lookup, name);
         node_health_read(lookup, name);
     }
@@ -146,15 +145,33 @@ static int prepared_weight(const struct lookup *lookup,
     return weight >= 0 ? weight : dns_health_weight(&well, service, false);
 }
 
+static bool instances_read_record(struct instances *is, struct reg_service *out)
+{
+    if (!is->only_keys) {
+        return reg_instances_next(&is->it, out);
+    }
+    while (rd_left(&is->keys) > 0) {
+        reg_iter_end(&is->it);
+        reg_instance_with_key(is->lookup->rd, &is->it, rd_bytes(&is->keys));
+        if (reg_instances_next(&is->it, out)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool instances_next_in_any_zone(struct instances *is, struct instance *out)
 {
     struct lookup *lookup = is->lookup;
-    while (!lookup->cut && reg_instances_next(&is->it, &out->service)) {
+    while (!lookup->cut && instances_read_record(is, &out->service)) {
         if (lookup->instances_left == 0) {
             lookup->cut = true;
             break;
         }
         lookup->instances_left--;
+        if (lookup->ask->type == DNS_TYPE_SRV && reg_warmup_ns(&out->service) > 0) {
+            lookup->builder->inexact = true; /* its warm-up scales the weights of all instances */
+        }
         if (!tag_has(is, &out->service) || !port_has(is, &out->service) ||
             !node_read(lookup, out->service.node)) {
             continue;
@@ -236,9 +253,18 @@ static void instances_decide_zone(struct instances *is)
     }
 }
 
+bool instances_limit_to(struct instances *is, struct slice keys)
+{
+    instances_decide_zone(is);
+    is->only_keys = true;
+    is->keys = rd_of(keys);
+    return !is->lookup->deps->by_zone && !is->lookup->cut;
+}
+
 bool instances_next(struct instances *is, struct instance *out)
 {
     if (!is->zone_decided) { /* not in instances_begin(): callers narrow the selection after it */
+        is->warm_factor = warm_factor_of(is->lookup, is->service);
         instances_decide_zone(is);
     }
     while (instances_next_in_any_zone(is, out)) {
@@ -358,6 +384,9 @@ void alias_chase(struct lookup *lookup, enum dns_part part, struct slice host, u
     struct dns_ask ask;
     dns_ask_init(&ask, wire, n + 1, DNS_TYPE_ANY);
     dns_ask_parse(&ask, lookup->zone);
+    if (ask.kind == DNS_ASK_SERVICE || ask.kind == DNS_ASK_NODE) {
+        lookup->builder->inexact = true; /* the unit depends on other records */
+    }
     if (ask.kind == DNS_ASK_SERVICE) {
         chase_service(lookup, part, &ask, depth - 1);
     } else if (ask.kind == DNS_ASK_NODE) {

@@ -23,6 +23,8 @@ struct instances {
     const struct reg_prepared
         *prepared;   /* not NULL: this query chooses instead of health and tag */
     struct slice service;
+    bool only_keys; /* only the instances in `keys`, a list of reg_changed_instances() */
+    struct rd keys;
     bool zone_decided;
     struct slice preferred_zone; /* not empty: only instances in this availability zone */
     int warm_factor; /* of all weights, as one of the instances is warming up; 0: none is */
@@ -32,6 +34,9 @@ void instances_begin(struct lookup *lookup,
                      struct slice name,
                      struct slice tag);
 bool instances_next(struct instances *is, struct instance *out);
+/* Limits the iteration to the instances in @keys, which is borrowed. Call it before
+ * instances_next(). Returns false if the selection depends on the other instances too. */
+bool instances_limit_to(struct instances *is, struct slice keys);
 
 /* Is @name, of a service, a tag or a query, one label as "_tcp"? By RFC 2782 others stand before
  * it. */

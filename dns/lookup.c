@@ -8,11 +8,14 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/rand.h"
+#include "base/vector.h"
 #include "dns/instances.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/acl/visibility.h"
 #include "registry/cache/cache.h"
+#include "registry/catalog/service_names.h"
+#include "registry/instance_changes.h"
 #include "registry/lookups/demand.h"
 #include "registry/prepared/prepared_failover.h"
 #include "registry/prepared/prepared_token.h"
@@ -20,7 +23,7 @@
 enum {
     ALIASES_MAX = 16,   /* instances with a host name: the answer has one of so many, at random */
     SERVERS_MAX = 3,    /* name servers in one answer, as in Consul */
-    TWINS_SEEN_MAX = 32 /* instances on the same node that one is compared to */
+    EDITABLE_MIN = 32   /* instances read; a smaller plan is rebuilt after a change */
 };
 
 static void text_to_unit(struct dns_plan_builder *builder, const struct dns_rr *rr)
@@ -55,33 +58,41 @@ static void plan_missing(struct lookup *lookup, bool of_service, bool below)
 
 /* ---- services ---- */
 
-static bool ref_eq(const struct lookup *lookup, const struct dns_ref *a, const struct dns_ref *b)
+static uint64_t member_hash(const struct lookup *lookup, const struct instance *in)
 {
-    const char *text = lookup->builder->text.p;
-    return a->suffix == b->suffix && a->len == b->len && buf_ok(&lookup->builder->text) &&
-           memcmp(text + a->at, text + b->at, a->len) == 0;
+    char room[REG_KEY_MAX];
+    return dns_plan_hash(lookup->builder, 0, reg_instance_key(&in->service, room));
 }
 
-/* Has an instance on the same node the same target and port? Then one address and port is
- * registered twice, and must not get twice the load. */
-static bool srv_has_twin(const struct lookup *lookup, const struct dns_rr *srv)
+static uint64_t place_hash(const struct lookup *lookup, uint64_t hash, const struct dns_place *place)
 {
-    uint32_t n = dns_plan_rrs(lookup->builder);
-    unsigned seen = 0;
-    uint32_t units = dns_plan_units(lookup->builder);
-    for (uint32_t i = n; i-- > 0 && units > lookup->node_unit && seen < TWINS_SEEN_MAX;) {
-        const struct dns_rr *rr = dns_plan_rr_at(lookup->builder, i);
-        if (rr->type != DNS_TYPE_SRV) {
-            continue;
-        }
-        seen++;
-        units--;
-        if (rr->u.srv.port == srv->u.srv.port &&
-            ref_eq(lookup, &rr->u.srv.target, &srv->u.srv.target)) {
-            return true;
-        }
+    const size_t len = place->kind == DNS_PLACE_V4 ? 4 : 16;
+    return dns_plan_hash(
+        lookup->builder, hash + (uint64_t)place->kind,
+        place->kind == DNS_PLACE_HOST ? place->host : slice_of((const char *)place->ip, len));
+}
+
+/* Instances on one node with the same target and port share a unit. Otherwise an address and port
+ * that is registered twice would get twice the load. */
+static struct dns_member srv_member(const struct lookup *lookup,
+                                    const struct instance *in,
+                                    const struct dns_rr *srv,
+                                    const struct dns_place *places,
+                                    unsigned n_places)
+{
+    const struct dns_plan_builder *builder = lookup->builder;
+    const struct dns_ref *target = &srv->u.srv.target;
+    const struct slice labels = buf_ok(&builder->text) && target->len > 0
+                                    ? slice_of(builder->text.p + target->at, target->len)
+                                    : slice_of(NULL, 0);
+    const uint64_t node =
+        dns_plan_hash(builder, (uint64_t)srv->u.srv.port << 8 | target->suffix, in->node.name);
+    uint64_t details = srv->u.srv.weight;
+    for (unsigned i = 0; i < n_places; i++) {
+        details = place_hash(lookup, details << 2, &places[i]);
     }
-    return false;
+    return (struct dns_member){member_hash(lookup, in), dns_plan_hash(builder, node, labels),
+                               (uint32_t)details};
 }
 
 /* Add a unit for the instance: its SRV record, the addresses of its target, and its node's meta.
@@ -109,11 +120,10 @@ static bool srv_unit(struct lookup *lookup, const struct instance *in)
             rr.u.srv.target = lookup_addr_ref(lookup, &place);
         }
     }
-    if (srv_has_twin(lookup, &rr)) {
-        return true;
-    }
-    if (!dns_plan_unit_add(lookup->builder, &rr)) {
-        return false;
+    const struct dns_member member = srv_member(lookup, in, &rr, places, n);
+    const enum dns_member_result added = dns_plan_member_add(lookup->builder, &member, &rr);
+    if (added != DNS_MEMBER_NEW_UNIT) {
+        return added == DNS_MEMBER_SHARED;
     }
     if (place.kind == DNS_PLACE_HOST) {
         alias_chase(lookup, DNS_PART_ADDRESS, place.host, ALIAS_DEPTH_MAX);
@@ -149,6 +159,7 @@ static void plan_aliases(struct lookup *lookup)
     struct instances is;
     struct instance in;
     lookup->builder->head.units_limit = 1;
+    lookup->builder->inexact = true;
     lookup->builder->head.alias_ttl = true; /* as Consul, for services only */
     asked_begin(lookup, &is);
     while (dns_plan_units(lookup->builder) < ALIASES_MAX && instances_next(&is, &in)) {
@@ -178,32 +189,120 @@ static bool address_units(struct lookup *lookup, const struct instance *in, unsi
     for (unsigned i = 0; room && i < n; i++) {
         if (dns_place_fits(&places[i], type)) {
             struct dns_rr rr = lookup_rr_address(lookup, &places[i], DNS_REF_QUESTION);
-            room = dns_plan_unit_add(lookup->builder, &rr);
+            const struct dns_member member = {.instance = member_hash(lookup, in),
+                                              .identity = place_hash(lookup, 0, &places[i])};
+            room = dns_plan_member_add(lookup->builder, &member, &rr) != DNS_MEMBER_NO_ROOM;
         }
     }
     return room;
 }
 
 /* Who asks for a service is counted (registry/lookups/demand.h), also while none of its instances is well.
- */
-static void lookup_note_demand(struct lookup *lookup, struct slice name)
+ * Returns false if the service has no instance. */
+static bool lookup_note_demand(struct lookup *lookup, struct slice name)
 {
     struct reg_iter it;
     struct reg_service any;
     reg_instances(lookup->rd, &it, name);
-    if (reg_instances_next_on_any_node(&it, &any)) {
+    const bool exists = reg_instances_next_on_any_node(&it, &any);
+    if (exists) {
         lookup->subject = demand_learn(lookup->rd, any.name);
     }
     reg_iter_end(&it);
+    return exists;
+}
+
+static bool instance_units(struct lookup *lookup, const struct instance *in, unsigned *n_aliases)
+{
+    return lookup->ask->type == DNS_TYPE_SRV ? srv_unit(lookup, in)
+                                             : address_units(lookup, in, n_aliases);
+}
+
+/* Returns true if the dependencies so far, such as a prepared query and its token, are those of the
+ * outdated plan. */
+static bool update_is_possible(const struct lookup *lookup)
+{
+    const struct dns_deps *deps = lookup->deps;
+    bool same = lookup->editor != NULL && !deps->asker && !deps->any_change;
+    for (unsigned i = 0; same && i < deps->n; i++) {
+        const struct slice name = slice_of(deps->dep[i].name, deps->dep[i].len);
+        same = reg_index(lookup->rd, deps->dep[i].kind, name) <= lookup->editor->index;
+    }
+    return same;
+}
+
+/* Replaces the units of the instances in @keys. All are removed first, because they can share a
+ * unit that is outdated. */
+static void update_instances(struct lookup *lookup, struct instances *is, struct slice keys)
+{
+    struct dns_plan_builder *editor = lookup->builder;
+    for (struct rd list = rd_of(keys); rd_left(&list) > 0; editor->edits_left--) {
+        dns_plan_member_remove(editor, dns_plan_hash(editor, 0, rd_bytes(&list)));
+    }
+    struct instance in;
+    unsigned n_aliases = 0;
+    while (instances_next(is, &in)) {
+        if (!dns_plan_has_member(editor, member_hash(lookup, &in))) {
+            (void)instance_units(lookup, &in, &n_aliases); /* dns_plan_edited() reports a failure */
+        }
+    }
+}
+
+/* Updates the outdated plan, and makes its builder that of the lookup. Returns false if a new plan
+ * must be built. */
+static bool update_service_plan(struct lookup *lookup)
+{
+    if (!update_is_possible(lookup)) {
+        return false;
+    }
+    struct dns_plan_builder *scratch = lookup->builder;
+    struct dns_plan_builder *editor = lookup->editor;
+    struct buf keys = BUF_INIT;
+    struct instances is;
+    asked_begin(lookup, &is);
+    bool updated = reg_changed_instances(lookup->rd, is.service, editor->position,
+                                         MIN(editor->edits_left, lookup->instances_left), &keys) &&
+                   instances_limit_to(&is, buf_slice(&keys));
+    if (updated) {
+        lookup->builder = editor;
+        update_instances(lookup, &is, buf_slice(&keys));
+        updated = dns_plan_edited(editor);
+        lookup->builder = updated ? editor : scratch;
+    }
+    reg_iter_end(&is.it);
+    buf_fini(&keys);
+    return updated;
+}
+
+/* @below: an instance has a tag that ends with the requested one. */
+static void plan_no_instance(struct lookup *lookup, bool below)
+{
+    const struct dns_ask *ask = lookup->ask;
+    if (ask->definition != NULL) {
+        lookup_negative(lookup, DNS_RCODE_NXDOMAIN); /* the sender tries the next datacenter */
+        return;
+    }
+    plan_missing(lookup, true, below || (ask->tag.len == 0 && name_is_open(ask->name)));
+    lookup->builder->head.fails_over =
+        lookup->prepared != NULL && prepared_fails_over(lookup->prepared);
 }
 
 static void plan_service(struct lookup *lookup)
 {
     const struct dns_ask *ask = lookup->ask;
-    lookup_note_demand(lookup, lookup->prepared != NULL ? lookup->prepared->service : ask->name);
+    const struct slice name = lookup->prepared != NULL ? lookup->prepared->service : ask->name;
+    if (!lookup_note_demand(lookup, name)) {
+        lookup_dep_add(lookup, REG_W_SERVICE, name);
+        plan_no_instance(lookup, false);
+        return;
+    }
     if (lookup->prepared == NULL) {
         lookup->ttl = dns_zone_service_ttl(lookup->zone, ask->name);
     }
+    if (update_service_plan(lookup)) {
+        return;
+    }
+    const unsigned instances_left = lookup->instances_left;
     dns_plan_begin(lookup->builder, DNS_RCODE_NOERROR);
     lookup->builder->head.shuffle = true;
     lookup->builder->head.ranked = lookup->near != NULL;
@@ -215,25 +314,16 @@ static void plan_service(struct lookup *lookup)
     asked_begin(lookup, &is);
     while (room && instances_next(&is, &in)) {
         n_healthy++;
-        room = ask->type == DNS_TYPE_SRV ? srv_unit(lookup, &in)
-                                         : address_units(lookup, &in, &n_aliases);
+        room = instance_units(lookup, &in, &n_aliases);
     }
     reg_iter_end(&is.it);
-    if (n_healthy == 0 && ask->definition != NULL) {
-        lookup_negative(lookup, DNS_RCODE_NXDOMAIN); /* the sender tries the next datacenter */
-        return;
-    }
+    lookup->builder->edits_left = instances_left - lookup->instances_left;
     if (n_healthy == 0) {
-        plan_missing(lookup, true, is.below || (ask->tag.len == 0 && name_is_open(ask->name)));
-        lookup->builder->head.fails_over =
-            lookup->prepared != NULL && prepared_fails_over(lookup->prepared);
+        plan_no_instance(lookup, is.below);
         return;
     }
-    if (ask->type != DNS_TYPE_SRV) {
-        dns_plan_unique_addresses(lookup->builder);
-        if (dns_plan_units(lookup->builder) == 0 && n_aliases != 0) {
-            plan_aliases(lookup);
-        }
+    if (dns_plan_units(lookup->builder) == 0 && n_aliases != 0) {
+        plan_aliases(lookup);
     }
     if (dns_plan_units(lookup->builder) == 0) {
         lookup_negative(lookup, DNS_RCODE_NOERROR);
@@ -397,7 +487,8 @@ static void plan_node(struct lookup *lookup)
         return;
     }
     if (!asked_node(lookup, &node)) {
-        plan_missing(lookup, false, instances_node_below(lookup, ask->name));
+        /* Names below the node change only the response for clients that are not plain. */
+        plan_missing(lookup, false, !ask->plain && instances_node_below(lookup, ask->name));
         return;
     }
     lookup_translate(lookup, &node, NULL);
@@ -635,6 +726,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     struct lookup lookup = {.zone = context->zone,
                             .rd = context->rd,
                             .builder = context->builder,
+                            .editor = dns_plan_editor(context->outdated),
                             .ask = ask,
                             .instances_left = context->instances_max,
                             .deps = deps};
@@ -653,12 +745,23 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     if (context->zone->options.client != NULL) {
         deps->gap = lookup_find_gap(&lookup);
     }
+    lookup.builder->position = reg_change_position(context->rd);
+    lookup.builder->index = reg_read_index(context->rd);
     reg_read_end(context->rd);
     buf_fini(&lookup.node_addresses);
     buf_fini(&lookup.instance_addresses);
-    context->builder->head.subject = lookup.subject;
+    lookup.builder->head.subject = lookup.subject;
     if (deps->by_zone && context->zone->options.caller_zones.n_subnets > 0) {
         context->builder->head.for_subnet = true; /* resolvers must not share it between subnets */
     }
-    return lookup.cut || deps->gap != DNS_GAP_NONE ? NULL : dns_plan_end(context->builder);
+    if (lookup.cut || deps->gap != DNS_GAP_NONE) {
+        return NULL;
+    }
+    if (lookup.builder == lookup.editor) {
+        return context->outdated;
+    }
+    if (lookup.builder->edits_left >= EDITABLE_MIN && !deps->by_zone && !deps->asker) {
+        return dns_plan_end_editable(lookup.builder, context->editable_size_max);
+    }
+    return dns_plan_end(lookup.builder);
 }

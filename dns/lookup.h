@@ -41,11 +41,14 @@ struct dns_lookup_context {
     const struct acl *as; /* what may be read; NULL: everything */
     struct dns_plan_builder *builder;
     unsigned instances_max; /* that may be read for one plan */
+    struct dns_plan *outdated; /* an earlier plan for the same question and rights, or NULL */
+    size_t editable_size_max;  /* 0 if the plan will not be cached */
 };
 
 /* Plan the answer to @ask, which is parsed and not foreign. The reader is outside of any bracket.
- * The caller frees the plan with free(). NULL without memory, or when more than `instances_max`
- * instances would have to be read, or when @deps has a gap. @deps is filled in either way. */
+ * Returns `outdated` if that could be updated, and otherwise a new plan for dns_plan_free(). NULL
+ * without memory, or when more than `instances_max` instances would have to be read, or when @deps
+ * has a gap. @deps is filled in either way. */
 struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
                             const struct dns_ask *ask,
                             struct dns_deps *deps);

@@ -14,6 +14,7 @@ struct lookup {
     const struct dns_zone *zone;
     struct reg_reader *rd;
     struct dns_plan_builder *builder;
+    struct dns_plan_builder *editor; /* of the outdated plan; NULL if there is none to update */
     const struct dns_ask *ask;
     struct dns_deps *deps;
     uint32_t ttl;                        /* of the records to come */
@@ -28,7 +29,6 @@ struct lookup {
     struct slice node_name;
     struct reg_node node;
     struct dns_health node_health[2]; /* [1]: for what the cluster owns, reg_host_checks() */
-    uint32_t node_unit;               /* the first unit of this node's run */
     uint64_t subject;                 /* for the plan: the service that was asked for */
     struct buf node_addresses;        /* lookup_translate() */
     struct buf instance_addresses;

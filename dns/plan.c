@@ -3,11 +3,16 @@
  *     struct dns_plan | records | units | order | text
  *
  * The builder collects records, units and text in growing buffers, and dns_plan_end() copies them
- * into one block. */
+ * into one block. An editable plan points into these buffers. Removing a unit only takes its number
+ * out of `order`. */
 #include "dns/plan.h"
 
 #include <assert.h>
 #include <stdlib.h>
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/rand.h"
 
 enum {
     SCRATCH_KEEP = 1024 * 1024
@@ -19,6 +24,7 @@ static_assert(sizeof(struct dns_plan) % 8 == 0, "records follow the head");
 void dns_plan_builder_init(struct dns_plan_builder *builder)
 {
     *builder = (struct dns_plan_builder){.rrs = BUF_INIT, .units = BUF_INIT, .text = BUF_INIT};
+    rand_bytes(&builder->seed, sizeof builder->seed); /* clients choose the addresses and IDs */
 }
 
 void dns_plan_builder_fini(struct dns_plan_builder *builder)
@@ -26,6 +32,9 @@ void dns_plan_builder_fini(struct dns_plan_builder *builder)
     buf_fini(&builder->rrs);
     buf_fini(&builder->units);
     buf_fini(&builder->text);
+    buf_fini(&builder->order);
+    hash_map_fini(&builder->by_identity);
+    hash_map_fini(&builder->by_member);
 }
 
 static void plan_scratch_reset(struct buf *b)
@@ -42,6 +51,13 @@ void dns_plan_begin(struct dns_plan_builder *builder, enum dns_rcode rcode)
     plan_scratch_reset(&builder->rrs);
     plan_scratch_reset(&builder->units);
     plan_scratch_reset(&builder->text);
+    plan_scratch_reset(&builder->order);
+    if (builder->by_member.len > 0 || builder->by_member.failed) {
+        hash_map_clear(&builder->by_identity);
+        hash_map_clear(&builder->by_member);
+    }
+    builder->edits_left = 0;
+    builder->inexact = false;
     builder->in_unit = false;
 }
 
@@ -89,6 +105,8 @@ bool dns_plan_unit_add(struct dns_plan_builder *builder, const struct dns_rr *an
         return false;
     }
     struct dns_unit unit = {.first = dns_plan_rrs(builder), .n = {1, 0, 0}};
+    const uint16_t number = (uint16_t)dns_plan_units(builder);
+    buf_add(&builder->order, &number, sizeof(number));
     buf_add(&builder->units, &unit, sizeof(unit));
     buf_add(&builder->rrs, answer, sizeof(*answer));
     builder->in_unit = true;
@@ -138,42 +156,88 @@ const struct dns_rr *dns_plan_rr_at(const struct dns_plan_builder *builder, uint
     return (const struct dns_rr *)(const void *)builder->rrs.p + i;
 }
 
-static int plan_address_cmp(const void *a, const void *b)
+/* ---- members ---- */
+
+static bool plan_builder_ok(const struct dns_plan_builder *builder)
 {
-    const struct dns_rr *x = a;
-    const struct dns_rr *y = b;
-    if (x->type != y->type) {
-        return x->type < y->type ? -1 : 1;
+    return buf_ok(&builder->rrs) && buf_ok(&builder->units) && buf_ok(&builder->text) &&
+           buf_ok(&builder->order) && !builder->by_identity.failed && !builder->by_member.failed;
+}
+
+static struct dns_unit *plan_unit_at(const struct dns_plan_builder *builder, uint16_t number)
+{
+    assert(number < dns_plan_units(builder));
+    return (struct dns_unit *)(void *)builder->units.p + number;
+}
+
+uint64_t dns_plan_hash(const struct dns_plan_builder *builder, uint64_t hash, struct slice bytes)
+{
+    return hash64(hash64_mix(hash ^ builder->seed), bytes);
+}
+
+/* The values of `by_identity` are a unit's number, with the details in the upper half. Those of
+ * `by_member` are a unit's number, or NO_UNIT after the member was removed. */
+enum { NO_UNIT = DNS_PLAN_UNITS_MAX };
+
+enum dns_member_result dns_plan_member_add(struct dns_plan_builder *builder,
+                                           const struct dns_member *member,
+                                           const struct dns_rr *answer)
+{
+    if (!plan_builder_ok(builder)) {
+        return DNS_MEMBER_NO_ROOM;
     }
-    return memcmp(x->u.ip, y->u.ip, x->type == DNS_TYPE_A ? 4 : 16);
+    const uint64_t *known = hash_map_find(&builder->by_identity, member->identity);
+    const bool shares = known != NULL && plan_unit_at(builder, (uint16_t)*known)->members > 0;
+    const uint16_t number = (uint16_t)(shares ? *known : dns_plan_units(builder));
+    if (shares) {
+        struct dns_rr *first = (struct dns_rr *)(void *)builder->rrs.p;
+        first += plan_unit_at(builder, number)->first;
+        first->rank = answer->rank < first->rank ? answer->rank : first->rank;
+        builder->inexact = builder->inexact || *known >> 32 != member->details;
+    } else if (dns_plan_unit_add(builder, answer) && plan_builder_ok(builder)) {
+        const uint64_t value = (uint64_t)member->details << 32 | number;
+        (void)hash_map_put(&builder->by_identity, member->identity, value); /* `failed` reports */
+    } else {
+        builder->inexact = true;
+        return DNS_MEMBER_NO_ROOM;
+    }
+    struct dns_unit *unit = plan_unit_at(builder, number);
+    if (unit->members == UINT16_MAX || dns_plan_has_member(builder, member->instance)) {
+        builder->inexact = true; /* such as an instance with an address of each family */
+    }
+    unit->members = (uint16_t)(unit->members + (unit->members < UINT16_MAX));
+    (void)hash_map_put(&builder->by_member, member->instance, number); /* `failed` reports */
+    return shares ? DNS_MEMBER_SHARED : DNS_MEMBER_NEW_UNIT;
 }
 
-/* The same, and among equal addresses the lowest rank first. */
-static int plan_address_rank_cmp(const void *a, const void *b)
+bool dns_plan_has_member(const struct dns_plan_builder *builder, uint64_t instance)
 {
-    int order = plan_address_cmp(a, b);
-    return order != 0 ? order : ((const struct dns_rr *)a)->rank - ((const struct dns_rr *)b)->rank;
+    const uint64_t *number = hash_map_find(&builder->by_member, instance);
+    return number != NULL && *number != NO_UNIT;
 }
 
-void dns_plan_unique_addresses(struct dns_plan_builder *builder)
+void dns_plan_member_remove(struct dns_plan_builder *builder, uint64_t instance)
 {
-    uint32_t n = dns_plan_units(builder);
-    assert(n == dns_plan_rrs(builder) || !buf_ok(&builder->units) || !buf_ok(&builder->rrs));
-    if (n < 2 || !buf_ok(&builder->units) || !buf_ok(&builder->rrs)) {
+    if (!plan_builder_ok(builder) || !dns_plan_has_member(builder, instance)) {
         return;
     }
-    struct dns_rr *rr = (struct dns_rr *)(void *)builder->rrs.p;
-    qsort(rr, n, sizeof(*rr), plan_address_rank_cmp);
-    uint32_t kept = 1;
-    for (uint32_t i = 1; i < n; i++) {
-        if (plan_address_cmp(&rr[i], &rr[kept - 1]) != 0) {
-            rr[kept++] = rr[i];
-        }
+    const uint16_t number = (uint16_t)*hash_map_find(&builder->by_member, instance);
+    (void)hash_map_put(&builder->by_member, instance, NO_UNIT); /* `failed` reports */
+    if (--plan_unit_at(builder, number)->members > 0) {
+        return;
     }
-    /* Unit number i is record number i, so any `kept` units will do: cut off the others. */
-    builder->rrs.len = kept * sizeof(struct dns_rr);
-    builder->units.len = kept * sizeof(struct dns_unit);
+    /* Responses shuffle `order`, so the unit can be anywhere in it. */
+    uint16_t *order = (uint16_t *)(void *)builder->order.p;
+    const size_t last = builder->order.len / sizeof *order - 1;
+    size_t i = 0;
+    while (i < last && order[i] != number) {
+        i++;
+    }
+    order[i] = order[last];
+    builder->order.len -= sizeof *order;
 }
+
+/* ---- finished plans ---- */
 
 static int plan_unit_cmp(const void *a, const void *b, void *arg)
 {
@@ -183,7 +247,7 @@ static int plan_unit_cmp(const void *a, const void *b, void *arg)
 
 struct dns_plan *dns_plan_end(struct dns_plan_builder *builder)
 {
-    if (!buf_ok(&builder->rrs) || !buf_ok(&builder->units) || !buf_ok(&builder->text)) {
+    if (!plan_builder_ok(builder)) {
         return NULL;
     }
     uint32_t n_units = dns_plan_units(builder);
@@ -214,6 +278,65 @@ struct dns_plan *dns_plan_end(struct dns_plan_builder *builder)
         qsort_r(plan->order, n_units, sizeof(uint16_t), plan_unit_cmp, plan);
     }
     plan->text = (const uint8_t *)p;
+    plan->text_len = builder->text.len;
     memcpy(p, builder->text.p == NULL ? "" : builder->text.p, builder->text.len);
     return plan;
+}
+
+static size_t plan_editable_size(const struct dns_plan_builder *builder)
+{
+    enum { MAP_BYTES_PER_KEY = 48 }; /* on average */
+    return sizeof *builder + builder->rrs.len + builder->units.len + builder->order.len +
+           builder->text.len +
+           (builder->by_identity.len + builder->by_member.len) * MAP_BYTES_PER_KEY;
+}
+
+struct dns_plan *dns_plan_end_editable(struct dns_plan_builder *builder, size_t size_max)
+{
+    const bool editable = plan_builder_ok(builder) && !builder->inexact && !builder->head.ranked &&
+                          builder->order.len > 0 && plan_editable_size(builder) <= size_max;
+    struct dns_plan_builder *editor = editable ? malloc(sizeof *editor) : NULL;
+    if (editor == NULL) {
+        return dns_plan_end(builder);
+    }
+    *editor = *builder;
+    dns_plan_builder_init(builder);
+    editor->head.editable = true;
+    (void)dns_plan_edited(editor); /* its conditions were tested above */
+    return &editor->head;
+}
+
+struct dns_plan_builder *dns_plan_editor(struct dns_plan *plan)
+{
+    if (plan == NULL || !plan->editable) {
+        return NULL;
+    }
+    struct dns_plan_builder *editor = container_of(plan, struct dns_plan_builder, head);
+    return editor->inexact ? NULL : editor;
+}
+
+bool dns_plan_edited(struct dns_plan_builder *editor)
+{
+    struct dns_plan *plan = &editor->head;
+    plan->rrs = (const struct dns_rr *)(const void *)editor->rrs.p;
+    plan->units = (const struct dns_unit *)(const void *)editor->units.p;
+    plan->order = (uint16_t *)(void *)editor->order.p;
+    plan->text = (const uint8_t *)(editor->text.p != NULL ? editor->text.p : "");
+    plan->text_len = editor->text.len;
+    plan->n_units = (uint32_t)(editor->order.len / sizeof *plan->order);
+    plan->size = plan_editable_size(editor);
+    if (!plan_builder_ok(editor)) {
+        plan->n_units = 0;
+        plan->rcode = DNS_RCODE_SERVFAIL;
+    }
+    editor->inexact = editor->inexact || plan->n_units == 0;
+    return !editor->inexact;
+}
+
+void dns_plan_free(struct dns_plan *plan)
+{
+    if (plan != NULL && plan->editable) {
+        dns_plan_builder_fini(container_of(plan, struct dns_plan_builder, head));
+    }
+    free(plan); /* `head` is the first member of a builder */
 }

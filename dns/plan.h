@@ -5,14 +5,16 @@
  * message is as long as the client accepts. So one plan serves every transport, size and spelling
  * of the same question, and it can be cached until the registry changes.
  *
- * A plan is one block of memory. It is built with a `struct dns_plan_builder`, whose buffers serve
- * one plan after the other.
+ * A plan is built with a `struct dns_plan_builder`, whose buffers serve one plan after the other.
+ * Most plans are then copied to one block of memory. The plan of a large service keeps its builder
+ * instead, so that a change replaces only the units of the changed instances.
  *
  * Invariants: every reference lies inside the plan's text; every name fits into DNS_NAME_MAX. */
 #ifndef DNS_PLAN_H_
 #define DNS_PLAN_H_
 
 #include "base/buf.h"
+#include "base/hash_map.h"
 #include "dns/name.h"
 
 enum {
@@ -60,6 +62,7 @@ enum dns_part { DNS_PART_ANSWER, DNS_PART_ADDRESS, DNS_PART_TEXT, DNS_PART_COUNT
 struct dns_unit {
     uint32_t first;
     uint16_t n[DNS_PART_COUNT];
+    uint16_t members; /* instances that share it: dns_plan_member_add() */
 };
 
 /* Records outside of the units. */
@@ -83,6 +86,7 @@ struct dns_plan {
     bool for_subnet;         /* the answer is for the client's subnet only (ECS scope) */
     bool units_in_authority; /* the units' answers belong there (name servers of a SOA) */
     bool alias_ttl;          /* what the alias leads to lives no longer than the alias */
+    bool editable;           /* it is the head of its own builder: dns_plan_editor() */
     uint64_t subject;        /* the service that was asked for (registry/lookups/demand.h); 0: none */
     uint64_t cached_service; /* on a client agent, the key for reg_cache_port.used(); 0: none */
     uint32_t units_limit;    /* at most so many units in one answer; 0 = no limit */
@@ -92,10 +96,11 @@ struct dns_plan {
     const struct dns_unit *units;
     uint16_t *order; /* a permutation of the units, which each answer shuffles */
     const uint8_t *text;
-    size_t size; /* of the whole block */
+    size_t text_len;
+    size_t size; /* of all its memory */
 };
 
-/* Free with free(). */
+void dns_plan_free(struct dns_plan *plan); /* accepts NULL */
 
 /* The rank of unit @i, a place in `units`. */
 static inline uint16_t dns_plan_rank(const struct dns_plan *plan, uint32_t i)
@@ -105,9 +110,17 @@ static inline uint16_t dns_plan_rank(const struct dns_plan *plan, uint32_t i)
 
 struct dns_plan_builder {
     struct dns_plan head; /* rcode, shuffle, ... : set directly */
+    /* The state that an editable plan shows, and the number of instances that may still be replaced
+     * before their old units must be freed by a rebuild. */
+    uint64_t position, index;
+    size_t edits_left;
+    bool inexact; /* replacing an instance could give another result than a rebuild */
     /* Private. */
+    uint64_t seed;
+    struct hash_map by_identity, by_member;
     struct buf rrs;
     struct buf units;
+    struct buf order;
     struct buf text;
     bool in_unit;
 };
@@ -146,10 +159,34 @@ size_t dns_plan_text_len(const struct dns_plan_builder *builder);
 const struct dns_rr *dns_plan_rr_at(const struct dns_plan_builder *builder, uint32_t i);
 uint32_t dns_plan_rrs(const struct dns_plan_builder *builder);
 
-/* Drop units that repeat another's address. Every unit so far is one A or AAAA record. */
-void dns_plan_unique_addresses(struct dns_plan_builder *builder);
+/* The unit of one instance, which is a member of the plan. The fields are hashes. */
+struct dns_member {
+    uint64_t instance;
+    uint64_t identity; /* members with equal identities share a unit, with their lowest rank */
+    uint32_t details;  /* of the other data in the unit; the first member's data is used */
+};
+enum dns_member_result { DNS_MEMBER_NEW_UNIT, DNS_MEMBER_SHARED, DNS_MEMBER_NO_ROOM };
+
+/* Returns a hash of @bytes that continues from @hash, which is 0 at first. */
+uint64_t dns_plan_hash(const struct dns_plan_builder *builder, uint64_t hash, struct slice bytes);
+/* Adds a unit as dns_plan_unit_add() does, unless another member has the same identity. */
+enum dns_member_result dns_plan_member_add(struct dns_plan_builder *builder,
+                                           const struct dns_member *member,
+                                           const struct dns_rr *answer);
+bool dns_plan_has_member(const struct dns_plan_builder *builder, uint64_t instance);
+/* Removes @instance if it is a member, and its unit if no other member shares it. */
+void dns_plan_member_remove(struct dns_plan_builder *builder, uint64_t instance);
 
 /* Finish: the plan in a block of its own, or NULL without memory. */
 struct dns_plan *dns_plan_end(struct dns_plan_builder *builder);
+/* Like dns_plan_end(), but moves the builder's content to an editable plan if that needs at most
+ * @size_max bytes. All units must be those of members. */
+struct dns_plan *dns_plan_end_editable(struct dns_plan_builder *builder, size_t size_max);
+/* Returns the builder of @plan, or NULL if it cannot be edited. Call dns_plan_edited() before the
+ * plan is used again. */
+struct dns_plan_builder *dns_plan_editor(struct dns_plan *plan);
+/* Makes the edits visible in the plan. Returns false if the plan must be rebuilt. It can still be
+ * rendered meanwhile. */
+bool dns_plan_edited(struct dns_plan_builder *editor);
 
 #endif

@@ -228,19 +228,22 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder, const
 {
     uint64_t began_ns = clock_mono_ns();
     bool may = dns_planning_may(&responder->planning, began_ns);
+    const bool cached = responder->ask.agent == NULL;
     const struct dns_lookup_context context = {
         .zone = &responder->zone,
         .rd = responder->rd,
         .as = as,
         .builder = &responder->builder,
         .instances_max = may ? UINT_MAX : DNS_PLAN_FREE_INSTANCES,
+        .outdated = cached ? dns_cache_find_outdated(responder->cache, &responder->ask) : NULL,
+        .editable_size_max = cached ? dns_cache_plan_size_max(responder->cache) : 0,
     };
     struct dns_plan *plan = dns_lookup(&context, &responder->ask, &responder->deps);
     dns_planning_took(&responder->planning, clock_mono_ns() - began_ns);
     if (!responder->deps.by_zone) {
         responder->ask.zone_key = 0; /* all zones share the plan */
     }
-    if (responder->ask.agent != NULL) {
+    if (!cached) {
         return plan == NULL ? NULL : dns_cache_lend(responder->cache, plan);
     }
     if (plan != NULL) {
