@@ -132,6 +132,18 @@ void buf_put_bytes(struct buf *b, struct slice s)
     buf_add_slice(b, s);
 }
 
+void buf_shrink(struct buf *b)
+{
+    /* A copy leaves a reusable block, where realloc() would leave a fragment. */
+    char *exact = b->home == NULL && b->len > 0 && b->len < b->cap ? malloc(b->len) : NULL;
+    if (exact != NULL) {
+        memcpy(exact, b->p, b->len);
+        free(b->p);
+        b->p = exact;
+        b->cap = b->len;
+    }
+}
+
 char *buf_take(struct buf *b, size_t *len)
 {
     assert(b->home == NULL);

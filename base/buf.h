@@ -100,6 +100,9 @@ void buf_put_u64(struct buf *b, uint64_t v);
 /* u32 length, then the bytes. Fails the buffer above UINT32_MAX. */
 void buf_put_bytes(struct buf *b, struct slice s);
 
+/* Frees the unused memory of a buffer that has no home. The content can move. */
+void buf_shrink(struct buf *b);
+
 /* Take the memory out: the caller frees it with free(). The buffer is then empty; it has no home.
  */
 char *buf_take(struct buf *b, size_t *len);

@@ -86,6 +86,13 @@ bool bulk_selects(const struct bulk *bulk, const struct reg_service *s)
             bsearch(&s->id, bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order) != NULL);
 }
 
+static bool bulk_next_candidate(const struct bulk *bulk, struct reg_iter *it, struct reg_service *s)
+{
+    return reg_list_absent(bulk->in.ids)
+               ? reg_instances_next(it, s)
+               : reg_instances_next_with_id(it, bulk->ids, bulk->n_ids, s);
+}
+
 void bulk_plan_each(struct api_req *r,
                     bool (*plan)(struct api_req *r, const struct reg_service *s, bool visible))
 {
@@ -98,7 +105,7 @@ void bulk_plan_each(struct api_req *r,
     bulk->index = reg_read_index(r->reader);
     reg_instances(r->reader, &it, bulk->in.service);
     while (bulk->n_matched <= BULK_MAX && buf_ok(&bulk->write.plan.steps) &&
-           reg_instances_next(&it, &s)) {
+           bulk_next_candidate(bulk, &it, &s)) {
         const bool visible = reg_instance_is_visible(r->acl, s.name, s.node);
         if (bulk_selects(bulk, &s) && plan(r, &s, visible)) {
             bulk->n_matched++;

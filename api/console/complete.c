@@ -3,9 +3,10 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "base/text/json.h"
-#include "registry/acl/visibility.h"
+#include "base/vector.h"
+#include "registry/catalog/service_names.h"
 
-enum { LIMIT_DEFAULT = 8, LIMIT_MAX = 100 };
+enum { LIMIT_DEFAULT = 8, LIMIT_MAX = 100, KEY_COMPARED_MAX = 32 };
 
 /* Completes keys up to the next "/", and skips the keys below each result. */
 static void complete_keys(struct api_req *r, struct slice prefix, uint64_t limit, struct json *j)
@@ -36,16 +37,21 @@ static void complete_services(struct api_req *r,
                               uint64_t limit,
                               struct json *j)
 {
-    struct slice previous = {NULL, 0};
-    struct reg_service s;
+    struct reg_service_name service;
+    struct slice name;
     struct reg_iter it;
-    reg_all_instances(r->reader, &it);
-    while (limit > 0 && reg_instances_next_on_any_node(&it, &s)) {
-        if (!slice_ieq(s.name, previous) && slice_istarts(s.name, prefix)) {
-            json_str(j, s.name);
+    reg_service_names(r->reader, &it);
+    while (limit > 0 && reg_service_names_next(&it, &service)) {
+        if (!acl_may(r->acl, ACL_SERVICE, service.key, ACL_READ)) {
+            reg_read_hide(r->reader); /* for any prefix, so that the header reveals no name */
+        }
+        /* The key of a very long name has only its start. */
+        const struct slice start = slice_of(prefix.p, MIN(prefix.len, KEY_COMPARED_MAX));
+        if (slice_istarts(service.key, start) &&
+            reg_service_spelling(r->reader, service.key, &name) && slice_istarts(name, prefix)) {
+            json_str(j, name);
             limit--;
         }
-        previous = s.name;
     }
     reg_iter_end(&it);
 }

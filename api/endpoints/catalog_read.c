@@ -7,6 +7,7 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "registry/catalog/instance_groups.h"
 #include "registry/catalog/wan_address.h"
 #include "registry/acl/visibility.h"
 
@@ -84,6 +85,7 @@ void catalog_services_find(struct api_req *r, struct api_resource *res)
 
 /* The service being gathered. */
 struct gather {
+    struct json *out;
     struct slice name;
     struct slice last; /* the tags of the row before; most instances share theirs */
     struct slice *tags;
@@ -140,36 +142,49 @@ static void gather_flush(struct gather *g, struct json *j)
     g->n = 0;
 }
 
+static void gather_instance_group(void *arg, const struct reg_service *instance, uint64_t count)
+{
+    struct gather *g = arg;
+    (void)count;
+    if (g->name.p == NULL || !slice_ieq(g->name, instance->name)) {
+        gather_flush(g, g->out);
+        g->name = instance->name;
+    }
+    gather_tags(g, instance->tags);
+}
+
+/* Gathers the instances that pass ?node-meta= and the filter @f, which can be NULL. */
+static void gather_selected(struct api_req *r, const struct filter *f, struct gather *g)
+{
+    struct row_node row = {.known = false};
+    struct filter_service_node view = {.datacenter = handler_datacenter(r)};
+    struct reg_iter it;
+    reg_all_instances(r->reader, &it);
+    while (reg_instances_next_on_any_node(&it, &view.service)) {
+        if (!row_node(r, &row, view.service.node)->passes) {
+            continue;
+        }
+        view.node = row.node;
+        if (f == NULL || filter_match(f, &view)) {
+            gather_instance_group(g, &view.service, 1);
+        }
+    }
+    reg_iter_end(&it);
+}
+
 void catalog_services_render(struct api_req *r, struct buf *out)
 {
     const struct filter *f = handler_filter(r, &filter_type_service_node, NULL);
     struct slice any;
-    bool needs_node = f != NULL || api_param(r, "node-meta", &any);
-    struct row_node row = {.known = false};
-    struct filter_service_node view = {.datacenter = handler_datacenter(r)};
-    struct gather g = {.name = {NULL, 0}};
     struct json j = json_to(out);
-    struct reg_iter it;
+    struct gather g = {.out = &j};
     json_obj(&j);
-    reg_all_instances(r->reader, &it);
-    while (reg_instances_next_on_any_node(&it, &view.service)) {
-        if (needs_node) {
-            if (!row_node(r, &row, view.service.node)->passes) {
-                continue;
-            }
-            view.node = row.node;
-            if (f != NULL && !filter_match(f, &view)) {
-                continue;
-            }
-        }
-        if (g.name.p == NULL || !slice_ieq(g.name, view.service.name)) {
-            gather_flush(&g, &j);
-            g.name = view.service.name;
-        }
-        gather_tags(&g, view.service.tags);
+    if (f != NULL || api_param(r, "node-meta", &any)) {
+        gather_selected(r, f, &g);
+    } else {
+        reg_each_instance_group(r->reader, gather_instance_group, &g);
     }
     gather_flush(&g, &j);
-    reg_iter_end(&it);
     json_obj_end(&j);
     out->failed = out->failed || g.failed;
     free(g.tags);
@@ -184,36 +199,41 @@ void catalog_service_find(struct api_req *r, struct api_resource *res)
     }
 }
 
+struct catalog_list {
+    struct api_req *r;
+    const struct filter *f;
+    struct row_node row;
+    bool translates;
+    struct near near;
+};
+
+static void catalog_list_render(void *arg, struct json *j, const struct reg_service *instance)
+{
+    struct catalog_list *list = arg;
+    struct api_req *r = list->r;
+    if (!row_node(r, &list->row, instance->node)->passes || !handler_tags(r, instance->tags)) {
+        return;
+    }
+    struct filter_service_node view = {
+        .datacenter = handler_datacenter(r), .node = list->row.node, .service = *instance};
+    if (list->f == NULL || filter_match(list->f, &view)) {
+        near_row(&list->near, j->b, view.node.name);
+        if (list->translates) {
+            wan_address_of_node(&view.node);
+            wan_address_of_instance(&view.service);
+        }
+        render_service_node(j, view.datacenter, &view.node, &view.service);
+    }
+}
+
 void catalog_service_render(struct api_req *r, struct buf *out)
 {
-    const struct filter *f = handler_filter(r, &filter_type_service_node, NULL);
-    struct row_node row = {.known = false};
-    struct filter_service_node view = {.datacenter = handler_datacenter(r)};
-    struct json j = json_to(out);
-    struct reg_iter it;
-    struct near near;
-    const bool foreign = handler_of_peer(r);
-    const bool translates = handler_translates(r);
-    near_begin(&near, r);
-    json_arr(&j);
-    reg_instances(r->reader, &it, r->tail);
-    while (!foreign && reg_instances_next(&it, &view.service)) {
-        if (!row_node(r, &row, view.service.node)->passes || !handler_tags(r, view.service.tags)) {
-            continue;
-        }
-        view.node = row.node;
-        if (f == NULL || filter_match(f, &view)) {
-            near_row(&near, out, row.node.name);
-            if (translates) {
-                wan_address_of_node(&view.node);
-                wan_address_of_instance(&view.service);
-            }
-            render_service_node(&j, view.datacenter, &view.node, &view.service);
-        }
-    }
-    reg_iter_end(&it);
-    near_end(&near, out);
-    json_arr_end(&j);
+    struct catalog_list list = {.r = r,
+                                .f = handler_filter(r, &filter_type_service_node, NULL),
+                                .translates = handler_translates(r)};
+    near_begin(&list.near, r);
+    const struct api_instance_list source = {r->tail, catalog_list_render, &list};
+    near_render_instances(&list.near, r, &source, list.translates, out);
 }
 
 /* ---- one node ---- */

@@ -268,42 +268,51 @@ static struct slice health_preferred_zone(struct api_req *r,
     return zone_tally_finish(&tally, zone).preferred ? zone : none;
 }
 
+struct health_list {
+    struct api_req *r;
+    const struct filter *f;
+    struct row_node row;
+    bool passing;
+    struct slice zone; /* the preferred one, or empty */
+    struct near near;
+};
+
+static void health_list_render(void *arg, struct json *j, const struct reg_service *instance)
+{
+    struct health_list *list = arg;
+    struct row_node *row = &list->row;
+    struct reg_service s = *instance;
+    if (!health_selects(list->r, list->f, row, &s, list->passing)) {
+        return;
+    }
+    list->near.remote =
+        list->zone.len > 0 && !slice_eq(zone_of_instance(&s, &row->node.node), list->zone);
+    if (!list->near.remote || !list->passing) {
+        near_row(&list->near, j->b, s.node);
+        if (row->translates) {
+            wan_address_of_instance(&s);
+        }
+        render_instance(list->r, j, row, &s);
+    }
+    j->b->failed = j->b->failed || !buf_ok(&row->object) || !buf_ok(&row->checks);
+}
+
 void health_service_render(struct api_req *r, struct buf *out)
 {
-    const struct filter *f = handler_filter(r, &filter_type_health, NULL);
-    struct row_node row = {.node.datacenter = handler_datacenter(r),
-                           .translates = handler_translates(r)};
-    struct json j = json_to(out);
-    struct reg_iter it;
-    struct reg_service s;
-    struct near near;
-    const bool foreign = handler_of_peer(r);
-    bool passing;
-    near_begin(&near, r);
-    (void)wants_passing(r, &passing); /* find refused what is no boolean */
-    const struct slice zone = foreign ? slice_of(NULL, 0) : health_preferred_zone(r, f, &row);
-    if (zone.len > 0 && !passing) {
-        near_sort_by_zone(&near); /* operators and reconcilers need every instance */
+    struct health_list list = {
+        .r = r,
+        .f = handler_filter(r, &filter_type_health, NULL),
+        .row = {.node.datacenter = handler_datacenter(r), .translates = handler_translates(r)}};
+    near_begin(&list.near, r);
+    (void)wants_passing(r, &list.passing); /* find refused what is no boolean */
+    if (!handler_of_peer(r)) {
+        list.zone = health_preferred_zone(r, list.f, &list.row);
     }
-    json_arr(&j);
-    reg_instances(r->reader, &it, r->tail);
-    while (!foreign && reg_instances_next(&it, &s)) {
-        if (!health_selects(r, f, &row, &s, passing)) {
-            continue;
-        }
-        near.remote = zone.len > 0 && !slice_eq(zone_of_instance(&s, &row.node.node), zone);
-        if (!near.remote || !passing) {
-            near_row(&near, out, s.node);
-            if (row.translates) {
-                wan_address_of_instance(&s);
-            }
-            render_instance(r, &j, &row, &s);
-        }
+    if (list.zone.len > 0 && !list.passing) {
+        near_sort_by_zone(&list.near); /* operators and reconcilers need every instance */
     }
-    reg_iter_end(&it);
-    near_end(&near, out);
-    json_arr_end(&j);
-    out->failed = out->failed || !buf_ok(&row.object) || !buf_ok(&row.checks);
-    buf_fini(&row.object);
-    buf_fini(&row.checks);
+    const struct api_instance_list source = {r->tail, health_list_render, &list};
+    near_render_instances(&list.near, r, &source, list.zone.len > 0 || list.row.translates, out);
+    buf_fini(&list.row.object);
+    buf_fini(&list.row.checks);
 }

@@ -104,6 +104,9 @@ static void render_keys(struct api_req *r, struct buf *out)
         if (last.p == NULL || !slice_eq(shown, last)) {
             json_str(&j, shown);
             last = shown;
+        } else if (r->acl == NULL || reg_read_hid(r->reader) ||
+                   acl_check_readable_tree(r->acl, shown)) {
+            reg_kvs_skip(&it, shown); /* no skipped key could add the header of filtered results */
         }
     }
     reg_iter_end(&it);

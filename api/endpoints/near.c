@@ -93,3 +93,27 @@ void near_end(struct near *n, struct buf *out)
     }
     buf_fini(&n->rows);
 }
+
+void near_render_instances(struct near *n,
+                           struct api_req *r,
+                           const struct api_instance_list *list,
+                           bool by_caller,
+                           struct buf *out)
+{
+    const bool foreign = handler_of_peer(r);
+    if (!n->active && !by_caller && !foreign) {
+        api_render_instances(r, list, out);
+        return;
+    }
+    struct json j = json_to(out);
+    struct reg_iter it;
+    struct reg_service instance;
+    json_arr(&j);
+    reg_instances(r->reader, &it, list->service);
+    while (!foreign && reg_instances_next(&it, &instance)) {
+        list->render(list->arg, &j, &instance);
+    }
+    reg_iter_end(&it);
+    near_end(n, out);
+    json_arr_end(&j);
+}

@@ -27,4 +27,12 @@ void near_row(struct near *n, const struct buf *out, struct slice node);
 /* Frees what @n holds; marks @out as failed when there is no memory to sort. */
 void near_end(struct near *n, struct buf *out);
 
+/* Writes the array for @list, whose `render` calls near_row(), and ends @n. A service of a peer has
+ * no instances. Set @by_caller if the elements depend on the caller's address or zone. */
+void near_render_instances(struct near *n,
+                           struct api_req *r,
+                           const struct api_instance_list *list,
+                           bool by_caller,
+                           struct buf *out);
+
 #endif

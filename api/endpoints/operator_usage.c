@@ -1,11 +1,10 @@
 /* operator/usage: how many nodes, services and instances there are (docs/internals/consul.md 1.5).
  *
- * Counted in one pass over all instances. A query that waits is also woken by an instance that
- * changed and counts as before. */
+ * A blocking query is also woken by a change of an instance that leaves the counts the same. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"
-#include "registry/acl/visibility.h"
+#include "registry/catalog/instance_groups.h"
 
 /* Kinds of instances of a mesh, in Consul's order; natives are no kind of their own. */
 static const char *const kinds[] = {"api-gateway",     "connect-native", "connect-proxy",
@@ -17,22 +16,17 @@ struct usage {
     uint64_t billable; /* plain instances but for the servers' own */
 };
 
-static void count(struct api_req *r, struct usage *u)
+static void usage_count(void *arg, const struct reg_service *s, uint64_t count)
 {
-    struct reg_iter it;
-    struct reg_service s;
-    reg_all_instances(r->reader, &it);
-    while (reg_instances_next_on_any_node(&it, &s)) {
-        for (int i = 0; i < KINDS; i++) {
-            u->kinds[i] += slice_is(s.kind, kinds[i]) ? 1 : 0;
-        }
-        /* What is kept of Connect is our own compact text. */
-        bool native =
-            s.connect.len > 0 && memmem(s.connect.p, s.connect.len, "\"Native\":true", 13) != NULL;
-        u->kinds[NATIVE] += native ? 1 : 0;
-        u->billable += s.kind.len == 0 && !slice_is(s.name, "consul") ? 1 : 0;
+    struct usage *u = arg;
+    for (int i = 0; i < KINDS; i++) {
+        u->kinds[i] += slice_is(s->kind, kinds[i]) ? count : 0;
     }
-    reg_iter_end(&it);
+    /* What is kept of Connect is our own compact text. */
+    bool native =
+        s->connect.len > 0 && memmem(s->connect.p, s->connect.len, "\"Native\":true", 13) != NULL;
+    u->kinds[NATIVE] += native ? count : 0;
+    u->billable += s->kind.len == 0 && !slice_is(s->name, "consul") ? count : 0;
 }
 
 void operator_usage_find(struct api_req *r, struct api_resource *res)
@@ -52,7 +46,7 @@ void operator_usage_render(struct api_req *r, struct buf *out)
     struct api_resource res = {.index = 0};
     struct json j = json_to(out);
     reg_count(r->reader, &all);
-    count(r, &u);
+    reg_each_instance_group(r->reader, usage_count, &u);
     operator_usage_find(r, &res);
     json_obj(&j);
     json_key(&j, "Usage");

@@ -2,12 +2,12 @@
  * may be a DNS name, the name of a node, an instance ID or a misspelling. */
 #include <string.h>
 
-#include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
 #include "api/explain/deregistered.h"
 #include "api/explain/explain.h"
 #include "base/text/suggest.h"
-#include "registry/acl/visibility.h"
+#include "registry/catalog/instance_groups.h"
+#include "registry/catalog/service_names.h"
 
 enum { NAME_SHOWN_MAX = 256, SUGGESTION_MAX = 64 };
 
@@ -37,39 +37,37 @@ static bool describe_node_or_id(struct api_req *r, struct slice name, struct buf
         return true;
     }
     struct reg_service s;
-    struct reg_iter it;
-    bool found = false;
-    reg_all_instances(r->reader, &it);
-    while (!found && reg_instances_next(&it, &s)) {
-        found = slice_eq(s.id, name);
-    }
-    reg_iter_end(&it);
+    const bool found = reg_instance_find_by_id(r->reader, name, &s);
     if (found) {
         buf_printf(text, " This is the ID of an instance of \"%.*s\".", SLICE_ARGS(s.name));
     }
     return found;
 }
 
-/* Suggests the service with the most similar name, or otherwise one whose name contains @name. */
+/* Suggests the service with the most similar name, or otherwise one whose name contains @name. It
+ * compares lowercase names, and reads an instance only of a name that is the best so far. */
 static void suggest_service(struct api_req *r, const char *name, struct buf *text)
 {
-    struct suggest similar = suggest_for(name);
-    struct slice previous = {NULL, 0};
+    struct reg_service_key room;
+    const struct slice key = reg_service_key(&room, slice_str(name));
+    struct suggest similar = suggest_for(handler_printf(r, "%.*s", SLICE_ARGS(key)));
     struct slice best = {NULL, 0};
-    struct reg_service s;
+    struct reg_service_name service;
     struct reg_iter it;
-    reg_all_instances(r->reader, &it);
-    while (reg_instances_next_on_any_node(&it, &s)) {
+    reg_service_names(r->reader, &it);
+    while (reg_service_names_next(&it, &service)) {
         char word[SUGGESTION_MAX] = "";
-        if (slice_ieq(s.name, previous) || s.name.len >= sizeof word) {
+        if (service.key.len >= sizeof word) {
             continue;
         }
-        previous = s.name;
-        similar.best = NULL;
-        suggest_try(&similar, memcpy(word, s.name.p, s.name.len));
-        if (similar.best != NULL ||
-            (best.len == 0 && search_term_find(s.name, slice_str(name)) != NULL)) {
-            best = s.name;
+        struct suggest tried = similar;
+        struct slice spelling;
+        suggest_try(&tried, memcpy(word, service.key.p, service.key.len));
+        const bool is_better =
+            tried.best != NULL || (best.len == 0 && memmem(word, service.key.len, key.p, key.len));
+        if (is_better && reg_service_spelling(r->reader, service.key, &spelling)) {
+            best = spelling;
+            similar.distance = tried.distance;
         }
     }
     reg_iter_end(&it);
@@ -86,7 +84,10 @@ const char *explain_not_found(struct api_req *r, struct slice service)
         !describe_dns_name(r, name, text) && !describe_node_or_id(r, service, text)) {
         suggest_service(r, name, text);
     }
-    return handler_printf(
-        r, "Service \"%.*s\" not found.%.*s%s", NAME_SHOWN_MAX, name, SLICE_ARGS(*text),
-        reg_read_hid(r->reader) ? " ACLs may hide the service from your token." : "");
+    /* The hint depends only on the token's rules, so it does not reveal a hidden service. */
+    const bool unfiltered = r->acl == NULL || (acl_check(r->acl, ACL_SERVICE, service, ACL_READ) &&
+                                               acl_check_all(r->acl, ACL_NODE, ACL_READ));
+    return handler_printf(r, "Service \"%.*s\" not found.%.*s%s", NAME_SHOWN_MAX, name,
+                          SLICE_ARGS(*text),
+                          unfiltered ? "" : " ACLs may hide the service from your token.");
 }

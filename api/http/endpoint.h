@@ -19,6 +19,7 @@
 
 #include "api/http/access.h"
 #include "base/buf.h"
+#include "base/text/json.h"
 #include "registry/acl/acl_book.h"
 #include "registry/catalog/zone_map.h"
 #include "registry/cluster.h"
@@ -385,6 +386,19 @@ struct api_resource {
 typedef void (*api_find_fn)(struct api_req *r, struct api_resource *res);
 typedef void (*api_render_fn)(struct api_req *r, struct buf *out);
 typedef void (*api_call_fn)(struct api_req *r);
+
+struct api_instance_list {
+    struct slice service;
+    /* Writes the element for @instance to @j, or nothing. The element may depend only on the URL,
+     * the caller's rights, and the records of the instance, its node and their checks. */
+    void (*render)(void *arg, struct json *j, const struct reg_service *instance);
+    void *arg;
+};
+/* Writes the whole body of a read to @out: an array for the instances of a service. For a large
+ * service, it calls `render` only for the instances near those that changed since the last equal
+ * request. */
+void api_render_instances(struct api_req *r, const struct api_instance_list *list, struct buf *out);
+
 /* Moves the reader to ?at, and sets its @index and Unix time @ms. Otherwise sets the error in @res
  * and returns false. Inside a read transaction. A read with API_META needs no such call. */
 bool api_read_at(struct api_req *r, struct api_resource *res, uint64_t *index, int64_t *ms);

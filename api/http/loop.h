@@ -15,6 +15,7 @@
 #include "api/http/http_metrics.h"
 #include "api/http/read/blocking.h"
 #include "api/http/read/cache.h"
+#include "api/http/read/list_cache.h"
 #include "api/http/read/read_barrier.h"
 #include "api/http/router.h"
 #include "api/http/server.h"
@@ -64,6 +65,7 @@ struct api_loop {
     struct router *router;
     struct blocking *blocking;
     struct cache *cache;
+    struct list_cache *lists;
     struct read_barrier read_barrier;
     struct measure *measure;
     struct acl_book *book;         /* NULL: ACLs are off, whatever the cluster has */

@@ -81,6 +81,8 @@ struct request {
     struct trace trace;            /* what the log says of a change */
     struct audit_changes changes;  /* what the audit trail says of it */
     struct read_options read;      /* of a read */
+    struct slice shared_name;      /* of a read, while the loop evaluates it */
+    struct answer *rendering;      /* whose body is being rendered as it will be sent; or NULL */
     const struct filter *filter;   /* ?filter= of a read; NULL: none so far */
     struct api_kept *kept;         /* of a read that is done on a thread */
     struct long_read *long_read;   /* a read that is done on a thread, or waits for that */

@@ -2,6 +2,7 @@
  * of the typed word, so that short words need to be almost right. */
 #include "base/text/suggest.h"
 
+#include <stdint.h>
 #include <string.h>
 
 enum { WORD_MAX = 63 };
@@ -31,6 +32,20 @@ static size_t distance(const char *a, size_t na, const char *b, size_t nb)
     return row[nb];
 }
 
+/* Returns a lower bound of the distance: each character of @a that @b lacks needs one edit. */
+static size_t suggest_count_absent(const char *a, size_t na, const char *b, size_t nb)
+{
+    uint64_t present = 0;
+    size_t absent = 0;
+    for (size_t i = 0; i < nb; i++) {
+        present |= (uint64_t)1 << ((unsigned char)b[i] % 64);
+    }
+    for (size_t i = 0; i < na; i++) {
+        absent += (present >> ((unsigned char)a[i] % 64) & 1) == 0;
+    }
+    return absent;
+}
+
 void suggest_try(struct suggest *s, const char *candidate)
 {
     size_t na = strlen(s->word);
@@ -40,7 +55,8 @@ void suggest_try(struct suggest *s, const char *candidate)
     }
     size_t limit = na < 3 ? 1 : na / 3 + 1;
     size_t least = na > nb ? na - nb : nb - na; /* as many are missing */
-    if (least > limit || least >= s->distance) {
+    if (least > limit || least >= s->distance ||
+        suggest_count_absent(s->word, na, candidate, nb) > limit) {
         return;
     }
     size_t d = distance(s->word, na, candidate, nb);

@@ -106,11 +106,16 @@ static bool add_flapping(struct health_cache *cache,
     const struct transition_query window = {
         .after = reg_index_at(q->rd, q->ms - FLAPPING_WINDOW_MS),
         .upto = snapshot->index,
-        .decode_max = FLAPPING_DECODE_MAX};
+        .decode_max = FLAPPING_DECODE_MAX,
+        .status_changes_min = FLAPPING_CHANGES};
+    struct reg_history history;
+    reg_history(q->rd, &history);
     struct transitions transitions;
     const bool ok = transitions_load(&transitions, &cache->transitions, q->store, &window);
     if (ok) {
         flapping_find(&transitions, &snapshot->flapping);
+        snapshot->flapping_complete =
+            transitions.complete || transitions.start_ms <= history.from_ms;
     }
     transitions_fini(&transitions);
     return ok && buf_ok(&snapshot->flapping);
@@ -134,8 +139,13 @@ static struct health_snapshot *build(struct health_cache *cache,
     }
     struct health_snapshot *snapshot =
         health_snapshot_new(q->rd, base, has_diff ? &diff : NULL, rough);
+    /* Without a transition, no instance starts to flap. */
+    const bool stays_calm = has_diff && diff.list.len == 0 && base->index < index &&
+                            base->flapping_complete && base->flapping.len == 0;
     transitions_fini(&diff);
-    if (snapshot == NULL || !add_flapping(cache, q, snapshot)) {
+    if (snapshot != NULL && stays_calm) {
+        snapshot->flapping_complete = true;
+    } else if (snapshot == NULL || !add_flapping(cache, q, snapshot)) {
         health_snapshot_unref(snapshot);
         return NULL;
     }

@@ -186,8 +186,10 @@ static bool is_affected(const struct derivation *d, uint64_t subject)
 
 static bool needs_read(const struct derivation *d, const struct health_instance *x)
 {
-    return x->state != REG_IS_PASSING || is_affected(d, x->hash) ||
-           (d->diff->has_node_checks && is_affected(d, x->node_hash));
+    if (x->state != REG_IS_PASSING || d->diff->list.len == 0) {
+        return x->state != REG_IS_PASSING;
+    }
+    return is_affected(d, x->hash) || (d->diff->has_node_checks && is_affected(d, x->node_hash));
 }
 
 /* Update the service @old of the base, whose set of instances has not changed. */
@@ -230,9 +232,9 @@ static struct health_service *find_key(const struct health_snapshot *snapshot, s
 }
 
 static struct health_service *derive_service(const struct derivation *d,
-                                             const struct reg_service_name *name)
+                                             const struct reg_service_name *name,
+                                             struct health_service *old)
 {
-    struct health_service *old = find_key(d->base, name->key);
     if (old != NULL && name->changed <= MIN(d->base->index, reg_read_index(d->rd))) {
         return service_ref(old);
     }
@@ -242,15 +244,37 @@ static struct health_service *derive_service(const struct derivation *d,
     return health_service_read(d->rd, name->key);
 }
 
+enum { PREFETCHED = 4 };
+
+/* Return the service @key of @base, or NULL. The keys of successive calls must increase. */
+static struct health_service *find_next_key(const struct health_snapshot *base,
+                                            uint32_t *next,
+                                            struct slice key)
+{
+    if (base != NULL && *next + 2 * PREFETCHED < base->n) { /* each service is an allocation */
+        __builtin_prefetch(base->services[*next + 2 * PREFETCHED]);
+        __builtin_prefetch(base->services[*next + PREFETCHED]->key.p);
+    }
+    for (; base != NULL && *next < base->n; ++*next) {
+        const int order = slice_cmp(base->services[*next]->key, key);
+        if (order >= 0) {
+            return order == 0 ? base->services[(*next)++] : NULL;
+        }
+    }
+    return NULL;
+}
+
 static bool derive_services(const struct derivation *d, struct health_snapshot *snapshot)
 {
     VECTOR(struct health_service *) services = {0};
     struct reg_iter it;
     struct reg_service_name name;
+    uint32_t next = 0;
     bool ok = true;
     reg_service_names(d->rd, &it);
     while (ok && reg_service_names_next(&it, &name)) {
-        struct health_service *s = derive_service(d, &name);
+        struct health_service *s =
+            derive_service(d, &name, find_next_key(d->base, &next, name.key));
         ok = s != NULL && (s->n == 0 || vector_push(&services, &s));
         if (!ok || s->n == 0) {
             health_service_unref(s);

@@ -43,6 +43,7 @@ struct health_snapshot {
     bool rough;
     struct health_service *nodes; /* the nodes whose own checks fail, as instances without an ID */
     struct buf flapping;          /* struct flapping; filled by health_cache.c */
+    bool flapping_complete;       /* it covers its whole window */
     uint32_t n;
     struct health_service **services; /* sorted by key */
 };

@@ -225,15 +225,42 @@ static bool is_selected(const struct transition_query *q,
            reg_instance_is_visible(q->acl, slice_of(t->names, t->service_len), transition_node(t));
 }
 
+enum { ID_COUNTERS = 1 << 15 };
+
+/* Count the status changes of each instance ID. IDs can share a counter, which only raises it.
+ * Returns the highest count. */
+static unsigned count_status_changes(const struct transition_range *range,
+                                     size_t begin,
+                                     size_t end,
+                                     uint8_t counters[ID_COUNTERS])
+{
+    unsigned highest = 0;
+    for (size_t i = begin; i < end; i++) {
+        const struct transition *t = &range->list.items[i];
+        if (t->kind == TRANSITION_STATUS && counters[t->id_hash % ID_COUNTERS] < UINT8_MAX) {
+            counters[t->id_hash % ID_COUNTERS]++;
+            highest = MAX(highest, counters[t->id_hash % ID_COUNTERS]);
+        }
+    }
+    return highest;
+}
+
 static bool copy_range(struct transitions *out,
                        const struct transition_range *range,
                        const struct transition_query *q)
 {
     const uint64_t service = health_name_hash(q->service);
     const size_t end = range->list.items != NULL ? range_count_upto(range, q->upto) : 0;
-    for (size_t i = range_count_upto(range, q->after); i < end; i++) {
+    const size_t begin = range_count_upto(range, q->after);
+    uint8_t status_changes[ID_COUNTERS] = {0};
+    if (q->status_changes_min > 0 &&
+        count_status_changes(range, begin, end, status_changes) < q->status_changes_min) {
+        return !range->failed;
+    }
+    for (size_t i = begin; i < end; i++) {
         const struct transition *from = &range->list.items[i];
-        if (!is_selected(q, service, from)) {
+        if (status_changes[from->id_hash % ID_COUNTERS] < q->status_changes_min ||
+            !is_selected(q, service, from)) {
             continue;
         }
         if (!vector_push(&out->list, from)) {

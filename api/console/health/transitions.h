@@ -55,6 +55,9 @@ struct transition_query {
     struct slice service;  /* if not empty: only this service and the checks of nodes */
     const struct acl *acl; /* NULL loads everything */
     size_t decode_max;     /* of changes that precede the cached range */
+    /* If not 0: the instances whose checks changed state less often in the range can be omitted,
+     * and so can the checks of nodes. At most 255. */
+    unsigned status_changes_min;
 };
 
 /* Initialize `lock`, and set the rest to zero. The fields are private. */

@@ -250,6 +250,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct api_loop *a = container_of(timer, struct api_loop, tick);
     give_back(a);
+    list_cache_expire(a->lists);
     capacity_look(a);
     read_recheck_ahead(a);
     conn_tick(a, uv_now(a->uv) / 1000);
@@ -387,6 +388,7 @@ static void free_parts(struct api_loop *a)
     }
     channels_free(a->channels);
     cache_free(a->cache);
+    list_cache_free(a->lists);
     blocking_free(a->blocking);
     forwarder_free(a->forwarder);
     datacenter_pools_free(a);
@@ -503,13 +505,15 @@ int api_loop_start(struct api_loop **out,
     a->measure = measure_new(server->endpoints, server->n_endpoints);
     a->blocking = blocking_new(reg_reader_watch(reader), a->opts.names_max);
     a->cache = cache_new(reg_reader_watch(reader), a->opts.cache_bytes);
+    a->lists = list_cache_new(a->opts.cache_bytes);
     a->read_buf = malloc(LOOP_READ_SIZE);
     a->plain = malloc(LOOP_PLAIN_SIZE);
     a->forwarder = server->client != NULL ? forwarder_new(a, NULL) : NULL;
     a->consul_gate = server->client == NULL ? consul_gate_new(a) : NULL;
     int rv = E_NOMEM;
     if (open_book(a) && a->router != NULL && a->measure != NULL && a->blocking != NULL &&
-        a->cache != NULL && a->read_buf != NULL && a->plain != NULL && a->forwarder != NULL &&
+        a->cache != NULL && a->lists != NULL &&
+        a->read_buf != NULL && a->plain != NULL && a->forwarder != NULL &&
         (server->client != NULL || a->consul_gate != NULL)) {
         rv = open_listener(a, e);
     } else {

@@ -44,8 +44,8 @@ bool read_is_too_stale(struct api_loop *a, int64_t max_stale_ns)
            (max_stale_ns > 0 && loop_moment(a)->last_contact_ms > (uint64_t)max_stale_ns / 1000000);
 }
 
-/* May @answer go out to who knows @above? Mere signals need room (api/http/read/blocking.h), and take
- * it.
+/* May @answer go out to who knows @above? Mere signals need room (api/http/read/blocking.h), and
+ * take it.
  */
 static bool read_may_tell(struct request *r, const struct answer *answer, uint64_t above)
 {

@@ -78,7 +78,9 @@ static bool evaluate_render_body(struct request *r,
 {
     evaluate_open_body(r, &a->body);
     if (!json || (!r->loop->server->pretty_always && !api_flag(&r->pub, "pretty"))) {
+        r->rendering = a;
         render(&r->pub, &a->body);
+        r->rendering = NULL;
     } else {
         struct buf *compact = api_buf(&r->pub);
         evaluate_open_body(r, compact);
@@ -215,7 +217,9 @@ struct answer *read_evaluate_on_loop(struct request *r,
                                      struct api_resource *res,
                                      bool *cut)
 {
+    r->shared_name = key;
     struct answer *answer = read_evaluate(r, aim, res, cut);
+    r->shared_name = slice_of(NULL, 0);
     if (answer != NULL && answer->status != 200 && res->status == 200) {
         *cut = true; /* too long for the loop */
     }
@@ -255,7 +259,7 @@ static void evaluate_settle_body(struct request *r, struct answer *a)
         buf_fini(&a->body);
         a->body = small;
     }
-    const bool wanted = r->long_read->packs && a->body.len > ANSWER_GZIP_MIN;
+    const bool wanted = r->long_read->packs && !a->gzip_tried && a->body.len > ANSWER_GZIP_MIN;
     struct gzipper *z = wanted ? gzipper_new() : NULL;
     if (z == NULL) {
         return;

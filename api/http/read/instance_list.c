@@ -1,0 +1,198 @@
+/* Implements api_render_instances(). The first request renders all instances, and the list of a
+ * large service is then cached in blocks. A later request renders only the blocks with a changed
+ * instance again. */
+#include "api/http/read/list_cache.h"
+#include "api/http/read/long_read.h"
+#include "api/http/request.h"
+#include "api/json/filter/filter.h"
+#include "registry/instance_changes.h"
+
+enum {
+    BLOCK_INSTANCES = 32, /* an update splits a block only at twice this number */
+    CACHED_INSTANCES_MIN = 128,
+    LOOP_COPY_MAX = 2 * ANSWER_LOOP_MAX /* copying is much faster than rendering */
+};
+
+static const struct slice no_key = {NULL, 0};
+
+/* Renders the instances from the first key of @range up to, but excluding, the second. An empty key
+ * is no limit. After every @block_instances, it appends the offset in @out and the next key to
+ * @splits. Returns the number of instances that it has read. */
+static unsigned list_render_range(struct request *r,
+                                  const struct api_instance_list *source,
+                                  const struct slice range[2],
+                                  unsigned block_instances,
+                                  struct buf *out,
+                                  struct buf *splits)
+{
+    struct json j = json_to(out);
+    struct reg_iter it;
+    struct reg_service instance;
+    reg_instances_from(r->pub.reader, &it, source->service, range[0]);
+    unsigned n = 0;
+    for (; buf_ok(out) && reg_instances_next(&it, &instance); n++) {
+        char room[REG_KEY_MAX];
+        const bool splits_here = n > 0 && n % block_instances == 0;
+        const struct slice key =
+            splits_here || range[1].len > 0 ? reg_instance_key(&instance, room) : no_key;
+        if (range[1].len > 0 && slice_cmp(key, range[1]) >= 0) {
+            break;
+        }
+        if (splits_here) {
+            buf_put_u64(splits, out->len);
+            buf_put_bytes(splits, key);
+        }
+        source->render(source->arg, &j, &instance);
+    }
+    reg_iter_end(&it);
+    return n;
+}
+
+/* Appends the blocks of a rendered range, which starts at @offset in @text. */
+static bool list_add_range(struct list_blocks *list,
+                           struct slice first_key,
+                           const struct buf *text,
+                           size_t offset,
+                           const struct buf *splits)
+{
+    struct rd in = rd_of(buf_slice(splits));
+    bool ok = buf_ok(text) && buf_ok(splits);
+    for (bool more = ok; more && ok;) {
+        more = rd_left(&in) > 0;
+        const size_t end = more ? (size_t)rd_u64(&in) : text->len;
+        offset += offset < end && text->p[offset] == ',' ? 1 : 0;
+        const struct slice json = offset < end ? slice_of(text->p + offset, end - offset) : no_key;
+        ok = list_blocks_add(list, first_key, json);
+        first_key = more ? rd_bytes(&in) : no_key;
+        offset = end;
+    }
+    return ok;
+}
+
+/* Returns false if the read is incomplete. Also returns false if ACLs hid a record, because a list
+ * does not keep the header that reports it. */
+static bool list_is_reusable(const struct request *r)
+{
+    return !reg_read_cut(r->pub.reader) && !reg_read_hid(r->pub.reader) &&
+           (r->filter == NULL || !filter_is_spent(r->filter));
+}
+
+/* Marks the blocks with a changed instance. Returns false if the changes are not known. */
+static bool list_mark_outdated(struct request *r,
+                               const struct api_instance_list *source,
+                               struct cached_list *cached)
+{
+    struct buf keys = BUF_INIT;
+    const bool known = reg_changed_instances(r->pub.reader, source->service, cached->position,
+                                             cached->list.blocks.len * BLOCK_INSTANCES, &keys);
+    for (struct rd in = rd_of(buf_slice(&keys)); known && rd_left(&in) > 0;) {
+        list_blocks_find(&cached->list, rd_bytes(&in))->outdated = true;
+    }
+    buf_fini(&keys);
+    return known;
+}
+
+/* Renders the outdated blocks again. @text_max limits their size. Returns false if the list is
+ * incomplete. */
+static bool list_update(struct request *r,
+                        const struct api_instance_list *source,
+                        struct list_blocks *list,
+                        size_t text_max)
+{
+    struct list_blocks updated = {0};
+    struct buf text = {.max = text_max};
+    struct buf splits = BUF_INIT;
+    struct list_block **blocks = list->blocks.items;
+    bool ok = true;
+    for (size_t i = 0; ok && i < list->blocks.len; i++) {
+        if (!blocks[i]->outdated) {
+            ok = vector_push(&updated.blocks, &blocks[i]);
+            blocks[i] = ok ? NULL : blocks[i];
+            continue;
+        }
+        const struct slice range[2] = {
+            blocks[i]->first_key, i + 1 < list->blocks.len ? blocks[i + 1]->first_key : no_key};
+        const size_t offset = text.len;
+        buf_reset(&splits);
+        const unsigned n = list_render_range(r, source, range, 2 * BLOCK_INSTANCES, &text, &splits);
+        /* A range without instances becomes part of the previous block. */
+        ok = n == 0 && i > 0 ? buf_ok(&text)
+                             : list_add_range(&updated, range[0], &text, offset, &splits);
+    }
+    list_blocks_fini(list);
+    *list = updated;
+    buf_fini(&text);
+    buf_fini(&splits);
+    return ok && list_is_reusable(r);
+}
+
+/* Renders all instances to @out. Returns true if @list has received them too. */
+static bool list_render_all(struct request *r,
+                            const struct api_instance_list *source,
+                            struct buf *out,
+                            struct list_blocks *list)
+{
+    struct buf splits = BUF_INIT;
+    buf_add_char(out, '[');
+    const size_t offset = out->len;
+    const struct slice all[2] = {no_key, no_key};
+    const unsigned n = list_render_range(r, source, all, BLOCK_INSTANCES, out, &splits);
+    const bool added = list != NULL && n >= CACHED_INSTANCES_MIN && list_is_reusable(r) &&
+                       out->len < list_cache_bytes_max(r->loop->lists) &&
+                       list_add_range(list, no_key, out, offset, &splits);
+    buf_add_char(out, ']');
+    buf_fini(&splits);
+    return added;
+}
+
+/* Gives the response its gzip encoding, if a client of the loop may want it. The loop leaves much
+ * compression to the thread. */
+static void list_compress(struct request *r, struct list_blocks *list, struct buf *out)
+{
+    struct answer *answer = r->rendering;
+    const bool on_loop = r->long_read == NULL;
+    if (answer == NULL || !buf_ok(out) || out->len <= ANSWER_GZIP_MIN ||
+        !(on_loop ? r->loop->packs : r->long_read->packs)) {
+        return;
+    }
+    if (on_loop && list_blocks_sizes(list).uncompressed > ANSWER_LOOP_MAX) {
+        out->failed = true;
+        return;
+    }
+    list_blocks_write_gzip(list, &answer->gzip);
+    buf_shrink(&answer->gzip);
+    answer->gzip_tried = buf_ok(&answer->gzip);
+    if (!answer->gzip_tried) {
+        buf_fini(&answer->gzip);
+    }
+}
+
+void api_render_instances(struct api_req *pub,
+                          const struct api_instance_list *source,
+                          struct buf *out)
+{
+    struct request *r = request_of(pub);
+    const struct slice key = r->long_read != NULL ? r->long_read->key : r->shared_name;
+    if (key.len == 0 || reg_change_position(pub->reader) == 0) {
+        (void)list_render_all(r, source, out, NULL); /* there is no list to receive them */
+        return;
+    }
+    struct cached_list cached = {0};
+    bool current =
+        list_cache_take(r->loop->lists, key, &cached) && list_mark_outdated(r, source, &cached) &&
+        list_update(r, source, &cached.list, MIN(out->max, list_cache_bytes_max(r->loop->lists)));
+    if (current) {
+        out->max = out->max == ANSWER_LOOP_MAX ? LOOP_COPY_MAX : out->max;
+        list_blocks_write(&cached.list, out);
+    } else {
+        list_blocks_fini(&cached.list);
+        current = list_render_all(r, source, out, &cached.list);
+    }
+    if (!current) {
+        list_blocks_fini(&cached.list);
+        return;
+    }
+    list_compress(r, &cached.list, out);
+    cached.position = reg_change_position(pub->reader);
+    list_cache_put(r->loop->lists, key, &cached);
+}
