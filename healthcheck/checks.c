@@ -76,6 +76,7 @@ void hc_definition_encode(struct buf *b, const struct reg_check *rec)
 static void check_read_definition(struct hc_check *check)
 {
     struct reg_check v;
+    buf_shrink(&check->def);
     int rc = reg_check_decode(buf_slice(&check->def), &v);
     assert(rc == 0); /* we encoded it */
     (void)rc;

@@ -40,6 +40,17 @@ static void run_return(struct hc_run *run)
     }
 }
 
+/* Rounds the start of a run to the nearest multiple of RUN_GRID_NS, if the interval is much longer.
+ * The probes of one step then share a wake-up of the thread, and find the CPU's caches filled. */
+#define RUN_GRID_NS ((uint64_t)20000000)
+static uint64_t run_align_ns(const struct hc_check *check, uint64_t due_ns)
+{
+    if ((uint64_t)check->interval_ns < 50 * RUN_GRID_NS) {
+        return due_ns;
+    }
+    return (due_ns + RUN_GRID_NS / 2) / RUN_GRID_NS * RUN_GRID_NS;
+}
+
 /* When the next run is due after one that took @took_ns: an interval after its end. A run that
  * began late (the machine stood still, or all probes were busy) does not delay those after it, else
  * checks that were late together would run together for ever. */
@@ -97,7 +108,7 @@ static void run_finish_check(struct hc_run *run, uint64_t now)
      * The next result is always used. Otherwise an overloaded server would never report one. */
     const bool stale = !check->discarded && hc_stalled_since(hc, run->lost_ns);
     check->discarded = stale;
-    hc_schedule_set(&hc->loop.schedule, &check->timer, stale ? now : next);
+    hc_schedule_set(&hc->loop.schedule, &check->timer, stale ? now : run_align_ns(check, next));
     if (probe->canceled || stale) {
         return;
     }

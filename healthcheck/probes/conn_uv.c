@@ -29,6 +29,7 @@
 #define HASTE_NS ((uint64_t)300000000)
 
 static void conn_try_next_address(struct hc_conn *c, int status);
+static void on_connected(struct hc_conn *c);
 
 void hc_conn_errno_text(char *out, size_t size, int uv_error)
 {
@@ -113,6 +114,10 @@ static void on_timer(struct hc_timer *timer, uint64_t now_ns)
     }
     if (c->pending != 0) {
         conn_end(c, c->pending);
+        return;
+    }
+    if (c->state == HC_CONN_CONNECTING && c->socket->connected == 0) {
+        on_connected(c); /* hc_socket_open() has completed the connection */
         return;
     }
     uint64_t owed =
@@ -408,8 +413,11 @@ static void conn_try_next_address(struct hc_conn *c, int status)
             c->state = HC_CONN_CONNECTING;
             c->socket->ready = on_ready;
             c->socket->user = c;
-            hc_socket_watch(c->socket, UV_WRITABLE);
-            hc_schedule_set(&c->loop->schedule, &c->timer, now + share);
+            if (c->socket->connected != 0) {
+                hc_socket_watch(c->socket, UV_WRITABLE);
+            }
+            hc_schedule_set(&c->loop->schedule, &c->timer,
+                            c->socket->connected != 0 ? now + share : 0);
             return;
         }
         conn_note_errno(c, -rc);

@@ -59,6 +59,13 @@ int hc_socket_open(struct hc_socket **out, struct hc_loop *loop, const union hc_
         rc = -errno;
         goto err_after_socket;
     }
+    /* A connection to this host is usually complete already, which a second call reports. */
+    if (connect(sock->fd, &to->any, n) == 0 || errno == EISCONN) {
+        sock->connected = 0;
+    } else if (errno != EALREADY) {
+        rc = -errno;
+        goto err_after_socket;
+    }
     rc = uv_poll_init(&loop->uv, &sock->poll, sock->fd);
     if (rc != 0) {
         goto err_after_socket;

@@ -33,8 +33,8 @@ struct hc_socket {
     bool dead; /* the peer closed it while it rested */
 };
 
-/* Begin to connect; when ready() says UV_WRITABLE, `connected` tells how it went. Returns 0, or a
- * negated errno, and then there is no socket. */
+/* Begin to connect; when ready() says UV_WRITABLE, `connected` tells how it went. It can be 0 at
+ * once. Returns 0, or a negated errno, and then there is no socket. */
 int hc_socket_open(struct hc_socket **out, struct hc_loop *loop, const union hc_addr *to);
 /* Call ready() each time one of @events comes, until the next call of this. */
 void hc_socket_watch(struct hc_socket *sock, int events);
