@@ -94,7 +94,8 @@ void catalog_register(struct api_req *r)
         return;
     }
     bool of_services = d->service != NULL || d->check != NULL || d->checks.n > 0;
-    if (of_services && owned_may_have_moved(r, c.node.name) && owned_behind(r, catalog_register)) {
+    const bool on_server = of_services && owned_may_have_moved(r, c.node.name);
+    if (on_server && owned_behind(r, catalog_register)) {
         return;
     }
     if (d->service != NULL) {
@@ -110,7 +111,9 @@ void catalog_register(struct api_req *r)
         return;
     }
     c.flags |= writes_node(r, d, &c.node) ? REG_REG_NODE : 0;
-    go_to_host(r, &c);
+    if (on_server) {
+        go_to_host(r, &c);
+    }
     if (authorize_change(r, authorize_register(r, &c)) &&
         authorize_change(r, authorize_ids(r, &c))) {
         handler_advise(r, &c);

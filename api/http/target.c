@@ -220,7 +220,7 @@ bool target_printable(struct slice path)
         } else if (c >= 0x80) {
             continue; /* longer sequences and broken ones count as printable, as U+FFFD is */
         }
-        if (!code_printable(code)) {
+        if ((code < 0x20 || code > 0x7e) && !code_printable(code)) {
             return false;
         }
     }

@@ -22,6 +22,7 @@
 #include "api/json/utf8.h"
 #include "base/duration.h"
 #include "base/encoding.h"
+#include "base/text/json_memory.h"
 #include "base/text/suggest.h"
 #include "registry/command.h"
 
@@ -37,6 +38,7 @@ struct where {
 enum { LISTS_MAX = REG_COMMAND_SIZE_MAX };
 
 struct decoder {
+    struct json_arena *arena;
     const struct decode_memory *mem;
     struct buf scratch; /* lists are built here, then moved to their place */
     size_t lists;       /* bytes of all so far */
@@ -745,7 +747,7 @@ static int load(struct decoder *d, struct slice body, json_t **root)
     if (has_too_many_values(body)) {
         return err_set(d->e, E_INVAL, "more than %d values", VALUES_MAX);
     }
-    *root = json_loadb(body.len == 0 ? "" : body.p, body.len, LOAD_FLAGS, &error);
+    *root = json_arena_load(body, LOAD_FLAGS, &error);
     if (*root == NULL && body.len > 0) {
         *root = json_error_code(&error) == json_error_numeric_overflow
                     ? load_big(d, body, &error)
@@ -761,9 +763,13 @@ static int load(struct decoder *d, struct slice body, json_t **root)
     return E_INVAL;
 }
 
-static struct decoder decoder_begin(const struct decode_memory *m, struct errmsg *e)
+static struct decoder decoder_begin(const struct decode_memory *m,
+                                    struct json_arena *arena,
+                                    struct errmsg *e)
 {
-    return (struct decoder){.mem = m, .scratch = {.max = LISTS_MAX}, .big = BUF_INIT, .e = e};
+    json_arena_open(arena);
+    return (struct decoder){
+        .mem = m, .scratch = {.max = LISTS_MAX}, .big = BUF_INIT, .e = e, .arena = arena};
 }
 
 static int decoder_end(struct decoder *d, json_t *root, int rc)
@@ -771,6 +777,7 @@ static int decoder_end(struct decoder *d, json_t *root, int rc)
     buf_fini(&d->scratch);
     buf_fini(&d->big);
     json_decref(root);
+    json_arena_close(d->arena);
     return rc == 0 ? 0 : E_INVAL;
 }
 
@@ -781,7 +788,8 @@ int decode_body(const struct decode_memory *m,
                 struct errmsg *e)
 {
     json_t *root = NULL;
-    struct decoder d = decoder_begin(m, e);
+    struct json_arena arena;
+    struct decoder d = decoder_begin(m, &arena, e);
     int rc = load(&d, body, &root);
     if (rc == 0 && !json_is_null(root)) {
         rc = decode_object(&d, NULL, root, o, out);
@@ -823,7 +831,8 @@ int decode_array_body(const struct decode_memory *m,
                       struct errmsg *e)
 {
     json_t *root = NULL;
-    struct decoder d = decoder_begin(m, e);
+    struct json_arena arena;
+    struct decoder d = decoder_begin(m, &arena, e);
     int rc = load(&d, body, &root);
     *out = (struct decode_array){.n = 0};
     if (rc == 0 && json_is_array(root)) {

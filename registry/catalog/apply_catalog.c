@@ -89,11 +89,11 @@ static void announce_check(struct reg *r, const struct reg_check *c)
 }
 
 /* An instance of @name changed, came or went, and the tables already show it. The name's index goes
- * with its last instance. */
-static void announce_service(struct reg *r, struct slice name, bool map_differs)
+ * with its last instance. @written: the instance exists. */
+static void announce_service(struct reg *r, struct slice name, bool map_differs, bool written)
 {
     index_bump(r, REG_W_INSTANCES, none);
-    if (rows_any_instance(r, name)) {
+    if (written || rows_any_instance(r, name)) {
         index_bump(r, REG_W_SERVICE, name);
     } else {
         index_drop(r, REG_W_SERVICE, name);
@@ -146,7 +146,7 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
         departed_note(r, &s);
         superseded_forget(r, &s);
         rows_drop_service(r, &s);
-        announce_service(r, s.name, reg_list_count(s.tags) > 0);
+        announce_service(r, s.name, reg_list_count(s.tags) > 0, false);
         index_bump(r, REG_W_NODE, node);
         index_touch(r, REG_W_AGENT, node);
     }
@@ -350,13 +350,13 @@ static void write_service(struct reg *r, const struct reg_service *s, const stru
     }
     if (was != NULL && !slice_ieq(was->name, s->name)) {
         rows_unindex_service(r, was);
-        announce_service(r, was->name, true);
+        announce_service(r, was->name, true, false);
     }
     rows_put_service(r, s);
     if (was == NULL) {
         warmup_note(r, s->node, s->id);
     }
-    announce_service(r, s->name, map_differs);
+    announce_service(r, s->name, map_differs, true);
     index_bump(r, REG_W_NODE, s->node);
     index_touch(r, REG_W_AGENT, s->node);
 }
