@@ -135,7 +135,8 @@ bool reg_changed_instances(struct reg_reader *rd,
     bool complete = selection_load(&selection, rd->reg, MIN(position, reg_change_position(rd))) &&
                     buf_ok(&nodes);
     for (struct rd list = rd_of(buf_slice(&nodes)); complete && rd_left(&list) > 0;) {
-        complete = selection_add_node(&selection, rd->tx, rd_bytes(&list));
+        const struct slice node = rd_bytes(&list);
+        complete = node.p != NULL && selection_add_node(&selection, rd->tx, node);
     }
     buf_fini(&nodes);
     return complete && buf_ok(keys);

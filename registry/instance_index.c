@@ -119,7 +119,8 @@ bool instance_index_update(struct instance_index *index, const struct instance_s
     const uint64_t since = MIN(index->position, source->position);
     bool ok = instance_log_records(source->store, source->prefix, since, &keys);
     for (struct rd list = rd_of(buf_slice(&keys)); ok && rd_left(&list) > 0;) {
-        ok = instance_index_refresh(index, rd_bytes(&list), source);
+        const struct slice key = rd_bytes(&list);
+        ok = key.p != NULL && instance_index_refresh(index, key, source);
     }
     buf_fini(&keys);
     index->position = ok ? source->position : 0;

@@ -397,7 +397,9 @@ struct api_instance_list {
 /* Writes the whole body of a read to @out: an array for the instances of a service. For a large
  * service, it calls `render` only for the instances near those that changed since the last equal
  * request. */
-void api_render_instances(struct api_req *r, const struct api_instance_list *list, struct buf *out);
+void api_render_instances(struct api_req *pub,
+                          const struct api_instance_list *source,
+                          struct buf *out);
 
 /* Moves the reader to ?at, and sets its @index and Unix time @ms. Otherwise sets the error in @res
  * and returns false. Inside a read transaction. A read with API_META needs no such call. */
