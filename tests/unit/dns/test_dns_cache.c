@@ -198,7 +198,10 @@ static void when_there_is_no_time_large_services_are_late_and_small_ones_are_not
     }
     service(w, "n1", "db", "", NULL);
     assert_false(cached(w, "web.service.consul", A));
-    service(w, "n1", "web", "10.0.0.2", NULL);
+    for (int i = 0; i <= DNS_PLAN_FREE_INSTANCES; i++) { /* too many changes for an update */
+        (void)snprintf(name, sizeof name, "n%d", i);
+        service(w, name, "web", i == 1 ? "10.0.0.2" : "10.0.0.1", NULL);
+    }
     w->r.planning = (struct dns_planning){.spent_ns = UINT64_MAX / 2};
     assert_false(cached(w, "web.service.consul", A));
     assert_int_equal(w->last.rcode, DNS_RCODE_NOERROR);
