@@ -6,7 +6,10 @@ from tests.bench.cases import CASES
 
 __all__ = ["CASES"]
 
-TOPICS = "dns blocking checks cluster feed history held https disk large routes agents"
+TOPICS = (
+    "peers growth churn dns blocking checks cluster feed history held https disk large routes "
+    "agents"
+)
 
 for topic in TOPICS.split():
     importlib.import_module(f"tests.bench.cases_{topic}")

@@ -1,11 +1,10 @@
 """Client agents: three servers and eight hosts, each in its own network namespace.
 
-If the variable CONSUL names a Consul program, every measurement is repeated with it.
+If Consul is installed, or the variable CONSUL names it, every measurement is repeated with it.
 """
 
 import contextlib
 import http.client
-import os
 import statistics
 import tempfile
 import time
@@ -16,6 +15,7 @@ import dns.exception
 
 from tests.bench.cases import case
 from tests.bench.kit import MIB, Row, Wrong, memory_of, micro
+from tests.bench.peers import find_peer
 from tests.support.harness import Server, until
 from tests.support.network import Network, enter_network_namespace, ip
 from tests.system.client_agents.light_agents import LightAgents
@@ -190,6 +190,8 @@ class Datacenter:
     def rows(self):
         deregistered = self.deregister()
         yield from self.idle()
+        for node in self.servers + self.agents:
+            node.disconnect()  # the node may have closed the idle connection
         yield from self.registrations()
         yield from self.dns()
         yield from self.failures()
@@ -222,7 +224,7 @@ def measure_product(bench, program):
 
 @case("agents")
 def measure_agents(bench, name, _):
-    products = {name: bench.binary, "consul": os.environ.get("CONSUL")}
+    products = {name: bench.binary, "consul": find_peer("Consul")}
     results = []
     for product, program in products.items():
         if not program:

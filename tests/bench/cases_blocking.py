@@ -1,6 +1,7 @@
 """Blocking queries, large responses and memory use."""
 
 import json
+import os
 import resource
 import statistics
 import time
@@ -18,6 +19,7 @@ from tests.bench.kit import (
     timed_start,
 )
 from tests.support.harness import until
+from tests.support.ports import free_ports
 
 
 @case("watch-8000", "≤ 80 ms")
@@ -44,9 +46,21 @@ def watch(bench, name, target):
             json.dumps(registration(0, tag="{n}")),
         )
         row = Row.of(name, target, r, s)
+        response = s.request("GET", "/v1/health/service/web?passing")
     row.value = r["last_ms_median"]
     row.figure = f"{r['last_ms_median']:.0f} ms" + (" FAIL" if row.wrong else "")
-    return [row]
+    return [
+        row,
+        bare_writes(bench, name + "-kernel", len(response.body) + len(str(response.headers))),
+    ]
+
+
+def bare_writes(bench, name, length):
+    """The time for the same responses from threads that only call write()."""
+    options = ("-c", 8000, "-r", 3 if bench.quick else 9, "-t", min(os.cpu_count(), 16))
+    r = bench.load("wake", "-a", free_ports(1)[0], "-l", length, *options)
+    ms = r["p50_us"] / 1e3
+    return Row(name, "(reference)", value=ms, figure=f"{ms:.0f} ms", wrong=r["error"])
 
 
 def checked_put(bench, server):

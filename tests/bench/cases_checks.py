@@ -72,7 +72,7 @@ def http_checks(count, interval, target):
         ]
 
 
-http_checks(2000, 1, "≤ 12 %")
+http_checks(2000, 1, "≤ 10 %")
 http_checks(20000, 10, "")
 
 

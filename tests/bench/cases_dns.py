@@ -123,21 +123,31 @@ class Knot:
         shutil.rmtree(self.dir, ignore_errors=True)
 
 
-def beside_knot(kind, count, qtype, question, *expect):
-    """One after the other, for a machine of two cores has no room for both and their clients."""
+def median_run(runs):
+    """Return a run with errors, or else the one with the median CPU time."""
+    failed = [run for run in runs if run["errors"]]
+    return failed[0] if failed else sorted(runs, key=lambda run: run["cpu_us"])[len(runs) // 2]
 
-    @case(f"knot-{kind}", "≤ 1.3")
+
+def beside_knot(kind, count, qtype, question, *expect):
+    """Both servers get the load in turns. Each one's row is its run with the median CPU time."""
+
+    @case(f"knot-{kind}", "≤ 1")
     def measure(bench, name, target):
         """Rates of Rollcall and Knot, then the quotient of their CPU time for a query."""
         if shutil.which("knotd") is None:
             return [Row(name, target, figure="no knotd")]
-        args = ("-c", 16, "-W", 6, "-E", 4096, "-q", question, "-y", qtype, *expect, *bench.timed())
-        with bench.server() as s:
+        args = ("-c", 16, "-W", 6, "-E", 4096, "-q", question, "-y", qtype, *expect)
+        args += ("-w", 0.2, "-d", bench.seconds / 5)
+        with bench.server() as s, Knot(bench, count) as k:
             instances(s, count)
-            ours = bench.load("dns", "-a", s.dns_port, "-p", s.process.pid, *args)
+            servers = ((s.dns_port, s.process.pid), (k.port, k.proc.pid))
+            turns = [
+                [bench.load("dns", "-a", port, "-p", pid, *args) for port, pid in servers]
+                for _ in range(1 if bench.quick else 7)
+            ]
+            ours, theirs = (median_run(runs) for runs in zip(*turns, strict=True))
             rows = [Row.of(f"{name}-ours", "≥ 100,000 /s", ours, s)]
-        with Knot(bench, count) as k:
-            theirs = bench.load("dns", "-a", k.port, "-p", k.proc.pid, *args)
             rows.append(Row.of(f"{name}-knot", "(reference)", theirs))
         if not any(row.wrong for row in rows):
             quotient = ours["cpu_us"] / theirs["cpu_us"]

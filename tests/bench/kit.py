@@ -15,7 +15,6 @@ from tests.support.harness import Cluster, Server, until
 MIB = 1 << 20
 STATE_MB = int(os.environ.get("BENCH_STATE_MB", "1000"))  # of the cases with a large state
 FILL_RUN = 100_000_000  # bytes: the generator sends them within its time on any disk
-TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class Wrong(Exception):
@@ -74,13 +73,8 @@ def allow_many_files():
 
 
 def cpu_s(*pids):
-    """CPU time of processes, user and system."""
-    total = 0
-    for pid in pids:
-        with open(f"/proc/{pid}/stat") as f:
-            fields = f.read().rpartition(")")[2].split()
-        total += int(fields[11]) + int(fields[12])
-    return total / TICKS
+    """CPU time of processes, user and system, from the clock that clock_getcpuclockid() names."""
+    return sum(time.clock_gettime(~int(pid) << 3 | 2) for pid in pids)
 
 
 class Bench:
@@ -248,6 +242,7 @@ class Row:
         self.figure, self.p50, self.p99, self.cpu, self.rss = figure, p50, p99, cpu, rss
         self.wrong = wrong
         self.others = None  # share of the machine that other programs took
+        self.cpu_us = None  # of one operation
 
     @classmethod
     def of(cls, name, target, result, server=None):
@@ -255,7 +250,7 @@ class Row:
         wrong = ""
         if result["errors"] or not result["ops"]:
             wrong = f"{result['errors']} errors, the first: {result['error']}"
-        return cls(
+        row = cls(
             name,
             target,
             value=result["rate"],
@@ -266,6 +261,8 @@ class Row:
             rss=server and memory_of(server),
             wrong=wrong,
         )
+        row.cpu_us = result["cpu_us"]
+        return row
 
     def met(self):
         words = self.target.split()

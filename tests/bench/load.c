@@ -6,11 +6,13 @@
  *     bench-load hold  -a PORT -u TARGET     watch until the input ends
  *     bench-load follow -a PORT -u TARGET    the same, waiting again after each wake
  *     bench-load feed  -a PORT -r SERVICES -R CHANGES-A-SECOND    readers of the feed
+ *     bench-load wake  -a PORT -l LENGTH [-r ROUNDS]    one write on each connection, without HTTP
  *     bench-load serve -a PORT               answer 200 until the input ends
  *     bench-load disk  DIR                   fdatasync after appends of 4 KiB
  *
  * and for all: -c CONNECTIONS, -t THREADS, -w WARM-UP and -d DURATION in seconds, -n COUNT (instead
- * of a duration), -p PID of the server, for http also -R requests a second. Texts are templates
+ * of a duration), -p PID of the server, for http also -R requests a second and -z for gzip.
+ * Texts are templates
  * (load.h); a body "@FILE" is read from there. One line of JSON goes to the output; the exit status
  * tells whether there is one. */
 #include <pthread.h>
@@ -131,7 +133,7 @@ static const char *text_or_file(const char *arg)
 
 static bool option(struct load_options *o, int letter, const char *arg)
 {
-    unsigned number = (unsigned)strtoul(arg, NULL, 10);
+    unsigned number = arg != NULL ? (unsigned)strtoul(arg, NULL, 10) : 0;
     switch (letter) {
         case 'a':
             o->port = (uint16_t)number;
@@ -193,6 +195,9 @@ static bool option(struct load_options *o, int letter, const char *arg)
         case 'y':
             o->qtype = number;
             return number > 0 && number < 256;
+        case 'z':
+            o->gzip = true;
+            return true;
         default:
             return false;
     }
@@ -201,7 +206,8 @@ static bool option(struct load_options *o, int letter, const char *arg)
 static int usage(void)
 {
     (void)fprintf(
-        stderr, "usage: bench-load http|dns|watch|hold|follow|feed|serve|disk ... (see load.c)\n");
+        stderr,
+        "usage: bench-load http|dns|watch|hold|follow|feed|wake|serve|disk ... (see load.c)\n");
     return 2;
 }
 
@@ -221,7 +227,7 @@ int main(int argc, char **argv)
     int letter;
     optind = 2;
     while (argc > 2 &&
-           (letter = getopt(argc, argv, "a:b:c:d:e:E:l:m:n:p:q:r:R:s:t:u:U:w:W:y:")) != -1) {
+           (letter = getopt(argc, argv, "a:b:c:d:e:E:l:m:n:p:q:r:R:s:t:u:U:w:W:y:z")) != -1) {
         if (letter == '?' || !option(&o, letter, optarg)) {
             return usage();
         }
@@ -241,6 +247,9 @@ int main(int argc, char **argv)
     }
     if (strcmp(mode, "feed") == 0 && o.rate > 0) {
         return load_feed(&o);
+    }
+    if (strcmp(mode, "wake") == 0) {
+        return load_wake(&o);
     }
     if (strcmp(mode, "serve") == 0) {
         return load_serve(&o);

@@ -33,6 +33,7 @@ struct load_options {
     const char *name;                          /* DNS: template of the question */
     unsigned edns;                             /* size that DNS queries offer; 0: no EDNS */
     unsigned qtype;
+    bool gzip; /* HTTP: send GET requests that accept compressed responses */
 };
 
 enum {
@@ -93,6 +94,8 @@ void template_fini(struct template *t);
 void template_number(const struct template *t, char *copy, uint64_t n);
 /* A whole HTTP request as a template. @body may be NULL. */
 void template_request(struct template *t, const char *method, const char *target, const char *body);
+/* The same for a GET that accepts a compressed response. */
+void template_gzip_request(struct template *t, const char *target);
 
 /* One HTTP/1.1 response as it arrives. Understands Content-Length only, which is all that the
  * server sends; anything else is malformed. */
@@ -119,7 +122,7 @@ int response_feed(struct response *r, const char *p, size_t n, size_t *used);
 
 /* Steady time, for intervals. */
 uint64_t load_now_ns(void);
-/* CPU time of a process, user and system, in seconds; 0 when it is not there. Steps of 10 ms. */
+/* CPU time of a process, user and system, in seconds; 0 when it is not there. */
 double load_cpu_s(pid_t pid);
 /* A TCP connection to 127.0.0.1, not blocking once it stands; -1 with errno. */
 int load_connect(uint16_t port);
@@ -150,6 +153,8 @@ int load_watch(const struct load_options *o);
 int load_hold(const struct load_options *o);
 /* "feed": follow the feed while instances change. */
 int load_feed(const struct load_options *o);
+/* "wake": the times until all connections have received one write; the latencies are the rounds. */
+int load_wake(const struct load_options *o);
 /* "serve": answer 200; each line of input prints the number of requests so far. */
 int load_serve(const struct load_options *o);
 /* "disk": 4 KiB and fdatasync in turn, to a file in @dir that is removed in the end. */

@@ -166,7 +166,11 @@ void load_http_work(struct worker *w)
     l->began_ns = load_now_ns();
     l->epoll = epoll_create1(EPOLL_CLOEXEC);
     l->want_len = l->o->want != NULL ? strlen(l->o->want) : 0;
-    template_request(&l->request, l->o->method, l->o->target, l->o->body);
+    if (l->o->gzip) {
+        template_gzip_request(&l->request, l->o->target);
+    } else {
+        template_request(&l->request, l->o->method, l->o->target, l->o->body);
+    }
     l->out = strdup(l->request.text);
     if (l->out == NULL || l->epoll < 0 || l->want_len > sizeof l->conns[0].response.start) {
         abort();

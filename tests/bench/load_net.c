@@ -30,23 +30,12 @@ uint64_t load_now_ns(void)
 
 double load_cpu_s(pid_t pid)
 {
-    char path[32];
-    char line[1024];
-    (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    FILE *f = pid > 0 ? fopen(path, "re") : NULL;
-    if (f == NULL) {
+    clockid_t clock;
+    struct timespec used;
+    if (pid <= 0 || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &used) != 0) {
         return 0;
     }
-    const char *p = fgets(line, sizeof line, f);
-    (void)fclose(f);
-    p = p != NULL ? strrchr(p, ')') : NULL; /* the name before it may hold anything */
-    unsigned long user;
-    unsigned long sys;
-    if (p == NULL ||
-        sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu", &user, &sys) != 2) {
-        return 0;
-    }
-    return (double)(user + sys) / (double)sysconf(_SC_CLK_TCK);
+    return (double)used.tv_sec + (double)used.tv_nsec / 1e9;
 }
 
 int load_connect(uint16_t port)

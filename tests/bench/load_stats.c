@@ -156,3 +156,14 @@ void template_request(struct template *t, const char *method, const char *target
     free(whole);
     template_fini(&sized);
 }
+
+void template_gzip_request(struct template *t, const char *target)
+{
+    char *whole = NULL;
+    if (asprintf(&whole, "GET %s HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept-Encoding: gzip\r\n\r\n",
+                 target) < 0) {
+        abort();
+    }
+    template_init(t, whole);
+    free(whole);
+}
