@@ -115,6 +115,9 @@ void banner_print_hints(const struct config *c, const struct daemon_identity *id
 
 void banner_log_warnings(const struct config *c)
 {
+    for (size_t i = 0; i < c->notes.n; i++) {
+        log_warn("agent", "Setting is not supported and has no effect: key=%s", c->notes.items[i]);
+    }
     for (size_t i = 0; i < c->warnings.n; i++) {
         log_warn("agent", "%s", c->warnings.items[i]);
     }
@@ -132,10 +135,6 @@ static void log_listener(const char *what, const char *address, int64_t port)
 
 void banner_log_started(const struct config *c, const struct daemon_identity *id)
 {
-    for (size_t i = 0; i < c->notes.n; i++) {
-        log_warn("agent", "Setting is not supported and has no effect: key=%s", c->notes.items[i]);
-    }
-    banner_log_warnings(c);
     for (size_t i = 0; i < id->dns.n; i++) {
         log_info("agent", "Started DNS server: address=%s:%lld network=udp,tcp", id->dns.text[i],
                  (long long)c->port_dns);

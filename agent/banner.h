@@ -9,9 +9,9 @@
 void banner_print(const struct config *c, const struct daemon_identity *id);
 /* With -dev: three things to try, with the addresses that this agent really has. */
 void banner_print_hints(const struct config *c, const struct daemon_identity *id);
-/* Log what serves where, and the warnings. */
+/* Logs the address of each listener, and that the agent is running. */
 void banner_log_started(const struct config *c, const struct daemon_identity *id);
-/* What of the configuration has hardly the effect that was meant. */
+/* Logs the unsupported settings and the other warnings about the configuration. */
 void banner_log_warnings(const struct config *c);
 
 #endif

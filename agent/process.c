@@ -340,6 +340,7 @@ static int process_serve(const struct config_sources *from,
     (void)sigaddset(&set, SIGHUP);
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     banner_print(c, &run.id);
+    banner_log_warnings(c); /* before the start, because a warning can explain its failure */
     warn_of_exposure(c);
     if (from->from_consul == NULL) {
         from_consul_warn_if_needed(dir->path);

@@ -121,6 +121,15 @@ def test_validate_and_the_agent_reject(server, case):
     assert message in node.log()
 
 
+def test_configuration_warnings_are_logged_before_the_listeners_start(server):
+    node = server(config={"auto_reload_config": True, "bootstrap_expect": 2}, start=False)
+    with socket.create_server((node.host, node.http_port)):
+        node.start(wait=False)
+        assert node.wait_exit() == os.EX_TEMPFAIL
+    assert node.logged("has no effect: key=auto_reload_config")
+    assert node.logged("[WARN]", "bootstrap_expect")
+
+
 FLAGS = "-bind=127.0.0.1 -data-dir={directory}/data"
 NEEDS_SERVER = "requires 'server = true'"
 
