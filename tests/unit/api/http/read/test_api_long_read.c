@@ -76,7 +76,10 @@ static void until_parked(uint64_t n)
 /* Replies are left where they are, so that the thread cannot end unseen. */
 static void until_long_read(void)
 {
-    while (!t.loop->long_read_at_work) {
+    enum { TURNS_MAX = 20000 };
+    for (unsigned turns = 0; !t.loop->long_read_at_work; turns++) {
+        assert_true(turns < TURNS_MAX);
+        uv_sleep(1);
         reg_reader_sync(t.reader);
         (void)uv_run(&t.uv, UV_RUN_NOWAIT);
     }
@@ -187,8 +190,8 @@ static void a_change_while_it_is_rendered_wakes_once_more(void **state)
     }
 }
 
-/* So many keys that the loop does not even find their index. */
-static uint64_t put_many(void)
+/* Writes more keys below @prefix than the loop may read for a request. Returns the last index. */
+static uint64_t put_many(const char *prefix)
 {
     struct reg_txn_op ops[REG_TXN_OPS_MAX];
     char keys[REG_TXN_OPS_MAX][16];
@@ -196,7 +199,7 @@ static uint64_t put_many(void)
     for (unsigned n = 0; n <= LOOP_ROWS_PER_LOOK; n += REG_TXN_OPS_MAX) {
         struct buf cmd = BUF_INIT;
         for (unsigned i = 0; i < REG_TXN_OPS_MAX; i++) {
-            (void)snprintf(keys[i], sizeof keys[i], "m/%u", n + i);
+            (void)snprintf(keys[i], sizeof keys[i], "%s%u", prefix, n + i);
             ops[i] = (struct reg_txn_op){.kind = REG_TXN_KV,
                                          .kv = {.verb = REG_KV_SET, .key = slice_str(keys[i])}};
         }
@@ -214,7 +217,8 @@ static void a_change_while_it_is_looked_at_is_not_missed(void **state)
 {
     (void)state;
     char line[128];
-    uint64_t index = put_many();
+    uint64_t index = put_many("m/");
+    (void)put_many("n/"); /* the log of recent writes can no longer give the index of m/ */
     (void)snprintf(line, sizeof line, "GET /v1/kv/m/?keys&separator=/&wait=10m&index=%llu",
                    (unsigned long long)index);
     test_client_send(&c, line);
