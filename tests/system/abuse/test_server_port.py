@@ -39,7 +39,7 @@ def test_invalid_messages_from_a_peer_do_not_stop_the_server(server):
             assert kind is not None, f"closed after {answers} answers"
             answers += kind == peer.ANSWER
     node.put("/v1/kv/after", b"x")
-    assert node.logged("invalid message from a server: name=stranger")
+    assert node.wait_logged("invalid message from a server: name=stranger")
 
 
 @contextlib.contextmanager

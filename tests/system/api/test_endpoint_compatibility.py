@@ -129,7 +129,7 @@ def test_faulty_definitions_are_accepted_with_warnings(server):
         assert bool(warnings) == bool(expected), warnings
         for text in expected:
             assert text in warnings
-            assert text in node.log()
+            assert node.wait_logged(text)
 
     probe = {"HTTP": "/health", "Interval": 10}
     external = {"Node": "21", "Address": "10.0.0.21"}

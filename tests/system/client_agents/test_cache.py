@@ -211,7 +211,7 @@ def test_the_agent_caches_only_services_that_its_token_may_read(server, client_a
     leader, agent, token = start_with_acls(server, client_agent, READ_NODES + READ_WEB)
     database = "/v1/health/service/db"
     assert read(agent, database) == read(leader, database)
-    assert len(agent.logged("cannot fill the cache", "service_prefix")) == 1
+    assert len(agent.wait_logged("cannot fill the cache", "service_prefix")) == 1
 
     waiting = watch(background, agent)
     set_rules(leader, token, 'node "host" { policy = "write" }')
@@ -332,7 +332,7 @@ def test_a_full_disk_does_not_end_the_agent(network, server, client_agent):
         fill_disk(agent.data_dir / "ballast")
         register_many(leader, "db", 2000)
         assert len(agent.get("/v1/health/service/db")) == 2000
-        assert agent.logged("Cannot cache a name", "no space left")
+        assert agent.wait_logged("Cannot cache a name", "no space left")
         for status in ("fail", "pass") * 100:
             agent.put(f"/v1/agent/check/{status}/own")
         register_many(leader, "web", 2000)

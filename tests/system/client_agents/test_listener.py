@@ -61,7 +61,7 @@ def test_an_oversized_hello_closes_the_connection(shared):
 def test_too_many_calls_close_the_connection(shared):
     with LightAgents([shared], prefix="calls", mode="many-calls") as agent:
         agent.wait(("refused", "failed"))
-    assert shared.logged("Rejected a client agent", "node=calls-0", "more than 16 calls")
+    assert shared.wait_logged("Rejected a client agent", "node=calls-0", "more than 16 calls")
     assert metric(shared, "rejected_total") >= 1
 
 

@@ -162,7 +162,7 @@ def test_catalog_can_override_tags_write_a_status_and_deregister(leader, agent):
     agent.start()
     wait_synced(agent)
     assert not agent.get("/v1/agent/services") and not services(leader, agent)
-    assert len(agent.logged("Removed a service", "service=web")) == 1
+    assert len(agent.wait_logged("Removed a service", "service=web")) == 1
 
 
 def test_removed_node_is_registered_again(leader, agent):

@@ -70,7 +70,7 @@ def test_servers_with_the_same_name_do_not_bootstrap(cluster):
         each.wait_logged("unique node names; another server has the same name as")
         each.wait_listening()
         assert each.get("/v1/status/leader") == ""
-    assert "Two servers have the same name" in servers[0].log()
+    assert servers[0].wait_logged("Two servers have the same name")
 
     servers[1].stop()
     servers[1].config["node_name"] = "node2"

@@ -120,7 +120,7 @@ def test_dev_server_rejects_peers_and_they_log_why_they_wait(machine):
     assert members(dev).keys() == {"dev"}
     for a, b in ((new, other), (other, new)):
         names = f"server={a.name} ", f"other_server={b.name} "
-        assert a.logged("key=domain", *names, '"corp."', '"consul."')
+        assert a.wait_logged("key=domain", *names, '"corp."', '"consul."')
 
 
 def test_servers_with_the_same_name_log_the_conflict_and_bootstrap_once_renamed(machine):

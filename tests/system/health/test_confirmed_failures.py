@@ -107,7 +107,7 @@ def test_instances_leave_a_server_that_cannot_reach_them(network, target):
     assert len(owners(leader, "?passing")) == 3
     assert leader.get(f"/v1/session/info/{session}")
     until("the metric", lambda: metric(broken, "rollcall_check_moves") == 3)
-    assert broken.log().count("fails on this server but succeeds on another") >= 1
+    assert broken.wait_logged("fails on this server but succeeds on another")
 
     # A new instance starts as critical, and its owning server has never reached it.
     register(broken, "new", web.address, {**tcp, "Status": "critical"})

@@ -45,7 +45,7 @@ def test_unique_id_replaces_the_old_entry_through_any_server(cluster):
             assert status(each, "service/deregister/db-0", old) == 404
         assert [c["Status"] for c in servers[0].get("/v1/health/checks/db")] == ["critical"]
         assert status(servers[0], "check/pass/service:db-0", source or new) == 200
-    assert "old_address=127.0.1.3 new_address=127.0.1.4" in servers[2].log()
+    assert servers[2].wait_logged("old_address=127.0.1.3 new_address=127.0.1.4")
     assert servers[0].cli("services", "deregister", "-id=db-0").returncode == 0
     assert entries(servers[0]) == []
 

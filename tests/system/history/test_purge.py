@@ -78,7 +78,7 @@ def test_values_of_all_sizes_leave_every_file(cluster, secret, rng):
     assert node.output("kv", "purge", *keys).count("Success!") == len(keys)
     assert files_with(nodes, secret) == []
     for each in nodes:
-        assert 1 <= len(each.logged("Rewrote the state file")) <= len(keys)
+        assert 1 <= len(each.wait_logged("Rewrote the state file")) <= len(keys)
         assert not each.logged("Starting a state transfer")
         each.kill()
     nodes.start()
@@ -310,7 +310,7 @@ def test_only_undo_copies_from_before_a_purge_are_deleted(server, secret, tmp_pa
     node.restart()
     wait_erased(node, path)
     assert len(list(copies.iterdir())) == 1
-    assert len(node.logged("Rewrote the state file")) == 1
+    assert len(node.wait_logged("Rewrote the state file")) == 1
 
 
 def test_purged_version_differs_from_an_empty_value(server, secret, tmp_path):

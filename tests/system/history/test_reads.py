@@ -291,7 +291,7 @@ def test_joining_server_receives_the_history(server):
             [entry] = first.get("/v1/kv/k")
     second = server(config={"bootstrap_expect": None, "retry_join": [first.server_address]})
     until("the latest value", lambda: second.request("GET", "/v1/kv/k?raw").text == "399", 40)
-    assert second.logged("Installed the state received from another server")
+    assert second.wait_logged("Installed the state received from another server")
     for path in ("/v1/kv/k", "/v1/x/events", "/v1/catalog/nodes"):
         sent, received = (s.request("GET", at(path, entry["ModifyIndex"])) for s in (first, second))
         assert sent.status == received.status == 200 and sent.body == received.body, path

@@ -40,7 +40,7 @@ def test_rejected_configuration_is_reported_and_not_installed(node, watch):
     assert refused["Refused"]["Index"] > refused["Index"] == current["Index"]
     assert refused["Since"] == current["Since"]
     assert "/good" in watcher.text()
-    assert "no bad routes here" in watcher.log()
+    watcher.wait_logged("no bad routes here")
     assert "    no bad routes here" in node.output("routes", "gateways")
 
     publish(node, "/better")

@@ -226,7 +226,7 @@ def test_full_disks_reject_writes_only_when_the_quorum_depends_on_them(small_dis
     full.disk_low.touch()
     until("the report", lambda: all(f"full: {full.name}" in unsettled_reason(s) for s in servers))
     until("another leader", lambda: servers.leader() is not full)
-    assert "The disk is nearly full" in full.log()
+    assert full.wait_logged("The disk is nearly full")
     for s in servers:
         s.get("/v1/status/ready")
         s.put(REGISTER, WEB)

@@ -69,5 +69,5 @@ def replace_last_server(create_server, servers, config):
         return has_leader(new) and new.request("GET", "/v1/kv/more/199?stale").status == 200
 
     until("the state on the new server", has_state, WAIT_S)
-    assert new.logged("State transfer complete")
+    assert new.wait_logged("State transfer complete")
     return new

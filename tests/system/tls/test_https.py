@@ -99,7 +99,7 @@ def test_invalid_client_certificate_is_rejected(rejections, certificate):
 
 
 def test_rejections_are_logged(node, rejections):
-    assert len(node.logged("TLS session closed")) >= 3
+    until("three log lines", lambda: len(node.logged("TLS session closed")) >= 3)
 
 
 @pytest.mark.parametrize(("flags", "accepted"), PROTOCOLS.values(), ids=PROTOCOLS)
