@@ -6,7 +6,11 @@ import json
 import random
 from concurrent.futures import ThreadPoolExecutor
 
+import dns.message
+import dns.query
 import pytest
+
+from tests.support.harness import TIMEOUT_S
 
 NODES, IDS = 8, 60
 READ_ALL = 'node_prefix "" { policy = "read" }\nservice_prefix "" { policy = "read" }\n'
@@ -111,6 +115,29 @@ def test_an_updated_list_follows_the_callers_rights(server, rng):
         result = read(leader, path, token=token)
         assert result == read_anew(leader, path, token=token)
         assert result[1] == "true" and b'"secret"' not in result[2]
+
+
+def test_cached_lists_and_dns_plans_follow_a_changed_policy(server, rng):
+    leader = server(acl=True)
+    fill(leader, rng)
+    policy = leader.put("/v1/acl/policy", {"Name": "readers", "Rules": READ_ALL})
+    token = leader.put("/v1/acl/token", {"Policies": [{"Name": "readers"}]})["SecretID"]
+    leader.put("/v1/agent/token/default", {"Token": token})
+
+    def visible_nodes():
+        entries = json.loads(read(leader, LOOKUPS[0], token=token)[2])
+        query = dns.message.make_query("web.service.consul", "SRV")
+        response = dns.query.tcp(query, leader.host, TIMEOUT_S, leader.dns_port)
+        in_dns = {record.target.labels[0].decode() for record in response.answer[0]}
+        return {entry["Node"]["Node"] for entry in entries}, in_dns
+
+    for number, denied in enumerate((None, "n2", None, "n5")):
+        rules = READ_ALL + (f'node "{denied}" {{ policy = "deny" }}' if denied else "")
+        leader.put(f"/v1/acl/policy/{policy['ID']}", {"Name": "readers", "Rules": rules})
+        expected = {f"n{node}" for node in range(NODES)} - {denied}
+        for step in range(2):  # the second read updates the result of the first
+            register(leader, rng, "n0", f"new-{number}-{step}")
+            assert visible_nodes() == (expected, expected)
 
 
 def test_the_list_of_services_has_the_tags_of_all_instances(server, rng):
