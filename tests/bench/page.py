@@ -125,16 +125,20 @@ def headline_table(results: Results) -> str:
 
 def chart(results: Results) -> str:
     """Return an SVG image with a bar for each ratio, on a logarithmic axis."""
-    left, octave, step, top = 330, 48, 17, 34
+    left, octave, step, top = 330, 48, 17, 60
     bars = [(line, peer) for line in comparisons() for peer in line.peers]
     ratios = [results.ratio(line, peer) for line, peer in bars]
     octaves = math.ceil(math.log2(max(2, *ratios)))
     width, height = left + octave * octaves + 110, top + step * len(bars) + 10
-    parts = [f'<rect width="{width}" height="{height}" fill="white"/>']
+    title = "How many times better Rollcall's result is than the peer's (logarithmic axis)"
+    parts = [
+        f'<rect width="{width}" height="{height}" fill="white"/>',
+        f'<text x="8" y="20" font-size="14" font-weight="bold">{title}</text>',
+    ]
     for power in range(-1, octaves + 1):
         x, color = left + power * octave, "#555" if power == 0 else "#ddd"
         parts.append(f'<path d="M{x} {top - 8}V{height - 6}" stroke="{color}"/>')
-        parts.append(f'<text x="{x}" y="18" text-anchor="middle">{2**power:g}&#215;</text>')
+        parts.append(f'<text x="{x}" y="44" text-anchor="middle">{2**power:g}&#215;</text>')
     for number, ((line, peer), ratio) in enumerate(zip(bars, ratios, strict=True)):
         y, length = top + number * step, max(math.log2(ratio), -1) * octave
         if peer == next(iter(line.peers)):
