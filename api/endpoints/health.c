@@ -304,7 +304,7 @@ void health_service_render(struct api_req *r, struct buf *out)
         .f = handler_filter(r, &filter_type_health, NULL),
         .row = {.node.datacenter = handler_datacenter(r), .translates = handler_translates(r)}};
     near_begin(&list.near, r);
-    (void)wants_passing(r, &list.passing); /* find refused what is no boolean */
+    (void)wants_passing(r, &list.passing); /* the request was already validated */
     if (!handler_of_peer(r)) {
         list.zone = health_preferred_zone(r, list.f, &list.row);
     }

@@ -1,4 +1,4 @@
-/* Indexes of what the instances of large services publish. Only this folder may use this header.
+/* Indexes of the routes of large services, by instance. Only this folder may use this header.
  *
  * A merge counts the instances that publish the same routes. With an index it reads one record for
  * each distinct set of routes, instead of every record. The result is the same with and without an
