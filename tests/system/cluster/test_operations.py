@@ -76,8 +76,10 @@ def leave_and_rejoin(servers, node):
 
     def leave():
         node.output("leave")
-        assert members(leader).get(node.name) == "left", "the command returned too early"
+        peers = leader.get("/v1/operator/raft/configuration")["Servers"]
+        assert {peer["Node"] for peer in peers} == FOUNDERS, "the command returned too early"
         assert node.wait_exit() == 0
+        wait_for("the status left", lambda: members(leader).get(node.name) == "left")
 
     def rejoin():
         launch(node, join=servers)
