@@ -3,7 +3,10 @@
  * not match a newer query.
  *
  * A server closes an idle tunnel, possibly while a query is on its way. The queries of a tunnel
- * that ends are therefore sent once more, which is safe because they only read. */
+ * that ends are therefore sent once more, which is safe because they only read.
+ *
+ * A handshake fails if its server stops or is replaced. The queries then wait for another
+ * handshake, until they time out or no server is reachable. */
 #include "dns/forward/forwarder_uv.h"
 
 #include <assert.h>
@@ -11,7 +14,7 @@
 
 #include "dns/forward/tunnel_uv.h"
 
-enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2 };
+enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2, REOPEN_DELAY_MS = 50 };
 
 struct dns_fetch {
     struct reg_fetch_req request;
@@ -167,6 +170,7 @@ static void forwarder_drop_tunnel(struct dns_forwarder *forwarder)
 }
 
 static void forwarder_on_opened(struct reg_reply *reply);
+static void forwarder_on_timer(uv_timer_t *timer);
 
 static int forwarder_request_tunnel(struct dns_forwarder *forwarder)
 {
@@ -220,7 +224,11 @@ static void forwarder_on_opened(struct reg_reply *reply)
     }
     if (forwarder->tunnel == NULL || forwarder_send_token(forwarder) != 0) {
         forwarder_drop_tunnel(forwarder);
-        forwarder_fail_all(forwarder);
+        if (forwarder->client->status(forwarder->client).generation == 0) {
+            forwarder_fail_all(forwarder);
+        } else if (forwarder->n_queries > 0) {
+            (void)uv_timer_start(&forwarder->timer, forwarder_on_timer, REOPEN_DELAY_MS, 0);
+        }
         return;
     }
     for (struct list *at = forwarder->queries.next; at != &forwarder->queries; at = at->next) {
@@ -251,6 +259,10 @@ static void forwarder_on_timer(uv_timer_t *timer)
     struct dns_forward_wait *wait;
     while ((wait = forwarder_oldest(forwarder)) != NULL && wait->deadline_ms <= now_ms) {
         forwarder_complete(forwarder, wait, E_TIMEOUT, no_response);
+    }
+    if (wait != NULL && forwarder->tunnel == NULL && forwarder_request_tunnel(forwarder) != 0) {
+        forwarder_fail_all(forwarder);
+        wait = forwarder_oldest(forwarder);
     }
     if (wait != NULL) {
         (void)uv_timer_start(timer, forwarder_on_timer, wait->deadline_ms - now_ms, 0);

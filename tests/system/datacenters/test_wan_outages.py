@@ -28,6 +28,12 @@ LONGER_THAN_EVERY_TIMEOUT_S = 50  # the longest is that of an ACL request: 45 s
 LONGER_THAN_THE_DNS_IDLE_TIMEOUT_S = 13
 
 
+def local_ends(network, node, peer):
+    """Return the local addresses of the connections that node has dialed to the server peer."""
+    command = [*network.inside(node), "ss", "-Htn", "dst", peer.server_address]
+    return {line.split()[3] for line in subprocess.check_output(command, text=True).splitlines()}
+
+
 def test_a_partition_fails_only_the_requests_for_the_other_side(network):
     first = network.server(acl=True, config=settings("dc1", encrypt=KEY))
     second = network.cluster(**secondary("dc2", first, encrypt=KEY))
@@ -101,6 +107,28 @@ def test_reads_survive_a_rolling_restart_of_the_other_datacenter(network):
         assert reads.result() > 0
 
 
+def test_a_lookup_moves_to_another_server_if_its_handshake_fails(network):
+    first = network.server(config=settings("dc1", serving_threads=1))
+    second = network.cluster(config=settings("dc2", first))
+    wait_federated(first, *second)
+    register(second[0], "db", "10.2.0.1")
+    for each in second:
+        until("the instance", lambda each=each: lookup(each, "db.service.consul")[1])
+
+    def find_target():
+        assert first.get("/v1/health/service/db?dc=dc2")
+        return next((each for each in second if len(local_ends(network, first, each)) >= 3), None)
+
+    target = until("the control connection and two HTTP tunnels to one server", find_target)
+    before = local_ends(network, first, target)
+    target.signal(signal.SIGSTOP)
+    with ThreadPoolExecutor(1) as pool:
+        result = pool.submit(lookup, first, "db.service.dc2.consul")
+        until("the DNS tunnel's connection", lambda: local_ends(network, first, target) - before)
+        target.kill()
+        assert result.result() == ("NOERROR", ["10.2.0.1"])
+
+
 def test_idle_tunnels_stay_open(network):
     first = network.server(config=settings("dc1", serving_threads=1))
     second = network.server(config=settings("dc2", first))
@@ -108,9 +136,7 @@ def test_idle_tunnels_stay_open(network):
     register(second, "db", "10.2.0.1")
 
     def connections():
-        command = [*network.inside(first), "ss", "-Htn", "dst", second.server_address]
-        lines = subprocess.check_output(command, text=True).splitlines()
-        return {line.split()[3] for line in lines}
+        return local_ends(network, first, second)
 
     def send_requests():
         assert first.get("/v1/health/service/db?dc=dc2")
