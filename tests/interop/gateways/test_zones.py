@@ -10,6 +10,7 @@ import random
 import threading
 import time
 from collections import Counter
+from pathlib import Path
 
 import pytest
 
@@ -49,6 +50,16 @@ def servers(cluster):
         node.config["locality"] = {"region": "test", "zone": zone}
     started.start()
     return started
+
+
+@pytest.fixture
+def connection_migration(network):
+    """Set the kernel parameter that Caddy's page requires, in a private network namespace."""
+    parameter = Path("/proc/sys/net/ipv4/tcp_migrate_req")
+    before = parameter.read_text()
+    parameter.write_text("1")
+    yield
+    parameter.write_text(before)
 
 
 @contextlib.contextmanager
@@ -173,8 +184,7 @@ def measure(label, clients, servers, zones):
     until("zone a uses the others", lambda: {clients["a"]() for _ in range(40)} == {"b", "c"})
 
 
-@variants(REAL_VARIANTS)
-def test_three_zones_with_a_gateway_each(variant, request, zones, tmp_path):
+def measure_gateways(variant, request, zones, tmp_path):
     variant.require()
     servers = request.getfixturevalue("servers")
     for node, zone in zip(servers, zones, strict=True):
@@ -185,6 +195,17 @@ def test_three_zones_with_a_gateway_each(variant, request, zones, tmp_path):
             gateway = stack.enter_context(running(variant, node, tmp_path / zone))
             clients[zone] = lambda port=gateway.port: send(port)
         measure(variant.label, clients, servers, zones)
+
+
+@variants(v for v in REAL_VARIANTS if v.driver.name != "caddy")
+def test_three_zones_with_a_gateway_each(variant, request, zones, tmp_path):
+    measure_gateways(variant, request, zones, tmp_path)
+
+
+@variants(v for v in REAL_VARIANTS if v.driver.name == "caddy")
+@pytest.mark.usefixtures("connection_migration")
+def test_three_zones_with_caddy(variant, request, zones, tmp_path):
+    measure_gateways(variant, request, zones, tmp_path)
 
 
 def ports_by_dns(node):
