@@ -183,6 +183,7 @@ void directory_hear(struct directory *directory,
 {
     member->alive = true;
     member->has_leader = status->has_leader;
+    member->is_leader = status->is_leader;
     member->rtt_ns[member->n_samples++ % WAN_RTT_SAMPLES] = MAX(rtt_ns, 1);
     if (!status->has_lists) {
         return;
@@ -262,13 +263,15 @@ void directory_sweep(struct directory *directory)
 
 /* ---- targets ---- */
 
-/* Prefers a server with a leader, and then the current target. The hash spreads the servers of this
- * datacenter over those of the other. */
+/* Prefers a server with a leader, then the leader itself, and then the current target. A follower
+ * needs another round trip for each write and consistent read. The hash breaks ties, and spreads
+ * the servers of this datacenter over those of the other. */
 static uint64_t directory_rank(const struct directory *directory, const struct wan_member *member)
 {
     const uint64_t own = hash64(HASH64_INIT, slice_str(directory->self.server.node_id));
-    const uint64_t spread = hash64_mix(hash64(own, slice_str(member->server.name))) >> 2;
-    return (uint64_t)member->has_leader << 63 | (uint64_t)(member->generation != 0) << 62 | spread;
+    const uint64_t spread = hash64_mix(hash64(own, slice_str(member->server.name))) >> 3;
+    return (uint64_t)member->has_leader << 63 | (uint64_t)member->is_leader << 62 |
+           (uint64_t)(member->generation != 0) << 61 | spread;
 }
 
 static void directory_choose_among(struct directory *directory, size_t first, size_t end)

@@ -20,6 +20,7 @@ struct wan_member {
     uint8_t cluster[AGENT_CLUSTER_ID]; /* valid while it is alive */
     bool alive;
     bool has_leader;
+    bool is_leader;
     bool removed;        /* the owner must close the link, and call directory_sweep() */
     uint64_t generation; /* not 0: the tunnels to its datacenter lead to this server */
     struct errmsg why;   /* the last failure */
@@ -65,8 +66,8 @@ void directory_follow_cluster(struct directory *directory, const struct reg_clus
 /* Frees the removed members. */
 void directory_sweep(struct directory *directory);
 
-/* Chooses the server of each datacenter to which tunnels lead. A choice stays while that server is
- * alive and has a leader. */
+/* Chooses the server of each datacenter to which tunnels lead: its leader, if that is alive.
+ * Otherwise a choice stays while that server is alive and has a leader. */
 void directory_choose_targets(struct directory *directory);
 /* Returns the chosen server of @datacenter, or NULL. */
 const struct wan_member *directory_target(const struct directory *directory,

@@ -76,6 +76,7 @@ struct federation {
     /* The local cluster, as of the last federation_update(): */
     bool has_cluster;
     bool has_leader;
+    bool is_leader;
     struct buf cluster_names;                   /* as in struct wan_status */
     struct buf servers;                         /* likewise */
     uint64_t lists_hash;                        /* of these two and has_leader */

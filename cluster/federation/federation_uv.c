@@ -74,8 +74,11 @@ void federation_refresh(struct federation *federation)
     federation->has_cluster = memcmp(view.cluster_id, no_cluster, sizeof no_cluster) != 0;
     federation->has_leader = view.leader_id != 0;
     for (unsigned i = 0; i < view.n; i++) {
-        /* The other datacenters then move their tunnels before this server stops. */
-        federation->has_leader &= !(view.servers[i].self && view.servers[i].stopping);
+        if (view.servers[i].self) {
+            /* The other datacenters then move their tunnels before this server stops. */
+            federation->has_leader &= !view.servers[i].stopping;
+            federation->is_leader = federation->has_leader && view.servers[i].leader;
+        }
     }
     memcpy(federation->directory.self.cluster, view.cluster_id, sizeof no_cluster);
     directory_follow_cluster(&federation->directory, &view);

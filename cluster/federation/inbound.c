@@ -127,7 +127,8 @@ static void inbound_on_heartbeat(struct inbound *inbound)
 {
     enum { REPEAT_LISTS_EVERY = 10 };
     const struct federation *federation = inbound->federation;
-    struct wan_status status = {.has_leader = federation->has_leader};
+    struct wan_status status = {.has_leader = federation->has_leader,
+                                .is_leader = federation->is_leader};
     struct buf payload = BUF_INIT;
     if (federation->replicator.term != 0) {
         status.acl_replication = federation->acl_replication;

@@ -85,6 +85,7 @@ void wan_status_encode(struct buf *out, const struct wan_status *status)
         buf_put_u64(out, (uint64_t)replication->last_error_ns);
         buf_put_bytes(out, slice_str(replication->last_error));
     }
+    buf_put_u8(out, status->is_leader);
 }
 
 static bool wan_status_has_valid_lists(const struct wan_status *status)
@@ -121,6 +122,7 @@ int wan_status_decode(struct slice payload, struct wan_status *out)
         (void)snprintf(replication->last_error, sizeof replication->last_error, "%.*s",
                        SLICE_ARGS(error));
     }
+    out->is_leader = rd_left(&in) > 0 && rd_u8(&in) != 0;
     return rd_ok(&in) && wan_status_has_valid_lists(out) ? 0 : E_PROTO;
 }
 

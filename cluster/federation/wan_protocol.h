@@ -28,6 +28,7 @@ int wan_hello_decode(struct slice payload, struct wan_hello *out);
 /* Both lists are omitted if they have not changed on this connection. */
 struct wan_status {
     bool has_leader;
+    bool is_leader; /* the last byte, which an older server omits */
     bool has_lists;
     struct slice cluster_names; /* the servers of the sender's datacenter, by buf_put_bytes() */
     struct slice servers;       /* those that the sender reaches, by wan_server_encode() */

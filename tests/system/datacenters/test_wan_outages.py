@@ -34,6 +34,16 @@ def local_ends(network, node, peer):
     return {line.split()[3] for line in subprocess.check_output(command, text=True).splitlines()}
 
 
+def wait_forwarding(network, node, peer):
+    """Wait until node has two HTTP tunnels to the server peer, besides its control connection."""
+
+    def has_tunnels():
+        assert node.get(f"/v1/catalog/nodes?dc={peer.config['datacenter']}")
+        return len(local_ends(network, node, peer)) >= 3
+
+    until(f"tunnels to {peer.name}", has_tunnels)
+
+
 def test_a_partition_fails_only_the_requests_for_the_other_side(network):
     first = network.server(acl=True, config=settings("dc1", encrypt=KEY))
     second = network.cluster(**secondary("dc2", first, encrypt=KEY))
@@ -107,6 +117,25 @@ def test_reads_survive_a_rolling_restart_of_the_other_datacenter(network):
         assert reads.result() > 0
 
 
+def test_requests_are_forwarded_to_the_current_leader(network):
+    first = network.server(config=settings("dc1", serving_threads=1))
+    second = network.cluster(config=settings("dc2", first))
+    wait_federated(first, *second)
+    former = second.leader()
+    wait_forwarding(network, first, former)
+    former.put("/v1/kv/key", "1")
+    index = former.get("/v1/kv/key")[0]["ModifyIndex"]
+
+    with ThreadPoolExecutor(1) as pool:
+        blocking_query = pool.submit(first.get, f"/v1/kv/key?dc=dc2&raw&index={index}")
+        former.call("POST", "/v1/operator/raft/transfer-leader")
+        until("another leader", lambda: second.leader() is not former)
+        wait_forwarding(network, first, second.leader())
+        until("the old tunnels to close", lambda: len(local_ends(network, first, former)) == 1)
+        first.put("/v1/kv/key?dc=dc2", "2")
+        assert blocking_query.result() == 2
+
+
 def test_a_lookup_moves_to_another_server_if_its_handshake_fails(network):
     first = network.server(config=settings("dc1", serving_threads=1))
     second = network.cluster(config=settings("dc2", first))
@@ -115,11 +144,8 @@ def test_a_lookup_moves_to_another_server_if_its_handshake_fails(network):
     for each in second:
         until("the instance", lambda each=each: lookup(each, "db.service.consul")[1])
 
-    def find_target():
-        assert first.get("/v1/health/service/db?dc=dc2")
-        return next((each for each in second if len(local_ends(network, first, each)) >= 3), None)
-
-    target = until("the control connection and two HTTP tunnels to one server", find_target)
+    target = second.leader()
+    wait_forwarding(network, first, target)
     before = local_ends(network, first, target)
     target.signal(signal.SIGSTOP)
     with ThreadPoolExecutor(1) as pool:

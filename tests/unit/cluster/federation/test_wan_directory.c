@@ -67,7 +67,7 @@ static void test_datacenters_are_ordered_by_their_median_distance(void **state)
     assert_order("equal near far new");
 }
 
-static void test_tunnels_move_only_when_their_server_fails_or_loses_its_leader(void **state)
+static void test_tunnels_stay_with_a_follower_until_it_fails_or_loses_its_leader(void **state)
 {
     (void)state;
     struct wan_member *first = connect_to("dc2", "a", 1);
@@ -88,6 +88,41 @@ static void test_tunnels_move_only_when_their_server_fails_or_loses_its_leader(v
     first->alive = false;
     directory_choose_targets(&directory);
     assert_null(directory_target(&directory, "dc2"));
+}
+
+static void test_tunnels_move_to_a_reachable_leader(void **state)
+{
+    (void)state;
+    const struct wan_status elected = {.has_leader = true, .is_leader = true};
+    struct wan_member *first = connect_to("dc2", "a", 1);
+    directory_choose_targets(&directory);
+    struct wan_member *second = connect_to("dc2", "b", 1);
+    directory_hear(&directory, second, &elected, 1);
+    directory_choose_targets(&directory);
+    assert_ptr_equal(directory_target(&directory, "dc2"), second);
+
+    second->alive = false;
+    directory_choose_targets(&directory);
+    assert_ptr_equal(directory_target(&directory, "dc2"), first);
+
+    /* The former leader returns before it has learned of the election. */
+    directory_hear(&directory, first, &elected, 1);
+    directory_hear(&directory, second, &elected, 1);
+    directory_choose_targets(&directory);
+    assert_ptr_equal(directory_target(&directory, "dc2"), first);
+}
+
+static void test_a_heartbeat_may_omit_the_leader_flag(void **state)
+{
+    (void)state;
+    struct buf payload = BUF_INIT;
+    struct wan_status status;
+    wan_status_encode(&payload, &(struct wan_status){.has_leader = true, .is_leader = true});
+    assert_int_equal(wan_status_decode(buf_slice(&payload), &status), 0);
+    assert_true(status.is_leader);
+    assert_int_equal(wan_status_decode(slice_of(payload.p, payload.len - 1), &status), 0);
+    assert_true(status.has_leader && !status.is_leader);
+    buf_fini(&payload);
 }
 
 static void test_only_a_cluster_with_a_leader_removes_its_failed_servers(void **state)
@@ -172,7 +207,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_datacenters_are_ordered_by_their_median_distance),
-        TEST(test_tunnels_move_only_when_their_server_fails_or_loses_its_leader),
+        TEST(test_tunnels_stay_with_a_follower_until_it_fails_or_loses_its_leader),
+        TEST(test_tunnels_move_to_a_reachable_leader),
+        TEST(test_a_heartbeat_may_omit_the_leader_flag),
         TEST(test_only_a_cluster_with_a_leader_removes_its_failed_servers),
         TEST(test_a_report_does_not_change_the_address_of_a_live_server),
         TEST(test_a_rebuilt_cluster_is_accepted_after_the_old_one_has_failed),
