@@ -8,6 +8,7 @@ A cut gives the sender a wrong Ethernet address for the receiver. The packets ar
 also on established connections, and no packet filter is needed.
 """
 
+import contextlib
 import ctypes
 import os
 import subprocess
@@ -53,6 +54,9 @@ class Network:
         self.holders = {}  # for each server address, the process that keeps its namespace alive
         self.hosts = []
         self.cuts = set()
+        # A link-local address appears up to 2 s after its link. Chromium then aborts its requests.
+        with contextlib.suppress(OSError):  # the kernel lacks IPv6, or /proc/sys is read-only
+            Path("/proc/sys/net/ipv6/conf/default/disable_ipv6").write_text("1")
         ip(
             [
                 "link set lo up",
