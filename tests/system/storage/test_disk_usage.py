@@ -1,5 +1,6 @@
 """Disk usage stays below 1.5 times the state plus 256 MiB, and shrinks by itself under load.
 
+A compaction may add one copy of the state while it runs (docs/reference/storage.md).
 DISK_USAGE_MIB sets the size of the largest state. Latencies are printed but not asserted.
 """
 
@@ -28,20 +29,25 @@ NO_HISTORY = {"history": {"max_size": 0}}  # history would count as state
 wait_for = functools.partial(until, timeout_s=40)
 
 
-def disk_usage(node):
-    """Return the bytes of the data directory, including deleted files that are still open."""
+def data_files(node):
+    """Return the name and bytes of each file, including deleted files that are still open."""
     paths = [Path(folder, name) for folder, _, names in os.walk(node.data_dir) for name in names]
     for descriptor in Path(f"/proc/{node.process.pid}/fd").iterdir():
         with contextlib.suppress(OSError):
             target = os.readlink(descriptor)
             if target.startswith(str(node.data_dir)) and target.endswith("(deleted)"):
                 paths.append(descriptor)
-    sizes = {}
+    files = {}
     for path in paths:
         with contextlib.suppress(OSError):  # the file can disappear meanwhile
             status = path.stat()
-            sizes[status.st_ino] = status.st_blocks * 512
-    return sum(sizes.values())
+            name = path.resolve().name.removesuffix(" (deleted)")
+            files[status.st_ino] = name, status.st_blocks * 512
+    return list(files.values())
+
+
+def disk_usage(node):
+    return sum(size for _, size in data_files(node))
 
 
 def state_size(node):
@@ -49,8 +55,12 @@ def state_size(node):
     return int(next(g["Value"] for g in gauges if g["Name"].endswith("rollcall.state.used_bytes")))
 
 
-def share_of_limit(node):
-    return disk_usage(node) / (state_size(node) * 3 // 2 + 256 * MIB)
+def share_of_limit(node, allow_compaction=False):
+    files, state = data_files(node), state_size(node)
+    limit = state * 3 // 2 + 256 * MIB
+    if allow_compaction and sum(name.endswith(".mdb") for name, _ in files) == 2:
+        limit += state
+    return sum(size for _, size in files) / limit
 
 
 def wait_reclaimed(node):
@@ -64,7 +74,7 @@ def describe(node):
 @contextlib.contextmanager
 def sampling_usage(node):
     shares = []
-    with repeating(lambda: shares.append(share_of_limit(node)), 0.1):
+    with repeating(lambda: shares.append(share_of_limit(node, allow_compaction=True)), 0.1):
         yield shares
 
 
@@ -161,6 +171,7 @@ def overwrite_random_keys(node):
         time.sleep(8)
     print(f"during random writes: at most {max(shares):.0%} of the limit")
     assert max(shares) < 1
+    wait_reclaimed(node)
 
 
 def add_second_server(node, server):
