@@ -10,5 +10,9 @@ void capacity_look(struct api_loop *a)
 
 const char *capacity_refusal(struct api_loop *a, struct slice command)
 {
+    /* The first write after a start or a change of the limit can precede the timer. */
+    if (a->capacity.last.state_max != a->server->state_max) {
+        capacity_look(a);
+    }
     return capacity_admit_command(&a->capacity, a->reader, command);
 }

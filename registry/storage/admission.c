@@ -8,6 +8,7 @@ enum {
     RESERVE_MAX = 64 * 1024 * 1024,
     RESERVE_DISK = 8 * 1024 * 1024, /* the largest reserve on nearly full disks */
     RESERVE_DIVISOR = 16,
+    MEASURE_AFTER_BYTES = 1024 * 1024,
     BASELINE_SAMPLES = 3 /* by then every server has stopped admitting growth */
 };
 
@@ -53,6 +54,7 @@ void capacity_update(struct capacity *capacity, const struct capacity_sample *sa
 {
     capacity->last = *sample;
     capacity->admitted = 0;
+    capacity->written = 0;
     if (!is_full(sample)) {
         capacity->n_full = 0;
     } else if (capacity->n_full < BASELINE_SAMPLES) {
@@ -108,11 +110,28 @@ const char *capacity_admit(struct capacity *capacity, const struct growth *growt
     return NULL;
 }
 
+/* A client can write hundreds of MiB between two samples. This measurement is not one of the
+ * BASELINE_SAMPLES, because those must be a second apart. */
+static void count_written(struct capacity *capacity, struct reg_reader *reader, size_t bytes)
+{
+    capacity->written += bytes;
+    if (capacity->written >= MEASURE_AFTER_BYTES) {
+        struct reg_capacity now;
+        reg_capacity(reader, &now);
+        capacity->last.state = now.state;
+        capacity->baseline = now.state;
+        capacity->written = 0;
+    }
+}
+
 const char *capacity_admit_command(struct capacity *capacity,
                                    struct reg_reader *reader,
                                    struct slice command)
 {
     struct growth growth;
+    if (!is_full(&capacity->last)) {
+        count_written(capacity, reader, command.len);
+    }
     if (!is_full(&capacity->last) && !capacity->last.live_full) {
         return NULL;
     }

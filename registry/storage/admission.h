@@ -4,8 +4,9 @@
  * whose disk is nearly full. A full state rejects writes with net growth
  * (registry/storage/growth.h). Sessions and locks may still add to it, up to a reserve.
  *
- * Each writing thread measures the state once a second, so the state can overshoot its limit. The
- * reserve is therefore measured from the size at which growth stopped, not from the limit. */
+ * Each writing thread measures the state once a second and after each MiB of commands, so the state
+ * can overshoot its limit. The reserve is therefore measured from the size at which growth stopped,
+ * not from the limit. */
 #ifndef REGISTRY_STORAGE_ADMISSION_H_
 #define REGISTRY_STORAGE_ADMISSION_H_
 
@@ -28,6 +29,7 @@ struct capacity {
     unsigned n_full;   /* consecutive samples of a full state, counted until the baseline is set */
     uint64_t baseline; /* size of the state at which the reserve begins */
     uint64_t admitted; /* bytes admitted to the reserve since the last sample */
+    uint64_t written;  /* bytes of commands since the state was last measured */
 };
 
 /* Measures the state and calls capacity_update(). A limit of 0 is no limit, and @cluster may be
@@ -42,7 +44,7 @@ void capacity_update(struct capacity *capacity, const struct capacity_sample *sa
 /* Returns NULL if a write with @growth is admitted, and charges the reserve for it. Otherwise
  * returns the error message. */
 const char *capacity_admit(struct capacity *capacity, const struct growth *growth);
-/* The same for an encoded command. It reads the store only at a limit. */
+/* The same for an encoded command. It may read the store, so call it outside a read bracket. */
 const char *capacity_admit_command(struct capacity *capacity,
                                    struct reg_reader *reader,
                                    struct slice command);

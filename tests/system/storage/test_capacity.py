@@ -47,6 +47,13 @@ def catalog_entry(state, output=""):
     return {"Node": "ext", "Address": "127.0.0.9", "Service": {"Service": "db"}, "Check": check}
 
 
+def test_a_fast_writer_stops_near_the_limit(server):
+    s = server(config=SMALL_STATE)
+    value = b"x" * (MIB // 2)
+    stored = sum(len(value) for _ in range(64) if adds_key(s, value))
+    assert 15 * MIB <= stored <= 18 * MIB
+
+
 def test_a_full_state_rejects_only_net_growth(server):
     s = server(config=SMALL_STATE, acl=True)
     s.put(REGISTER, WEB)
