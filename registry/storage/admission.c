@@ -115,7 +115,8 @@ const char *capacity_admit(struct capacity *capacity, const struct growth *growt
 static void count_written(struct capacity *capacity, struct reg_reader *reader, size_t bytes)
 {
     capacity->written += bytes;
-    if (capacity->written >= MEASURE_AFTER_BYTES) {
+    const bool full_on_another_thread = capacity_last_measured(reader) > capacity->last.state_max;
+    if (capacity->written >= MEASURE_AFTER_BYTES || full_on_another_thread) {
         struct reg_capacity now;
         reg_capacity(reader, &now);
         capacity->last.state = now.state;
@@ -129,7 +130,7 @@ const char *capacity_admit_command(struct capacity *capacity,
                                    struct slice command)
 {
     struct growth growth;
-    if (!is_full(&capacity->last)) {
+    if (capacity->last.state_max != 0 && !is_full(&capacity->last)) {
         count_written(capacity, reader, command.len);
     }
     if (!is_full(&capacity->last) && !capacity->last.live_full) {

@@ -17,5 +17,7 @@ uint64_t capacity_disk(const struct reg *r);
 uint64_t capacity_disk_needed(uint64_t state);
 /* Some microseconds. Not inside a read bracket. */
 void reg_capacity(struct reg_reader *rd, struct reg_capacity *out);
+/* Returns the size of the state from the latest reg_capacity() of any thread. */
+uint64_t capacity_last_measured(const struct reg_reader *rd);
 
 #endif

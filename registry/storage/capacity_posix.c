@@ -5,6 +5,7 @@
 
 #include "registry/history/mvcc.h"
 #include "registry/reader.h"
+#include "registry/storage/storage_private.h"
 
 uint64_t capacity_disk(const struct reg *r)
 {
@@ -28,4 +29,10 @@ void reg_capacity(struct reg_reader *rd, struct reg_capacity *out)
     out->live = tx_count(rd->tx, T_CHECKS) + tx_count(rd->tx, T_SESSIONS);
     reg_read_end(rd);
     out->disk = capacity_disk(rd->reg);
+    atomic_store(&rd->reg->storage->measured_size, out->state);
+}
+
+uint64_t capacity_last_measured(const struct reg_reader *rd)
+{
+    return atomic_load(&rd->reg->storage->measured_size);
 }

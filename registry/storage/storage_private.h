@@ -30,6 +30,7 @@ struct storage_state {
     atomic_uint_fast64_t durable_index; /* durable.raft_index, for any thread */
     atomic_uint_fast64_t changed;       /* reg_changed() */
     atomic_uint_fast64_t given;         /* the bytes that reg_give_back() has reclaimed */
+    atomic_uint_fast64_t measured_size; /* capacity_last_measured() */
     atomic_bool leave;                  /* tells reg_give_back() to stop */
 };
 

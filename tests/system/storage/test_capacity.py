@@ -48,10 +48,17 @@ def catalog_entry(state, output=""):
 
 
 def test_a_fast_writer_stops_near_the_limit(server):
-    s = server(config=SMALL_STATE)
+    s = server(config={**SMALL_STATE, "serving_threads": 2})
+
+    def add_on_any_thread():
+        s.disconnect()
+        return adds_key(s)
+
+    assert all(add_on_any_thread() for _ in range(16))
     value = b"x" * (MIB // 2)
     stored = sum(len(value) for _ in range(64) if adds_key(s, value))
     assert 15 * MIB <= stored <= 18 * MIB
+    assert not any(add_on_any_thread() for _ in range(16))
 
 
 def test_a_full_state_rejects_only_net_growth(server):
