@@ -114,6 +114,7 @@ $(B)/$(1)/rollcall: $(B)/$(1)/cli/main.o $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) -Wl,-z,relro,-z,now -o $$@ $$^ $$(LIBS)
 endef
 %/test_agent_helper_threads: WRAP := -Wl,--wrap=pthread_create,--wrap=sem_wait
+%/test_api_evicted_lookup: WRAP := -Wl,--wrap=reg_cache_contains,--wrap=forward_start
 %/test_api_id_race: WRAP := -Wl,--wrap=reg_read_end
 %/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
 $(eval $(call variant,obj,$(CC),-O2 -D_FORTIFY_SOURCE=2))
