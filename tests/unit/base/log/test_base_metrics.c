@@ -172,7 +172,8 @@ static void threads_add_up_and_leave_their_figures_behind(void **state)
 
 static void add_point(void *to, const struct metric_point *p)
 {
-    *(double *)to += (double)p->total + p->value;
+    /* The total of a decreased gauge is near 2^64, where a double cannot show a change by 1. */
+    *(double *)to += p->spec->kind == METRIC_GAUGE ? p->value : (double)p->total;
 }
 
 static double sum_of_all_series(void)
