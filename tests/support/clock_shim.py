@@ -1,19 +1,19 @@
-"""Controls the clocks of processes that preload clock_shim.c."""
+"""Controls the clocks of processes that preload clock_shim.c.
+
+The monotonic clock is not shifted. A server treats its jump as a stall and extends its timers.
+"""
 
 import os
 import struct
-import subprocess
-from pathlib import Path
+
+from tests.support.shims import compile_shim
 
 
 class Clocks:
     """Add self.env to the environment of a process, and call shift() while it runs."""
 
     def __init__(self, directory):
-        library, self.control = directory / "clock_shim.so", directory / "clocks"
-        source = Path(__file__).with_suffix(".c")
-        command = ["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source]
-        subprocess.run(command, check=True)
+        library, self.control = compile_shim("clock_shim", directory), directory / "clocks"
         self.control.write_bytes(bytes(16))
         self.env = {
             "LD_PRELOAD": str(library),

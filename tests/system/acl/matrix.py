@@ -8,10 +8,10 @@ is the HTTP status. For a list, "/some" or "/none" follows, which shows the effe
 import contextlib
 import json
 import re
-import time
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import ROOT, Response
 
 TABLE = Path(__file__).with_name("matrix.txt")
@@ -109,7 +109,7 @@ def rules_for_all(access, acl=None):
 
 
 def create_callers(server, sent):
-    """Return the token of each caller. The token "expired" expires after 60 seconds."""
+    """Return the token of each caller. The token "expired" expires after 12 hours."""
 
     def create(**fields):
         return call(server, sent, "PUT", "/v1/acl/token", fields)["SecretID"]
@@ -131,7 +131,7 @@ def create_callers(server, sent):
         tokens[name] = create(Policies=[{"Name": f"of-{name}"}])
     tokens["service"] = create(ServiceIdentities=[{"ServiceName": "web"}])
     tokens["node"] = create(NodeIdentities=[{"NodeName": "node1", "Datacenter": "dc1"}])
-    tokens["expired"] = create(Policies=[{"Name": "of-write"}], ExpirationTTL="60s")
+    tokens["expired"] = create(Policies=[{"Name": "of-write"}], ExpirationTTL="12h")
     return tokens
 
 
@@ -199,15 +199,17 @@ def run_matrix(server):
     audit_path = server.directory / "audit"
     server.config["audit"] = {"enabled": True, "path": str(audit_path)}
     server.config["acl"]["tokens"]["agent_recovery"] = RECOVERY_TOKEN
+    clocks = Clocks(server.directory)
+    server.env.update(clocks.env)
     server.start()
     rows, sent = read_table(), []
     tokens = create_callers(server, sent)
-    expiry = time.monotonic() + 62
     methods = {endpoint: allowed_methods(server, sent, endpoint) for endpoint in endpoints()}
     for caller in sorted(CALLERS, key=lambda name: name == "expired"):
-        ids, column = populate(server, sent), CALLERS.index(caller)
         if caller == "expired":
-            time.sleep(max(0, expiry - time.monotonic()))
+            # A serving thread caches the time for a millisecond, which passes during populate().
+            clocks.shift(wall_s=13 * 3600)
+        ids, column = populate(server, sent), CALLERS.index(caller)
         for row in rows:
             if row.results[column] != "-":
                 response = send_row(server, sent, row, ids, tokens[caller])
