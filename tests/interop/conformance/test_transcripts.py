@@ -8,9 +8,15 @@ from tests.support.harness import ROOT
 pytestmark = [pytest.mark.release, pytest.mark.parallel(2)]
 
 SCENARIOS = suite.load()
+# The first waits a minute on the monotonic clock. The second asserts upper limits on durations.
+LONG = {"agent-check-reap", "agent-check-output-sync"}
+CASES = [
+    pytest.param(each, id=each.name, marks=[pytest.mark.long] if each.name in LONG else [])
+    for each in SCENARIOS
+]
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.name)
+@pytest.mark.parametrize("scenario", CASES)
 def test_scenario_matches_transcript(server, scenario):
     # Each serving thread has its own response cache, so X-Cache would depend on the connection.
     node = server(start=False, env={"ROLLCALL_SERVING_THREADS": "1"})
