@@ -1,7 +1,7 @@
 """Configures the program under test, which is Rollcall or Consul, and waits until it is ready."""
 
 from tests.interop.conformance.kit import wire
-from tests.support.harness import until
+from tests.support.harness import TIMEOUT_S, until
 from tests.support.ports import free_ports
 
 NODE = "node1"
@@ -10,8 +10,7 @@ SERVER_NODE = "server1"  # behind a client agent
 # These settings concern only the agent that receives the requests.
 LOCAL_SETTINGS = {"node_id", "ports", "service", "services", "check", "checks", "http_config"}
 PORT_NAMES = ["http", "dns", "server", "serf_lan", "serf_wan"]
-START_TIMEOUT_S = 15
-REGISTRATION_TIMEOUT_S = 3
+HIDDEN_REGISTRATION_S = 3
 
 
 def poll(condition, timeout_s):
@@ -56,7 +55,7 @@ def start_behind(server, client):
     ports = {name: client.config["ports"][name] for name in ("server", "serf_wan")}
     server.config = merge(server.config, {**shared, "ports": ports})
     server.start(wait=False)
-    poll(lambda: server.get("/v1/status/leader"), START_TIMEOUT_S)
+    poll(lambda: server.get("/v1/status/leader"), TIMEOUT_S)
     client.args = [arg for arg in client.args if arg not in ("-server", "-bootstrap-expect=1")]
     client.args.append(f"-retry-join={server.server_address}")
 
@@ -64,13 +63,13 @@ def start_behind(server, client):
 def wait_ready(server, token=""):
     """Wait for a leader, and return whether there is one.
 
-    Then wait briefly for the token and the node's registration. Server.wait_ready() requires the
+    Then wait for the token and the node's registration. Server.wait_ready() requires the
     registration, but a scenario with ACLs and without a token cannot read it.
     """
 
     def get(path):
         headers = {"X-Consul-Token": token} if token else {}
-        return wire.call(server.http_port, "GET", path, headers, timeout=2)
+        return wire.call(server.http_port, "GET", path, headers)
 
     def has_leader():
         reply = get("/v1/status/leader")
@@ -82,7 +81,8 @@ def wait_ready(server, token=""):
         entry = get(f"/v1/catalog/node/{NODE}").json
         return entry and entry["Node"]["Meta"]
 
-    if not poll(lambda: not server.running or has_leader(), START_TIMEOUT_S) or not server.running:
+    if not poll(lambda: not server.running or has_leader(), TIMEOUT_S) or not server.running:
         return False
-    poll(is_registered, REGISTRATION_TIMEOUT_S)
+    is_hidden = not token and server.config.get("acl", {}).get("enabled")
+    poll(is_registered, HIDDEN_REGISTRATION_S if is_hidden else TIMEOUT_S)
     return True
