@@ -69,7 +69,7 @@ def always_listed(servers, service, ids, modes=("stale",)):
     def poll(node, mode):
         path = f"/v1/health/service/{service}?passing" + ("" if mode == "default" else f"&{mode}")
         with contextlib.suppress(*CONNECTION_ERRORS):
-            response = request_once(node, "GET", path, timeout_s=3)
+            response = request_once(node, "GET", path, timeout_s=30)
             if response.status == 200:
                 responses[node.name, mode] += 1
                 listed = [entry["Service"]["ID"] for entry in response.json()]

@@ -19,7 +19,7 @@ DEFAULT_WINDOW = 65535
 
 def connect(port, context):
     context.set_alpn_protocols(["h2"])
-    plain = socket.create_connection(("127.0.0.1", port), 20)
+    plain = socket.create_connection(("127.0.0.1", port), 30)
     plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock = context.wrap_socket(plain, server_hostname="localhost")
     assert sock.selected_alpn_protocol() == "h2"

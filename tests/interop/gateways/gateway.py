@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def listens(port: int) -> bool:
-    with socket.create_connection(("127.0.0.1", port), 5):
+    with socket.create_connection(("127.0.0.1", port), 30):
         return True
 
 

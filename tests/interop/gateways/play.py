@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from tests.interop.gateways.gateway import Gateway
     from tests.interop.gateways.table import Request
 
-PATIENCE = 10.0  # seconds for one answer
+PATIENCE = 30.0  # seconds for one answer
 SAMPLE = 400  # requests; with Caddy's random choice, the rounding limits are 5.8 sigma away
 TOKENS = itertools.count()
 

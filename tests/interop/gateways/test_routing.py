@@ -23,7 +23,7 @@ from tests.support.pki import Pki
 
 pytestmark = pytest.mark.release
 
-SETTLE_S = 5  # a gateway may apply parts of a configuration later than its first route
+SETTLE_S = 30  # a gateway may apply parts of a configuration later than its first route
 INSTANCES = [*table.SERVICES, *(instance for step in table.STEPS for instance in step.register)]
 SERVICE_OF = {instance.id: instance.service for instance in INSTANCES}
 

@@ -204,7 +204,7 @@ def impatient_node(module_server):
 )
 def test_silent_connection_times_out(impatient_node, sent):
     address = (impatient_node.host, impatient_node.http_port)
-    with socket.create_connection(address, timeout=20) as connection:  # the defaults are longer
+    with socket.create_connection(address, timeout=30) as connection:  # the defaults are longer
         connection.sendall(sent)
         assert b"200 OK" not in connection.recv(1000)
 
@@ -222,7 +222,7 @@ def test_http_is_served_on_a_unix_socket(server, tmp_path):
     def request(line, body=""):
         headers = f"Host: a\r\nConnection: close\r\nContent-Length: {len(body)}"
         with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as response:
-            connection.settimeout(20)
+            connection.settimeout(30)
             connection.connect(str(path))
             connection.sendall(f"{line} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode())
             return response.read()

@@ -42,7 +42,7 @@ def index_of(response):
 
 def expect(server, status, method, path, body=None, **options):
     """Send a request that must return this status, and return the Response."""
-    response = server.request(method, path, body, timeout_s=20, **options)
+    response = server.request(method, path, body, timeout_s=30, **options)
     assert response.status == status, f"{method} {path}: {response.status} {response.text[:500]}"
     return response
 
@@ -60,7 +60,7 @@ def chunks(*parts):
 
 
 def connect(server):
-    return socket.create_connection((server.host, server.http_port), 20)
+    return socket.create_connection((server.host, server.http_port), 30)
 
 
 def send(connection, method, target, body=None, headers=None, version="1.1"):

@@ -95,7 +95,7 @@ def test_restore_wakes_queries_with_a_lower_index(node):
     blocking = f"{path}?index={current_index(node, path)}&wait=10m"
     with connect(node) as connection:
         send(connection, "GET", blocking)
-        until("the query to block", lambda: blocked_queries(node) > 0, 20)
+        until("the query to block", lambda: blocked_queries(node) > 0, 30)
         expect(node, 200, "PUT", "/v1/snapshot", archive)
         assert index_of(receive(connection)) == before
     assert current_index(node, blocking) == before
@@ -139,10 +139,10 @@ def test_disconnected_clients_release_their_queries(node):
         connections = [stack.enter_context(connect(node)) for _ in range(400)]
         for connection in connections:
             send(connection, "GET", f"/v1/kv/watched?index={index}&wait=10m")
-        until("400 blocked queries", lambda: blocked_queries(node) == 400, 20)
+        until("400 blocked queries", lambda: blocked_queries(node) == 400, 30)
         for connection in connections[:300]:
             connection.close()
-        until("100 blocked queries", lambda: blocked_queries(node) == 100, 20)
+        until("100 blocked queries", lambda: blocked_queries(node) == 100, 30)
         node.put("/v1/kv/watched", "y")
         for connection in connections[300:]:
             assert base64.b64decode(receive(connection).json()[0]["Value"]) == b"y"

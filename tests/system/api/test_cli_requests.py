@@ -117,14 +117,14 @@ def test_path_prefix_and_basic_auth_from_the_environment(node, proxy):
     address, request = proxy
     env = {"CONSUL_HTTP_ADDR": f"http://{address}/team-b/consul/", "CONSUL_HTTP_AUTH": "a:b"}
     node.output(*DELETE, env=env)
-    assert request.result(10).startswith("DELETE /team-b/consul/v1/kv/k")
+    assert request.result(30).startswith("DELETE /team-b/consul/v1/kv/k")
     assert "Authorization: Basic YTpi\r\n" in request.result()
 
 
 def test_path_prefix_and_basic_auth_from_the_url(node, proxy):
     address, request = proxy
     node.output("kv", "delete", f"-http-addr=http://a%3Ab:c@{address}/x", "k")
-    assert "DELETE /x/v1/kv/k" in request.result(10)
+    assert "DELETE /x/v1/kv/k" in request.result(30)
     assert "Basic YTpiOmM=" in request.result()
 
 
@@ -132,7 +132,7 @@ def test_http_proxy_receives_the_absolute_url(node, proxy):
     address, request = proxy
     env = {"CONSUL_HTTP_ADDR": "http://gate.invalid/x", "HTTP_PROXY": f"http://u:p@{address}"}
     node.output(*DELETE, env=env)
-    assert request.result(10).startswith("DELETE http://gate.invalid/x/v1/kv/k")
+    assert request.result(30).startswith("DELETE http://gate.invalid/x/v1/kv/k")
     assert "Proxy-Authorization: Basic dTpw" in request.result()
 
 
@@ -140,7 +140,7 @@ def test_https_proxy_receives_connect(node, proxy):
     address, request = proxy
     env = {"CONSUL_HTTP_ADDR": "https://gate.invalid", "HTTPS_PROXY": address}
     node.output(*DELETE, env=env, status=1)  # The mock does not speak TLS.
-    assert request.result(10).startswith("CONNECT gate.invalid:8501 HTTP/1.1")
+    assert request.result(30).startswith("CONNECT gate.invalid:8501 HTTP/1.1")
 
 
 def test_loopback_addresses_bypass_the_proxy(node):

@@ -79,9 +79,9 @@ def test_heartbeat_with_badly_encoded_output_is_accepted(node):
     node.put(REGISTER, {"Name": "beat", "Check": {"CheckID": "beat", "TTL": "1h"}})
     node.put("/v1/agent/check/update/beat", b'{"Status": "passing", "Output": "fine \\ud83d"}')
     expected = ("passing", "fine \ufffd")
-    until("the output", lambda: (check()["Status"], check()["Output"]) == expected, 20)
+    until("the output", lambda: (check()["Status"], check()["Output"]) == expected, 30)
     node.put("/v1/agent/check/warn/beat?note=cut%20%F0%9F%9")
-    until("the warning", lambda: check()["Status"] == "warning", 20)
+    until("the warning", lambda: check()["Status"] == "warning", 30)
 
 
 @pytest.fixture(scope="module")
@@ -157,7 +157,6 @@ def test_check_that_never_passed_shows_its_error(node):
     until(
         "the check's output",
         lambda: "unsupported protocol scheme" in node.get("/v1/health/checks/broken")[0]["Output"],
-        20,
     )
 
 

@@ -100,7 +100,7 @@ def test_watch_forwards_sigterm_to_the_handler(node, tmp_path):
     with background_command(node, "watch", "-type=key", "-key=c", endless_handler(state)) as watch:
         wait_content(state, "started\n")
         watch.terminate()
-        assert watch.wait(20) == 0
+        assert watch.wait(30) == 0
         wait_content(state, "terminated\n")
 
 
@@ -170,7 +170,7 @@ def test_lock_terminates_the_handler(node, tmp_path, limit, cause):
             node.put(f"/v1/session/destroy/{session}")
         else:
             lock.terminate()
-        assert lock.wait(20) == 0
+        assert lock.wait(30) == 0
         assert state.read_text() == "terminated\n"
     assert sessions() <= others, "the command did not destroy its session"
 

@@ -133,7 +133,7 @@ def test_default_address_is_localhost_8500(namespace, server):
     assert "dial tcp localhost:8500: connect: connection refused" in refused.stderr
     node.config = {}
     node.start(wait=False)
-    until("a successful write", lambda: kv("put", "a", "b").returncode == 0, 10)
+    until("a successful write", lambda: kv("put", "a", "b").returncode == 0, 30)
     assert kv("get", "a").stdout == "b\n"
 
 

@@ -150,7 +150,7 @@ def test_debug_keeps_its_capture_when_interrupted(node, tmp_path):
     with background_command(node, *args, cwd=tmp_path, stdout=subprocess.DEVNULL) as debug:
         until("the log file", (tmp_path / "capture/consul.log").exists, 30)
         debug.send_signal(signal.SIGINT)
-        assert debug.wait(20) == 0
+        assert debug.wait(30) == 0
     assert {file.name for file in (tmp_path / "capture").iterdir()} == {"consul.log", "index.json"}
 
 

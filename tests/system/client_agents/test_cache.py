@@ -85,7 +85,7 @@ def background():
 def watch(background, node, path=WEB, **options):
     """Start a blocking query at the current index, and return its future."""
     index = read(node, path, **options)[1]
-    return background.submit(read, node, f"{path}?index={index}&wait=20s", **options)
+    return background.submit(read, node, f"{path}?index={index}&wait=30s", **options)
 
 
 def test_responses_and_indexes_equal_those_of_the_server(server, client_agent):

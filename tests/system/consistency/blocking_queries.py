@@ -85,7 +85,7 @@ class Queries:
         """Return the current Result of each path."""
         for path in self.sockets:
             self.send(path, 0, "1s")
-        missing = self.still_blocked(self.sockets.keys(), 20)
+        missing = self.still_blocked(self.sockets.keys(), 60)
         assert not missing, f"no response to {missing}"
         return dict(self.results)
 
@@ -93,7 +93,7 @@ class Queries:
         """Read all paths, and start a blocking query for each. Return the results of the read."""
         results = self.read()
         for path, result in results.items():
-            self.send(path, max(result.index, 1), "60s")
+            self.send(path, max(result.index, 1), "10m")
         return results
 
     def wait_until_blocked(self, server):

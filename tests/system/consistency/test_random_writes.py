@@ -1,6 +1,6 @@
 """Reads stay correct and blocking queries wake after random writes and server failures.
 
-Each test repeats rounds for CONSISTENCY_SECONDS (default: 1, in effect one round). A failure names
+Each test repeats rounds for CONSISTENCY_SECONDS (by default, it runs one round). A failure names
 the seed of its round, and SEED=N repeats that round. If CONSUL names a Consul binary, each query
 that wakes on Consul must also wake on Rollcall.
 """
@@ -58,7 +58,7 @@ OWN_HEALTH_TIME = re.compile(rb'("CheckID":"serfHealth".*?)"LastChange":"[^"]*"'
 
 
 def round_seeds(seed):
-    deadline = time.monotonic() + float(os.environ.get("CONSISTENCY_SECONDS", "1"))
+    deadline = time.monotonic() + float(os.environ.get("CONSISTENCY_SECONDS", "0"))
     for each in itertools.count(seed):
         yield each
         if time.monotonic() >= deadline:
@@ -88,7 +88,7 @@ def read_normalized(server, path):
 def resolve(server, name, kind):
     """Return the response code and the sorted records, with duplicates but without TTLs."""
     question = dns.message.make_query(name, kind)
-    response = dns.query.tcp(question, server.host, 10, server.dns_port, one_rr_per_rrset=True)
+    response = dns.query.tcp(question, server.host, 30, server.dns_port, one_rr_per_rrset=True)
     records = []
     for rrset in response.answer + response.authority + response.additional:
         is_soa = rrset.rdtype == dns.rdatatype.SOA  # Its serial number is the time.

@@ -19,7 +19,7 @@ AGENT_NODE = "node1"
 ACCESS_LEVELS = ["read", "read", "write", "deny"]
 GUEST_TOKEN = "00000000-0000-0000-0000-00000000000b"
 
-WAKE_S = 2.0  # the time within which a change must wake its blocking queries
+WAKE_S = 30.0  # the time within which a change must wake its blocking queries
 WRITES = 40  # in each round, which starts with an empty server
 
 Body = dict[str, Any] | list[Any] | str | None

@@ -144,7 +144,7 @@ def test_blocking_overview_query_works_without_history(server):
     node.put("/v1/kv/a", "b")
     assert index_of(node, "/v1/x/overview") == index
     register(node, "web", 1, "critical", "gone")
-    response = node.request("GET", f"/v1/x/overview?index={index}&wait=10s")
+    response = node.request("GET", f"/v1/x/overview?index={index}&wait=30s")
     assert int(response.headers["X-Consul-Index"]) > index
     assert ["web", 2, 2, 3] in response.json()["Roll"]
 
@@ -223,7 +223,7 @@ def test_overview_reports_gateway_propagation_time(server):
     assert node.get("/v1/x/overview")["Figures"]["ChangeToGatewayP99Ms"] is None
     index = index_of(node, render)
     with ThreadPoolExecutor() as pool:
-        next_index = pool.submit(index_of, node, f"{render}?index={index}&wait=20s")
+        next_index = pool.submit(index_of, node, f"{render}?index={index}&wait=30s")
         time.sleep(0.2)
         register(node, "web", 2, Meta={"route-home": "/"})
         assert next_index.result() > index

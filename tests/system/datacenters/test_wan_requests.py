@@ -89,7 +89,7 @@ def test_every_read_with_dc_equals_that_of_the_other_datacenter(world):
         return forwarded.status == direct.status and (has_times or forwarded.text == direct.text)
 
     for path in paths:
-        until(f"equal responses for {path}", lambda path=path: is_equal(path), timeout_s=10)
+        until(f"equal responses for {path}", lambda path=path: is_equal(path), timeout_s=30)
 
 
 def test_blocking_queries_wake_with_the_other_datacenters_index(world, entry):

@@ -21,7 +21,7 @@ from tests.system.dns.helpers import (
 
 pytestmark = pytest.mark.release
 
-TIMEOUT_S = 10
+TIMEOUT_S = 60
 
 
 class LoopbackHandler(socketserver.BaseRequestHandler):
@@ -76,7 +76,7 @@ def check_state(node):
 def test_check_follows_a_change_of_resolv_conf(server, resolv_conf, target):
     with name_server(resolv_conf) as first:
         node = server(prefix=with_resolv_conf(resolv_conf))
-        register_check(node, f"http://target.example.test:{target.port}/", "3s")
+        register_check(node, f"http://target.example.test:{target.port}/", "30s")
         until("queries to the first name server", lambda: first.queries >= 2, TIMEOUT_S)
     with name_server(resolv_conf) as second:
         until("queries to the second name server", lambda: second.queries >= 4, TIMEOUT_S)

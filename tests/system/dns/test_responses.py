@@ -139,7 +139,7 @@ def parse_with_tool(command, name):
 
 
 def parse_with_dnspython(node, name, kind, options):
-    response = node.query(name, kind, timeout_s=5, **options)  # raises on trailing bytes
+    response = node.query(name, kind, timeout_s=30, **options)  # raises on trailing bytes
     assert response == dns.message.from_wire(response.to_wire(max_size=65535)), kind
     if "payload" in options:
         assert response.edns >= 0, f"{kind}: no OPT record"
@@ -160,14 +160,14 @@ def test_four_parsers_agree(node, transport, name):
 
 
 def test_external_cname_target_is_resolved(node):
-    response = node.query("outside.service.consul", timeout_s=5)
+    response = node.query("outside.service.consul", timeout_s=30)
     assert answers(response) == ["www.example.test.", "203.0.113.7"]
 
 
 def test_wan_addresses_are_not_used_in_the_local_datacenter(node):
     expected = {"A": "10.9.9.9", "AAAA": "2001:db8::77", "SRV": "1 1 82 0a090909.addr.dc1.consul."}
     for kind, record in expected.items():
-        assert answers(node.query("tagged.service.consul", kind, timeout_s=5))[0] == record
+        assert answers(node.query("tagged.service.consul", kind, timeout_s=30))[0] == record
 
 
 def test_pipelined_queries_are_all_answered(node):
@@ -177,7 +177,7 @@ def test_pipelined_queries_are_all_answered(node):
         ("none.node.consul.", "A"),
     ]
     pending = dict(enumerate(questions * 20, 1000))
-    with socket.create_connection((node.host, node.dns_port), 10) as client:
+    with socket.create_connection((node.host, node.dns_port), 30) as client:
         for query_id, (name, kind) in pending.items():
             client.sendall(tcp_query(name, kind, query_id))
         client.shutdown(socket.SHUT_WR)

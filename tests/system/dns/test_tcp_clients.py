@@ -35,7 +35,7 @@ def node(module_server):
 
 
 def connect(node):
-    client = socket.create_connection((node.host, node.dns_port), 20)
+    client = socket.create_connection((node.host, node.dns_port), 30)
     client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return client
 
@@ -79,7 +79,7 @@ def test_idle_connection_has_tcp_keepalive(node, protocol):
         "http": b"GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n",
         "dns": tcp_query(NAME, "A", 7),
     }
-    with socket.create_connection((node.host, node.config["ports"][protocol]), 20) as client:
+    with socket.create_connection((node.host, node.config["ports"][protocol]), 30) as client:
         client.sendall(requests[protocol])
         client.recv(1)
         remaining = keepalive_timer_s(client)
@@ -105,7 +105,7 @@ def test_unread_responses_use_little_memory_and_arrive_in_order(node):
         assert_small_growth(node, before)
         assert_served(node)
 
-        client.settimeout(20)
+        client.settimeout(30)
         stream = client.makefile("rb")
         for query_id in range(UNREAD_QUERIES):
             assert read_id_and_count(stream)[0] == query_id

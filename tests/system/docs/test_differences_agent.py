@@ -147,7 +147,7 @@ def test_docker_check_reports_that_it_is_unsupported(server):
     check = {"Name": "dock", "DockerContainerID": "x", "Args": ["true"], "Interval": "1s"}
     node.put("/v1/agent/check/register", check)
     message = 'Checks of type "docker" are not supported by this agent'
-    until(message, lambda: message in node.get("/v1/agent/checks")["dock"]["Output"], 20)
+    until(message, lambda: message in node.get("/v1/agent/checks")["dock"]["Output"], 30)
 
 
 @row("Registration files in the data directory")
@@ -183,7 +183,7 @@ def test_usage_index_changes_with_any_instance(node):
 def test_raft_status_is_available_without_a_leader(server):
     node = server(start=False, config={"bootstrap_expect": 3})
     node.start(wait=False)
-    until("the HTTP API", lambda: node.request("GET", "/v1/status/leader").status == 200, 20)
+    until("the HTTP API", lambda: node.request("GET", "/v1/status/leader").status == 200, 30)
     assert node.request("GET", "/v1/operator/autopilot/health").status == 429
     assert node.request("GET", "/v1/operator/raft/configuration").status == 200
 

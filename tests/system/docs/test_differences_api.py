@@ -119,7 +119,7 @@ def node(module_server):
 
 def exchange(node, request):
     """Send bytes that an HTTP library would not send, and return the response."""
-    with socket.create_connection((node.host, node.http_port), 10) as connection:
+    with socket.create_connection((node.host, node.http_port), 30) as connection:
         connection.sendall(request)
         connection.shutdown(socket.SHUT_WR)
         return connection.makefile("rb").read().decode(errors="replace")
@@ -207,7 +207,7 @@ def test_state_size_is_limited(server):
     def write_is_rejected():
         return node.request("PUT", f"/v1/kv/{next(keys)}", b"x" * 500_000).status == 507
 
-    until("a rejected write", write_is_rejected, 20)
+    until("a rejected write", write_is_rejected, 30)
 
 
 @row("Snapshot format")

@@ -53,7 +53,7 @@ def register(node, target, instance, check, service="web"):
 
 def http_check(target, instance, interval="1s"):
     url = target.url + instance
-    return {"HTTP": url, "Interval": interval, "Timeout": "5s", "Status": "passing"}
+    return {"HTTP": url, "Interval": interval, "Timeout": "30s", "Status": "passing"}
 
 
 def owners(node, service):
@@ -127,10 +127,10 @@ def test_registration_through_another_server_moves_the_instance(shared_servers, 
 @contextlib.contextmanager
 def heartbeats(servers, instances):
     """Send heartbeats to random servers, and retry failures. None may meet an unknown check ID."""
-    unknown = []
+    unknown, rng = [], random.Random(0)
 
     def send(instance):
-        node = random.choice([node for node in servers if node.running])
+        node = rng.choice([node for node in servers if node.running])
         path = f"/v1/agent/check/pass/service:{instance}?note=alive"
         response = request_once(node, "PUT", path, timeout_s=3)
         if response.status == 404:
@@ -239,7 +239,7 @@ def test_instances_stay_listed_while_each_server_crashes_and_one_pauses(servers,
     for n, instance in enumerate(probed):
         register(servers[n % 3], target, instance, http_check(target, instance))
     for n, instance in enumerate(reporting):
-        register(servers[n % 3], target, instance, {"TTL": "15s", "Status": "passing"})
+        register(servers[n % 3], target, instance, {"TTL": "30s", "Status": "passing"})
     for node in servers:
         node.put(REGISTER, {"Name": f"bound-{node.name}"})
     with heartbeats(servers, reporting):

@@ -389,7 +389,7 @@ def server_sent_events(node, last_event_id, final_index):
     """Return the ID and the data of each event up to final_index."""
     headers = {"Accept": "text/event-stream", "Last-Event-ID": last_event_id}
     events, event_id, data = [], "", {}
-    with contextlib.closing(node.connect(timeout_s=10)) as connection:
+    with contextlib.closing(node.connect(timeout_s=30)) as connection:
         connection.request("GET", "/v1/x/feed?service=web&from=1", headers=headers)
         response = connection.getresponse()
         assert response.headers["Content-Type"] == "text/event-stream"

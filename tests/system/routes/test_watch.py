@@ -56,7 +56,7 @@ def test_last_good_file_is_restored_after_rejection_sigterm_and_sigkill(node, wa
     file = tmp_path / "in-place/routes.conf"
     check = f"-check=while grep -q /slow {file}; do sleep 0.1; done; ! grep -q bad {file}"
     publish(node, "/good")
-    watcher = watch("in-place", check)
+    watcher = watch("in-place", "-timeout=10m", check)
     watcher.wait_text("/good")
     publish(node, "/bad")
     watcher.wait_logged("The new routes failed the check")

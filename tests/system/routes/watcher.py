@@ -15,7 +15,7 @@ class Watcher(Process):
         self.name, self.directory, self.file = directory.name, directory, directory / "routes.conf"
         super().__init__(command, directory / "log", env=env)
 
-    def stop(self, timeout_s=10):
+    def stop(self, timeout_s=30):
         """Send SIGTERM. The command must exit in time."""
         self.process.terminate()
         self.process.wait(timeout_s)

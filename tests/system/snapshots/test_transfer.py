@@ -71,7 +71,7 @@ def saving(node, path):
 
 def start_upload(node, archive, sent_bytes):
     """Send the beginning of a restore request, and return the socket."""
-    sock = socket.create_connection((node.host, node.http_port), timeout=10)
+    sock = socket.create_connection((node.host, node.http_port), timeout=30)
     headers = f"PUT /v1/snapshot HTTP/1.1\r\nHost: x\r\nContent-Length: {len(archive)}\r\n\r\n"
     sock.sendall(headers.encode())
     sock.sendall(archive[:sent_bytes])
@@ -261,7 +261,7 @@ def test_slow_inspect_shows_progress_unless_quiet(server, tmp_path, flags):
                 pipe.write(archive[offset : offset + chunk_size])
                 pipe.flush()
                 time.sleep(0.25)
-        process.communicate(timeout=20)
+        process.communicate(timeout=30)
     output = b""
     with contextlib.suppress(OSError):  # EIO: the command printed nothing
         output = os.read(controller, 4096)

@@ -54,7 +54,7 @@ class Ledger:
                 "Address": "10.0.0.1",
                 "Port": 80,
                 "Meta": {"v": str(version)},
-                "Check": {"TTL": "60s"},
+                "Check": {"TTL": "1h"},
             }
         try:
             if put(connection, path, json.dumps(body)):

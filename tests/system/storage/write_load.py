@@ -21,7 +21,7 @@ def writers(node, write):
 
     def run(writer):
         generator = random.Random(writer)
-        with contextlib.closing(node.connect(timeout_s=10)) as connection:
+        with contextlib.closing(node.connect(timeout_s=30)) as connection:
             while not stopping.is_set() and write(connection, writer, generator):
                 pass
 

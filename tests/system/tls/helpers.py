@@ -45,7 +45,7 @@ def mtls_config(pki, directory):
     return {
         "log_level": "debug",
         "ports": {"https": https, "dns_tls": dns_tls},
-        "limits": {"https_handshake_timeout": "1s"},
+        "limits": {"https_handshake_timeout": "60s"},
         "tls": {
             "https": pki.stanza(pki.issue("-server"), ca_file=ca_file, verify_incoming=True),
             "internal_rpc": pki.stanza(pki.client),
@@ -83,7 +83,7 @@ def negotiates_cipher(port, pair, *args):
 
 
 def connect_tls(port, context, session=None):
-    plain = socket.create_connection(("127.0.0.1", port), 20)
+    plain = socket.create_connection(("127.0.0.1", port), 30)
     return context.wrap_socket(plain, server_hostname="localhost", session=session)
 
 

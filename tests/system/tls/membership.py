@@ -11,7 +11,7 @@ ALIVE = 1
 
 def has_leader(node):
     try:
-        response = node.request("GET", "/v1/status/leader", token=None, timeout_s=2)
+        response = node.request("GET", "/v1/status/leader", token=None, timeout_s=30)
     except OSError:
         return False
     return response.status == 200 and len(response.body) > 2

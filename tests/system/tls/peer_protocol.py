@@ -65,7 +65,7 @@ class Connection:
 
     def __init__(self, sock):
         self.sock = sock
-        sock.settimeout(20)
+        sock.settimeout(30)
 
     @classmethod
     def to(cls, node):

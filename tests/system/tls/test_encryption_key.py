@@ -90,7 +90,7 @@ def relay_proof(node, appended=b""):
     appended is sent directly after the proof. Return the server's nonce and proof.
     """
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
-        listener.settimeout(20)
+        listener.settimeout(30)
         join = pool.submit(node.cli, "join", f"127.0.0.1:{listener.getsockname()[1]}")
         with peer.Connection(listener.accept()[0]) as caller, peer.Connection.to(node) as callee:
             nonce = peer.nonce_of(caller.read()[1])

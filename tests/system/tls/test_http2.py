@@ -92,5 +92,5 @@ def test_shutdown_completes_all_accepted_requests(node, pki):
                         client.send(write(streams[-1]))
     assert last_accepted == streams[-1]
     assert statuses == dict.fromkeys(streams, (":status", "200"))
-    node.process.wait(20)
+    node.process.wait(30)
     assert node.wait_exit() == 0

@@ -115,7 +115,7 @@ def test_renegotiation_is_refused(node, pki):
     with subprocess.Popen(command, text=True, **pipes) as client:
         try:
             assert any("Verify return code" in line for line in client.stdout)
-            output, _ = client.communicate("R\n", timeout=20)  # R requests a renegotiation
+            output, _ = client.communicate("R\n", timeout=30)  # R requests a renegotiation
         finally:
             client.kill()
     assert "RENEGOTIATING" in output and "no renegotiation" in output
@@ -137,7 +137,7 @@ def send_byte_by_byte(port, context, request):
                 assert data, "the server closed the connection"
                 incoming.write(data)
 
-    with socket.create_connection(("127.0.0.1", port), 20) as sock:
+    with socket.create_connection(("127.0.0.1", port), 30) as sock:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         complete(tls.do_handshake)
         tls.write(request)
@@ -166,13 +166,15 @@ def test_peer_handshake_byte_by_byte(node, pki):
 @pytest.mark.parametrize("listener", ["https", "server"])
 def test_client_hello_in_one_byte_records_is_answered(node, pki, listener):
     hello = client_hello(pki)
-    with socket.create_connection((node.host, node.config["ports"][listener]), 20) as client:
+    with socket.create_connection((node.host, node.config["ports"][listener]), 30) as client:
         client.sendall(b"".join(hello[:3] + bytes([0, 1, byte]) for byte in hello[5:]))
         assert client.recv(1) == b"\x16"  # a handshake record
 
 
 @pytest.mark.parametrize("listener", ["https", "server"])
-def test_incomplete_handshake_times_out(node, pki, listener):
+def test_incomplete_handshake_times_out(server, pki, tmp_path, listener):
+    limits = {"https_handshake_timeout": "1s"}
+    node = server(config={**mtls_config(pki, tmp_path), "limits": limits})
     hello, address = client_hello(pki), (node.host, node.config["ports"][listener])
     with contextlib.ExitStack() as stack:
         clients = []
@@ -184,7 +186,7 @@ def test_incomplete_handshake_times_out(node, pki, listener):
 
 
 def test_plain_http_on_the_https_port_gets_an_explanation(node):
-    with socket.create_connection((node.host, https_port(node)), 20) as client:
+    with socket.create_connection((node.host, https_port(node)), 30) as client:
         client.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
         response = client.makefile("rb").read()
     assert response.startswith(b"HTTP/1.1 400") and b"HTTP request to an HTTPS server" in response

@@ -97,7 +97,7 @@ def writing(servers):
     written, done = set(), threading.Event()
 
     def put(node, key):
-        with contextlib.closing(node.connect(timeout_s=15)) as connection:
+        with contextlib.closing(node.connect(timeout_s=30)) as connection:
             try:
                 connection.request("PUT", f"/v1/kv/{key}", b"x")
                 return connection.getresponse().read() == b"true"
