@@ -3,8 +3,7 @@
 import json
 import re
 import signal
-import time
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 
@@ -98,18 +97,15 @@ def test_lagging_follower_denies_a_deleted_token(servers):
     token = create_token(leader, Policies=MANAGEMENT)
     secret = token["SecretID"]
     call(follower, "PUT", "/v1/kv/x", "x", secret)
-    with ThreadPoolExecutor(2) as pool:
+    with closing(follower.connect()) as write, closing(follower.connect()) as read:
         follower.signal(signal.SIGSTOP)
         try:
             call(leader, "DELETE", f"/v1/acl/token/{token['AccessorID']}")
-            pending = [
-                pool.submit(request, follower, "PUT", "/v1/acl/token", {}, secret),
-                pool.submit(request, follower, "GET", "/v1/operator/keyring", None, secret),
-            ]
-            time.sleep(0.2)  # Both requests are now in the follower's socket buffers.
+            write.request("PUT", f"/v1/acl/token?token={secret}", b"{}")
+            read.request("GET", f"/v1/operator/keyring?token={secret}")
         finally:
             follower.signal(signal.SIGCONT)
-        assert [future.result().status for future in pending] == [403, 403]
+        assert [each.getresponse().status for each in (write, read)] == [403, 403]
 
 
 def test_no_secret_is_stored_in_plain_text(servers):

@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import pytest
 
+from tests.support.gauges import blocked_queries
 from tests.support.harness import until
 from tests.system.api.raw_http import (
     INDEXED_READS,
@@ -30,11 +31,6 @@ def node(module_server):
 
 def current_index(server, path, status=200):
     return index_of(expect(server, status, "GET", path))
-
-
-def blocked_queries(server):
-    gauges = server.get("/v1/agent/metrics")["Gauges"]
-    return next((g["Value"] for g in gauges if g["Name"] == "consul.rpc.queries_blocking"), 0)
 
 
 @pytest.mark.parametrize("target", INDEXED_READS)

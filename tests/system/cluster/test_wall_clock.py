@@ -127,8 +127,8 @@ def test_undo_to_a_relative_time_after_a_correction(server, clocks):
     node.put("/v1/kv/other", "value")
     clocks.shift()
     node.put("/v1/kv/key", "good")
-    clocks.shift(wall_s=8)
+    clocks.shift(wall_s=50)
     node.put("/v1/kv/key", "bad")
-    assert node.request("GET", "/v1/kv/key?raw&at=-6s").text == "good"
-    node.put("/v1/x/kv-undo/key?to=-6s")
+    assert node.request("GET", "/v1/kv/key?raw&at=-40s").text == "good"
+    node.put("/v1/x/kv-undo/key?to=-40s")
     assert node.request("GET", "/v1/kv/key?raw").text == "good"

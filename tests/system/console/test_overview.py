@@ -8,6 +8,8 @@ from datetime import datetime
 
 import pytest
 
+from tests.support.gauges import blocked_queries
+from tests.support.harness import TIMEOUT_S, until
 from tests.system.console.helpers import (
     LARGE_HISTORY,
     NO_HISTORY,
@@ -224,10 +226,11 @@ def test_overview_reports_gateway_propagation_time(server):
     index = index_of(node, render)
     with ThreadPoolExecutor() as pool:
         next_index = pool.submit(index_of, node, f"{render}?index={index}&wait=30s")
-        time.sleep(0.2)
+        until("the query to block", lambda: blocked_queries(node) > 0)
         register(node, "web", 2, Meta={"route-home": "/"})
         assert next_index.result() > index
-    assert 0 < node.get("/v1/x/overview")["Figures"]["ChangeToGatewayP99Ms"] < 10000
+    # The query did not time out, so a larger value would be a wrong measurement.
+    assert 0 < node.get("/v1/x/overview")["Figures"]["ChangeToGatewayP99Ms"] < TIMEOUT_S * 1000
 
 
 def test_search_returns_the_best_match_first(server):

@@ -195,11 +195,14 @@ def test_check_update_has_an_author_and_ttl_expiry_has_none(server):
     node = server(acl=True)
     create_policy(node, "web", 'service "web" { policy = "write" }')
     robot = create_token(node, "web", description="robot")
-    check = {"CheckID": "beat", "TTL": "1s", "Status": "passing"}
-    node.put(REGISTER, {"Name": "web", "Port": 80, "Address": "10.0.0.1", "Check": check})
+    check = {"CheckID": "beat", "TTL": "1h", "Status": "passing"}
+    service = {"Name": "web", "Port": 80, "Address": "10.0.0.1"}
+    node.put(REGISTER, {**service, "Check": check})
     node.put("/v1/agent/check/warn/beat?note=slow", token=robot["SecretID"])
     event = latest_event(node)
     assert (event["To"], event["Why"], event["By"]) == ("warning", "slow", "robot")
+    node.put(REGISTER, {**service, "Check": {**check, "TTL": "1s"}})
+    node.put("/v1/agent/check/warn/beat?note=slower", token=robot["SecretID"])
     until("the TTL to expire", lambda: latest_event(node)["To"] == "critical", 30)
     assert "By" not in latest_event(node)
 

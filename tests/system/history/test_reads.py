@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 import pytest
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.system.console.helpers import (
     HISTORY,
@@ -167,21 +168,20 @@ def test_history_survives_restarts_and_a_snapshot_transfer(server, seed, tmp_pat
     assert_history_matches(other, recorded, sorted(recorded))
 
 
-def test_at_accepts_a_timestamp_or_an_age(server):
-    node = server(config=LARGE_HISTORY)
+def test_at_accepts_a_timestamp_or_an_age(server, tmp_path):
+    clocks = Clocks(tmp_path)
+    node = server(config=LARGE_HISTORY, env=clocks.env)
     node.put("/v1/kv/k", "one")
-    time.sleep(0.05)
-    between = time.time()
-    time.sleep(0.05)
+    between = time.time() + 1
+    clocks.shift(wall_s=50)
     node.put("/v1/kv/k", "two")
-    age = f"-{(time.time() - between) * 1000:.0f}ms"
-    for moment, value in ((age, "one"), (timestamp(between), "one"), ("0s", "two")):
+    for moment, value in (("-40000ms", "one"), (timestamp(between), "one"), ("0s", "two")):
         response = node.request("GET", at("/v1/kv/k?raw", quote(moment)))
         assert (response.status, response.text) == (200, value), moment
-        assert response.headers["X-Rollcall-At-Time"] <= timestamp(time.time() + 1)[:19] + "Z"
+        assert response.headers["X-Rollcall-At-Time"] <= timestamp(time.time() + 51)[:19] + "Z"
     flags = (f"-http-addr={node.http_address}", f"-at={timestamp(between)}")
-    assert node.output("kv", "get", *flags, "k") == "one\n"
-    result = node.cli("kv", "delete", *flags, "k")
+    assert node.output("kv", "get", *flags, "k", env=clocks.env) == "one\n"
+    result = node.cli("kv", "delete", *flags, "k", env=clocks.env)
     assert result.returncode == 1 and b"history is read-only" in result.stderr
     assert status_of(node, "GET", "/v1/kv/k?at=-1h") == 410
     assert status_of(node, "GET", "/v1/kv/k?at=999999") == 410
@@ -259,7 +259,7 @@ def test_size_limit_drops_the_oldest_history(server):
 
 def test_history_has_the_warmup_weights_of_that_time(server):
     node, path = server(), "/v1/routes/render/haproxy"
-    for number, meta in ((1, {}), (2, {"warmup": "5s"})):
+    for number, meta in ((1, {}), (2, {"warmup": "30s"})):
         body = {
             "Name": "web",
             "ID": f"web-{number}",

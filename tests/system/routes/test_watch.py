@@ -2,7 +2,7 @@
 
 import re
 import stat
-import time
+import subprocess
 
 import pytest
 
@@ -80,8 +80,8 @@ def test_last_good_file_is_restored_after_rejection_sigterm_and_sigkill(node, wa
 
 
 def test_check_and_its_children_are_killed_after_the_timeout(node, watch, tmp_path):
-    marker = tmp_path / "survived"
-    check = f'-check=if grep -q endless {{}}; then sh -c "sleep 3; touch {marker}"; fi'
+    lock = tmp_path / "lock"  # held for as long as a child of the check runs
+    check = f"-check=if grep -q endless {{}}; then flock {lock} sleep 120; fi"
     publish(node, "/good")
     watcher = watch("slow", "-timeout=1s", check)
     watcher.wait_text("/good")
@@ -89,8 +89,7 @@ def test_check_and_its_children_are_killed_after_the_timeout(node, watch, tmp_pa
     watcher.wait_logged("timed out after 1s")
     publish(node, "/next")
     watcher.wait_text("/next")
-    time.sleep(2.5)  # A surviving child would have created the marker by now.
-    assert not marker.exists()
+    subprocess.run(["flock", "--timeout=30", lock, "true"], check=True)
     watcher.stop()
 
 
@@ -130,7 +129,7 @@ def test_instances_are_updated_while_new_routes_are_rejected(node, watch):
 def test_large_change_is_delayed_until_a_timeout_or_a_release(node, watch):
     publish(node, "/a; /b; /c")
     canary = watch("canary", target="nginx")
-    delayed = watch("delayed", "-share=50%", "-after=3s", target="nginx")
+    delayed = watch("delayed", "-share=50%", "-after=1h", target="nginx")
     for watcher in (canary, delayed):
         watcher.wait_text("/c")
         wait_state(node, watcher.name, "current")
@@ -142,6 +141,8 @@ def test_large_change_is_delayed_until_a_timeout_or_a_release(node, watch):
     report = wait_state(node, "delayed", "waiting")
     assert report["Waiting"]["Error"] == "kept loses 2 of its 2 routes"
     assert "/b" in delayed.text() and "/z" not in delayed.text()
+    delayed.stop()
+    delayed = watch("delayed", "-share=50%", "-after=3s", target="nginx")
     delayed.wait_text("/z")
     wait_state(node, "delayed", "current")
     canary.stop()

@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import time
 
 import pytest
 
@@ -29,11 +28,12 @@ def test_server_saves_and_rotates_snapshots(server, tmp_path):
     directory.parent.mkdir()
     first = until("the first snapshot", lambda: snapshots(directory), 40)[0]
     until("the first snapshot to be deleted", lambda: not first.exists(), 40)
-    time.sleep(1.5)
+    newest = snapshots(directory)[-1]
+    until("another rotation", lambda: not newest.exists())
     saved = snapshots(directory)
     assert 1 <= len(saved) <= 3  # the oldest is deleted after the newest is saved
     node.stop()
-    assert "journal" in node.output("snapshot", "inspect", saved[-1])
+    assert "journal" in node.output("snapshot", "inspect", snapshots(directory)[-1])
     assert not list(directory.glob("*.unverified"))
 
 

@@ -142,8 +142,7 @@ def test_interrupted_upload_changes_nothing(server):
     fill(node, 5)
     archive = download(node)
     node.put("/v1/kv/later", "1")
-    with start_upload(node, archive, len(archive) // 2):
-        time.sleep(0.2)
+    start_upload(node, archive, len(archive) // 2).close()
     node.wait_logged("An upload was interrupted and changed nothing", timeout_s=40)
     assert len(keys(node)) == 6
 

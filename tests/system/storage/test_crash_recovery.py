@@ -7,14 +7,19 @@ import http.client
 import json
 import os
 import random
-import time
 from dataclasses import dataclass, field
 
 import pytest
 
 from tests.support.harness import until
 from tests.support.shims import compile_shim
-from tests.system.storage.write_load import FREQUENT_CHECKPOINTS, put, stored_counters, writers
+from tests.system.storage.write_load import (
+    FREQUENT_CHECKPOINTS,
+    put,
+    stored_counters,
+    wait_for_writes,
+    writers,
+)
 
 pytestmark = pytest.mark.release
 
@@ -99,7 +104,7 @@ def test_sigkill_loses_no_acknowledged_write(node, ledger, seed):
     generator, rounds = random.Random(seed), int(os.environ.get("CRASH_ROUNDS", "12"))
     for _ in range(rounds):
         with writers(node, ledger.write):
-            time.sleep(generator.uniform(0.05, 0.8))
+            wait_for_writes(ledger.sent, generator.randrange(50, 800))
             node.kill()
         node.start()
         assert_recovered(node, ledger)

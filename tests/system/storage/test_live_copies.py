@@ -7,7 +7,6 @@ import contextlib
 import os
 import random
 import shutil
-import time
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ from tests.system.storage.write_load import (
     FREQUENT_CHECKPOINTS,
     assert_has_counters,
     incrementing_counters,
+    wait_for_writes,
 )
 
 pytestmark = pytest.mark.release
@@ -53,7 +53,7 @@ def test_copy_of_live_data_directory_is_complete_or_refused(disk_path, server, s
     refused = 0
     with incrementing_counters(source) as acknowledged:
         for _ in range(copies):
-            time.sleep(generator.uniform(0.05, 0.5))
+            wait_for_writes(acknowledged, generator.randrange(50, 500))
             copy = server(start=False, directory=disk_path, config={"node_name": source.name})
             before_copy = acknowledged.copy()
             copy_in_random_order(source.data_dir, copy.data_dir, generator)

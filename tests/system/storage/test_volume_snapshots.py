@@ -8,7 +8,6 @@ import contextlib
 import os
 import random
 import subprocess
-import time
 
 import pytest
 
@@ -17,6 +16,7 @@ from tests.system.storage.write_load import (
     FREQUENT_CHECKPOINTS,
     assert_has_counters,
     incrementing_counters,
+    wait_for_writes,
 )
 
 pytestmark = pytest.mark.release
@@ -58,7 +58,7 @@ def test_volume_snapshot_has_every_acknowledged_write(volume, server, seed):
     image, snapshot = volume.with_suffix(".img"), volume.with_name("snapshot.img")
     with incrementing_counters(source) as acknowledged:
         for number in range(snapshots):
-            time.sleep(generator.uniform(0.05, 0.5))
+            wait_for_writes(acknowledged, generator.randrange(50, 500))
             before_snapshot = acknowledged.copy()
             subprocess.run(["cp", "--reflink=always", image, snapshot], check=True)
             with mounted_image(snapshot) as mount_point:

@@ -6,6 +6,8 @@ import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from tests.support.harness import until
+
 WRITERS, KEYS_PER_WRITER = 4, 200
 # Frequent checkpoints make kills and copies coincide with checkpoints and log truncation.
 FREQUENT_CHECKPOINTS = {"raft_snapshot_threshold": 300}
@@ -33,6 +35,16 @@ def writers(node, write):
             stopping.set()
     for thread in threads:
         thread.result()
+
+
+def wait_for_writes(counters, count):
+    """Wait until the writers have raised the sum of a dict's values by count."""
+
+    def total():
+        return sum(counters.copy().values())
+
+    goal = total() + count
+    until(f"{count} writes", lambda: total() >= goal, interval_s=0.005)
 
 
 def put(connection, path, body):
