@@ -181,8 +181,12 @@ static void a_time_out_ends_the_whole_group(void **state)
     int pid = 0;
     int fd = mkstemp(path);
     assert_true(fd >= 0);
-    (void)snprintf(text, sizeof text, "sleep 1000 & echo $! >%s; trap '' TERM; wait", path);
-    shell(text, SHORT_NS * 5);
+    (void)snprintf(text, sizeof text, "sleep 1000 & trap '' TERM; echo $! >%s; wait", path);
+    begin((const char *const[]){"/bin/sh", "-c", text, NULL}, SHORT_NS * 5);
+    for (char first; pread(fd, &first, 1, 0) == 0;) {
+        (void)usleep(1000); /* the timeout cannot fire before finish() runs the loop */
+    }
+    finish();
     expect(REG_CRITICAL, "Timed out (500ms) running check");
     FILE *f = fdopen(fd, "r");
     assert_non_null(f);

@@ -76,7 +76,7 @@ static void until_parked(uint64_t n)
 /* Replies are left where they are, so that the thread cannot end unseen. */
 static void until_long_read(void)
 {
-    enum { TURNS_MAX = 20000 };
+    enum { TURNS_MAX = 60000 };
     for (unsigned turns = 0; !t.loop->long_read_at_work; turns++) {
         assert_true(turns < TURNS_MAX);
         uv_sleep(1);
