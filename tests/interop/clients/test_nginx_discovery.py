@@ -96,7 +96,7 @@ def test_nginx_follows_the_catalog(node, process, tmp_path):
 
     before = state()["waits"]
     node.put("/v1/kv/other", "x")
-    time.sleep(IDLE_S)
+    time.sleep(IDLE_S)  # no query may wake during this time
     assert state()["waits"] - before <= 1, "an unrelated write woke the blocking queries"
 
     assert state()["complaints"] == {}

@@ -157,7 +157,7 @@ def check_idle_requests(node, pair):
     """Patroni blocks on the leader key's own index. With another index it would never block."""
     before = key_reads(node)
     pair.replicate_and_wait_for_status(pair.a, pair.b, interval_s=0.5)
-    time.sleep(3 * LOOP_S)
+    time.sleep(3 * LOOP_S)  # the period in which idle requests are counted
     assert 0 < key_reads(node) - before <= MAX_IDLE_REQUESTS
 
 

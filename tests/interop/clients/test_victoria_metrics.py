@@ -158,7 +158,7 @@ def check_idle_requests(node):
     node.get("/v1/health/service/web")
     before = discovery_requests(node)
     assert before > initial, "the metric did not count a request"
-    time.sleep(IDLE_S)
+    time.sleep(IDLE_S)  # the period in which idle requests are counted
     assert discovery_requests(node) - before <= MAX_IDLE_REQUESTS
 
 

@@ -69,7 +69,7 @@ class Driver(Gateway):
         """APISIX rebuilds its router for each request that follows a write, in the worker that also
         serves the Admin API. Requests are therefore sent less often while the command writes."""
         if time.time() - os.path.getmtime(self.path("sync.log")) < 0.5:
-            time.sleep(1)
+            time.sleep(1)  # leaves the worker time for the Admin API
         return super().answer(request)
 
     def log(self) -> str:

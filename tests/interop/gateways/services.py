@@ -62,7 +62,7 @@ class Service:
                     self.stream(self.ticks())
                 else:
                     if path.endswith("/silent"):
-                        time.sleep(SLOW)
+                        time.sleep(SLOW)  # exceeds the route's timeout
                     more = {"Set-Cookie": "a=" + "b" * 10000} if path.endswith("/cookie") else {}
                     self.begin(200, **{"Content-Length": "3", **more})
                     if self.command != "HEAD":
@@ -101,7 +101,7 @@ class Service:
             def ticks():
                 for _ in range(int(SLOW / 0.2)):
                     yield b"data: tick\n\n"
-                    time.sleep(0.2)
+                    time.sleep(0.2)  # paces the stream
                 yield b"data: end\n\n"
 
             def socket(self) -> None:

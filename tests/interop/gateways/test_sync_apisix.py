@@ -206,7 +206,7 @@ def test_latency(sync, apisix, backend, count):
         sync.publish(f"new{number}", {"x": path}, port)
         until(path, lambda path=path: apisix.request("GET", path).status == 200, interval_s=0.01)
         delays.append(1000 * (time.monotonic() - start))
-        time.sleep(0.05)
+        time.sleep(0.05)  # separates the latency samples
     assert sync.writes_in_scans() == 0
     assert len(sync.routes()) == count + LATENCY_SAMPLES
     median, longest = statistics.median(delays), max(delays)

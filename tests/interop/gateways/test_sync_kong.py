@@ -204,7 +204,7 @@ def test_two_copies_converge_under_churn(sync, seed):
             options = ["", " auth=required", f" strip=/{service}"]
             routes = {n: f"/{service}/{n}/*{rng.choice(options)}" for n in rng.sample("abc", 2)}
             sync.publish(service, routes, rng.randrange(10, 20), ID=instance)
-        time.sleep(rng.uniform(0, 0.2))
+        time.sleep(rng.uniform(0, 0.2))  # spreads the changes over the synchronization rounds
     wait_converged(sync)
     for copy in copies:
         assert copy.process.poll() is None

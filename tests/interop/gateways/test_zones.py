@@ -151,9 +151,9 @@ def kill_under_load(clients, victim):
     threads = [threading.Thread(target=load, args=[zone]) for zone in clients]
     for thread in threads:
         thread.start()
-    time.sleep(1)
+    time.sleep(1)  # the duration of the load before the kill
     victim.kill()
-    time.sleep(LOAD_AFTER_KILL_S)
+    time.sleep(LOAD_AFTER_KILL_S)  # the duration of the load after the kill
     stop.set()
     for thread in threads:
         thread.join()

@@ -338,7 +338,7 @@ def test_dns_queries_are_shed(metrics, server):
         os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WNOWAIT)  # for all threads
         for _ in range(500):
             client.sendto(query, (node.host, node.dns_port))
-        time.sleep(2.5)
+        time.sleep(2.5)  # the queued queries become old enough to be shed
         node.signal(signal.SIGCONT)
         until("shed queries", lambda: metrics.total(node, "dns_shed") > 200)
     metrics.check_alerts()

@@ -82,7 +82,7 @@ def assert_update_stops_at_the_first_pod(pods, load, faulty):
             return [ordinal for ordinal, pod in pods.pods.items() if pod.template is not working]
 
     until("the replacement of the last pod", lambda: 2 in updated(), TIMEOUT_S)
-    time.sleep(OBSERVATION_S)
+    time.sleep(OBSERVATION_S)  # the update must not continue during this time
     assert updated() == [2]
     print(f"faulty update: {load.summary()}")
     with step(pods, load, "rollback"):
@@ -138,7 +138,7 @@ def test_scale_during_scaling(deploy, seed):
     with step(pods, load, "8 random sizes, then 3 pods"):
         for _ in range(8):
             pods.scale(generator.choice((1, 3, 5)))
-            time.sleep(generator.uniform(0.2, 12))
+            time.sleep(generator.uniform(0.2, 12))  # the next change comes at a random moment
         pods.scale(3)
     assert_one_complete_cluster(pods, load)
 
@@ -162,7 +162,7 @@ def test_rolling_restart_after_a_pod_lost_its_vote(deploy):
     pods, load = deploy(3, template(dead_server_timeout="3s"))
     with step(pods, load, "outage of a pod, then rolling restart"):
         pods.delete(2, keep_down=[2])
-        time.sleep(8)
+        time.sleep(8)  # the outage exceeds dead_server_timeout
         pods.unschedulable.clear()
         pods.update(pods.template.replace())
     assert_one_complete_cluster(pods, load)
@@ -258,7 +258,7 @@ def test_first_pod_loses_its_volume_while_the_others_are_down(deploy):
 
     def leader_of_the_empty_pod():
         pods.delete(0, 1, 2, grace_s=0, wipe=[0], keep_down=[1, 2])
-        time.sleep(OBSERVATION_S)
+        time.sleep(OBSERVATION_S)  # the empty pod has time to elect itself, which it must not
         leader = pods.pods[0].get(LEADER)
         pods.unschedulable.clear()
         return leader
@@ -295,7 +295,7 @@ def test_new_pods_do_not_bootstrap_while_dns_is_down(deploy):
     with step(pods, load, "1 to 3 pods, without DNS for 8 s"):
         pods.node.dns.drops_queries = True
         pods.scale(3)
-        time.sleep(8)
+        time.sleep(8)  # the duration of the DNS outage
         assert [pod.name for pod in pods.running()[1:] if pod.get(LEADER)] == []
         pods.node.dns.drops_queries = False
     assert_one_complete_cluster(pods, load)

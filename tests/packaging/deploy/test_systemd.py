@@ -19,6 +19,7 @@ NEWER_DIRECTIVES = re.compile(
     r"RestrictNamespaces|UMask)=.*\n",
     re.MULTILINE,
 )
+# The sleep keeps the port in use.
 OCCUPY_PORT = 'import socket, time; s = socket.create_server(("127.0.0.1", 8500)); time.sleep(600)'
 
 
@@ -97,5 +98,5 @@ def test_service_is_not_restarted_with_an_invalid_configuration(installed):
     until("the unit to fail", lambda: unit_property(installed, "ActiveState") == "failed")
     assert unit_property(installed, "ExecMainStatus") == "1"
     restarts = unit_property(installed, "NRestarts")
-    time.sleep(2)
+    time.sleep(2)  # no restart may occur during this time
     assert unit_property(installed, "NRestarts") == restarts

@@ -49,7 +49,7 @@ def count_refused(clients):
         poll.register(client, select.POLLIN)
     while (ready := len(poll.poll(500))) > refused:
         refused = ready
-        time.sleep(0.2)
+        time.sleep(0.2)  # lets further refusals arrive
     return refused
 
 
@@ -64,7 +64,7 @@ def test_more_connections_than_file_descriptors(server, connection_count):
     # The server closes idle connections after two minutes, but keeps blocking queries.
     query = f"GET /v1/kv/quiet?index={index}&wait=3h HTTP/1.1\r\nHost: a\r\n\r\n".encode()
     with bystander(node):  # the baseline
-        time.sleep(1)
+        time.sleep(1)  # the duration of the measurement
 
     with contextlib.ExitStack() as stack, bystander(node) as growth_mb:
         clients, began = [], time.monotonic()

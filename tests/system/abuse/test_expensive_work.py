@@ -90,7 +90,7 @@ def test_dns_queries_for_unknown_tags(node):
         for n in range(DURATION_S * rate):
             client.sendto(template.replace(b"00000000", b"%08d" % n), (node.host, node.dns_port))
             if n % 20 == 0:
-                time.sleep(20 / rate)
+                time.sleep(20 / rate)  # limits the query rate
 
 
 def test_5000_hanging_checks_do_not_delay_another_service(server):

@@ -106,7 +106,7 @@ def test_headers_that_arrive_byte_by_byte_time_out(node):
                 except OSError:
                     remaining.discard(client)
             remaining -= set(select.select(remaining, [], [], 0)[0])  # answered or closed
-            time.sleep(0.3)
+            time.sleep(0.3)  # simulates slow clients
         print(f"closed after {time.monotonic() - began:.0f} s")
         assert len(remaining) == 0
 

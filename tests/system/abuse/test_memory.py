@@ -109,7 +109,7 @@ def test_unread_responses(node):
             request = f"GET /v1/kv/long?raw&n={count} HTTP/1.1\r\nHost: a\r\n{gzip}\r\n"
             client.sendall(request.encode() * 8)
             count += 1
-            time.sleep(0.002)
+            time.sleep(0.002)  # limits the connection rate
         growth = growth_mb()
     print(f"clients: {count}, growth: {growth:.0f} MB")
     assert growth < MAX_GROWTH_MB

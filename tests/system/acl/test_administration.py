@@ -208,7 +208,7 @@ def test_snapshot_restores_tokens_in_another_cluster(node, server, tmp_path):
     accessor = until("the initial management token", configured_token, 30)["AccessorID"]
     other.output("acl", "token", "delete", "-accessor-id", accessor)
     other.output("services", "register", "-name", "web")  # triggers the reconciler
-    time.sleep(1)
+    time.sleep(1)  # the token must not return during this time
     assert not configured_token()
 
 

@@ -93,7 +93,7 @@ def on(selector, fault, **options):
 
 def sleep_between(generator, shortest_s, longest_s):
     seconds = generator.uniform(shortest_s, longest_s)
-    time.sleep(seconds)
+    time.sleep(seconds)  # the caller needs a random duration
     return f"for {seconds:.1f} s"
 
 

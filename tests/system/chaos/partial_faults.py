@@ -55,9 +55,9 @@ def interrupt_traffic(scene, counter, name, interruption):
     before = counter[host]
     wait_for(f"{name} from {scene.target.name}", lambda: counter[host] > before)
     with interruption:
-        time.sleep(duration_s / 2)
+        time.sleep(duration_s / 2)  # first half of the fault: requests in progress finish
         before = counter[host]
-        time.sleep(duration_s / 2)
+        time.sleep(duration_s / 2)  # second half: no request may succeed
         require(counter[host] == before, f"{name} of {scene.target.name} still succeed")
 
 
@@ -90,7 +90,7 @@ def link_cut(scene):
     if target is scene.leader:  # one of the two has no leader afterwards
         scene.workload.impaired.update((target, peer))
     network.cut(target, peer)
-    time.sleep(scene.random.uniform(12, 15))
+    time.sleep(scene.random.uniform(12, 15))  # the duration of the partition
     require(not connects(network, target, peer, 1), f"{target.name} reaches {peer.name}")
     return f"from {peer.name}"
 
@@ -100,7 +100,7 @@ def partition(scene):
     target = scene.target
     scene.workload.impaired.add(target)
     scene.deployment.network.isolate(target)
-    time.sleep(scene.random.choice(PARTITION_S))
+    time.sleep(scene.random.choice(PARTITION_S))  # the duration of the partition
     require(not accepts_writes(target, 1.0), f"{target.name} accepts writes")
     return "from both other servers"
 
@@ -110,7 +110,7 @@ def server_frozen(scene):
     target = scene.target
     scene.workload.impaired.add(target)
     target.signal(signal.SIGSTOP)
-    time.sleep(scene.random.choice((5, 12, 24)))
+    time.sleep(scene.random.choice((5, 12, 24)))  # the duration of the pause
     require(not accepts_writes(target, 1.0), f"{target.name} accepts writes")
     return "SIGSTOP"
 
@@ -151,7 +151,7 @@ def disk_full(scene):
         wait_for(f"the disk of {target.name} to shrink", lambda: shrink_disk(target, free))
         disk = os.statvfs(target.data_dir)
         require(disk.f_bavail * disk.f_frsize <= free + (16 << 20), "the disk has free space")
-        time.sleep(scene.random.uniform(11, 14))
+        time.sleep(scene.random.uniform(11, 14))  # the time for which the disk stays small
     finally:
         resize_disk(target, DISK_MIB << 20)
     return f"{free >> 20} MiB free" + ("" if target.running else ", the server exited")
@@ -174,7 +174,7 @@ def clock_jump(scene):
             return seen_s is not None and abs(seen_s - step_s) < 60
 
         wait_for(f"an offset of {step_s} s in the Date header of {target.name}", has_jumped)
-        time.sleep(scene.random.uniform(3, 5))
+        time.sleep(scene.random.uniform(3, 5))  # the time for which the clock is wrong
     return f"{offset_s:+} s, then {-offset_s:+} s"
 
 
@@ -188,7 +188,7 @@ def rolling_restart(scene):
         else:
             stop(server)
         require(call(server.host, "GET", "/v1/status/leader")[0] == 0, f"{server.name} responds")
-        time.sleep(scene.random.uniform(4, 8))
+        time.sleep(scene.random.uniform(4, 8))  # the duration of the outage
         start(server)
         wait_until_settled(deployment.servers)
         scene.workload.impaired.discard(server)

@@ -232,7 +232,7 @@ class Workload:
                 self.violations.extend(violations)
                 return
             if status != 200:
-                time.sleep(RETRY_PAUSE_S)
+                time.sleep(RETRY_PAUSE_S)  # the pause between attempts
             elif is_last:
                 call_until_ok(BALANCER, "PUT", f"/v1/session/destroy/{session.id}")
                 return

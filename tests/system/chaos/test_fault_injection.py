@@ -108,7 +108,7 @@ def assert_only_links_deliver(peers, expected):
         mark, delivered = str(random.getrandbits(60)), set()
         for name, (sender, receiver) in links.items():
             send_line(peers[sender], f"{receiver.host} {mark}:{name}")
-        time.sleep(0.05)
+        time.sleep(0.05)  # lets the packets arrive before the end marker
         for server, peer in peers.items():
             send_line(peer, f"{server.host} end")  # to itself, so it always arrives
             while (line := peer.stdout.readline().strip()) != "end":

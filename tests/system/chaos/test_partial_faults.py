@@ -133,7 +133,7 @@ def run_fault(deployment, workload, holder_program, number, kind, role, generato
         description = FAULTS[kind](Scene(deployment, workload, generator, leader, target))
         print(f"    {description}: {time.monotonic() - start:.0f} s from {clock}", flush=True)
         recover(deployment, workload)
-        time.sleep(RECOVERY_S)
+        time.sleep(RECOVERY_S)  # the workload runs without a fault
     finally:
         check_locks(workload, contest.stop())
     call(leader.host, "DELETE", f"/v1/kv/{contest.prefix}?recurse")

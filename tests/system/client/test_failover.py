@@ -88,7 +88,7 @@ def check_crash(servers, failing, ids, gateway_port):
     with always_listed(others, "hello", ids, modes=["default"]), traffic(gateway_port) as bodies:
         failing.kill()
         until("the instances to move to other servers", instances_have_moved, WAIT_S)
-        time.sleep(2)
+        time.sleep(2)  # traffic continues while the server is down
         failing.start(wait=False)
         wait_healthy(servers)
     assert len(set(bodies)) == len(ids), "each instance must receive requests"
@@ -132,7 +132,7 @@ def check_total_outage(servers, ids, gateway_port):
     for node in servers:
         node.kill()
     with traffic(gateway_port):
-        time.sleep(3)
+        time.sleep(3)  # the duration of the outage
         for node in servers:
             node.start(wait=False)
         wait_healthy(servers)

@@ -63,7 +63,7 @@ def test_an_alias_keeps_its_status_until_its_node_can_be_fetched(server, client_
     agent = client_agent(leader)
     leader.stop()
     register_alias(agent, AliasNode="db-1", Status="passing")
-    time.sleep(2.5)
+    time.sleep(2.5)  # the status must not change during this time
     assert alias_of(agent)["Status"] == "passing"
 
     leader.start()

@@ -20,7 +20,7 @@ def coordinates_index(server):
 def test_the_first_agent_starts_the_measurements(cluster, client_agent):
     servers = cluster()
     client_agent(servers, config={"disable_coordinates": True})
-    time.sleep(1)
+    time.sleep(1)  # no coordinate may be written during this time
     assert measured(servers[0]) == set()
 
     agent = client_agent(servers, config=ENABLED)
@@ -53,7 +53,7 @@ def test_an_agent_needs_write_permission_on_its_node(server, client_agent):
 def test_servers_that_disable_coordinates_store_none(server, client_agent):
     leader = server(config={"disable_coordinates": True})
     client_agent(leader, config=ENABLED)
-    time.sleep(4)
+    time.sleep(4)  # no coordinate may be written during this time
     assert measured(leader) == set()
 
 
@@ -63,7 +63,7 @@ def test_servers_without_agents_keep_a_coordinate_that_a_user_has_set(cluster):
     coordinate = {"Vec": [0.5, *[0] * 7], "Error": 1, "Adjustment": 0, "Height": 0.25}
     servers[0].put("/v1/coordinate/update", {"Node": servers[0].name, "Coord": coordinate})
     servers[0].restart()
-    time.sleep(4)
+    time.sleep(4)  # no coordinate may be written during this time
     assert [entry["Coord"] for entry in servers[0].get("/v1/coordinate/nodes")] == [coordinate]
 
 
@@ -77,7 +77,7 @@ def test_an_idle_cluster_with_a_failed_server_writes_each_coordinate_once(cluste
     wait_measured(agents[0], alive + agents)
     before = coordinates_index(agents[0])
     agents[1].restart()
-    time.sleep(CONFIRMATION_S)
+    time.sleep(CONFIRMATION_S)  # no coordinate may be written during this time
     assert coordinates_index(agents[0]) == before
 
     failed.start()

@@ -78,7 +78,7 @@ class Datacenter:
 
         before = until("the checks", indexes)
         yield
-        time.sleep(DETECTION_S)
+        time.sleep(DETECTION_S)  # a false failure would be detected during this time
         assert until("the checks", indexes) == before
 
 
@@ -169,7 +169,7 @@ def shift_the_clock(dc):
     with dc.no_status_changes():
         for seconds in (86400, -86400):
             dc.clocks.shift(wall_s=seconds)
-            time.sleep(1)
+            time.sleep(1)  # the time for which the clock is wrong
             assert is_connected(dc.agents[0])
 
 

@@ -68,7 +68,7 @@ def test_slow_caller_reads_all_keys(agent):
     with contextlib.closing(agent.connect()) as connection:
         connection.request("GET", "/v1/kv/k/?recurse")
         response = connection.getresponse()
-        time.sleep(PAUSE_S)
+        time.sleep(PAUSE_S)  # simulates a client that stops reading
         assert len(json.load(response)) == KEYS
 
 

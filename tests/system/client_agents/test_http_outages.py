@@ -155,7 +155,7 @@ def test_load_has_no_errors_while_all_servers_are_down(cluster, client_agent):
         until("reads with a leader", lambda: levels["leader"] > 100)
         for node in servers:
             node.kill()
-        time.sleep(OUTAGE_S)
+        time.sleep(OUTAGE_S)  # the duration of the outage
         before = levels["leader"]
         servers.start()
         until("reads with a leader again", lambda: levels["leader"] > before + 100)

@@ -47,7 +47,7 @@ def test_idle_agents_cause_no_writes(server):
         agents.wait("ready", timeout_s=CONNECT_TIMEOUT_S)
         print(f"{COUNT} agents were ready after {time.monotonic() - started:.1f} s")
         index, cpu_before = applied_index(node), cpu_seconds(node)
-        time.sleep(IDLE_S)
+        time.sleep(IDLE_S)  # the duration of the measurement
         share = (cpu_seconds(node) - cpu_before) / IDLE_S
         print(f"idle server: {share:.2%} of a core, {resident_mib(node):.0f} MiB")
         assert resident_mib(node) <= max(200, 200 * COUNT / 5000)
@@ -96,7 +96,7 @@ def test_a_silent_agent_fails_but_a_stalled_server_blames_no_agent(server):
         agent.wait("ready")
         before = serf_health("light-0")
         node.signal(signal.SIGSTOP)
-        time.sleep(17)
+        time.sleep(17)  # the duration of the stall
         node.signal(signal.SIGCONT)
         with LightAgents([node], prefix="silent", mode="no-heartbeat"):
             node.wait_logged("stopped sending heartbeats", "node=silent-0")

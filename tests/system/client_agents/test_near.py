@@ -68,7 +68,7 @@ class DelayedLink:
 
     def deliver(self):
         for due, end, frame in iter(self.frames.get, None):
-            time.sleep(max(0, due - time.monotonic()))
+            time.sleep(max(0, due - time.monotonic()))  # simulates network latency
             end.send(frame)
 
     def close(self):

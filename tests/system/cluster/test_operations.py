@@ -254,10 +254,10 @@ def test_returning_server_causes_no_election(machine):
 
     before = term()
     paused.signal(signal.SIGSTOP)
-    time.sleep(7)
+    time.sleep(7)  # the duration of the pause
     put_key(leader, "meanwhile")
     paused.signal(signal.SIGCONT)
     wait_for("replication", lambda: get_key(paused, "meanwhile", "&stale") == "1")
-    time.sleep(3)
+    time.sleep(3)  # no election may start during this time
     assert term() == before
     assert leader_address(leader) == leader_address(paused) == leader.server_address

@@ -120,7 +120,7 @@ def test_renewed_session_survives_recovery_of_former_leaders_disk(cluster, shim)
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             assert followers[0].request("PUT", f"/v1/session/renew/{session}").status != 404
-            time.sleep(0.2)
+            time.sleep(0.2)  # the renewal interval
 
     with stalled_disk(leader):
         nodes.leader(among=followers)
@@ -163,7 +163,7 @@ def test_sigstop_expires_nothing_and_drops_unread_writes(server):
     with stopped(node):
         write = send(node, "/v1/kv/late", b"1")
         report = send(node, "/v1/agent/check/fail/beat")
-        time.sleep(LEASE_S + 0.5)
+        time.sleep(LEASE_S + 0.5)  # the stall outlasts the lease
     assert (status_of(write), status_of(report)) == (500, 500)
     node.put("/v1/kv/fresh", b"1")
     node.put(f"/v1/session/renew/{session}")
@@ -176,7 +176,7 @@ def test_session_survives_sigstop_and_then_expires(server):
     node = server(config=CONFIG)
     session = lock(node, TTL=f"{TTL_S}s")
     with stopped(node):
-        time.sleep(LEASE_S + 0.5)
+        time.sleep(LEASE_S + 0.5)  # the stall outlasts the lease
     flush(node)
     assert holder(node) == session
     until("the session to expire", lambda: holder(node) is None)

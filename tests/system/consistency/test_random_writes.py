@@ -175,7 +175,7 @@ def run_single_round(start, seed, acl, consul_binary):
             if consul:
                 consul_queries = stack.enter_context(Queries(consul, consul_paths))
                 consul_queries.block()
-                time.sleep(0.01)
+                time.sleep(0.01)  # lets Consul's queries block
             queries.wait_until_blocked(node)
             response = write.send(node)
             writer.record_ids(write, response.body)
@@ -229,7 +229,7 @@ def wait_settled(servers):
     def is_stable():
         paths = ("/v1/health/state/any", "/v1/catalog/services", "/v1/session/list")
         before = [read(running[0], path) for path in paths]
-        time.sleep(0.3)
+        time.sleep(0.3)  # the state must not change during this time
         return before == [read(running[0], path) for path in paths]
 
     servers.leader()

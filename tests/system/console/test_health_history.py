@@ -24,9 +24,9 @@ STATES = ["passing", "warning", "critical", "maintenance", "away"]
 
 def marker(server):
     """Return the index of a write whose time differs from the time of every other write."""
-    time.sleep(0.003)
+    time.sleep(0.003)  # separates the timestamps of the writes
     server.put("/v1/kv/marker", str(time.time()))
-    time.sleep(0.003)
+    time.sleep(0.003)  # separates the timestamps of the writes
     return index_of(server, "/v1/kv/marker")
 
 

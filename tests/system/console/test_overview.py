@@ -316,9 +316,9 @@ def test_historical_views_match_the_original_responses(server, seed):
 
 def test_timeline_and_health_history_locate_failures(server):
     node = with_services(server(config=LARGE_HISTORY))
-    time.sleep(0.3)
+    time.sleep(0.3)  # separates the recorded time from the earlier writes
     times = [time.time()]
-    time.sleep(0.05)
+    time.sleep(0.05)  # separates it from the next write
     for change in (
         lambda: register(node, "web", 1, "critical", "no memory"),
         lambda: register(node, "web", 2, "warning", "slow"),
@@ -328,9 +328,9 @@ def test_timeline_and_health_history_locate_failures(server):
         lambda: node.put("/v1/catalog/deregister", {"Node": "node-3"}),
     ):
         change()
-        time.sleep(0.2)
+        time.sleep(0.2)  # each state lasts for several buckets of the timeline
         times.append(time.time())
-        time.sleep(0.05)
+        time.sleep(0.05)  # separates the recorded time from the next write
 
     def timeline(start, end, query="n=1"):
         interval = f"from={timestamp(times[start])}&to={timestamp(times[end])}"

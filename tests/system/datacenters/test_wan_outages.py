@@ -77,7 +77,7 @@ def test_a_partition_fails_only_the_requests_for_the_other_side(network):
         assert node.request("PUT", "/v1/kv/a?dc=dc1", b"1").text.startswith(UNREACHABLE)
         assert lookup(node, "db.service.dc1.consul") == ("SERVFAIL", [])
         assert node.get("/v1/query/db/execute")["Failovers"] == 2
-        time.sleep(0.2)
+        time.sleep(0.2)  # paces the requests during the outage
     assert first.server_address in wait_unreachable(node, "dc1")
 
     network.heal()
@@ -173,7 +173,7 @@ def test_idle_tunnels_stay_open(network):
         "the control connection, two HTTP tunnels and one for DNS", lambda: len(connections()) >= 4
     )
     opened = connections()
-    time.sleep(LONGER_THAN_THE_DNS_IDLE_TIMEOUT_S)
+    time.sleep(LONGER_THAN_THE_DNS_IDLE_TIMEOUT_S)  # no connection may close during this time
     assert connections() == opened
     send_requests()
     assert connections() == opened

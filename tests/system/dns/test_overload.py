@@ -65,7 +65,7 @@ def send_while_stopped(node, client, query_ids, pause_s):
         until("all threads to stop", lambda: all(map(is_stopped, threads(node))))
         for query_id in query_ids:
             send(client, query_id)
-        time.sleep(pause_s)
+        time.sleep(pause_s)  # the queries age in the socket buffer
     finally:
         node.signal(signal.SIGCONT)
 
@@ -82,7 +82,7 @@ def test_only_queries_older_than_a_second_are_shed(node):
         send_while_stopped(node, client, range(100, 150), 1.3)
         for query_id in range(200, 250):  # on a busy machine, some of these may be shed too
             send(client, query_id)
-            time.sleep(0.002)
+            time.sleep(0.002)  # limits the query rate
         answered = receive_ids(client, 1)
     assert answered and min(answered) >= 200
     metrics = node.request("GET", "/v1/agent/metrics?format=prometheus").text

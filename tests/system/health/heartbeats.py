@@ -50,4 +50,4 @@ def repeat(seconds, action):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         action()
-        time.sleep(0.2)
+        time.sleep(0.2)  # the interval between the calls

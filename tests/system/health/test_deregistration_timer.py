@@ -33,7 +33,7 @@ def test_timer_continues_across_restarts(server):
     register_failing(node, "6s")
 
     def gone_after_a_short_run():
-        time.sleep(3.5)
+        time.sleep(3.5)  # each run is shorter than the timer
         node.restart()
         return not instances(node)
 

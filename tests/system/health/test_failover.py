@@ -227,7 +227,7 @@ def pause_one_follower(servers):
     time.sleep(2)  # leaves time for flapping
     victim.signal(signal.SIGCONT)
     wait_healthy(servers)
-    time.sleep(2)
+    time.sleep(2)  # leaves time for flapping
     wait_healthy(servers)
     assert (count("critical"), count("alive")) == (critical + 1, alive + 1)
 
@@ -289,7 +289,7 @@ def test_lock_delay_survives_the_crash_of_the_leader(shared_servers):
     assert acquire(first)
     follower.put(f"/v1/session/destroy/{first}")
     released = time.monotonic()
-    time.sleep(delay_s / 2)
+    time.sleep(delay_s / 2)  # the leader fails in the middle of the lock delay
     leader.kill()
     wait_for("the lock", lambda: acquire(second))
     elapsed_s = time.monotonic() - released

@@ -42,7 +42,7 @@ def endless_header(connection):
     connection.sendall(b"HTTP/1.1 200 OK\r\nX: ")
     while True:
         connection.sendall(b"x")
-        time.sleep(0.05)
+        time.sleep(0.05)  # simulates a slow target
 
 
 def huge_body(connection):
@@ -144,7 +144,7 @@ def count_checks(node, service, status, output=""):
 
 
 def print_probe_delay(node, situation, seconds):
-    time.sleep(seconds)
+    time.sleep(seconds)  # the duration of the measurement
     for sample in node.get("/v1/agent/metrics")["Samples"]:
         if sample["Name"] == "rollcall.check.late":
             print(f"probe delay {situation}: mean {sample['Mean']:.1f}, max {sample['Max']:.0f} ms")

@@ -43,7 +43,7 @@ def partition_and_heal(network, servers, role, lost):
             stack.enter_context(repeating(functools.partial(observe, node, victim, seen), 0.05))
         for node in transitions:
             network.drop(*((victim, node) if lost == "outgoing" else (node, victim)))
-        time.sleep(PARTITION_S)
+        time.sleep(PARTITION_S)  # the duration of the partition
         network.heal()
         wait_healthy(servers, 60)
         time.sleep(2)  # leaves time for flapping

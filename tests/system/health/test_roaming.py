@@ -39,16 +39,16 @@ def busy_processors():
 
 
 def inject_fault(servers, rng, counts):
-    time.sleep(rng.uniform(0.1, 0.6))
+    time.sleep(rng.uniform(0.1, 0.6))  # the fault starts at a random moment
     victim = rng.choice(servers)
     if rng.random() < 0.8:
         victim.signal(signal.SIGSTOP)
-        time.sleep(rng.uniform(0.02, 0.5))
+        time.sleep(rng.uniform(0.02, 0.5))  # the duration of the pause
         victim.signal(signal.SIGCONT)
         counts["pauses"] += 1
     else:
         victim.kill()
-        time.sleep(rng.uniform(0, 0.3))
+        time.sleep(rng.uniform(0, 0.3))  # the duration of the outage
         victim.start(wait=False)
         wait_healthy(servers)
         counts["crashes"] += 1

@@ -139,7 +139,7 @@ def transfer_leadership_from(servers, node):
     def transferred():
         if servers.leader() is node:
             node.request("POST", "/v1/operator/raft/transfer-leader")
-            time.sleep(0.5)
+            time.sleep(0.5)  # leaves time for the election before the next attempt
         return servers.leader() is not node
 
     until("another leader", transferred)
@@ -169,9 +169,9 @@ def test_no_status_changes_while_leaders_crash(cluster):
         registrations.close()
         assert registrations.statuses == {200: CHECKS}
         heartbeats.statuses.clear()  # some heartbeats preceded their registration
-        time.sleep(2)
+        time.sleep(2)  # the load settles before the measurement
         cpu_s, started = cpu_seconds(servers), time.monotonic()
-        time.sleep(5)
+        time.sleep(5)  # the duration of the measurement
         load = (cpu_seconds(servers) - cpu_s) / (time.monotonic() - started)
         for _ in range(KILLS):
             if SINGLE_OWNER:

@@ -217,7 +217,7 @@ def test_subscribers_resume_at_any_server(cluster, subscribe, seed):
                 write = random_write(rng)
                 rng.choice(servers).request(*write)
                 if number % 200 == 100:
-                    time.sleep(0.3)
+                    time.sleep(0.3)  # subscribers also resume while no write is in progress
             assert servers[0].put("/v1/kv/k/last", "x") is True
             servers[0].put("/v1/catalog/register", {"Node": "last", "Address": "10.0.0.1"})
             [last] = servers[0].get("/v1/catalog/nodes?filter=" + quote('Node == "last"'))

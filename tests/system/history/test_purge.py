@@ -172,7 +172,7 @@ def test_crashes_during_an_erasure_lose_no_write(cluster, secret, rng):
         writer.start()
         node.put("/v1/kv/password", secret * 200)
         path = start_purge(node, "password")
-        time.sleep(rng.uniform(0, 0.3))
+        time.sleep(rng.uniform(0, 0.3))  # the crash comes at a random point of the erasure
         for each in nodes:
             each.kill()
         writer.join()

@@ -199,9 +199,9 @@ def test_time_formats_and_their_error_messages(server):
         return run("kv", "get", f"-at={moment}", "app/limit", status=status)
 
     node.put("/v1/kv/app/limit", "100")
-    time.sleep(0.05)
+    time.sleep(0.05)  # separates the recorded time from the earlier write
     then = datetime.now(UTC)
-    time.sleep(0.05)
+    time.sleep(0.05)  # separates it from the next write
     for value in "012":
         node.put("/v1/kv/app/limit", value)
     day, clock = then.strftime("%Y-%m-%d"), then.strftime("%H:%M:%S.%f")[:-3]

@@ -259,7 +259,7 @@ def test_slow_inspect_shows_progress_unless_quiet(server, tmp_path, flags):
             for offset in range(0, len(archive), chunk_size):
                 pipe.write(archive[offset : offset + chunk_size])
                 pipe.flush()
-                time.sleep(0.25)
+                time.sleep(0.25)  # simulates slow input
         process.communicate(timeout=30)
     output = b""
     with contextlib.suppress(OSError):  # EIO: the command printed nothing

@@ -135,14 +135,14 @@ def delete_most_keys(node):
     fill(node, "deleted", LARGEST_STATE * 5 // 6)
     print(f"before the deletion: {describe(node)}")
     with random_writes(node, 2000) as writes:
-        time.sleep(4)
+        time.sleep(4)  # the duration of the load before the deletion
         deleted = time.monotonic()
         node.delete("/v1/kv/deleted?recurse")
         wait_for("garbage collection", lambda: state_size(node) < LARGEST_STATE // 3)
         collected = time.monotonic()
         wait_reclaimed(node)
         reclaimed = time.monotonic()
-        time.sleep(4)
+        time.sleep(4)  # the duration of the load after the reclamation
     verify_kept_keys(node)
     print(f"after the deletion: {describe(node)}, reclaimed in {reclaimed - deleted:.1f} s")
     before_ms, during_ms = p99_ms(writes, 0, deleted), p99_ms(writes, collected, reclaimed + 4)
@@ -168,7 +168,7 @@ def restore_smaller_snapshot(node):
 def overwrite_random_keys(node):
     wait_for("the removal of the state before the restore", lambda: share_of_limit(node) < 0.75)
     with sampling_usage(node) as shares, random_writes(node, 8000):
-        time.sleep(8)
+        time.sleep(8)  # the duration of the measurement
     print(f"during random writes: at most {max(shares):.0%} of the limit")
     assert max(shares) < 1
     wait_reclaimed(node)
@@ -181,7 +181,7 @@ def add_second_server(node, server):
         second = server(start=False, config=config)
         second.start(wait=False)
         wait_for("the transfer", lambda: second.request("GET", "/v1/kv/kept/1?stale").status == 200)
-        time.sleep(4)
+        time.sleep(4)  # the load continues after the transfer
     wait_reclaimed(node)
     wait_reclaimed(second)
     print(f"during a join: at most {max(shares):.0%} of the limit")

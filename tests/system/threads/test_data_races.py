@@ -164,7 +164,7 @@ def test_no_data_races_under_load_with_a_joining_replica(server, tsan_binary, tm
     def renew_certificate(rng):
         install_pair(rng.choice(pairs), current)
         node.signal(signal.SIGHUP)
-        time.sleep(0.3)
+        time.sleep(0.3)  # limits the rate of reloads
 
     def run_load(replica_tls):
         config = {"read_replica": True, "encrypt": ENCRYPTION_KEY, "bootstrap_expect": None}
@@ -172,7 +172,7 @@ def test_no_data_races_under_load_with_a_joining_replica(server, tsan_binary, tm
         end = time.monotonic() + SECONDS / 2
         with mixed_load(node, pki.ca, renew_certificate):
             replica = create(config=config)
-            time.sleep(max(0, end - time.monotonic()))
+            time.sleep(max(0, end - time.monotonic()))  # the load runs for the remaining time
         for each in (replica, node):
             each.stop()
             assert not each.logged("WARNING: ThreadSanitizer")
