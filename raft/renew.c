@@ -151,6 +151,7 @@ static void renew_dequeue(struct repl *repl)
         uint64_t now_ms = core_now_ms(repl);
         *w = (struct renew_wait){.repl = repl, .q = q, .behind_ms = now_ms + HOST_BEHIND_MS};
         w->until_ms = now_ms + (q->op == REG_PROBE_REQ_TTL ? HOST_HOLD_MS : repl->options.hold_ms);
+        w->retry_ms = q->delayed ? now_ms + CORE_BEAT_MS : 0;
         list_init(&w->link);
         list_push(&repl->renews.waiting, &w->link);
     }

@@ -174,6 +174,7 @@ struct reg_probe_req {
     struct slice status; /* "passing", "warning", "critical" */
     struct slice output;
     struct reg_author by; /* who reports it */
+    bool delayed;         /* wait briefly before forwarding it, because the other server lags */
     struct slice
         session; /* RENEW: the id of the session whose TTL begins anew; borrowed likewise */
     /* Answer. RENEW: 0; E_NOTFOUND: it is gone, or just runs out. TTL: 0 once the change, if there

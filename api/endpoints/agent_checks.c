@@ -223,11 +223,27 @@ void agent_check_deregister(struct api_req *r)
     }
 }
 
-/* ---- TTL ---- */
+/* ---- TTL ----
+ *
+ * The owning server accepts a heartbeat without a write if its store already has that status. That
+ * store may lag: a cluster-owned check can be replaced, moved or changed through any server. So an
+ * accepted heartbeat is compared with the check after a read barrier, and repeated if it had no
+ * effect. The barrier follows the delivery so that the TTL restarts without waiting for it. */
 
 /* Each attempt to reach the owning server takes a second. The leader moves the instances of an
  * unreachable server before these are used up. */
 enum { REPORT_ATTEMPTS_MAX = 5 };
+
+/* raft/ delays each repetition, so a lagging owning server has at least 5 s to catch up. */
+enum { REPORT_REPEATS_MAX = 100 };
+
+/* The check of a heartbeat, as this server's store has it. */
+struct stored_check {
+    uint64_t create_index;
+    uint64_t modify_index;
+    bool has_status; /* its status equals that of the heartbeat */
+    bool node_bound;
+};
 
 /* What is reported; r->user. */
 struct report {
@@ -235,7 +251,10 @@ struct report {
     struct slice output;
     struct slice host; /* whose check it was taken for, and its id there */
     struct slice id;
+    struct stored_check before; /* at the latest delivery */
+    bool needs_barrier;         /* that delivery may have reached an outdated check */
     bool taken;
+    unsigned repeats;  /* deliveries that were accepted without effect */
     unsigned timeouts; /* attempts that did not reach the owning server */
     bool changes; /* the status is another one; only known if that matters */
 };
@@ -259,8 +278,10 @@ static void on_set(struct api_req *r, struct reg_probe_req *q)
         q->code == E_NOTFOUND || (unreachable && ++report->timeouts < REPORT_ATTEMPTS_MAX);
     report->taken = q->code == 0;
     if (report->taken) {
-        if (!owned_of_another(r, set_status)) {
+        if (!report->needs_barrier) {
             reply_set(r, report);
+        } else if (!owned_of_another(r, set_status)) {
+            api_await_fresh(r, false, set_status);
         }
     } else if (gone && owned_moved(r, set_status)) {
         return; /* it moved, or its host is lost and it soon will */
@@ -279,13 +300,33 @@ static void on_set(struct api_req *r, struct reg_probe_req *q)
     }
 }
 
-static bool is_other(struct api_req *r, struct slice host, struct slice id, struct slice status)
+/* Reads the check @id on @host. All fields are zero if it has just been removed. */
+static struct stored_check read_stored(struct api_req *r, struct slice host, struct slice id)
 {
+    const struct report *report = r->user;
+    struct stored_check stored = {0};
     struct reg_check c;
+    struct reg_service s;
     reg_read_begin(r->reader);
-    bool other = reg_check_find(r->reader, host, id, &c) && !slice_eq(c.status, status);
+    const struct acl *as = reg_read_as(r->reader, NULL);
+    if (reg_check_find(r->reader, host, id, &c)) {
+        stored.create_index = c.create_index;
+        stored.modify_index = c.modify_index;
+        stored.has_status = slice_eq(c.status, report->status);
+        stored.node_bound =
+            !reg_service_find(r->reader, host, c.service_id, &s) || s.origin != REG_ORIGIN_CLUSTER;
+    }
+    (void)reg_read_as(r->reader, as); /* returns the NULL from above */
     reg_read_end(r->reader);
-    return other;
+    return stored;
+}
+
+/* Returns true if the accepted @report needs no repetition, given the check after the barrier. */
+static bool report_is_complete(const struct report *report, const struct stored_check *now)
+{
+    /* A repetition starts from a current store, so a later write is concurrent and may win. */
+    const bool overwritten = report->repeats > 0 && now->modify_index > report->before.modify_index;
+    return now->create_index == report->before.create_index && (now->has_status || overwritten);
 }
 
 static void set_status(struct api_req *r)
@@ -293,33 +334,51 @@ static void set_status(struct api_req *r)
     struct report *report = r->user;
     struct slice host;
     struct slice id = r->tail;
+    const bool passed_barrier = report->taken || r->looks > 0;
+    const bool fresh = !r->server->cluster_owned || passed_barrier || api_is_fresh(r);
     if (!authorize_agent_check(r, &id, &host)) {
         return;
     }
     if (host.len == 0) {
-        if (!owned_not_found(r, set_status)) {
+        if (passed_barrier || !owned_not_found(r, set_status)) {
             reply_unknown(r);
         }
         return;
     }
-    if (report->taken && slice_eq(host, report->host) && slice_eq(id, report->id)) {
+    const bool local = slice_ieq(host, handler_node(r));
+    const bool may_lag = !fresh || !local || r->of_another;
+    const bool repeated = report->taken && slice_eq(host, report->host) && slice_eq(id, report->id);
+    struct stored_check stored = {0};
+    if (may_lag || repeated || api_has_trace_id(r)) {
+        stored = read_stored(r, host, id);
+    }
+    if (repeated && report_is_complete(report, &stored)) {
         reply_set(r, report); /* it was the right one */
         return;
     }
-    report->changes =
-        (r->of_another || api_has_trace_id(r)) && is_other(r, host, id, report->status);
+    if (report->taken && ++report->repeats > REPORT_REPEATS_MAX) {
+        api_reply_error(r, 503,
+                        "Server \"%.*s\", which runs this check, lags behind the leader; try again",
+                        (int)host.len, host.p);
+        return;
+    }
+    report->taken = false;
+    report->changes = (r->of_another || api_has_trace_id(r)) && !stored.has_status;
     if (r->of_another && report->changes && owned_behind(r, set_status)) {
         return;
     }
     struct reg_probe_req q = {.op = REG_PROBE_REQ_TTL,
                               .check_id = id,
                               .status = report->status,
-                              .output = report->output};
-    if (!slice_ieq(host, handler_node(r))) {
+                              .output = report->output,
+                              .delayed = repeated};
+    if (!local) {
         q.node = host;
     }
     report->host = host;
     report->id = id;
+    report->before = stored;
+    report->needs_barrier = may_lag && !stored.node_bound && !(fresh && stored.has_status);
     api_probe(r, &q, on_set);
 }
 

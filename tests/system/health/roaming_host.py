@@ -1,8 +1,6 @@
 """A simulated host without an agent, and a model of its registrations.
 
 A request without a response is repeated before the next request, because its outcome is unknown.
-One case is not generated: a heartbeat for a newly registered instance that only repeats the
-instance's previous status (docs/concepts/ownership.md).
 """
 
 import time

@@ -27,6 +27,11 @@ static struct world {
     char asked[64];   /* "node check status" of the last question to the prober */
     int code;         /* what the prober answers while it is not 0, once */
     const char *live; /* the newest status of "alive" here, if the store does not have it */
+
+    unsigned deliveries; /* heartbeats that reached the prober */
+    unsigned delays;     /* deliveries with reg_probe_req.delayed */
+    unsigned ignored;    /* the prober accepts this many further heartbeats without a write */
+    bool caught_up;      /* the read barrier opens at the next heartbeat */
 } w;
 
 static void happen(void)
@@ -46,6 +51,27 @@ static int propose(struct reg_proposer *self, struct reg_proposal *p)
     return test_api_propose(&w.api.proposer, p);
 }
 
+static void write_status(struct slice node, struct slice id, struct slice status)
+{
+    struct buf cmd = BUF_INIT;
+    reg_command_check_status(
+        &cmd, &(struct reg_check_status){.node = node, .check_id = id, .status = status});
+    assert_int_equal(test_store_apply(&w.api.store, &cmd, 0).status, 0);
+    buf_fini(&cmd);
+}
+
+static void accept_heartbeat(const struct reg_probe_req *q)
+{
+    w.deliveries++;
+    w.delays += q->delayed;
+    w.api.open[0] = w.api.open[0] || w.caught_up;
+    if (w.ignored > 0) {
+        w.ignored--;
+    } else {
+        write_status(q->node.len > 0 ? q->node : SLICE_LIT("one"), q->check_id, q->status);
+    }
+}
+
 static int probe(struct reg_prober *self, struct reg_probe_req *q)
 {
     (void)self;
@@ -60,6 +86,9 @@ static int probe(struct reg_prober *self, struct reg_probe_req *q)
         *q->live =
             (struct reg_live_check){.check_id = SLICE_LIT("alive"), .status = slice_str(w.live)};
         q->n_live = 1;
+    }
+    if (q->op == REG_PROBE_REQ_TTL && w.code == 0) {
+        accept_heartbeat(q);
     }
     q->code = w.code;
     w.code = 0;
@@ -424,8 +453,10 @@ static int ask_before(const char *ip, const char *line, void (*news)(void))
     }
     w.client.headers = NULL;
     news();
+    w.caught_up = true;
     test_api_answer(&w.api, 0);
     test_client_wait(&w.api, &w.client);
+    w.caught_up = false;
     w.api.open[0] = true;
     return w.client.status;
 }
@@ -780,6 +811,97 @@ static void very_many_checks_are_replaced_before_the_answer(void **state)
     buf_fini(&cmd);
 }
 
+/* ---- heartbeats that reach an outdated check ---- */
+
+static const char PASS[] = "PUT /v1/agent/check/pass/alive";
+
+static void fail_on_one(void)
+{
+    write_status(SLICE_LIT("one"), SLICE_LIT("alive"), SLICE_LIT("critical"));
+}
+
+static void fail_on_two(void)
+{
+    write_status(SLICE_LIT("two"), SLICE_LIT("alive"), SLICE_LIT("critical"));
+}
+
+static void remove_from_one(void)
+{
+    (void)test_deregister(&w.api.store, "one", "w", "");
+}
+
+static void replace_on_one(void)
+{
+    remove_from_one();
+    put("one");
+}
+
+static void change_nothing(void)
+{
+}
+
+static void a_follower_verifies_a_heartbeat_after_a_barrier(void **state)
+{
+    (void)state;
+    static const struct {
+        void (*missed)(void);
+        int status;
+        unsigned deliveries;
+    } rows[] = {
+        {change_nothing, 200, 1}, {fail_on_one, 200, 2},     {replace_on_one, 200, 2},
+        {put_two, 200, 2},        {remove_from_one, 404, 1},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        put("one");
+        w.deliveries = 0;
+        if (ask_before("10.1.0.1", PASS, rows[i].missed) != rows[i].status ||
+            w.deliveries != rows[i].deliveries) {
+            fail_msg("row %zu: %d after %u deliveries", i, w.client.status, w.deliveries);
+        }
+    }
+}
+
+static void a_heartbeat_restarts_the_ttl_but_fails_if_the_barrier_fails(void **state)
+{
+    (void)state;
+    put("one");
+    w.api.open[0] = false;
+    w.api.refuse = E_NOTLEADER;
+    assert_int_equal(ask_from("10.1.0.1", PASS), 500);
+    assert_int_equal(w.deliveries, 1);
+}
+
+static void a_heartbeat_is_repeated_while_the_owner_lags(void **state)
+{
+    (void)state;
+    put("two");
+    fail_on_two();
+    w.ignored = 3;
+    assert_int_equal(ask(PASS), 200);
+    assert_int_equal(w.deliveries, 4);
+    assert_int_equal(w.delays, 3);
+    fail_on_two();
+    w.ignored = 1000;
+    assert_int_equal(ask(PASS), 503);
+}
+
+static void overwrite_each_heartbeat(void)
+{
+    write_status(SLICE_LIT("two"), SLICE_LIT("alive"), SLICE_LIT("passing"));
+    fail_on_two();
+    w.ignored = 1;
+    w.before = overwrite_each_heartbeat;
+}
+
+static void a_concurrent_write_does_not_fail_a_heartbeat(void **state)
+{
+    (void)state;
+    put("two");
+    overwrite_each_heartbeat();
+    assert_int_equal(ask(PASS), 200);
+    assert_in_range(w.deliveries, 1, 2);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, open_world, close_world)
 
 int main(void)
@@ -807,6 +929,10 @@ int main(void)
         T(a_host_may_have_lists_of_its_own),
         T(anothers_results_are_not_its_own),
         T(very_many_checks_are_replaced_before_the_answer),
+        T(a_follower_verifies_a_heartbeat_after_a_barrier),
+        T(a_heartbeat_restarts_the_ttl_but_fails_if_the_barrier_fails),
+        T(a_heartbeat_is_repeated_while_the_owner_lags),
+        T(a_concurrent_write_does_not_fail_a_heartbeat),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
