@@ -14,17 +14,17 @@ CLANG    ?= clang
 LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmdb-dev libssl-dev \
                  libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev libmpack-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
-TEST_PACKAGES := clang lld libcmocka-dev python3 curl openssl bind9-dnsutils nodejs iproute2 busybox python3-pytest \
-                 python3-pytest-xdist python3-dnspython python3-h2 python3-jwt python3-cryptography \
-                 python3-msgpack e2fsprogs xz-utils procps mount jq
-# The test runner starts with these, and installs the other packages while it builds the program.
-RUNNER_PACKAGES := python3-minimal libpython3-stdlib
-# Real clients and gateways. A test that lacks one of them fails, unless tests/expected-skips.txt lists it.
-CLIENT_PACKAGES := victoria-metrics nginx libnginx-mod-http-lua lua-cjson knot-dnsutils ldnsutils \
-                   haproxy prometheus caddy python3-jsonschema python3-yaml xfsprogs
-# What only the suites outside of `make test` need.
-LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base knot \
-                 chromium buildah
+# The programs of the README's tour.
+TOUR_PACKAGES := python3 curl bind9-dnsutils
+# Each level of tests also needs the packages of the levels before it. `make test` installs no server.
+TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspython python3-h2 python3-jwt \
+                 python3-cryptography python3-msgpack python3-yaml python3-jsonschema curl openssl iproute2 procps \
+                 xz-utils
+# A test that lacks one of these fails, unless tests/expected-skips.txt lists it.
+CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
+                 lua-cjson knot-dnsutils ldnsutils haproxy prometheus caddy xfsprogs clang
+LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
+                 knot chromium buildah
 
 WARN := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
         -Wold-style-definition -Wimplicit-fallthrough -Wformat=2 -Wcast-qual -Wwrite-strings \
@@ -33,7 +33,7 @@ ifdef CI
 WARN += -Werror
 endif
 BASE_CFLAGS := -std=c11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) -fstack-protector-strong -fno-omit-frame-pointer \
-               -pthread -MMD -MP -g
+               -pthread -pipe -MMD -MP -g
 LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz -llz4 -lpcre2-8 -lmpack -lm \
         -pthread
 
@@ -60,6 +60,17 @@ Q := @
 endif
 .SECONDARY:
 .DELETE_ON_ERROR:
+.SUFFIXES:
+
+# A single goal uses all cores. Several goals, as in `make clean all`, may depend on their order.
+ifeq ($(MAKELEVEL)$(word 2,$(MAKECMDGOALS))$(filter -j%,$(MAKEFLAGS)),0)
+MAKEFLAGS += -j$(shell nproc)
+endif
+MAKEFLAGS += --no-print-directory
+
+# If the current file is in the list $(2), this counts it for the tree $(1), and prints every 25th file.
+progress = $(if $(filter $<,$($(2))),$(eval $(1)_$(2) += .)n=$(words $($(1)_$(2))); [ $$((n % 25)) != 1 ] || \
+           printf '[%3d%%] Compiling %s\n' $$((100 * n / $(words $($(2))))) $<)
 
 # Packages come first, whatever -j says: objects wait for those of building, and targets that need those
 # of testing name them and call $(MAKE) for the rest.
@@ -98,6 +109,7 @@ FORCE:
 define variant
 $(B)/$(1)/%.o: %.c | deps $(B)/gen/revision.h
 	@mkdir -p $$(@D)
+	@$$(call progress,$(1),SRCS)$$(call progress,$(1),TESTS)
 	$$(Q)$(2) $$(BASE_CFLAGS) $(3) $$(LAST_CFLAGS) -c $$< -o $$@
 $(B)/$(1)/api/endpoints/openapi.o: $(B)/gen/openapi.inc
 $(B)/$(1)/api/http/page.o: $(B)/gen/console.inc
@@ -112,12 +124,21 @@ $(patsubst %.c,$(B)/$(1)/%,$(TESTS)): %: %.o $(B)/$(1)/tests/support/select_case
 	$$(Q)$(2) $(3) $$(FAST_LINK) $$(WRAP) -o $$@ $$^ $$(LIBS) -lcmocka -Wl,--as-needed -lsystemd
 $(B)/$(1)/rollcall: $(B)/$(1)/cli/main.o $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) -Wl,-z,relro,-z,now -o $$@ $$^ $$(LIBS)
+# In the simulation, a fatal error ends one simulated server instead of the process.
+$(B)/$(1)/sim: $(patsubst %.c,$(B)/$(1)/%.o,$(sort $(wildcard tests/sim/*.c))) $(B)/$(1)/libserver.a
+	$$(Q)$(2) $(3) -Wl,--wrap=log_fatal -o $$@ $$^ $$(LIBS)
+$(B)/$(1)/tests/fuzz/replay_%: $(B)/$(1)/tests/fuzz/fuzz_%.o $(B)/$(1)/tests/fuzz/replay.o \
+		$(B)/$(1)/libsupport.a $(B)/$(1)/librollcall.a $(B)/$(1)/libserver.a
+	$$(Q)$(2) $(3) $$(FAST_LINK) -o $$@ $$^ $$(LIBS) -lcmocka
 endef
 %/test_agent_helper_threads: WRAP := -Wl,--wrap=pthread_create,--wrap=sem_wait
 %/test_api_evicted_lookup: WRAP := -Wl,--wrap=reg_cache_contains,--wrap=forward_start
 %/test_api_id_race: WRAP := -Wl,--wrap=reg_read_end
 %/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
 $(eval $(call variant,obj,$(CC),-O2 -D_FORTIFY_SOURCE=2))
+# Without optimization, gcc takes a third of the time, and lacks the value ranges for one warning.
+UNOPTIMIZED := -O0 -Wno-format-truncation
+$(eval $(call variant,debug,$(CC),$(UNOPTIMIZED) -g1))
 # -g1: lines for reports, and a fifth less to compile.
 $(eval $(call variant,asan,$(CC),-O1 -g1 -fsanitize=address$(comma)undefined -fno-sanitize-recover=all))
 $(eval $(call variant,tsan,$(CC),-O1 -g1 -fsanitize=thread))
@@ -127,12 +148,11 @@ $(eval $(call variant,clang,$(CLANG),-O0 -g1))
 COVERAGE_FLAGS := -O0 -g1 -fprofile-instr-generate -fcoverage-mapping -fprofile-update=atomic -mllvm -runtime-counter-relocation \
                   -Qunused-arguments
 $(eval $(call variant,coverage,$(CLANG),$(COVERAGE_FLAGS)))
-# Unit tests compile in a third of the time without optimization. gcc then lacks the value ranges for one warning.
-$(B)/asan/tests/unit/%.o $(B)/fuzz/tests/unit/%.o: LAST_CFLAGS := -O0 -Wno-format-truncation
+$(B)/asan/tests/unit/%.o: LAST_CFLAGS := $(UNOPTIMIZED)
 # Those of finished objects, as another make may be writing the others.
--include $(patsubst %.o,%.d,$(shell find $(B) -path $(B)/debian -prune -o -type f -name '*.o' -print 2>/dev/null))
+-include $(patsubst %.o,%.d,$(shell find $(B) \( -name debian -o -name releases \) -prune -o -type f -name '*.o' -print 2>/dev/null))
 
-$(B)/rollcall: $(B)/obj/rollcall
+$(B)/rollcall $(B)/sim: $(B)/%: $(B)/obj/%
 	$(Q)cp -f $< $@
 $(B)/bench-load: $(wildcard tests/bench/load*.c tests/bench/load.h) | deps
 	@mkdir -p $(@D)
@@ -147,12 +167,6 @@ $(B)/dns-flood: tests/system/dns/flood.c | deps
 	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $< -o $@
 $(B)/light-agents: $(B)/obj/tests/system/client_agents/light_agents.o $(B)/obj/libserver.a
 	$(Q)$(CC) $(FAST_LINK) -o $@ $^ $(LIBS)
-# The simulation: optimised, with assertions; what ends the process ends one server there.
-SIM_OBJS := $(patsubst %.c,$(B)/obj/%.o,$(sort $(wildcard tests/sim/*.c)))
-$(B)/sim: $(SIM_OBJS) $(B)/obj/libserver.a
-	$(Q)$(CC) -Wl,--wrap=log_fatal -o $@ $^ $(LIBS)
-$(B)/asan/sim: $(SIM_OBJS:$(B)/obj/%=$(B)/asan/%) $(B)/asan/libserver.a
-	$(Q)$(CC) -fsanitize=address,undefined -Wl,--wrap=log_fatal -o $@ $^ $(LIBS)
 $(B)/fuzz/tests/fuzz/fuzz_%: $(B)/fuzz/tests/fuzz/fuzz_%.o \
 		$(B)/fuzz/libsupport.a $(B)/fuzz/librollcall.a $(B)/fuzz/libserver.a
 	$(Q)$(CLANG) $(FAST_LINK) -fsanitize=fuzzer,address,undefined -o $@ $^ $(LIBS) -lcmocka
@@ -185,44 +199,53 @@ client: $(B)/$(CLIENT_SO) $(B)/librollcall.a $(EXAMPLES:client/examples/%.c=$(B)
 ## make run             build and start a development server (HTTP on port 8500, DNS on port 8600)
 .PHONY: run
 run: all
+	@deploy/install-packages --optional $(TOUR_PACKAGES)
 	$(B)/rollcall agent -dev $(ARGS)
 
-## make test            build and run the unit tests and the quick system tests (about 15 minutes on 2 cores)
-## make test-long       run the slow suites: chaos, fuzzing, thread sanitizer, deployments, the other Debian release
-.PHONY: test test-long runner-deps
-test: runner-deps
-	@tests/run quick
-test-long: runner-deps
-	@tests/run long
-runner-deps:
-	@deploy/install-packages $(PACKAGES) $(RUNNER_PACKAGES)
+## make test            run the unit tests and the quick system tests (at most 5 minutes on 2 cores)
+## make test-ci         run those tests under the sanitizers, with real gateways, chaos and other releases
+## make test-long       run the slow suites; PART=chaos selects one of the parts in tests/README.md
+.PHONY: test test-ci test-long
+test: quick-deps
+	@tests/run --tree=debug quick
+test-ci: quick-deps
+	@tests/run quick ci
+test-long: quick-deps
+	@tests/run $(or $(PART:%=long-%),long)
 
-## make coverage        report line and branch coverage of `make test` by directory; ARGS="unit" selects suites
+# The previous release, from the git history, for the test of a mixed cluster. A source archive has no history.
+PREVIOUS_RELEASE := 8d10c126
+.PHONY: previous-release
+previous-release: $(if $(wildcard .git),$(B)/releases/$(PREVIOUS_RELEASE)/build/rollcall)
+	$(if $<,$(Q)cp -f $< $(B)/releases/previous)
+$(B)/releases/%/build/rollcall:
+	@mkdir -p $(@D)
+	$(Q)git archive $* | tar -x -C $(@D)/.. --exclude=tests/*/*
+	$(Q)$(MAKE) -C $(@D)/.. B=build WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
+		REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $*)"
+
+## make coverage        report line and branch coverage of `make test` by directory; ARGS="quick ci" selects suites
 .PHONY: coverage
-coverage: runner-deps
-	@deploy/install-packages $(TEST_PACKAGES) libclang-rt-dev llvm
+coverage: quick-deps
+	@deploy/install-packages clang libclang-rt-dev llvm
 	@tests/support/coverage/run $(ARGS)
 
-# UNIT_TREE=obj: without the sanitizers, which takes a third of the time.
+# UNIT_TREE=debug: without the sanitizers, which takes a third of the time.
 UNIT_TREE ?= asan
 UNIT_BINS := $(patsubst %.c,$(B)/$(UNIT_TREE)/%,$(if $(TEST),$(filter %/$(TEST).c,$(TESTS)),$(TESTS)))
 FUZZ_BINS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/tests/fuzz/%,$(FUZZ))
-.PHONY: unit-bins fuzz-bins tsan-bins
+.PHONY: unit-bins replay-bins fuzz-bins tsan-bins
 unit-bins: $(UNIT_BINS)
+replay-bins: $(FUZZ:tests/fuzz/fuzz_%.c=$(B)/$(UNIT_TREE)/tests/fuzz/replay_%)
 fuzz-bins: $(FUZZ_BINS) $(B)/fuzz/cli/main.o
 tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
 		$(B)/tsan/tests/unit/registry/storage/test_registry_give_back $(B)/tsan/tests/unit/registry/test_registry_readers \
 		$(B)/tsan/tests/unit/registry/lookups/test_registry_demand \
 		$(patsubst %,$(B)/tsan/tests/unit/client/test_client_%,calls tasks tls)
 
-# Everything that `make test` runs.
-.PHONY: test-bins
-test-bins: quick-deps
-	@$(MAKE) client unit-bins $(addprefix $(B)/,rollcall bench-load dns-flood light-agents client-worker asan/rollcall sim)
-
 ## make unit            run the unit tests under ASan and UBSan; TEST=test_dns_name selects a program, CASE='*port*' its cases
 .PHONY: unit
-unit: unit-deps
+unit: quick-deps
 	$(if $(UNIT_BINS),,$(error no unit test is named $(TEST); tests/run --list unit shows them))
 	@$(MAKE) unit-bins
 	@for t in $(UNIT_BINS); do echo "== $$t"; $$t || exit 1; done
@@ -236,7 +259,7 @@ sim: $(B)/sim
 
 ## make conformance     replay recorded Consul exchanges; ARGS="--scenario 'kv-*' -v" selects some and shows details
 .PHONY: conformance
-conformance: unit-deps
+conformance: quick-deps
 	@$(MAKE) $(B)/rollcall
 	@/usr/bin/python3 -B tests/interop/conformance/replay.py --bin $(B)/rollcall --threshold 0 $(ARGS)
 
@@ -254,14 +277,14 @@ docs: $(B)/rollcall
 
 ## make test-docs       run the commands of the documentation on throwaway machines; ARGS="-k tls.md" selects a page
 .PHONY: test-docs
-test-docs: test-deps
+test-docs: ci-deps
 	@$(MAKE) $(B)/rollcall client
 	@$(PYTEST) -n 4 tests/system/docs/test_pages.py -m 'not long' $(ARGS)
 
-## make test-all        run test and test-long, then packaging, arm64, the Go and Spring clients, and other gateway versions
+## make test-all        run test-ci and test-long, then packaging, arm64, the Go and Spring clients, and other gateway versions
 .PHONY: test-all
-test-all: runner-deps
-	@tests/run quick long extra
+test-all: quick-deps
+	@tests/run quick ci long extra
 
 ## make bench           run the benchmarks and compare the results with their targets; ARGS="--quick 'kv-*'" selects some
 .PHONY: bench
@@ -275,7 +298,8 @@ SECONDS ?= $(shell expr $(HOURS) '*' 3600)
 .PHONY: soak
 soak: test-deps
 	@$(MAKE) $(B)/rollcall
-	@CHAOS_SECONDS=$(SECONDS) SEED=$(SEED) $(PYTEST) -s tests/system/chaos/test_random_faults.py
+	@CHAOS_SECONDS=$(SECONDS) SEED=$(or $(SEED),$$(shuf -n 1 -i 1-1000000000)) \
+		$(PYTEST) -s --level=long tests/system/chaos/test_random_faults.py
 
 ## make attacks         run malicious clients against a test server; CONNECTIONS=100000 raises the number of connections
 .PHONY: attacks
@@ -286,7 +310,8 @@ attacks: test-deps
 ## make fuzz            run each fuzz target for SECONDS_EACH seconds (default 600)
 SECONDS_EACH ?= 600
 .PHONY: fuzz
-fuzz: unit-deps
+fuzz: quick-deps
+	@deploy/install-packages clang libclang-rt-dev
 	@$(MAKE) fuzz-bins
 	@tests/fuzz/run $(B)/fuzz/tests/fuzz $(SECONDS_EACH)
 
@@ -358,8 +383,8 @@ manifests:
 
 ## make lint            run the linters and type checkers on the files added after 316b969; FILES="a.c b.py" selects files
 .PHONY: lint
-lint: unit-deps $(B)/gen/revision.h $(B)/gen/openapi.inc $(B)/gen/console.inc
-	@tests/support/lint/run $(FILES)
+lint: quick-deps $(B)/gen/revision.h $(B)/gen/openapi.inc $(B)/gen/console.inc
+	@WARNINGS='$(WARN)' tests/support/lint/run $(FILES)
 
 ## make format          run clang-format on the C files added after 316b969, or on FILES
 .PHONY: format
@@ -376,12 +401,12 @@ print-libraries:
 	@echo $(LIBRARIES)
 
 # Installing is skipped, and silent, when nothing is missing.
-.PHONY: deps unit-deps quick-deps test-deps
+.PHONY: deps quick-deps ci-deps test-deps
 deps:
 	@deploy/install-packages $(PACKAGES)
-unit-deps:
-	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) libclang-rt-dev
 quick-deps:
-	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) --optional $(CLIENT_PACKAGES)
+	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES)
+ci-deps:
+	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) --optional $(CI_PACKAGES)
 test-deps:
-	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) --optional $(CLIENT_PACKAGES) $(LONG_PACKAGES)
+	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES) --optional $(CI_PACKAGES) $(LONG_PACKAGES)

@@ -1,7 +1,6 @@
-"""Fixtures and options of all pytest suites. tests/README.md describes them."""
+"""Fixtures and options of all pytest suites. tests/system/README.md describes them."""
 
 import os
-import random
 import shutil
 import signal
 import subprocess
@@ -12,16 +11,28 @@ import pytest
 from tests.support.harness import ROOT, Cluster, Server, client_options
 from tests.support.network import Network, enter_network_namespace, enter_user_namespace
 from tests.support.ports import free_subnet
-from tests.support.runner.suites import BUILDS, VARIABLES
+from tests.support.runner.suites import (
+    BUILDS,
+    FIXED_SEED,
+    LEVELS,
+    level_of,
+    required_builds,
+    tree_variables,
+)
+
+VARIABLES = tree_variables()
 
 # The environment passes the seed to pytest-xdist's workers and to programs that the tests start.
-os.environ["SEED"] = os.environ.get("SEED") or str(random.randrange(1, 2**30))
+os.environ["SEED"] = os.environ.get("SEED") or FIXED_SEED
 SEED = int(os.environ["SEED"])
+# Tests preload libraries, which then come before the sanitizer's.
+os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
 
 
 def pytest_addoption(parser):
     parser.addoption("--rollcall", help="the sanitized program; without it, pytest runs make first")
-    parser.addoption("--release", help="the optimized program")
+    parser.addoption("--release", help="the program without sanitizers")
+    parser.addoption("--level", choices=LEVELS, help="run only the tests of this level")
 
 
 def pytest_configure(config):
@@ -29,12 +40,18 @@ def pytest_configure(config):
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
-def build_for(item):
-    """Return the key of BUILDS that a test needs in addition to the optimized program."""
-    if "tsan_binary" in item.fixturenames:
-        return "tsan"
-    sanitized = "binary" in item.fixturenames and not item.get_closest_marker("release")
-    return "sanitized" if sanitized else "program"
+def markers_of(node):
+    return {marker.name for marker in node.iter_markers()}
+
+
+def builds_for(item):
+    markers = markers_of(item)
+    return required_builds(level_of(markers), markers, item.fixturenames)
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.option.level:
+        items[:] = [item for item in items if level_of(markers_of(item)) == config.option.level]
 
 
 def pytest_collection_finish(session):
@@ -42,7 +59,7 @@ def pytest_collection_finish(session):
     if options.collectonly or not session.items:
         return
     if not options.rollcall:
-        builds = sorted({"program", *map(build_for, session.items)})
+        builds = sorted({name for item in session.items for name in builds_for(item)})
         targets = " ".join(BUILDS[name] for name in builds).format(**VARIABLES).split()
         make = ["flock", "Makefile", "make", "-s", f"-j{os.cpu_count()}", *targets]
         if subprocess.run(make, cwd=ROOT, check=False).returncode != 0:
@@ -69,13 +86,13 @@ def pytest_unconfigure(config):
 
 @pytest.fixture(scope="session")
 def release_binary(request):
-    """The optimized program."""
+    """The program without sanitizers. It is optimized, except in `make test`."""
     return Path(request.config.getoption("--release") or ROOT / VARIABLES["bin"]).resolve()
 
 
 @pytest.fixture(scope="module")
 def binary(request, release_binary):
-    """The sanitized program, or the optimized one if the module has the marker `release`."""
+    """The sanitized program, or release_binary if the module has the marker `release`."""
     if request.node.get_closest_marker("release"):
         return release_binary
     default = ROOT / VARIABLES["tree"] / "rollcall"
@@ -88,6 +105,22 @@ def tsan_binary():
     return ROOT / "build/tsan/rollcall"
 
 
+@pytest.fixture(scope="module")
+def replay_programs(binary):
+    """The directory of the programs that pass files to the fuzz targets."""
+    return binary.parent / "tests/fuzz"
+
+
+@pytest.fixture(scope="session")
+def previous_binary():
+    """The program of the previous release, or the one that ROLLCALL_OTHER names."""
+    if other := os.environ.get("ROLLCALL_OTHER"):
+        return Path(other).resolve()
+    if not (ROOT / ".git").exists():
+        pytest.skip("the previous release needs the git history")
+    return ROOT / "build/releases/previous"
+
+
 @pytest.fixture(scope="session")
 def seed():
     """The seed of this run. SEED=N in the environment repeats a run."""
@@ -98,12 +131,20 @@ def pytest_terminal_summary(terminalreporter):
     terminalreporter.write_line(f"SEED={SEED}")
 
 
-def server_factory(binary, directory):
+def default_config(node):
+    """Lengthen the election timeout, so that a busy machine causes no unexpected election."""
+    if markers_of(node) & {"elections", "long", "extra"}:
+        return {}
+    return {"performance": {"raft_multiplier": 3}}
+
+
+def server_factory(binary, directory, base_config):
     """Yield a function that creates servers. Then close them, and fail if one had a fault."""
     servers = []
 
     def create(start=True, **options):
         defaults = {"binary": binary, "directory": directory, "name": f"node{len(servers) + 1}"}
+        options["config"] = {**base_config, **(options.get("config") or {})}
         created = Server(**{**defaults, **options})
         servers.append(created)
         if start:
@@ -132,12 +173,12 @@ def cluster_factory(create_server):
 
 
 @pytest.fixture
-def server(binary, tmp_path):
+def server(request, binary, tmp_path):
     """A function that creates and starts a Server. It accepts Server's options and start=False.
 
     The test fails if a server exits unexpectedly or writes a sanitizer report.
     """
-    yield from server_factory(binary, tmp_path)
+    yield from server_factory(binary, tmp_path, default_config(request.node))
 
 
 @pytest.fixture
@@ -156,9 +197,10 @@ def client_agent(server):
 
 
 @pytest.fixture(scope="module")
-def module_server(binary, tmp_path_factory):
+def module_server(request, binary, tmp_path_factory):
     """Like `server`, for servers that the tests of one file share."""
-    yield from server_factory(binary, tmp_path_factory.mktemp("shared"))
+    directory = tmp_path_factory.mktemp("shared")
+    yield from server_factory(binary, directory, default_config(request.node))
 
 
 @pytest.fixture(scope="module")

@@ -14,9 +14,6 @@ import uuid
 from dataclasses import dataclass
 from pathlib import Path
 
-import dns.message
-import dns.query
-
 from tests.support.ports import free_ports
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -38,7 +35,7 @@ def until(description, condition, timeout_s=TIMEOUT_S, interval_s=0.05):
         if result:
             return result
         assert time.monotonic() < deadline, f"timed out waiting for {description}: {last}"
-        time.sleep(interval_s)
+        time.sleep(interval_s)  # polls for the condition
 
 
 @dataclass
@@ -297,6 +294,10 @@ class Server:
 
     def query(self, name, kind="A", tcp=False, timeout_s=TIMEOUT_S, **options):
         """Send a DNS query, and return the dns.message.Message. options go to make_query()."""
+        # Most suites send no query, and these imports take a quarter of their start-up time.
+        import dns.message
+        import dns.query
+
         send = dns.query.tcp if tcp else dns.query.udp
         question = dns.message.make_query(name, kind, **options)
         return send(question, self.host, port=self.dns_port, timeout=timeout_s)

@@ -5,7 +5,7 @@ import pytest
 from tests.interop.conformance.kit import accepted, suite
 from tests.support.harness import ROOT
 
-pytestmark = [pytest.mark.release, pytest.mark.parallel(2)]
+pytestmark = pytest.mark.parallel(4)
 
 SCENARIOS = suite.load()
 # The first waits a minute on the monotonic clock. The second asserts upper limits on durations.

@@ -8,7 +8,7 @@ import pytest
 
 from tests.system.routes.watcher import publish, wait_state, watcher_factory
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture(scope="module")

@@ -21,7 +21,7 @@ from tests.interop.gateways.variants import VARIANTS
 from tests.support.harness import TIMEOUT_S, until
 from tests.support.pki import Pki
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 SETTLE_S = 30  # a gateway may apply parts of a configuration later than its first route
 INSTANCES = [*table.SERVICES, *(instance for step in table.STEPS for instance in step.register)]

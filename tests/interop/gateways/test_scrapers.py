@@ -11,7 +11,7 @@ from tests.support.harness import until
 from tests.support.ports import free_ports
 from tests.system.routes.sample_services import register_samples
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 # The flags for the configuration file, the data directory and the listen address.
 FLAGS = {

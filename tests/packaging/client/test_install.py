@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.harness import ROOT
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.ci, pytest.mark.release]
 
 
 def run(*command, stdin="", env=None):

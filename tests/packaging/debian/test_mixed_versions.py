@@ -1,15 +1,11 @@
-"""This build and the program that ROLLCALL_OTHER names work together in one cluster."""
-
-import os
-from pathlib import Path
+"""This build and the previous release work together in one cluster."""
 
 import pytest
 
 from tests.packaging.debian.mixed_cluster import check_mixed_cluster
 
-pytestmark = [pytest.mark.release, pytest.mark.extra]
+pytestmark = pytest.mark.ci
 
 
-@pytest.mark.skipif(not os.environ.get("ROLLCALL_OTHER"), reason="ROLLCALL_OTHER is not set")
-def test_mixed_versions_form_a_cluster(cluster, binary):
-    check_mixed_cluster(cluster, binary, Path(os.environ["ROLLCALL_OTHER"]).resolve())
+def test_mixed_versions_form_a_cluster(cluster, binary, previous_binary):
+    check_mixed_cluster(cluster, binary, previous_binary)

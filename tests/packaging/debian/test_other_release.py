@@ -1,4 +1,4 @@
-"""The tests pass on the other supported Debian release, and builds of both releases cooperate."""
+"""`make run` and clang work on the other Debian release, and builds of both releases cooperate."""
 
 import random
 import shlex
@@ -14,12 +14,8 @@ pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.exclusive]
 @pytest.fixture(scope="module")
 def built_release():
     """The name of the other release, in whose system the program has been built."""
-    run_on(other_release(), "make", "-j2")
+    run_on(other_release(), "make", "CI=1")
     return other_release()
-
-
-def test_quick_suites_pass(seed):
-    run_on(other_release(), "env", f"SEED={seed}", "make", "test")
 
 
 def test_server_works_as_the_readme_starts_it(built_release):
@@ -28,6 +24,8 @@ def test_server_works_as_the_readme_starts_it(built_release):
 
 
 def test_unit_tests_pass_with_clang():
+    run_on(other_release(), "deploy/install-packages", "clang", "lld")
+    run_on(other_release(), "make", "CI=1", "quick-deps", "build/clang/cli/main.o")
     run_on(other_release(), "tests/run", "--tree=clang", "unit")
 
 

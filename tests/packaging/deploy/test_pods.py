@@ -23,8 +23,9 @@ from tests.support.harness import until
 from tests.support.machine import IS_ROOT
 
 pytestmark = [
+    pytest.mark.elections,
+    pytest.mark.ci,
     pytest.mark.release,
-    pytest.mark.long,
     pytest.mark.skipif(not IS_ROOT, reason="pods need root"),
 ]
 

@@ -1,7 +1,8 @@
-"""Runs builds and suites side by side, and prints the result of each as soon as it is known."""
+"""Runs the builds and then the suites, and prints each result as soon as it is known."""
 
 import contextlib
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -9,24 +10,15 @@ import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
-from tests.support.runner.suites import (
-    BUILDS,
-    COMPUTING,
-    EXCLUSIVE,
-    EXTRA,
-    LONG,
-    QUICK,
-    WAITING,
-    Suite,
-)
-from tests.support.runner.verdict import FAULT_REPORT, Verdict, judge, may_retry
+from tests.support.runner.load import CPUS, RUNNING_MAX, SAMPLE_S, Load
+from tests.support.runner.suites import BUILDS, CI, EXTRA, LONG, QUICK, Suite, level_of
+from tests.support.runner.verdict import FAULT_REPORT, holds, judge, may_retry
 
-CORES = len(os.sched_getaffinity(0))
-# Most suites wait for servers or the disk, so more of them run than there are cores.
-SLOTS = {"build": 1, "packages": 1, WAITING: CORES + 2, COMPUTING: CORES + 1, EXCLUSIVE: 1}
-LIMITS_S = {QUICK: 900, LONG: 1800, EXTRA: 7200}  # after which a command counts as hung
+LIMITS_S = {QUICK: 900, CI: 1200, LONG: 3600, EXTRA: 7200}  # after which a command counts as hung
+PACKAGES = {QUICK: "quick-deps", CI: "ci-deps", LONG: "test-deps", EXTRA: "test-deps"}
 GRACE_S = 10
-PACKAGES = "install-packages"
+PROGRESS_S = 10
+OWN_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 
 
 class Run:
@@ -35,12 +27,17 @@ class Run:
     def __init__(self, variables, log_dir, verbose=False):
         self.variables, self.log_dir, self.verbose = variables, log_dir, verbose
         self.verdicts = {}
+        self.cpu_s = {}
+        self.total = 0  # builds and suites
         self.retried = []
         self.groups = set()  # process groups of the running commands
 
     def execute(self, suite, log_path):
         """Run a suite's command once. Return its exit status and its CPU time in seconds."""
         command = shlex.split(suite.command.format(**self.variables))
+        # The other suites may download packages.
+        if suite.deterministic and not suite.exclusive and not holds("unprivileged"):
+            command = OWN_NETWORK + command
         with log_path.open("wb") as log:
             process = subprocess.Popen(
                 command,
@@ -64,70 +61,73 @@ class Run:
         status, cpu_s = self.execute(suite, log_path)
         log = log_path.read_text(errors="replace")
         verdict = judge(suite, status, log)
+        self.verdicts[suite.name], self.cpu_s[suite.name] = verdict, cpu_s
         lines = [log.rstrip()] if self.verbose else []
         lines.append(
             f"{'FAIL' if verdict.failed else 'ok  '} {suite.name}: {verdict.passed} passed"
             f" in {time.monotonic() - start:.0f} s ({cpu_s:.0f} s of CPU time)"
+            f" [{len(self.verdicts)}/{self.total}]"
         )
         lines += [f"     skipped: {line}" for line in verdict.skips]
         if verdict.failed:
             lines += [f"     failed: {line}" for line in verdict.failures + verdict.faults]
             lines += [f"     | {line}" for line in log_excerpt(log)] + [f"     log: {log_path}"]
         print("".join(line + "\n" for line in lines), end="", flush=True)
-        self.verdicts[suite.name] = verdict
 
     def run(self, suites):
-        """Run the suites after their builds. Then retry those that only missed a time limit."""
+        """Run the builds, then the suites. A build that fails ends the run."""
         self.log_dir.mkdir(parents=True, exist_ok=True)
         for suite in suites:
             (self.log_dir / f"{suite.name}.retry.log").unlink(missing_ok=True)
-        jobs = list(plan(suites))
-        self.schedule([job for job in jobs if job[1] != EXCLUSIVE])
-        self.schedule([job for job in jobs if job[1] == EXCLUSIVE])
+        builds = list(builds_for(suites))
+        self.total = len(builds) + len(suites)
+        for build in builds:
+            self.schedule([build])
+            if self.verdicts[build.name].failed:
+                return
+        self.schedule([suite for suite in suites if not suite.exclusive])
         for suite in suites:
+            if suite.exclusive:
+                self.schedule([suite])
             if may_retry(suite, self.verdicts[suite.name]):
                 self.retried.append((suite.name, self.verdicts[suite.name].failures))
-                self.schedule([(suite, EXCLUSIVE, [])], ".retry.log")
+                self.schedule([suite], ".retry.log")
 
     def schedule(self, pending, log_suffix=".log"):
-        """Start each job when its prerequisites have passed and its pool has a free slot."""
-        running = {}
-        with ThreadPoolExecutor(sum(SLOTS.values())) as threads:
+        """Start the suites in order, as the load allows, and wait for all of them."""
+        running, load, printed = {}, Load(), time.monotonic()
+        with ThreadPoolExecutor(RUNNING_MAX) as threads:
             try:
                 while pending or running:
-                    for job in list(pending):
-                        suite, pool, needs = job
-                        if not all(name in self.verdicts for name in needs):
-                            continue
-                        broken = [name for name in needs if self.verdicts[name].failed]
-                        if broken:
-                            faults = [f"needs {broken[0]}"]
-                            self.verdicts[suite.name] = Verdict(faults=faults, blocked=True)
-                            pending.remove(job)
-                        elif list(running.values()).count(pool) < SLOTS[pool]:
-                            log_name = suite.name + log_suffix
-                            running[threads.submit(self.attempt, suite, log_name)] = pool
-                            pending.remove(job)
-                    for future in wait(running, return_when=FIRST_COMPLETED).done:
+                    while pending and load.admits(len(running)):
+                        suite = pending.pop(0)
+                        future = threads.submit(self.attempt, suite, suite.name + log_suffix)
+                        running[future] = suite.name
+                    for future in wait(running, SAMPLE_S, FIRST_COMPLETED).done:
                         del running[future]
                         future.result()
+                        printed = time.monotonic()
+                    if time.monotonic() - printed > PROGRESS_S:
+                        print("     running:", *map(self.progress, running.values()), flush=True)
+                        printed = time.monotonic()
             finally:
                 terminate(list(self.groups))
 
+    def progress(self, name):
+        """Return the name, with the last percentage that make or pytest wrote to its log."""
+        with contextlib.suppress(FileNotFoundError):
+            if found := re.findall(rb"\[ *(\d+)%\]", (self.log_dir / f"{name}.log").read_bytes()):
+                return f"{name} ({int(found[-1])}%)"
+        return name
 
-def plan(suites):
-    """Yield a job (suite, pool, names of its prerequisites) for each build and each suite."""
-    packages = "quick-deps" if all(suite.level == QUICK for suite in suites) else "test-deps"
-    yield Suite(PACKAGES, LONG, f"make -s {packages}", output="status"), "packages", []
-    wanted = {"program"} | {suite.build for suite in suites}
-    for name, targets in BUILDS.items():
-        if name in wanted:
-            first = name == "program"  # later builds run beside suites, which have priority
-            command = f"nice -n {0 if first else 10} make -s -j{CORES} {targets}"
-            build = Suite(f"build-{name}", LONG, command, output="status")
-            yield build, "build", [] if first else [PACKAGES, "build-program"]
-    for suite in suites:
-        yield suite, suite.pool, [PACKAGES, f"build-{suite.build}"]
+
+def builds_for(suites):
+    """Yield the commands that install the packages and build the programs of the suites."""
+    steps = {"install-packages": PACKAGES[level_of(suite.level for suite in suites)]}
+    wanted = {name for suite in suites for name in suite.builds}
+    steps |= {f"build-{name}": targets for name, targets in BUILDS.items() if name in wanted}
+    for name, targets in steps.items():
+        yield Suite(name, LONG, f"make -s -j{len(CPUS)} {targets}", output="status")
 
 
 def on_timeout(suite, group):
@@ -149,7 +149,7 @@ def terminate(groups):
     deadline = time.monotonic() + GRACE_S
     send(signal.SIGTERM)
     while send(0) and time.monotonic() < deadline:
-        time.sleep(0.05)
+        time.sleep(0.05)  # polls for the exit
     send(signal.SIGKILL)
 
 

@@ -9,9 +9,19 @@ import time
 from pathlib import Path
 
 from tests.support.runner.execution import Run
-from tests.support.runner.suites import QUICK, all_suites
+from tests.support.runner.suites import (
+    CI,
+    EXTRA,
+    FIXED_SEED,
+    LONG,
+    QUICK,
+    all_suites,
+    tree_variables,
+)
 
 SUMMARY_LINES = 20
+# The CPU time of `make test` and `make test-ci` from a clean checkout, by their arguments.
+BUDGETS_S = {(QUICK,): 400, (QUICK, CI): 2000}
 
 
 def parse_arguments():
@@ -22,19 +32,19 @@ def parse_arguments():
     parser.add_argument(
         "names",
         nargs="*",
-        default=[QUICK],
         metavar="NAME",
-        help="a level (quick, long, extra), a part (unit, acl) or a suite; the default is quick",
+        help="a level (quick, ci, long, extra), a part (long-chaos), a folder (unit, acl) or a "
+        "suite; the default is quick, and all levels with --list",
     )
     parser.add_argument("-l", "--list", action="store_true", help="list the suites and exit")
     parser.add_argument("-v", "--verbose", action="store_true", help="print the log of each suite")
-    parser.add_argument("--tree", default="asan", help="object tree of the unit and pytest suites")
-    parser.add_argument("--bin", default="build/rollcall", help="program for the other suites")
+    parser.add_argument("--tree", default="asan", help="the build: asan (default), debug or clang")
     args = parser.parse_args()
+    args.names = args.names or ([QUICK, CI, LONG, EXTRA] if args.list else [QUICK])
     suites = all_suites()
     for name in args.names:
         if not any(suite.selected_by(name) for suite in suites):
-            parser.error(f"no level, part or suite is named {name}; --list shows the suites")
+            parser.error(f"no level, part, folder or suite is named {name}; --list shows them")
     return args, [suite for suite in suites if any(map(suite.selected_by, args.names))]
 
 
@@ -43,7 +53,7 @@ def print_failures(verdicts):
 
     The suites share SUMMARY_LINES, so that one suite with many failures does not hide the others.
     """
-    failed = {name: v for name, v in verdicts.items() if v.failed and not v.blocked}
+    failed = {name: v for name, v in verdicts.items() if v.failed}
     for name, verdict in failed.items():
         messages = verdict.faults + verdict.failures
         shown = messages[: max(1, SUMMARY_LINES // len(failed))]
@@ -51,6 +61,22 @@ def print_failures(verdicts):
             shown[-1] += f" (and {len(messages) - len(shown)} more)"
         for message in shown:
             print(f"failed in {name}: {message}")
+
+
+def print_costs(run, budget_s):
+    suites = [name for name in run.cpu_s if not name.startswith(("build-", "install-"))]
+    print("The most expensive suites, by CPU time:")
+    for name in sorted(suites, key=run.cpu_s.get, reverse=True)[:10]:
+        print(f"{run.cpu_s[name]:6.0f} s  {name}")
+    total_s, suites_s = sum(run.cpu_s.values()), sum(map(run.cpu_s.get, suites))
+    budget = f"; the budget is {budget_s} s" if budget_s else ""
+    print(f"CPU time: {total_s:.0f} s, of which {total_s - suites_s:.0f} s for builds{budget}")
+
+
+def choose_seed(names):
+    """Return SEED if it is set. Otherwise only the long and extra levels get a new seed."""
+    explores = any(name.split("-")[0] in (LONG, EXTRA) for name in names)
+    return os.environ.get("SEED") or (str(random.randrange(1, 2**30)) if explores else FIXED_SEED)
 
 
 def print_summary(run, seed, seconds):
@@ -70,16 +96,22 @@ def print_summary(run, seed, seconds):
 
 def main():
     args, suites = parse_arguments()
-    variables = {"bin": args.bin, "tree": f"build/{args.tree}", "tree_name": args.tree}
+    variables = tree_variables(args.tree)
     if args.list:
         for suite in suites:
-            print(f"{suite.level:6}{suite.name:32} {suite.command.format(**variables)}")
+            level = f"{LONG}-{suite.part}" if suite.level == LONG else suite.level
+            print(f"{level:15}{suite.name:36} {suite.command.format(**variables)}")
         return 0
-    seed = os.environ.get("SEED") or str(random.randrange(1, 2**30))
+    seed = choose_seed(args.names)
+    for name in ("MAKEFLAGS", "PYTHONDONTWRITEBYTECODE"):
+        os.environ.pop(name, None)
     os.environ.update(
         SEED=seed,
         CI="1",
-        PYTHONDONTWRITEBYTECODE="1",
+        PYTHONHASHSEED="0",
+        # These two settings shorten the start of pytest.
+        PYTHONPYCACHEPREFIX=os.path.abspath("build/pycache"),
+        PYTEST_DISABLE_PLUGIN_AUTOLOAD="1",
         ASAN_OPTIONS="detect_leaks=1:abort_on_error=0",
         UBSAN_OPTIONS="print_stacktrace=1",
     )
@@ -87,6 +119,7 @@ def main():
     print(f"{len(suites)} suites, SEED={seed}", flush=True)
     run, start = Run(variables, Path("build/test-logs"), args.verbose), time.monotonic()
     run.run(suites)
+    print_costs(run, BUDGETS_S.get(tuple(args.names)))
     return print_summary(run, seed, time.monotonic() - start)
 
 

@@ -2,53 +2,92 @@
 
 A suite is a command. It prints a line that starts with "FAIL " for each failed test, a line that
 starts with "skip " for each skipped test, and "N passed, N failed" last. A suite belongs to a
-level, to a part (the word before the first "-" of its name) and to a group, such as "system".
+level, to an area (the word before the first "-" of its name) and to a group, such as "system".
 """
 
 import re
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 QUICK = "quick"  # make test
+CI = "ci"  # make test-ci
 LONG = "long"  # make test-long
 EXTRA = "extra"  # make test-all
+LEVELS = [QUICK, CI, LONG, EXTRA]
+FIXED_SEED = "1"
 
-WAITING = "waiting"  # mostly waits for servers
-COMPUTING = "computing"  # mostly computes; runs under nice if it never waits for a timer
-EXCLUSIVE = "exclusive"  # needs the whole machine, so it runs after all other suites
-
-VARIABLES = {"bin": "build/rollcall", "tree": "build/asan", "tree_name": "asan"}
+# The parts of the long level. A suite belongs to the first part that has a pattern for its name.
+PARTS = {
+    "chaos": "chaos-* sim-*",
+    "fuzz": "fuzz-*",
+    "threads": "tsan-* threads-*",
+    "console": "console-*",
+    "clients": "clients-* e2e-* gateways-* conformance-* client-*",
+    "agents": "client_agents-* datacenters-*",
+    "limits": "abuse-* thresholds-* dns-* bench-*",
+    "deploy": "deploy-* docs-*",
+    "debian-ci": "debian-ci_level",
+    "debian": "debian-*",
+    "servers": "*",
+}
+SEEDS_PART = "seeds"  # the suites of the lower levels that read SEED
 
 # The make targets of each build. Builds run one at a time, in this order.
 BUILDS = {
-    "program": (
-        "{bin} client build/bench-load build/dns-flood build/light-agents build/client-worker"
-    ),
-    "sanitized": "{tree}/rollcall",
+    "program": "{tree}/rollcall",
+    "release": "{bin}",
+    "client": "client build/client-worker",
+    "tools": "build/rollcall build/bench-load build/dns-flood build/light-agents",
     "unit": "unit-bins UNIT_TREE={tree_name}",
-    "sim": "build/sim",
+    "sim": "{sim}",
+    "replay": "replay-bins UNIT_TREE={tree_name}",
+    "previous": "previous-release",
     "tsan": "tsan-bins",
     "fuzz": "fuzz-bins",
 }
+FIXTURE_BUILDS = {"tsan_binary": "tsan", "replay_programs": "replay", "previous_binary": "previous"}
+
+
+def tree_variables(name="asan"):
+    """Return the values for commands and builds. {bin} and {sim} never have the sanitizers."""
+    plain = "build" if name == "asan" else f"build/{name}"
+    programs = {"bin": f"{plain}/rollcall", "sim": f"{plain}/sim"}
+    return {"tree": f"build/{name}", "tree_name": name, **programs}
 
 
 @dataclass(frozen=True)
 class Suite:
     name: str
     level: str
-    command: str  # {bin} is the optimized program, and {tree} the sanitized object tree
-    build: str = "program"
+    command: str  # may contain the keys of tree_variables()
+    builds: tuple = ()
     output: str = "counted"  # or "cmocka", or "status" for a command that is a single test
-    pool: str = WAITING
+    exclusive: bool = False  # runs alone, after the other suites
+    seeded: bool = False
     group: str = ""  # the folder below tests/
 
+    @property
+    def deterministic(self):
+        return self.level in (QUICK, CI)
+
+    @property
+    def part(self):
+        """The part of `make test-long` that runs the suite, or an empty string."""
+        if self.level != LONG:
+            return SEEDS_PART if self.seeded and self.deterministic else ""
+        return next(
+            part
+            for part, patterns in PARTS.items()
+            if any(fnmatchcase(self.name, pattern) for pattern in patterns.split())
+        )
+
     def selected_by(self, word):
-        return word in (self.name, self.level, self.group, self.name.split("-")[0])
+        long_names = (LONG, f"{LONG}-{self.part}") if self.part else ()
+        return word in (self.name, self.level, self.group, self.name.split("-")[0], *long_names)
 
 
 PYTEST = "/usr/bin/python3 -m pytest -q --rollcall={tree}/rollcall --release={bin}"
-PYTEST_GROUPS = ["system", "interop", "packaging", "bench"]
-MARKER_EXPRESSIONS = {QUICK: "not long and not extra", LONG: "long and not extra", EXTRA: "extra"}
 TSAN = "env 'TSAN_OPTIONS=suppressions=tests/system/threads/suppressions.txt exitcode=66'"
 TSAN_UNIT_TESTS = [
     "raft/test_raft_cluster",
@@ -59,46 +98,56 @@ TSAN_UNIT_TESTS = [
     "client/test_client_tasks",
     "client/test_client_tls",
 ]
+SIM = "nice env SIM={sim} tests/sim/run"
 SWEEP_TEST = "{tree}/tests/unit/registry/gc/test_registry_gc"
 
-# The suites that use neither pytest nor the default unit test build.
+# The suites that are not found by their file names.
 SUITES = [
-    Suite("sim", QUICK, "nice tests/sim/run 1000", "sim", pool=COMPUTING),
-    Suite("sim-long", LONG, "nice tests/sim/run 5000 1001", "sim", pool=COMPUTING),
-    Suite("fuzz", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", "fuzz", pool=COMPUTING),
+    Suite("sim", QUICK, f"{SIM} 200", ("sim",)),
+    Suite("sim-ci", CI, f"{SIM} 800 201", ("sim",)),
+    Suite("sim-long", LONG, f"{SIM} 5000 1001", ("sim",)),
+    Suite(
+        "conformance-optimized",
+        CI,
+        PYTEST + " --rollcall={bin} --level=quick tests/interop/conformance/test_transcripts.py",
+        ("release",),
+    ),
+    Suite("fuzz-new_inputs", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", ("fuzz",)),
     *(
         Suite(
             f"tsan-{Path(test).name}",
             LONG,
             f"{TSAN} build/tsan/tests/unit/{test}",
-            "tsan",
+            ("tsan",),
             "cmocka",
         )
         for test in TSAN_UNIT_TESTS
     ),
-    Suite("seeds", EXTRA, f"{SWEEP_TEST} 100 40", "unit", "status"),
+    Suite("seeds", EXTRA, f"{SWEEP_TEST} 100 40", ("unit",), "status"),
 ]
 
 # Suites start in this order, followed by all others, so that a run does not end with a slow suite.
 SLOWEST = [
+    "chaos-partial_faults",
+    "chaos-random_faults-long",
+    "chaos-random_faults",
+    "conformance-optimized",
     "conformance-transcripts",
     "gateways-routing",
     "docs-pages",
-    "acl-matrix",
     "client-https",
-    "health-failover",
     "routes-watch",
-    "snapshots-transfer",
-    "history-reads",
-    "consistency-random_writes",
-    "acl-permission_sweeps",
-    "debian-build",
-    "chaos-partial_faults",
-    "chaos-random_faults",
+    "test_raft_cluster",
+    "migration-take_over",
+    "health-failover",
+    "health-ownership",
+    "test_raft_stream",
+    "test_registry_gc",
+    "test_registry_restore",
+    "test_cluster_connection",
     "deploy-pods",
     "deploy-image",
     "deploy-alerts",
-    "e2e-scenarios",
     "console-ui_screens",
     "console-ui_actions",
     "console-ui_cluster",
@@ -112,34 +161,56 @@ def unit_suites():
     """Yield a suite for each unit test. The largest, which tend to take longest, come first."""
     for path in sorted(Path("tests/unit").rglob("test_*.c"), key=lambda path: -path.stat().st_size):
         command = "{tree}/" + str(path.with_suffix(""))
-        yield Suite(path.stem, QUICK, command, "unit", "cmocka", pool=COMPUTING, group="unit")
+        seeded = bool(re.search(r'"SEED"|churn_open', path.read_text(errors="replace")))
+        yield Suite(path.stem, QUICK, command, ("unit",), "cmocka", seeded=seeded, group="unit")
+
+
+def level_of(markers):
+    """Return the level of a test, which is the highest one among its markers."""
+    return max({QUICK, *markers} & set(LEVELS), key=LEVELS.index)
+
+
+def required_builds(level, markers, fixtures):
+    """Return the keys of BUILDS that a test or a file needs."""
+    return (
+        "release",
+        "client",
+        *([] if "release" in markers else ["program"]),
+        *([] if level == QUICK else ["tools"]),
+        *(build for fixture, build in FIXTURE_BUILDS.items() if fixture in fixtures),
+    )
+
+
+def markers_in(text):
+    return set(re.findall(r"pytest\.mark\.(\w+)", text))
 
 
 def pytest_levels(text):
     """Return the levels that a pytest file has tests for. A marker in pytestmark applies to all."""
     module_marks = re.search(r"^pytestmark = (\[.*?\]$|[^\n]*)", text, re.MULTILINE | re.DOTALL)
-    for level in (LONG, EXTRA):
-        if module_marks and f"mark.{level}" in module_marks[1]:
-            return [level, EXTRA] if level == LONG and "mark.extra" in text else [level]
-    return [QUICK, *(level for level in (LONG, EXTRA) if f"mark.{level}" in text)]
+    lowest = level_of(markers_in(module_marks[1] if module_marks else ""))
+    higher = LEVELS[LEVELS.index(lowest) + 1 :]
+    return [lowest, *(level for level in higher if level in markers_in(text))]
 
 
 def pytest_suites():
     """Yield a suite for each level of each pytest file: acl-matrix, acl-matrix-long, and so on."""
-    paths = [path for group in PYTEST_GROUPS for path in Path("tests", group).rglob("test_*.py")]
-    for path in sorted(paths):
+    for path in sorted(Path("tests").rglob("test_*.py")):
         text = path.read_text()
-        build = "program" if "mark.release" in text else "sanitized"
-        build = "tsan" if "tsan_binary" in text else build
-        pool = next((pool for pool in (EXCLUSIVE, COMPUTING) if f"mark.{pool}" in text), WAITING)
+        markers, words, levels = markers_in(text), set(re.split(r"\W", text)), pytest_levels(text)
         processes = re.search(r"mark\.parallel\((\d+)\)", text)
-        command = f"{PYTEST} -n {processes[1]}" if processes else PYTEST
-        levels = pytest_levels(text)
+        command = f"{PYTEST} -p xdist.plugin -n {processes[1]}" if processes else PYTEST
+        name = f"{path.parent.name}-{path.stem.removeprefix('test_')}"
         for level in levels:
-            name = f"{path.parent.name}-{path.stem.removeprefix('test_')}"
-            name += "" if level == levels[0] else f"-{level}"
-            selected = f"{command} -m '{MARKER_EXPRESSIONS[level]}' {path}"
-            yield Suite(name, level, selected, build, pool=pool, group=path.parts[1])
+            yield Suite(
+                name if level == levels[0] else f"{name}-{level}",
+                level,
+                f"{command} --level={level} {path}",
+                required_builds(level, markers, words),
+                exclusive="exclusive" in markers,
+                seeded="seed" in words,
+                group=path.parts[1],
+            )
 
 
 def all_suites():

@@ -27,7 +27,6 @@ class Verdict:
     failures: list = field(default_factory=list)  # one line for each failed test
     skips: list = field(default_factory=list)
     faults: list = field(default_factory=list)  # failures of the suite as a whole; never retried
-    blocked: bool = False  # the suite did not run, because a prerequisite failed
 
     @property
     def failed(self):
@@ -46,6 +45,7 @@ CONDITIONS = {
     "no-namespaces": lambda: not succeeds("unshare --user --map-root-user --mount --net true"),
     "no-loop-devices": lambda: not os.access("/dev/loop-control", os.W_OK),
     "no-ipv6": lambda: not succeeds("ip -6 address show dev lo | grep -q ::1"),
+    "no-history": lambda: not Path(".git").exists(),
     "no-go": lambda: not shutil.which("go"),
     "no-micromamba": lambda: not shutil.which("micromamba"),
     "one-core": lambda: len(os.sched_getaffinity(0)) < 2,
@@ -73,7 +73,7 @@ def skip_is_expected(suite, line):
 def may_retry(suite, verdict):
     """Return whether every failure of the suite is one that is listed as sensitive to timing."""
     patterns = [pattern for name, pattern, _ in rows(TIMING_SENSITIVE) if name == suite.name]
-    if verdict.faults or not verdict.failures:
+    if suite.deterministic or verdict.faults or not verdict.failures:
         return False
     return all(any(fnmatchcase(line, p) for p in patterns) for line in verdict.failures)
 

@@ -19,6 +19,8 @@ from tests.system.acl.acl_feed import Feed
 from tests.system.acl.acl_requests import Requests
 from tests.system.acl.acl_state import SERVER_NAME, State, markers_in
 
+pytestmark = pytest.mark.ci
+
 RESOURCES = ("service", "node", "key", "session", "query", "event")
 WRITE_ALL = " ".join(f'{resource}_prefix "" {{ policy = "write" }}' for resource in RESOURCES)
 PRIVILEGED = re.compile(r"lacks permission '(acl|agent|operator|keyring):")

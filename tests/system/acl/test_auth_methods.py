@@ -20,7 +20,7 @@ from tests.system.acl.jwt_login import (
     sign,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture(scope="module")

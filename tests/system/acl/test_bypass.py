@@ -12,7 +12,7 @@ import pytest
 from tests.support.availability import wait_healthy
 from tests.support.harness import until
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 REGISTER = "/v1/agent/service/register"
 DEREGISTER = "/v1/agent/service/deregister"

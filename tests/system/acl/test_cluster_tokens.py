@@ -11,8 +11,6 @@ from tests.support.availability import wait_healthy
 from tests.support.harness import until
 from tests.system.acl.acl_secrets import assert_no_secret_on_disk, call, create_token, request
 
-pytestmark = pytest.mark.release
-
 MANAGEMENT = [{"Name": "global-management"}]
 
 

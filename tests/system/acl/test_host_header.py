@@ -22,7 +22,7 @@ from tests.system.acl.jwt_login import (
     sign,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 HAPROXY_CONFIG = """
 global

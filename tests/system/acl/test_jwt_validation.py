@@ -14,6 +14,8 @@ from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.system.acl.jwt_issuer import issuers
 
+pytestmark = pytest.mark.ci
+
 HOUR, DAY = 3600, 86400
 KEYS = {name: rsa.generate_private_key(65537, 2048) for name in ("old", "new")}
 ACCOUNT = {"namespace": "shop", "serviceaccount": {"name": "web", "uid": "1"}}

@@ -10,8 +10,6 @@ import pytest
 
 from tests.system.acl.matrix import CALLERS, read_table, run_matrix
 
-pytestmark = pytest.mark.release
-
 ROWS = read_table()
 # Reads that need no permission are not audited.
 PUBLIC_READS = re.compile(

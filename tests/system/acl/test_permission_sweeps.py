@@ -6,7 +6,7 @@ import pytest
 
 from tests.system.acl import matrix
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 # The lists that a token with write access to only this resource can change.
 WRITABLE_LISTS = {

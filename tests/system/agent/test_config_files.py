@@ -12,8 +12,6 @@ import pytest
 
 from tests.support.harness import TIMEOUT_S, until
 
-pytestmark = pytest.mark.release
-
 NOBODY = 65534
 LOOPBACK_TEMPLATE = (
     '{{ GetAllInterfaces | include "flags" "loopback" | include "type" "ipv4" | attr "address" }}'

@@ -13,8 +13,6 @@ import pytest
 
 from tests.support.harness import until
 
-pytestmark = pytest.mark.release
-
 TIMEOUT_S = 30
 WATCHES = {
     "key": {"type": "key", "key": "w/a"},

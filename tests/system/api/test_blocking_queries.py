@@ -19,8 +19,6 @@ from tests.system.api.raw_http import (
     send,
 )
 
-pytestmark = pytest.mark.release
-
 REGISTER = "/v1/agent/service/register"
 
 

@@ -10,8 +10,6 @@ import pytest
 
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.release
-
 DELETE = ("kv", "delete", "k")
 
 

@@ -7,8 +7,6 @@ import pytest
 from tests.support.harness import until
 from tests.system.api.raw_http import CHUNKED, chunks, expect, expect_error, header
 
-pytestmark = pytest.mark.release
-
 REGISTER = "/v1/agent/service/register"
 CATALOG = "/v1/catalog/register"
 PORTS = [{"Name": "http", "Port": 8080, "Default": True}, {"Name": "admin", "Port": 9090}]

@@ -12,6 +12,8 @@ import pytest
 
 from tests.support.harness import TIMEOUT_S
 
+pytestmark = pytest.mark.ci
+
 NODES, IDS = 8, 60
 READ_ALL = 'node_prefix "" { policy = "read" }\nservice_prefix "" { policy = "read" }\n'
 LOOKUPS = [

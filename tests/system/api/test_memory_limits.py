@@ -24,6 +24,8 @@ from tests.support.feed_client import Subscriber, checksum
 from tests.support.harness import TIMEOUT_S, until
 from tests.support.ports import free_ports
 
+pytestmark = pytest.mark.ci
+
 HELD_MIB, CACHE_MIB, FEED_MIB = 8, 16, 32
 SLACK_MIB = 32  # the Raft log, one turn of the event loop, and free memory in the allocator
 VALUE = random.Random(0).randbytes(500_000)

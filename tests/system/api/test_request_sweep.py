@@ -16,6 +16,8 @@ from tests.support.ports import free_ports
 from tests.system.api import api_samples as samples
 from tests.system.api import api_surface as surface
 
+pytestmark = pytest.mark.ci
+
 METHODS = ["GET", "PUT", "POST", "DELETE", "HEAD", "OPTIONS", "PATCH"]
 ENDPOINTS = surface.endpoints()
 PARAMETERS = surface.parameters()

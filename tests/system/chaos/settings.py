@@ -1,4 +1,4 @@
-"""The environment variables that both chaos tests read. tests/README.md describes them."""
+"""The environment variables that both chaos tests read. README.md describes them."""
 
 import os
 

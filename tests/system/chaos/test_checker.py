@@ -10,7 +10,7 @@ from tests.system.chaos.history import CONSISTENT, DEFAULT, FAIL, OK, STALE, UNK
 from tests.system.chaos.linear import Call, Undecided, linearizable
 from tests.system.chaos.model import play
 
-pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.computing]
+pytestmark = [pytest.mark.long, pytest.mark.release]
 
 LINEAR = "registers are linearizable"
 KNOWN = "reads show what was written"

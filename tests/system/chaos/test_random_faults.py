@@ -1,8 +1,9 @@
 """A cluster stays consistent under a random sequence of process, link, disk and clock faults.
 
 Clients record their operations during the faults. After each fault, every server must accept
-writes within 10 s. After each epoch, all servers must have the same keys, and checker.py must
-accept the recorded history. Each epoch has a new cluster, alternately of three and five servers.
+writes again, in the long level within 10 s. After each epoch, all servers must have the same keys,
+and checker.py must accept the recorded history. Each epoch has a new cluster, alternately of three
+and five servers.
 
 SEED determines the faults and their parameters. The timing differs between runs.
 """
@@ -17,6 +18,7 @@ import time
 
 import pytest
 
+from tests.support.harness import TIMEOUT_S
 from tests.support.mounts import enter_mount_namespace, tmpfs
 from tests.support.network import Network, enter_network_namespace
 from tests.system.chaos import checker, faults, settings, workload
@@ -30,7 +32,7 @@ from tests.system.chaos.deployment import (
 )
 from tests.system.chaos.history import OK, History
 
-pytestmark = [pytest.mark.long, pytest.mark.release]
+pytestmark = [pytest.mark.elections, pytest.mark.ci, pytest.mark.release]
 
 CLIENTS, CLIENT_PAUSE_S = 8, 0.02
 HOLDERS, HOLDER_PAUSE_S = 2, 0.1
@@ -39,6 +41,19 @@ SMALL_DISK_MIB = 512
 PREFIX = "chaos/"
 WRITES = ("write", "delete", "cas", "add", "acquire", "release")
 EPOCHS = max(1, round(settings.duration_s() / float(os.environ.get("CHAOS_EPOCH_SECONDS") or 150)))
+CI_FAULTS = [
+    "kill-leader",
+    "kill-all",
+    "pause-leader",
+    "rolling-restart",
+    "isolate-leader",
+    "drop-to-leader",
+    "disk-eio",
+    "torn-write",
+    "leader-disk-stalls",
+    "fall-behind",
+    "clock-jump",
+]
 
 
 @pytest.fixture
@@ -97,15 +112,15 @@ def longest_write_gap(history, start, end):
     return max(b - a for a, b in itertools.pairwise(points))
 
 
-def run_fault(deployment, history, kind, generator):
+def run_fault(deployment, history, kind, generator, limit_s):
     """Apply a fault and wait for the recovery. Return the write gap and the recovery time."""
     print(f"{kind}: ", end="", flush=True)
     start = time.monotonic()
     description = faults.FAULTS[kind](deployment, generator)
     repair(deployment)
     print(f"{description}; ", end="", flush=True)
-    recovery_s, slowest = wait_writable(deployment.servers, RECOVERY_LIMIT_S)
-    time.sleep(0.3)
+    recovery_s, slowest = wait_writable(deployment.servers, limit_s)
+    time.sleep(0.3)  # the clients' next writes end the gap that is printed
     gap_s = longest_write_gap(history, start, time.monotonic())
     print(f"writable after {recovery_s:.2f} s (last: {slowest}), write gap {gap_s:.2f} s")
     repair(deployment)  # a server whose disk was full can exit after the first call
@@ -113,10 +128,10 @@ def run_fault(deployment, history, kind, generator):
     return gap_s, recovery_s
 
 
-def assert_replicas_agree(servers):
+def assert_replicas_agree(servers, limit_s):
     # A write in progress can hide a difference from the first comparison.
     for _ in range(2):
-        wait_identical(servers, "/v1/kv/?recurse&stale", RECOVERY_LIMIT_S)
+        wait_identical(servers, "/v1/kv/?recurse&stale", limit_s)
 
 
 def print_operations(history, clients):
@@ -127,9 +142,9 @@ def print_operations(history, clients):
         print(f"{count} responses with an unknown outcome: {response}")
 
 
-def verify(deployment, history, clients):
+def verify(deployment, history, clients, limit_s):
     repair(deployment)
-    wait_writable(deployment.servers, RECOVERY_LIMIT_S)
+    wait_writable(deployment.servers, limit_s)
     failed_reads = workload.read_all_keys(clients[0])
     print_operations(history, clients)
     start = time.monotonic()
@@ -141,11 +156,11 @@ def verify(deployment, history, clients):
     print(f"checked in {time.monotonic() - start:.1f} s")
     report = [f"{name}: {item}" for name, items in problems.items() for item in items[:5]]
     assert not report, "\n".join(report)
-    assert_replicas_agree(deployment.servers)
+    assert_replicas_agree(deployment.servers, limit_s)
 
 
 def assert_accepted(server, method, path, body=None):
-    status, response, _ = request(server.host, method, path, body, timeout_s=12)
+    status, response, _ = request(server.host, method, path, body, timeout_s=TIMEOUT_S)
     assert (status, response.strip()) == (200, b"true"), f"{method} {path}"
 
 
@@ -156,9 +171,8 @@ def delete_sessions_and_keys(server, clients):
         assert_accepted(server, "DELETE", f"/v1/kv/{prefix}?recurse")
 
 
-@pytest.mark.parametrize("epoch", range(EPOCHS), ids="epoch-{}".format)
-def test_cluster_stays_consistent_under_faults(deploy, mounts, schedule, measurements, seed, epoch):
-    deadline = time.monotonic() + settings.duration_s() / EPOCHS
+def run_epoch(deploy, mounts, planned, measurements, seed, epoch, limit_s):
+    """Apply the planned faults to a new cluster, which must recover from each within limit_s."""
     generator = random.Random(f"{seed}/{epoch}")
     deployment = deploy(int(os.environ.get("CHAOS_SERVERS") or (5 if epoch % 2 else 3)))
     servers, history, skipped = deployment.servers, History(), collections.defaultdict(set)
@@ -172,23 +186,39 @@ def test_cluster_stays_consistent_under_faults(deploy, mounts, schedule, measure
     assert_accepted(servers[0], "PUT", "/v1/catalog/register", json.dumps(node))
 
     with running_clients(deployment.hosts, history, generator) as clients:
-        time.sleep(1.0)
-        while time.monotonic() < deadline:
-            kind, fault_generator = next(schedule)
+        time.sleep(1.0)  # the history begins with operations on a healthy cluster
+        for kind, fault_generator in planned:
             try:
-                measured = run_fault(deployment, history, kind, fault_generator)
+                measured = run_fault(deployment, history, kind, fault_generator, limit_s)
             except faults.Unavailable as reason:
                 print(reason)
                 skipped[str(reason)].add(kind)
             else:
                 measurements[kind].append(measured)
-            time.sleep(generator.uniform(0.2, 1.0))
+            time.sleep(generator.uniform(0.2, 1.0))  # varies the distance between faults
 
-    verify(deployment, history, clients)
+    verify(deployment, history, clients, limit_s)
     delete_sessions_and_keys(servers[0], clients)
-    assert_replicas_agree(servers)
+    assert_replicas_agree(servers, limit_s)
     for server in servers:
         stop(server)
     if skipped:
         reasons = [f"{', '.join(sorted(kinds))}: {reason}" for reason, kinds in skipped.items()]
         pytest.skip(f"passed without {'; '.join(reasons)}")
+
+
+def test_fixed_sequence_of_faults(deploy, mounts, measurements):
+    planned = itertools.islice(faults.schedule(1, CI_FAULTS), len(CI_FAULTS))
+    run_epoch(deploy, mounts, planned, measurements, seed=1, epoch=0, limit_s=TIMEOUT_S)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("epoch", range(EPOCHS), ids="epoch-{}".format)
+def test_cluster_stays_consistent_under_faults(deploy, mounts, schedule, measurements, seed, epoch):
+    deadline = time.monotonic() + settings.duration_s() / EPOCHS
+
+    def planned():
+        while time.monotonic() < deadline:
+            yield next(schedule)
+
+    run_epoch(deploy, mounts, planned(), measurements, seed, epoch, RECOVERY_LIMIT_S)

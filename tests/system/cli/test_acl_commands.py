@@ -5,8 +5,6 @@ import re
 
 import pytest
 
-pytestmark = pytest.mark.release
-
 RULES = 'key "a" { policy = "read" }'
 UNKNOWN = "99999999-2222-4333-8444-00000000d1ff"
 RESPONSE = "Unexpected response code: "

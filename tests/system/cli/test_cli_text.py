@@ -11,6 +11,8 @@ import pytest
 
 from tests.support.harness import TIMEOUT_S, free_ports, until
 
+pytestmark = pytest.mark.ci
+
 GENERATOR = Path(__file__).resolve().parents[3] / "docs/generate/cli.py"
 
 # Only the options of these examples are checked. The commands run until they are interrupted,

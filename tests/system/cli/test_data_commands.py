@@ -6,8 +6,6 @@ import json
 
 import pytest
 
-pytestmark = pytest.mark.release
-
 # The output of Consul 1.7.3 for three keys.
 EXPORTED = """[
 \t{

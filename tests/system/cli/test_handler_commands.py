@@ -13,8 +13,6 @@ import pytest
 from tests.support.harness import until
 from tests.system.cli.background import background_command
 
-pytestmark = pytest.mark.release
-
 LIMIT_S = 30
 HANDLER_FAILED = "Error running handler: exit status 3\n"
 

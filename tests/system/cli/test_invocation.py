@@ -13,7 +13,7 @@ import pytest
 from tests.support.harness import ROOT, until
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture(scope="module")

@@ -12,8 +12,6 @@ from tests.support.harness import until
 from tests.support.ports import free_ports
 from tests.system.cli.background import background_command
 
-pytestmark = pytest.mark.release
-
 USAGE = """\
 Billable Service Instances Total: 1
 dc1 Billable Service Instances: 1

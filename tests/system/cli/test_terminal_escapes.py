@@ -16,6 +16,8 @@ import pytest
 
 from tests.support.harness import FAULT_REPORT, until
 
+pytestmark = pytest.mark.ci
+
 # A C1 control and bidirectional controls. MARK shows that a command has printed the text.
 HIGH = "\u009b2J\u202e\u2066MARK"
 TEXT = f"\x1b[2J\x1b]0;title\x07\x08\x7f{HIGH}\r.\nFORGED"

@@ -14,7 +14,7 @@ from tests.support.pki import ExtendedPki, Pki
 from tests.support.ports import free_ports
 from tests.system.client.helpers import GREETING, WAIT_S, greet, passing, wait_passing
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture(scope="module")

@@ -17,6 +17,8 @@ from tests.system.tls.membership import (
     wait_formed,
 )
 
+pytestmark = pytest.mark.ci
+
 KEY = "YWFhYWFhYWFhYWFhYWFhYQ=="
 OTHER_KEY = "YmJiYmJiYmJiYmJiYmJiYg=="
 SERVER_KEY = "Y2NjY2NjY2NjY2NjY2NjYw=="

@@ -4,8 +4,6 @@ import pytest
 
 from tests.support.harness import until
 
-pytestmark = pytest.mark.release
-
 
 @pytest.fixture
 def hosts(server, client_agent):

@@ -5,6 +5,8 @@ import pytest
 from tests.support.harness import until
 from tests.system.client_agents.light_agents import LightAgents, metric
 
+pytestmark = pytest.mark.ci
+
 MAY_REGISTER = 'service_prefix "" { policy = "write" }'
 
 

@@ -17,6 +17,8 @@ import pytest
 
 from tests.support.harness import TIMEOUT_S, until
 
+pytestmark = pytest.mark.ci
+
 TTL_S = 3
 LEASE_S = 2 * TTL_S  # a session expires after twice its TTL
 CONFIG = {"session_ttl_min": "1s"}

@@ -37,7 +37,7 @@ from tests.system.consistency.workload import (
     rollcall_reads,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 RESTORE_EVERY = 10  # writes
 FAILURE_PROBABILITY = 0.1  # that a step kills or restarts a server instead of writing

@@ -5,8 +5,6 @@ import pytest
 from tests.system.consistency.blocking_queries import Queries
 from tests.system.consistency.workload import WAKE_S, Write
 
-pytestmark = pytest.mark.release
-
 
 def register(node, **fields):
     return Write("PUT", "/v1/catalog/register", {"Node": node, "Address": "10.0.0.1", **fields})

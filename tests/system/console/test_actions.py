@@ -2,8 +2,6 @@
 
 from datetime import UTC, datetime, timedelta
 
-import pytest
-
 from tests.support.harness import until
 from tests.system.console.helpers import (
     HISTORY,
@@ -13,8 +11,6 @@ from tests.system.console.helpers import (
     without_indexes,
     without_keys,
 )
-
-pytestmark = pytest.mark.release
 
 MAINTENANCE, DEREGISTER = "/v1/x/maintenance", "/v1/x/deregister"
 

@@ -21,8 +21,6 @@ from tests.system.console.helpers import (
     without_keys,
 )
 
-pytestmark = pytest.mark.release
-
 WEB = {"Name": "web", "ID": "web-1", "Port": 80}
 
 

@@ -17,7 +17,7 @@ from tests.system.console.helpers import (
     set_node_check,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 STATES = ["passing", "warning", "critical", "maintenance", "away"]
 

@@ -2,11 +2,7 @@
 
 import json
 
-import pytest
-
 from tests.system.console.helpers import REGISTER, add_instance, at, index_of, set_node_check
-
-pytestmark = pytest.mark.release
 
 
 def column(server, query, field, **options):

@@ -2,8 +2,6 @@
 
 from urllib.parse import quote
 
-import pytest
-
 from tests.support.harness import until
 from tests.system.console.helpers import (
     REGISTER,
@@ -12,8 +10,6 @@ from tests.system.console.helpers import (
     create_token,
     status_of,
 )
-
-pytestmark = pytest.mark.release
 
 
 def test_key_names_need_the_list_permission(server):

@@ -6,8 +6,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-import pytest
-
 from tests.support.gauges import blocked_queries
 from tests.support.harness import TIMEOUT_S, until
 from tests.system.console.helpers import (
@@ -22,8 +20,6 @@ from tests.system.console.helpers import (
     timestamp,
     without_keys,
 )
-
-pytestmark = pytest.mark.release
 
 SORTABLE_COLUMNS = {
     "services": "Service State Healthy Total Since Why Owner Readers LastRead Routes",

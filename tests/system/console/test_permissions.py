@@ -6,8 +6,6 @@ import pytest
 
 from tests.system.console.helpers import create_policy, create_token, status_of
 
-pytestmark = pytest.mark.release
-
 PATH = "/v1/x/permissions"
 LEVELS = ("deny", "read", "list", "write")
 

@@ -14,7 +14,7 @@ from tests.system.console.helpers import (
     status_of,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 DEREGISTER = "/v1/x/deregister"
 

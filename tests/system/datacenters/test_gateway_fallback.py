@@ -7,6 +7,8 @@ import pytest
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.system.datacenters.federation import secondary, settings, wait_federated
 
+pytestmark = pytest.mark.ci
+
 FORMATS = ["apisix-json", "apisix-yaml", "caddy", "envoy", "haproxy", "kong", "nginx", "traefik"]
 ADDRESSES = ["10.1.0.1", "10.2.0.1", "10.2.0.2", "10.3.0.1", "203.0.113.2"]
 KEY = "/v1/kv/rollcall/fallback/web"

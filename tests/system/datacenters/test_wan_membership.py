@@ -14,6 +14,8 @@ from tests.system.datacenters.federation import (
     wan_members,
 )
 
+pytestmark = pytest.mark.ci
+
 OTHER_KEY = "YmJiYmJiYmJiYmJiYmJiYg=="
 SERVER_KEY = "Y2NjY2NjY2NjY2NjY2NjYw=="
 VERIFY = {"verify_incoming": True, "verify_server_hostname": True}

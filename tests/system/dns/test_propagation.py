@@ -7,8 +7,6 @@ import pytest
 
 from tests.support.harness import TIMEOUT_S
 
-pytestmark = pytest.mark.release
-
 CHANGES = 150
 
 

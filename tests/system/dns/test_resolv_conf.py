@@ -19,7 +19,7 @@ from tests.system.dns.helpers import (
     with_resolv_conf,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 TIMEOUT_S = 60
 

@@ -13,7 +13,7 @@ import pytest
 from tests.system.dns.helpers import read_tcp_message, register, tcp_query
 from tests.system.dns.recursor import running_recursor
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 class Transport(NamedTuple):

@@ -22,7 +22,7 @@ READ_ONLY = re.compile(
     r"(\w+ )+(list|get|read|match|list-peers|state|conflicts)\b)",
     re.DOTALL,
 )
-RETRY_S = 20
+RETRY_S = 30
 COMMAND_TIMEOUT_S = 60
 
 
@@ -52,7 +52,7 @@ class Terminal:
             return listens or self.process.poll() is not None or time.monotonic() > deadline
 
         until(f"`{self.command}` to start", started)
-        time.sleep(0.2)
+        time.sleep(0.2)  # a program that fails right after it listens has time to exit
         self.check()
 
     def output(self):

@@ -3,15 +3,11 @@
 import re
 from pathlib import Path
 
-import pytest
-
 # Importing these modules fills TESTED_ROWS.
 import tests.system.docs.test_differences_agent
 import tests.system.docs.test_differences_api  # noqa: F401
 from tests.support.harness import ROOT
 from tests.system.docs.differences import TESTED_ROWS
-
-pytestmark = pytest.mark.release
 
 DEFINITION = re.compile(r"^(?:def|static \w+|#define) \*?(\w+)", re.MULTILINE)
 

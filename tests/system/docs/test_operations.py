@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.harness import ROOT, until
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 SOURCE_DIRS = [
     "agent",

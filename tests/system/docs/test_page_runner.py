@@ -5,7 +5,7 @@ import pytest
 from tests.system.docs.page import PageError
 from tests.system.docs.page_runner import run_page
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.ci, pytest.mark.release]
 
 # The text of a page, and a pattern for the error.
 MISTAKES = {

@@ -6,7 +6,7 @@ from tests.support.harness import ROOT
 from tests.system.docs.page import all_pages, parse
 from tests.system.docs.page_runner import run_page
 
-pytestmark = [pytest.mark.release, pytest.mark.parallel(4)]
+pytestmark = [pytest.mark.ci, pytest.mark.release, pytest.mark.parallel(4)]
 
 # These pages download packages.
 LONG_PAGES = ["docs/guides/dns-forwarding.md"]

@@ -11,8 +11,6 @@ import pytest
 
 from tests.support.harness import ROOT
 
-pytestmark = pytest.mark.release
-
 PAGE = ROOT / "docs/reference/configuration.md"
 KEYS_SOURCE = ROOT / "agent/config/config_keys.c"
 # Each list on the page, and the macros of the source that belong in it.

@@ -18,7 +18,7 @@ from tests.support.harness import until
 from tests.support.ports import free_subnet
 from tests.support.probe_target import Target
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 INSTANCES = int(os.environ.get("FAILOVER_INSTANCES", "60"))
 REGISTER = "/v1/agent/service/register"

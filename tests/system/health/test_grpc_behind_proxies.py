@@ -18,6 +18,8 @@ from tests.system.health.probe_helpers import (
     targets,
 )
 
+pytestmark = pytest.mark.ci
+
 NGINX = """
 daemon off; master_process off; pid nginx.pid; error_log stderr;
 events {{}}

@@ -18,6 +18,8 @@ from tests.system.health.heartbeats import (
     wait_settled,
 )
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["shim"]  # a fixture
 LONG_TTL_S = 600
 FAILURE_S = 3  # a server that is silent for 2 s has failed

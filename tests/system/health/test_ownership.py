@@ -19,7 +19,7 @@ from tests.system.health.shared_ids import (
     web_instance,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 PASSING = {"TTL": "1h", "Status": "passing"}
 wait_for = functools.partial(until, timeout_s=40)

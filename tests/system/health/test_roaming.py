@@ -22,7 +22,7 @@ from tests.support.balancer import balancer, find_balancer
 from tests.support.ports import free_ports, free_subnet
 from tests.system.health.roaming_host import RoamingHost, summarize
 
-pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.parallel(3)]
+pytestmark = [pytest.mark.elections, pytest.mark.ci, pytest.mark.release, pytest.mark.parallel(3)]
 
 ROUNDS = int(os.environ.get("ROAMING_ROUNDS", "5"))
 HOSTS = int(os.environ.get("ROAMING_HOSTS", "6"))

@@ -8,7 +8,7 @@ import pytest
 from tests.support.harness import until
 from tests.system.console.helpers import HISTORY, create_policy, create_token, index_of
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 def events_of(node, kind, query="", **options):

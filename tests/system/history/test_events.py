@@ -23,7 +23,7 @@ from tests.system.console.helpers import (
 from tests.system.history.bulk_keys import put_keys
 from tests.system.history.terminal import run_on_terminal
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 AUTHOR = " 127.0.0.1 at node1"
 

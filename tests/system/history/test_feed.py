@@ -18,7 +18,7 @@ from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY, create_policy, create_token, set_node_check
 from tests.system.history.bulk_keys import put_keys
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 STATUSES = ("passing", "warning", "critical")
 SEVERITY = (*STATUSES, "maintenance", "away")

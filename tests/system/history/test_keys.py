@@ -1,10 +1,6 @@
 """The history of keys: versions, undo and purge."""
 
-import pytest
-
 from tests.system.console.helpers import create_policy, create_token, status_of, without_keys
-
-pytestmark = pytest.mark.release
 
 
 def versions(node, key):

@@ -1,9 +1,5 @@
 """A large delete is in the history of each key as soon as it commits."""
 
-import pytest
-
-pytestmark = pytest.mark.release
-
 KEYS = 6000
 
 

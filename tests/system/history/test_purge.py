@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.harness import until
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 MANAGEMENT = {"Name": "global-management"}
 

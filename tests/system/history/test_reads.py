@@ -27,7 +27,7 @@ from tests.system.console.helpers import (
 )
 from tests.system.history.terminal import run_on_terminal
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 ROUNDS = int(os.environ.get("HISTORY_ROUNDS", "2"))
 STEPS = 40

@@ -12,7 +12,7 @@ from tests.support.harness import TIMEOUT_S
 from tests.system.console.helpers import LARGE_HISTORY, status_of
 from tests.system.history.undo_model import content, entries, latest_index, put_keys
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 def values(node, prefix="app/", at=None):

@@ -1,11 +1,7 @@
 """After random changes, an undo gives exactly the state that ?at= shows, or changes nothing."""
 
-import pytest
-
 from tests.system.console.helpers import LARGE_HISTORY
 from tests.system.history.undo_model import Workload
-
-pytestmark = pytest.mark.release
 
 
 def test_undo_is_exact_or_refused(server, seed):

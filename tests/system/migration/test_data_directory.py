@@ -16,6 +16,8 @@ import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, until
 
+pytestmark = pytest.mark.ci
+
 SAMPLES = Path(__file__).parent / "samples"
 SECOND = 10**9
 HOUR = 3600 * SECOND

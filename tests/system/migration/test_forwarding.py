@@ -11,6 +11,8 @@ from tests.system.migration.consul_snapshots import secrets_by_description
 from tests.system.migration.consul_stand_in import CONSUL_TOKEN, ConsulStandIn
 from tests.system.migration.following import follow, nodes_with, take_over, wait_status
 
+pytestmark = pytest.mark.ci
+
 APP_TOKEN = secrets_by_description()["app"]
 
 

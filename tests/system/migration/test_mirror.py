@@ -12,6 +12,8 @@ from tests.system.migration.consul_stand_in import CONSUL_TOKEN, ConsulStandIn, 
 from tests.system.migration.following import STATUS, follow, nodes_with, wait_status
 from tests.system.migration.test_snapshots import comparable
 
+pytestmark = pytest.mark.ci
+
 SECRETS = secrets_by_description()
 
 

@@ -20,6 +20,8 @@ from tests.system.migration.following import (
     wait_status,
 )
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def consul(consul):

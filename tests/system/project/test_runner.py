@@ -5,9 +5,21 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.runner import execution, verdict
-from tests.support.runner.main import print_summary
-from tests.support.runner.suites import QUICK, SLOWEST, Suite, all_suites
+from tests.support.harness import ROOT
+from tests.support.runner import execution, load, verdict
+from tests.support.runner.main import choose_seed, print_summary
+from tests.support.runner.suites import (
+    CI,
+    EXTRA,
+    LONG,
+    PARTS,
+    QUICK,
+    SEEDS_PART,
+    SLOWEST,
+    Suite,
+    all_suites,
+    pytest_levels,
+)
 
 PASS = "echo '1 passed, 0 failed'"
 LATE = "echo 'FAIL election: timed out'"
@@ -23,14 +35,14 @@ def run_twice(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(verdict, "TIMING_SENSITIVE", tmp_path / "timing")
     monkeypatch.setattr(verdict, "EXPECTED_SKIPS", tmp_path / "skips")
     monkeypatch.setitem(verdict.CONDITIONS, "never", lambda: False)
-    monkeypatch.setattr(execution, "plan", lambda suites: [(s, s.pool, []) for s in suites])
+    monkeypatch.setattr(execution, "builds_for", lambda _: [])
     monkeypatch.setenv("SEED", "4711")
     monkeypatch.chdir(tmp_path)
 
-    def run(first, second=PASS, output="counted"):
+    def run(first, second=PASS, output="counted", level=LONG):
         script = f"echo $SEED >>seeds; if [ -e ran ]; then {second}; else touch ran; {first}; fi"
         runner = execution.Run({}, tmp_path)
-        runner.run([Suite("sample", QUICK, f"sh -c {shlex.quote(script)}", output=output)])
+        runner.run([Suite("sample", level, f"sh -c {shlex.quote(script)}", output=output)])
         failed = print_summary(runner, 4711, 0)
         return failed, Path("seeds").read_text().split(), capsys.readouterr().out.splitlines()
 
@@ -87,6 +99,13 @@ def test_timing_failure_runs_again_with_the_same_seed(run_twice):
     assert lines[-1] == "1 passed, 0 failed"
 
 
+@pytest.mark.parametrize("level", [QUICK, CI])
+def test_timing_failure_is_not_retried_below_the_long_level(run_twice, level):
+    failed, seeds, _ = run_twice(f"{LATE}; {ONE_FAILED}", level=level)
+    assert failed
+    assert seeds == ["4711"]
+
+
 def test_timing_failure_runs_again_only_once(run_twice):
     failed, seeds, _ = run_twice(f"{LATE}; {ONE_FAILED}", f"{LATE}; {ONE_FAILED}")
     assert failed
@@ -99,12 +118,10 @@ def test_summary_repeats_the_failures_of_every_suite(tmp_path, monkeypatch, caps
         "passing": PASS,
         "crash": f"{PASS}; exit 3",
         "many": "seq -f 'FAIL write %g: lost' 50; echo '0 passed, 50 failed'",
-        "blocked": PASS,
     }
     suites = [Suite(name, QUICK, f"sh -c {shlex.quote(text)}") for name, text in scripts.items()]
-    jobs = [(s, s.pool, ["crash"] if s.name == "blocked" else []) for s in suites]
-    monkeypatch.setattr(execution, "plan", lambda _: jobs)
-    monkeypatch.chdir(Path(__file__).resolve().parents[3])
+    monkeypatch.setattr(execution, "builds_for", lambda _: [])
+    monkeypatch.chdir(ROOT)
     runner = execution.Run({}, tmp_path)
     runner.run(suites)
     capsys.readouterr()
@@ -118,7 +135,7 @@ def test_summary_repeats_the_failures_of_every_suite(tmp_path, monkeypatch, caps
         "failed in single: election: two leaders",
     ]
     assert set(names.removeprefix("failed suites: ").split()) == scripts.keys() - {"passing"}
-    assert totals == "2 passed, 53 failed"
+    assert totals == "2 passed, 52 failed"
 
 
 def test_listed_skip_passes(run_twice):
@@ -128,10 +145,68 @@ def test_listed_skip_passes(run_twice):
 
 
 def test_lists_name_existing_suites_and_conditions(monkeypatch):
-    monkeypatch.chdir(Path(__file__).resolve().parents[3])
+    monkeypatch.chdir(ROOT)
     names = {suite.name for suite in all_suites()}
     for condition, name, _ in verdict.rows(verdict.EXPECTED_SKIPS):
         assert condition in verdict.CONDITIONS
         assert any(verdict.fnmatchcase(each, name) for each in names), name
-    assert {name for name, _, _ in verdict.rows(verdict.TIMING_SENSITIVE)} <= names
+    long_names = {suite.name for suite in all_suites() if suite.level == LONG}
+    assert {name for name, _, _ in verdict.rows(verdict.TIMING_SENSITIVE)} <= long_names
     assert set(SLOWEST) <= names
+
+
+def test_failed_build_ends_the_run(tmp_path, monkeypatch):
+    build = Suite("build-program", LONG, "false", output="status")
+    monkeypatch.setattr(execution, "builds_for", lambda _: [build])
+    runner = execution.Run({}, tmp_path)
+    runner.run([Suite("sample", QUICK, PASS)])
+    assert list(runner.verdicts) == ["build-program"]
+    assert print_summary(runner, 4711, 0)
+
+
+def test_documented_parts_cover_the_long_level(monkeypatch):
+    monkeypatch.chdir(ROOT)
+    suites, covered = all_suites(), []
+    for part in [*PARTS, SEEDS_PART]:
+        names = [suite.name for suite in suites if suite.selected_by(f"long-{part}")]
+        assert names and f"| `{part}` |" in Path("tests/README.md").read_text(), part
+        covered += names
+    assert sorted(covered) == sorted(suite.name for suite in suites if suite.selected_by(LONG))
+
+
+@pytest.mark.parametrize(
+    ("text", "levels"),
+    [
+        ("", [QUICK]),
+        ("pytestmark = M.release\n@M.long\n@M.ci", [QUICK, CI, LONG]),
+        ("pytestmark = [\n    M.release,\n    M.ci,\n]\n@M.extra", [CI, EXTRA]),
+        ("pytestmark = M.long\n@M.ci", [LONG]),
+    ],
+)
+def test_file_has_a_suite_for_each_of_its_levels(text, levels):
+    assert pytest_levels(text.replace("M.", "pytest.mark.")) == levels
+
+
+def test_only_the_long_level_gets_a_new_seed(monkeypatch):
+    monkeypatch.delenv("SEED")
+    monkeypatch.setattr("random.randrange", lambda *_: 99)
+    assert [choose_seed([name]) for name in (QUICK, CI, "acl")] == ["1", "1", "1"]
+    assert [choose_seed([name]) for name in (LONG, "long-chaos")] == ["99", "99"]
+    monkeypatch.setenv("SEED", "7")
+    assert choose_seed([LONG]) == choose_seed([QUICK]) == "7"
+
+
+@pytest.mark.parametrize(
+    ("running", "idle_s", "admitted"),
+    [
+        (load.RUNNING_MIN - 1, 0, True),
+        (load.RUNNING_MIN, 0, False),
+        (load.RUNNING_MIN, 1000, True),
+        (load.RUNNING_MAX, 1000, False),
+    ],
+)
+def test_further_suites_start_only_on_idle_cores(monkeypatch, running, idle_s, admitted):
+    monkeypatch.setattr(load, "idle_seconds", iter([0, idle_s]).__next__)
+    sample = load.Load()
+    sample.sampled -= 1000
+    assert sample.admits(running) == admitted

@@ -11,8 +11,6 @@ from tests.support.ports import free_ports
 from tests.system.routes import schemas
 from tests.system.routes.sample_services import curl_body, register, register_samples
 
-pytestmark = pytest.mark.release
-
 RENDER = "/v1/routes/render"
 FORMATS = [
     "apisix-json",

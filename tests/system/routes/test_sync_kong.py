@@ -12,7 +12,7 @@ from tests.support.harness import until
 from tests.system.routes.fake_kong import FakeKong
 from tests.system.routes.kong_syncer import KongSyncer
 
-pytestmark = pytest.mark.parallel(4)
+pytestmark = [pytest.mark.ci, pytest.mark.parallel(4)]
 
 UNCHANGED = "0 created, 0 updated, 0 deleted.\n"
 WEB = {"open": "/web/*", "admin": "/web/admin/* auth=required"}

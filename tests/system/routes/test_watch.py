@@ -10,7 +10,7 @@ from tests.support.harness import until
 from tests.system.routes.sample_services import register
 from tests.system.routes.watcher import publish, wait_state, watcher_factory
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture(scope="module")

@@ -17,6 +17,8 @@ import pytest
 
 from tests.system.api.api_surface import documented_values
 
+pytestmark = pytest.mark.ci
+
 READS = """
 catalog/nodes catalog/services catalog/service/web catalog/node/n0 health/service/web
 health/state/any health/checks/web health/node/n0 kv/?recurse session/list session/node/n0 query

@@ -3,11 +3,7 @@
 import json
 import subprocess
 
-import pytest
-
 from tests.support.harness import until
-
-pytestmark = pytest.mark.release
 
 
 def snapshots(directory):

@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.harness import until
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 VALUE_SIZE = 400_000
 

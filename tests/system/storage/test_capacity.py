@@ -10,6 +10,8 @@ import pytest
 
 from tests.support.harness import Cluster, until
 
+pytestmark = pytest.mark.ci
+
 MIB = 1 << 20
 SMALL_STATE = {"limits": {"state_max_size": 16 * MIB}, "serving_threads": 1}
 WEB = {

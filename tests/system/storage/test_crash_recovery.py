@@ -21,8 +21,6 @@ from tests.system.storage.write_load import (
     writers,
 )
 
-pytestmark = pytest.mark.release
-
 KEYS_PER_WRITER = 20
 IO_ERRORS = ["pwritev:ENOSPC:150", "pwritev:EIO:90", "fdatasync:EIO:120", "fdatasync:ENOSPC:60"]
 INDEXED_PATHS = [

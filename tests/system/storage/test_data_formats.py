@@ -11,8 +11,6 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.release
-
 ARCHIVES = sorted(Path(__file__).with_name("data").glob("*.tar.xz"))
 assert ARCHIVES
 

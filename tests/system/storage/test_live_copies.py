@@ -19,7 +19,7 @@ from tests.system.storage.write_load import (
     wait_for_writes,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 HINTS = ("Stop the agent and copy it again", "from a backup", "this server rejoins the cluster")
 

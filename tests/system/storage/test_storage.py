@@ -178,7 +178,7 @@ def test_a_backup_starts_under_an_address_space_limit(server, release_binary, li
     assert "Verifying the state because the file was copied" in s.log()
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_the_smallest_address_space_limits_the_state_and_fits_a_transfer(server, release_binary):
     options = {"binary": release_binary, "prefix": address_space(3 * GIB)}
     leader = server(**options)

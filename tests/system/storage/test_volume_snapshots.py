@@ -19,7 +19,7 @@ from tests.system.storage.write_load import (
     wait_for_writes,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 def create_image(path, size_mib, *mkfs):

@@ -13,6 +13,8 @@ from tests.system.thresholds.threshold_workload import (
     read_group,
 )
 
+pytestmark = pytest.mark.ci
+
 QUICK = Size(
     small_keys=7000, blobs=76, bulk_keys=4000, held_keys=1600, instances=500, changes=300, rounds=1
 )

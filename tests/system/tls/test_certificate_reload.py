@@ -22,7 +22,7 @@ from tests.system.tls.helpers import (
     session_resumer,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from tests.system.tls.membership import (
     wait_formed,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 NO_KEY = "has no cluster encryption key"
 TLS_HANDSHAKE_RECORD = b"\x16"

@@ -13,8 +13,6 @@ from tests.support import http2
 from tests.support.harness import until
 from tests.system.tls.helpers import WAIT_S, curl, https_config, https_port
 
-pytestmark = pytest.mark.release
-
 BLOCKING_QUERIES = 1000
 WRITES = 300
 MAX_STREAM_ID = 2**31 - 1

@@ -30,8 +30,6 @@ from tests.system.tls.helpers import (
     session_resumer,
 )
 
-pytestmark = pytest.mark.release
-
 CURL_TLS_ERROR, CURL_RECEIVE_ERROR, CURL_UNTRUSTED_SERVER = 35, 56, 60
 # The TLS alert for each client certificate. The keys are attributes of ExtendedPki.
 ALERTS = {

@@ -13,8 +13,6 @@ from tests.system.tls.helpers import (
     negotiates_cipher,
 )
 
-pytestmark = pytest.mark.release
-
 
 def start_https_only(create_server, pki, **config):
     pair = pki.issue("-server", "-days=20")

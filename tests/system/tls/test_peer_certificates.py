@@ -21,7 +21,7 @@ from tests.system.tls.membership import (
     wait_formed,
 )
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.ci
 
 STRICT = {"verify_incoming": True, "verify_outgoing": True, "verify_server_hostname": True}
 # The keys are attributes of ExtendedPki.
