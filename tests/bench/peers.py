@@ -34,7 +34,7 @@ def peer_versions() -> str:
     versions = []
     for name, (program, flag) in commands.items():
         if not program:
-            raise Wrong(f"{name} is not on the PATH: see Benchmarks in tests/README.md")
+            raise Wrong(f"{name} is not on the PATH: see tests/bench/README.md")
         output = subprocess.check_output([program, flag], stderr=subprocess.STDOUT, text=True)
         versions.append(f"{name} {re.findall(r'[0-9]+(?:[.][0-9]+)+', output)[0]}")
     return ", ".join(versions)
