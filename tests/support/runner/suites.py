@@ -98,6 +98,15 @@ TSAN_UNIT_TESTS = [
     "client/test_client_tasks",
     "client/test_client_tls",
 ]
+# These unit tests take too long for the quick level.
+CI_UNIT_TESTS = {
+    "test_healthcheck_sim",
+    "test_liveness_simulation",
+    "test_raft_cluster",
+    "test_raft_log_reuse",
+    "test_registry_gc",
+    "test_registry_restore",
+}
 SIM = "nice env SIM={sim} tests/sim/run"
 SWEEP_TEST = "{tree}/tests/unit/registry/gc/test_registry_gc"
 
@@ -145,6 +154,8 @@ SLOWEST = [
     "test_registry_gc",
     "test_registry_restore",
     "test_cluster_connection",
+    "test_client_tls",
+    "test_client_calls",
     "deploy-pods",
     "deploy-image",
     "deploy-alerts",
@@ -162,7 +173,8 @@ def unit_suites():
     for path in sorted(Path("tests/unit").rglob("test_*.c"), key=lambda path: -path.stat().st_size):
         command = "{tree}/" + str(path.with_suffix(""))
         seeded = bool(re.search(r'"SEED"|churn_open', path.read_text(errors="replace")))
-        yield Suite(path.stem, QUICK, command, ("unit",), "cmocka", seeded=seeded, group="unit")
+        level = CI if path.stem in CI_UNIT_TESTS else QUICK
+        yield Suite(path.stem, level, command, ("unit",), "cmocka", seeded=seeded, group="unit")
 
 
 def level_of(markers):

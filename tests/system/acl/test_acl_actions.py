@@ -2,6 +2,8 @@
 
 import pytest
 
+pytestmark = pytest.mark.ci
+
 FILTERED = "X-Consul-Results-Filtered-By-ACLs"
 WEB = 'service "web" { policy = "write" }'
 WEB_ON_OPEN = WEB + ' node "open" { policy = "read" }'

@@ -4,6 +4,8 @@ import pytest
 
 from tests.system.acl.acl_feed import Feed
 
+pytestmark = pytest.mark.ci
+
 WEB_ON_OPEN = 'service "web" { policy = "write" } node "open" { policy = "read" }'
 LIST_POLICY = {"acl": {"enable_key_list_policy": True}}
 

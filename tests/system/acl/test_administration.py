@@ -20,6 +20,8 @@ from tests.system.acl.acl_secrets import (
     track,
 )
 
+pytestmark = pytest.mark.ci
+
 ANONYMOUS = "/v1/acl/token/00000000-0000-0000-0000-000000000002"
 
 

@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.harness import until
 
+pytestmark = pytest.mark.ci
+
 FOREIGN = 10**9
 # The wait exceeds the timeout of the harness, so a query that is not woken fails the test.
 BLOCK = f"index={FOREIGN}&wait=10m"

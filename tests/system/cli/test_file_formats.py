@@ -11,6 +11,8 @@ import pytest
 
 from tests.support.harness import TIMEOUT_S
 
+pytestmark = pytest.mark.ci
+
 ALLOW = 'key_prefix "" { policy = "read" }\n'
 DENY = 'key "secret" { policy = "deny" }\n'
 

@@ -13,6 +13,8 @@ import pytest
 from tests.support.harness import until
 from tests.system.cli.background import background_command
 
+pytestmark = pytest.mark.ci
+
 LIMIT_S = 30
 HANDLER_FAILED = "Error running handler: exit status 3\n"
 

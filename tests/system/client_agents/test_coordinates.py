@@ -12,6 +12,8 @@ from tests.system.client_agents.coordinates import (
     wait_measured,
 )
 
+pytestmark = pytest.mark.ci
+
 
 def coordinates_index(server):
     return server.request("GET", "/v1/coordinate/nodes").headers["X-Consul-Index"]

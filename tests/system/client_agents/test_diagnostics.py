@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.harness import until
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def hosts(server, client_agent):

@@ -14,6 +14,8 @@ import pytest
 from tests.support.availability import repeating
 from tests.support.harness import client_options, until
 
+pytestmark = pytest.mark.ci
+
 WEB = "/v1/health/service/web"
 SHORT_HOLD = {"performance": {"rpc_hold_timeout": "1s"}}
 OUTAGE_S = int(os.environ.get("OUTAGE_SECONDS", "5"))

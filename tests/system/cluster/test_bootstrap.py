@@ -8,6 +8,8 @@ import pytest
 from tests.support.harness import until
 from tests.support.ports import free_ports
 
+pytestmark = pytest.mark.ci
+
 WAITING = "No cluster leader, writes are unavailable"  # logged after 10 s without a leader
 
 

@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.harness import until
 
+pytestmark = pytest.mark.ci
+
 
 def status(server, **options):
     return server.get("/v1/status/cluster", **options)

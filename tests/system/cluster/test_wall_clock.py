@@ -7,6 +7,8 @@ import pytest
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 
+pytestmark = pytest.mark.ci
+
 DAY_S = 86400
 FUTURE_WARNING = "A snapshot is dated in the future"
 

@@ -2,6 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.support.harness import until
 from tests.system.console.helpers import (
     HISTORY,
@@ -11,6 +13,8 @@ from tests.system.console.helpers import (
     without_indexes,
     without_keys,
 )
+
+pytestmark = pytest.mark.ci
 
 MAINTENANCE, DEREGISTER = "/v1/x/maintenance", "/v1/x/deregister"
 

@@ -2,8 +2,12 @@
 
 import signal
 
+import pytest
+
 from tests.support.harness import until
 from tests.system.console.helpers import HISTORY, REGISTER, add_instance, at, index_of
+
+pytestmark = pytest.mark.ci
 
 LOOKUP = "/v1/health/service/web"
 CONSUMERS = "/v1/x/list/readers?service=web&sort=Reader"

@@ -19,6 +19,8 @@ from tests.system.datacenters.federation import (
     wait_unreachable,
 )
 
+pytestmark = pytest.mark.ci
+
 READ_KEYS = 'key_prefix "" { policy = "read" }'
 READ_CATALOG = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
 RECOVERY_TOKEN = "22222222-3333-4444-5555-666666666666"

@@ -11,7 +11,7 @@ import pytest
 
 from tests.system.dns.helpers import read_tcp_message, register, tcp_query
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.ci, pytest.mark.release]
 
 NAME = "big.service.consul"
 INSTANCES = 700

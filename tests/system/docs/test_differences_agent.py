@@ -15,6 +15,8 @@ from tests.support.harness import MANAGEMENT_TOKEN, ROOT, until
 from tests.support.ports import free_ports
 from tests.system.docs.differences import assert_invalid_configuration, row
 
+pytestmark = pytest.mark.ci
+
 REGISTER = "/v1/agent/service/register"
 UNKNOWN_TOKEN = "0a1b2c3d-0000-4000-8000-00000000dead"
 UNSUPPORTED = "Setting is not supported and has no effect: key="

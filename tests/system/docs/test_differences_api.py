@@ -12,6 +12,8 @@ from tests.support.ports import free_subnet
 from tests.system.docs.differences import row
 from tests.system.migration.consul_snapshots import KV, archive_of, record
 
+pytestmark = pytest.mark.ci
+
 REGISTER = "/v1/agent/service/register"
 LONG_NAME = "x" * 1025
 UNKNOWN_PATH = "Invalid URL path: not a recognized HTTP API endpoint"

@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.harness import ROOT
 
+pytestmark = pytest.mark.ci
+
 IGNORED_FOLDERS = {".git", "build", "node_modules", "transcripts", "corpus", "__pycache__"}
 CODE = (".c", ".h", ".py", ".js", ".sh", ".yaml", ".service", "Makefile", "Containerfile", "run")
 CONSUL_NOTES = "docs/internals/consul.md"

@@ -8,6 +8,8 @@ from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.support.ports import free_ports
 
+pytestmark = pytest.mark.ci
+
 
 def register_failing(server, after):
     """Register one instance that fails its TCP check, and one that reports a failure."""

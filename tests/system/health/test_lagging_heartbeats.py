@@ -8,6 +8,8 @@ from tests.support.harness import TIMEOUT_S, until
 from tests.system.cluster.test_stalls import preload, shim, stalled_disk, status_of
 from tests.system.health.heartbeats import PASS, check_of, wait_settled
 
+pytestmark = pytest.mark.ci
+
 __all__ = ["shim"]  # a fixture
 CHECK = {"CheckID": "web", "TTL": "1h"}
 CLIENT = "127.0.0.2"

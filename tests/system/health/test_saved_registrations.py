@@ -1,6 +1,10 @@
 """A server keeps its registrations when the cluster removes its node while it is down."""
 
+import pytest
+
 from tests.support.harness import until
+
+pytestmark = pytest.mark.ci
 
 
 def test_registrations_are_saved_until_they_are_restored(cluster):

@@ -10,6 +10,7 @@ from tests.support.runner import execution, load, verdict
 from tests.support.runner.main import choose_seed, print_summary
 from tests.support.runner.suites import (
     CI,
+    CI_UNIT_TESTS,
     EXTRA,
     LONG,
     PARTS,
@@ -152,7 +153,7 @@ def test_lists_name_existing_suites_and_conditions(monkeypatch):
         assert any(verdict.fnmatchcase(each, name) for each in names), name
     long_names = {suite.name for suite in all_suites() if suite.level == LONG}
     assert {name for name, _, _ in verdict.rows(verdict.TIMING_SENSITIVE)} <= long_names
-    assert set(SLOWEST) <= names
+    assert set(SLOWEST) | CI_UNIT_TESTS <= names
 
 
 def test_failed_build_ends_the_run(tmp_path, monkeypatch):

@@ -3,7 +3,11 @@
 import json
 import subprocess
 
+import pytest
+
 from tests.support.harness import until
+
+pytestmark = pytest.mark.ci
 
 
 def snapshots(directory):

@@ -13,6 +13,8 @@ from tests.system.tls.helpers import (
     negotiates_cipher,
 )
 
+pytestmark = pytest.mark.ci
+
 
 def start_https_only(create_server, pki, **config):
     pair = pki.issue("-server", "-days=20")

@@ -9,6 +9,8 @@ from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.system.tls.helpers import https_config, https_port
 
+pytestmark = pytest.mark.ci
+
 DEPRECATED = "rename the flag to -upstream-ca-file"
 AMBIGUOUS = "Set -upstream-ca-file"
 GATEWAY_CA = "/etc/gateway/only-on-its-host.pem"
