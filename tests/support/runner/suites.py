@@ -22,6 +22,7 @@ PARTS = {
     "chaos": "chaos-* sim-*",
     "fuzz": "fuzz-*",
     "threads": "tsan-* threads-*",
+    "analyzer": "analyzer",
     "console": "console-*",
     "clients": "clients-* e2e-* gateways-* conformance-* client-*",
     "agents": "client_agents-* datacenters-*",
@@ -132,6 +133,8 @@ SUITES = [
         )
         for test in TSAN_UNIT_TESTS
     ),
+    # clang's default of 225,000 states takes three times as long for 0.2% more basic blocks.
+    Suite("analyzer", LONG, "make lint ANALYZER_STATES=75000", output="status", exclusive=True),
     Suite("seeds", EXTRA, f"{SWEEP_TEST} 100 40", ("unit",), "status"),
 ]
 
