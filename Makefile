@@ -22,7 +22,7 @@ TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspy
                  xz-utils
 # A test that lacks one of these fails, unless tests/expected-skips.txt lists it.
 CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
-                 lua-cjson knot-dnsutils ldnsutils haproxy prometheus caddy xfsprogs clang
+                 lua-cjson knot-dnsutils ldnsutils haproxy prometheus caddy xfsprogs clang mmdebstrap
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
                  knot chromium buildah
 

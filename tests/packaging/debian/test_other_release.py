@@ -1,4 +1,4 @@
-"""`make run` and clang work on the other Debian release, and builds of both releases cooperate."""
+"""The README's commands and clang work on the other Debian release, and both builds cooperate."""
 
 import random
 import shlex
@@ -16,6 +16,11 @@ def built_release():
     """The name of the other release, in whose system the program has been built."""
     run_on(other_release(), "make", "CI=1")
     return other_release()
+
+
+def test_quick_level_passes():
+    """This system has only the packages that `make test` installs."""
+    run_on(other_release(), "make", "test", system=f"{other_release()}-quick")
 
 
 def test_server_works_as_the_readme_starts_it(built_release):

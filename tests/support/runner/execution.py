@@ -14,7 +14,7 @@ from tests.support.runner.load import CPUS, RUNNING_MAX, SAMPLE_S, Load
 from tests.support.runner.suites import BUILDS, CI, EXTRA, LONG, QUICK, Suite, level_of
 from tests.support.runner.verdict import FAULT_REPORT, holds, judge, may_retry
 
-LIMITS_S = {QUICK: 900, CI: 1200, LONG: 3600, EXTRA: 7200}  # after which a command counts as hung
+LIMITS_S = {QUICK: 900, CI: 3000, LONG: 3600, EXTRA: 7200}  # after which a command counts as hung
 PACKAGES = {QUICK: "quick-deps", CI: "ci-deps", LONG: "test-deps", EXTRA: "test-deps"}
 GRACE_S = 10
 PROGRESS_S = 10
@@ -35,8 +35,7 @@ class Run:
     def execute(self, suite, log_path):
         """Run a suite's command once. Return its exit status and its CPU time in seconds."""
         command = shlex.split(suite.command.format(**self.variables))
-        # The other suites may download packages.
-        if suite.deterministic and not suite.exclusive and not holds("unprivileged"):
+        if suite.deterministic and not suite.downloads and not holds("unprivileged"):
             command = OWN_NETWORK + command
         with log_path.open("wb") as log:
             process = subprocess.Popen(

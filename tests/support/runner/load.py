@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 CPUS = {f"cpu{number}" for number in os.sched_getaffinity(0)}
-RUNNING_MIN = len(CPUS) + 1
+RUNNING_MIN = len(CPUS) + 2
 RUNNING_MAX = len(CPUS) + 10
 SAMPLE_S = 0.2
 IDLE_CORES_MIN = 0.3

@@ -65,6 +65,7 @@ class Suite:
     builds: tuple = ()
     output: str = "counted"  # or "cmocka", or "status" for a command that is a single test
     exclusive: bool = False  # runs alone, after the other suites
+    downloads: bool = False  # needs the machine's network
     seeded: bool = False
     group: str = ""  # the folder below tests/
 
@@ -113,7 +114,7 @@ SWEEP_TEST = "{tree}/tests/unit/registry/gc/test_registry_gc"
 
 # The suites that are not found by their file names.
 SUITES = [
-    Suite("sim", QUICK, f"{SIM} 200", ("sim",)),
+    Suite("sim-quick", QUICK, f"{SIM} 200", ("sim",)),
     Suite("sim-ci", CI, f"{SIM} 800 201", ("sim",)),
     Suite("sim-long", LONG, f"{SIM} 5000 1001", ("sim",)),
     Suite(
@@ -140,6 +141,7 @@ SUITES = [
 
 # Suites start in this order, followed by all others, so that a run does not end with a slow suite.
 SLOWEST = [
+    "debian-build",
     "chaos-partial_faults",
     "chaos-random_faults-long",
     "chaos-random_faults",
@@ -223,6 +225,7 @@ def pytest_suites():
                 f"{command} --level={level} {path}",
                 required_builds(level, markers, words),
                 exclusive="exclusive" in markers,
+                downloads="downloads" in markers,
                 seeded="seed" in words,
                 group=path.parts[1],
             )
