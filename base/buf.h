@@ -152,6 +152,7 @@ static inline uint64_t rd_int(struct rd *r, size_t n)
     struct slice s = rd_raw(r, n);
     uint64_t v = 0;
     if (s.len > 0) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): a NULL input has no bytes */
         memcpy(&v, s.p, n);
     }
 #if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
