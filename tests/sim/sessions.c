@@ -181,6 +181,20 @@ static void on_forwarded(struct event *e, bool alive)
     free(request);
 }
 
+/* Discards a command that could not be sent, as on_forwarded() discards a refused command. */
+static void on_not_connected(struct event *e, bool alive)
+{
+    (void)alive;
+    free(container_of(e, struct request, event));
+}
+
+/* Returns true if a peer can have a connection to @s. peers_call() needs a completed handshake, and
+ * core_thread() runs the event loop, which responds to handshakes, only after its first step. */
+static bool accepts_connections(const struct server *s)
+{
+    return s->sessions.stalls.step_ms != 0;
+}
+
 static void forward_all(struct server *s, struct server *leader)
 {
     if (!leader->up || net_is_cut(server_place(s), server_place(leader))) {
@@ -189,7 +203,8 @@ static void forward_all(struct server *s, struct server *leader)
     while (s->sessions.proposer.count > 0) {
         const struct pending *pending = release(&proposer_take(&s->sessions.proposer)->reply.link);
         trace(s, "forwards command %" PRIu64 " to s%llu", pending->command.id, leader->id);
-        send_request(leader, &pending->command, pending->sent_at, on_forwarded);
+        send_request(leader, &pending->command, pending->sent_at,
+                     accepts_connections(leader) ? on_forwarded : on_not_connected);
     }
 }
 
