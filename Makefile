@@ -39,7 +39,7 @@ LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz 
 
 # The client library: its own folder, and what it uses of base/.
 CLIENT_SRCS := $(sort $(wildcard client/*.c)) \
-               $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c \
+               $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c thread.c \
                                  tls/pem_hint_posix.c tls/tls_identity_ssl.c tls/tls_ssl.c)
 EXAMPLES    := $(sort $(wildcard client/examples/*.c))
 CLIENT_LIBS := -lhttp_parser -ljansson -lssl -lcrypto -pthread

@@ -1,26 +1,26 @@
 /* One thread, which looks once a second whether this server leads and a snapshot is due. */
 #include "agent/backups.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/log/progress.h"
+#include "base/worker.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"
 
-enum { RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
+#define TASK "snapshot"
+
+enum { POLL_MS = 1000, RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
 
 struct backups {
     struct backups_options options;
-    pthread_t thread;
-    pthread_mutex_t lock; /* of the next three */
-    pthread_cond_t stopped;
+    struct worker worker;
+    pthread_mutex_t lock; /* of the next two */
     bool stopping;
     struct reg_snapshot *snapshot; /* being written */
     /* The thread's. */
@@ -107,6 +107,7 @@ static uint64_t backups_run(struct backups *b)
     if (rc == E_CANCELED) {
         return UINT64_MAX;
     }
+    task_set_failing(TASK, rc != 0);
     if (rc != 0) {
         metrics_count(b->metric_failures, 1);
         log_error("agent", "Failed to save a scheduled snapshot: error=\"%s\"", e.text);
@@ -124,37 +125,19 @@ static uint64_t backups_first_due(const struct backups *b)
     return clock_mono_ms() + (rests ? (uint64_t)((b->options.interval_ns - age_ns) / MS_NS) : 0);
 }
 
-/* Sleep for a second. False: it is time to end. */
-static bool backups_rest(struct backups *b)
+static uint64_t backups_step(struct worker *worker)
 {
-    struct timespec until;
-    (void)clock_gettime(CLOCK_MONOTONIC, &until); /* cannot fail for this clock */
-    until.tv_sec++;
-    pthread_mutex_lock(&b->lock);
-    int rc = 0;
-    while (!b->stopping && rc != ETIMEDOUT) {
-        rc = pthread_cond_timedwait(&b->stopped, &b->lock, &until);
-    }
-    bool goes_on = !b->stopping;
-    pthread_mutex_unlock(&b->lock);
-    return goes_on;
-}
-
-static void *backups_thread(void *arg)
-{
-    struct backups *b = arg;
-    while (backups_rest(b)) {
-        struct repl_info info;
-        repl_info(b->options.repl, &info);
-        if (info.leader && !b->leads) {
-            b->next_ms = backups_first_due(b);
-        }
+    struct backups *b = container_of(worker, struct backups, worker);
+    struct repl_info info;
+    repl_info(b->options.repl, &info);
+    if (info.leader != b->leads) {
         b->leads = info.leader;
-        if (b->leads && clock_mono_ms() >= b->next_ms) {
-            b->next_ms = backups_run(b);
-        }
+        b->next_ms = b->leads ? backups_first_due(b) : 0;
+        task_set_failing(TASK, false);
+    } else if (b->leads && clock_mono_ms() >= b->next_ms) {
+        b->next_ms = backups_run(b);
     }
-    return NULL;
+    return clock_mono_ms() + POLL_MS;
 }
 
 int backups_start(struct backups **out, const struct backups_options *o, struct errmsg *e)
@@ -173,17 +156,12 @@ int backups_start(struct backups **out, const struct backups_options *o, struct 
         &(struct metric_spec){.kind = METRIC_COUNTER,
                               .name = "rollcall.snapshot.failures",
                               .help = "Scheduled snapshots that could not be saved."});
-    pthread_condattr_t steady;
-    (void)pthread_mutex_init(&b->lock, NULL); /* these fail only for bad attributes */
-    (void)pthread_condattr_init(&steady);
-    (void)pthread_condattr_setclock(&steady, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&b->stopped, &steady);
-    (void)pthread_condattr_destroy(&steady);
-    if (pthread_create(&b->thread, NULL, backups_thread, b) != 0) {
+    (void)pthread_mutex_init(&b->lock, NULL); /* fails only for bad attributes */
+    worker_init(&b->worker, backups_step);
+    if (worker_start(&b->worker, "backups") != 0) {
         free(b);
         return err_set(e, E_NOMEM, "cannot start the thread for scheduled snapshots");
     }
-    (void)pthread_setname_np(b->thread, "backups"); /* only for display */
     *out = b;
     return 0;
 }
@@ -198,10 +176,8 @@ void backups_stop(struct backups *b)
     if (b->snapshot != NULL) {
         reg_snapshot_cancel(b->snapshot);
     }
-    pthread_cond_signal(&b->stopped);
     pthread_mutex_unlock(&b->lock);
-    (void)pthread_join(b->thread, NULL); /* it exists */
+    worker_stop(&b->worker);
     pthread_mutex_destroy(&b->lock);
-    pthread_cond_destroy(&b->stopped);
     free(b);
 }

@@ -31,6 +31,7 @@
 #include <unistd.h>
 
 #include "base/log/log.h"
+#include "base/thread.h"
 
 #if defined(__x86_64__)
 #define NATIVE AUDIT_ARCH_X86_64
@@ -206,21 +207,14 @@ static bool deny_by_name(void)
         return false;
     }
     pthread_t thread;
-    sigset_t all;
-    sigset_t before;
-    (void)sigfillset(&all); /* signals are for the main thread, which has not blocked them yet */
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     (void)sem_init(&refusing, 0, 0); /* cannot fail for these arguments */
-    int rc = pthread_create(&thread, NULL, refuse_calls, (void *)(intptr_t)fd);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (rc != 0) {
+    if (!thread_start(&thread, "denied-calls", refuse_calls, (void *)(intptr_t)fd)) {
         (void)close(fd);
         return true;
     }
     /* A starting thread can hold an allocator lock, which isolate_run() must not copy. */
     (void)TEMP_FAILURE_RETRY(sem_wait(&refusing));
-    (void)pthread_setname_np(thread, "denied-calls"); /* for the eye only */
-    (void)pthread_detach(thread);                     /* fails only for a thread that is none */
+    (void)pthread_detach(thread); /* fails only for a thread that is none */
     return true;
 }
 

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/log/log.h"
+#include "base/thread.h"
 
 void notify(const char *state)
 {
@@ -69,10 +70,9 @@ void notify_start_begin(void)
     }
     (void)sem_init(&extender.started, 0, 0); /* cannot fail for these arguments */
     (void)sem_init(&extender.thread_runs, 0, 0);
-    const int rc = pthread_create(&extender.thread, NULL, extend_timeout, NULL);
-    extender.running = rc == 0;
-    if (rc != 0) {
-        log_warn("agent", "Cannot extend the start timeout: error=\"%s\"", strerror(rc));
+    extender.running = thread_start(&extender.thread, NULL, extend_timeout, NULL);
+    if (!extender.running) {
+        log_warn("agent", "Cannot extend the start timeout: error=\"%s\"", strerror(errno));
         return;
     }
     /* A starting thread can hold an allocator lock, which isolate_run() must not copy. */

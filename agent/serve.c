@@ -21,6 +21,7 @@
 
 #include "base/log/log.h"
 #include "base/owner.h"
+#include "base/thread.h"
 #include "registry/client_agent.h"
 
 /* Replies are bounded by the requests that wait for them, so the queue never refuses one. */
@@ -416,13 +417,11 @@ int serve_start(struct serve *s, struct errmsg *e)
     for (unsigned i = 0; i < s->n_loops; i++) {
         struct loop *l = &s->loops[i];
         char name[16];
-        int rc = pthread_create(&l->thread, NULL, serve_thread, l);
-        if (rc != 0) {
-            return err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(rc));
+        (void)snprintf(name, sizeof name, "serve-%u", i & 63);
+        if (!thread_start(&l->thread, name, serve_thread, l)) {
+            return err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(errno));
         }
         l->running = true;
-        (void)snprintf(name, sizeof name, "serve-%u", i & 63);
-        (void)pthread_setname_np(l->thread, name); /* only shown, by top for example */
     }
     return 0;
 }

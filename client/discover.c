@@ -6,12 +6,12 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/thread.h"
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
 #include "client/follow.h"
 #include "client/instances.h"
-#include "client/thread.h"
 
 enum { REFUSED_MS = 10000 };
 

@@ -17,10 +17,10 @@
 
 #include "base/clock.h"
 #include "base/clock_boot.h"
+#include "base/thread.h"
 #include "base/tls/tls_identity.h"
 #include "client/exit.h"
 #include "client/fail.h"
-#include "client/thread.h"
 
 enum { REST_FIRST_MS = 50, REST_MAX_MS = 10000, LEASE_TICK_MS = 200 };
 

@@ -15,11 +15,11 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/thread.h"
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
 #include "client/service.h"
-#include "client/thread.h"
 
 enum { LOOK_MS = 10000, RETRY_MAX_MS = 1000, REFUSED_MS = 10000, NOTE_SIZE = 256 };
 

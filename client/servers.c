@@ -11,8 +11,8 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/thread.h"
 #include "client/fail.h"
-#include "client/thread.h"
 
 enum { LOOK_UP_MS = 30000, LOOK_UP_PAUSE_MS = 1000 };
 

@@ -8,8 +8,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <sched.h>
-#include <signal.h>
 #include <stdlib.h>
+
+#include "base/thread.h"
 
 static int prober_submit(struct reg_prober *self, struct reg_probe_req *req)
 {
@@ -138,20 +139,6 @@ static void *hc_thread_main(void *arg)
 
 /* Start the thread with all signals blocked: they belong to the main thread, and SIGPIPE to
  * nobody. */
-static int hc_thread_start(struct hc *hc)
-{
-    sigset_t all;
-    sigset_t old;
-    sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &old); /* fails only for a bad first argument */
-    int rc = pthread_create(&hc->thread, NULL, hc_thread_main, hc);
-    if (rc == 0) {
-        (void)pthread_setname_np(hc->thread, "checks"); /* shown by `top -H` */
-    }
-    (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
-    return rc == 0 ? 0 : E_NOMEM;
-}
-
 static void hc_free(struct hc *hc)
 {
     (void)sem_destroy(&hc->started);
@@ -171,7 +158,7 @@ int hc_start(struct hc **out, const struct hc_options *options, struct errmsg *e
     hc->prober.submit = prober_submit;
     hc->remote_prober.submit = remote_submit;
     (void)sem_init(&hc->started, 0, 0); /* fails only for a value too large */
-    int rc = hc_thread_start(hc);
+    int rc = thread_start(&hc->thread, "checks", hc_thread_main, hc) ? 0 : E_NOMEM;
     if (rc != 0) {
         hc_free(hc);
         return err_set(e, rc, "cannot start a thread");

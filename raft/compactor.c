@@ -2,10 +2,6 @@
  * its rewrite also reclaims all unused space. */
 #include "raft/compactor.h"
 
-#include <errno.h>
-#include <string.h>
-#include <time.h>
-
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/log.h"
@@ -23,42 +19,14 @@ enum {
     WARN_INTERVAL_MS = 60 * 1000
 };
 
-/* The schedule of one kind of work. */
-struct task {
-    const char *failure; /* the log message */
-    uint64_t retry_max_ms;
-    uint64_t retry_ms; /* the delay after the previous failure; 0 after a success */
-    uint64_t due_ms;
-    uint64_t warn_ms;
-};
-
-/* Sleep until @due_ms or a wake-up. Returns false if the thread must stop. */
-static bool wait_until(struct compactor *compactor, uint64_t due_ms)
-{
-    const uint64_t now_ms = clock_mono_ms();
-    const uint64_t wait_ms = due_ms > now_ms ? due_ms - now_ms : 0;
-    struct timespec until;
-    (void)clock_gettime(CLOCK_MONOTONIC, &until); /* never fails */
-    until.tv_nsec += (long)(wait_ms % 1000) * 1000000;
-    until.tv_sec += (time_t)(wait_ms / 1000) + until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    pthread_mutex_lock(&compactor->lock);
-    while (!compactor->stopping && !compactor->woken &&
-           pthread_cond_timedwait(&compactor->changed, &compactor->lock, &until) != ETIMEDOUT) {
-    }
-    compactor->woken = false;
-    const bool running = !compactor->stopping;
-    pthread_mutex_unlock(&compactor->lock);
-    return running;
-}
-
-static void schedule(struct task *task, int rc, const struct errmsg *error)
+static void schedule(struct compactor_task *task, int rc, const struct errmsg *error)
 {
     const uint64_t now_ms = clock_mono_ms();
     task->due_ms = now_ms + POLL_MS;
     if (rc == 0) {
         task->retry_ms = 0;
     }
+    task_set_failing(task->name, rc == E_BUSY ? task->retry_ms != 0 : rc != 0);
     if (rc == 0 || rc == E_BUSY) {
         return;
     }
@@ -80,7 +48,7 @@ static bool erasure_is_pending(struct reg *store)
     return erasure.erased_index < erasure.index;
 }
 
-static void run_erasure(struct reg *store, struct task *task)
+static void run_erasure(struct reg *store, struct compactor_task *task)
 {
     struct errmsg error;
     const uint64_t start_ms = clock_mono_ms();
@@ -94,65 +62,46 @@ static void run_erasure(struct reg *store, struct task *task)
     }
 }
 
-static void *compactor_thread(void *arg)
+static uint64_t compactor_step(struct worker *worker)
 {
-    struct compactor *compactor = arg;
-    struct reg *store = compactor->store;
-    struct task erase = {.failure = "Cannot erase purged data", .retry_max_ms = ERASE_RETRY_MAX_MS};
-    struct task reclaim = {.failure = "Cannot reclaim unused disk space",
-                           .retry_max_ms = RECLAIM_RETRY_MAX_MS,
-                           .due_ms = clock_mono_ms() + POLL_MS};
-    uint64_t due_ms = reclaim.due_ms;
-    while (wait_until(compactor, due_ms)) {
-        if (erasure_is_pending(store) && clock_mono_ms() >= erase.due_ms) {
-            run_erasure(store, &erase);
-        }
-        if (clock_mono_ms() >= reclaim.due_ms) {
-            struct errmsg error;
-            schedule(&reclaim, reg_give_back_due(store) ? reg_give_back(store, &error) : 0, &error);
-        }
-        due_ms = clock_mono_ms() + POLL_MS;
-        if (erasure_is_pending(store) && erase.due_ms < due_ms) {
-            due_ms = erase.due_ms;
-        }
+    struct compactor *c = container_of(worker, struct compactor, worker);
+    struct reg *store = c->store;
+    if (!erasure_is_pending(store)) {
+        task_set_failing(c->erase.name, false);
+    } else if (clock_mono_ms() >= c->erase.due_ms) {
+        run_erasure(store, &c->erase);
     }
-    return NULL;
+    if (clock_mono_ms() >= c->reclaim.due_ms) {
+        struct errmsg error;
+        schedule(&c->reclaim, reg_give_back_due(store) ? reg_give_back(store, &error) : 0, &error);
+    }
+    const uint64_t poll_ms = clock_mono_ms() + POLL_MS;
+    return erasure_is_pending(store) && c->erase.due_ms < poll_ms ? c->erase.due_ms : poll_ms;
 }
 
 int compactor_start(struct compactor *compactor, struct reg *store)
 {
-    pthread_condattr_t steady;
-    memset(compactor, 0, sizeof *compactor);
-    compactor->store = store;
-    /* These fail only for attributes that do not exist. */
-    (void)pthread_condattr_init(&steady);
-    (void)pthread_condattr_setclock(&steady, CLOCK_MONOTONIC);
-    (void)pthread_mutex_init(&compactor->lock, NULL);
-    (void)pthread_cond_init(&compactor->changed, &steady);
-    (void)pthread_condattr_destroy(&steady);
-    if (pthread_create(&compactor->thread, NULL, compactor_thread, compactor) != 0) {
-        return E_NOMEM;
-    }
-    (void)pthread_setname_np(compactor->thread, "raft-compact"); /* only for display */
-    return 0;
+    const uint64_t first_ms = clock_mono_ms() + POLL_MS;
+    *compactor = (struct compactor){.store = store,
+                                    .erase = {.name = "erasure",
+                                              .failure = "Cannot erase purged data",
+                                              .retry_max_ms = ERASE_RETRY_MAX_MS,
+                                              .due_ms = erasure_is_pending(store) ? first_ms : 0},
+                                    .reclaim = {.name = "compaction",
+                                                .failure = "Cannot reclaim unused disk space",
+                                                .retry_max_ms = RECLAIM_RETRY_MAX_MS,
+                                                .due_ms = first_ms}};
+    worker_init(&compactor->worker, compactor_step);
+    return worker_start(&compactor->worker, "raft-compact");
 }
 
 void compactor_wake(struct compactor *compactor)
 {
-    pthread_mutex_lock(&compactor->lock);
-    compactor->woken = true;
-    pthread_cond_signal(&compactor->changed);
-    pthread_mutex_unlock(&compactor->lock);
+    worker_wake(&compactor->worker);
 }
 
 void compactor_stop(struct compactor *compactor)
 {
     reg_give_back_leave(compactor->store);
-    pthread_mutex_lock(&compactor->lock);
-    compactor->stopping = true;
-    pthread_cond_signal(&compactor->changed);
-    pthread_mutex_unlock(&compactor->lock);
-    (void)pthread_join(compactor->thread, NULL); /* fails only for a thread that does not exist */
-    pthread_mutex_destroy(&compactor->lock);
-    pthread_cond_destroy(&compactor->changed);
+    worker_stop(&compactor->worker);
 }

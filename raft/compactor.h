@@ -3,19 +3,25 @@
 #ifndef RAFT_COMPACTOR_H_
 #define RAFT_COMPACTOR_H_
 
-#include <pthread.h>
-#include <stdbool.h>
-
+#include "base/worker.h"
 #include "registry/store.h"
+
+/* The schedule of one kind of work. */
+struct compactor_task {
+    const char *name;
+    const char *failure; /* the log message */
+    uint64_t retry_max_ms;
+    uint64_t retry_ms; /* the delay after the previous failure; 0 after a success */
+    uint64_t due_ms;
+    uint64_t warn_ms;
+};
 
 struct compactor {
     /* Private. */
     struct reg *store;
-    pthread_t thread;
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
-    bool woken;
-    bool stopping;
+    struct worker worker;
+    struct compactor_task erase;
+    struct compactor_task reclaim;
 };
 
 /* Start the thread. Returns 0 or E_NOMEM. */

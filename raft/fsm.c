@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/thread.h"
 
 /* What restores have left goes by the way: so little at once that no write waits long for it. */
 enum { TIDY_NS = 2000000, TIDY_EACH_NS = 5000000 };
@@ -246,13 +247,12 @@ int fsm_start(struct fsm *fsm,
     (void)pthread_mutex_init(&fsm->lock, NULL);
     (void)pthread_cond_init(&fsm->more, NULL);
     (void)pthread_cond_init(&fsm->changed, NULL);
-    if (pthread_create(&fsm->thread, NULL, fsm_thread, fsm) != 0) {
+    if (!thread_start(&fsm->thread, "raft-fsm", fsm_thread, fsm)) {
         compactor_stop(&fsm->compactor);
         reclaim_stop(&fsm->reclaim);
         free(fsm->results);
         return E_NOMEM;
     }
-    (void)pthread_setname_np(fsm->thread, "raft-fsm"); /* only for display */
     return 0;
 }
 

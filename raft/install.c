@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/log/log.h"
+#include "base/thread.h"
 #include "raft/core.h"
 #include "raft/installing.h"
 
@@ -68,7 +69,7 @@ static void install_keep_state(struct repl *repl)
     repl->guard.fetching = true; /* no election, and no snapshot of our own at the same time */
     atomic_store(&s->kept, false);
     s->keeping =
-        repl->io.puts == 0 && pthread_create(&s->keeper, NULL, install_keep_thread, repl) == 0;
+        repl->io.puts == 0 && thread_start(&s->keeper, NULL, install_keep_thread, repl);
     if (!s->keeping) {
         install_drop(repl); /* it comes again */
     }

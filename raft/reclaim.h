@@ -5,20 +5,15 @@
 #ifndef RAFT_RECLAIM_H_
 #define RAFT_RECLAIM_H_
 
-#include <pthread.h>
-#include <stdbool.h>
-
+#include "base/worker.h"
 #include "registry/store.h"
 
 struct reclaim {
     /* Private. */
     struct reg *store;
-    pthread_t thread;
-    pthread_mutex_t lock;
-    pthread_cond_t more;
-    bool wanted;
-    bool overdue;
-    bool stopping;
+    struct worker worker;
+    atomic_bool wanted;
+    atomic_bool overdue;
 };
 
 int reclaim_start(struct reclaim *r, struct reg *store); /* 0 or E_NOMEM */

@@ -19,6 +19,7 @@
 #include "base/durable.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/thread.h"
 #include "raft/installing.h"
 #include "raft/membership/identity.h"
 
@@ -382,11 +383,10 @@ static int repl_start_threads(struct repl *repl, uint64_t applied, struct errmsg
     if (rc != 0) {
         goto err_after_fsm;
     }
-    if (pthread_create(&repl->core, NULL, core_thread, repl) != 0) {
+    if (!thread_start(&repl->core, "raft-core", core_thread, repl)) {
         rc = err_set(e, E_NOMEM, "cannot start a thread");
         goto err_after_fsm;
     }
-    (void)pthread_setname_np(repl->core, "raft-core"); /* only for display */
     return 0;
 err_after_fsm:
     uv_close((uv_handle_t *)&repl->io.timer, NULL); /* repl_free() runs the loop */

@@ -78,7 +78,7 @@ static int consul_api_call(struct migrator *m,
                            struct errmsg *e)
 {
     *response = (struct http_answer){.body = BUF_INIT};
-    if (atomic_load(&m->is_stopping)) {
+    if (worker_is_stopping(&m->worker)) {
         return err_set(e, E_CANCELED, "the server is stopping");
     }
     if (m->connection == NULL) {
@@ -256,7 +256,7 @@ enum consul_fence consul_api_await_fence(struct migrator *m, bool wanted, struct
     for (;;) {
         const enum consul_fence fence = consul_api_test_fence(m, e);
         const bool is_reached = wanted ? consul_fence_is_complete(fence) : fence == FENCE_ABSENT;
-        if (is_reached || clock_mono_ms() >= until_ms || atomic_load(&m->is_stopping)) {
+        if (is_reached || clock_mono_ms() >= until_ms || worker_is_stopping(&m->worker)) {
             return fence;
         }
         (void)nanosleep(&(struct timespec){.tv_nsec = FENCE_POLL_NS}, NULL); /* less does no harm */
@@ -274,7 +274,7 @@ struct snapshot_download {
 static int on_snapshot_bytes(void *arg, struct slice bytes)
 {
     struct snapshot_download *download = arg;
-    return atomic_load(&download->m->is_stopping)
+    return worker_is_stopping(&download->m->worker)
                ? E_CANCELED
                : archive_reader_feed(download->reader, bytes, &download->error);
 }

@@ -1,7 +1,5 @@
 /* The thread reads the state, performs the step of its phase, and sleeps until the state changes or
  * the step is due again. */
-#include <errno.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <time.h>
 
@@ -64,7 +62,7 @@ void migrator_enter(struct migrator *m, enum migration_phase phase, const char *
 {
     struct reg_migration next = m->state;
     const char *name = migration_rules_of((uint8_t)phase)->name;
-    if (atomic_load(&m->is_stopping)) {
+    if (worker_is_stopping(&m->worker)) {
         return; /* the next leader repeats the step */
     }
     next.phase = (uint8_t)phase;
@@ -292,7 +290,6 @@ static void migrator_take_office(struct migrator *m, uint64_t term)
 /* Returns the time from the start of this step to the next. */
 static uint64_t migrator_step(struct migrator *m)
 {
-    reg_reader_sync(m->reader);
     if (reg_migration_copy(m->reader, &m->storage, &m->state) != 0) {
         return POLL_MS;
     }
@@ -312,71 +309,26 @@ static uint64_t migrator_step(struct migrator *m)
 
 static void on_migrator_woken(void *arg)
 {
-    struct migrator *m = arg;
-    pthread_mutex_lock(&m->lock);
-    m->is_woken = true;
-    pthread_cond_signal(&m->changed);
-    pthread_mutex_unlock(&m->lock);
+    worker_wake(arg);
 }
 
 static void on_migrator_touched(struct reg_sub *sub)
 {
-    container_of(sub, struct migrator, sub)->is_touched = true;
+    container_of(sub, struct migrator, sub)->due_ms = 0;
 }
 
 /* The reader may wake the thread for changes that do not concern it. */
-static void migrator_sleep(struct migrator *m, uint64_t until_ms)
+static uint64_t migrator_step_if_due(struct worker *worker)
 {
-    const struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
-                                   .tv_nsec = (long)(until_ms % 1000) * 1000000};
-    for (bool is_due = false; !is_due && !m->is_touched && !atomic_load(&m->is_stopping);) {
-        pthread_mutex_lock(&m->lock);
-        while (!m->is_woken && !is_due) {
-            is_due = pthread_cond_timedwait(&m->changed, &m->lock, &until) == ETIMEDOUT;
-        }
-        m->is_woken = false;
-        pthread_mutex_unlock(&m->lock);
-        reg_reader_sync(m->reader);
-        is_due = is_due || clock_mono_ms() >= until_ms;
+    struct migrator *m = container_of(worker, struct migrator, worker);
+    const uint64_t now_ms = clock_mono_ms();
+    reg_reader_sync(m->reader);
+    if (now_ms >= m->due_ms) {
+        m->due_ms = UINT64_MAX;
+        const uint64_t next_ms = now_ms + migrator_step(m); /* the step may reset due_ms */
+        m->due_ms = MIN(m->due_ms, next_ms);
     }
-    m->is_touched = false;
-}
-
-static void *migrator_run(void *arg)
-{
-    struct migrator *m = arg;
-    while (!atomic_load(&m->is_stopping)) {
-        const uint64_t began_ms = clock_mono_ms();
-        migrator_sleep(m, began_ms + migrator_step(m));
-    }
-    return NULL;
-}
-
-static void migrator_free(struct migrator *m)
-{
-    consul_api_disconnect(m);
-    if (m->reader != NULL) {
-        reg_watch_remove(reg_reader_watch(m->reader), &m->sub);
-        reg_reader_close(m->reader);
-    }
-    buf_fini(&m->storage);
-    (void)pthread_cond_destroy(&m->changed); /* nobody waits */
-    (void)pthread_mutex_destroy(&m->lock);
-    free(m);
-}
-
-static int migrator_start_thread(struct migrator *m)
-{
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* signals belong to the main thread */
-    const int rc = pthread_create(&m->thread, NULL, migrator_run, m);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (rc == 0) {
-        (void)pthread_setname_np(m->thread, "migrator"); /* it is only shown */
-    }
-    return rc == 0 ? 0 : E_NOMEM;
+    return m->due_ms;
 }
 
 int migrator_start(struct migrator **out, const struct migrator_options *options, struct errmsg *e)
@@ -385,23 +337,18 @@ int migrator_start(struct migrator **out, const struct migrator_options *options
     if (m == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    pthread_condattr_t steady;
     m->options = *options;
     m->sub.touched = on_migrator_touched;
     list_init(&m->sub.link);
-    (void)pthread_mutex_init(&m->lock, NULL); /* these fail only for invalid attributes */
-    (void)pthread_condattr_init(&steady);
-    (void)pthread_condattr_setclock(&steady, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&m->changed, &steady);
-    (void)pthread_condattr_destroy(&steady);
-    int rc = reg_reader_open(options->store, on_migrator_woken, m, &m->reader);
+    worker_init(&m->worker, migrator_step_if_due);
+    int rc = reg_reader_open(options->store, on_migrator_woken, &m->worker, &m->reader);
     if (rc == 0) {
         rc = reg_watch_add(reg_reader_watch(m->reader), &m->sub, REG_W_AGENT,
                            SLICE_LIT(MIGRATION_WATCH_NAME));
     }
-    rc = rc == 0 ? migrator_start_thread(m) : rc;
+    rc = rc == 0 ? worker_start(&m->worker, "migrator") : rc;
     if (rc != 0) {
-        migrator_free(m);
+        migrator_stop(m);
         return err_set(e, rc, "cannot start the migration thread: %s", err_text(rc));
     }
     *out = m;
@@ -410,10 +357,15 @@ int migrator_start(struct migrator **out, const struct migrator_options *options
 
 void migrator_stop(struct migrator *migrator)
 {
-    if (migrator != NULL) {
-        atomic_store(&migrator->is_stopping, true);
-        on_migrator_woken(migrator);
-        (void)pthread_join(migrator->thread, NULL); /* it is joinable */
-        migrator_free(migrator);
+    if (migrator == NULL) {
+        return;
     }
+    worker_stop(&migrator->worker);
+    consul_api_disconnect(migrator);
+    if (migrator->reader != NULL) {
+        reg_watch_remove(reg_reader_watch(migrator->reader), &migrator->sub);
+        reg_reader_close(migrator->reader);
+    }
+    buf_fini(&migrator->storage);
+    free(migrator);
 }

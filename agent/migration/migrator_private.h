@@ -2,12 +2,11 @@
 #ifndef AGENT_MIGRATION_MIGRATOR_PRIVATE_H_
 #define AGENT_MIGRATION_MIGRATOR_PRIVATE_H_
 
-#include <pthread.h>
-
 #include "agent/migration/migrator.h"
 #include "agent/migration/mirror.h"
 #include "api/http/forward/consul_connection.h"
 #include "api/migration/consul_base.h"
+#include "base/worker.h"
 
 #define MIGRATION_LOG "agent.migration"
 
@@ -35,12 +34,8 @@ struct migrator {
     uint64_t last_pass_ms; /* when the last complete comparison began; 0: there was none */
 
     struct reg_sub sub;
-    bool is_touched; /* the state has changed */
-    pthread_t thread;
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
-    bool is_woken;
-    atomic_bool is_stopping;
+    uint64_t due_ms; /* of the next step; 0 after a change of the state */
+    struct worker worker;
 };
 
 /* ---- migrator.c ---- */

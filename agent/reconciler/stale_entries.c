@@ -7,19 +7,18 @@
  * maintenance of the entry cancels it. */
 #include "agent/reconciler/stale_entries.h"
 
-#include <pthread.h>
-#include <semaphore.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "agent/reconciler/liveness.h"
 #include "agent/reconciler/propose.h"
 #include "agent/reconciler/shared_ids.h"
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/worker.h"
 #include "registry/catalog/superseded.h"
 
 enum {
+    PASS_INTERVAL_MS = 1000,
     BATCH_MAX = 64, /* the prober's limit for concurrent address probes */
     LOAD_PAUSE = 50 /* loading the table takes at most one part in so many of the time */
 };
@@ -40,9 +39,7 @@ struct stale_entries {
     uint64_t stalled_ms;
     struct batch candidates;
     struct batch successors;
-    pthread_t thread;
-    sem_t wake;
-    atomic_bool stopping;
+    struct worker worker;
 };
 
 /* Returns true if this server may decide. Restarts the grace periods after a stall or an election,
@@ -56,7 +53,7 @@ static bool may_decide(struct stale_entries *s)
     for (size_t i = 0; !continuous && i < s->table.count; i++) {
         s->table.entries[i].timers.silent_since_ms = 0;
     }
-    return continuous && status.leads && !atomic_load(&s->stopping) &&
+    return continuous && status.leads && !worker_is_stopping(&s->worker) &&
            reg_rules(s->options.store) >= FEATURE_SUPERSEDED_INSTANCES;
 }
 
@@ -223,20 +220,14 @@ static void run_pass(struct stale_entries *s)
     }
 }
 
-static void *run_thread(void *arg)
+static uint64_t step(struct worker *worker)
 {
-    struct stale_entries *s = arg;
-    while (!atomic_load(&s->stopping)) {
-        struct timespec until;
-        reg_reader_sync(s->reader);
-        if (may_decide(s)) {
-            run_pass(s);
-        }
-        (void)clock_gettime(CLOCK_MONOTONIC, &until); /* cannot fail for this clock */
-        until.tv_sec++;
-        (void)sem_clockwait(&s->wake, CLOCK_MONOTONIC, &until); /* normally times out */
+    struct stale_entries *s = container_of(worker, struct stale_entries, worker);
+    reg_reader_sync(s->reader);
+    if (may_decide(s)) {
+        run_pass(s);
     }
-    return NULL;
+    return clock_mono_ms() + PASS_INTERVAL_MS;
 }
 
 int stale_entries_start(struct stale_entries **out,
@@ -253,14 +244,11 @@ int stale_entries_start(struct stale_entries **out,
         free(s);
         return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
-    (void)sem_init(&s->wake, 0, 0); /* cannot fail with these arguments */
-    if (pthread_create(&s->thread, NULL, run_thread, s) != 0) {
-        (void)sem_destroy(&s->wake);
-        reg_reader_close(s->reader);
-        free(s);
+    worker_init(&s->worker, step);
+    if (worker_start(&s->worker, "stale-entries") != 0) {
+        stale_entries_stop(s);
         return err_set(e, E_NOMEM, "cannot start the thread that removes stale entries");
     }
-    (void)pthread_setname_np(s->thread, "stale-entries"); /* only for display */
     *out = s;
     return 0;
 }
@@ -270,10 +258,7 @@ void stale_entries_stop(struct stale_entries *s)
     if (s == NULL) {
         return;
     }
-    atomic_store(&s->stopping, true);
-    (void)sem_post(&s->wake);
-    (void)pthread_join(s->thread, NULL);
-    (void)sem_destroy(&s->wake);
+    worker_stop(&s->worker);
     shared_ids_fini(&s->table);
     reg_reader_close(s->reader);
     free(s);

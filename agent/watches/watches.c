@@ -22,6 +22,7 @@
 #include "base/list.h"
 #include "base/log/log.h"
 #include "base/net/http_client.h"
+#include "base/thread.h"
 
 enum { REST_FIRST_MS = 1000, REST_MAX_MS = 60000, SLICE_MS = 100 };
 
@@ -261,7 +262,7 @@ static int watch_begin(struct watches *all, const struct watch_definition *d, st
     }
     int rc = w != NULL && watch_copy(w, d) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     rc = rc == 0 ? http_client_init(&w->client, &to, e) : rc;
-    if (rc == 0 && pthread_create(&w->thread, NULL, watch_thread, w) != 0) {
+    if (rc == 0 && !thread_start(&w->thread, NULL, watch_thread, w)) {
         rc = err_set(e, E_NOMEM, "cannot start a thread");
     }
     if (rc != 0) {

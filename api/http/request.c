@@ -20,6 +20,7 @@
 #include "api/json/filter/filter.h"
 #include "base/err.h"
 #include "base/log/log.h"
+#include "base/thread.h"
 #include "registry/snapshot/snapshot.h"
 
 /* An arena block beyond the first. */
@@ -108,7 +109,7 @@ static void spool_close(struct request *r)
         r->spooling = false;
     }
     if (r->pub.body_len > CLOSE_LATE_FROM &&
-        pthread_create(&thread, NULL, close_late, (void *)(intptr_t)fd) == 0) {
+        thread_start(&thread, NULL, close_late, (void *)(intptr_t)fd)) {
         (void)pthread_detach(thread); /* fails only for what is no thread */
     } else {
         (void)close_late((void *)(intptr_t)fd);

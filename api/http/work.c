@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "api/http/request.h"
+#include "base/thread.h"
 
 static atomic_uint working; /* of all loops */
 
@@ -45,7 +46,7 @@ static void *run(void *arg)
 bool work_begin(struct work *w)
 {
     list_init(&w->reply.link);
-    return pthread_create(&w->thread, NULL, run, w) == 0;
+    return thread_start(&w->thread, NULL, run, w);
 }
 
 void work_end(struct work *w)

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/progress.h"
+#include "base/thread.h"
 #include "registry/snapshot/snapshot.h"
 
 enum { PIECE_SIZE = 256 * 1024, CUT_EACH = 16 * 1024 * 1024, LOOK_EACH = 16 * 1024 * 1024 };
@@ -277,7 +278,7 @@ static void begin_saving(struct api_req *r)
         rc = err_set(&e, E_INVAL, "this server keeps no history: history.max_size is 0");
     }
     uint64_t index = rc == 0 ? reg_snapshot_index(w->snapshot) : 0;
-    if (rc == 0 && pthread_create(&w->thread, NULL, saving_run, w) != 0) {
+    if (rc == 0 && !thread_start(&w->thread, NULL, saving_run, w)) {
         rc = err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     if (rc != 0) {

@@ -6,6 +6,7 @@
 
 #include "base/net/http_address.h"
 #include "base/net/http_socket.h"
+#include "base/thread.h"
 #include "cli/command.h"
 
 enum { PORTS_AT_ONCE = 64 };
@@ -95,7 +96,7 @@ static int ports_run(struct cli_call *call)
             (int)PORTS_AT_ONCE);
     }
     for (size_t i = 0; i < n; i++) { /* side by side, as one that is filtered takes seconds */
-        knocks[i].begun = pthread_create(&knocks[i].thread, NULL, knock_once, &knocks[i]) == 0;
+        knocks[i].begun = thread_start(&knocks[i].thread, NULL, knock_once, &knocks[i]);
         if (!knocks[i].begun) {
             (void)knock_once(&knocks[i]); /* one after the other, then */
         }

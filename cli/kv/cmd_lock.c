@@ -21,6 +21,7 @@
 
 #include "base/clock_boot.h"
 #include "base/duration.h"
+#include "base/thread.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
 #include "cli/kv/lock_client.h"
@@ -118,7 +119,7 @@ static void help_forever(struct lock_run *r, int out)
     (void)sigaddset(&blocked, SIGPIPE);
     (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
     (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
-    if (pthread_create(&guard, NULL, guard_program, r) == 0) {
+    if (thread_start(&guard, NULL, guard_program, r)) {
         report.rc = lock_client_acquire(&r->lock, r->timeout_ms, &report.why);
         ssize_t n = write(out, &report, sizeof report);
         if (n == (ssize_t)sizeof report && report.rc == 0) {

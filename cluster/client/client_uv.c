@@ -2,11 +2,13 @@
  * again, client_update() lets each part act on the current state and sets one timer. */
 #include "cluster/client/client.h"
 
+#include <errno.h>
 #include <openssl/crypto.h>
 
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log/log.h"
+#include "base/thread.h"
 #include "cluster/client/client_coordinates.h"
 #include "cluster/client/control.h"
 #include "cluster/client/dial/join_requests.h"
@@ -519,12 +521,10 @@ static int client_open(struct cluster_client *client, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    rc = pthread_create(&client->thread, NULL, client_thread, client);
-    if (rc != 0) {
-        return err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(rc));
+    if (!thread_start(&client->thread, "connection", client_thread, client)) {
+        return err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(errno));
     }
     client->running = true;
-    (void)pthread_setname_np(client->thread, "connection"); /* only shown, by top for example */
     return 0;
 }
 

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/thread.h"
 
 enum {
     SOCKETS_WAITING_MAX = 16384,
@@ -349,11 +350,10 @@ int agent_listener_new(struct agent_listener **out,
 int agent_listener_start(struct agent_listener *listener, struct errmsg *e)
 {
     listener->started = true;
-    if (pthread_create(&listener->thread, NULL, listener_run, listener) != 0) {
+    if (!thread_start(&listener->thread, "agent-listener", listener_run, listener)) {
         listener->started = false;
         return err_set(e, E_NOMEM, "cannot start the thread of the agent listener");
     }
-    (void)pthread_setname_np(listener->thread, "agent-listener"); /* only for display */
     return 0;
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/log/log.h"
+#include "base/thread.h"
 
 /* Build what the library wants from what the log store has. NULL without memory. */
 struct raft_snapshot *io_snapshot_build(const struct snapshot_meta *meta)
@@ -159,7 +160,7 @@ int io_snapshot_put(struct raft_io *raft,
         return 0;
     }
     put->helped = true;
-    if (pthread_create(&put->thread, NULL, io_snapshot_help, put) != 0) {
+    if (!thread_start(&put->thread, NULL, io_snapshot_help, put)) {
         put->helped = false;
         put->status = E_NOMEM;
         (void)queue_push_reply(&io->done, &put->job.link); /* open while the core runs */

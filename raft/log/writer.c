@@ -5,6 +5,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/thread.h"
 
 static int writer_run_job(struct writer *writer,
                           struct writer_job *job,
@@ -78,11 +79,10 @@ int writer_start(struct writer *writer, struct logstore *store, struct queue *do
         .help = "Time to sync a write to the Raft log to disk, in milliseconds.",
     });
     queue_init(&writer->jobs, WRITER_JOBS_MAX, NULL, NULL);
-    if (pthread_create(&writer->thread, NULL, writer_thread, writer) != 0) {
+    if (!thread_start(&writer->thread, "raft-writer", writer_thread, writer)) {
         queue_fini(&writer->jobs);
         return E_NOMEM;
     }
-    (void)pthread_setname_np(writer->thread, "raft-writer"); /* only for display */
     return 0;
 }
 

@@ -26,6 +26,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "base/log/progress.h"
+#include "base/thread.h"
 #include "raft/net/stream_io_posix.h"
 
 enum { RETURN_MS = 200 }; /* before it is dialled again */
@@ -437,11 +438,10 @@ int stream_fetch_start(struct stream_fetch *f,
     size_t n =
         strnlen(address, sizeof f->address - 1); /* a longer one is none: it cannot connect */
     memcpy(f->address, address, n);
-    if (pthread_create(&f->thread, NULL, run, f) != 0) {
+    if (!thread_start(&f->thread, "raft-fetch", run, f)) {
         return E_NOMEM;
     }
     f->running = true;
-    (void)pthread_setname_np(f->thread, "raft-fetch"); /* for the eye only */
     return 0;
 }
 

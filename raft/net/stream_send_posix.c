@@ -21,6 +21,7 @@
 #include "base/log/log.h"
 #include "base/log/progress.h"
 #include "base/rand.h"
+#include "base/thread.h"
 #include "raft/net/stream_io_posix.h"
 #include "registry/snapshot/snapshot.h"
 
@@ -331,13 +332,12 @@ static bool sender_start(struct stream_senders *s, const struct stream_asker *a)
     } while (slot->copy_id == 0);
     atomic_store(&slot->finished, false);
     (void)atomic_fetch_add(&s->active, 1);
-    slot->taken = pthread_create(&slot->thread, NULL, sender_run, slot) == 0;
+    slot->taken = thread_start(&slot->thread, "raft-send", sender_run, slot);
     if (!slot->taken) {
         slot->copy_id = 0;
         (void)atomic_fetch_sub(&s->active, 1);
         return false;
     }
-    (void)pthread_setname_np(slot->thread, "raft-send"); /* for the eye only */
     return true;
 }
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/thread.h"
 #include "registry/history/history_writer.h"
 
 enum { PIPE_SIZE = 1024 * 1024 };
@@ -65,7 +66,7 @@ int reg_copy_begin(struct reg *r, struct reg_copy **out, uint64_t *raft_index, s
     tables_copy_begin(c->tables);
     history_flush(r);
     turn_give(&r->turn);
-    if (pthread_create(&c->thread, NULL, copy_thread, c) != 0) {
+    if (!thread_start(&c->thread, NULL, copy_thread, c)) {
         (void)close(c->out);
         c->joined = true;
         reg_copy_end(c);

@@ -2,8 +2,8 @@
  * again until it can be, and meanwhile the first buffer fills: only then are lines lost. */
 #include "api/http/audit/audit.h"
 
+#include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +15,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/text/json.h"
+#include "base/thread.h"
 
 /* Bytes that wait; bytes of a path and of a header, as they are spelled: the log takes lines of 4
  * KiB. */
@@ -299,22 +300,15 @@ int audit_open(struct audit **out, const struct audit_options *o, struct errmsg 
     a->metric_failed = failed;
     (void)pthread_mutex_init(&a->lock, NULL); /* these fail only for bad attributes */
     (void)pthread_cond_init(&a->more, NULL);
-    sigset_t all;
-    sigset_t old;
-    sigfillset(&all);
     int rc = o->path != NULL ? audit_file_open(&a->file, clock_wall_ns(), e) : 0;
-    (void)pthread_sigmask(SIG_SETMASK, &all, &old); /* signals belong to the main thread */
-    int sys = rc == 0 ? pthread_create(&a->thread, NULL, run, a) : 0;
-    (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
-    if (sys != 0) {
-        rc = err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(sys));
+    if (rc == 0 && !thread_start(&a->thread, "audit", run, a)) {
+        rc = err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(errno));
     }
     if (rc != 0) {
         audit_file_close(&a->file);
         free(a);
         return rc;
     }
-    (void)pthread_setname_np(a->thread, "audit"); /* only for whoever looks with top */
     *out = a;
     return 0;
 }

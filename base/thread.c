@@ -1,5 +1,4 @@
-/* A new thread inherits the mask of signals, so that is changed for the moment of its creation. */
-#include "client/thread.h"
+#include "base/thread.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -7,16 +6,23 @@
 
 bool thread_start(pthread_t *t, const char *name, void *(*run)(void *), void *arg)
 {
-    sigset_t all;
+    /* A blocked fault would end the process without the report of a debugger or sanitizer. */
+    static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    sigset_t blocked;
     sigset_t before;
-    (void)sigfillset(&all); /* cannot fail with a valid pointer, nor can the next */
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool ok = pthread_create(t, NULL, run, arg) == 0;
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (ok) {
-        (void)pthread_setname_np(*t, name); /* for people only */
+    (void)sigfillset(&blocked); /* the signal functions cannot fail for these arguments */
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
+        (void)sigdelset(&blocked, faults[i]);
     }
-    return ok;
+    (void)pthread_sigmask(SIG_SETMASK, &blocked, &before); /* the thread inherits the mask */
+    const int rc = pthread_create(t, NULL, run, arg);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (rc != 0) {
+        errno = rc;
+    } else if (name != NULL) {
+        (void)pthread_setname_np(*t, name); /* only for display */
+    }
+    return rc == 0;
 }
 
 bool thread_cond_init(pthread_cond_t *c)

@@ -1,0 +1,69 @@
+#include "base/worker.h"
+
+#include "base/err.h"
+#include "base/log/metrics.h"
+#include "base/thread.h"
+
+static void sleep_until(struct worker *w, uint64_t due_ms)
+{
+    pthread_mutex_lock(&w->lock);
+    while (!w->woken) {
+        if (due_ms == WORKER_UNTIL_WOKEN) {
+            pthread_cond_wait(&w->changed, &w->lock);
+        } else if (!thread_wait(&w->changed, &w->lock, due_ms)) {
+            break;
+        }
+    }
+    w->woken = false;
+    pthread_mutex_unlock(&w->lock);
+}
+
+static void *run_steps(void *arg)
+{
+    struct worker *w = arg;
+    while (!worker_is_stopping(w)) {
+        sleep_until(w, w->step(w));
+    }
+    return NULL;
+}
+
+void worker_init(struct worker *w, uint64_t (*step)(struct worker *w))
+{
+    *w = (struct worker){.step = step};
+    (void)pthread_mutex_init(&w->lock, NULL); /* on Linux, neither call allocates or fails */
+    (void)thread_cond_init(&w->changed);
+}
+
+int worker_start(struct worker *w, const char *name)
+{
+    w->running = thread_start(&w->thread, name, run_steps, w);
+    return w->running ? 0 : E_NOMEM;
+}
+
+void worker_wake(struct worker *w)
+{
+    pthread_mutex_lock(&w->lock);
+    w->woken = true;
+    pthread_cond_signal(&w->changed);
+    pthread_mutex_unlock(&w->lock);
+}
+
+void worker_stop(struct worker *w)
+{
+    if (w->running) {
+        atomic_store(&w->stopping, true);
+        worker_wake(w);
+        (void)pthread_join(w->thread, NULL); /* the thread is joinable */
+        w->running = false;
+    }
+}
+
+void task_set_failing(const char *task, bool failing)
+{
+    const struct metric_spec spec = {
+        .kind = METRIC_GAUGE,
+        .name = "rollcall.task.failing",
+        .help = "1 if the last run of a background task has failed, otherwise 0.",
+        .labels = {{"task", task}}};
+    metrics_gauge_set(metrics_declare(&spec), failing);
+}
