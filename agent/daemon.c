@@ -364,12 +364,12 @@ static const struct part {
     {"serving threads", BOTH, start_serving, stop_serving},
     /* It passes tunnels to the serving threads. */
     {"agent listener thread", SERVER, daemon_start_listener, daemon_stop_listener},
-    {"keeper", SERVER, daemon_start_keeper, NULL},
+    {"reconciler", SERVER, daemon_start_reconciler, NULL},
     {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
     {"migration", SERVER, daemon_start_migrator, daemon_stop_migrator},
     {"watches", BOTH, start_watches, end_watches}, /* they ask the serving threads */
     /* Stops first, and in daemon_retire() already: it would write what is about to change. */
-    {"keeper shutdown", SERVER, NULL, daemon_stop_keeper},
+    {"reconciler shutdown", SERVER, NULL, daemon_stop_reconciler},
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };
 
@@ -563,7 +563,7 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
     }
     /* The tokens come first, because a client agent registers the definitions with them. */
     steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->fresh, &steps[3].why);
-    steps[1].rc = d->config->server ? keeper_update(d->keeper, &merged, &steps[1].why)
+    steps[1].rc = d->config->server ? reconciler_reload(d->reconciler, &merged, &steps[1].why)
                                     : daemon_reload_client(d, &merged, &steps[1].why);
     if (steps[1].rc == 0 || !d->config->server) {
         steps[1].name = "services, checks, node_meta";

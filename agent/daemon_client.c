@@ -9,6 +9,7 @@
 #include "agent/reconciler/definitions_sync.h"
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/worker.h"
 
 /* For this long at most, the first requests wait in the sockets for a connection to a server. */
 enum { FIRST_CONNECTION_MS = 1000 };
@@ -112,10 +113,17 @@ void daemon_stop_connection(struct daemon *d)
     client_node_free(d->node);
 }
 
+static int daemon_sync_definitions(struct daemon *d, const struct config *config, struct errmsg *e)
+{
+    const int rc = definitions_sync(config, config->node_name, d->store, d->proposer, NULL, e);
+    task_set_failing("definitions", rc != 0);
+    return rc;
+}
+
 /* The agent starts anyway, for example on a full disk, so that its other services stay healthy. */
 int daemon_register_definitions(struct daemon *d, struct errmsg *e)
 {
-    if (definitions_sync(d->config, d->config->node_name, d->store, d->proposer, e) != 0) {
+    if (daemon_sync_definitions(d, d->config, e) != 0) {
         log_error("agent",
                   "Failed to register the configured services and checks. Fix the cause and run "
                   "`rollcall reload`: error=\"%s\"",
@@ -144,7 +152,7 @@ int daemon_reload_client(struct daemon *d, const struct config *config, struct e
 {
     client_node_set_config(d->node, config);
     cluster_client_announce(d->client);
-    return definitions_sync(config, config->node_name, d->store, d->proposer, e);
+    return daemon_sync_definitions(d, config, e);
 }
 
 void daemon_retire_client(struct daemon *d, enum daemon_exit how)

@@ -17,7 +17,7 @@
 #include "agent/machine.h"
 #include "agent/prober_relay.h"
 #include "agent/reconciler/acl_setup.h"
-#include "agent/reconciler/keeper.h"
+#include "agent/reconciler/reconciler.h"
 #include "agent/serve.h"
 #include "agent/stats.h"
 #include "agent/token_secrets.h"
@@ -70,11 +70,11 @@ struct daemon {
     struct prober_relay prober;
     struct hc *hc;
     struct serve *serve;
-    struct keeper *keeper;
+    struct reconciler *reconciler;
     struct stale_entries *stale_entries;
     struct migrator *migrator;
     struct backups *backups;             /* NULL: there is no schedule */
-    struct registrations *registrations; /* until the keeper has them */
+    struct registrations *registrations; /* until the reconciler has them */
     struct watches *watches;             /* NULL: without HTTP there are none */
     /* What they are told. */
     struct stats stats;

@@ -138,28 +138,28 @@ static void daemon_import_some(void *arg)
 }
 
 /* A server that leads when repl_start() returns can write at once, and does; any other server's
- * keeper writes when there is a leader. */
+ * reconciler writes when there is a leader. */
 int daemon_start_own_entries(struct daemon *d, struct errmsg *e)
 {
-    const struct keeper_options o = {
+    const struct reconciler_options o = {
         .config = d->config,
         .node_id = d->id->node_id,
         .address = d->id->address,
         .store = d->store,
         .proposer = repl_proposer(d->repl),
         .cluster = repl_cluster(d->repl),
-        .on_twin = d->hooks.on_twin,
+        .on_name_conflict = d->hooks.on_twin,
         .registrations = d->registrations,
-        .on_registered = d->hooks.import == NULL ? NULL : daemon_import_some,
+        .import = d->hooks.import == NULL ? NULL : daemon_import_some,
         .arg = d,
         .read_barrier = repl_read_barrier(d->repl),
         .sealer = d->acl == NULL ? (struct acl_sealer){.arg = NULL} : d->acl->config.sealer,
     };
     struct repl_info info;
     repl_info(d->repl, &info);
-    int rc = keeper_new(&d->keeper, &o, e);
+    int rc = reconciler_new(&d->reconciler, &o, e);
     d->registrations = rc == 0 ? NULL : d->registrations;
-    return rc == 0 && info.leader ? keeper_pass(d->keeper, e) : rc;
+    return rc == 0 && info.leader ? reconciler_run(d->reconciler, e) : rc;
 }
 
 /* A server that comes back soon learns first what went on meanwhile. Until then clients wait in the
@@ -216,15 +216,15 @@ void daemon_stop_migrator(struct daemon *d)
     migrator_stop(d->migrator);
 }
 
-int daemon_start_keeper(struct daemon *d, struct errmsg *e)
+int daemon_start_reconciler(struct daemon *d, struct errmsg *e)
 {
-    return keeper_start(d->keeper, e);
+    return reconciler_start(d->reconciler, e);
 }
 
-void daemon_stop_keeper(struct daemon *d)
+void daemon_stop_reconciler(struct daemon *d)
 {
-    keeper_stop(d->keeper);
-    d->keeper = NULL;
+    reconciler_stop(d->reconciler);
+    d->reconciler = NULL;
 }
 
 /* ---- client agents ---- */
@@ -318,7 +318,8 @@ void daemon_retire_server(struct daemon *d, bool leave)
 {
     struct errmsg e = {""};
     const uint64_t now_ms = clock_mono_ms();
-    daemon_stop_keeper(d); /* what it would write now would contradict what we are about to do */
+    daemon_stop_reconciler(
+        d); /* what it would write now would contradict what we are about to do */
     repl_retire(d->repl);
     daemon_announce_stop(d);
     if (!leave) {

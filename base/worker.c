@@ -4,7 +4,7 @@
 #include "base/log/metrics.h"
 #include "base/thread.h"
 
-static void sleep_until(struct worker *w, uint64_t due_ms)
+static void worker_sleep(struct worker *w, uint64_t due_ms)
 {
     pthread_mutex_lock(&w->lock);
     while (!w->woken) {
@@ -18,11 +18,11 @@ static void sleep_until(struct worker *w, uint64_t due_ms)
     pthread_mutex_unlock(&w->lock);
 }
 
-static void *run_steps(void *arg)
+static void *worker_run(void *arg)
 {
     struct worker *w = arg;
     while (!worker_is_stopping(w)) {
-        sleep_until(w, w->step(w));
+        worker_sleep(w, w->step(w));
     }
     return NULL;
 }
@@ -36,7 +36,7 @@ void worker_init(struct worker *w, uint64_t (*step)(struct worker *w))
 
 int worker_start(struct worker *w, const char *name)
 {
-    w->running = thread_start(&w->thread, name, run_steps, w);
+    w->running = thread_start(&w->thread, name, worker_run, w);
     return w->running ? 0 : E_NOMEM;
 }
 

@@ -167,6 +167,32 @@ static int finish_one(struct config *c,
     return 0;
 }
 
+bool definitions_have_service(const struct definitions *all, struct slice id)
+{
+    for (size_t i = 0; i < all->n; i++) {
+        if (all->items[i].service_body != NULL && slice_eq(all->items[i].service.id, id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* This is not an error, because a client may have registered the service. */
+static void definition_warn_of_unknown_service(struct config *c, const struct definition *d)
+{
+    char text[1024];
+    if (d->check_body == NULL || d->checks[0].service_id.len == 0 ||
+        definitions_have_service(&c->definitions, d->checks[0].service_id)) {
+        return;
+    }
+    (void)snprintf(text, sizeof text, /* a longer text is truncated */
+                   "%s \"%.*s\": service_id \"%.*s\" is not the ID of a service in the "
+                   "configuration. Correct it, or register that service through the API; otherwise "
+                   "the check is rejected",
+                   d->origin, SLICE_ARGS(d->checks[0].check_id), SLICE_ARGS(d->checks[0].service_id));
+    (void)config_list_add(c, &c->warnings, text); /* a full list has enough warnings */
+}
+
 int definitions_finish(struct config *c, struct errmsg *e)
 {
     const struct define_rules rules = {
@@ -174,6 +200,9 @@ int definitions_finish(struct config *c, struct errmsg *e)
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < c->definitions.n; i++) {
         rc = finish_one(c, &rules, &c->definitions.items[i], e);
+    }
+    for (size_t i = 0; rc == 0 && i < c->definitions.n; i++) {
+        definition_warn_of_unknown_service(c, &c->definitions.items[i]);
     }
     return rc;
 }

@@ -39,6 +39,9 @@ struct definitions {
  * E_INVAL with file, line and key; E_TOOBIG: too many. For config_load.c only. */
 int definitions_add(const struct place *p, const char *key, json_t *v, bool services);
 
+/* Returns true if a finished definition is the service @id. */
+bool definitions_have_service(const struct definitions *all, struct slice id);
+
 /* Check all and fill in the records. E_INVAL: @e names file and definition. */
 int definitions_finish(struct config *c, struct errmsg *e);
 

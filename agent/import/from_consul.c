@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/durable.h"
 #include "base/log/log.h"
+#include "base/worker.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/feature.h"
 #include "registry/members.h"
@@ -285,6 +286,7 @@ void from_consul_step(struct from_consul *import,
         log_error(IMPORT_LOG, "The import is incomplete, retrying: error=\"%s\"", e.text);
     }
     import->failure_logged = rc != 0;
+    task_set_failing("import", rc != 0);
 }
 
 /* ---- without the flag ---- */

@@ -16,10 +16,24 @@ struct sync {
     struct slice node;
     struct reg_reader *reader;
     struct reg_proposer *proposer;
-    struct errmsg *e;
+    struct errmsg *e; /* of the last command */
+    bool *written;
+    int rc; /* of the last command */
+    int first_rc;
+    struct errmsg first_error;
+    unsigned failures;
     bool ports; /* all servers can read those that have names */
     bool client_agent;
 };
+
+static void sync_record_result(struct sync *s, int rc)
+{
+    s->rc = rc;
+    if (rc != 0 && s->failures++ == 0) {
+        s->first_rc = rc;
+        s->first_error = *s->e;
+    }
+}
 
 /* ---- what files define ---- */
 
@@ -126,30 +140,19 @@ static bool sync_is_overridden(const struct definitions *all, size_t at)
     return false;
 }
 
-static int sync_write_all(const struct sync *s, bool services)
+static void sync_write_all(struct sync *s, bool services)
 {
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && i < s->all->n; i++) {
+    for (size_t i = 0; !propose_is_unavailable(s->rc) && i < s->all->n; i++) {
         const struct definition *d = &s->all->items[i];
-        if ((d->service_body != NULL) == services && !sync_is_overridden(s->all, i) &&
-            !sync_is_stored(s, d)) {
-            rc = sync_write(s, d);
+        if ((d->service_body != NULL) == services && !s->written[i]) {
+            const bool current = sync_is_overridden(s->all, i) || sync_is_stored(s, d);
+            sync_record_result(s, current ? 0 : sync_write(s, d));
+            s->written[i] = s->rc == 0;
         }
     }
-    return rc;
 }
 
 /* ---- what they no longer define ---- */
-
-static bool sync_defines_service(const struct definitions *all, struct slice id)
-{
-    for (size_t i = 0; i < all->n; i++) {
-        if (all->items[i].service_body != NULL && slice_eq(all->items[i].service.id, id)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static bool sync_defines_check(const struct definitions *all, struct slice id)
 {
@@ -174,7 +177,8 @@ static void sync_collect_undefined(const struct sync *s, bool services, struct b
     if (services) {
         reg_node_services(s->reader, &it, s->node);
         while (reg_node_services_next(&it, &service)) {
-            if (service.origin == REG_ORIGIN_FILE && !sync_defines_service(s->all, service.id)) {
+            if (service.origin == REG_ORIGIN_FILE &&
+                !definitions_have_service(s->all, service.id)) {
                 buf_put_bytes(out, service.id);
             }
         }
@@ -190,13 +194,15 @@ static void sync_collect_undefined(const struct sync *s, bool services, struct b
     reg_read_end(s->reader);
 }
 
-static int sync_deregister_undefined(const struct sync *s, bool services)
+static void sync_deregister_undefined(struct sync *s, bool services)
 {
     struct buf ids = BUF_INIT;
     sync_collect_undefined(s, services, &ids);
-    int rc = buf_ok(&ids) ? 0 : err_set(s->e, E_NOMEM, "%s", err_text(E_NOMEM));
+    if (!buf_ok(&ids)) {
+        sync_record_result(s, err_set(s->e, E_NOMEM, "%s", err_text(E_NOMEM)));
+    }
     struct rd r = rd_of(buf_slice(&ids));
-    while (rc == 0 && rd_left(&r) > 0) {
+    while (buf_ok(&ids) && !propose_is_unavailable(s->rc) && rd_left(&r) > 0) {
         struct slice id = rd_bytes(&r);
         struct buf cmd = BUF_INIT;
         const struct reg_deregister d = {
@@ -208,9 +214,9 @@ static int sync_deregister_undefined(const struct sync *s, bool services)
                   "Deregistering a definition that was removed from the configuration: id=%.*s",
                   (int)id.len, id.p);
         reg_command_deregister(&cmd, &d);
-        rc = propose_and_wait(s->proposer, &cmd, NULL, s->e);
+        sync_record_result(s, propose_and_wait(s->proposer, &cmd, NULL, s->e));
         buf_fini(&cmd);
-        if (rc == 0) {
+        if (s->rc == 0) {
             log_info(
                 "agent",
                 services ? "Deregistered service: service=%.*s" : "Deregistered check: check=%.*s",
@@ -218,40 +224,34 @@ static int sync_deregister_undefined(const struct sync *s, bool services)
         }
     }
     buf_fini(&ids);
-    return rc;
-}
-
-static int sync_in_order(const struct sync *s)
-{
-    int rc = sync_write_all(s, true);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = sync_write_all(s, false);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = sync_deregister_undefined(s, true);
-    return rc == 0 ? sync_deregister_undefined(s, false) : rc;
 }
 
 int definitions_sync(const struct config *c,
                      const char *node,
                      struct reg *store,
                      struct reg_proposer *proposer,
+                     bool *written,
                      struct errmsg *e)
 {
+    bool none_written[CONFIG_ITEMS_MAX] = {false};
     struct sync s = {.all = &c->definitions,
                      .node = slice_str(node),
                      .proposer = proposer,
-                     .e = e,
+                     .e = &(struct errmsg){""},
+                     .written = written != NULL ? written : none_written,
                      .ports = !c->server || reg_rules(store) >= FEATURE_NAMED_PORTS,
                      .client_agent = !c->server};
     int rc = reg_reader_open(store, NULL, NULL, &s.reader);
     if (rc != 0) {
         return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
-    rc = sync_in_order(&s);
+    sync_write_all(&s, true);
+    sync_write_all(&s, false);
+    sync_deregister_undefined(&s, true);
+    sync_deregister_undefined(&s, false);
     reg_reader_close(s.reader);
-    return rc;
+    if (s.failures > 1) {
+        return err_set(e, s.first_rc, "%s (the first of %u errors)", s.first_error.text, s.failures);
+    }
+    return s.failures == 0 ? 0 : err_set(e, s.first_rc, "%s", s.first_error.text);
 }

@@ -11,11 +11,14 @@
 #include "registry/store.h"
 
 /* Write through the log what differs, one command for each definition, and wait. @c is finished.
- * On an error, which @e explains, what was written before stays. */
+ * A rejected definition does not stop the others. Returns the first error, which @e explains.
+ * @written is NULL, or has a flag for each definition: a retry skips those that an earlier call has
+ * set. */
 int definitions_sync(const struct config *c,
                      const char *node,
                      struct reg *store,
                      struct reg_proposer *proposer,
+                     bool *written,
                      struct errmsg *e);
 
 #endif

@@ -19,6 +19,12 @@ int propose_with_token(struct reg_proposer *proposer,
                        struct reg_result *out,
                        struct errmsg *e);
 
+/* Returns true if the error @rc of a proposal means that any other command would fail too. */
+static inline bool propose_is_unavailable(int rc)
+{
+    return rc == E_NOTLEADER || rc == E_TIMEOUT || rc == E_UNKNOWN || rc == E_CANCELED;
+}
+
 /* A proposer for the decisions of a leader. It binds each command to the term in which the leader
  * looked at the cluster, and refuses commands with E_NOTLEADER once that look is out of date. */
 struct leader_proposer {

@@ -14,7 +14,7 @@
 
 enum {
     NOTED_MAX = 64 * 1024 * 1024, /* bytes; what is beyond has to register again */
-    AT_ONCE = 256                 /* commands, before the keeper looks at other things */
+    AT_ONCE = 256                 /* commands, before the reconciler looks at other things */
 };
 
 struct registrations {

@@ -220,7 +220,7 @@ static void run_pass(struct stale_entries *s)
     }
 }
 
-static uint64_t step(struct worker *worker)
+static uint64_t stale_entries_step(struct worker *worker)
 {
     struct stale_entries *s = container_of(worker, struct stale_entries, worker);
     reg_reader_sync(s->reader);
@@ -244,7 +244,7 @@ int stale_entries_start(struct stale_entries **out,
         free(s);
         return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
-    worker_init(&s->worker, step);
+    worker_init(&s->worker, stale_entries_step);
     if (worker_start(&s->worker, "stale-entries") != 0) {
         stale_entries_stop(s);
         return err_set(e, E_NOMEM, "cannot start the thread that removes stale entries");

@@ -126,6 +126,13 @@ groups:
         annotations:
           summary: Rollcall server {{ $labels.instance }} is dropping DNS queries
           description: Queries arrive faster than the server can respond. Set dns_config.service_ttl so that resolvers cache responses, or add servers.
+      - alert: RollcallTaskFails
+        expr: rollcall_task_failing{task!="snapshot"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The background task {{ $labels.task }} is failing on {{ $labels.instance }}
+          description: The other tasks continue. The log has the error.
       - alert: RollcallSnapshotFails
         expr: increase(rollcall_snapshot_failures[1h]) > 0
         labels: {severity: warning}

@@ -190,6 +190,17 @@ def test_data_disk_is_full(metrics, server):
     metrics.check_alerts()
 
 
+@fires("TaskFails")
+def test_definition_is_rejected(metrics, server):
+    node = server()
+    metrics.record_healthy(node)
+    node.config["check"] = {"name": "disk", "ttl": "1h", "service_id": "mistyped"}
+    node.write_config()
+    node.output("reload", status=1)
+    metrics.record_faulty(node)
+    metrics.check_alerts()
+
+
 @fires("AuditTrail", "SnapshotFails")
 def test_disk_of_audit_log_and_snapshots_is_full(metrics, server, tmp_path):
     folder = tmp_path / "small"

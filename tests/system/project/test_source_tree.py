@@ -140,6 +140,11 @@ def test_few_folders_include_each_other():
     assert len(pairs) <= MUTUAL_INCLUDES_MAX, pairs
 
 
+def test_threads_start_in_one_place():
+    creators = [str(path) for path, text in sources().items() if "pthread_create(" in text]
+    assert creators == ["base/thread.c"]
+
+
 def test_folders_are_small():
     sizes = Counter(map(folder, sources()))
     assert not {name: size for name, size in sizes.items() if size > FILES_IN_FOLDER_MAX}

@@ -244,7 +244,7 @@ static int sync_text(struct log *l, const char *text, struct errmsg *e)
     struct config c;
     load_ok(&c, text);
     c.server = true;
-    int rc = definitions_sync(&c, "n1", l->store.reg, &l->proposer, e);
+    int rc = definitions_sync(&c, "n1", l->store.reg, &l->proposer, NULL, e);
     config_fini(&c);
     return rc;
 }

@@ -1,4 +1,4 @@
-/* agent/keeper, agent/reconcile: what the catalog says of servers, against the real store. The log
+/* agent/reconciler, agent/reconcile: what the catalog says of servers, against the real store. The log
  * and the cluster are fakes: a proposal is applied at once, the view is what the test says. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@
 #include <pthread.h>
 #include <time.h>
 
-#include "agent/reconciler/keeper.h"
+#include "agent/reconciler/reconciler.h"
 #include "agent/reconciler/own_entries.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/reconcile.h"
@@ -31,11 +31,12 @@ static struct world {
     struct config config;
     struct reg_proposer proposer;
     struct reg_cluster cluster;
-    pthread_mutex_t lock; /* what follows; the keeper may have a thread */
+    pthread_mutex_t lock; /* what follows; the reconciler may have a thread */
     struct reg_cluster_view view;
     unsigned proposals;
     uint64_t term; /* of the last proposal */
     int refuse; /* what proposals are answered, if not 0 */
+    unsigned rejections; /* so many of the next proposals fail */
 } w;
 
 static int propose(struct reg_proposer *self, struct reg_proposal *p)
@@ -45,8 +46,9 @@ static int propose(struct reg_proposer *self, struct reg_proposal *p)
     pthread_mutex_lock(&w.lock);
     w.proposals++;
     w.term = p->term;
-    p->status = w.refuse;
-    if (w.refuse == 0) {
+    p->status = w.rejections > 0 ? E_TOOBIG : w.refuse;
+    w.rejections -= w.rejections > 0;
+    if (p->status == 0) {
         buf_add_slice(&copy, buf_slice(&p->cmd));
         p->result = test_store_apply(&w.store, &copy, 1);
         buf_fini(&copy);
@@ -96,11 +98,11 @@ static void load(struct config *c, int i, const char *hcl)
     }
 }
 
-static struct keeper *keeper(int i, const struct config *c)
+static struct reconciler *reconciler(int i, const struct config *c)
 {
-    struct keeper *k = NULL;
+    struct reconciler *k = NULL;
     struct errmsg e = {""};
-    const struct keeper_options o = {
+    const struct reconciler_options o = {
         .config = c,
         .node_id = ids[i],
         .address = "10.0.0.1",
@@ -108,22 +110,22 @@ static struct keeper *keeper(int i, const struct config *c)
         .proposer = &w.proposer,
         .cluster = &w.cluster,
     };
-    if (keeper_new(&k, &o, &e) != 0) {
+    if (reconciler_new(&k, &o, &e) != 0) {
         fail_msg("%s", e.text);
     }
     return k;
 }
 
-static void pass(struct keeper *k)
+static void pass(struct reconciler *k)
 {
     struct errmsg e = {""};
-    if (keeper_pass(k, &e) != 0) {
+    if (reconciler_run(k, &e) != 0) {
         fail_msg("%s", e.text);
     }
 }
 
 /* How many proposals a pass takes. */
-static unsigned cost(struct keeper *k)
+static unsigned cost(struct reconciler *k)
 {
     unsigned before = w.proposals;
     pass(k);
@@ -153,7 +155,7 @@ static int close_world(void **state)
     return 0;
 }
 
-/* Servers b and c write their own entries, as their keepers do. */
+/* Servers b and c write their own entries, as their reconcilers do. */
 static void others_register(void)
 {
     for (int i = 1; i < 3; i++) {
@@ -161,9 +163,9 @@ static void others_register(void)
         struct reg_cluster_view was = w.view;
         load(&c, i, "");
         set_view(i, 0);
-        struct keeper *k = keeper(i, &c);
+        struct reconciler *k = reconciler(i, &c);
         pass(k);
-        keeper_stop(k);
+        reconciler_stop(k);
         config_fini(&c);
         w.view = was;
     }
@@ -211,15 +213,15 @@ static bool has_service(const char *node, const char *id)
 static void own_entries_are_written_once(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     assert_int_equal(cost(k), 1);
     assert_string_equal(health("a"), "passing");
     assert_true(has_service("a", "consul"));
     assert_int_equal(cost(k), 0);
-    keeper_stop(k);
-    k = keeper(0, &w.config);
+    reconciler_stop(k);
+    k = reconciler(0, &w.config);
     assert_int_equal(cost(k), 0); /* nor after a restart */
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void without_a_leader_nothing_is_proposed(void **state)
@@ -227,12 +229,12 @@ static void without_a_leader_nothing_is_proposed(void **state)
     (void)state;
     struct errmsg e;
     set_view(0, -1);
-    struct keeper *k = keeper(0, &w.config);
-    assert_int_equal(keeper_pass(k, &e), E_NOTLEADER);
+    struct reconciler *k = reconciler(0, &w.config);
+    assert_int_equal(reconciler_run(k, &e), E_NOTLEADER);
     assert_int_equal(w.proposals, 0);
     set_view(0, 1);
     assert_int_equal(cost(k), 1);
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void what_vanishes_is_written_again(void **state)
@@ -240,7 +242,7 @@ static void what_vanishes_is_written_again(void **state)
     (void)state;
     struct config c;
     load(&c, 0, "service { name = \"web\" }");
-    struct keeper *k = keeper(0, &c);
+    struct reconciler *k = reconciler(0, &c);
     pass(k);
     assert_true(has_service("a", "web"));
     (void)test_deregister(&w.store, "a", "consul", "");
@@ -254,7 +256,7 @@ static void what_vanishes_is_written_again(void **state)
     assert_true(has_service("a", "consul"));
     assert_true(has_service("a", "web")); /* the node was new */
     assert_int_equal(cost(k), 0);
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
 }
 
@@ -264,13 +266,13 @@ static void one_definition_that_somebody_deregistered_stays_away_until_a_reload(
     struct config c;
     struct errmsg e;
     load(&c, 0, "service { name = \"web\" }");
-    struct keeper *k = keeper(0, &c);
+    struct reconciler *k = reconciler(0, &c);
     pass(k);
     (void)test_deregister(&w.store, "a", "web", "");
     assert_int_equal(cost(k), 0);
-    assert_int_equal(keeper_update(k, &c, &e), 0);
+    assert_int_equal(reconciler_reload(k, &c, &e), 0);
     assert_true(has_service("a", "web"));
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
 }
 
@@ -279,15 +281,15 @@ static void a_reload_that_failed_is_made_up_for(void **state)
     (void)state;
     struct config c;
     struct errmsg e;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     load(&c, 0, "service { name = \"web\" }\nnode_meta { rack = \"7\" }");
     w.refuse = E_TIMEOUT;
-    assert_int_equal(keeper_update(k, &c, &e), E_TIMEOUT);
+    assert_int_equal(reconciler_reload(k, &c, &e), E_TIMEOUT);
     w.refuse = 0;
     pass(k);
     assert_true(has_service("a", "web"));
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
 }
 
@@ -296,7 +298,7 @@ static void a_reload_that_failed_is_made_up_for(void **state)
 static void the_leader_keeps_the_health_of_all_servers(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     others_register();
     assert_int_equal(cost(k), 0);
@@ -315,13 +317,34 @@ static void the_leader_keeps_the_health_of_all_servers(void **state)
     assert_string_equal(health("c"), "");
     assert_false(has_service("c", "consul"));
     assert_int_equal(cost(k), 0);
-    keeper_stop(k);
+    reconciler_stop(k);
+}
+
+static void a_rejected_command_stops_neither_other_tasks_nor_other_servers(void **state)
+{
+    (void)state;
+    struct config c;
+    load(&c, 0, "autopilot { min_quorum = 3 }");
+    set_view(0, 1);
+    struct reconciler *k = reconciler(0, &c);
+    pass(k);
+    others_register();
+    set_view(0, 0);
+    w.view.servers[1].status = w.view.servers[2].status = REG_SERVER_FAILED;
+    w.rejections = 2; /* the Autopilot settings, and the health of b */
+    pass(k);
+    assert_string_equal(health("b"), "passing");
+    assert_string_equal(health("c"), "critical");
+    assert_int_equal(cost(k), 2);
+    assert_string_equal(health("b"), "critical");
+    reconciler_stop(k);
+    config_fini(&c);
 }
 
 static void leader_decisions_carry_the_term_and_own_entries_do_not(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     w.view.term = 7;
     pass(k);
     assert_true(w.proposals > 0);
@@ -334,7 +357,7 @@ static void leader_decisions_carry_the_term_and_own_entries_do_not(void **state)
     w.view.servers[1].status = REG_SERVER_LEFT;
     assert_int_equal(cost(k), 1);
     assert_int_equal(w.term, 9);
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 /* Service @id at server "a", with a check that passes, as a client registers it there. */
@@ -364,12 +387,12 @@ static bool never_filled(struct reg_read_barrier *self)
     return false;
 }
 
-/* The keeper of a server that starts, with what its store has at that moment. */
-static struct keeper *keeper_after_start(struct reg_read_barrier *read_barrier)
+/* The reconciler of a server that starts, with what its store has at that moment. */
+static struct reconciler *reconciler_after_start(struct reg_read_barrier *read_barrier)
 {
-    struct keeper *k = NULL;
+    struct reconciler *k = NULL;
     struct errmsg e = {""};
-    struct keeper_options o = {
+    struct reconciler_options o = {
         .config = &w.config,
         .node_id = ids[0],
         .address = "10.0.0.1",
@@ -379,7 +402,7 @@ static struct keeper *keeper_after_start(struct reg_read_barrier *read_barrier)
         .read_barrier = read_barrier,
     };
     assert_int_equal(registrations_note(&o.registrations, w.store.reg, ids[0], w.store.dir), 0);
-    assert_int_equal(keeper_new(&k, &o, &e), 0);
+    assert_int_equal(reconciler_new(&k, &o, &e), 0);
     return k;
 }
 
@@ -388,12 +411,12 @@ static void what_clients_registered_comes_back_with_the_node(void **state)
     (void)state;
     struct reg_read_barrier behind = {.filled = never_filled};
     struct reg_check c;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
-    keeper_stop(k);
+    reconciler_stop(k);
     client_registers("w1");
     client_registers("w2");
-    k = keeper_after_start(&behind);
+    k = reconciler_after_start(&behind);
     assert_int_equal(cost(k), 0); /* as it was: but the store may be old */
     (void)test_deregister(&w.store, "a", "", "");
     pass(k);
@@ -402,13 +425,13 @@ static void what_clients_registered_comes_back_with_the_node(void **state)
     assert_true(reg_check_find(w.store.rd, SLICE_LIT("a"), SLICE_LIT("w1"), &c));
     assert_true(slice_is(c.status, "critical")); /* until somebody reports */
     reg_read_end(w.store.rd);
-    keeper_stop(k);
+    reconciler_stop(k);
 
-    k = keeper_after_start(NULL);
+    k = reconciler_after_start(NULL);
     (void)test_deregister(&w.store, "a", "w1", "");
     assert_int_equal(cost(k), 0); /* the same node: who took it out wanted it gone */
     assert_false(has_service("a", "w1"));
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 /* A cluster-owned instance on @node with a passing check. */
@@ -439,7 +462,7 @@ static void instances_move_before_their_host_is_critical(void **state)
 {
     (void)state;
     struct reconcile_step steps[4];
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     others_register();
     own_instance("b", "w1");
@@ -468,13 +491,13 @@ static void instances_move_before_their_host_is_critical(void **state)
     pass(k);
     assert_string_equal(health("b"), "");
     assert_true(has_service("a", "last") != has_service("c", "last"));
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void what_nobody_can_take_is_not_tried_all_the_time(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     others_register();
     (void)test_service(&w.store, "a", "w1", "web", "", 80, NULL, NULL); /* have the id */
@@ -490,13 +513,13 @@ static void what_nobody_can_take_is_not_tried_all_the_time(void **state)
     w.view.servers[2].status = REG_SERVER_FAILED; /* another one is not kept waiting */
     assert_int_equal(cost(k), 2);
     assert_false(has_service("c", "w2"));
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void an_instance_that_registers_again_does_not_wait_for_the_leader(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     others_register();
     own_instance("b", "w1");
@@ -507,7 +530,7 @@ static void an_instance_that_registers_again_does_not_wait_for_the_leader(void *
     pass(k);
     assert_true(has_service("a", "w1"));
     assert_string_equal(health("b"), "critical");
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void a_follower_leaves_the_health_of_others_alone(void **state)
@@ -515,12 +538,12 @@ static void a_follower_leaves_the_health_of_others_alone(void **state)
     (void)state;
     set_view(0, 1);
     others_register();
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     w.view.servers[1].status = REG_SERVER_FAILED;
     w.view.servers[2].status = REG_SERVER_LEFT;
     assert_int_equal(cost(k), 0);
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void a_server_does_not_contradict_the_leader_about_itself(void **state)
@@ -529,7 +552,7 @@ static void a_server_does_not_contradict_the_leader_about_itself(void **state)
     struct buf cmd = BUF_INIT;
     const struct reconcile_step failed = {.act = RECONCILE_CRITICAL, .node = "a"};
     set_view(0, 1);
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     reconcile_command(&cmd, &failed);
     (void)test_store_apply(&w.store, &cmd, 1);
@@ -542,7 +565,7 @@ static void a_server_does_not_contradict_the_leader_about_itself(void **state)
     set_view(0, 0);
     pass(k); /* a leader is alive */
     assert_string_equal(health("a"), "passing");
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void short_outage_keeps_sessions_that_are_linked_to_the_server(void **state)
@@ -620,7 +643,7 @@ static void new_servers_take_over_the_nodes_of_lost_ones(void **state)
         config_fini(&c);
         (void)test_service(&w.store, names[i], "web", "web", "", 80, NULL, NULL);
     }
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     assert_string_equal(health("b"), "critical");
     others_register();
@@ -631,18 +654,18 @@ static void new_servers_take_over_the_nodes_of_lost_ones(void **state)
         assert_true(has_service(names[i], "web"));
     }
     assert_int_equal(cost(k), 0);
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void what_others_registered_as_consul_is_theirs(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     (void)test_service(&w.store, "x", "consul", "consul", "10.9.9.9", 8300, NULL, "critical");
     struct reconcile_step steps[4];
     assert_int_equal(reconcile_plan(w.store.rd, &w.view, RECONCILE_UNKNOWN_MS, steps, 4), 0);
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 static void a_node_that_was_renamed_is_left_to_its_server(void **state)
@@ -674,21 +697,21 @@ static void the_leader_stores_autopilots_first_values_and_no_others(void **state
     struct config c;
     load(&c, 0, "autopilot { min_quorum = 3 }");
     set_view(0, 1);
-    struct keeper *k = keeper(0, &c);
+    struct reconciler *k = reconciler(0, &c);
     pass(k);
     assert_int_equal(stored_quorum(&index), 0); /* we do not lead */
     set_view(0, 0);
     pass(k);
     assert_int_equal(stored_quorum(&index), 3);
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
     uint64_t first = index;
     load(&c, 0, "autopilot { min_quorum = 5 }");
-    k = keeper(0, &c);
+    k = reconciler(0, &c);
     pass(k);
     assert_int_equal(stored_quorum(&index), 3); /* somebody stored some before */
     assert_int_equal(index, first);
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
     assert_true(first > 1);
 }
@@ -701,8 +724,8 @@ static void the_thread_does_the_same(void **state)
     struct errmsg e;
     const struct timespec moment = {.tv_nsec = 10000000};
     set_view(0, -1);
-    struct keeper *k = keeper(0, &w.config);
-    assert_int_equal(keeper_start(k, &e), 0);
+    struct reconciler *k = reconciler(0, &w.config);
+    assert_int_equal(reconciler_start(k, &e), 0);
     pthread_mutex_lock(&w.lock);
     set_view(0, 0);
     pthread_mutex_unlock(&w.lock);
@@ -710,7 +733,7 @@ static void the_thread_does_the_same(void **state)
         (void)nanosleep(&moment,
                         NULL); /* until it has come; the run's limit ends a test that fails */
     }
-    keeper_stop(k);
+    reconciler_stop(k);
     assert_int_equal(w.proposals, 1);
 }
 
@@ -729,7 +752,7 @@ static void the_leader_stores_what_its_cluster_agrees_on_about_acls(void **state
     (void)state;
     struct config c;
     load(&c, 0, "acl { enabled = true default_policy = \"deny\" }");
-    struct keeper *k = keeper(0, &c);
+    struct reconciler *k = reconciler(0, &c);
     pass(k);
     assert_true(agreed().told && !agreed().allow);
     assert_false(agreed().on); /* others are still to be switched on */
@@ -739,21 +762,21 @@ static void the_leader_stores_what_its_cluster_agrees_on_about_acls(void **state
     pass(k);
     assert_true(agreed().on);
     assert_int_equal(cost(k), 0);
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
     /* A leader that has no policy of its own leaves the one that there is. */
     load(&c, 0, "acl { enabled = true }");
-    k = keeper(0, &c);
+    k = reconciler(0, &c);
     assert_int_equal(cost(k), 0);
     assert_false(agreed().allow);
-    keeper_stop(k);
+    reconciler_stop(k);
     config_fini(&c);
 }
 
 static void a_leader_that_is_silent_about_acls_stores_what_the_others_have(void **state)
 {
     (void)state;
-    struct keeper *k = keeper(0, &w.config);
+    struct reconciler *k = reconciler(0, &w.config);
     pass(k);
     assert_false(agreed().told || agreed().on);
     w.view.servers[1].has_acls = w.view.servers[2].has_acls = true;
@@ -762,7 +785,7 @@ static void a_leader_that_is_silent_about_acls_stores_what_the_others_have(void 
     assert_true(agreed().told && !agreed().allow && !agreed().on);
     w.view.servers[2].denies = false;
     assert_int_equal(cost(k), 0); /* it is for those with a policy of their own to change it */
-    keeper_stop(k);
+    reconciler_stop(k);
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, open_world, close_world)
@@ -776,6 +799,7 @@ int main(void)
         T(one_definition_that_somebody_deregistered_stays_away_until_a_reload),
         T(a_reload_that_failed_is_made_up_for),
         T(the_leader_keeps_the_health_of_all_servers),
+        T(a_rejected_command_stops_neither_other_tasks_nor_other_servers),
         T(leader_decisions_carry_the_term_and_own_entries_do_not),
         T(what_clients_registered_comes_back_with_the_node),
         T(instances_move_before_their_host_is_critical),
