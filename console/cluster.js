@@ -3,7 +3,7 @@
 import { to } from './place.js';
 import { cluster, datacenterFailure, dataCurrentAt, leaderMissing, link, read, responseAgeMs } from './server.js';
 import { sign } from './signs.js';
-import { clock, duration, names, past, SECOND } from './time.js';
+import { clock, count, duration, names, past, SECOND } from './time.js';
 import { html } from './view.js';
 
 /** Data of this age is stale even if the cluster status reports a leader. */
@@ -14,7 +14,13 @@ const UNKNOWN_AGE_MS = 87600 * 3600 * SECOND;
 /** @param {import('./server.js').Member} member */
 const nameOf = (member) => member.Name || member.Address;
 /** Returns the names of the servers that this server cannot reach. */
-export const unreachableServers = () => (cluster?.Servers || []).filter((member) => !member.Reachable).map(nameOf);
+const unreachableServers = () => (cluster?.Servers || []).filter((member) => !member.Reachable).map(nameOf);
+/** Returns the header's warning about the servers, or an empty string. */
+export function serverWarning() {
+  const unreachable = unreachableServers().length;
+  if (unreachable > 0) return count(unreachable, 'unreachable server');
+  return cluster?.MissingVoters ? count(cluster.MissingVoters, 'missing voter') : '';
+}
 
 /** Returns the age of the data on the page in milliseconds: 0 if the data is live, and Infinity if its age is unknown. */
 function dataAgeMs() {

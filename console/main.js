@@ -1,7 +1,7 @@
 /** The frame around every screen: where one is, for what time, whether it is live, and who one is. */
 
 import { access } from './access.js';
-import { liveIndicator, outageBanner, unreachableServers } from './cluster.js';
+import { liveIndicator, outageBanner, serverWarning } from './cluster.js';
 import { datacenterBanner, datacenterSwitch, datacentersScreen, selectedName } from './datacenters.js';
 import { explain } from './explain.js';
 import { keys, keysRead } from './keys.js';
@@ -17,7 +17,7 @@ import { serversScreen } from './servers.js';
 import { service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
 import { dialogs, messages } from './talk.js';
-import { count, full, past, SECOND } from './time.js';
+import { full, past, SECOND } from './time.js';
 import { afterDraw, draw, html, show } from './view.js';
 
 /** What draws a screen, and the one in the menu that it belongs to. @type {Record<string, [() => unknown, string]>} */
@@ -87,8 +87,8 @@ function page() {
     e.preventDefault();
     document.getElementById('main')?.focus();
   };
-  const unreachable = unreachableServers().length;
-  const serverAlarm = unreachable > 0 && html`${sign('critical', true)}<span class="unseen">${count(unreachable, 'unreachable server')}: </span>`;
+  const warning = serverWarning();
+  const serverAlarm = warning !== '' && html`${sign('critical', true)}<span class="unseen">${warning}: </span>`;
   const menu = SCREENS.filter(([s]) => s !== 'datacenters' || datacenterNames().length > 1).map(
     ([s, name]) => html`<a href=${to([s])} aria-current=${s === here ? 'page' : null}>${s === 'servers' && serverAlarm}${name}</a>`,
   );

@@ -24,7 +24,7 @@ import { discardOwned, draw, drawing } from './view.js';
 /**
  * The response of /v1/status/cluster.
  * @typedef {{ Contact: string, Reason?: string, Quorum: boolean, Readable: boolean, DataAgeMs?: number, Migration?: string,
- *             Servers: Member[] }} Cluster
+ *             MissingVoters?: number, Servers: Member[] }} Cluster
  */
 
 export const NO_LEADER = 'This action requires a cluster leader';

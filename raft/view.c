@@ -114,6 +114,7 @@ static void view_fill_server(struct repl *repl,
         .self = member->id == repl->options.id,
         .configured = member->role != STEWARD_ABSENT,
         .voter = member->role == STEWARD_VOTER,
+        .read_replica = member->non_voter,
         .stopping = member->stopping,
         .last_index = member->last_index,
         .last_term = member->term,
@@ -224,6 +225,7 @@ void view_rebuild(struct repl *repl)
     repl->members.serves =
         ready_judge(view, &(struct ready_state){.filled = reads_filled(&repl->read_barrier),
                                                 .non_voter = repl->options.non_voter,
+                                                .min_quorum = repl->members.rules.min_quorum,
                                                 .serves = repl->members.serves});
     disk_judge(view);
     certificates_judge(repl, view);

@@ -41,6 +41,7 @@ struct reg_server {
     bool leader;
     bool configured; /* it is in the Raft configuration */
     bool voter;
+    bool read_replica;        /* it never becomes a voter */
     bool stopping;            /* it said last that it stops, and may come back */
     bool idle;                /* no clients are sent to it yet */
     bool disk_low;            /* its disk is nearly full */
@@ -59,6 +60,7 @@ struct reg_server {
 struct reg_cluster_view {
     bool healthy;               /* every configured server is, and there is a leader */
     unsigned failure_tolerance; /* voters that may still fail */
+    unsigned missing_voters;    /* not 0: the cluster should tolerate a failure, but is too small */
     bool disks_full;            /* the quorum depends on a server whose disk is nearly full */
     uint64_t leader_id;         /* 0: unknown */
     uint64_t term;

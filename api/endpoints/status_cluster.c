@@ -128,6 +128,9 @@ void status_cluster(struct api_req *r)
     if (age_ms != REG_AGE_UNKNOWN_MS) {
         json_put_u64(&j, "DataAgeMs", age_ms);
     }
+    if (view->missing_voters > 0) {
+        json_put_u64(&j, "MissingVoters", view->missing_voters);
+    }
     put_migration(r, &j);
     put_servers(r, &j, view);
     json_obj_end(&j);

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/vector.h"
+
 static const struct reg_server *ready_self(const struct reg_cluster_view *view)
 {
     for (unsigned i = 0; i < view->n; i++) {
@@ -74,6 +76,38 @@ static bool ready_all_well(const struct reg_cluster_view *view, char why[REG_WHY
     return true;
 }
 
+/* The leader removes a failed voter, and the remaining voters are then all healthy. The intended
+ * size therefore comes from the members that have not left, bootstrap_expect and min_quorum. */
+static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
+{
+    enum { TOLERANT_MIN = 3 };
+    const char *absent = NULL;
+    unsigned voters = 0;
+    unsigned members = 0;
+    unsigned intended = min_quorum;
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (s->voter ||
+            (s->status != REG_SERVER_LEFT && !s->read_replica && !reg_server_replaced(view, s))) {
+            voters += s->voter;
+            members++;
+            intended = MAX(intended, MAX(members, s->expect));
+            absent = s->voter ? absent : s->name[0] != '\0' ? s->name : s->address;
+        }
+    }
+    view->missing_voters = voters < TOLERANT_MIN && intended >= TOLERANT_MIN ? intended - voters : 0;
+    if (view->missing_voters > 0 && view->not_settled[0] == '\0') {
+        (void)snprintf(view->not_settled, REG_WHY,
+                       "A restart would lose the quorum: the cluster has %u of %u voters. %s%.127s",
+                       voters, intended,
+                       absent != NULL ? "A server is down or not a voter yet: "
+                                      : "Add a server, or lower ",
+                       absent != NULL           ? absent
+                       : intended == min_quorum ? "autopilot.min_quorum"
+                                                : "bootstrap_expect");
+    }
+}
+
 /* Are clients sent to another server? */
 static bool ready_others_serve(const struct reg_cluster_view *view)
 {
@@ -132,6 +166,7 @@ bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
     if (!serves) {
         ready_say(view->not_ready, view->not_settled);
     }
+    ready_judge_size(view, state->min_quorum);
     if (stopping) {
         ready_say(view->not_ready, "This server is shutting down");
         ready_say(view->not_settled, "This server is shutting down");

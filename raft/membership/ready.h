@@ -13,6 +13,9 @@
  * - While no other server is ready, one need not wait for a settled cluster: better one than none.
  * - One that has lost its vote while it was away begins anew.
  *
+ * A cluster that should have three voters or more is not settled with fewer than three. This rule
+ * does not affect readiness, because clients need the remaining servers.
+ *
  * /v1/status/ready combines this with the server's contact with the leader (contact.h). */
 #ifndef RAFT_READY_H_
 #define RAFT_READY_H_
@@ -25,10 +28,11 @@ struct ready_state {
     bool filled;    /* the store has caught up since the start */
     bool non_voter; /* this server never votes */
     bool serves;    /* what ready_judge() returned last; false at the start */
+    unsigned min_quorum;
 };
 
-/* Fills in `not_ready`, `not_settled`, `leader_elsewhere` and `quorum_elsewhere` of @view, whose
- * other fields are set. Returns whether this server is ready but for stopping. */
+/* Fills in `not_ready`, `not_settled`, `missing_voters`, `leader_elsewhere` and `quorum_elsewhere`
+ * of @view, whose other fields are set. Returns whether this server is ready but for stopping. */
 bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state);
 
 #endif

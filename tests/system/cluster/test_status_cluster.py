@@ -44,6 +44,21 @@ def test_server_without_a_leader_reports_its_state_and_checks_tokens_locally(clu
     assert (unknown.status, unknown.text) == (500, "No cluster leader")
 
 
+def test_cluster_is_not_settled_after_the_leader_has_removed_a_failed_voter(cluster):
+    autopilot = {"server_stabilization_time": "1s"}
+    servers = cluster(config={"dead_server_timeout": "5s", "autopilot": autopilot})
+    follower, failed = servers.followers()
+    failed.kill()
+    until("the removal", lambda: status(follower).get("MissingVoters") == 1)
+    reason = f"2 of 3 voters. A server is down or not a voter yet: {failed.name}".encode()
+    until("the reason", lambda: reason in follower.cli("ready", "-settled").stderr)
+    follower.output("ready")
+
+    failed.start()
+    until("a settled cluster", lambda: follower.cli("ready", "-settled").returncode == 0)
+    assert [s["Voter"] for s in status(follower)["Servers"]] == [True] * 3
+
+
 @pytest.mark.long
 def test_server_that_only_the_leader_reached_becomes_unreachable_when_it_fails(network):
     servers = network.cluster()

@@ -133,6 +133,7 @@ def test_server_is_removed(cluster_ui, browser):
     ui.wait_notice(f"Removed {target['Name']} from the cluster.")
     if ui.mode == "one_down":  # a running server joins again
         wait_statuses(ui, ["Healthy", "Healthy"])
+        ui.wait_text("1 missing voter", "header")
 
 
 def test_snapshot_is_saved_and_restored(ui, browser, tmp_path):

@@ -61,7 +61,26 @@ static void a_server_is_ready_when_the_cluster_can_bear_a_loss(void **state)
     judge(v, &fresh, "is unreachable: c", "is unreachable: c");
     judge(v, &served, "", "is unreachable: c"); /* it stays so */
     v.servers[2].voter = false;               /* it was taken out */
-    judge(v, &fresh, "", "");
+    judge(v, &fresh, "", "has 2 of 3 voters. A server is down or not a voter yet: c");
+}
+
+static void a_cluster_that_should_tolerate_a_failure_needs_three_voters(void **state)
+{
+    (void)state;
+    struct reg_cluster_view v = well();
+    v.servers[2].voter = false;
+    judge(v, &served, "", "not a voter yet: c");
+    v.servers[2].read_replica = true;
+    judge(v, &served, "", "");
+    v.servers[2].read_replica = false;
+    v.servers[2].status = REG_SERVER_LEFT;
+    judge(v, &served, "", "");
+    judge(v, &(struct ready_state){.filled = true, .min_quorum = 3}, "", "autopilot.min_quorum");
+    v.servers[1].expect = 3;
+    judge(v, &served, "", "Add a server, or lower bootstrap_expect");
+    v = well();
+    v.servers[0].expect = 5;
+    judge(v, &served, "", "");
 }
 
 static void what_keeps_a_server_out_keeps_it_from_being_ready(void **state)
@@ -85,6 +104,7 @@ static void the_second_of_a_name_is_not_ready(void **state)
     (void)strcpy(v.servers[2].name, "A");
     judge(v, &fresh, "the same node name: A", "the same node name: A");
     judge(v, &served, "", "the same node name: A");   /* it had it first */
+    (void)strcpy(v.servers[2].name, "a");
     v.servers[2].status = REG_SERVER_FAILED;          /* an earlier life */
     v.servers[2].voter = false;
     judge(v, &fresh, "", "");
@@ -126,6 +146,7 @@ static void a_read_replica_needs_no_vote(void **state)
     (void)state;
     struct reg_cluster_view v = well();
     const struct ready_state replica = {.filled = true, .non_voter = true};
+    v.servers[0].read_replica = true;
     v.servers[0].voter = false;
     judge(v, &replica, "", "");
     v.servers[0].configured = false;
@@ -178,6 +199,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_server_is_ready_when_the_cluster_can_bear_a_loss),
+        cmocka_unit_test(a_cluster_that_should_tolerate_a_failure_needs_three_voters),
         cmocka_unit_test(what_keeps_a_server_out_keeps_it_from_being_ready),
         cmocka_unit_test(the_second_of_a_name_is_not_ready),
         cmocka_unit_test(without_a_leader_a_ready_server_goes_on_answering),
