@@ -105,7 +105,9 @@ def test_unit_runs_an_agent_that_keeps_its_registrations(binary):
         machine.output(f"install {shlex.quote(str(binary))} /usr/local/bin/rollcall")
         machine.output("cat >/etc/systemd/system/rollcall-agent.service", unit)
         machine.output("mkdir -p /etc/rollcall-agent.d; systemctl daemon-reload")
-        machine.output("cat >/etc/rollcall-agent.d/agent.json", json.dumps(config))
+        machine.output("id rollcall || useradd --system rollcall")
+        protect = "install -m 600 -o rollcall /dev/stdin /etc/rollcall-agent.d/agent.json"
+        machine.output(protect, json.dumps(config))
         machine.output("systemctl start rollcall-agent")
         machine.output("rollcall services register -name=web -port=80")
         machine.output("systemctl restart rollcall-agent")
