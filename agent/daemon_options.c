@@ -193,8 +193,9 @@ struct api_server daemon_api_server(struct daemon *d)
         .hold_ms = (uint64_t)(c->rpc_hold_ns / 1000000),
         .never_stale = c->never_stale,
         .acl_down_deny = c->acl_down_deny,
-        .authority = c->server && c->connect_enabled ? authority_for_api(&d->authority)
-                                                     : (struct api_authority){.arg = NULL},
+        .authority = c->server && (c->connect_enabled || c->auto_encrypt_allow)
+                         ? authority_for_api(&d->authority)
+                         : (struct api_authority){.arg = NULL},
         .leadership = stats_leadership,
         .stats = stats_each,
         .gauges = gauges_set,

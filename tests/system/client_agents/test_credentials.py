@@ -81,6 +81,7 @@ def test_agent_joins(server, client_agent, pki, certificates, keyed):
     assert_forwards(agent)
     assert bool(node.logged(NOT_SECURE)) == (certificates == "none")
     assert bool(agent.logged(ISSUED)) == automatic
+    assert agent.request("GET", "/v1/agent/connect/ca/roots").status == (200 if automatic else 500)
 
 
 def test_server_that_relies_on_certificate_names_refuses_agents(server, client_agent, pki):
@@ -159,7 +160,7 @@ def test_automatic_certificate_needs_node_write(server, client_agent, pki):
 @pytest.mark.long
 def test_automatic_certificate_serves_https_and_nothing_else(server, client_agent, pki):
     server_https, agent_https = free_ports(2)
-    config = {"encrypt": KEY, "connect": {"enabled": True}, **server_tls(pki, automatic=True)}
+    config = {"encrypt": KEY, **server_tls(pki, automatic=True)}
     config["tls"]["https"] = pki.stanza(pki.server, verify_incoming=True)
     node = server(config={**config, "ports": {"https": server_https}})
     names = auto_encrypt(pki, dns_san=["host.example"], ip_san=["192.0.2.1"])
