@@ -104,7 +104,7 @@ static int find_end(struct http1 *s, struct slice in, size_t *end)
         }
         if (at == s->line + 1) {
             *end = at + 1;
-            return 0;
+            return *end > s->head_max ? refuse(s, 431, too_large) : 0;
         }
         s->line = s->looked = (uint32_t)at + 1;
     }

@@ -212,6 +212,10 @@ static void a_head_is_bounded_in_bytes_and_in_fields(void **state)
     }
     run(buf_slice(&long_one), SIZE_MAX, &out);
     assert_string_equal(out.p, "431 431 Request Header Fields Too Large");
+    buf_reset(&out);
+    buf_add_str(&long_one, "\r\n\r\n");
+    run(buf_slice(&long_one), 0, &out); /* the end arrives in the same read */
+    assert_string_equal(out.p, "431 431 Request Header Fields Too Large");
     buf_fini(&many);
     buf_fini(&long_one);
     buf_fini(&out);
