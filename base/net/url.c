@@ -279,19 +279,51 @@ void url_target(struct buf *out, const struct url *u)
     }
 }
 
+static bool url_parameter_is_secret(struct slice name)
+{
+    static const char *const words[] = {"auth", "credential", "jwt", "key",  "pass",
+                                        "pwd",  "secret",     "sig", "token"};
+    for (; name.len > 0; name = tail(name, 1)) {
+        for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+            if (slice_istarts(name, slice_str(words[i]))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Appends @s, and masks the values of secret parameters in its query string. */
+static void url_mask_query(struct buf *out, struct slice s)
+{
+    size_t end;
+    size_t equals;
+    for (const char *separator = "?"; find_char(s, separator, &end); separator = "&") {
+        buf_add_slice(out, head(s, end + 1));
+        s = tail(s, end + 1);
+        const struct slice parameter = find_char(s, "&", &end) ? head(s, end) : s;
+        if (find_char(parameter, "=", &equals) && url_parameter_is_secret(head(s, equals))) {
+            buf_add_slice(out, head(s, equals + 1));
+            buf_add_str(out, "***");
+            s = tail(s, parameter.len);
+        }
+    }
+    buf_add_slice(out, s);
+}
+
 void url_show(struct buf *out, struct slice s)
 {
     struct url u;
     struct slice userinfo = url_parse(s, &u, NULL) == 0 ? u.userinfo : guess_userinfo(s);
     size_t colon;
     if (!find_char(userinfo, ":", &colon)) {
-        buf_add_slice(out, s);
+        url_mask_query(out, s);
         return;
     }
     const size_t start = (size_t)(userinfo.p - s.p);
     buf_add_slice(out, head(s, start + colon + 1));
     buf_add_str(out, "***");
-    buf_add_slice(out, tail(s, start + userinfo.len));
+    url_mask_query(out, tail(s, start + userinfo.len));
 }
 
 int url_hostport_split(struct slice s, struct slice *host, uint16_t *port, struct errmsg *e)

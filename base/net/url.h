@@ -42,7 +42,7 @@ void url_resolve(struct buf *out, const struct url *base, struct slice ref);
 void url_target(struct buf *out, const struct url *u);
 
 /* Append @s, a URL, as Go shows it in errors: a password becomes ***, even if the URL is
- * invalid. */
+ * invalid. So does the value of a query parameter whose name suggests a secret. */
 void url_show(struct buf *out, struct slice s);
 
 /* Split "host:port", "[v6]:port" or ":port". Names of ports other than numbers are refused.
