@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.harness import until
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.ci
 OPEN, CLOSED, UDP = 8000, 8001, 8002  # as seen at the old address
 
 
@@ -99,6 +99,7 @@ def test_only_stale_entries_are_removed(network, listen):
     assert addresses(node, "refused") == []
 
 
+@pytest.mark.long
 def test_a_new_leader_removes_only_what_other_servers_confirm(network, listen):
     servers = network.cluster(3)
     old, new, registrar = (network.add_host() for _ in range(3))
