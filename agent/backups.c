@@ -9,6 +9,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/log/progress.h"
+#include "base/log/task_metric.h"
 #include "base/worker.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"

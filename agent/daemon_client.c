@@ -9,7 +9,7 @@
 #include "agent/reconciler/definitions_sync.h"
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "base/worker.h"
+#include "base/log/task_metric.h"
 
 /* For this long at most, the first requests wait in the sockets for a connection to a server. */
 enum { FIRST_CONNECTION_MS = 1000 };

@@ -1,7 +1,6 @@
 #include "base/worker.h"
 
 #include "base/err.h"
-#include "base/log/metrics.h"
 #include "base/thread.h"
 
 static void worker_sleep(struct worker *w, uint64_t due_ms)
@@ -56,14 +55,4 @@ void worker_stop(struct worker *w)
         (void)pthread_join(w->thread, NULL); /* the thread is joinable */
         w->running = false;
     }
-}
-
-void task_set_failing(const char *task, bool failing)
-{
-    const struct metric_spec spec = {
-        .kind = METRIC_GAUGE,
-        .name = "rollcall.task.failing",
-        .help = "1 if the last run of a background task has failed, otherwise 0.",
-        .labels = {{"task", task}}};
-    metrics_gauge_set(metrics_declare(&spec), failing);
 }

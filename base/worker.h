@@ -37,8 +37,4 @@ static inline bool worker_is_stopping(const struct worker *w)
     return atomic_load(&w->stopping);
 }
 
-/* Publishes in the metric rollcall.task.failing whether the last run of a background task failed.
- * The caller logs the error. Any thread. */
-void task_set_failing(const char *task, bool failing);
-
 #endif

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/log.h"
+#include "base/log/task_metric.h"
 #include "registry/storage/erasure.h"
 
 /* The delay doubles after each failure, up to its maximum. A full disk is retried at a fixed short

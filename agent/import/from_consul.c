@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/durable.h"
 #include "base/log/log.h"
-#include "base/worker.h"
+#include "base/log/task_metric.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/feature.h"
 #include "registry/members.h"

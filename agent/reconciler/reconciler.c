@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "base/jump_filter.h"
 #include "base/log/log.h"
+#include "base/log/task_metric.h"
 #include "base/worker.h"
 
 enum {
