@@ -194,12 +194,12 @@ def allowed_methods(server, sent, endpoint):
     return set(allowed.split(",")) - {"OPTIONS", ""}
 
 
-def run_matrix(server):
+def run_matrix(server, clocks=None):
     """Start a Server named node1 with acl=True, send all requests, stop it, and return a Run."""
     audit_path = server.directory / "audit"
     server.config["audit"] = {"enabled": True, "path": str(audit_path)}
     server.config["acl"]["tokens"]["agent_recovery"] = RECOVERY_TOKEN
-    clocks = Clocks(server.directory)
+    clocks = clocks or Clocks(server.directory)
     server.env.update(clocks.env)
     server.start()
     rows, sent = read_table(), []

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import MANAGEMENT_TOKEN, client_options
 from tests.system.acl.matrix import CALLERS, read_table, run_matrix
 
@@ -13,10 +14,12 @@ pytestmark = [pytest.mark.long, pytest.mark.release]
 SERVED_BY_AGENT = re.compile("/v1/(agent/(?!members)|health/(service|checks)/|catalog/service/)")
 
 
-def test_matrix_through_a_client_agent(server):
-    leader = server(name="server1", acl=True)
+def test_matrix_through_a_client_agent(server, tmp_path):
+    clocks = Clocks(tmp_path)  # the token must expire on both hosts
+    leader = server(name="server1", acl=True, env=dict(clocks.env))
     config = {"acl": {"tokens": {"agent": MANAGEMENT_TOKEN}}}
-    run = run_matrix(server(name="node1", start=False, **client_options(leader, config, acl=True)))
+    agent = server(name="node1", start=False, **client_options(leader, config, acl=True))
+    run = run_matrix(agent, clocks)
     wrong = []
     for actual, expected in zip(run.rows, read_table(), strict=True):
         for caller, got, wanted in zip(CALLERS, actual.results, expected.results, strict=True):
