@@ -1,6 +1,7 @@
 """Fixtures and options of all pytest suites. tests/system/README.md describes them."""
 
 import os
+import random
 import shutil
 import signal
 import subprocess
@@ -125,6 +126,11 @@ def previous_binary():
 def seed():
     """The seed of this run. SEED=N in the environment repeats a run."""
     return SEED
+
+
+def pytest_runtest_setup(item):
+    """Seed the module random, from which tests take their payloads."""
+    random.seed(f"{SEED} {item.nodeid}")
 
 
 def pytest_terminal_summary(terminalreporter):

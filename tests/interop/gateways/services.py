@@ -25,7 +25,7 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
 GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"  # RFC 6455, 1.3
-PATIENCE = 30.0  # seconds until a service believes that its first event is held back
+PATIENCE = 30.0  # seconds until a service assumes that its first event is held back
 SLOW = 2.0  # ... that slow answers take: longer than the timeout of their route
 
 

@@ -46,6 +46,8 @@ CONDITIONS = {
     "no-loop-devices": lambda: not os.access("/dev/loop-control", os.W_OK),
     "no-ipv6": lambda: not succeeds("ip -6 address show dev lo | grep -q ::1"),
     "no-history": lambda: not Path(".git").exists(),
+    # A container or sandbox may hold the only seccomp listener that a process can have.
+    "seccomp": lambda: "Seccomp:\t0" not in Path("/proc/self/status").read_text(),
     "no-go": lambda: not shutil.which("go"),
     "no-micromamba": lambda: not shutil.which("micromamba"),
     "one-core": lambda: len(os.sched_getaffinity(0)) < 2,

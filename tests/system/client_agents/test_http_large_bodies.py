@@ -3,7 +3,7 @@
 import base64
 import contextlib
 import json
-import os
+import random
 import re
 import signal
 import socket
@@ -35,7 +35,7 @@ def pki(binary, tmp_path_factory):
 def leader(module_server):
     node = module_server(config=ENCRYPTED)
     for first in range(0, KEYS, 125):
-        values = [base64.b64encode(os.urandom(400)).decode() for _ in range(125)]
+        values = [base64.b64encode(random.randbytes(400)).decode() for _ in range(125)]
         rows = [{"Verb": "set", "Key": f"k/{first + n}", "Value": v} for n, v in enumerate(values)]
         node.put("/v1/txn", [{"KV": row} for row in rows])
     return node

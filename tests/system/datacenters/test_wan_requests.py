@@ -5,7 +5,7 @@ dc1 has a server that translates addresses and two client agents, of which one t
 
 import base64
 import json
-import os
+import random
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
@@ -110,7 +110,7 @@ def test_a_snapshot_of_another_datacenter_is_saved_and_restored(server, client_a
     second = server(config=settings("dc2", first))
     agent = client_agent(first)
     wait_federated(first, second)
-    values = [os.urandom(400_000) for _ in range(4)]
+    values = [random.randbytes(400_000) for _ in range(4)]
     for n, value in enumerate(values):
         first.put(f"/v1/kv/{n}?dc=dc2", value)
     agent.output("snapshot", "save", "-datacenter=dc2", str(tmp_path / "dc2.snap"))

@@ -1,7 +1,7 @@
 """A server acknowledges only heartbeats that take effect, and refused heartbeats do no harm."""
 
 import base64
-import os
+import random
 import time
 
 import pytest
@@ -92,7 +92,7 @@ def test_partitioned_server_refuses_heartbeats(network, role):
 
 @pytest.mark.long
 def test_followers_reach_each_other_through_the_leader(network):
-    servers = network.cluster(config={"encrypt": base64.b64encode(os.urandom(32)).decode()})
+    servers = network.cluster(config={"encrypt": base64.b64encode(random.randbytes(32)).decode()})
     wait_settled(servers)
     leader, (owner, other) = servers.leader(), servers.followers()
     register(owner, "web", LONG_TTL_S)

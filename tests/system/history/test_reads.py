@@ -68,7 +68,7 @@ def read(node, path):
 
 def advance_index(node):
     """Write a marker key, and return the index of that write."""
-    node.put("/v1/kv/zz", os.urandom(4).hex())
+    node.put("/v1/kv/zz", random.randbytes(4).hex())
     return index_of(node, "/v1/kv/zz")
 
 
@@ -248,7 +248,7 @@ def test_size_limit_drops_the_oldest_history(server):
     node = server(config={"history": {"max_size": 1 << 20}})
     oldest = advance_index(node)
     for number in range(3000):
-        node.put(f"/v1/kv/{number % 50}", os.urandom(500).hex())
+        node.put(f"/v1/kv/{number % 50}", random.randbytes(500).hex())
         if number == 2950:
             recent = advance_index(node)
             original = read(node, "/v1/kv/?recurse")

@@ -6,6 +6,7 @@ The unit tests test_registry_archive and test_registry_restore cover each kind o
 import contextlib
 import os
 import pty
+import random
 import signal
 import socket
 import subprocess
@@ -24,7 +25,7 @@ VALUE_SIZE = 400_000
 def fill(node, count):
     """Write incompressible values."""
     for number in range(count):
-        node.put(f"/v1/kv/k/{number}", os.urandom(VALUE_SIZE))
+        node.put(f"/v1/kv/k/{number}", random.randbytes(VALUE_SIZE))
 
 
 def keys(node):

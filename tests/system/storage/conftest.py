@@ -14,5 +14,6 @@ def disk_path():
 
     Request it before `module_server`, so that it is removed after the servers have stopped.
     """
+    (ROOT / "build").mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="storage-", dir=ROOT / "build") as directory:
         yield Path(directory)

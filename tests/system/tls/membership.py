@@ -1,6 +1,6 @@
 """Helpers for tests in which servers join a cluster or are rejected."""
 
-import os
+import random
 import re
 
 from tests.support.harness import until
@@ -58,7 +58,7 @@ def assert_rejected(member, outsider, reason):
 def replace_last_server(create_server, servers, config):
     """Destroy the last server, and join a new one that needs a state transfer. Return it."""
     for i in range(200):
-        servers[0].request("PUT", f"/v1/kv/state/{i}", os.urandom(2000))
+        servers[0].request("PUT", f"/v1/kv/state/{i}", random.randbytes(2000))
     servers[-1].kill()
     servers[-1].wipe()
     for i in range(200):

@@ -3,7 +3,7 @@
 import contextlib
 import http.client
 import json
-import os
+import random
 import socket
 import ssl
 import subprocess
@@ -197,7 +197,7 @@ def test_tls_on_the_http_port_is_refused(node):
 
 
 def test_large_bodies_and_blocking_queries_on_one_connection(node, pki):
-    value, context = os.urandom(500_000), pki.context(pki.client)
+    value, context = random.randbytes(500_000), pki.context(pki.client)
     client = http.client.HTTPSConnection("localhost", https_port(node), context=context, timeout=30)
 
     def request(method, path, body=None):
