@@ -25,6 +25,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/snapshot/snapshot_consul.h"
+#include "api/snapshot/snapshot_health.h"
 #include "api/snapshot/snapshot_report.h"
 #include "api/snapshot/snapshot_undo.h"
 #include "base/clock.h"
@@ -50,6 +51,10 @@ enum {
 /* How much of the work reading it for the first time is: a fifth. */
 static const double CHECKING = 0.2;
 
+static const char release_hint[] =
+    "Each recovers with its next successful probe, heartbeat or registration. To give them their "
+    "saved status now, repeat the restore with -trust-health (HTTP: ?trust-health).";
+
 struct restoring {
     const struct api_server *server;
     uint8_t options; /* REG_RESTORE_* */
@@ -60,6 +65,7 @@ struct restoring {
     uint64_t copy_index; /* the registry index at which the copy was saved */
     bool copy_is_exact;  /* it has every write up to the end of the restore */
     struct restore_report report;
+    struct restore_health health;
     struct consul_import_options consul_options;
     struct consul_import *consul; /* exists from the first reading on */
     struct buf omitted; /* u64 position of each deregistered instance among the archive's rows */
@@ -226,6 +232,7 @@ static int on_header(void *arg, const struct state_header *h, struct slice body)
 {
     struct restoring *w = arg;
     w->header = *h;
+    w->health.archive_index = h->index;
     if (consul_import_is_active(w->consul) && w->options == 0) {
         w->options = REG_RESTORE_TRUST_HEALTH; /* nothing could give its checks a fresh result */
     }
@@ -261,6 +268,9 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     }
     if (strcmp(name, "acl") == 0) {
         report_add_acl(&w->report, value);
+    } else if (strcmp(name, "checks") == 0 &&
+               restore_health_add_check(&w->health, w->report.reader, value) != 0) {
+        return E_NOMEM;
     } else if (strcmp(name, "services") == 0 && omits_deregistered(w) &&
                report_is_deregistered(&w->report, value)) {
         buf_put_u64(&w->omitted, w->position);
@@ -387,6 +397,8 @@ static int examine_archive(struct restoring *w)
     if (rc != 0) {
         return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
     }
+    w->health.trusted = w->options == REG_RESTORE_TRUST_HEALTH;
+    w->health.recovery = w->options == 0 && restore_health_is_recovery(w->report.reader);
     rc = read_archive(w, &w->e);
     if (report_end(&w->report, rc == 0 && !is_kv_only(w)) != 0 && rc == 0) {
         rc = err_set(&w->e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -486,6 +498,26 @@ static int propose_all(struct restoring *w)
     return rc;
 }
 
+static int settle_health(struct restoring *w)
+{
+    const uint64_t until_ms = clock_mono_ms() + LEADER_MS;
+    int rc = restore_health_finish(&w->health, w->server->store, w->server->proposer);
+    while ((rc == E_FULL || may_repeat(w, rc)) && clock_mono_ms() < until_ms) {
+        pause_ms(PAUSE_MS * 10);
+        rc = restore_health_finish(&w->health, w->server->store, w->server->proposer);
+    }
+    if (rc != 0) {
+        return err_set(&w->e, rc,
+                       "the data was restored, but instances may still be critical: %s. %s",
+                       err_text(rc), release_hint);
+    }
+    if (w->health.critical > 0) {
+        log_warn("agent", "The restore left instances critical: instances=%" PRIu64 " hint=\"%s\"",
+                 w->health.critical, release_hint);
+    }
+    return 0;
+}
+
 static void restore(void *arg)
 {
     struct restoring *w = arg;
@@ -507,6 +539,9 @@ static void restore(void *arg)
         rc = propose_all(w);
     }
     settle_copy(w);
+    if (rc == 0 && !is_kv_only(w)) {
+        rc = settle_health(w);
+    }
     if (rc == 0) {
         metrics_gauge_set(w->gauge, 1);
         consul_report_log(consul_import_report(w->consul));
@@ -519,6 +554,7 @@ static void restore(void *arg)
         (void)!ftruncate(w->fd, 0); /* here, as a long file takes a while to go */
     }
     w->status = rc;
+    buf_fini(&w->health.saved);
     buf_fini(&w->omitted);
     buf_fini(&w->piece);
     buf_fini(&w->header_body);
@@ -542,6 +578,8 @@ static void reply_report(struct api_req *r, const struct restoring *w, struct sl
         json_obj_end(&j);
     }
     report_render(&w->report, &j);
+    json_put_u64(&j, "InstancesLeftCritical", w->health.critical);
+    json_put_cstr(&j, "Hint", w->health.critical > 0 ? release_hint : "");
     if (consul_import_is_active(w->consul)) {
         json_key(&j, "Consul");
         consul_report_render(consul_import_report(w->consul), &j);
@@ -559,6 +597,11 @@ static void on_restored(struct api_req *r, void *arg)
     if (w->copy.number != 0) {
         buf_printf(undo_id, "%" PRId64 "@%s", w->copy.number, r->server->node);
         api_set_header(r, "X-Rollcall-Undo", buf_slice(undo_id));
+    }
+    if (w->health.critical > 0) {
+        struct buf *count = api_buf(r);
+        buf_add_u64(count, w->health.critical);
+        api_set_header(r, "X-Rollcall-Left-Critical", buf_slice(count));
     }
     if (w->status != 0) {
         const bool no_copy = w->status == E_NOTFOUND && w->undoes != 0;

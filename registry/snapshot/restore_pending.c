@@ -19,6 +19,11 @@ bool reg_check_is_pending(const struct reg_check *c)
     return slice_is(c->output, PENDING_OUTPUT) && reg_status_of(c->status) == REG_CRITICAL;
 }
 
+bool reg_check_is_placeholder(const struct reg_check *c)
+{
+    return slice_starts(c->check_id, SLICE_LIT(PLACEHOLDER_PREFIX));
+}
+
 void pending_mark(const struct reg *r,
                   struct reg_check *c,
                   uint64_t index,
@@ -99,7 +104,7 @@ void pending_on_register(struct reg *r, struct slice node, struct slice service_
 void pending_on_result(struct reg *r, const struct reg_check *c)
 {
     if (r->rules >= FEATURE_RESTORE_MERGE && reg_status_of(c->status) == REG_PASSING &&
-        slice_starts(c->check_id, SLICE_LIT(PLACEHOLDER_PREFIX))) {
+        reg_check_is_placeholder(c)) {
         remove_check(r, c->node, c->check_id);
     }
 }

@@ -10,6 +10,8 @@
 
 /* Returns true if @c was restored and has had no result since. Pure. */
 bool reg_check_is_pending(const struct reg_check *c);
+/* Returns true if @c is the placeholder check of an instance. Pure. */
+bool reg_check_is_placeholder(const struct reg_check *c);
 
 /* ---- for the writer in registry/ only; no argument may point into the map ---- */
 

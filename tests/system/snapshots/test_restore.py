@@ -122,10 +122,12 @@ def test_deregistered_instances_do_not_pass(server, config, listener):
     for service_id in ("unchecked", "probed", "beating", "local", "local-unchecked"):
         node.put(f"/v1/agent/service/deregister/{service_id}")
     node.put("/v1/catalog/deregister", {"Node": "rack"})
+    register(node, "live", Name="live")
 
     report = restore(node, archive)
     assert report["InstancesLeftDeregistered"] == 3
-    assert sorted(node.get("/v1/catalog/services")) == ["consul", "web"]
+    assert report["InstancesLeftCritical"] == 4
+    assert sorted(node.get("/v1/catalog/services")) == ["consul", "live", "web"]
     assert len(instances(node)) == 4 and passing(node) == []
 
     node.put(f"/v1/snapshot?undo={report['Undo']['ID']}")
@@ -140,6 +142,60 @@ def test_deregistered_instances_do_not_pass(server, config, listener):
 
     restore(node, archive, "&trust-health")
     assert len(passing(node)) == 6
+
+
+def register_with_node_check(node, name, meta):
+    check = {"CheckID": "ping", "Status": "passing"}
+    check["Definition"] = {"TCP": "127.0.0.82:1", "Interval": "1000h"}
+    body = {"Node": name, "Address": "127.0.0.82", "NodeMeta": meta, "Check": check}
+    node.put("/v1/catalog/register", {**body, "Service": {"ID": name, "Service": "web"}})
+
+
+@pytest.mark.parametrize("query", ["", "?history"])
+def test_recovery_keeps_the_status_that_nothing_refreshes(server, query):
+    lost = server()
+    for status in ("passing", "warning", "critical"):
+        register_external(lost, status, status)
+    many = [f"external-{number}" for number in range(150)]  # more than one batch
+    for service_id in many:
+        register_external(lost, service_id)
+    register_with_node_check(lost, "unprobed", {})
+    register(lost, "unchecked", "127.0.0.82")
+    register(lost, "drained", "127.0.0.82")
+    lost.put("/v1/agent/service/maintenance/drained?enable=true")
+    register(lost, "beating", "127.0.0.83", Check=ttl("beating"))
+    archive = save(lost, query)
+
+    node = server(config={"services": [{"name": "from-file"}]})
+    result = node.cli("snapshot", "restore", "-", stdin=archive)
+    assert re.search(rb"Instances left critical: 1\. .* -trust-health", result.stderr)
+    assert set(passing(node)) == {*many, "passing", "unprobed", "unchecked"}
+    assert instances(node)["warning"]["Checks"][0]["Status"] == "warning"
+    node.wait_logged("The restore left instances critical", "instances=1")
+
+
+def test_recovery_waits_for_probes_and_client_agents(server, client_agent):
+    lost = server(config={"external_probe": False})
+    register_with_node_check(lost, "probed", {"external-node": "true", "external-probe": "true"})
+    agent = client_agent([lost])
+    register(agent, "unchecked")
+    register(agent, "beating", Check=ttl("beating"))
+    until("the agent's instances", lambda: len(passing(lost)) == 3)
+    node = server(config={"external_probe": False})
+    assert restore(node, save(lost))["InstancesLeftCritical"] == 3
+    assert passing(node) == []
+
+
+def test_repeating_with_trust_health_releases_the_instances(server):
+    lost, node = server(), server()
+    register_with_node_check(lost, "unprobed", {})
+    register_external(lost, "external")
+    register(lost, "beating", "127.0.0.83", Check=ttl("beating"))
+    register(node, "live", Name="live")
+    archive = save(lost)
+    assert node.request("PUT", "/v1/snapshot", archive).headers["X-Rollcall-Left-Critical"] == "3"
+    assert restore(node, archive, "&trust-health")["InstancesLeftCritical"] == 0
+    assert passing(node) == ["beating", "external", "unprobed"]
 
 
 def test_shared_ids_are_not_duplicated(server):
@@ -356,6 +412,7 @@ def test_disaster_recovery_with_new_node_names(server, cluster, listener):
     lost.stop()
 
     servers = cluster()
+    register(servers[0], "live", Name="live")  # so instances without a check need a probe
     restore(servers[0], archive)
     restored = instances(servers[0])
     assert len(restored) == 5 and lost.name not in json.dumps(restored)
