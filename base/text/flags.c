@@ -128,6 +128,7 @@ static int flag_set(const struct flag *f, void *values, const char *value, struc
         case FLAG_BOOL:
             *(bool *)at = truth;
             break;
+        case FLAG_BOOL_TEXT:
         case FLAG_STRING:
             *(const char **)at = value;
             break;
@@ -176,7 +177,10 @@ int flags_parse(const struct flag_group *groups,
             return help ? (int)FLAGS_HELP : unknown(groups, n_groups, key, e);
         }
         const char *value = eq != NULL ? eq + 1 : "true";
-        if (eq == NULL && !flag_is_bool(f)) {
+        if (eq == NULL && f->kind == FLAG_BOOL_TEXT) {
+            bool unused;
+            value = i + 1 < argc && flags_parse_bool(argv[i + 1], &unused) == 0 ? argv[++i] : value;
+        } else if (eq == NULL && !flag_is_bool(f)) {
             if (++i == argc) {
                 return err_set(e, E_INVAL, "flag needs an argument: -%s", f->name);
             }

@@ -14,7 +14,9 @@
 #include "base/err.h"
 
 enum flag_kind {
-    FLAG_BOOL,     /* bool; -x, -x=true, -x=0 ... */
+    FLAG_BOOL, /* bool; -x, -x=true, -x=0 ... */
+    /* const char *, NULL unless given: a boolean whose value may also be the next word */
+    FLAG_BOOL_TEXT,
     FLAG_STRING,   /* const char *; the last one given wins */
     FLAG_LIST,     /* struct flag_list; may be repeated */
     FLAG_U64,      /* uint64_t, decimal or 0x... */

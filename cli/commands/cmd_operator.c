@@ -286,7 +286,8 @@ struct set_values {
         name, FLAG_STRING, offsetof(struct set_values, given) + (i) * sizeof(char *), value, help \
     }
 static const struct flag set_config_flags[] = {
-    SET_FLAG("cleanup-dead-servers", 0, "true|false", "Remove failed servers automatically."),
+    {"cleanup-dead-servers", FLAG_BOOL_TEXT, offsetof(struct set_values, given[0]), NULL,
+     "Remove failed servers automatically. Use -cleanup-dead-servers=false to keep them."},
     SET_FLAG("last-contact-threshold",
              1,
              "duration",
@@ -304,10 +305,8 @@ static const struct flag set_config_flags[] = {
              "duration",
              "Time for which a new server must be healthy before it becomes a voter."),
     SET_FLAG("redundancy-zone-tag", 5, "key", "Stored for Consul compatibility; has no effect."),
-    SET_FLAG("disable-upgrade-migration",
-             6,
-             "true|false",
-             "Stored for Consul compatibility; has no effect."),
+    {"disable-upgrade-migration", FLAG_BOOL_TEXT, offsetof(struct set_values, given[6]), NULL,
+     "Stored for Consul compatibility; has no effect."},
     SET_FLAG("upgrade-version-tag", 7, "key", "Stored for Consul compatibility; has no effect."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -316,11 +315,10 @@ static const struct flag set_config_flags[] = {
 static json_t *autopilot_value(size_t setting, const char *text)
 {
     char *end;
+    bool truth;
     switch (settings[setting].kind) {
         case SETTING_BOOL:
-            return strcmp(text, "true") == 0    ? json_true()
-                   : strcmp(text, "false") == 0 ? json_false()
-                                                : NULL;
+            return flags_parse_bool(text, &truth) == 0 ? json_boolean(truth) : NULL;
         case SETTING_NUMBER: {
             unsigned long long n = strtoull(text, &end, 10);
             bool good = *text >= '0' && *text <= '9' && *end == '\0' && n <= UINT32_MAX;
