@@ -289,6 +289,8 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
         call.client.hint =
             "; check that a server is running at this address, or set -http-addr or "
             "CONSUL_HTTP_ADDR";
+        call.client.warn = cli_error;
+        call.client.long_running = cmd->long_running;
         status = cmd->run(&call);
         http_client_fini(&call.client);
     }

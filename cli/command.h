@@ -22,6 +22,7 @@ struct cli_command {
     size_t values_size;       /* of the struct that they fill */
     bool http;                /* takes the flags of the HTTP client; call->client is ready */
     bool query;               /* takes -datacenter, -stale and -at too */
+    bool long_running;        /* see struct http_client */
     int (*run)(struct cli_call *call); /* returns the exit status */
     /* Optional. Runs before call->client is created from @http, which it can change. Returns false
      * after it has printed an error. */

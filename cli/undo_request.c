@@ -43,6 +43,7 @@ static void show_progress(void *arg)
     struct http_addresses addresses = *t->request->client->to;
     struct http_client client = *t->request->client;
     client.to = &addresses;
+    client.warn = NULL;
     client.progress_s = PROGRESS_TIMEOUT_S;
     (void)snprintf(path, sizeof path, "/v1/x/progress/%s", t->id);
     const bool is_due = t->is_terminal || t->n_polls % LINE_INTERVAL_S == 0;

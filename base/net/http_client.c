@@ -2,7 +2,6 @@
  * asks for "Connection: close", so the end of the stream also ends an answer without length. */
 #include "base/net/http_client.h"
 
-#include <errno.h>
 #include <http_parser.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,12 +9,13 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/clock.h"
 #include "base/encoding.h"
 #include "base/escape.h"
-#include "base/net/http_socket.h"
-#include "base/text/text_file.h"
+#include "base/net/http_environment.h"
+#include "base/net/http_failover.h"
 
-enum { PROGRESS_S = 120, TOKEN_MAX = 4096, PIECE_SIZE = 256 * 1024 };
+enum { PROGRESS_S = 120, PROBE_BODY_MAX = 65536, PIECE_SIZE = 256 * 1024 };
 
 const struct flag http_client_flags[] = {
     {"http-addr", FLAG_STRING, offsetof(struct http_flag_values, address), "address",
@@ -54,21 +54,6 @@ const struct flag http_query_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* ROLLCALL_<name>, else CONSUL_<name>, else NULL; empty counts as unset. */
-static const char *environment(const char *name)
-{
-    static const char *const prefixes[] = {"ROLLCALL_", "CONSUL_"};
-    for (size_t i = 0; i < 2; i++) {
-        char key[64];
-        (void)snprintf(key, sizeof key, "%s%s", prefixes[i], name); /* names are short literals */
-        const char *v = getenv(key);
-        if (v != NULL && v[0] != '\0') {
-            return v;
-        }
-    }
-    return NULL;
-}
-
 /* One or more of them, with commas between. @https: also those that do not say so. */
 static int split_addresses(struct http_client *c, const char *list, bool https, struct errmsg *e)
 {
@@ -93,21 +78,6 @@ static int split_addresses(struct http_client *c, const char *list, bool https, 
     return rc;
 }
 
-/* For those that name no user themselves. */
-static int take_user(struct http_client *c, const char *user, struct errmsg *e)
-{
-    for (unsigned i = 0; user != NULL && i < c->to->n; i++) {
-        struct http_address *a = &c->to->items[i];
-        if (strlen(user) >= sizeof a->user) {
-            return err_set(e, E_TOOBIG, "CONSUL_HTTP_AUTH is too long");
-        }
-        if (a->user[0] == '\0') {
-            memcpy(a->user, user, strlen(user) + 1);
-        }
-    }
-    return 0;
-}
-
 static bool is_any_https(const struct http_client *c)
 {
     bool any = false;
@@ -117,48 +87,17 @@ static bool is_any_https(const struct http_client *c)
     return any;
 }
 
-static int read_token(struct http_client *c, const char *path, struct errmsg *e)
-{
-    char text[TOKEN_MAX];
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return err_set(e, err_from_errno(errno), "Error loading token file '%s': %s", path,
-                       strerror(errno));
-    }
-    size_t n = fread(text, 1, sizeof text - 1, f);
-    (void)fclose(f); /* only read from */
-    struct buf decoded = BUF_INIT;
-    buf_add(&decoded, text, n);
-    explicit_bzero(text, n);
-    const int rc = text_file_decode(&decoded, e);
-    if (rc != 0) {
-        text_file_wipe(&decoded);
-        err_prefix(e, "Error loading token file '%s'", path);
-        return rc;
-    }
-    buf_add_char(&decoded, '\0');
-    if (!buf_ok(&decoded)) {
-        text_file_wipe(&decoded);
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    const char *start = decoded.p + strspn(decoded.p, " \t\r\n");
-    n = strcspn(start, " \t\r\n");
-    c->token = n == 0 ? NULL : strndup(start, n);
-    text_file_wipe(&decoded);
-    return n > 0 && c->token == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
-}
-
 /* A flag, else the variable. */
 static const char *chosen(const char *flag, const char *variable)
 {
-    return flag != NULL ? flag : environment(variable);
+    return flag != NULL ? flag : http_environment(variable);
 }
 
 /* Is a variable set to @wanted, in one of Go's spellings? */
 static bool variable_is(const char *name, bool wanted)
 {
     bool value;
-    const char *text = environment(name);
+    const char *text = http_environment(name);
     return text != NULL && flags_parse_bool(text, &value) == 0 && value == wanted;
 }
 
@@ -190,7 +129,9 @@ int http_client_init(struct http_client *c, const struct http_flag_values *v, st
     int rc = split_addresses(c, address != NULL ? address : "localhost:8500",
                              !v->plain && variable_is("HTTP_SSL", true), e);
     if (rc == 0 && !v->plain) {
-        rc = take_user(c, environment("HTTP_AUTH"), e);
+        for (unsigned i = 0; rc == 0 && i < c->to->n; i++) {
+            rc = http_environment_user(&c->to->items[i], e);
+        }
         rc = rc != 0 ? rc
              : proxies_from_environment(&c->to->proxies) == 0
                  ? 0
@@ -201,24 +142,10 @@ int http_client_init(struct http_client *c, const struct http_flag_values *v, st
         return rc;
     }
     const bool https = is_any_https(c);
-    const char *token = v->token;
-    const char *file = v->token_file;
-    if (token == NULL && file == NULL) {
-        token = environment("HTTP_TOKEN");
-        file = token == NULL ? environment("HTTP_TOKEN_FILE") : NULL;
-    }
-    if (token != NULL && token[0] != '\0') { /* an empty token only overrides the environment */
-        c->token = strdup(token);
-        rc = c->token == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
-    } else if (token == NULL && file != NULL) {
-        rc = read_token(c, file, e);
-    }
+    rc = http_environment_token(v->token, v->token_file, &c->token, e);
     c->tls = https ? v->tls : NULL;
     c->tls_lent = c->tls != NULL;
     rc = rc == 0 && https && !c->tls_lent ? read_certificates(c, v, e) : rc;
-    if (rc == 0 && c->token != NULL && strpbrk(c->token, "\r\n") != NULL) {
-        rc = err_set(e, E_INVAL, "the token contains a line break");
-    }
     if (rc != 0) {
         http_client_fini(c);
     }
@@ -346,6 +273,7 @@ static int on_body(http_parser *p, const char *at, size_t n)
 {
     struct http_answer *a = p->data;
     if (a->transfer != NULL && a->transfer->take != NULL && p->status_code == 200) {
+        a->streamed = true;
         a->refused = a->transfer->take(a->transfer->arg, slice_of(at, n));
         return a->refused != 0;
     }
@@ -549,43 +477,118 @@ static int patience_s(const struct http_client *c, const struct http_transfer *t
     return t != NULL && t->idle != NULL ? 0 : c->progress_s > 0 ? c->progress_s : PROGRESS_S;
 }
 
-/* Ask one address. *@sent: what was asked may have reached it. */
-static int ask(const struct http_client *c,
+enum http_health http_probe(const struct http_client *client,
+                            const struct http_server *server,
+                            int timeout_s,
+                            const struct http_socket *waiting)
+{
+    const struct http_client local = {.token = client->token}; /* without ?dc and ?at */
+    const struct http_address *at = &client->to->items[server->address];
+    const struct proxy *proxy = proxy_for(client, at);
+    if (proxy != NULL && proxy->error.text[0] != '\0') {
+        return HTTP_CLOSED;
+    }
+    struct http_target where = target_of(client, at, proxy, timeout_s);
+    struct http_answer a = {.body = {.max = PROBE_BODY_MAX}};
+    struct http_socket to = {.fd = -1};
+    struct buf request = BUF_INIT;
+    struct errmsg unused;
+    where.ip = server->ip;
+    where.yield_to = waiting;
+    add_request(&request, &local, at, proxy, "GET", "/v1/status/ready?leader", slice_str(""), 0);
+    int rc = buf_ok(&request) ? http_socket_open(&to, &where, &unused) : E_NOMEM;
+    if (rc == 0) {
+        rc = tls_pipe_send(&to.pipe, buf_slice(&request), &unused);
+        rc = rc == 0 ? receive(&to, &a, &unused) : rc;
+        http_socket_close(&to);
+    }
+    buf_fini(&request);
+    buf_fini(&a.body);
+    if (rc != 0) {
+        return to.silent ? HTTP_SILENT : HTTP_CLOSED;
+    }
+    return a.status == 200 ? HTTP_READY : a.status >= 500 ? HTTP_NOT_READY : HTTP_RESPONDING;
+}
+
+/* A request at one server. */
+struct http_exchange {
+    struct http_attempt attempt;
+    struct http_socket socket;
+    const struct http_answer *answer;
+    bool is_read;
+    bool is_local; /* it is about the agent itself, which needs no leader for it */
+    bool is_last;  /* no other address is left */
+    bool sent;     /* it may have reached the server */
+    bool receiving;
+    uint64_t probed_ms;
+};
+
+static int on_socket_idle(void *arg, uint64_t since_ms, struct errmsg *e)
+{
+    struct http_exchange *x = arg;
+    const struct http_client *c = x->attempt.client;
+    const struct http_transfer *t = x->answer->transfer;
+    const bool is_stream = t != NULL && t->idle != NULL;
+    if (is_stream && x->receiving) {
+        t->idle(t->arg);
+    }
+    since_ms = x->probed_ms > since_ms ? x->probed_ms : since_ms;
+    if (c->warn == NULL || clock_mono_ms() - since_ms < HTTP_PROBE_INTERVAL_S * 1000) {
+        return 0;
+    }
+    memcpy(c->to->ip, x->socket.ip, sizeof c->to->ip);
+    x->attempt.repeatable = !x->sent || (x->is_read && !x->answer->streamed);
+    x->attempt.needs_leader = x->is_read && !x->is_local && (is_stream || !x->answer->streamed);
+    const int rc = http_failover_check(&x->attempt, &x->socket, e);
+    x->probed_ms = clock_mono_ms();
+    return rc;
+}
+
+/* Ask one address. */
+static int ask(struct http_exchange *x,
                const struct http_address *at,
                const char *method,
                const char *path,
                struct slice body,
                struct http_answer *a,
-               bool *sent,
                struct errmsg *e)
 {
+    const struct http_client *c = x->attempt.client;
     struct buf request = BUF_INIT;
-    struct http_socket to;
+    struct http_socket *to = &x->socket;
     const struct http_transfer *t = a->transfer;
     const struct proxy *proxy = proxy_for(c, at);
-    const struct http_target where = target_of(c, at, proxy, patience_s(c, t));
+    struct http_target where = target_of(c, at, proxy, patience_s(c, t));
+    where.ip = c->to->ip;
+    where.on_idle = on_socket_idle;
+    where.arg = x;
+    if (c->warn != NULL && (c->long_running || !x->is_last)) {
+        where.connect_s = HTTP_PROBE_TIMEOUT_S;
+    }
     add_request(&request, c, at, proxy, method, path, body, t != NULL ? t->size : body.len);
     int rc = !buf_ok(&request) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
              : proxy != NULL && proxy->error.text[0] != '\0'
                  ? err_set(e, E_INVAL, "%s", proxy->error.text)
-                 : http_socket_open(&to, &where, e);
-    *sent = rc == 0;
+                 : http_socket_open(to, &where, e);
+    x->sent = rc == 0;
+    if (rc == 0 && c->warn != NULL) {
+        memcpy(c->to->ip, to->ip, sizeof to->ip);
+    }
     if (rc == 0) {
         /* A server may answer and close before it has read everything (413); then the answer
          * counts, not the broken pipe. */
         struct errmsg sending = {""};
-        int failed = tls_pipe_send(&to.pipe, buf_slice(&request), &sending);
+        int failed = tls_pipe_send(&to->pipe, buf_slice(&request), &sending);
         if (failed == 0 && t != NULL && t->next != NULL) {
-            failed = send_pieces(&to, t, &sending);
+            failed = send_pieces(to, t, &sending);
         }
-        to.idle = t != NULL ? t->idle : NULL;
-        to.idle_arg = t != NULL ? t->arg : NULL;
+        x->receiving = true;
         /* Whose own next() fails need not wait for an answer. */
-        rc = failed != 0 && failed != E_CONN ? failed : receive(&to, a, e);
+        rc = failed != 0 && failed != E_CONN ? failed : receive(to, a, e);
         if (rc != 0 && failed != 0) {
             rc = err_set(e, failed, "%s", sending.text);
         }
-        http_socket_close(&to);
+        http_socket_close(to);
     }
     buf_fini(&request);
     return rc;
@@ -608,6 +611,45 @@ static void append_hint(const struct http_client *c, int rc, struct errmsg *e)
     (void)snprintf(e->text + len, sizeof e->text - len, "%s", hint);
 }
 
+/* Selects the server for the next attempt after @x has failed with a connection error. */
+static void exchange_fail_over(struct http_exchange *x, bool repeatable)
+{
+    const struct http_client *c = x->attempt.client;
+    struct http_addresses *to = c->to;
+    if (c->warn != NULL && x->socket.silent && x->probed_ms == 0 && to->ip[0] != '\0') {
+        http_failover_switch(&x->attempt, HTTP_SILENT, NULL);
+    }
+    if (x->attempt.switched) {
+        return;
+    }
+    if (c->warn != NULL) {
+        to->ip[0] = '\0';
+    }
+    if (repeatable && !x->is_last) {
+        const struct http_server from = {.address = to->at};
+        to->at = (to->at + 1) % to->n;
+        if (c->long_running || x->socket.silent) {
+            http_failover_report(c, &from, "does not respond",
+                                 &(struct http_server){.address = to->at});
+        }
+        x->attempt.switched = true;
+    }
+}
+
+/* Returns true if the response of @x is a server error, and another server has been selected. */
+static bool exchange_leaves_after_response(struct http_exchange *x)
+{
+    const struct http_client *c = x->attempt.client;
+    if (c->warn != NULL && x->answer->status < 500) {
+        c->to->warned = false;
+    } else if (c->warn != NULL && c->long_running && !x->is_local) {
+        x->attempt.needs_leader = true;
+        (void)http_failover_check(&x->attempt, NULL, NULL); /* the response is the error */
+        return x->attempt.switched;
+    }
+    return false;
+}
+
 /* Ask one address after the other, until one answers. @a is as it was given but for the answer. */
 static int ask_all(const struct http_client *c,
                    const char *method,
@@ -622,23 +664,32 @@ static int ask_all(const struct http_client *c,
     }
     for (unsigned tried = 1;; tried++) {
         const struct http_address *at = &c->to->items[c->to->at];
-        bool sent;
-        int rc = ask(c, at, method, path, body, a, &sent, e);
-        if (rc == 0) {
+        struct http_exchange x = {
+            .attempt = {.client = c},
+            .answer = a,
+            .is_read = strcmp(method, "GET") == 0,
+            .is_local = slice_starts(slice_str(path), SLICE_LIT("/v1/agent/")) ||
+                        slice_starts(slice_str(path), SLICE_LIT("/v1/status/")),
+            .is_last = tried >= c->to->n};
+        const bool may_retry = tried < HTTP_SERVERS_MAX;
+        const int rc = ask(&x, at, method, path, body, a, e);
+        if (rc == 0 && !(exchange_leaves_after_response(&x) && x.is_read && may_retry)) {
             return 0;
         }
-        bool harmless = !sent || (a->transfer == NULL && strcmp(method, "GET") == 0);
-        prefix_with_target(c, at, method, path, e);
+        const bool harmless = !x.sent || (x.is_read && !a->streamed);
+        if (rc == E_CONN || rc == E_EOF) {
+            exchange_fail_over(&x, harmless);
+        }
         buf_fini(&a->body);
         *a = empty;
-        if ((rc != E_CONN && rc != E_EOF) || !harmless || tried == c->to->n) {
+        if (!x.attempt.switched || !harmless || !may_retry) {
+            prefix_with_target(c, at, method, path, e);
             if (tried > 1) {
                 err_prefix(e, "tried %u addresses; last error", tried);
             }
             append_hint(c, rc, e);
             return rc;
         }
-        c->to->at = (c->to->at + 1) % c->to->n;
     }
 }
 
@@ -670,7 +721,8 @@ const char *http_cure(struct http_answer *a)
          ": a quorum of the servers must be running and able to reach each other; list them with "
          "rollcall members. Until then, only reads with -stale work"},
         {500, "No path to datacenter",
-         ": Rollcall supports only the servers' own datacenter; omit -datacenter"},
+         ": the datacenter is unknown or unreachable; check its name with rollcall catalog "
+         "datacenters, and its servers with rollcall members -wan"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (a->status == rows[i].status &&

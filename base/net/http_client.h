@@ -14,6 +14,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/net/http_address.h"
+#include "base/net/http_socket.h"
 #include "base/net/proxy.h"
 #include "base/text/flags.h"
 #include "base/tls/tls_identity.h"
@@ -45,6 +46,8 @@ struct http_client {
     struct http_addresses {
         unsigned n;
         unsigned at; /* the one that answered last; it is asked first */
+        char ip[HTTP_IP_SIZE]; /* the IP address of that host to prefer; empty: none */
+        bool warned;           /* a failure was reported, and no server has responded since */
         struct proxies proxies;
         struct http_address items[HTTP_ADDRESSES_MAX];
     } * to;                   /* owned */
@@ -58,6 +61,9 @@ struct http_client {
     const char *headers; /* more lines, each with CR LF; borrowed; NULL = none */
     int progress_s;      /* without progress; 0 = 120 */
     const char *hint;    /* what to do when nobody answers; borrowed; NULL = nothing */
+    /* Prints a line about a failed server. NULL disables the probes of http_failover.h. */
+    int (*warn)(const char *format, ...) __attribute__((format(printf, 1, 2)));
+    bool long_running; /* a request to a silent server always fails, and the caller repeats it */
 };
 
 /* What a list leaves out: for want of rights, and of history. */
@@ -82,6 +88,7 @@ struct http_answer {
     char field[40];      /* the name of the header field that comes, as far as it fits */
     size_t field_len;
     bool in_value;
+    bool streamed; /* the transfer has received a part of the body */
     const struct http_transfer *transfer;
     int refused; /* what its take() returned */
 };

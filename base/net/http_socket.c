@@ -11,6 +11,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/encoding.h"
 #include "base/list.h"
 #include "base/net/http_address.h"
@@ -76,7 +77,52 @@ static const char *dial_text(int why)
     }
 }
 
-static int dial(const char *host, const char *port, int limit_ms, int *fd, struct errmsg *e)
+static void socket_format_ip(const struct addrinfo *a, char ip[HTTP_IP_SIZE])
+{
+    if (getnameinfo(a->ai_addr, a->ai_addrlen, ip, HTTP_IP_SIZE, NULL, 0, NI_NUMERICHOST) != 0) {
+        ip[0] = '\0';
+    }
+}
+
+unsigned http_socket_resolve(const char *host, char (*ips)[HTTP_IP_SIZE], unsigned max)
+{
+    const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    struct addrinfo *list = NULL;
+    unsigned n = 0;
+    if (host[0] == '/' || getaddrinfo(host, NULL, &hints, &list) != 0) {
+        return 0;
+    }
+    for (const struct addrinfo *a = list; a != NULL && n < max; a = a->ai_next) {
+        socket_format_ip(a, ips[n]);
+        n += a->ai_family == list->ai_family && (n == 0 || strcmp(ips[n], ips[n - 1]) != 0);
+    }
+    freeaddrinfo(list);
+    return n;
+}
+
+/* Connects to the preferred address of @list, or to one of the others. Returns 0 or an errno
+ * value, which is @why if there is no such address. */
+static int dial_among(struct http_socket *s,
+                      const struct addrinfo *list,
+                      bool preferred,
+                      int limit_ms,
+                      int why)
+{
+    for (const struct addrinfo *a = list; a != NULL && why != 0; a = a->ai_next) {
+        socket_format_ip(a, s->ip);
+        if (preferred == (s->target.ip != NULL && strcmp(s->ip, s->target.ip) == 0)) {
+            why = dial_one(a, limit_ms, &s->fd);
+        }
+    }
+    s->silent = why == ETIMEDOUT || why == EHOSTUNREACH || why == ENETUNREACH;
+    return why;
+}
+
+static int dial(struct http_socket *s,
+                const char *host,
+                const char *port,
+                int limit_ms,
+                struct errmsg *e)
 {
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
@@ -88,12 +134,9 @@ static int dial(const char *host, const char *port, int limit_ms, int *fd, struc
         return err_set(e, E_CONN, "dial tcp: lookup %s: %s", host,
                        rc == EAI_NONAME ? "no such host" : gai_strerror(rc));
     }
-    int why = ECONNREFUSED;
-    for (const struct addrinfo *a = list; a != NULL; a = a->ai_next) {
-        why = dial_one(a, limit_ms, fd);
-        if (why == 0) {
-            break;
-        }
+    int why = dial_among(s, list, true, limit_ms, ECONNREFUSED);
+    if (!s->silent) {
+        why = dial_among(s, list, false, limit_ms, why);
     }
     freeaddrinfo(list);
     if (why == 0) {
@@ -118,56 +161,69 @@ static int dial_unix(const char *path, int *fd, struct errmsg *e)
                               why == ECONNREFUSED ? "connection refused" : strerror(why));
 }
 
-static int limit_time(int fd, int seconds, struct errmsg *e)
-{
-    const struct timeval t = {.tv_sec = seconds};
-    bool ok = setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &t, sizeof t) == 0 &&
-              setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &t, sizeof t) == 0;
-    return ok ? 0 : err_set(e, E_IO, "setsockopt: %s", strerror(errno));
-}
-
 /* ---- bytes ---- */
+
+/* Waits until @s is ready for @events, which is POLLIN or POLLOUT. */
+static int socket_await(struct http_socket *s, short events, struct errmsg *e)
+{
+    const struct http_target *to = &s->target;
+    const char *operation = events == POLLIN ? "read" : "write";
+    const uint64_t since_ms = clock_mono_ms();
+    struct pollfd p[2] = {{.fd = s->fd, .events = events}, {.fd = -1}};
+    if (to->yield_to != NULL) {
+        p[1] = (struct pollfd){.fd = to->yield_to->fd, .events = to->yield_to->events};
+    }
+    s->events = events;
+    int rc = 0;
+    while (rc == 0) {
+        const int n = poll(p, 2, IDLE_MS);
+        if (n > 0) {
+            return p[0].revents != 0 ? 0 : err_set(e, E_CANCELED, "%s", err_text(E_CANCELED));
+        }
+        if (n < 0 && errno != EINTR) {
+            return err_set(e, E_CONN, "%s tcp: %s", operation, strerror(errno));
+        }
+        if (to->progress_s > 0 && clock_mono_ms() - since_ms >= (uint64_t)to->progress_s * 1000) {
+            rc = err_set(e, E_CONN, "%s tcp: i/o timeout", operation);
+        } else if (n == 0 && to->on_idle != NULL) {
+            rc = to->on_idle(to->arg, since_ms, e);
+        }
+    }
+    s->silent = true;
+    return rc;
+}
 
 static int send_all(struct tls_pipe *p, struct slice s, struct errmsg *e)
 {
-    const struct http_socket *to = container_of(p, struct http_socket, pipe);
-    while (s.len > 0) {
-        ssize_t n = send(to->fd, s.p, s.len, MSG_NOSIGNAL);
-        if (n < 0 && errno == EINTR) {
-            continue;
+    struct http_socket *to = container_of(p, struct http_socket, pipe);
+    int rc = 0;
+    while (rc == 0 && s.len > 0) {
+        const ssize_t n = send(to->fd, s.p, s.len, MSG_NOSIGNAL | MSG_DONTWAIT);
+        if (n >= 0) {
+            s = slice_from(s, (size_t)n);
+        } else if (errno == EAGAIN || errno == EINTR) {
+            rc = socket_await(to, POLLOUT, e);
+        } else {
+            rc = err_set(e, E_CONN, "write tcp: %s", strerror(errno));
         }
-        if (n < 0) {
-            return err_set(e, E_CONN, "write tcp: %s", strerror(errno));
-        }
-        s.p += n;
-        s.len -= (size_t)n;
     }
-    return 0;
-}
-
-static void wait_idle(const struct http_socket *from)
-{
-    struct pollfd p = {.fd = from->fd, .events = POLLIN};
-    while (poll(&p, 1, IDLE_MS) == 0) {
-        from->idle(from->idle_arg);
-    }
+    return rc;
 }
 
 static int receive_some(struct tls_pipe *p, char *to, size_t size, struct errmsg *e)
 {
-    const struct http_socket *from = container_of(p, struct http_socket, pipe);
-    ssize_t n;
-    if (from->idle != NULL) {
-        wait_idle(from);
+    struct http_socket *from = container_of(p, struct http_socket, pipe);
+    int rc = 0;
+    while (rc == 0) {
+        const ssize_t n = recv(from->fd, to, size, MSG_DONTWAIT);
+        if (n >= 0) {
+            return (int)n;
+        }
+        rc = (errno == EAGAIN || errno == EINTR) && !from->silent
+                 ? socket_await(from, POLLIN, e)
+                 : err_set(e, E_CONN, "read tcp: %s", strerror(errno));
     }
-    do {
-        n = recv(from->fd, to, size, 0);
-    } while (n < 0 && errno == EINTR);
-    if (n < 0) {
-        bool slow = errno == EAGAIN || errno == EWOULDBLOCK;
-        return err_set(e, E_CONN, "read tcp: %s", slow ? "i/o timeout" : strerror(errno));
-    }
-    return (int)n;
+    return rc;
 }
 
 /* ---- a proxy between ---- */
@@ -183,14 +239,18 @@ void http_add_proxy_user(struct buf *out, const struct url *proxy)
     buf_fini(&user);
 }
 
-static int dial_proxy(const struct url *proxy, int limit_ms, int *fd, struct errmsg *e)
+static int dial_proxy(struct http_socket *s,
+                      const struct url *proxy,
+                      int limit_ms,
+                      struct errmsg *e)
 {
     char host[URL_HOST_MAX + 1];
     char port[8];
     memcpy(host, proxy->host.p, proxy->host.len); /* url_parse() keeps to that length */
     host[proxy->host.len] = '\0';
     (void)snprintf(port, sizeof port, "%u", (unsigned)proxy->port); /* fits */
-    int rc = dial(host, port, limit_ms, fd, e);
+    int rc = dial(s, host, port, limit_ms, e);
+    s->ip[0] = '\0';
     if (rc != 0) {
         err_prefix(e, "proxyconnect tcp");
     }
@@ -254,13 +314,15 @@ static int shake_hands(struct http_socket *s, const struct http_target *to, stru
 
 int http_socket_open(struct http_socket *s, const struct http_target *to, struct errmsg *e)
 {
-    *s = (struct http_socket){.fd = -1, .pipe = {.send = send_all, .receive = receive_some}};
+    *s = (struct http_socket){
+        .fd = -1, .pipe = {.send = send_all, .receive = receive_some}, .target = *to};
     const bool hurried = to->progress_s > 0 && to->progress_s < CONNECT_MS / 1000;
-    const int limit_ms = hurried ? to->progress_s * 1000 : CONNECT_MS;
-    int rc = to->proxy != NULL    ? dial_proxy(to->proxy, limit_ms, &s->fd, e)
+    const int limit_ms = to->connect_s > 0 ? to->connect_s * 1000
+                         : hurried         ? to->progress_s * 1000
+                                           : CONNECT_MS;
+    int rc = to->proxy != NULL    ? dial_proxy(s, to->proxy, limit_ms, e)
              : to->host[0] == '/' ? dial_unix(to->host, &s->fd, e)
-                                  : dial(to->host, to->port, limit_ms, &s->fd, e);
-    rc = rc == 0 ? limit_time(s->fd, to->progress_s, e) : rc;
+                                  : dial(s, to->host, to->port, limit_ms, e);
     if (rc == 0) {
         keepalive_set(s->fd); /* who waits for long hears of a machine that has gone */
     }

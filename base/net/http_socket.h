@@ -7,13 +7,7 @@
 #include "base/net/url.h"
 #include "base/tls/tls_pipe.h"
 
-struct http_socket {
-    int fd;
-    struct tls_pipe pipe; /* to send and receive by */
-    /* Called when nothing has come for a second; NULL: the time limit counts. */
-    void (*idle)(void *arg);
-    void *idle_arg;
-};
+enum { HTTP_IP_SIZE = 64 };
 
 struct http_target {
     const struct url *proxy; /* over http; NULL: there is none between */
@@ -22,7 +16,31 @@ struct http_target {
     struct tls_identity *tls; /* NULL: in the clear */
     const char *tls_name;     /* whose certificate it must be; NULL or "": the host's */
     int progress_s;           /* without a byte; 0: for ever */
+    int connect_s;            /* for each IP address; 0: 10 s, or a shorter progress_s */
+    /* The IP address to try first, if the host still has it. If it is silent, no other is tried.
+     * May be NULL. */
+    const char *ip;
+    /* Called after each second without progress, which began at @since_ms. An error ends the
+     * operation. May be NULL. */
+    int (*on_idle)(void *arg, uint64_t since_ms, struct errmsg *e);
+    void *arg;
+    /* Waiting fails as soon as this other connection can continue. May be NULL. */
+    const struct http_socket *yield_to;
 };
+
+struct http_socket {
+    int fd;
+    struct tls_pipe pipe;  /* to send and receive by */
+    char ip[HTTP_IP_SIZE]; /* of the peer; empty for a proxy or a unix socket */
+    bool silent;           /* it failed with a timeout, or because the host is unreachable */
+    /* private */
+    struct http_target target;
+    short events; /* for which it waits */
+};
+
+/* Writes up to @max IP addresses of @host to @ips, and returns their number. It uses only the
+ * preferred address family, so that a dual-stack server appears once. */
+unsigned http_socket_resolve(const char *host, char (*ips)[HTTP_IP_SIZE], unsigned max);
 
 /* Append Proxy-Authorization, if @proxy names a user. */
 void http_add_proxy_user(struct buf *out, const struct url *proxy);

@@ -107,7 +107,7 @@ static int feed_ask(struct cli_call *call, struct feed_output *o, struct errmsg 
         buf_ok(&path) ? http_transfer(&call->client, "GET", path.p, &lines, &a, e) : E_NOMEM;
     buf_fini(&path);
     buf_fini(&a.body);
-    return rc;
+    return a.status == 429 || a.status >= 500 ? E_BUSY : rc;
 }
 
 static int feed_run(struct cli_call *call)
@@ -143,5 +143,6 @@ const struct cli_command cli_feed = {
     .flags = feed_flags,
     .values_size = sizeof(struct feed_values),
     .http = true,
+    .long_running = true,
     .run = feed_run,
 };

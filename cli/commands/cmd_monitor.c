@@ -63,11 +63,15 @@ static int monitor_run(struct cli_call *call)
     const struct http_transfer lines = {.take = print_piece, .idle = wait_on, .arg = &rest};
     struct http_answer a = {.status = 0};
     int rc = buf_ok(&path) ? http_transfer(&call->client, "GET", path.p, &lines, &a, &e) : E_NOMEM;
+    const bool started = rest.p != NULL;
     buf_fini(&path);
     buf_fini(&rest);
     buf_fini(&a.body);
     if (rc == E_EOF) {
         return cli_error("The agent closed the log stream. It has probably stopped or crashed.");
+    }
+    if (rc == E_CONN && started) {
+        return cli_error("Error reading the log stream: %s", e.text);
     }
     return rc == 0 ? 0
                    : cli_error("Error starting monitor: %s", rc == E_NOMEM ? err_text(rc) : e.text);
@@ -84,5 +88,6 @@ const struct cli_command cli_monitor = {
     .flags = monitor_flags,
     .values_size = sizeof(struct monitor_values),
     .http = true,
+    .long_running = true,
     .run = monitor_run,
 };

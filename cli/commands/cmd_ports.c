@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/net/http_address.h"
+#include "base/net/http_environment.h"
 #include "base/net/http_socket.h"
 #include "base/thread.h"
 #include "cli/command.h"
@@ -73,7 +74,7 @@ static size_t parse_ports(const char *text, const char *host, struct knock out[P
 static int ports_run(struct cli_call *call)
 {
     const struct ports_values *v = call->values;
-    const char *given = v->host != NULL ? v->host : getenv("CONSUL_HTTP_ADDR");
+    const char *given = v->host != NULL ? v->host : http_environment("HTTP_ADDR");
     struct http_address to;
     struct errmsg e;
     struct knock knocks[PORTS_AT_ONCE];

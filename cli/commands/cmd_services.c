@@ -373,8 +373,8 @@ static bool tell_owner(const struct http_client *c, const char *id)
     bool any = node[0] != '\0';
     if (any && is_agent(c, node)) {
         (void)cli_error(
-            "Error deregistering service \"%s\": its owning server is \"%s\". Use -http-addr to "
-            "send the request to that server",
+            "Error deregistering service \"%s\": it belongs to the agent \"%s\". Use -http-addr to "
+            "send the request to that agent",
             id, node);
     } else if (any) {
         json_t *body = json_pack("{s:s,s:s}", "Node", node, "ServiceID", id);

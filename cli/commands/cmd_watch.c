@@ -37,7 +37,7 @@ static const struct flag watch_flags[] = {
      "For types service and checks: the service to watch."},
     {"tag", FLAG_LIST, offsetof(struct watch_values, tag), "tag",
      "For type service: include only instances with this tag; may be repeated."},
-    {"passingonly", FLAG_STRING, offsetof(struct watch_values, passing), "{true|false}",
+    {"passingonly", FLAG_BOOL_TEXT, offsetof(struct watch_values, passing), NULL,
      "For type service: include only instances whose checks are passing."},
     {"state", FLAG_STRING, offsetof(struct watch_values, state), "status",
      "For type checks: the status to watch (any, passing, warning or critical)."},
@@ -235,6 +235,7 @@ const struct cli_command cli_watch = {
     .flags = watch_flags,
     .values_size = sizeof(struct watch_values),
     .http = true,
+    .long_running = true,
     .query = true,
     .run = watch_run,
 };

@@ -69,25 +69,38 @@ static int send_to_current(const struct lock_client *client,
                            struct http_answer *answer,
                            struct errmsg *e)
 {
-    const struct http_addresses *all = client->client.to;
+    struct http_addresses *all = client->client.to;
     const unsigned current = atomic_load(&client->lease->address);
     struct http_addresses one = {.n = 1, .proxies = all->proxies};
     struct http_client http = client->client;
-    one.items[0] = all->items[current];
+    const struct http_server *server = &client->servers[current];
+    one.items[0] = all->items[server->address];
+    memcpy(one.ip, server->ip, sizeof one.ip);
+    http.warn = NULL; /* the timeout is shorter than a probe */
     http.to = &one;
     http.progress_s = timeout_s;
     const struct slice body = slice_str(request->body != NULL ? request->body : "");
     const int rc = http_call_ok(&http, request->method, target, body, answer, e);
     if (rc == 0 || (answer->status == 404 && request->allow_404)) {
+        all->warned = false;
         return 0;
     }
-    atomic_store(&client->lease->address, (current + 1) % all->n);
-    return rc == E_EOF || answer->status == 429 || answer->status >= 500 ? E_CONN : rc;
+    const unsigned next = (current + 1) % client->n_servers;
+    atomic_store(&client->lease->address, next);
+    if (rc != E_CONN && rc != E_EOF && answer->status != 429 && answer->status < 500) {
+        return rc;
+    }
+    if (next != current || request->polled) { /* otherwise the caller prints the error */
+        http_failover_report(&client->client, server,
+                             answer->status == 0 ? "does not respond" : "cannot serve the lock",
+                             next != current ? &client->servers[next] : NULL);
+    }
+    return E_CONN;
 }
 
 static int attempt_timeout_s(const struct lock_client *client, bool polled, unsigned attempts_left)
 {
-    const unsigned addresses = client->client.to->n;
+    const unsigned addresses = client->n_servers;
     if (polled) {
         return addresses > 1 && client->failures < addresses ? FAILOVER_S : SLOW_SERVER_S;
     }
@@ -104,7 +117,7 @@ static int send_with_failover(struct key_lock *lock,
     struct buf target = BUF_INIT;
     const int wait_s = format_target(client, request, &target);
     int rc = buf_ok(&target) ? E_CONN : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    for (unsigned left = request->polled ? 1 : client->client.to->n; rc == E_CONN && left > 0;
+    for (unsigned left = request->polled ? 1 : client->n_servers; rc == E_CONN && left > 0;
          left--) {
         const int timeout_s = wait_s + attempt_timeout_s(client, request->polled, left);
         rc = send_to_current(client, request, target.p, timeout_s, &answer, e);
@@ -120,7 +133,7 @@ static int send_with_failover(struct key_lock *lock,
 /* Counts a failure, and pauses when each address has been tried. */
 static void count_failure(struct lock_client *client)
 {
-    if (++client->failures % client->client.to->n == 0) {
+    if (++client->failures % client->n_servers == 0) {
         const struct timespec pause = {.tv_sec = KEY_LOCK_RETRY_MS / 1000};
         (void)nanosleep(&pause, NULL); /* a shorter pause does no harm */
     }
@@ -135,7 +148,7 @@ static bool continue_while_session_lives(struct key_lock *lock, int rc)
         return true;
     }
     if (rc != E_CONN || key_lock_lease_age_ms(lock) / 1000 >= SESSION_EXPIRY_S ||
-        client->failures / client->client.to->n >= SESSION_EXPIRY_S) {
+        client->failures / client->n_servers >= SESSION_EXPIRY_S) {
         return false;
     }
     count_failure(client);
@@ -148,7 +161,7 @@ static int create_named_session(struct lock_client *client, const char *name, st
 {
     json_t *definition = json_pack("{s:s,s:s,s:s}", "Name", name, "TTL", session_ttl, "LockDelay",
                                    session_lock_delay);
-    if (client->client.to->n > 1) {
+    if (client->n_servers > 1) {
         /* The session must outlive the server that creates it. Without memory it does not. */
         (void)json_object_set_new(definition, "NodeChecks", json_array());
     }
@@ -177,6 +190,7 @@ int lock_client_open(struct lock_client *client, const char *name, struct errmsg
     static const struct key_lock_transport transport = {
         .send = send_with_failover, .should_continue = continue_while_session_lives};
     const bool exclusive = client->limit == 1;
+    client->n_servers = http_failover_servers(&client->client, 0, client->servers);
     client->key = key_below(client->prefix, ".lock");
     client->key_prefix = key_below(client->prefix, "");
     client->semaphore.limit = client->limit;
@@ -237,8 +251,7 @@ void lock_client_monitor(struct lock_client *client)
             buf_fini(&response.body);
         }
         if (rc != 0) {
-            if (rc == E_NOTFOUND ||
-                (client->failures + 1) / client->client.to->n > client->retries) {
+            if (rc == E_NOTFOUND || (client->failures + 1) / client->n_servers > client->retries) {
                 return;
             }
             count_failure(client);

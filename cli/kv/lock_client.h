@@ -13,7 +13,7 @@
 
 #include <stdatomic.h>
 
-#include "base/net/http_client.h"
+#include "base/net/http_failover.h"
 #include "cli/kv/lock_semaphore.h"
 
 enum { LOCK_CLIENT_STOPPED_MS = 19000 };
@@ -33,6 +33,8 @@ struct lock_client {
     struct lock_client_lease *lease; /* borrowed; zeroed at first */
     /* private */
     struct semaphore semaphore; /* with a limit of 1, only its member `lock` is used */
+    struct http_server servers[HTTP_SERVERS_MAX];
+    unsigned n_servers;
     char *key;
     char *key_prefix;
     uint64_t index;    /* of the previous read; 0: the next read does not block */

@@ -271,7 +271,15 @@ static double ask_progress(const struct http_client *c)
     json_t *gauge;
     size_t i;
     double done = -1;
-    if (answer_get(c, "/v1/agent/metrics", &root, NULL) != 0) {
+    /* Only the restore's server knows the progress, and the restore's request monitors it. */
+    struct http_addresses one = {.n = 1, .proxies = c->to->proxies};
+    struct http_client client = *c;
+    one.items[0] = c->to->items[c->to->at];
+    memcpy(one.ip, c->to->ip, sizeof one.ip);
+    client.to = &one;
+    client.warn = NULL;
+    client.progress_s = 2;
+    if (answer_get(&client, "/v1/agent/metrics", &root, NULL) != 0) {
         return done;
     }
     json_array_foreach(json_object_get(root, "Gauges"), i, gauge)
@@ -395,6 +403,12 @@ static int print_report(const struct restore_values *v, struct slice body)
     add_tokens(&out, "Tokens removed", json_object_get(report, "TokensRemoved"));
     cli_consul_report_add(&out, json_object_get(report, "Consul"));
     const int status = cli_print(&out);
+    if (json_object_get(report, "InstancesLeftCritical") != NULL) {
+        const char *hint = answer_str(report, "Hint");
+        (void)cli_error("Instances left critical: %lld.%s%s",
+                        answer_int(report, "InstancesLeftCritical"), hint[0] != '\0' ? " " : "",
+                        hint);
+    }
     if (deregistered > 0) {
         (void)cli_error(
             "Instances that stay deregistered: %lld. To restore them too, use -trust-health.",
@@ -453,7 +467,9 @@ const struct cli_command cli_snapshot_restore = {
     .help =
         "Restores the archive FILE, or standard input for -. It replaces the KV store, ACLs and "
         "prepared queries. Registered instances, sessions and held locks are unchanged. Instances "
-        "that only the archive has are critical until they have a fresh check result. The server "
+        "that only the archive has are critical until they have a fresh check result. In a "
+        "cluster without instances, those that nothing probes or renews keep their saved status. "
+        "The server "
         "saves the current state first, and the command prints how to undo the restore.\n"
         "\n"
         "FILE can also be a Consul snapshot. Its instances keep their saved health, and the "

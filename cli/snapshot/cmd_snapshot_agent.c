@@ -91,6 +91,9 @@ static int agent_run(struct cli_call *call)
         struct errmsg e = {""};
         uint64_t began_ms = clock_mono_ms();
         int rc = schedule_save(&s, &e);
+        if (rc == E_CONN || rc == E_EOF) {
+            rc = schedule_save(&s, &e); /* a broken download starts again at another server */
+        }
         if (s.interval_ms == 0) {
             return rc == 0 ? 0 : cli_error("%s", e.text);
         }
@@ -119,6 +122,7 @@ const struct cli_command cli_snapshot_agent = {
     .flags = agent_flags,
     .values_size = sizeof(struct agent_values),
     .http = true,
+    .long_running = true,
     .query = true,
     .run = agent_run,
 };

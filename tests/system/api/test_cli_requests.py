@@ -55,7 +55,7 @@ def unused_address():
         ("acl bootstrap", "acl { enabled = true }"),
         ("kv get a -recurse", "options must come before arguments"),
         ("kv put", "usage: rollcall kv put [options] KEY [DATA]"),
-        ("catalog nodes -datacenter=x", "omit -datacenter"),
+        ("catalog nodes -datacenter=x", "rollcall catalog datacenters"),
     ],
 )
 def test_error_is_one_line_with_a_hint(node, command, hint):

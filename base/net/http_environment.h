@@ -1,0 +1,18 @@
+/* The environment variables and the token, as the command line and the C library read them. */
+#ifndef BASE_NET_HTTP_ENVIRONMENT_H_
+#define BASE_NET_HTTP_ENVIRONMENT_H_
+
+#include "base/net/http_address.h"
+
+/* Returns ROLLCALL_<name>, or else CONSUL_<name>, or else NULL. An empty variable is unset. */
+const char *http_environment(const char *name);
+
+/* Selects the token: @token, the content of @file, HTTP_TOKEN or the content of HTTP_TOKEN_FILE, in
+ * this order. Both arguments may be NULL. The caller frees *@out, also after an error. It is NULL
+ * if the selected token is empty. */
+int http_environment_token(const char *token, const char *file, char **out, struct errmsg *e);
+
+/* Gives @address the credentials in HTTP_AUTH, unless it has its own. Returns 0 or E_TOOBIG. */
+int http_environment_user(struct http_address *address, struct errmsg *e);
+
+#endif
