@@ -29,6 +29,7 @@ static bool ask(struct task *t, const struct server *to, struct request *r, uint
     r->method = c->request->method;
     r->once = c->request->once;
     r->limit_ms = left < c->request->limit_ms || r->once ? (uint32_t)left : c->request->limit_ms;
+    r->extra_ms = (uint32_t)(left - r->limit_ms);
     buf_add_slice(&r->target, buf_slice(&c->request->target));
     buf_add_slice(&r->body, buf_slice(&c->request->body));
     return true;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/net/http_environment.h"
 #include "base/tls/tls_identity.h"
 #include "client/exit.h"
 #include "client/fail.h"
@@ -68,7 +69,9 @@ int rollcall_new(const struct rollcall_options *options,
     if (c == NULL) {
         return fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
-    rc = copy(&c->token, o.token, e);
+    struct errmsg why;
+    rc = http_environment_token(o.token, NULL, &c->token, &why);
+    rc = rc == 0 ? 0 : fail(e, rc == E_NOMEM ? ROLLCALL_ENOMEM : ROLLCALL_EINVAL, "%s", why.text);
     rc = rc == 0 ? copy(&c->datacenter, o.datacenter, e) : rc;
     rc = rc == 0 ? copy(&c->server_name, o.server_name, e) : rc;
     rc = rc == 0 && options_encrypt(&o) ? read_certificates(&c->loop.tls, &o, e) : rc;

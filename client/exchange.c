@@ -19,7 +19,8 @@
 #include "client/exit.h"
 
 enum {
-    CONNECT_MS = 2000, /* and as long for shaking hands */
+    CONNECT_MS = 2000,   /* and as long for shaking hands */
+    PAUSE_MAX_MS = 3000, /* in a response that has exceeded its time limit */
     READ_SIZE = 16384,
     READS_MAX = 64, /* in one step */
 };
@@ -87,6 +88,7 @@ bool exchange_begin(struct exchange *x,
     x->sent_any = false;
     x->reused = c.fd >= 0;
     x->connecting = c.fd < 0;
+    x->active_ms = now_ms;
     x->deadline_ms = now_ms + limit_ms;
     x->connect_by_ms = now_ms + CONNECT_MS;
     if (to->name->https && c.tls == NULL) { /* never in the clear */
@@ -206,7 +208,20 @@ static enum exchange_state decrypt(struct exchange *x, struct slice in)
     }
 }
 
-static enum exchange_state receive_some(struct exchange *x)
+/* Extends the deadline by a millisecond for each of @n bytes, so that a slow transfer completes,
+ * but a server that only trickles is left. */
+static void note_progress(struct exchange *x, uint64_t n, uint64_t now_ms)
+{
+    const uint64_t latest_ms = now_ms + PAUSE_MAX_MS;
+    uint64_t more_ms = latest_ms > x->deadline_ms ? latest_ms - x->deadline_ms : 0;
+    more_ms = n < more_ms ? n : more_ms;
+    more_ms = x->extra_ms < more_ms ? x->extra_ms : more_ms;
+    x->extra_ms -= more_ms;
+    x->deadline_ms += more_ms;
+    x->active_ms = now_ms;
+}
+
+static enum exchange_state receive_some(struct exchange *x, uint64_t now_ms)
 {
     char chunk[READ_SIZE];
     enum exchange_state state = EXCHANGE_GOING;
@@ -216,6 +231,7 @@ static enum exchange_state receive_some(struct exchange *x)
             return errno == EAGAIN || errno == EINTR ? EXCHANGE_GOING
                                                      : failed(x, "read", strerror(errno));
         }
+        note_progress(x, (uint64_t)n, now_ms);
         /* A session ends by its own word: without that somebody may have cut the answer. */
         state = x->connection.tls == NULL ? read_answer(x, chunk, (size_t)n)
                 : n > 0                   ? decrypt(x, slice_of(chunk, (size_t)n))
@@ -249,7 +265,7 @@ enum exchange_state exchange_step(struct exchange *x, short found, uint64_t now_
         send_some(x);
     }
     if (!x->connecting && (found & (POLLIN | POLLHUP | POLLERR)) != 0) {
-        enum exchange_state state = receive_some(x);
+        enum exchange_state state = receive_some(x, now_ms);
         if (state != EXCHANGE_GOING) {
             return state;
         }

@@ -29,15 +29,17 @@ struct exchange {
     struct buf out;              /* what is sent */
     struct answer answer;        /* complete after EXCHANGE_DONE */
     bool sent_any;               /* the server may have seen the request */
+    bool connecting;             /* the connection is not established */
     bool reused;                 /* on a connection that served before */
     bool distrusted;             /* it has failed for what one side thinks of the other */
     char why[EXCHANGE_WHY_SIZE]; /* after EXCHANGE_FAILED */
+    uint64_t active_ms;          /* when it began, or last received bytes */
+    uint64_t extra_ms;           /* set by the caller: what is left of request.extra_ms */
     /* private */
     struct connection connection;
     const char *name;  /* the server's, for complaints */
     struct buf unsent; /* the request, until hands are shaken */
     bool more;         /* came behind the answer */
-    bool connecting;
     size_t sent;
     uint64_t connect_by_ms;
     uint64_t deadline_ms;

@@ -5,12 +5,13 @@
 
 #include <assert.h>
 
-enum { CHANGES_APART_MS = 50, SAME_APART_MS = 1000 };
+enum { CHANGES_APART_MS = 50, SAME_APART_MS = 1000, TRANSFER_MAX_MS = 600000 };
 
 void follow_ask(struct follow *f, struct request *r, uint32_t wait_ms, uint64_t now_ms)
 {
     assert(wait_ms > 0); /* 0 would mean the server's default */
     f->request_time_ms = now_ms;
+    r->extra_ms = TRANSFER_MAX_MS;
     if (f->index > 0) {
         request_param_u64(r, "index", f->index);
         request_param_u64(r, "wait", wait_ms);

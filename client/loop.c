@@ -23,6 +23,7 @@
 #include "client/fail.h"
 
 enum { REST_FIRST_MS = 50, REST_MAX_MS = 10000, LEASE_TICK_MS = 200 };
+enum { PROBE_INTERVAL_MS = 3000, UNPROBED_MAX_MS = 8000 };
 
 static struct task *task_of(struct list *link)
 {
@@ -105,6 +106,24 @@ static struct tls *new_session(struct loop *l, const struct server *to)
         loop_log(l, "cannot read the new certificates, keeping the previous ones: %s", why.text);
     }
     return t;
+}
+
+/* Starts @r in @x, which takes over @c. Returns NULL, or the reason for a failure. */
+static const char *send_request(struct loop *l,
+                                struct exchange *x,
+                                const struct request *r,
+                                const struct server *to,
+                                struct connection c,
+                                uint64_t now_ms)
+{
+    const char *datacenter = x == &l->probe ? NULL : l->datacenter;
+    const bool written = request_write(r, to->host, to->name, l->token, datacenter, &x->out);
+    if (c.fd < 0 && to->name->https) {
+        c.tls = new_session(l, to);
+    }
+    x->extra_ms = r->extra_ms;
+    const bool begun = exchange_begin(x, to, c, now_ms, r->limit_ms);
+    return !written ? "out of memory" : begun ? NULL : x->why;
 }
 
 /* ---- the way of a task ---- */
@@ -192,13 +211,9 @@ static void begin(struct loop *l, struct task *t, uint64_t now_ms)
         t->once = r.once;
         t->parked = r.limit_ms > REQUEST_TRY_MS && !r.once;
         t->busy = true;
-        bool written =
-            request_write(&r, to.host, to.name->path, l->token, l->datacenter, &t->x.out);
-        if (c.fd < 0 && to.name->https) {
-            c.tls = new_session(l, &to);
-        }
-        if (!exchange_begin(&t->x, &to, c, now_ms, r.limit_ms) || !written) {
-            const char *why = written ? t->x.why : "out of memory";
+        t->probed = t->parked && r.limit_ms > UNPROBED_MAX_MS;
+        const char *why = send_request(l, &t->x, &r, &to, c, now_ms);
+        if (why != NULL) {
             server_failed(l, to.id, why);
             task_failed(l, t, ROLLCALL_ETIMEOUT, why, now_ms);
             finish(t);
@@ -267,6 +282,85 @@ static void step(struct loop *l, struct task *t, short found, uint64_t now_ms)
     finish(t);
 }
 
+/* ---- probes ----
+ *
+ * A blocking query cannot distinguish an unchanged result from a server that is frozen, unreachable
+ * or cut off from the leader. One readiness probe does that for all queries at a server. */
+
+/* Ends the probe of @server. With @leave, its blocking queries start again at the next server. */
+static void probe_end(struct loop *l, uint64_t server, bool leave, uint64_t now_ms)
+{
+    exchange_end(&l->probe);
+    if (leave) {
+        servers_failed(&l->servers, server);
+    }
+    for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
+        struct task *t = task_of(i);
+        if (t->busy && t->probed && t->x.server == server) {
+            t->probed_ms = now_ms;
+            if (leave && t->x.active_ms + PROBE_INTERVAL_MS <= now_ms) {
+                t->due_ms = 0;
+                finish(t);
+            }
+        }
+    }
+}
+
+/* Starts a probe of the server whose turn has come, or lowers *@next_ms to the time of that. */
+static void probe_begin(struct loop *l, uint64_t now_ms, uint64_t *next_ms)
+{
+    uint64_t server = 0;
+    uint64_t due_ms = TASK_RESTS;
+    for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
+        const struct task *t = task_of(i);
+        const uint64_t last_ms = t->probed_ms > t->x.active_ms ? t->probed_ms : t->x.active_ms;
+        if (t->busy && t->probed && last_ms + PROBE_INTERVAL_MS < due_ms) {
+            due_ms = last_ms + PROBE_INTERVAL_MS;
+            server = t->x.server;
+        }
+    }
+    *next_ms = due_ms < *next_ms ? due_ms : *next_ms;
+    if (due_ms > now_ms) {
+        return;
+    }
+    struct server to;
+    struct request r;
+    request_init(&r, "GET", "/v1/status/ready?leader", NULL);
+    if (!servers_find(&l->servers, server, &to) ||
+        send_request(l, &l->probe, &r, &to, take_kept(l, server), now_ms) != NULL) {
+        probe_end(l, server, true, now_ms);
+    }
+    request_fini(&r);
+}
+
+static void probe_step(struct loop *l, short found, uint64_t now_ms)
+{
+    struct exchange *x = &l->probe;
+    const enum exchange_state state = exchange_step(x, found, now_ms);
+    if (state == EXCHANGE_GOING) {
+        return;
+    }
+    /* A closed connection shows that the server runs. So does the 404 of Consul. */
+    const bool silent =
+        state == EXCHANGE_FAILED && (x->connecting || now_ms >= exchange_deadline(x));
+    const bool not_ready = state == EXCHANGE_DONE && x->answer.status >= 500;
+    const bool has_others = servers_count(&l->servers) > 1;
+    const struct connection c =
+        state == EXCHANGE_DONE ? exchange_take_connection(x) : NO_CONNECTION;
+    struct server server;
+    if (c.fd >= 0) {
+        keep(l, c, x->server);
+    }
+    if ((silent || not_ready) && !l->probe_logged &&
+        servers_find(&l->servers, x->server, &server)) {
+        loop_log(l, "the registry server %s %s%s", server.host,
+                 silent ? "does not respond" : "has no leader or is not ready",
+                 has_others ? ", trying another" : "");
+    }
+    l->probe_logged = silent || not_ready;
+    probe_end(l, x->server, silent || (not_ready && has_others), now_ms);
+}
+
 /* ---- the thread ---- */
 
 /* Forget the tasks that close, and free them. */
@@ -312,6 +406,7 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
 {
     unsigned n = 0;
     l->polls[n++] = (struct pollfd){.fd = l->wake, .events = POLLIN};
+    l->polls[n++] = (struct pollfd){.fd = -1}; /* for the probe */
     for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
         struct task *t = task_of(i);
         watch_lease(t, now_ms, next_ms);
@@ -328,6 +423,15 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
         }
         uint64_t at = t->busy ? exchange_deadline(&t->x) : t->due_ms;
         *next_ms = at < *next_ms ? at : *next_ms;
+    }
+    if (l->probe.server == 0) {
+        probe_begin(l, now_ms, next_ms);
+    }
+    if (l->probe.server != 0) {
+        const uint64_t at = exchange_deadline(&l->probe);
+        *next_ms = at < *next_ms ? at : *next_ms;
+        l->polls[1] =
+            (struct pollfd){.fd = exchange_fd(&l->probe), .events = exchange_events(&l->probe)};
     }
     for (unsigned i = 0; i < l->n_kept; i++) {
         l->polls[n++] = (struct pollfd){.fd = l->kept[i].connection.fd, .events = POLLIN};
@@ -382,6 +486,9 @@ static void *run(void *arg)
                 step(l, t, l->polls[t->slot].revents, now_ms);
             }
         }
+        if (l->probe.server != 0) {
+            probe_step(l, l->polls[1].revents, now_ms);
+        }
     }
     (void)pthread_mutex_unlock(&l->lock);
     return NULL;
@@ -402,6 +509,7 @@ int loop_start(struct loop *l, const char *addresses, bool https, struct rollcal
     rand_bytes(&seed, sizeof seed);
     rng_seed(&l->random, seed);
     list_init(&l->tasks);
+    l->probe = EXCHANGE_IDLE;
     l->pid = getpid();
     int rc = servers_init(&l->servers, addresses, https, seed, e);
     if (rc != 0) {
@@ -439,6 +547,7 @@ void loop_stop(struct loop *l)
     wake(l);
     (void)pthread_mutex_unlock(&l->lock);
     (void)pthread_join(l->thread, NULL);
+    exchange_end(&l->probe);
     while (l->n_kept > 0) {
         connection_close(&l->kept[--l->n_kept].connection);
     }

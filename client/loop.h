@@ -60,6 +60,8 @@ struct task {
     bool busy;   /* an exchange goes on */
     bool parked; /* one that may take long */
     bool once;   /* one that must not be repeated */
+    bool probed; /* one that waits so long that its server is probed */
+    uint64_t probed_ms; /* when the last probe of its server ended */
     bool poked;
     bool fresh; /* take a new connection */
     int slot;   /* in loop->polls; -1: none */
@@ -92,7 +94,9 @@ struct loop {
         uint64_t server;
     } kept[KEPT_MAX];
     unsigned n_kept;
-    struct pollfd polls[1 + KEPT_MAX + TASKS_MAX];
+    struct exchange probe; /* a readiness probe; its server is 0 while there is none */
+    bool probe_logged;     /* a failed probe is in the log, and none has passed since */
+    struct pollfd polls[2 + KEPT_MAX + TASKS_MAX];
 };
 
 /* Start the thread. The caller has set the public fields from token to log_arg; @l->servers begins

@@ -2,32 +2,16 @@
  * true nor false is refused: taken for false, it could send a token in the clear. */
 #include "client/options.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/net/http_environment.h"
 #include "base/slice.h"
 #include "client/fail.h"
-
-/* ROLLCALL_<name>, else CONSUL_<name>; empty counts as unset. */
-static const char *environment(const char *name)
-{
-    static const char *const prefixes[] = {"ROLLCALL_", "CONSUL_"};
-    for (size_t i = 0; i < 2; i++) {
-        char key[64];
-        (void)snprintf(key, sizeof key, "%s%s", prefixes[i], name); /* names are short literals */
-        const char *v = getenv(key);
-        if (v != NULL && v[0] != '\0') {
-            return v;
-        }
-    }
-    return NULL;
-}
 
 /* An empty text of the program means none, whatever the environment has. */
 static void take_text(const char **text, const char *name)
 {
-    *text = *text != NULL ? *text : environment(name);
+    *text = *text != NULL ? *text : http_environment(name);
     *text = *text != NULL && (*text)[0] != '\0' ? *text : NULL;
 }
 
@@ -35,7 +19,7 @@ static void take_text(const char **text, const char *name)
 static int take_truth(bool *truth, const char *name, bool wanted, struct rollcall_error *e)
 {
     static const char *const words[] = {"0", "f", "false", "1", "t", "true"};
-    const char *text = environment(name);
+    const char *text = http_environment(name);
     for (size_t i = 0; text != NULL && i < 6; i++) {
         if (slice_ieq(slice_str(text), slice_str(words[i]))) {
             *truth = *truth || (i >= 3) == wanted;
@@ -58,17 +42,13 @@ int options_take(struct rollcall_options *out,
     if (given != NULL) {
         memcpy(out, given, given->size < sizeof *out ? given->size : sizeof *out);
     }
-    take_text(&out->token, "HTTP_TOKEN");
     take_text(&out->ca_file, "CACERT");
     take_text(&out->ca_path, "CAPATH");
     take_text(&out->cert_file, "CLIENT_CERT");
     take_text(&out->key_file, "CLIENT_KEY");
     take_text(&out->server_name, "TLS_SERVER_NAME");
-    out->addresses = out->addresses != NULL ? out->addresses : environment("HTTP_ADDR");
+    out->addresses = out->addresses != NULL ? out->addresses : http_environment("HTTP_ADDR");
     out->addresses = out->addresses != NULL ? out->addresses : "127.0.0.1:8500";
-    if (out->token != NULL && strpbrk(out->token, "\r\n") != NULL) {
-        return fail(e, ROLLCALL_EINVAL, "the token contains a line break");
-    }
     int rc = take_truth(&out->https, "HTTP_SSL", true, e);
     return rc == 0 ? take_truth(&out->unverified, "HTTP_SSL_VERIFY", false, e) : rc;
 }

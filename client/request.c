@@ -57,18 +57,21 @@ void request_param_u64(struct request *r, const char *name, uint64_t value)
 
 bool request_write(const struct request *r,
                    const char *host,
-                   const char *path,
+                   const struct http_address *address,
                    const char *token,
                    const char *datacenter,
                    struct buf *out)
 {
-    buf_printf(out, "%s %s", r->method, path);
+    buf_printf(out, "%s %s", r->method, address->path);
     buf_add_slice(out, buf_slice(&r->target));
     if (datacenter != NULL && !slice_starts(buf_slice(&r->target), SLICE_LIT("/v1/agent/"))) {
         buf_printf(out, "%cdc=", separator(r)); /* an agent is in one */
         escape(out, datacenter);
     }
     buf_printf(out, " HTTP/1.1\r\nHost: %s\r\nUser-Agent: librollcall\r\n", host);
+    if (address->user[0] != '\0') {
+        http_add_basic(out, "Authorization", slice_str(address->user));
+    }
     if (token != NULL) {
         buf_printf(out, "X-Consul-Token: %s\r\n", token);
     }

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/net/http_address.h"
 
 enum { REQUEST_TRY_MS = 3000 }; /* how long one server may take when others can be asked */
 
@@ -17,6 +18,7 @@ struct request {
     struct buf target;  /* path and query, escaped */
     struct buf body;
     uint32_t limit_ms; /* for one server to answer */
+    uint32_t extra_ms; /* by which a response that keeps arriving may exceed the limit */
     bool once;         /* must not reach servers twice: it could undo what came between */
 };
 
@@ -29,11 +31,11 @@ void request_fini(struct request *r);
 void request_param(struct request *r, const char *name, const char *value);
 void request_param_u64(struct request *r, const char *name, uint64_t value);
 
-/* Append the request to @out as HTTP/1.1 for the server named @host, below @path. @token and
+/* Append the request to @out as HTTP/1.1 for the server named @host, at @address. @token and
  * @datacenter may be NULL. Returns false when memory has run out. */
 bool request_write(const struct request *r,
                    const char *host,
-                   const char *path,
+                   const struct http_address *address,
                    const char *token,
                    const char *datacenter,
                    struct buf *out);

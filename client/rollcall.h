@@ -76,11 +76,12 @@ struct rollcall_options {
     size_t size;
     /* Servers as "host:port" or "https://host:port", separated by commas; IPv6 stands in brackets.
      * "http://gateway/path" is for servers behind one; then the port is 80 or 443 unless given.
+     * "user:password@" before the host, or CONSUL_HTTP_AUTH, adds basic authentication.
      * "unix:///path" is a socket of this machine.
      * A name that has several addresses stands for several servers. Up to 16. NULL:
      * CONSUL_HTTP_ADDR of the environment, else 127.0.0.1:8500. */
     const char *addresses;
-    const char *token;      /* NULL: CONSUL_HTTP_TOKEN of the environment, else none */
+    const char *token;      /* NULL: CONSUL_HTTP_TOKEN, else CONSUL_HTTP_TOKEN_FILE, else none */
     const char *datacenter; /* NULL: that of the servers */
     uint32_t timeout_ms;    /* the longest that a call waits, all tries together; 0: 10,000 */
     /* What a person should know: a server that is lost, a registration that is refused. One line
@@ -101,7 +102,7 @@ struct rollcall_options {
 
 /* Start a client with @o, or with defaults when that is NULL. Does not wait for a server: none
  * needs to be there. The caller ends *@c with rollcall_free(). ROLLCALL_EINVAL also for
- * certificates that cannot be read. */
+ * certificates or a token file that cannot be read. */
 ROLLCALL_API int rollcall_new(const struct rollcall_options *o,
                               struct rollcall **c,
                               struct rollcall_error *e);
@@ -130,7 +131,9 @@ struct rollcall_service {
     uint16_t weight;           /* its share among the instances; 0: 1 */
     const char *const *tags;   /* ended by NULL, as the next two; NULL: none */
     const char *const *meta;   /* "key=value"; keys of letters, digits, '-' and '_' */
-    const char *const *routes; /* "<id> [METHOD[,METHOD...]] /path [key=value...]", for gateways */
+    /* Routes for gateways: "[<id>] [METHOD[,METHOD...]] /path [key=value...]". The word before the
+     * path is an ID only if it is not a method. */
+    const char *const *routes;
     /* Checks by the registry, every interval_ms. What begins with '/' is asked of the service
      * itself. */
     const char *http;     /* "/health", or a whole URL: a status of 2xx passes */

@@ -139,6 +139,18 @@ static int check_one(struct slice word, struct slice rest, struct rollcall_error
                        e);
 }
 
+static bool starts_path(struct slice word)
+{
+    return word.len > 0 && (word.p[0] == '/' || word.p[0] == '~');
+}
+
+bool route_lacks_id(const char *line)
+{
+    struct slice rest = slice_str(line);
+    const struct slice first = next_word(&rest);
+    return starts_path(first) || (methods_good(first) && starts_path(next_word(&rest)));
+}
+
 int route_check(const char *line, struct rollcall_error *e)
 {
     struct slice rest = slice_str(line);

@@ -16,4 +16,7 @@
  * are not known here pass: a newer registry may know them. */
 int route_check(const char *line, struct rollcall_error *e);
 
+/* Returns true if @line starts with a path, or with methods and a path, and not with an ID. */
+bool route_lacks_id(const char *line);
+
 #endif

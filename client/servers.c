@@ -6,11 +6,12 @@
 #include <assert.h>
 #include <netdb.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/net/http_environment.h"
 #include "base/thread.h"
 #include "client/fail.h"
 
@@ -18,86 +19,19 @@ enum { LOOK_UP_MS = 30000, LOOK_UP_PAUSE_MS = 1000 };
 
 /* ---- reading the list of the user ---- */
 
-/* Cut the path off @s, which begins behind the scheme. False: it is too long, or none. */
-static bool take_path(struct servers_name *out, struct slice *s)
+/* No error quotes the whole address, because it may contain a password. */
+static int read_name(struct http_address *out, struct slice s, bool https, struct rollcall_error *e)
 {
-    const char *slash = s->len == 0 ? NULL : memchr(s->p, '/', s->len);
-    size_t host = slash == NULL ? s->len : (size_t)(slash - s->p);
-    size_t n = s->len - host;
-    while (n > 0 && slash[n - 1] == '/') {
-        n--;
+    struct errmsg why;
+    if (http_address_parse(out, s, https, &why) != 0 || http_environment_user(out, &why) != 0) {
+        return fail(e, ROLLCALL_EINVAL, "%s", why.text);
     }
-    s->len = host;
-    for (size_t i = 0; i < n; i++) {
-        if ((unsigned char)slash[i] <= ' ' || strchr("?#\x7f", slash[i]) != NULL) {
-            return false;
-        }
+    const unsigned long port = strtoul(out->port, NULL, 10);
+    if (out->host[0] != '/' && (port == 0 || port > UINT16_MAX)) {
+        return fail(e, ROLLCALL_EINVAL,
+                    "address %s:%s: expected host:port, with a port from 1 to 65535", out->host,
+                    out->port);
     }
-    if (n >= sizeof out->path) {
-        return false;
-    }
-    memcpy(out->path, n == 0 ? "" : slash, n);
-    out->path[n] = '\0';
-    return true;
-}
-
-/* What stands behind "unix://". */
-static int read_socket(struct servers_name *out, struct slice path, struct rollcall_error *e)
-{
-    if (path.len < 2 || path.p[0] != '/' || path.len >= sizeof((struct sockaddr_un *)0)->sun_path) {
-        return fail(e, ROLLCALL_EINVAL, "address unix://%.*s: not of the form unix:///path",
-                    (int)path.len, path.p);
-    }
-    memcpy(out->host, path.p, path.len);
-    out->host[path.len] = '\0';
-    return 0;
-}
-
-/* "host", "host:port", "[v6]:port", with http:// or https:// before and then perhaps a path behind;
- * @https: it speaks that in any case. */
-static int read_name(struct servers_name *out, struct slice s, bool https, struct rollcall_error *e)
-{
-    struct slice all = s;
-    size_t scheme = s.len >= 7 && strncasecmp(s.p, "http://", 7) == 0    ? 7
-                    : s.len >= 8 && strncasecmp(s.p, "https://", 8) == 0 ? 8
-                                                                         : 0;
-    out->https = https || scheme == 8;
-    bool path_ok = true;
-    if (s.len >= 7 && strncasecmp(s.p, "unix://", 7) == 0) {
-        return read_socket(out, slice_of(s.p + 7, s.len - 7), e);
-    }
-    if (scheme > 0) {
-        s = slice_of(s.p + scheme, s.len - scheme);
-        path_ok = take_path(out, &s);
-    } else if (memmem(s.p, s.len, "://", 3) != NULL) {
-        return fail(e, ROLLCALL_EINVAL, "address %.*s: only http:// and https:// are supported",
-                    (int)s.len, s.p);
-    }
-    const char *end = s.p + s.len;
-    bool brackets = s.len > 0 && s.p[0] == '[';
-    const char *host = s.p + (brackets ? 1 : 0);
-    const char *host_end = memchr(host, brackets ? ']' : ':', (size_t)(end - host));
-    host_end = host_end != NULL ? host_end : end;
-    const char *colon = host_end + (brackets && host_end < end ? 1 : 0);
-    struct slice port = colon < end            ? slice_of(colon + 1, (size_t)(end - colon - 1))
-                        : out->path[0] != '\0' ? slice_str(out->https ? "443" : "80")
-                        : out->https           ? SLICE_LIT("8501")
-                                               : SLICE_LIT("8500");
-    size_t host_len = (size_t)(host_end - host);
-    unsigned number = 0;
-    for (size_t i = 0; i < port.len && number <= 65535; i++) {
-        number = port.p[i] >= '0' && port.p[i] <= '9' ? number * 10 + (unsigned)(port.p[i] - '0')
-                                                      : 65536;
-    }
-    if (!path_ok || host_len == 0 || host_len >= sizeof out->host ||
-        (colon < end && *colon != ':') || number == 0 || number > 65535 ||
-        memchr(host, '/', host_len) != NULL) {
-        return fail(e, ROLLCALL_EINVAL, "address %.*s: not of the form host:port", (int)all.len,
-                    all.p);
-    }
-    memcpy(out->host, host, host_len);
-    out->host[host_len] = '\0';
-    (void)snprintf(out->port, sizeof out->port, "%u", number); /* five digits at most */
     return 0;
 }
 
@@ -127,7 +61,7 @@ static int read_names(struct servers *s,
 
 /* ---- the list of servers ---- */
 
-static void add_server(struct servers *s, const struct servers_name *name, const struct addrinfo *a)
+static void add_server(struct servers *s, const struct http_address *name, const struct addrinfo *a)
 {
     struct server new = {.address_len = a->ai_addrlen, .name = name};
     if (a->ai_addrlen > sizeof new.address || s->n == SERVERS_MAX) {
@@ -158,7 +92,7 @@ static void add_server(struct servers *s, const struct servers_name *name, const
 
 /* Put @found in the place of what @name stood for before. */
 static void replace_servers(struct servers *s,
-                            const struct servers_name *name,
+                            const struct http_address *name,
                             const struct addrinfo *found)
 {
     unsigned kept = 0;
@@ -182,7 +116,7 @@ static bool look_up(struct servers *s, unsigned i, int flags)
     struct addrinfo *found = NULL;
     if (s->names[i].host[0] == '/') {
         struct sockaddr_un at = {.sun_family = AF_UNIX};
-        memcpy(at.sun_path, s->names[i].host, strlen(s->names[i].host)); /* read_socket() */
+        memcpy(at.sun_path, s->names[i].host, strlen(s->names[i].host)); /* it fits */
         const struct addrinfo one = {.ai_addr = (struct sockaddr *)&at, .ai_addrlen = sizeof at};
         (void)pthread_mutex_lock(&s->lock);
         replace_servers(s, &s->names[i], &one);
@@ -280,6 +214,20 @@ bool servers_current(struct servers *s, struct server *out)
     }
     (void)pthread_mutex_unlock(&s->lock);
     return now != NULL;
+}
+
+bool servers_find(struct servers *s, uint64_t id, struct server *out)
+{
+    bool found = false;
+    (void)pthread_mutex_lock(&s->lock);
+    for (unsigned i = 0; i < s->n && !found; i++) {
+        if (s->list[i].id == id) {
+            *out = s->list[i];
+            found = true;
+        }
+    }
+    (void)pthread_mutex_unlock(&s->lock);
+    return found;
 }
 
 void servers_failed(struct servers *s, uint64_t id)

@@ -17,19 +17,13 @@
 #include <stdint.h>
 #include <sys/un.h>
 
+#include "base/net/http_address.h"
 #include "client/rollcall.h"
 
 enum {
     SERVERS_NAMES_MAX = 16, /* in the list that the user gives */
     SERVERS_MAX = 64,       /* that these stand for; more are passed over */
     SERVERS_HOST_SIZE = 272,
-};
-
-struct servers_name {
-    char host[256]; /* begins with a slash: the path of a unix socket, and there is no port */
-    char port[6];
-    char path[256]; /* of a gateway, before that of each request; "" for none */
-    bool https;
 };
 
 struct server {
@@ -41,7 +35,7 @@ struct server {
         struct sockaddr_un local;
     } address;
     socklen_t address_len;
-    const struct servers_name *name; /* which it came from; lives as long as the servers */
+    const struct http_address *name; /* which it came from; lives as long as the servers */
     char host[SERVERS_HOST_SIZE];    /* the value of the Host header */
 };
 
@@ -54,7 +48,7 @@ struct servers {
     bool stopping;
     bool again; /* a server has failed since the last look-up */
     uint64_t seed;
-    struct servers_name names[SERVERS_NAMES_MAX];
+    struct http_address names[SERVERS_NAMES_MAX];
     unsigned n_names;
     struct server list[SERVERS_MAX]; /* in the order of ids */
     unsigned n;
@@ -74,6 +68,9 @@ void servers_fini(struct servers *s);
 
 /* Copy the server to ask now to @out. False: no name has led to an address yet. */
 bool servers_current(struct servers *s, struct server *out);
+
+/* Copies the server with @id to @out. Returns false if no name has its address any more. */
+bool servers_find(struct servers *s, uint64_t id, struct server *out);
 
 /* The server with @id did not do what it should: ask the next, unless another is asked by now. If
  * @id is 0, only look names up again. */

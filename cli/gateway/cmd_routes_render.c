@@ -298,6 +298,7 @@ const struct cli_command cli_routes_render = {
     .flags = render_flags,
     .values_size = sizeof(struct render_values),
     .http = true,
+    .long_running = true,
     .query = true,
     .run = render_run,
     .prepare = render_prepare,

@@ -18,6 +18,8 @@ static enum probe_result probe_server(const struct http_flag_values *flags, stru
     }
     enum probe_result result = PROBE_FAILED;
     client.hint = "; check that a server is running at this address, or set -http-addr";
+    client.warn = cli_error;
+    client.long_running = true;
     if (client.tls == NULL) {
         result = PROBE_PLAIN_HTTP;
     } else if (http_call(&client, "GET", "/v1/status/leader", slice_str(""), &response, e) == 0) {

@@ -189,6 +189,7 @@ const struct cli_command cli_routes_sync_apisix = {
     .flags = sync_flags,
     .values_size = sizeof(struct sync_values),
     .http = true,
+    .long_running = true,
     .run = sync_apisix_run,
 };
 

@@ -312,6 +312,39 @@ static void the_environment_names_servers_and_token(void **state)
     fake_stop(a);
 }
 
+static bool want_credentials(struct fake_request *r)
+{
+    return strstr(r->head, "\r\nAuthorization: Basic YTpi\r\n") != NULL ? want_token(r)
+                                                                        : fake_reply(r, 401, 0, "");
+}
+
+static void the_environment_has_a_token_file_and_credentials(void **state)
+{
+    (void)state;
+    struct fake *a = fake_start(want_credentials, NULL);
+    char address[64];
+    char path[] = "/tmp/rollcall-token-XXXXXX";
+    const int fd = mkstemp(path);
+    assert_int_equal(write(fd, "t0ken\r\n", 7), 7);
+    assert_int_equal(close(fd), 0);
+    (void)snprintf(address, sizeof address, "127.0.0.1:%u", fake_port(a));
+    assert_int_equal(setenv("CONSUL_HTTP_TOKEN_FILE", path, 1), 0);
+    assert_int_equal(setenv("ROLLCALL_HTTP_AUTH", "a:b", 1), 0);
+    const struct rollcall_options o = {
+        .size = sizeof o, .addresses = address, .datacenter = "far", .timeout_ms = 60000};
+    struct rollcall *c;
+    struct rollcall_error e = {""};
+    assert_int_equal(rollcall_new(&o, &c, NULL), 0);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(rollcall_put(c, "k", "x", 1, &e), 0);
+    rollcall_free(c);
+    assert_int_equal(rollcall_new(&o, &c, &e), ROLLCALL_EINVAL);
+    assert_non_null(strstr(e.text, path));
+    assert_int_equal(unsetenv("CONSUL_HTTP_TOKEN_FILE"), 0);
+    assert_int_equal(unsetenv("ROLLCALL_HTTP_AUTH"), 0);
+    fake_stop(a);
+}
+
 static void count_line(void *arg, const char *line)
 {
     assert_memory_equal(line, "no registry server responds", 27);
@@ -416,6 +449,7 @@ int main(void)
         cmocka_unit_test(connections_are_used_again),
         cmocka_unit_test(a_conditional_write_is_never_sent_twice),
         cmocka_unit_test(answers_become_codes_and_sentences),
+        cmocka_unit_test(the_environment_has_a_token_file_and_credentials),
         cmocka_unit_test(the_environment_names_servers_and_token),
         cmocka_unit_test(without_any_server_a_call_ends_in_time),
         cmocka_unit_test(bad_options_are_refused),

@@ -209,7 +209,8 @@ static void a_request_escapes_names_and_says_who_asks(void **state)
     struct buf out = BUF_INIT;
     request_init(&r, "GET", "/v1/kv/", "a/b c?\xc3\xa9");
     request_param(&r, "recurse", "");
-    assert_true(request_write(&r, "h:1", "/x", "t0", "dc 2", &out));
+    const struct http_address address = {.path = "/x"};
+    assert_true(request_write(&r, "h:1", &address, "t0", "dc 2", &out));
     buf_add_char(&out, '\0');
     assert_string_equal(
         out.p,
@@ -246,7 +247,7 @@ static void addresses_are_read_in_all_their_forms(void **state)
         {"HTTPS://[::1]", "https://[::1]:8501", NULL},
         {"", NULL, "no server address"},
         {" , ", NULL, "no server address"},
-        {"ftp://a:1", NULL, "only http://"},
+        {"ftp://a:1", NULL, "host:port"},
         {"unix:///run/x", "http://localhost", NULL},
         {"unix://x", NULL, "unix:///path"},
         {"unix:///", NULL, "unix:///path"},
@@ -259,8 +260,8 @@ static void addresses_are_read_in_all_their_forms(void **state)
         {"http://127.0.0.1/team-b/consul/", "http://127.0.0.1/team-b/consul", NULL},
         {"https://[::1]:1/x", "https://[::1]:1/x", NULL},
         {"https://127.0.0.1/x", "https://127.0.0.1/x", NULL},
-        {"http://a/b?c", NULL, "host:port"},
-        {"a/b", NULL, "host:port"},
+        {"http://me:secret@127.0.0.1/b?c", "http://127.0.0.1/b", NULL},
+        {"127.0.0.1/b", "http://127.0.0.1/b", NULL},
         {"1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17", NULL, "more than 16"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

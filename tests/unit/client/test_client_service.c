@@ -76,6 +76,26 @@ static void checks_go_to_the_address_of_the_service(void **state)
         "\"Interval\":\"2000ms\",\"Timeout\":\"2000ms\"}]}");
 }
 
+static void a_route_needs_no_id(void **state)
+{
+    (void)state;
+    const struct rollcall_service s = {
+        .size = sizeof s,
+        .name = "a",
+        .routes = LIST("GET /a", "get GET /b", "GET,put /c", "/d auth=none", "all /e")};
+    struct service copy;
+    struct buf out = BUF_INIT;
+    assert_int_equal(service_init(&copy, &s, NULL), 0);
+    service_write(&copy, "", "passing", &out);
+    buf_add_char(&out, '\0');
+    assert_non_null(strstr(out.p,
+                           "{\"route-\":\"GET /a\",\"route-get\":\"GET /b\","
+                           "\"route--2\":\";GET,put /c\",\"route--3\":\";/d auth=none\","
+                           "\"route-all\":\"/e\"}"));
+    buf_fini(&out);
+    service_fini(&copy);
+}
+
 static void several_ports_have_names(void **state)
 {
     (void)state;
@@ -253,6 +273,7 @@ int main(void)
         cmocka_unit_test(a_struct_of_an_older_version_is_read_as_far_as_it_goes),
         cmocka_unit_test(an_id_is_made_of_name_host_and_port),
         cmocka_unit_test(bad_definitions_are_refused_by_name),
+        cmocka_unit_test(a_route_needs_no_id),
         cmocka_unit_test(routes_are_checked_word_by_word),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -159,6 +159,9 @@ static bool serve_lock(struct registry *g, struct fake_request *r)
 static bool serve(struct fake_request *r)
 {
     struct registry *g = r->arg;
+    if (fake_is(r, "GET /v1/status/ready")) {
+        return fake_reply(r, 200, 0, "");
+    }
     (void)pthread_mutex_lock(&g->lock);
     bool more = strstr(r->head, " /v1/agent/") != NULL ? serve_service(g, r)
                 : strstr(r->head, "/session/") != NULL || strstr(r->head, "/kv/lock") != NULL
