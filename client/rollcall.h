@@ -132,7 +132,7 @@ struct rollcall_service {
     const char *const *tags;   /* ended by NULL, as the next two; NULL: none */
     const char *const *meta;   /* "key=value"; keys of letters, digits, '-' and '_' */
     /* Routes for gateways: "[<id>] [METHOD[,METHOD...]] /path [key=value...]". The word before the
-     * path is an ID only if it is not a method. */
+     * path is an ID unless it is a method in upper case, or a list of methods. */
     const char *const *routes;
     /* Checks by the registry, every interval_ms. What begins with '/' is asked of the service
      * itself. */

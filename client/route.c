@@ -148,7 +148,14 @@ bool route_lacks_id(const char *line)
 {
     struct slice rest = slice_str(line);
     const struct slice first = next_word(&rest);
-    return starts_path(first) || (methods_good(first) && starts_path(next_word(&rest)));
+    /* Programs use IDs such as "post" and "trace", so a single method must be in upper case. */
+    bool may_be_id = false;
+    for (size_t i = 0; i < first.len && !may_be_id; i++) {
+        may_be_id = first.p[i] >= 'a' && first.p[i] <= 'z';
+    }
+    may_be_id = may_be_id && memchr(first.p, ',', first.len) == NULL;
+    return starts_path(first) ||
+           (!may_be_id && methods_good(first) && starts_path(next_word(&rest)));
 }
 
 int route_check(const char *line, struct rollcall_error *e)

@@ -82,7 +82,7 @@ static void a_route_needs_no_id(void **state)
     const struct rollcall_service s = {
         .size = sizeof s,
         .name = "a",
-        .routes = LIST("GET /a", "get GET /b", "GET,put /c", "/d auth=none", "all /e")};
+        .routes = LIST("GET /a", "get GET /b", "GET,put /c", "/d auth=none", "post /e")};
     struct service copy;
     struct buf out = BUF_INIT;
     assert_int_equal(service_init(&copy, &s, NULL), 0);
@@ -91,7 +91,7 @@ static void a_route_needs_no_id(void **state)
     assert_non_null(strstr(out.p,
                            "{\"route-\":\"GET /a\",\"route-get\":\"GET /b\","
                            "\"route--2\":\";GET,put /c\",\"route--3\":\";/d auth=none\","
-                           "\"route-all\":\"/e\"}"));
+                           "\"route-post\":\"/e\"}"));
     buf_fini(&out);
     service_fini(&copy);
 }
