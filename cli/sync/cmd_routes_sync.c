@@ -209,5 +209,6 @@ const struct cli_command cli_routes_sync_kong = {
     .flags = sync_flags,
     .values_size = sizeof(struct sync_values),
     .http = true,
+    .long_running = true,
     .run = sync_kong_run,
 };
