@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "agent/config/mesh_keys.h"
+#include "api/json/mesh_types.h"
 #include "api/json/registration.h"
 #include "base/duration.h"
 #include "base/text/suggest.h"
@@ -186,6 +187,30 @@ static json_t *mesh_value(const struct place *p, const char *path, const char *n
     return out;
 }
 
+/* As mesh_value(), with Consul's types. */
+static json_t *typed_mesh_value(const struct place *p,
+                                const char *path,
+                                const char *name,
+                                json_t *v)
+{
+    const struct mesh_type *type = mesh_type_of(name);
+    json_t *named = mesh_value(p, path, name, v);
+    if (named == NULL || type == NULL) {
+        return named;
+    }
+    struct mesh_error error;
+    json_t *typed = mesh_convert(type, named, MESH_FROM_FILE, &error);
+    if (error.value != NULL) {
+        char below[NAME_MAX_LEN];
+        char inner[DEFINITION_PATH];
+        snake(error.path, below);
+        (void)snprintf(inner, sizeof inner, "%.180s%s", path, below); /* it may be truncated */
+        (void)place_wrong_type(p, inner, error.noun, error.value);
+    }
+    json_decref(named);
+    return typed;
+}
+
 /* NULL, with the reason in p->e, unless @good. */
 static json_t *expect(const struct place *p,
                       const char *path,
@@ -340,7 +365,7 @@ static json_t *value_of(const struct place *p,
         case DECODE_OBJECTS:
             return objects_value(p, path, v, f->object);
         case DECODE_JSON:
-            return mesh_value(p, path, f->name, v);
+            return typed_mesh_value(p, path, f->name, v);
         case DECODE_STR:
         case DECODE_TEXT:
         case DECODE_BASE64:

@@ -19,6 +19,7 @@
 
 #include "api/json/big_numbers.h"
 #include "api/json/json_syntax.h"
+#include "api/json/mesh_types.h"
 #include "api/json/utf8.h"
 #include "base/duration.h"
 #include "base/encoding.h"
@@ -335,9 +336,19 @@ static int decode_duration(struct decoder *d, const json_t *v, int64_t *out)
     return 0;
 }
 
-static int decode_json(struct decoder *d, const struct where *w, const json_t *v, struct slice *out)
+static int decode_json(struct decoder *d, const struct where *w, json_t *v, struct slice *out)
 {
-    char *text = json_dumps(v, JSON_COMPACT | JSON_ENCODE_ANY);
+    const struct mesh_type *type = mesh_type_of(w->field);
+    struct mesh_error error = {.value = NULL};
+    json_t *typed =
+        type != NULL ? mesh_convert(type, v, MESH_FROM_REQUEST, &error) : json_incref(v);
+    if (error.value != NULL) {
+        char field[sizeof error.path + 16];
+        (void)snprintf(field, sizeof field, "%.15s%s", w->field, error.path); /* it fits */
+        return wrong_type(d, &(struct where){w->up, w->object, field}, error.value, error.go_type);
+    }
+    char *text = json_dumps(typed, JSON_COMPACT | JSON_ENCODE_ANY);
+    json_decref(typed);
     if (text == NULL) {
         return err_set(d->e, E_NOMEM, "%s", err_text(E_NOMEM));
     }

@@ -244,6 +244,10 @@ int define_catalog_check(const struct decode_memory *m,
     if (define_peer_check(d->peer, "register", e) != 0) {
         return E_INVAL;
     }
+    if (d->definition != NULL && d->definition->output_max < 0) {
+        return define_refuse(e, 400, "Invalid Definition.OutputMaxSize %d: it must not be negative",
+                             d->definition->output_max);
+    }
     struct slice id = d->check_id.len > 0 ? d->check_id : d->name;
     if (id.len == 0) {
         return define_refuse(

@@ -3,6 +3,7 @@
 #include "api/json/render.h"
 
 #include "api/json/decode.h"
+#include "api/json/mesh_types.h"
 #include "registry/catalog/ports.h"
 #include "registry/history/history_purge.h"
 #include "registry/kv/cluster_session.h"
@@ -25,6 +26,25 @@ static void raw(struct json *j, const char *key, struct slice text, struct slice
 {
     json_key(j, key);
     json_raw(j, text.len > 0 ? text : otherwise);
+}
+
+#define OMITTED slice_of(NULL, 0)
+
+/* Writes the stored @text with Consul's types, or @otherwise if it is empty or no object. */
+static void render_mesh(struct json *j,
+                        const char *key,
+                        const struct mesh_type *type,
+                        struct slice text,
+                        struct slice otherwise)
+{
+    struct buf repaired = BUF_INIT;
+    const struct slice typed = text.len > 0 ? mesh_repair(type, text, &repaired) : text;
+    if (typed.len > 0 || otherwise.len > 0) {
+        raw(j, key, typed, otherwise);
+    }
+    if (repaired.p != NULL) {
+        buf_fini(&repaired);
+    }
 }
 
 static void indexes(struct json *j, uint64_t create, uint64_t modify)
@@ -154,9 +174,7 @@ void render_node(struct json *j, struct slice datacenter, const struct reg_node 
     str(j, "Datacenter", datacenter);
     map_or_null(j, "TaggedAddresses", n->tagged);
     map_or_null(j, "Meta", n->meta);
-    if (n->locality.len > 0) {
-        raw(j, "Locality", n->locality, n->locality);
-    }
+    render_mesh(j, "Locality", &mesh_locality, n->locality, OMITTED);
     indexes(j, n->create_index, n->modify_index);
     json_obj_end(j);
 }
@@ -179,11 +197,9 @@ static void node_service(struct json *j, const struct reg_service *s, bool null_
     str_unless_empty(j, "SocketPath", s->socket_path);
     weights(j, "Weights", s);
     json_put_bool(j, "EnableTagOverride", s->enable_tag_override);
-    if (s->locality.len > 0) {
-        raw(j, "Locality", s->locality, s->locality);
-    }
-    raw(j, "Proxy", s->proxy, EMPTY_PROXY);
-    raw(j, "Connect", s->connect, EMPTY_OBJECT);
+    render_mesh(j, "Locality", &mesh_locality, s->locality, OMITTED);
+    render_mesh(j, "Proxy", &mesh_proxy, s->proxy, EMPTY_PROXY);
+    render_mesh(j, "Connect", &mesh_connect, s->connect, EMPTY_OBJECT);
     str(j, "PeerName", slice_of(NULL, 0));
     indexes(j, s->create_index, s->modify_index);
     json_obj_end(j);
@@ -224,9 +240,9 @@ void render_service_node(struct json *j,
     ports_unless_empty(j, "ServicePorts", s->ports);
     str(j, "ServiceSocketPath", s->socket_path);
     json_put_bool(j, "ServiceEnableTagOverride", s->enable_tag_override);
-    raw(j, "ServiceProxy", s->proxy, EMPTY_PROXY);
-    raw(j, "ServiceConnect", s->connect, EMPTY_OBJECT);
-    raw(j, "ServiceLocality", s->locality, SLICE_LIT("null"));
+    render_mesh(j, "ServiceProxy", &mesh_proxy, s->proxy, EMPTY_PROXY);
+    render_mesh(j, "ServiceConnect", &mesh_connect, s->connect, EMPTY_OBJECT);
+    render_mesh(j, "ServiceLocality", &mesh_locality, s->locality, SLICE_LIT("null"));
     indexes(j, s->create_index, s->modify_index);
     json_obj_end(j);
 }
@@ -286,16 +302,10 @@ void render_agent_service(struct json *j,
     weights(j, "Weights", s);
     json_put_bool(j, "EnableTagOverride", s->enable_tag_override);
     str_unless_empty(j, "ContentHash", hash);
-    if (s->proxy.len > 0) {
-        raw(j, "Proxy", s->proxy, s->proxy);
-    }
-    if (s->connect.len > 0) {
-        raw(j, "Connect", s->connect, s->connect);
-    }
+    render_mesh(j, "Proxy", &mesh_proxy, s->proxy, OMITTED);
+    render_mesh(j, "Connect", &mesh_connect, s->connect, OMITTED);
     str(j, "Datacenter", datacenter);
-    if (s->locality.len > 0) {
-        raw(j, "Locality", s->locality, s->locality);
-    }
+    render_mesh(j, "Locality", &mesh_locality, s->locality, OMITTED);
     json_obj_end(j);
 }
 

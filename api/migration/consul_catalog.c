@@ -4,6 +4,7 @@
  * A node with a serfHealth check had a Consul agent. Its instances and checks get the origin of a
  * client agent's registrations, so that the Rollcall agent that claims the node replaces or removes
  * them. Until then, its checks are marked as imported. */
+#include "api/json/mesh_types.h"
 #include "api/json/registration_parts.h"
 #include "api/migration/consul_import_private.h"
 #include "base/hash.h"
@@ -87,6 +88,20 @@ static void catalog_write_struct(struct json *out, const struct msgpack_value *v
     json_obj_end(out);
 }
 
+static void catalog_check_types(struct fields *f, const char *name, struct slice text)
+{
+    struct mesh_error error = {.value = NULL};
+    json_t *value = text.len > 0 ? json_loadb(text.p, text.len, JSON_ALLOW_NUL, NULL) : NULL;
+    if (value != NULL) {
+        json_decref(mesh_convert(mesh_type_of(name), value, MESH_FROM_REQUEST, &error));
+    }
+    if (error.value != NULL) {
+        const struct decode_memory memory = fields_memory(f);
+        fields_reject(f, define_printf(&memory, "%s%s", name, error.path).p);
+    }
+    json_decref(value);
+}
+
 /* Returns the struct @name as JSON text, which is empty if the struct is. */
 static struct slice catalog_struct_text(struct fields *f,
                                         const struct msgpack_value *parent,
@@ -98,7 +113,9 @@ static struct slice catalog_struct_text(struct fields *f,
     if (value != NULL && !catalog_is_empty(value)) {
         catalog_write_struct(&out, value);
     }
-    return fields_keep(f, &text);
+    const struct slice kept = fields_keep(f, &text);
+    catalog_check_types(f, name, kept);
+    return kept;
 }
 
 /* ---- nodes ---- */

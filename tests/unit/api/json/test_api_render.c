@@ -213,6 +213,24 @@ static void an_entry_is_base64_and_null_when_empty(void **state)
            "\"CreateIndex\":1,\"ModifyIndex\":2}");
 }
 
+/* Earlier releases store any JSON. */
+static void a_stored_value_with_a_wrong_type_is_omitted(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"{\"region\":\"eu\",\"Zone\":1}", "null,\"Locality\":{\"Region\":\"eu\"},\"Create"},
+        {"{\"Z\\u006fne\":{}}", "null,\"Locality\":{},\"Create"},
+        {"\"north\"", "null,\"Create"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct buf b = BUF_INIT;
+        struct json j = json_to(&b);
+        render_node(&j, SLICE_LIT("dc1"), &(struct reg_node){.locality = slice_str(rows[i][0])});
+        assert_non_null(memmem(b.p, b.len, rows[i][1], strlen(rows[i][1])));
+        buf_fini(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +240,7 @@ int main(void)
         cmocka_unit_test(a_full_service_shows_all_it_has),
         cmocka_unit_test(a_service_with_its_node_keeps_port_zero_and_has_an_object_as_meta),
         cmocka_unit_test(a_check_hides_indexes_and_definition_from_the_agents_routes),
+        cmocka_unit_test(a_stored_value_with_a_wrong_type_is_omitted),
         cmocka_unit_test(an_entry_is_base64_and_null_when_empty),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,111 @@
+"""Proxy, Connect and Locality have Consul's types, however they reach the catalog."""
+
+import json
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.migration.consul_snapshots import REGISTER, extended, record
+
+AGENT, CATALOG = "/v1/agent/service/register", "/v1/catalog/register"
+NODE = {"Node": "ext", "Address": "127.0.0.9"}
+EMPTY_PROXY = {"Mode": "", "MeshGateway": {}, "Expose": {}}
+WRONG = {
+    "Locality": {"Locality": "north"},
+    "Locality.Zone": {"Locality": {"zone": 1}},
+    "Connect": {"Connect": True},
+    "Connect.Native": {"Connect": {"Native": "true"}},
+    "Connect.SidecarService": {"Connect": {"sidecar_service": 1}},
+    "Proxy.LocalServicePort": {"Proxy": {"local_service_port": 2**63}},
+    "Proxy.Upstreams": {"Proxy": {"Upstreams": {"DestinationName": "db"}}},
+    "Proxy.Upstreams[1].LocalBindPort": {"Proxy": {"Upstreams": [{}, {"LocalBindPort": 80.0}]}},
+    "Proxy.Expose.Paths.Path": {"Proxy": {"Expose": {"Paths": [{"Path": ["/"]}]}}},
+    "Proxy.Config": {"Proxy": {"Config": {"a": json.loads("[" * 70 + "]" * 70)}}},
+}
+
+
+@pytest.fixture(scope="module")
+def node(module_server):
+    return module_server()
+
+
+def assert_rejected(node, path, body, field):
+    response = node.request("PUT", path, body)
+    assert response.status == 400 and f"{field} " in response.text, response.text
+
+
+def test_requests_with_a_wrong_type_are_rejected(node, client_agent):
+    for target in (node, client_agent(node, name="client")):
+        for field, members in WRONG.items():
+            service = {"Service": "bad", **members}
+            operation = {"Verb": "set", "Node": node.name, "Service": service}
+            assert_rejected(target, AGENT, {"Name": "bad", **members}, field)
+            assert_rejected(target, CATALOG, {**NODE, "Service": service}, field)
+            assert_rejected(target, "/v1/txn", [{"Service": operation}], field)
+    bad_node = {**NODE, "Locality": {"Region": []}}
+    assert_rejected(node, CATALOG, bad_node, "Locality.Region")
+    assert_rejected(node, "/v1/txn", [{"Node": {"Verb": "set", "Node": bad_node}}], "Region")
+    check = {"Name": "c", "Definition": {"OutputMaxSize": -1}}
+    assert_rejected(node, CATALOG, {**NODE, "Check": check}, "OutputMaxSize")
+
+
+def test_other_spellings_are_returned_with_consuls_names(node):
+    proxy = {"LocalServicePort": 1, "local_service_port": 2, "mesh_gateway": {"mode": "local"}}
+    proxy |= {"config": {"a_b": [1]}, "Expose": None, "Up\u017ftreams": 1}
+    connect = {"native": True, "sidecar_service": {"Token": "secret"}}
+    node.put(AGENT, {"Name": "web", "Proxy": proxy, "Connect": connect, "Locality": {"ZONE": "a"}})
+    shown = node.get("/v1/agent/service/web")
+    expected = {"LocalServicePort": 1, "MeshGateway": {"Mode": "local"}, "Config": {"a_b": [1]}}
+    assert shown["Proxy"] == EMPTY_PROXY | expected
+    assert (shown["Connect"], shown["Locality"]) == ({"Native": True}, {"Zone": "a"})
+
+
+def test_files_are_converted_or_rejected(node, tmp_path):
+    def register(text, status):
+        (tmp_path / "s.hcl").write_text(f'service {{\n name = "file"\n {text}\n}}')
+        return node.output("services", "register", "s.hcl", status=status, cwd=tmp_path)
+
+    output = register("locality { zone = 1 }", 1)
+    assert "line 3" in output and "service.locality.zone" in output
+    output = register('proxy { upstreams { local_bind_port = "80" } }', 1)
+    assert "service.proxy.upstreams.local_bind_port" in output
+    register("proxy { upstreams { local_bind_port = 80.0 }, config = [{ a = 1 }] }", 0)
+    text = node.request("GET", "/v1/agent/service/file").text
+    assert '"Upstreams":[{"LocalBindPort":80}],"Config":{"a":1}' in text
+
+
+def test_a_snapshot_with_a_wrong_type_is_rejected(node):
+    archive = extended("plain", record(REGISTER, {**NODE, "Locality": {"Zone": 1}}))
+    assert "Locality.Zone" in node.output("snapshot", "restore", "-", stdin=archive, status=1)
+
+
+@pytest.mark.ci
+def test_wrong_types_from_the_previous_release_are_corrected(
+    server, client_agent, binary, previous_binary
+):
+    def assert_corrected(service, prefix=""):
+        assert service[f"{prefix}Locality"] == {"Region": "eu"}
+        assert service[f"{prefix}Connect"] == {}
+        assert service[f"{prefix}Proxy"] == EMPTY_PROXY | {"Upstreams": [{"LocalBindPort": 1}]}
+
+    def upgrade(member):
+        member.binary = str(binary)
+        member.restart()
+
+    wrong = {"Locality": {"region": "eu", "Zone": 1}, "Connect": {"Native": "yes"}}
+    wrong["Proxy"] = {"Upstreams": {"LocalBindPort": 1, "Config": 2}}
+    leader = server(binary=previous_binary)
+    leader.put(CATALOG, {**NODE, "Locality": 7, "Service": {"Service": "shop", **wrong}})
+    upgrade(leader)
+    agent = client_agent(leader, binary=previous_binary, config={"leave_on_terminate": False})
+    agent.put(AGENT, {"Name": "shop", **wrong})
+    until("both instances", lambda: len(leader.get("/v1/health/service/shop")) == 2)
+    upgrade(agent)
+    assert_corrected(agent.get("/v1/agent/service/shop"))
+    for member in (leader, agent):
+        entries = member.get("/v1/health/service/shop")
+        assert ["Locality" in entry["Node"] for entry in entries] == [False, False]
+        for entry in entries:
+            assert_corrected(entry["Service"])
+        for entry in member.get("/v1/catalog/service/shop"):
+            assert_corrected(entry, "Service")
