@@ -6,6 +6,7 @@
 #include "api/acl/acl_spelling.h"
 
 #include "registry/acl/acl_rules.h"
+#include "registry/acl/acl_rules_translate.h"
 
 static bool is_word_char(char c)
 {
@@ -97,18 +98,80 @@ void acl_spell_rules(struct buf *out, struct slice rules)
     }
 }
 
+/* Compiles @text as a server compiles a stored policy. *@out is NULL after an error. */
+static int spelling_compile(struct slice text, struct acl **out, struct errmsg *e)
+{
+    struct acl_rules rules = ACL_RULES_INIT;
+    const int rc = acl_rules_parse(text, &rules, e);
+    *out = rc == 0 ? acl_new(&rules, false) : NULL;
+    acl_rules_fini(&rules);
+    return rc == 0 && *out == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : rc;
+}
+
+/* Returns 0 if @text can be stored and has the permissions of @meaning. @meaning is NULL if Consul
+ * rejects the rules: earlier releases accept some of them, so they remain valid. */
+static int spelling_verify(struct slice text,
+                           const struct acl *meaning,
+                           enum acl_rules_origin origin,
+                           struct errmsg *e)
+{
+    if (meaning == NULL && origin == ACL_RULES_WRITTEN) {
+        return acl_rules_check(text, e);
+    }
+    struct acl *compiled;
+    int rc = spelling_compile(text, &compiled, e);
+    if (rc == 0 && meaning != NULL && !acl_same(compiled, meaning)) {
+        rc = E_INVAL;
+    }
+    acl_free(compiled);
+    return rc;
+}
+
+/* Chooses the first text that has Consul's meaning: the original, the original with lowercase
+ * keywords, or the translation, which has no comments. */
+static int spelling_choose(struct slice *rules,
+                           enum acl_rules_origin origin,
+                           struct buf *storage,
+                           struct errmsg *e)
+{
+    if (rules->len > ACL_TEXT_MAX) {
+        return acl_rules_check(*rules, e);
+    }
+    struct errmsg unused;
+    struct buf translation = BUF_INIT;
+    struct acl *meaning = NULL;
+    int rc = acl_rules_translate(*rules, origin, &translation);
+    rc = rc == 0 ? spelling_compile(buf_slice(&translation), &meaning, &unused) : rc;
+    rc = rc == E_NOMEM ? rc : spelling_verify(*rules, meaning, origin, e);
+    if (rc == E_INVAL) {
+        acl_spell_rules(storage, *rules);
+        /* The stored text must be valid in a later update, so it cannot repeat an attribute. */
+        const struct slice spelled = buf_slice(storage);
+        if (buf_ok(storage) && acl_rules_check(spelled, &unused) == 0 &&
+            (meaning != NULL ? spelling_verify(spelled, meaning, origin, &unused) == 0
+                             : origin == ACL_RULES_WRITTEN)) {
+            rc = 0;
+        } else if (meaning != NULL) {
+            buf_reset(storage);
+            buf_add_slice(storage, buf_slice(&translation));
+            rc = buf_ok(storage) ? 0 : E_NOMEM;
+        }
+        if (rc == 0) {
+            *rules = buf_slice(storage);
+            e->text[0] = '\0';
+        }
+    }
+    acl_free(meaning);
+    buf_fini(&translation);
+    return rc == E_NOMEM ? err_set(e, rc, "%s", err_text(rc)) : rc;
+}
+
 int acl_accept_rules(struct slice *rules, struct buf *storage, struct errmsg *e)
 {
-    struct errmsg unused;
-    const int rc = acl_rules_check(*rules, e);
-    if (rc == 0 || rules->len > ACL_TEXT_MAX) {
-        return rc;
-    }
-    acl_spell_rules(storage, *rules);
-    if (!buf_ok(storage) || acl_rules_check(buf_slice(storage), &unused) != 0) {
-        return rc;
-    }
-    *rules = buf_slice(storage);
-    e->text[0] = '\0';
-    return 0;
+    return spelling_choose(rules, ACL_RULES_WRITTEN, storage, e);
+}
+
+int acl_accept_imported_rules(struct slice *rules, struct buf *storage, struct errmsg *e)
+{
+    return spelling_choose(rules, ACL_RULES_IMPORTED, storage, e);
 }

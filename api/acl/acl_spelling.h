@@ -13,5 +13,7 @@ void acl_spell_rules(struct buf *out, struct slice rules);
 /* Return 0 if @rules can be stored. If they need another spelling, it is written to @storage, and
  * @rules then points there. Otherwise @e has the error of the original text. */
 int acl_accept_rules(struct slice *rules, struct buf *storage, struct errmsg *e);
+/* As acl_accept_rules(), for rules that Consul has stored: see ACL_RULES_IMPORTED. */
+int acl_accept_imported_rules(struct slice *rules, struct buf *storage, struct errmsg *e);
 
 #endif

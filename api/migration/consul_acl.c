@@ -3,11 +3,11 @@
  * The import may remove permissions, and reports that. It never adds any: a policy whose rules
  * Rollcall cannot read might deny something, so it fails the import. */
 #include "api/acl/acl_method.h"
+#include "api/acl/acl_spelling.h"
 #include "api/migration/consul_import_private.h"
 #include "base/hash.h"
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
-#include "registry/acl/acl_rules.h"
 
 enum { LEGACY_SYNTAX = 1 }; /* of a policy, until Consul 1.14 */
 
@@ -211,14 +211,22 @@ int import_acl_system(struct consul_import *import)
 
 /* ---- policies and roles ---- */
 
-static int acl_import_check_rules(struct slice text, struct errmsg *e)
+static int acl_import_rules(struct consul_import *import, struct reg_acl *policy)
 {
-    struct acl_rules rules = ACL_RULES_INIT;
-    const int rc = acl_rules_parse(text, &rules, e);
-    acl_rules_fini(&rules);
+    struct buf storage = BUF_INIT;
+    struct slice rules = policy->rules;
+    const int rc = acl_accept_imported_rules(&rules, &storage, &import->pass.error);
     if (rc != 0) {
-        err_prefix(e, "correct this policy in Consul and save another snapshot");
+        err_prefix(&import->pass.error, "correct this policy in Consul and save another snapshot");
+    } else if (!slice_eq(rules, policy->rules)) {
+        policy->rules = fields_keep(&import->fields, &storage);
+        consul_report_warn(&import->pass.report,
+                           "The rules of the policy \"%.*s\" were converted to the standard "
+                           "spelling. Review them: in Consul, an access level with capitals never "
+                           "overrides a rule of another policy",
+                           SLICE_ARGS(policy->name));
     }
+    buf_fini(&storage);
     return rc;
 }
 
@@ -238,7 +246,7 @@ int import_policy(struct consul_import *import, const struct msgpack_value *reco
                        "the policy has the legacy syntax; translate it with `consul acl "
                        "translate-rules` and save another snapshot");
     }
-    const int rc = acl_import_check_rules(policy.rules, &import->pass.error);
+    const int rc = acl_import_rules(import, &policy);
     return rc != 0 ? rc : acl_import_add(import, &policy);
 }
 

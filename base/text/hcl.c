@@ -95,6 +95,11 @@ static int take_number(struct hcl *h, json_t **out)
         n++;
     }
     text[n] = '\0';
+    if (h->ordered && n > 0 && isdigit((unsigned char)text[n - 1]) &&
+        strspn(text, "0123456789+-.eE") == n) {
+        h->p += n;
+        return made(h, out, json_integer(0)); /* Consul ignores the range of an unused number */
+    }
     char *end;
     errno = 0;
     long long whole = strtoll(text, &end, 0);
@@ -163,6 +168,11 @@ static int hcl_take_text(struct hcl *h, json_t **out)
     return rc;
 }
 
+static bool hcl_is_ordered_json(const struct hcl *h)
+{
+    return h->ordered && h->json;
+}
+
 static int hcl_take_list(struct hcl *h, json_t *list)
 {
     h->p++;
@@ -176,6 +186,10 @@ static int hcl_take_list(struct hcl *h, json_t *list)
             h->p++;
             return 0;
         }
+        if (h->ordered && hcl_at(h, ',')) {
+            h->p++;
+            continue;
+        }
         rc = take_value(h, &v);
         if (rc == 0 && json_array_append_new(list, v) != 0) {
             rc = E_NOMEM;
@@ -184,7 +198,7 @@ static int hcl_take_list(struct hcl *h, json_t *list)
         if (rc != 0) {
             return rc;
         }
-        if (!hcl_at(h, ',') && !hcl_at(h, ']')) {
+        if (!hcl_at(h, ',') && !hcl_at(h, ']') && !hcl_is_ordered_json(h)) {
             return hcl_unexpected(h, "',' or ']' in a list");
         }
         h->p += hcl_at(h, ',');
@@ -207,6 +221,25 @@ static size_t hcl_enter_object(struct hcl *h)
     return before;
 }
 
+/* Consul ends a JSON object at the end of the text, and at any token in place of a comma. */
+static int hcl_end_open_object(struct hcl *h)
+{
+    if (h->p == h->end) {
+        return 0;
+    }
+    if (h->strict) {
+        return hcl_unexpected(h, "',' or '}'");
+    }
+    if (strchr("{[]:", *h->p) != NULL) {
+        h->p++;
+        return 0;
+    }
+    json_t *skipped = NULL;
+    const int rc = take_value(h, &skipped);
+    json_decref(skipped);
+    return rc;
+}
+
 static int take_object(struct hcl *h, json_t *object)
 {
     h->p++;
@@ -214,7 +247,7 @@ static int take_object(struct hcl *h, json_t *object)
     int rc = take_members(h, object);
     hcl_leave(h, before);
     if (rc == 0 && !hcl_at(h, '}')) {
-        return hcl_unexpected(h, "a key or '}'");
+        return hcl_is_ordered_json(h) ? hcl_end_open_object(h) : hcl_unexpected(h, "a key or '}'");
     }
     h->p += rc == 0;
     return rc;
@@ -265,13 +298,23 @@ static int take_value(struct hcl *h, json_t **out)
 
 /* ---- members ---- */
 
+/* Returns true at a byte of a letter outside ASCII. Strict parsing accepts only the UTF-8 ranges of
+ * the main scripts, so that a no-break space or a curly quote cannot disable a rule. */
+static bool hcl_at_wide_letter(const struct hcl *h)
+{
+    const unsigned char c = (unsigned char)*h->p;
+    return h->ordered && c >= 0x80 &&
+           (!h->strict || c < 0xc0 || (c >= 0xc3 && c <= 0xca) || (c >= 0xce && c <= 0xd7) ||
+            (c >= 0xe4 && c <= 0xed));
+}
+
 static int take_key(struct hcl *h, struct buf *out)
 {
     int rc = 0;
     if (hcl_at(h, '"')) {
         rc = hcl_take_string(h, out);
     } else {
-        while (h->p < h->end && word_char(*h->p)) {
+        while (h->p < h->end && (word_char(*h->p) || hcl_at_wide_letter(h))) {
             buf_add_char(out, *h->p++);
         }
     }
@@ -281,12 +324,35 @@ static int take_key(struct hcl *h, struct buf *out)
 
 static bool at_key(const struct hcl *h)
 {
-    return h->p < h->end && (*h->p == '"' || isalpha((unsigned char)*h->p) || *h->p == '_');
+    if (h->p == h->end || hcl_is_ordered_json(h)) {
+        return hcl_at(h, '"');
+    }
+    return *h->p == '"' || isalpha((unsigned char)*h->p) || *h->p == '_' || hcl_at_wide_letter(h);
+}
+
+/* Stores @v as "position:key", so that a repeated key replaces nothing. */
+static int hcl_put_ordered(struct hcl *h, json_t *object, const char *key, json_t *v)
+{
+    struct buf unique = BUF_INIT;
+    buf_printf(&unique, "%zu:%s", json_object_size(object), key);
+    buf_add_char(&unique, '\0');
+    const bool has_key = buf_ok(&unique);
+    const int rc = json_object_set_new(object, has_key ? unique.p : NULL, v);
+    buf_fini(&unique);
+    return rc == 0 ? 0 : has_key ? hcl_bad(h, "key is not valid UTF-8") : E_NOMEM;
+}
+
+const char *hcl_ordered_key(void *iterator)
+{
+    return strchr(json_object_iter_key(iterator), ':') + 1;
 }
 
 /* Put @v, which is taken over, under @key: blocks of one name become a list. */
 static int put_member(struct hcl *h, json_t *object, const char *key, json_t *v)
 {
+    if (h->ordered) {
+        return hcl_put_ordered(h, object, key, v);
+    }
     json_t *old = json_object_get(object, key);
     if (json_is_object(v) && json_is_array(old) && json_array_size(old) > 0 &&
         json_is_object(json_array_get(old, 0))) {
@@ -348,18 +414,26 @@ static int take_member_value(struct hcl *h, unsigned labels, json_t **out)
     if (rc == 0 && assigned && labels == 0) {
         h->p++;
         rc = hcl_skip(h);
+        if (h->ordered && !h->strict && h->p == h->end) {
+            return rc; /* Consul ignores a last key without a value */
+        }
         rc = rc == 0 ? take_value(h, out) : rc;
         h->assigned = true;
+    } else if (rc == 0 && hcl_is_ordered_json(h)) {
+        rc = hcl_unexpected(h, "':' after a key");
     } else if (rc == 0 && hcl_at(h, '{')) {
         rc = take_value(h, out);
         h->assigned = false;
+        h->labels = labels;
     } else if (rc == 0 && at_key(h) && labels < KEYS_MAX) {
         rc = take_key(h, &label);
         size_t before = rc == 0 ? hcl_enter(h, label.p) : h->path.len;
         json_t *inner = NULL;
         rc = rc == 0 ? take_member_value(h, labels + 1, &inner) : rc;
         hcl_leave(h, before);
-        if (rc == 0) {
+        if (rc == 0 && h->ordered && labels > 0 && h->labels >= 3) {
+            *out = inner; /* Consul uses only the first of three or more labels */
+        } else if (rc == 0) {
             *out = json_object();
             rc = put_member(h, *out, label.p, inner);
         } else {
@@ -377,7 +451,7 @@ static int take_member_value(struct hcl *h, unsigned labels, json_t **out)
 static int see_once(struct hcl *h, json_t *seen, const char *key, unsigned line, const char *from)
 {
     unsigned column = 1;
-    if (seen == NULL || !h->assigned) {
+    if (seen == NULL || !h->assigned || h->json) {
         return 0;
     }
     if (json_object_get(seen, key) == NULL) {
@@ -405,7 +479,7 @@ static int take_member(struct hcl *h, json_t *object, json_t *seen)
         hcl_leave(h, before);
     }
     rc = rc == 0 ? see_once(h, seen, key.p, line, from) : rc;
-    if (rc == 0) {
+    if (rc == 0 && (v != NULL || !h->ordered)) {
         rc = put_member(h, object, key.p, v);
     } else {
         json_decref(v);
@@ -425,6 +499,8 @@ static int take_members(struct hcl *h, json_t *object)
         if (rc == 0 && hcl_at(h, ',')) {
             h->p++;
             rc = hcl_skip(h);
+        } else if (hcl_is_ordered_json(h)) {
+            break;
         }
     }
     json_decref(seen);
@@ -452,25 +528,23 @@ static const char *hcl_end_of(struct slice text)
     return text.len == 0 ? text.p : text.p + text.len; /* of none, that may be NULL */
 }
 
-static int parse(struct slice text,
-                 const char *origin,
-                 bool strict,
-                 json_t **root,
-                 struct errmsg *e)
+/* @h has the options: origin, e, strict, ordered and json. */
+static int parse(struct slice text, struct hcl h, json_t **root)
 {
-    struct hcl h = {.begin = text.p,
-                    .p = text.p,
-                    .end = hcl_end_of(text),
-                    .line = 1,
-                    .origin = origin,
-                    .strict = strict,
-                    .e = e};
+    const char *origin = h.origin;
+    struct errmsg *e = h.e;
+    h.begin = h.p = text.p;
+    h.end = hcl_end_of(text);
+    h.line = 1;
     *root = json_object();
     int rc = *root == NULL ? E_NOMEM : 0;
     if (rc == 0 && text.len > 0 && memchr(text.p, '\0', text.len) != NULL) {
         rc = err_set(e, E_INVAL, "%s: not a text file: it contains a NUL byte", origin);
     }
     rc = rc == 0 ? take_all(&h, *root) : rc;
+    if (rc == 0 && h.json && h.strict && memchr(h.p, '"', (size_t)(h.end - h.p)) != NULL) {
+        rc = hcl_unexpected(&h, "the end of the text");
+    }
     if (rc != 0) {
         if (rc == E_NOMEM) {
             err_set(e, rc, "%s: %s", origin, err_text(rc));
@@ -483,7 +557,7 @@ static int parse(struct slice text,
 
 int hcl_parse(struct slice text, const char *origin, json_t **root, struct errmsg *e)
 {
-    return parse(text, origin, false, root, e);
+    return parse(text, (struct hcl){.origin = origin, .e = e}, root);
 }
 
 int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct errmsg *e)
@@ -499,7 +573,18 @@ int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct 
 
 int hcl_parse_strict(struct slice text, const char *origin, json_t **root, struct errmsg *e)
 {
-    return parse(text, origin, true, root, e);
+    return parse(text, (struct hcl){.origin = origin, .e = e, .strict = true}, root);
+}
+
+int hcl_parse_ordered(struct slice text, bool strict, json_t **root)
+{
+    size_t first = 0;
+    while (first < text.len && isspace((unsigned char)text.p[first])) {
+        first++;
+    }
+    const bool json = first < text.len && text.p[first] == '{';
+    return parse(text, (struct hcl){.origin = "", .strict = strict, .ordered = true, .json = json},
+                 root);
 }
 
 unsigned hcl_line_of(struct slice text, const char *path)

@@ -30,6 +30,13 @@ int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct 
  * follows a single CR in a line comment. */
 int hcl_parse_strict(struct slice text, const char *origin, json_t **root, struct errmsg *e);
 
+/* Parses HCL or JSON with the syntax of Consul's ACL rules. Objects keep all their members in
+ * order, including repeated ones, and numbers have the value 0. @strict rejects the same HCL as
+ * hcl_parse_strict(), and JSON with members that Consul skips after a syntax error. */
+int hcl_parse_ordered(struct slice text, bool strict, json_t **root);
+/* Returns the key at @iterator, which belongs to an object from hcl_parse_ordered(). */
+const char *hcl_ordered_key(void *iterator);
+
 /* The line, from 1, on which the member with the dotted @path (any case) stands first in @text,
  * which is HCL or JSON; 0 when it is not found. "services[1].port" is in the second of the objects
  * that are `services`, be they a list or blocks. */

@@ -16,7 +16,9 @@ struct hcl {
     struct errmsg *e;
     bool json;       /* ":" between key and value */
     bool strict;     /* no key twice */
+    bool ordered;    /* see hcl_parse_ordered() */
     bool assigned;   /* the last member was key = value, no block */
+    unsigned labels; /* of the last block */
     struct buf path; /* where we are; kept only while looking for @wanted */
     struct slice wanted;
     json_t *objects; /* how many there have been, by their path */

@@ -109,7 +109,7 @@ static int take_escape(struct hcl *h, struct buf *out)
     }
     bool hex = hcl_at(h, 'x');
     h->p += hex;
-    if (!take_digits(h, hex ? 2 : 3, hex ? 16 : 8, &c) || c == 0 || c > 0x7f) {
+    if (!take_digits(h, hex ? 2 : 3, hex ? 16 : 8, &c) || c == 0 || c > (h->ordered ? 0xffu : 0x7fu)) {
         return hcl_bad(h, "invalid escape in a string");
     }
     buf_add_char(out, (char)c);
@@ -212,7 +212,7 @@ int hcl_take_heredoc(struct hcl *h, struct buf *out)
     for (const char *p = body; p < h->end; h->line++) {
         const char *end = line_end(h, p);
         const char *word = p;
-        while (indented && word < end && (*word == ' ' || *word == '\t')) {
+        while ((indented || h->ordered) && word < end && (*word == ' ' || *word == '\t')) {
             word++;
         }
         const char *stop = end > word && end[-1] == '\r' ? end - 1 : end;

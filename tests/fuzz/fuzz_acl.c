@@ -4,9 +4,23 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "api/acl/acl_spelling.h"
 #include "registry/acl/acl_rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Accepted rules are stored in a spelling that the parser of stored policies reads. */
+static void check_stored_spelling(struct slice text,
+                                  int (*accept)(struct slice *, struct buf *, struct errmsg *))
+{
+    struct buf storage = BUF_INIT;
+    struct acl_rules rules = ACL_RULES_INIT;
+    struct errmsg e = {""};
+    const int rc = accept(&text, &storage, &e);
+    assert(rc == 0 ? acl_rules_parse(text, &rules, &e) == 0 : e.text[0] != '\0');
+    acl_rules_fini(&rules);
+    buf_fini(&storage);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -30,5 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     acl_free(a);
     acl_free(b);
     acl_rules_fini(&rules);
+    check_stored_spelling(text, acl_accept_rules);
+    check_stored_spelling(text, acl_accept_imported_rules);
     return 0;
 }

@@ -65,7 +65,7 @@ def test_json_rules_with_trailing_commas_are_stored_as_valid_json(node):
     assert node.put("/v1/x/permissions", {"Rules": rules})["Error"] == ""
 
 
-@pytest.mark.parametrize("rules", ["{,}", '{"acl": "read",,}', '{"acl": "deny", "acl": "read",}'])
+@pytest.mark.parametrize("rules", ["{,}", '{"acl": "read",,}', '{"acl": "deny" "mesh": "read"}'])
 def test_other_json_errors_in_rules_are_rejected(node, rules):
     response = node.request("PUT", "/v1/acl/policy", {"Name": "invalid", "Rules": rules})
     assert response.status == 500 and "Failed to parse ACL rules" in response.text
