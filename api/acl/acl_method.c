@@ -10,6 +10,7 @@
 
 #include "api/acl/acl_claims.h"
 #include "api/acl/jwks.h"
+#include "api/json/weak_decode.h"
 #include "base/duration.h"
 #include "registry/acl/acl_builtin.h"
 
@@ -35,14 +36,14 @@ static const struct member {
     json_type type;
     const char *noun;
 } members[] = {
-    {"JWTValidationPubKeys", JSON_ARRAY, "a list"},
+    {"JWTValidationPubKeys", JSON_ARRAY, "a list of strings"},
     {"JWKSURL", JSON_STRING, "a string"},
     {"JWKSCACert", JSON_STRING, "a string"},
-    {"JWTSupportedAlgs", JSON_ARRAY, "a list"},
+    {"JWTSupportedAlgs", JSON_ARRAY, "a list of strings"},
     {"BoundIssuer", JSON_STRING, "a string"},
-    {"BoundAudiences", JSON_ARRAY, "a list"},
-    {"ClaimMappings", JSON_OBJECT, "an object"},
-    {"ListClaimMappings", JSON_OBJECT, "an object"},
+    {"BoundAudiences", JSON_ARRAY, "a list of strings"},
+    {"ClaimMappings", JSON_OBJECT, "an object of strings"},
+    {"ListClaimMappings", JSON_OBJECT, "an object of strings"},
     {"ExpirationLeeway", JSON_STRING, duration_noun},
     {"NotBeforeLeeway", JSON_STRING, duration_noun},
     {"ClockSkewLeeway", JSON_STRING, duration_noun},
@@ -84,7 +85,7 @@ static bool is_oidc_field(const char *name)
     return false;
 }
 
-static bool is_valid_value(const struct member *member, const json_t *value)
+static bool is_valid_value(const struct member *member, json_t *value)
 {
     int64_t ns;
     if (json_is_null(value)) {
@@ -93,7 +94,10 @@ static bool is_valid_value(const struct member *member, const json_t *value)
     if (member->noun == duration_noun) {
         return acl_method_duration(value, &ns) || (json_is_string(value) && is_unset(value));
     }
-    return json_typeof(value) == member->type;
+    json_t *converted = weak_decode(value, member->type);
+    const bool valid = json_equal(converted, value);
+    json_decref(converted);
+    return valid;
 }
 
 static const struct member *find_member(const char *name)
@@ -125,13 +129,30 @@ static int spell(json_t *config, const json_t *given, struct errmsg *e)
     return 0;
 }
 
+/* Converts the values that Consul converts, so that every release applies them at a login. Returns
+ * true if @config has changed. */
+static bool method_convert_values(json_t *config)
+{
+    bool changed = false;
+    for (void *at = json_object_iter(config); at != NULL; at = json_object_iter_next(config, at)) {
+        const struct member *member = find_member(json_object_iter_key(at));
+        json_t *value = json_object_iter_value(at);
+        if (member != NULL && !is_valid_value(member, value)) {
+            const json_type type = member->noun == duration_noun ? JSON_INTEGER : member->type;
+            changed |= json_object_iter_set_new(config, at, weak_decode(value, type)) == 0;
+        }
+    }
+    return changed;
+}
+
 int acl_method_take_config(const struct decode_memory *m, struct reg_acl *method, struct errmsg *e)
 {
     method->config = method->config.len == 0 ? SLICE_LIT("{}") : method->config;
     json_t *given = acl_method_config(method);
+    const bool converted = method_convert_values(given);
     json_t *config = json_copy(given);
     int rc = json_is_object(config) ? spell(config, given, e) : 0;
-    if (json_object_size(config) > json_object_size(given)) {
+    if (converted || json_object_size(config) > json_object_size(given)) {
         char *text = json_dumps(config, JSON_COMPACT);
         size_t n = text == NULL ? 0 : strlen(text);
         char *kept = m->alloc(m->arg, n + 1);

@@ -48,6 +48,27 @@ static void names_count_in_any_case_and_are_shown_as_they_came(void **state)
     }
 }
 
+static void values_are_converted_as_in_consul(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"{\"BoundAudiences\":\"a\"}", "{\"BoundAudiences\":[\"a\"]}"},
+        {"{\"BoundAudiences\":[12,true]}", "{\"BoundAudiences\":[\"12\",\"1\"]}"},
+        {"{\"ClaimMappings\":[{\"a\":\"b\"}]}", "{\"ClaimMappings\":{\"a\":\"b\"}}"},
+        {"{\"ClockSkewLeeway\":\"30\"}", "{\"ClockSkewLeeway\":30}"},
+        {"{\"ClockSkewLeeway\":1e9}", "{\"ClockSkewLeeway\":1000000000}"},
+        {"{\"host\":1}", "{\"host\":\"1\",\"Host\":\"1\"}"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct test_memory t = {NULL};
+        struct errmsg e;
+        struct reg_acl a;
+        assert_int_equal(take(&t, rows[i][0], &a, &e), 0);
+        assert_string_equal(a.config.p, rows[i][1]);
+        test_memory_fini(&t);
+    }
+}
+
 static void no_config_is_an_empty_one(void **state)
 {
     (void)state;
@@ -67,8 +88,10 @@ static void what_would_not_be_heeded_is_refused(void **state)
         const char *text;
     } rows[] = {
         {"{\"Issuer\":\"a\"}", "Invalid Auth Method: Config has an unknown field \"Issuer\""},
-        {"{\"boundaudiences\":\"a\"}",
-         "Invalid Auth Method: Config: BoundAudiences must be a list"},
+        {"{\"boundaudiences\":[{}]}",
+         "Invalid Auth Method: Config: BoundAudiences must be a list of strings"},
+        {"{\"ClaimMappings\":{\"a\":[]}}",
+         "Invalid Auth Method: Config: ClaimMappings must be an object of strings"},
         {"{\"BoundIssuer\":\"a\",\"boundissuer\":\"b\"}",
          "Invalid Auth Method: Config sets BoundIssuer twice"},
         {"{\"oidcdiscoveryurl\":\"ftp://a\"}",
@@ -77,7 +100,7 @@ static void what_would_not_be_heeded_is_refused(void **state)
          "Invalid Auth Method: at most one of 'JWTValidationPubKeys', 'JWKSURL', or "
          "'OIDCDiscoveryURL' must be set for type \"kubernetes\""},
         {"[]", "Invalid Auth Method: Config must be an object"},
-        {"{\"Host\":1}", "Invalid Auth Method: Config: Host must be a string"},
+        {"{\"Host\":[]}", "Invalid Auth Method: Config: Host must be a string"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct test_memory t = {NULL};
@@ -172,6 +195,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rules_are_stored_in_lower_case),
         cmocka_unit_test(names_count_in_any_case_and_are_shown_as_they_came),
+        cmocka_unit_test(values_are_converted_as_in_consul),
         cmocka_unit_test(no_config_is_an_empty_one),
         cmocka_unit_test(what_would_not_be_heeded_is_refused),
         cmocka_unit_test(names_of_tokens_are_made_of_claims),
