@@ -141,6 +141,12 @@ void cache_put_check(struct reg *r, const struct reg_check *check)
         struct reg_check adopted = old;
         char room[CACHE_STAMP_SIZE];
         cache_adopt_check(&adopted, check, room);
+        /* A local registration does not rewrite the instance's other checks, but its sync does. */
+        if (slice_eq(old.service_id, check->service_id) &&
+            slice_eq(cache_instance_name(r, &old), check->service_name)) {
+            adopted.service_name = check->service_name;
+            adopted.service_tags = check->service_tags;
+        }
         cache_replace_check(r, &old, &adopted);
     } else if (!cache_is_owned(r, check->node, check->origin)) {
         cache_replace_check(r, found ? &old : NULL, check);

@@ -377,3 +377,18 @@ def test_host_with_5000_checks(server, client_agent):
     until("all services", lambda: len(services(only, agent)) == 250)
     print(f"registering all again: {time.monotonic() - began:.2f} s")
     assert len(checks(only, agent)) == 5001
+
+
+def test_separate_checks_follow_the_name_and_tags_of_their_instance(leader, agent):
+    def shown(name):
+        lists = [member.get(f"/v1/health/checks/{name}") for member in (leader, agent)]
+        lists.append(agent.get("/v1/agent/checks").values())
+        return [(check["ServiceName"], check["ServiceTags"]) for items in lists for check in items]
+
+    agent.put(REGISTER, {"ID": "renamed", "Name": "before", "Tags": ["a"]})
+    agent.put("/v1/agent/service/maintenance/renamed?enable=true")
+    agent.put("/v1/agent/check/register", {"Name": "extra", "ServiceID": "renamed", **TTL})
+    for name, tag in [("before", "b"), ("after", "c")]:
+        agent.put(REGISTER, {"ID": "renamed", "Name": name, "Tags": [tag]})
+        until("the new values", lambda name=name, tag=tag: shown(name) == [(name, [tag])] * 6)
+    assert agent.get("/v1/health/checks/before") == []
