@@ -12,7 +12,7 @@ CLANG    ?= clang
 
 # What building needs; what running the tests needs on top. Installed when missing.
 LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmdb-dev libssl-dev \
-                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev libmpack-dev
+                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev libmpack-dev libyaml-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 # The programs of the README's tour.
 TOUR_PACKAGES := python3 curl bind9-dnsutils
@@ -35,7 +35,7 @@ endif
 BASE_CFLAGS := -std=c11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) -fstack-protector-strong -fno-omit-frame-pointer \
                -pthread -pipe -MMD -MP -g
 LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz -llz4 -lpcre2-8 -lmpack -lm \
-        -pthread
+        -lyaml -pthread
 
 # The client library: its own folder, and what it uses of base/.
 CLIENT_SRCS := $(sort $(wildcard client/*.c)) \

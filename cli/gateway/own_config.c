@@ -1,11 +1,10 @@
-/* JSON is parsed and joined. YAML is merged as text, which keeps the operator's anchors and
- * APISIX's ${{VARIABLES}}: the generated routes are inserted at the start of the top-level list
- * `routes`. In a block mapping, only a top-level key can start in the first column. */
+/* JSON is parsed and joined here. own_yaml.c merges YAML. */
 #include "cli/gateway/own_config.h"
 
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "cli/gateway/own_yaml.h"
 #include "cli/input.h"
 
 bool own_config_supports(const char *format)
@@ -13,8 +12,6 @@ bool own_config_supports(const char *format)
     return strncmp(format, "apisix-", strlen("apisix-")) == 0 ||
            strncmp(format, "kong", strlen("kong")) == 0;
 }
-
-/* ---- JSON ---- */
 
 static int join_objects(json_t *own, json_t *generated, struct errmsg *e)
 {
@@ -61,151 +58,6 @@ static int merge_json(struct slice own, struct slice generated, struct buf *out,
     return rc;
 }
 
-/* ---- YAML ---- */
-
-/* Remove the first line from @rest, and return it without its LF, CR LF or CR. */
-static struct slice take_line(struct slice *rest)
-{
-    size_t length = 0;
-    while (length < rest->len && rest->p[length] != '\n' && rest->p[length] != '\r') {
-        length++;
-    }
-    const struct slice line = slice_of(rest->p, length);
-    *rest = slice_from(*rest, length);
-    if (rest->len > 0) {
-        *rest = slice_from(*rest, slice_starts(*rest, SLICE_LIT("\r\n")) ? 2 : 1);
-    }
-    return line;
-}
-
-static size_t indentation(struct slice line)
-{
-    size_t n = 0;
-    while (n < line.len && (line.p[n] == ' ' || line.p[n] == '\t')) {
-        n++;
-    }
-    return n;
-}
-
-/* Return @line without its indentation, or an empty slice for a blank line or a comment. */
-static struct slice line_content(struct slice line)
-{
-    line = slice_from(line, indentation(line));
-    return slice_starts(line, SLICE_LIT("#")) ? slice_of(NULL, 0) : line;
-}
-
-/* Return true if @line has the top-level key `routes`, and set @value to the rest of the line. */
-static bool is_routes_key(struct slice line, struct slice *value)
-{
-    static const char *const spellings[] = {"routes", "\"routes\"", "'routes'"};
-    for (size_t i = 0; i < sizeof spellings / sizeof spellings[0]; i++) {
-        if (slice_starts(line, slice_str(spellings[i]))) {
-            const struct slice rest = line_content(slice_from(line, strlen(spellings[i])));
-            if (slice_starts(rest, SLICE_LIT(":"))) {
-                *value = line_content(slice_from(rest, 1));
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* Find the column of the "-" of the list with the @value that is followed by the lines @rest. Sets
- * @column to SIZE_MAX for an empty list. Returns false if the value is not a block list. */
-static bool find_list_column(struct slice value, struct slice rest, size_t *column)
-{
-    *column = SIZE_MAX;
-    if (value.len > 0) {
-        return slice_starts(value, SLICE_LIT("[]")) && line_content(slice_from(value, 2)).len == 0;
-    }
-    while (rest.len > 0) {
-        const struct slice line = take_line(&rest);
-        const struct slice content = line_content(line);
-        if (slice_is(content, "-") || slice_starts(content, SLICE_LIT("- "))) {
-            *column = indentation(line);
-            return true;
-        }
-        if (content.len > 0) {
-            return indentation(line) == 0 && content.p[0] != '['; /* the next key */
-        }
-    }
-    return true;
-}
-
-/* Append the key `routes` and the items of @generated. The operator's items follow in @column. */
-static void add_generated_routes(struct buf *out, struct slice generated, size_t column)
-{
-    enum { GENERATED_COLUMN = 2 };
-    const struct slice key = take_line(&generated);
-    buf_add_slice(out, column == SIZE_MAX ? key : SLICE_LIT("routes:"));
-    buf_add_char(out, '\n');
-    const int indent = column == SIZE_MAX ? GENERATED_COLUMN : (int)column;
-    while (generated.len > 0) {
-        struct slice line = take_line(&generated);
-        if (slice_starts(line, SLICE_LIT("  "))) {
-            line = slice_from(line, GENERATED_COLUMN);
-        }
-        if (!slice_is(line, "#END")) {
-            buf_printf(out, "%*s%.*s\n", indent, "", SLICE_ARGS(line));
-        }
-    }
-}
-
-/* Return the reason why a file with this top-level @line cannot be merged, or NULL. */
-static const char *unsupported_line(struct slice line, bool *started)
-{
-    const bool marker = slice_starts(line, SLICE_LIT("---"));
-    const struct slice content = line_content(marker ? slice_from(line, 3) : line);
-    if (slice_starts(line, SLICE_LIT("...")) || (marker && *started)) {
-        return "the file must be one YAML document; remove this marker";
-    }
-    if (*started || content.len == 0 || line.p[0] == '%') {
-        return NULL;
-    }
-    *started = true;
-    if (marker || indentation(line) > 0 || strchr("{[-", content.p[0]) != NULL) {
-        return "the file must be a YAML mapping with its keys in the first column";
-    }
-    return NULL;
-}
-
-static int merge_yaml(struct slice own, struct slice generated, struct buf *out, struct errmsg *e)
-{
-    enum { COLUMN_MAX = 64 };
-    bool started = false;
-    bool inserted = false;
-    for (unsigned number = 1; own.len > 0; number++) {
-        const struct slice line = take_line(&own);
-        const char *problem = unsupported_line(line, &started);
-        struct slice value;
-        size_t column;
-        if (problem != NULL) {
-            return err_set(e, E_INVAL, "line %u: %s", number, problem);
-        }
-        if (!is_routes_key(line, &value)) {
-            /* APISIX takes "#END" as the sign that a file is complete. */
-            buf_add_slice(out, slice_is(line, "#END") ? slice_of(NULL, 0) : line);
-            buf_add_char(out, '\n');
-            continue;
-        }
-        if (inserted) {
-            return err_set(e, E_INVAL, "line %u: the key routes appears twice", number);
-        }
-        if (!find_list_column(value, own, &column) || (column != SIZE_MAX && column > COLUMN_MAX)) {
-            return err_set(e, E_INVAL,
-                           "line %u: write routes as a list with a \"- \" before each route",
-                           number);
-        }
-        add_generated_routes(out, generated, column);
-        inserted = true;
-    }
-    if (!inserted) {
-        add_generated_routes(out, generated, SIZE_MAX);
-    }
-    buf_add_str(out, "#END\n");
-    return 0;
-}
-
 int own_config_merge_text(struct slice own, struct buf *generated, struct errmsg *e)
 {
     struct buf merged = BUF_INIT;
@@ -217,7 +69,7 @@ int own_config_merge_text(struct slice own, struct buf *generated, struct errmsg
         return err_set(e, E_INVAL, "the file contains a NUL byte");
     }
     int rc = slice_starts(text, SLICE_LIT("{")) ? merge_json(own, text, &merged, e)
-                                                : merge_yaml(own, text, &merged, e);
+                                                : own_yaml_merge(own, text, &merged, e);
     if (rc == 0 && !buf_ok(&merged)) {
         rc = err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }

@@ -48,6 +48,12 @@ def merge(node, tmp_path):
         "routes: []\nconsumers: []\n",
         "routes:\nconsumers: []\n",
         "routes_note: x",
+        "note: \u00e9\u20ac\U0001f600\nroutes: &mine\n" + ITEM,
+        "note: \u00e9\u20ac\nroutes: [ ] # none\nlast: 1\n",
+        'note: "a\nroutes:\n b"\n',
+        '"rout\\x65s":\n' + ITEM,
+        "path: &path /own\nroutes:\n- {id: own, uri: *path}\n",
+        "---\n",
         "# nothing yet\n",
     ],
     ids=repr,
@@ -59,6 +65,11 @@ def test_yaml_has_the_entries_of_both(node, merge, content, service):
     text = merge(content, f"-service={service}", "apisix-yaml")
     assert yaml.safe_load(text) == {**own, "routes": generated + (own.get("routes") or [])}
     assert (text.count("#END"), text.endswith("\n#END\n")) == (1, True)
+
+
+def test_yaml_keeps_variables_and_comments(merge):
+    content = "hosts: [${{HOST:=\u00e9}}, '${{B}}'] # mine\n${{C}}: 1\nroutes:\n"
+    assert merge(content + ITEM, "apisix-yaml").startswith(content + "- ")
 
 
 @pytest.mark.parametrize(
@@ -80,6 +91,15 @@ def test_json_has_the_entries_of_both(node, merge, target, key):
         ("a: 1\n---\nroutes: []\n", "apisix-yaml", "line 2: the file must be one YAML document"),
         ("  routes: []\n", "apisix-yaml", "keys in the first column"),
         ('{"routes": []}', "apisix-yaml", "must be a YAML mapping"),
+        ("a:\n\t- b\n", "apisix-yaml", "indent with spaces"),
+        ("a:\n  - b: 1\n   c: 2\n", "apisix-yaml", "line 3: invalid YAML"),
+        ('a: "b\n', "apisix-yaml", "invalid YAML"),
+        ("a: [b\n", "apisix-yaml", "invalid YAML"),
+        ("a: 1\nb: \x01\n", "apisix-yaml", "line 2: invalid YAML"),
+        ("a: *b\n", "apisix-yaml", "the alias has no anchor"),
+        ("a: 1\na: 2\n", "apisix-yaml", "the key a appears twice"),
+        ("a: " + "[" * 101, "apisix-yaml", "nested too deeply"),
+        ("text\n", "apisix-yaml", "must be a YAML mapping"),
         ("services: []\n", "kong", "the file must be JSON"),
         ('{"routes": [], "routes": []}', "apisix-json", "duplicate"),
         ('{"routes": {}}', "apisix-json", '"routes" must be an array'),
