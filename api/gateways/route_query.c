@@ -125,20 +125,25 @@ static bool is_served(struct api_req *r, const struct reg_route *route)
     return served;
 }
 
-bool route_query_takes(struct api_req *r, struct route_query *q, const struct reg_route *route)
+bool route_query_assigns(const struct route_query *q, const struct reg_route *route)
 {
     struct slice v;
+    return (q->service.len == 0 || slice_ieq(q->service, route->service)) &&
+           (q->label.len == 0 || (label_of(route, q->label, &v) &&
+                                  (q->label_value.len == 0 || slice_eq(v, q->label_value)))) &&
+           (q->gateway.len == 0 || !label_of(route, SLICE_LIT("gateway"), &v) ||
+            slice_eq(v, q->gateway));
+}
+
+bool route_query_takes(struct api_req *r, struct route_query *q, const struct reg_route *route)
+{
     if (!acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
         reg_read_hide(r->reader);
         return false;
     }
-    return (q->service.len == 0 || slice_ieq(q->service, route->service)) &&
+    return route_query_assigns(q, route) &&
            (q->method == 0 || route->methods == 0 || (route->methods & q->method) != 0) &&
            (q->auth < 0 || route->auth == q->auth) &&
-           (q->label.len == 0 || (label_of(route, q->label, &v) &&
-                                  (q->label_value.len == 0 || slice_eq(v, q->label_value)))) &&
-           (q->gateway.len == 0 || !label_of(route, SLICE_LIT("gateway"), &v) ||
-            slice_eq(v, q->gateway)) &&
            (q->host.len == 0 || route_takes_host(route, q->host)) &&
            (q->path.len == 0 || route_takes_path(route, q->path, &q->steps)) &&
            (q->filter == NULL || route_filter_match(q->filter, route)) &&

@@ -24,6 +24,8 @@ struct route_query {
 bool route_query_parse(struct api_req *r, struct api_resource *res, struct route_query *q);
 /* For render: find took the same request. */
 void route_query_get(struct api_req *r, struct route_query *q);
+/* Applies only the filters that assign routes to a gateway: service, label and gateway. */
+bool route_query_assigns(const struct route_query *q, const struct reg_route *route);
 bool route_query_takes(struct api_req *r, struct route_query *q, const struct reg_route *route);
 /* True when the steps did not suffice: what was found is worth nothing. On the loop the read is
  * then begun anew on a thread (api/http/read/long_read.h), with many more. */

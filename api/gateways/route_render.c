@@ -1,6 +1,7 @@
 /* Everything lives in the request's memory, or in buffers that go with it. */
 #include "api/gateways/route_render.h"
 
+#include <jansson.h>
 #include <limits.h>
 #include <openssl/sha.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "api/gateways/route_zone.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "registry/acl/visibility.h"
 #include "registry/routes/route_check.h"
 
 static const struct route_format formats[] = {
@@ -79,6 +81,18 @@ void route_lossy(struct rendering *g, const char *what)
     }
     buf_add_str(g->lossy, g->lossy->len > 0 ? ", " : "");
     buf_add_str(g->lossy, what);
+}
+
+void route_put_layout(const struct rendering *g, struct json *j)
+{
+    json_put_cstr(j, "layout", "admin");
+    if (g->access.denial != NULL) {
+        json_key(j, "partial");
+        json_obj(j);
+        json_put_cstr(j, "reason", g->access.denial);
+        json_put_u64(j, "fingerprint", (uint32_t)hash64_mix(g->access.fingerprint));
+        json_obj_end(j);
+    }
 }
 
 void route_upstream_id(struct buf *b, const struct route_upstream *u)
@@ -380,6 +394,26 @@ static const struct reg_route *shield_of(struct api_req *r, const struct reg_rou
     return shield;
 }
 
+/* `routes sync` cannot parse plugins that have a number such as 1e999. They are replaced with an
+ * unknown plugin, so that the gateway rejects only this route and does not serve it without them. */
+static const struct reg_route *with_parsable_plugins(struct api_req *r,
+                                                     const struct reg_route *route)
+{
+    if (route->plugins.len == 0 || !api_flag(r, "layout")) {
+        return route;
+    }
+    json_t *parsed = json_loadb(route->plugins.p, route->plugins.len, JSON_ALLOW_NUL, NULL);
+    if (parsed != NULL) {
+        json_decref(parsed);
+        return route;
+    }
+    struct reg_route *copy = api_alloc(r, sizeof *copy);
+    *copy = *route;
+    copy->plugins = SLICE_LIT("{\"apisix\":{\"invalid-value-in-plugins\":{}},"
+                              "\"kong\":[{\"name\":\"invalid-value-in-plugins\"}]}");
+    return copy;
+}
+
 /* Does nobody authenticate clients where @route wants it? */
 static bool is_denied(const struct api_req *r,
                       const struct route_format *f,
@@ -429,7 +463,8 @@ static bool gather(struct gathering *a)
     a->numbers = api_alloc(r, (t->n_places + 1) * sizeof *a->numbers);
     for (unsigned i = 0; i < t->n && buf_ok(a->upstreams); i++) {
         const struct reg_route *route = &t->routes[i];
-        if (route->disabled || !route_query_takes(r, &q, route)) {
+        if (route->disabled || !route_query_takes(r, &q, route) ||
+            (g->access.lost_places != NULL && g->access.lost_places[t->places[i]])) {
             continue;
         }
         const bool refused = a->format->refuses != NULL && a->format->refuses(route) != NULL;
@@ -447,7 +482,7 @@ static bool gather(struct gathering *a)
         buf_add(a->published, &route, sizeof route);
         buf_add(a->settings, &settings, sizeof settings);
         const bool denied = refused || is_denied(r, a->format, route);
-        route = refused ? shield_of(r, route) : route;
+        route = refused ? shield_of(r, route) : with_parsable_plugins(r, route);
         buf_add(a->denied, &denied, sizeof denied);
         buf_add(a->routes, &route, sizeof route);
         buf_add(a->to, &to, sizeof to);
@@ -515,6 +550,11 @@ static bool lists_some(const struct route_format *f)
            f->render == route_to_kong || f->render == route_to_kong_expressions;
 }
 
+static bool accepts_partial(const struct api_req *r, const struct route_format *f)
+{
+    return api_flag(r, "partial") && api_flag(r, "layout") && policy_section(f) != NULL;
+}
+
 static void render_table(struct api_req *r,
                          const struct route_format *f,
                          const struct route_table *table,
@@ -540,6 +580,9 @@ static void render_table(struct api_req *r,
     (void)api_param(r, "auth_by", &g->auth);
     (void)api_param(r, "ca_file", &g->ca_file);
     a.policy = route_settings_open(r, policy_section(f), g->lossy);
+    if (accepts_partial(r, f)) {
+        g->access = route_access_check(r, table, true);
+    }
     if (gather(&a)) {
         link_upstreams(&a);
         if (api_flag(r, "layout") && policy_section(f) != NULL) {
@@ -644,7 +687,8 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
         return; /* without nodes there are no instances: each route would lead nowhere */
     } else if (route_query_parse(r, res, &q)) {
         res->content_type = f->content_type;
-        route_resource(r, res, q.passing || wants_instances(r, f) || lists_some(f));
+        const bool with_instances = q.passing || wants_instances(r, f) || lists_some(f);
+        route_resource(r, res, with_instances);
         if (api_flag(r, "zone") || (f->render == route_to_traefik && route_zone_is_possible(r))) {
             /* X-Route-Lossy names "zone" only for zone-aware services. */
             handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
@@ -654,6 +698,11 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
         /* A configuration without the policy could lack a limit or a restriction. */
         res->error = policy_section(f) != NULL ? route_policy_error(r) : NULL;
         res->status = res->error != NULL ? 500 : 200;
+        res->private_body = !reg_instances_are_all_visible(r->acl);
+        const struct route_access access = route_access_check(r, t, with_instances);
+        if (!reg_read_cut(r->reader) && (access.lost_places == NULL || !accepts_partial(r, f))) {
+            (void)api_find_allowed(res, access.denial); /* it sets the status */
+        }
     }
 }
 

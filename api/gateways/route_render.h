@@ -10,6 +10,7 @@
 #ifndef API_GATEWAYS_ROUTE_RENDER_H_
 #define API_GATEWAYS_ROUTE_RENDER_H_
 
+#include "api/gateways/route_access.h"
 #include "api/gateways/route_backend.h"
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_settings.h"
@@ -59,6 +60,7 @@ struct rendering {
     struct slice listen;  /* ?listen=: where the gateway listens, or the format's default */
     struct slice ca_file; /* ?ca_file=: the authorities that targets behind https are verified by,
                            * as the gateway finds them; empty: those of its system */
+    struct route_access access; /* set only with ?partial */
     struct buf *lossy;
     const char *last_lossy;
     struct buf *scratch; /* the format's own; a failure of it fails the rendering */
@@ -89,6 +91,8 @@ struct route_format {
 void route_service_name(struct api_req *r, struct buf *b, struct slice service);
 /* Append the name of @u and its variant. The result is unique. */
 void route_upstream_id(struct buf *b, const struct route_upstream *u);
+/* Write the members that describe a configuration with ?layout=admin. */
+void route_put_layout(const struct rendering *g, struct json *j);
 /* The format cannot say @what of some route: name it in X-Route-Lossy. */
 void route_lossy(struct rendering *g, const char *what);
 /* ".service[.PORT.port].consul": what follows the names of @u's service in DNS. */

@@ -35,6 +35,9 @@ void gateway_report_runs(struct gateway_report *r, uint64_t index, bool changed)
               : changed && r->need == REPORT_ALIVE ? REPORT_CHANGED
                                                    : r->need;
     r->since_ns = changed || r->index == 0 ? clock_wall_ns() : r->since_ns;
+    if (r->newer == NEWER_REFUSED) {
+        r->at_ms[REPORT_TURNED] = 0; /* the token may have regained the permission to report */
+    }
     r->index = index;
     r->newer = NEWER_NONE;
 }
@@ -132,4 +135,12 @@ unsigned gateway_report_send(struct gateway_report *r)
         r->at_ms[REPORT_ALIVE] = now_ms + (rest_s == 0 ? REPORT_EACH_S : rest_s) * 1000ull;
     }
     return (unsigned)((r->at_ms[r->need] - now_ms) / 1000) + 1;
+}
+
+void gateway_report_denied(struct gateway_report *r, const char *why)
+{
+    if (r->newer != NEWER_WAITING) {
+        gateway_report_keeps(r, NEWER_REFUSED, r->index, why, slice_of(NULL, 0));
+        (void)gateway_report_send(r); /* the next denial calls it again */
+    }
 }

@@ -42,5 +42,7 @@ void gateway_report_keeps(struct gateway_report *r,
                           struct slice more);
 /* Send one if it is due. Returns in how many seconds, at least one, to call this again. */
 unsigned gateway_report_send(struct gateway_report *r);
+/* Report that the server denied the request for the routes, unless a change is held back. */
+void gateway_report_denied(struct gateway_report *r, const char *why);
 
 #endif

@@ -191,7 +191,7 @@ void gateway_watch_forever(struct gateway_watch *w)
 {
     uint64_t index = 0;
     for (;;) {
-        struct http_answer a;
+        struct http_answer a = {.status = 0};
         struct errmsg e;
         const unsigned report_s = gateway_report_send(&w->report);
         unsigned wait_s = w->pause_s > 0                     ? w->pause_s
@@ -200,6 +200,9 @@ void gateway_watch_forever(struct gateway_watch *w)
         wait_s = report_s < wait_s ? report_s : wait_s;
         if (watch_ask(w, index, wait_s, &a, &e) != 0) {
             (void)watch_complain_kept(w, "Error rendering routes", &e);
+            if (a.status == 403) {
+                gateway_report_denied(&w->report, e.text);
+            }
             index = 0;
         } else {
             index = a.index;

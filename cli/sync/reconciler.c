@@ -30,6 +30,7 @@ int reconciler_init(struct reconciler *r, struct errmsg *e)
 void reconciler_fini(struct reconciler *r)
 {
     json_decref(r->wanted);
+    json_decref(r->partial);
     json_decref(r->pending);
     json_decref(r->rejected);
     json_decref(r->surplus);
@@ -90,8 +91,22 @@ static bool mark_differences(struct reconciler *r, json_t *objects, const json_t
     return true;
 }
 
+/* Remove the keys of unwanted objects from @set, so that the gateway keeps these objects. */
+static void cancel_removals(const struct reconciler *r, json_t *set)
+{
+    void *next = NULL;
+    for (void *it = json_object_iter(set); it != NULL; it = next) {
+        next = json_object_iter_next(set, it);
+        if (json_object_get(r->wanted, json_object_iter_key(it)) == NULL) {
+            (void)json_object_del(set, json_object_iter_key(it)); /* it is present */
+        }
+    }
+}
+
 int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e)
 {
+    json_t *partial = json_incref(json_object_get(config, "partial"));
+    (void)json_object_del(config, "partial"); /* it is usually absent */
     json_t *objects = json_object();
     int rc =
         objects != NULL ? r->driver->split(r->api, config, objects, e) : reconciler_no_memory(e);
@@ -101,11 +116,18 @@ int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e)
         rc = reconciler_no_memory(e);
     }
     if (rc != 0) {
+        json_decref(partial);
         json_decref(objects);
         return rc;
     }
     json_decref(r->wanted);
     r->wanted = objects;
+    if (partial != NULL && !json_equal(partial, r->partial)) {
+        cancel_removals(r, r->pending);
+        cancel_removals(r, r->rejected);
+    }
+    json_decref(r->partial);
+    r->partial = partial;
     return 0;
 }
 
@@ -181,7 +203,7 @@ bool reconciler_loses(const struct reconciler *r, unsigned percent, char *text, 
 
 int reconciler_prune(struct reconciler *r, struct errmsg *e)
 {
-    for (void *it = json_object_iter(r->surplus); it != NULL;
+    for (void *it = json_object_iter(r->surplus); r->partial == NULL && it != NULL;
          it = json_object_iter_next(r->surplus, it)) {
         const char *key = json_object_iter_key(it);
         if (json_object_get(r->wanted, key) == NULL && json_object_get(r->rejected, key) == NULL &&

@@ -13,6 +13,7 @@ struct reconciler {
     const struct admin_api *api;
     bool dry_run;
     unsigned created, updated, deleted; /* since the start */
+    json_t *partial; /* that member of the configuration; NULL if the configuration is complete */
     /* The other fields are private. Each is a map by key. */
     json_t *wanted;   /* the wanted form; NULL before the first configuration */
     json_t *pending;  /* the stage */
@@ -26,7 +27,10 @@ int reconciler_init(struct reconciler *r, struct errmsg *e);
 void reconciler_fini(struct reconciler *r);
 
 /* Replace the wanted objects with those of @config, and mark the differences as pending. The first
- * configuration needs a scan instead. After an error, the wanted objects are unchanged. */
+ * configuration needs a scan instead. After an error, the wanted objects are unchanged.
+ *
+ * A partial configuration lacks the objects that the token can no longer read. An object is then
+ * removed only if the previous configuration had it and was partial in the same way. */
 int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e);
 
 /* Compare the gateway with the wanted objects. Marks missing and differing objects as pending, and
@@ -36,7 +40,8 @@ int reconciler_scan(struct reconciler *r, void (*progress)(void *arg), void *arg
 /* If a service would lose more than @percent of its routes with the surplus objects, describe the
  * loss in @text and return true. */
 bool reconciler_loses(const struct reconciler *r, unsigned percent, char *text, size_t size);
-/* Mark the surplus objects as pending. Returns 0 or E_NOMEM. */
+/* Mark the surplus objects as pending, unless the configuration is partial. Returns 0 or E_NOMEM.
+ */
 int reconciler_prune(struct reconciler *r, struct errmsg *e);
 
 /* Process pending objects, and then the rejected ones whose retry is due, until none is left or

@@ -109,7 +109,8 @@ static int sync_connect(struct sync *s, struct errmsg *e)
         return rc;
     }
     buf_reset(&s->query);
-    buf_printf(&s->query, "/v1/routes/render/%s?layout=admin&%s", format, s->options->parameters);
+    buf_printf(&s->query, "/v1/routes/render/%s?layout=admin&partial&%s", format,
+               s->options->parameters);
     buf_add_char(&s->query, '\0');
     if (!buf_ok(&s->query)) {
         s->format = NULL;
@@ -136,7 +137,12 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
     } else if (json_object_del(config, "layout") != 0) {
         rc = err_set(e, E_UNSUPPORTED, "the server does not support routes sync; upgrade it");
     } else {
+        const bool was_partial = s->reconciler.partial != NULL;
         rc = reconciler_configure(&s->reconciler, config, e);
+        if (!was_partial && s->reconciler.partial != NULL) {
+            (void)cli_error("Error reading some routes (the gateway keeps them): %s",
+                            answer_str(s->reconciler.partial, "reason"));
+        }
     }
     json_decref(config);
     if (rc == 0) {
@@ -197,6 +203,14 @@ static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
     int rc = buf_ok(&path)
                  ? http_call_ok(s->options->registry, "GET", path.p, slice_str(""), &response, e)
                  : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    /* Before the first configuration, the stored report may have a hold that must be resumed. */
+    if (response.status == 403 && s->watching && (s->guard.percent == 0 || s->config.len > 0)) {
+        gateway_report_denied(&s->report, e->text);
+    }
+    if (s->reconciler.partial != NULL) {
+        s->guard.index =
+            0; /* a restored permission changes the list of routes, but not its index */
+    }
     if (rc == 0 && s->guard.percent > 0 && s->config.len == 0) {
         rc = sync_resume_hold(s, e);
     }
@@ -266,7 +280,7 @@ int sync_once(const struct sync_options *options)
                        options->dry_run ? "Dry run: %u to create, %u to update, %u to delete.\n"
                                         : "%u created, %u updated, %u deleted.\n",
                        r->created, r->updated, r->deleted);
-        status = cli_print_text(summary);
+        status = cli_print_text(summary) != 0 || r->partial != NULL;
     }
     if (reconciler_rejected(r) > 0) {
         status = cli_error("Objects that could not be updated: %zu", reconciler_rejected(r));
@@ -362,11 +376,13 @@ static void sync_report(struct sync *s)
         gateway_report_keeps(&s->report, NEWER_WAITING, held->waits, held->loss.text, none);
     } else if (!s->scanned || reconciler_pending(r) > 0) {
         return;
-    } else if (reconciler_rejected(r) > 0) {
+    } else if (reconciler_rejected(r) > 0 || r->partial != NULL) {
         if (s->report.newer != NEWER_REFUSED) { /* other copies recognize a release by the index */
             gateway_report_runs(&s->report, s->index, false);
         }
-        gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, reconciler_rejection(r), none);
+        const char *reason =
+            r->partial != NULL ? answer_str(r->partial, "reason") : reconciler_rejection(r);
+        gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, reason, none);
     } else {
         gateway_report_runs(&s->report, s->index, changes != s->changes_reported);
         s->changes_reported = changes;

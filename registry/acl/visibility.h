@@ -19,6 +19,13 @@ static inline bool reg_instance_is_visible(const struct acl *acl,
     return acl_may(acl, ACL_SERVICE, service, ACL_READ) && acl_may(acl, ACL_NODE, node, ACL_READ);
 }
 
+/* Return true if the token can see every possible instance. */
+static inline bool reg_instances_are_all_visible(const struct acl *acl)
+{
+    return acl == NULL ||
+           (acl_check_all(acl, ACL_SERVICE, ACL_READ) && acl_check_all(acl, ACL_NODE, ACL_READ));
+}
+
 /* Apply the instance rule to a service check, and require node:read for a node check. */
 static inline bool reg_check_is_visible(const struct acl *acl, const struct reg_check *c)
 {

@@ -253,6 +253,13 @@ static void discovery_render(struct api_req *r, struct buf *out)
     if (r->status == 304) {
         return;
     }
+    const char *denial = route_access_check(r, route_table(r), k->format.inline_by_default).denial;
+    if (denial != NULL) {
+        r->status = 403;
+        r->type = "text/plain";
+        buf_add_str(out, denial);
+        return;
+    }
     json_obj(&j);
     json_key(&j, "version_info");
     json_str(&j, version);

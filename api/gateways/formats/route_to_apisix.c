@@ -351,7 +351,7 @@ static void put_json(struct buf *out, struct slice json)
  * changes one object. */
 static void apisix_put_upstreams(struct rendering *g, struct json *j)
 {
-    json_put_cstr(j, "layout", "admin");
+    route_put_layout(g, j);
     apisix_put(j, "auth_by", g->auth); /* `routes sync` checks rejected routes for this plugin */
     json_arr_member(j, "upstreams");
     for (unsigned i = 0; i < g->n_upstreams; i++) {

@@ -462,7 +462,7 @@ static void kong_render(struct kong *k)
     json_obj(&k->j);
     json_put_cstr(&k->j, "_format_version", "3.0");
     if (g->priorities != NULL) {
-        json_put_cstr(&k->j, "layout", "admin");
+        route_put_layout(g, &k->j);
     }
     json_key(&k->j, "services");
     json_arr(&k->j);

@@ -23,7 +23,9 @@
 #include "api/http/read/read_zone.h"
 #include "api/http/target.h"
 #include "base/err.h"
+#include "base/hash.h"
 #include "base/log/log.h"
+#include "registry/acl/visibility.h"
 
 enum {
     WAIT_JITTER = 16,
@@ -143,12 +145,24 @@ static bool read_has(const struct request *r, unsigned flag)
     return (flags & flag) != 0 || ((flags & API_BY_HOST) != 0 && r->loop->server->lists_by_host);
 }
 
+/* Makes @view specific to one token. A gateway configuration also depends on the token's previous
+ * rights (api/gateways/route_access.h), so tokens with equal rights cannot share it. */
+static void read_view_of_token(const struct acl_who *who, char view[AUTHORIZE_VIEW])
+{
+    const uint64_t own = hash64(hash64_mix(who->view), slice_str(who->accessor)) | 1ULL << 63;
+    memcpy(view, &own, AUTHORIZE_VIEW);
+}
+
 static struct slice read_shared_name(struct request *r)
 {
     struct buf *key = api_buf(&r->pub);
     if (r->pub.who != NULL) {
         char view[AUTHORIZE_VIEW];
         authorize_view(r->pub.who, view);
+        if (r->pub.endpoint->demand == DEMAND_ROUTES &&
+            !reg_instances_are_all_visible(r->pub.acl)) {
+            read_view_of_token(r->pub.who, view);
+        }
         buf_add(key, view, sizeof view);
     }
     if (read_has(r, API_BY_CLIENT)) {

@@ -19,6 +19,7 @@ from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.support.ports import free_ports
 from tests.system.routes.syncer import Syncer
+from tests.system.routes.test_lost_permission import check_sync_keeps_lost_objects, populate
 from tests.system.routes.test_sync import UNCHANGED, UNKNOWN_PLUGIN, WEB, Scenarios
 from tests.system.routes.watcher import wait_state
 
@@ -48,6 +49,12 @@ def wait_served(apisix, path, expected, headers=None):
 
 class TestApisix(Scenarios):
     pass
+
+
+@pytest.mark.parametrize("kind", ["service", "node"])
+def test_lost_permission_removes_nothing(server, apisix, tmp_path, kind):
+    with Syncer(populate(server(acl=True)), apisix, tmp_path) as sync:
+        check_sync_keeps_lost_objects(sync, kind)
 
 
 def test_documented_policy_takes_effect(sync, apisix, backend):
