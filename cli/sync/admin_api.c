@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/text.h"
 #include "cli/input.h"
@@ -156,8 +157,11 @@ static int status_error(const struct admin_api *api,
                         const json_t *body,
                         struct errmsg *e)
 {
-    /* A plugin can raise an exception for one object. That must not block the other objects. */
-    const bool failed_write = answer->status == 500 && strcmp(method, "GET") != 0;
+    /* A plugin can raise an exception for one object, and a proxy can forbid one. */
+    const int status = answer->status;
+    const bool failed_write =
+        strcmp(method, "GET") != 0 &&
+        (status == 500 || (status / 100 == 4 && status != 401 && status != 408 && status != 429));
     int rc = E_IO;
     const char *hint = "";
     if (answer->status == 404) {
@@ -177,6 +181,21 @@ static int status_error(const struct admin_api *api,
                   hint);
     buf_fini(&text);
     return rc;
+}
+
+/* Return true if the result of a request can mean an outage. */
+static bool admin_is_inconclusive(int rc, const struct http_answer *answer)
+{
+    return rc != 0 || answer->status > 500;
+}
+
+static bool admin_probe_works(const struct admin_api *api)
+{
+    struct http_answer answer = {.status = 0};
+    struct errmsg ignored;
+    const int rc = http_call(&api->client, "GET", api->probe, slice_str(""), &answer, &ignored);
+    buf_fini(&answer.body);
+    return rc == 0 && answer.status == 200;
 }
 
 int admin_api_call(const struct admin_api *api,
@@ -199,11 +218,21 @@ int admin_api_call(const struct admin_api *api,
     if (body != NULL && text == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    struct http_answer answer;
+    struct http_answer answer = {.status = 0};
+    const uint64_t timeout_at_ms = clock_mono_ms() + (ADMIN_TIMEOUT_S * 1000ULL);
     int rc = http_call(&api->client, method, path, slice_str(text), &answer, e);
+    /* One object can look like an outage: APISIX returns 503 if it is too large for etcd. A timeout
+     * is not repeated. */
+    bool rejected = false;
+    if (strcmp(method, "GET") != 0 && admin_is_inconclusive(rc, &answer) &&
+        clock_mono_ms() < timeout_at_ms && admin_probe_works(api)) {
+        buf_fini(&answer.body);
+        rc = http_call(&api->client, method, path, slice_str(text), &answer, e);
+        rejected = admin_is_inconclusive(rc, &answer) && admin_probe_works(api);
+    }
     free(text);
     if (rc != 0) {
-        return E_CONN; /* the client's own codes must not read as a rejection */
+        return rejected ? E_INVAL : E_CONN; /* the client's own codes have other meanings */
     }
     json_t *parsed = NULL;
     if (answer.body.len > 0) {
@@ -219,5 +248,5 @@ int admin_api_call(const struct admin_api *api,
     }
     json_decref(parsed);
     buf_fini(&answer.body);
-    return rc;
+    return rejected ? E_INVAL : rc;
 }

@@ -15,6 +15,7 @@ struct admin_options {
 
 struct admin_api {
     const char *owner; /* the name with which objects are labeled; borrowed */
+    const char *probe; /* a path that can be read only while the gateway's storage works */
     json_t *facts;     /* an object in which the driver keeps its knowledge of the gateway */
     /* The other fields are private. */
     struct http_client client;
@@ -31,8 +32,8 @@ void admin_api_fini(struct admin_api *api);
  * parsed response or NULL, and belongs to the caller; @response may be NULL.
  *
  * Returns 0; E_NOTFOUND for the status 404; E_INVAL if the gateway rejects this request, or fails
- * to process a write with the status 500; and any other error if the gateway is unusable. @e has
- * the gateway's reason. */
+ * to process a write with the status 500, or fails twice to process a write while the probe works;
+ * and any other error if the gateway is unusable. @e has the gateway's reason. */
 int admin_api_call(const struct admin_api *api,
                    const char *method,
                    const json_t *body,

@@ -1,20 +1,21 @@
 /* The driver for APISIX 3 in etcd mode. Its objects are upstreams and routes.
  *
- * The label OWNER_LABEL marks an object as ours. HASH_LABEL has a hash of the wanted form, because
- * a setting that was removed from it cannot be told from a default that APISIX added.
+ * The label OWNER_LABEL marks an object as ours. APISIX_HASH_LABEL has a hash of the wanted form,
+ * because a setting that was removed from it cannot be told from a default that APISIX added.
  *
  * The driver keeps these facts:
  *   auth_by        the plugin that protects routes
  *   adds_defaults  whether APISIX stores schema defaults, as versions up to 3.13 do
+ *   echoes         see apisix_echo.h
  *   foreign        a set of the keys of wanted upstreams that belong to another owner */
 #include <poll.h>
 #include <stdio.h>
 
 #include "cli/api_call.h"
+#include "cli/sync/apisix_echo.h"
 #include "cli/sync/sync_driver.h"
 
 #define OWNER_LABEL "rollcall_owner"
-#define HASH_LABEL "rollcall_hash"
 #define ADMIN "/apisix/admin/"
 
 enum { APISIX_ID_MAX = 64, APISIX_KEY_SIZE = APISIX_ID_MAX + 16 };
@@ -74,7 +75,8 @@ static bool apisix_key(const char *kind, const json_t *object, char key[APISIX_K
 static int apisix_connect(struct admin_api *api, const char **format, struct errmsg *e)
 {
     json_t *page = NULL;
-    int rc = admin_api_call(api, "GET", NULL, &page, e, ADMIN "upstreams?page=1&page_size=10");
+    api->probe = ADMIN "upstreams?page=1&page_size=10";
+    int rc = admin_api_call(api, "GET", NULL, &page, e, "%s", api->probe);
     if (rc == E_NOTFOUND || rc == E_INVAL) {
         err_prefix(e, "-admin-url must be the Admin API of APISIX in etcd mode");
         rc = E_UNSUPPORTED;
@@ -112,7 +114,7 @@ static int apisix_add_object(const struct admin_api *api,
     }
     const bool ok = sync_json_hash(object, hash) == 0 &&
                     json_object_set_new(labels, OWNER_LABEL, json_string(api->owner)) == 0 &&
-                    json_object_set_new(labels, HASH_LABEL, json_string(hash)) == 0 &&
+                    json_object_set_new(labels, APISIX_HASH_LABEL, json_string(hash)) == 0 &&
                     json_object_set(objects, key, object) == 0;
     return ok ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
@@ -139,6 +141,9 @@ static int apisix_split(const struct admin_api *api,
         for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
             rc = apisix_add_object(api, kind, json_array_get(list, i), objects, e);
         }
+    }
+    if (rc == 0) {
+        apisix_echo_prune(api, objects);
     }
     return rc;
 }
@@ -234,7 +239,7 @@ static bool apisix_has_addition(const char *name, const json_t *wanted, json_t *
     return false;
 }
 
-static bool apisix_matches(const struct admin_api *api, json_t *wanted, json_t *stored)
+static bool apisix_same_object(const struct admin_api *api, json_t *wanted, json_t *stored)
 {
     if (!sync_json_contains(stored, wanted)) {
         return false;
@@ -259,6 +264,17 @@ static bool apisix_matches(const struct admin_api *api, json_t *wanted, json_t *
         }
     }
     return true;
+}
+
+static bool apisix_matches(const struct admin_api *api, json_t *wanted, json_t *stored)
+{
+    if (apisix_same_object(api, wanted, stored)) {
+        return true;
+    }
+    json_t *original = apisix_echo_revert(api, wanted, stored);
+    const bool same = apisix_same_object(api, wanted, original);
+    json_decref(original);
+    return same;
 }
 
 /* The list is not paged, because a deletion between two pages would hide another object. */
@@ -384,7 +400,7 @@ static int apisix_write_member(const struct admin_api *api,
     }
     (void)json_object_del(base, "create_time"); /* APISIX rejects both */
     (void)json_object_del(base, "update_time");
-    (void)json_object_del(json_object_get(base, "labels"), HASH_LABEL);
+    (void)json_object_del(json_object_get(base, "labels"), APISIX_HASH_LABEL);
     return admin_api_call(api, "PUT", base, NULL, e, ADMIN "%s", key);
 }
 
@@ -416,6 +432,16 @@ static int apisix_after_rejection(const struct admin_api *api,
                : apisix_write_member(api, key, "upstream_id", wanted, stored, e);
 }
 
+/* APISIX returns 400 if it cannot read a referenced object. The reason ends with "[ID]: ERROR" or
+ * with etcd's status for an outage, and with "[ID], REASON" for a missing or unsuitable object. */
+static bool apisix_is_etcd_error(const char *text)
+{
+    const char *reason = strstr(text, "(failed to fetch ");
+    const struct slice end = slice_str(reason != NULL ? strchr(reason, ']') : NULL);
+    return slice_starts(end, SLICE_LIT("]: ")) ||
+           slice_starts(end, SLICE_LIT("], response code: 5"));
+}
+
 static int apisix_put_object(const struct admin_api *api,
                              const char *key,
                              json_t *wanted,
@@ -427,13 +453,16 @@ static int apisix_put_object(const struct admin_api *api,
     }
     json_t *response = NULL;
     const int rc = admin_api_call(api, "PUT", wanted, &response, e, ADMIN "%s", key);
-    apisix_note_defaults(api, apisix_is_route(key), wanted,
-                         apisix_payload(response, "value", "value"));
+    json_t *echo = apisix_payload(response, "value", "value");
+    apisix_note_defaults(api, apisix_is_route(key), wanted, echo);
+    if (json_is_object(echo) && !apisix_same_object(api, wanted, echo)) {
+        apisix_echo_record(api, wanted, echo);
+    }
     json_decref(response);
-    /* APISIX also returns 400 if it cannot read a route's upstream because etcd is down. */
-    const bool outage = rc == E_INVAL && strstr(e->text, "(failed to fetch ") != NULL &&
-                        strstr(e->text, "response code: 404") == NULL;
-    return outage ? E_IO : rc;
+    if (rc == E_INVAL && apisix_is_etcd_error(e->text)) {
+        return E_IO;
+    }
+    return rc == E_NOTFOUND ? E_INVAL : rc;
 }
 
 static int apisix_write(const struct admin_api *api,
@@ -448,7 +477,7 @@ static int apisix_write(const struct admin_api *api,
     }
     struct errmsg second;
     const int second_rc = apisix_after_rejection(api, key, wanted, stored, &second);
-    if (second_rc != 0 && second_rc != E_INVAL) {
+    if (second_rc != 0 && second_rc != E_INVAL && second_rc != E_NOTFOUND) {
         *e = second;
         return second_rc;
     }

@@ -71,6 +71,7 @@ static int check_node(const json_t *node, struct errmsg *e)
 static int kong_connect(struct admin_api *api, const char **format, struct errmsg *e)
 {
     json_t *node = NULL;
+    api->probe = "/upstreams?size=1";
     const uint64_t start_ms = clock_mono_ms();
     int rc = admin_api_call(api, "GET", NULL, &node, e, "/");
     const json_int_t survey_ms = (json_int_t)(clock_mono_ms() - start_ms);

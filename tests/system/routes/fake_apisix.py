@@ -11,7 +11,9 @@ from urllib.parse import parse_qs, urlsplit
 from tests.interop.gateways.apisix_etcd import PLUGINS
 from tests.support.harness import Response
 
+ETCD_REQUEST_MAX = 1536 * 1024
 DEFAULTS = {
+    "ssls": {},
     "routes": {"priority": 0, "status": 1},
     "upstreams": {"type": "roundrobin", "hash_on": "vars", "pass_host": "pass", "scheme": "http"},
 }
@@ -63,6 +65,7 @@ class FakeApisix:
         self.stored = {kind: {} for kind in DEFAULTS}
         self.writes, self.received, self.lock = 0, [], threading.Lock()
         self.intercept = lambda _: None
+        self.normalize = lambda _: None  # may change a value before it is stored
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.fake = self
         self.server.handle_error = lambda *_: None  # tests kill the client at any time
@@ -141,6 +144,12 @@ class FakeApisix:
         value = json.loads(body, parse_float=lambda text: float(f"{float(text):.14g}"))
         if reason := self.rejection(value):
             return error(400, reason)
+        if len(body) > ETCD_REQUEST_MAX:
+            return error(503, "etcdserver: request is too large")
+        tls = value.get("upstream", value).get("tls", {})
+        if tls.get("client_key", "").startswith("---"):
+            tls["client_key"] = tls["client_key"].encode().hex()  # APISIX encrypts it
+        self.normalize(value)
         if self.adds_defaults:
             value = {**DEFAULTS[kind], **value}
             value.get("plugins", {}).get("key-auth", {}).setdefault("header", "apikey")
@@ -162,6 +171,9 @@ class FakeApisix:
             return f"unknown plugin [{min(unknown)}]"
         if upstream and upstream not in self.stored["upstreams"]:
             return f"failed to fetch upstream info by upstream id [{upstream}], response code: 404"
+        if ssl_id := value.get("tls", {}).get("client_cert_id"):
+            reason = "wrong ssl type" if ssl_id in self.stored["ssls"] else "response code: 404"
+            return f"failed to fetch ssl info by ssl id [{ssl_id}], {reason}"
         if value.keys() & {"create_time", "update_time"}:
             return "the property is forbidden"
         if value.get("retries", 0) < 0:

@@ -6,6 +6,7 @@ tests/interop/gateways/test_sync_apisix.py runs the class Scenarios with the rea
 import copy
 import random
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -24,6 +25,10 @@ FOUR = {name: f"/{name}/*" for name in "abcd"}
 FOUR_IDS = tuple(f"web.{name}" for name in FOUR)
 EMPTY_UPSTREAM = {"type": "roundrobin", "nodes": []}
 UNKNOWN_PLUGIN = {"Plugins": {"no-such-plugin": {}}}
+
+
+def certificate_and_key(sync):
+    return [Path(file).read_text() for file in Pki(sync.node.binary, sync.directory / "pki").server]
 
 
 class Scenarios:
@@ -283,6 +288,43 @@ class Scenarios:
         assert sync.writes_in_scans(2) == 0
         assert sync.once() == UNCHANGED
 
+    def test_unsuitable_certificate_blocks_no_other_object(self, sync):
+        cert, key = certificate_and_key(sync)
+        sync.put("ssls/edge", {"cert": cert, "key": key, "snis": ["example.org"]})
+        sync.policy({"Service": "a", "APISIX": {"Upstream": {"tls": {"client_cert_id": "edge"}}}})
+        for port in (9, 10):
+            for name in "ab":
+                sync.publish(name, {"x": f"/{name}"}, port=port)
+            output = sync.once(status=1)
+            assert "wrong ssl type" in output and "could not be updated: 1" in output
+            for name in "ab":
+                sync.wait_ports(name, port)
+
+    def test_unusable_route_blocks_no_other_object(self, sync):
+        sync.publish("web", {"x": "/web"})
+        route = '{"Path": "/a", "Plugins": {"apisix": {"cors": {"max_age": 1e999}}}}'
+        sync.node.put("/v1/routes/service/web/number", route)
+        large = {"fault-injection": {"abort": {"http_status": 200, "body": "x" * 1600000}}}
+        flag = sync.own_file({"routes": [{"id": "large", "uri": "/b", "plugins": large}]})
+        assert "could not be updated: 2" in sync.once(flag, status=1)
+        assert set(sync.routes()) == {"web.x"}
+
+    def test_encrypted_client_key_is_not_drift(self, sync):
+        cert, key = certificate_and_key(sync)
+        tls = {"client_cert": cert, "client_key": key}
+        own = {"id": "own", "uri": "/own", "upstream": {**EMPTY_UPSTREAM, "tls": tls}}
+        flag = sync.own_file({"routes": [own]})
+        sync.policy({"APISIX": {"Upstream": {"tls": tls}}})
+        sync.publish("web", WEB)
+        running = sync.start(flag)
+        wait_state(sync.node, "apisix", "current")
+        assert sync.contents()["upstreams/web"]["tls"]["client_key"] != key
+        assert sync.writes_in_scans() == 0
+        running.kill()
+        assert sync.once(flag) == UNCHANGED
+        sync.policy({"APISIX": {"Upstream": {"tls": {**tls, "client_key": key + "\n"}}}})
+        assert "1 updated" in sync.once(flag)
+
     def test_service_identity_is_sufficient(self, server, apisix, tmp_path):
         node = server(acl=True)
         token = node.put("/v1/acl/token", {"ServiceIdentities": [{"ServiceName": "apisix"}]})
@@ -376,11 +418,28 @@ def test_etcd_outage_is_not_a_rejection(sync):
     running.wait_logged("Resumed updating the gateway")
 
 
-def test_exception_for_one_object_blocks_no_other(sync):
+def test_error_for_one_object_blocks_no_other(sync):
     sync.publish("web", WEB)
-    sync.apisix.intercept = lambda r: (500, b"<html>") if b"key-auth" in r.body else None
-    assert "routes/web.admin: the Admin API returned 500" in sync.once(status=1)
-    assert set(sync.routes()) == {"web.open", "web.admin.."}
+    for status in (403, 404, 422, 500, 502, 503, None):
+        sync.apisix.intercept = lambda r, s=status: (s, b"") if b"key-auth" in r.body else None
+        assert "Error updating routes/web.admin: " in sync.once(status=1), status
+        assert set(sync.routes()) == {"web.open", "web.admin.."}
+
+
+def test_normalized_fields_are_not_drift(sync):
+    def normalize(value):
+        if cors := value.get("plugins", {}).get("cors"):
+            cors.update(allow_methods=cors["allow_methods"].upper(), renamed=cors.pop("max_age"))
+
+    sync.apisix.normalize = normalize
+    sync.policy({"APISIX": {"Plugins": {"cors": {"allow_methods": "get", "max_age": 1}}}})
+    sync.publish("web", {"x": "/web"})
+    sync.start()
+    wait_state(sync.node, "apisix", "current")
+    assert sync.writes_in_scans() == 0
+    before = sync.contents()
+    sync.apisix.stored["routes"]["web.x"]["plugins"]["cors"]["allow_methods"] = "PUT"
+    until("the repair", lambda: sync.contents() == before)
 
 
 def test_outdated_reference_check_is_retried(sync):

@@ -327,3 +327,13 @@ def test_malformed_responses_are_reported(sync, kong):
     ):
         kong.intercept = lambda _method, path, _body, body=body: path != "/" and (200, body)
         assert message in sync.once(status=1)
+
+
+@pytest.mark.parametrize("status", [403, 422, 502])
+def test_error_for_one_entity_blocks_no_other(sync, status):
+    sync.publish("web", {"a": "/a", "b": "/b"})
+    route = '{"Path": "/c", "Plugins": {"kong": [{"name": "cors", "config": {"max_age": 1e999}}]}}'
+    sync.node.put("/v1/routes/service/web/c", route)
+    sync.kong.intercept = lambda _m, _p, body: (status, {}) if body.get("name") == "web.a" else None
+    assert "could not be updated: 3" in sync.once(status=1)  # web.c has its own service
+    assert sync.names("routes") == {"web.b"}
