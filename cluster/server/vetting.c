@@ -75,7 +75,7 @@ static bool vet_is_address(struct slice address)
 static bool vet_is_json(struct slice text)
 {
     struct rj_value value;
-    return text.len == 0 || rj_parse(text, &value);
+    return text.len == 0 || rj_parse_nested(text, RJ_DEPTH_MAX, &value);
 }
 
 static bool vet_is_list(struct reg_list list)

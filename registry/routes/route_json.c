@@ -86,7 +86,7 @@ static const char *skip_members(const char *p, const char *end, unsigned depth, 
             }
             p++;
         }
-        p = skip(space(p, end), end, depth + 1, &ignored);
+        p = skip(space(p, end), end, depth - 1, &ignored);
         p = p == NULL ? NULL : space(p, end);
         if (p == NULL || p == end || (*p != ',' && *p != close)) {
             return NULL;
@@ -105,10 +105,10 @@ static const char *skip_word(const char *p, const char *end, const char *word)
     return (size_t)(end - p) >= n && memcmp(p, word, n) == 0 ? p + n : NULL;
 }
 
-/* The end of the value at @p, or NULL. */
+/* The end of the value at @p, or NULL. It may have @depth levels, including its own. */
 static const char *skip(const char *p, const char *end, unsigned depth, enum rj_type *type)
 {
-    if (p == end || depth > ROUTE_JSON_DEPTH) {
+    if (p == end || depth == 0) {
         return NULL;
     }
     switch (*p) {
@@ -136,12 +136,17 @@ static const char *skip(const char *p, const char *end, unsigned depth, enum rj_
 
 bool rj_parse(struct slice text, struct rj_value *out)
 {
+    return rj_parse_nested(text, ROUTE_JSON_DEPTH, out);
+}
+
+bool rj_parse_nested(struct slice text, unsigned depth, struct rj_value *out)
+{
     if (text.len == 0) {
         return false;
     }
     const char *end = text.p + text.len;
     const char *from = space(text.p, end);
-    const char *to = skip(from, end, 0, &out->type);
+    const char *to = skip(from, end, depth + 1, &out->type);
     if (to == NULL || space(to, end) != end) {
         return false;
     }
@@ -171,7 +176,7 @@ bool rj_next(struct rj_iter *it, struct slice *key, struct rj_value *out)
         *key = slice_of(from, (size_t)(p - 1 - from));
         p = space(space(p, end) + 1, end);
     }
-    it->p = skip(p, end, 0, &out->type);
+    it->p = skip(p, end, RJ_DEPTH_MAX, &out->type);
     out->raw = slice_of(p, (size_t)(it->p - p));
     return true;
 }
@@ -202,7 +207,7 @@ void rj_text(const struct rj_value *v, struct buf *out)
 bool rj_member(struct slice object, const char *name, struct rj_value *out)
 {
     struct slice key;
-    if (!rj_parse(object, out) || out->type != RJ_OBJECT) {
+    if (!rj_parse_nested(object, RJ_DEPTH_MAX, out) || out->type != RJ_OBJECT) {
         return false;
     }
     for (struct rj_iter it = rj_iter(out); rj_next(&it, &key, out);) {

@@ -8,7 +8,7 @@
 
 #include "base/buf.h"
 
-enum { ROUTE_JSON_DEPTH = 16 };
+enum { ROUTE_JSON_DEPTH = 16, RJ_DEPTH_MAX = 128 };
 
 enum rj_type { RJ_NULL, RJ_BOOL, RJ_NUMBER, RJ_STRING, RJ_ARRAY, RJ_OBJECT };
 
@@ -19,6 +19,9 @@ struct rj_value {
 
 /* False unless all of @text, but for white space around it, is one value. */
 bool rj_parse(struct slice text, struct rj_value *out);
+/* Like rj_parse(), with a limit of @depth levels, at most RJ_DEPTH_MAX. A text that contains
+ * instances needs that maximum for their free-form fields. */
+bool rj_parse_nested(struct slice text, unsigned depth, struct rj_value *out);
 
 /* The members of an array or object that rj_parse() took, or that are part of such a one. */
 struct rj_iter {

@@ -241,7 +241,7 @@ bool forward_body_member(struct slice body, const char *name, struct rj_value *o
     struct rj_value value;
     struct slice key;
     bool found = false;
-    if (!rj_parse(body, &object) || object.type != RJ_OBJECT) {
+    if (!rj_parse_nested(body, RJ_DEPTH_MAX, &object) || object.type != RJ_OBJECT) {
         return false;
     }
     for (struct rj_iter members = rj_iter(&object); rj_next(&members, &key, &value);) {

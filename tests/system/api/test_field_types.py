@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.support.harness import until
+from tests.system.datacenters.federation import settings
 from tests.system.migration.consul_snapshots import REGISTER, extended, record
 
 AGENT, CATALOG = "/v1/agent/service/register", "/v1/catalog/register"
@@ -32,6 +33,17 @@ def node(module_server):
 def assert_rejected(node, path, body, field):
     response = node.request("PUT", path, body)
     assert response.status == 400 and f"{field} " in response.text, response.text
+
+
+@pytest.mark.ci
+def test_nested_value_passes_through_an_agent_and_a_failover(server, client_agent):
+    local = server(config=settings("dc2"))
+    agent = client_agent(server(config=settings("dc1", local)))
+    proxy = {"Config": {"a": json.loads("[" * 60 + "]" * 60)}}
+    agent.put(AGENT, {"Name": "deep", "Proxy": proxy})
+    query = {"Name": "deep", "Service": {"Service": "deep", "Failover": {"Datacenters": ["dc1"]}}}
+    local.call("POST", "/v1/query", query)
+    until("the remote instance", lambda: local.get("/v1/query/deep/execute")["Nodes"])
 
 
 def test_requests_with_a_wrong_type_are_rejected(node, client_agent):
