@@ -337,6 +337,13 @@ static bool is_fresh(const struct acl_book *b, const struct acl_who *w)
     return !w->touched && w->generation == b->generation;
 }
 
+/* A secret can return with another accessor, and an entry watches only its own accessor. */
+static bool who_is_same(const struct acl_who *a, const struct acl_who *b)
+{
+    return a->view == b->view && a->expires_ns == b->expires_ns &&
+           strcmp(a->accessor, b->accessor) == 0;
+}
+
 /* Who has this hash, as of now: the one remembered if it may still do the same. */
 static int find(struct acl_book *b,
                 const unsigned char hash[REG_ACL_HASH],
@@ -350,7 +357,7 @@ static int find(struct acl_book *b,
     }
     struct acl_who *now;
     int rc = make(b, hash, secret, &now);
-    if (was != NULL && rc == 0 && now->view == was->view && now->expires_ns == was->expires_ns) {
+    if (was != NULL && rc == 0 && who_is_same(now, was)) {
         was->touched = false;
         was->generation = b->generation;
         acl_who_unref(now);
@@ -430,7 +437,7 @@ int acl_book_again(struct acl_book *b, struct acl_who *w, int64_t now_ns, struct
 bool acl_book_holds(struct acl_book *b, struct acl_who *w, int64_t now_ns)
 {
     struct acl_who *now;
-    bool same = acl_book_again(b, w, now_ns, &now) == 0 && now->view == w->view;
+    bool same = acl_book_again(b, w, now_ns, &now) == 0 && who_is_same(now, w);
     acl_who_unref(now);
     return same;
 }
