@@ -10,6 +10,9 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "cluster/federation/acl_source.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_replica.h"
 
 enum {
@@ -96,7 +99,6 @@ static void replicator_apply(struct federation *federation)
     struct acl_replicator *replicator = &federation->replicator;
     int rc = 0;
     replicator->state = REPLICATOR_APPLYING;
-    replicator->failure.text[0] = '\0';
     for (struct rd in = rd_of(buf_slice(&replicator->plan.commands));
          rc == 0 && rd_left(&in) > 0;) {
         rc = federation_propose(federation, rd_bytes(&in), replicator->term, replicator_on_applied);
@@ -138,6 +140,48 @@ static int replicator_plan_salt(struct federation *federation, struct errmsg *e)
     return 0;
 }
 
+/* Returns true if the local copy @token contradicts the primary's @denial. */
+static bool replicator_token_is_outdated(const struct federation *federation,
+                                         const struct reg_acl *token,
+                                         struct slice denial)
+{
+    if (!slice_is(denial, ACL_SOURCE_NO_PERMISSION)) {
+        return slice_is(denial, ACL_SOURCE_UNKNOWN_TOKEN);
+    }
+    struct acl *acl = acl_of_token(federation->options.state.reader, token,
+                                   slice_str(federation->options.settings.primary_datacenter),
+                                   false, clock_wall_ns());
+    const bool is_outdated = acl != NULL && acl_check(acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE);
+    acl_free(acl);
+    return is_outdated;
+}
+
+/* A revoked replication token cannot fetch its own revocation, so this plans the deletion of its
+ * copy. A later round restores the token if the primary still has it. */
+static void replicator_plan_revocation(struct federation *federation, struct slice denial)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    struct reg_reader *reader = federation->options.state.reader;
+    struct reg_acl token;
+    buf_reset(&replicator->plan.commands);
+    reg_read_begin(reader);
+    if (acl_origin(reader) == ACL_ORIGIN_PRIMARY &&
+        reg_acl_find_secret(reader, replicator->token_hash, &token) && !token.local &&
+        !slice_is(token.id, ACL_ANONYMOUS_ID) &&
+        replicator_token_is_outdated(federation, &token, denial)) {
+        log_warn(WAN_LOG,
+                 "Deleting the replication token because the primary datacenter has revoked it: "
+                 "accessor=%.*s",
+                 SLICE_ARGS(token.id));
+        acl_diff_plan_add(&replicator->plan, REG_ACL_DELETE,
+                          (struct reg_acl){.kind = REG_ACL_TOKEN, .id = token.id});
+    }
+    reg_read_end(reader);
+    if (!buf_ok(&replicator->plan.commands)) {
+        buf_fini(&replicator->plan.commands);
+    }
+}
+
 void replicator_on_response(struct federation *federation, const struct agent_response *response)
 {
     struct acl_replicator *replicator = &federation->replicator;
@@ -149,8 +193,12 @@ void replicator_on_response(struct federation *federation, const struct agent_re
     if (response->status != 0) {
         const struct slice text =
             slice_of(response->body.p, MIN(response->body.len, (size_t)ERROR_SHOWN_MAX));
-        (void)err_set(&e, response->status, "%.*s", SLICE_ARGS(text));
-        replicator_fail(federation, e.text);
+        (void)err_set(&replicator->failure, response->status, "%.*s", SLICE_ARGS(text));
+        if (replicator->failure.text[0] == '\0') {
+            replicator->failure = e;
+        }
+        replicator_plan_revocation(federation, response->body);
+        replicator_apply(federation); /* it ends with the failure */
         return;
     }
     acl_diff_plan_fini(&replicator->plan);
@@ -165,6 +213,7 @@ void replicator_on_response(struct federation *federation, const struct agent_re
         replicator->plan.since = ACL_SINCE_UNKNOWN;
         replicator_fail(federation, rc == E_NOMEM ? err_text(rc) : e.text);
     } else {
+        replicator->failure.text[0] = '\0';
         replicator_apply(federation);
     }
 }
@@ -187,6 +236,8 @@ static int replicator_send(struct federation *federation, struct wan_link *link,
     reg_read_end(reader);
     replicator->scan_ms = clock_mono_ms() - began_ms;
     replicator->now_ns = request.now_ns;
+    /* Without a salt, the hash matches no token. */
+    (void)acl_book_hash(federation->options.state.tokens, token, replicator->token_hash);
     acl_diff_request_encode(&body, &request);
     const int rc = buf_ok(&body) ? wan_link_call(link, AGENT_CALL_ACL_DIFF, buf_slice(&body),
                                                  &replicator->call_id)

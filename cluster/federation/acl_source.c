@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "cluster/federation/acl_diff.h"
 #include "cluster/federation/wan_protocol.h"
+#include "registry/acl/acl_replica.h"
 
 enum { WATCHES = 3, WAIT_TICKS = 30 };
 
@@ -57,14 +58,23 @@ static const char *source_denial(const struct acl_source *source)
         return "the datacenters disagree about the primary datacenter; set the same "
                "primary_datacenter on all servers";
     }
-    if (source->request.token.len == 0 ||
-        acl_book_find(state->tokens, source->request.token, clock_wall_ns(), &who) != 0) {
-        return "the primary datacenter does not know the replication token; correct "
-               "acl.tokens.replication";
+    const struct slice secret = source->request.token;
+    const int rc =
+        secret.len == 0 ? E_NOTFOUND : acl_book_find(state->tokens, secret, clock_wall_ns(), &who);
+    if (rc == E_NOTFOUND) {
+        /* An empty primary, which waits for a restore, has not revoked the token. */
+        reg_read_begin(state->reader);
+        const bool is_empty = acl_origin(state->reader) == ACL_ORIGIN_NONE;
+        reg_read_end(state->reader);
+        return is_empty ? "the ACLs of the primary datacenter have not been bootstrapped"
+                        : ACL_SOURCE_UNKNOWN_TOKEN;
+    }
+    if (rc != 0) {
+        return "the primary datacenter cannot evaluate the rules of the replication token";
     }
     const bool is_allowed = acl_may(who->acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE);
     acl_who_unref(who);
-    return is_allowed ? NULL : "the replication token lacks the permission acl = \"write\"";
+    return is_allowed ? NULL : ACL_SOURCE_NO_PERMISSION;
 }
 
 static void source_compare(struct acl_source *source)

@@ -10,6 +10,11 @@
 
 #include "cluster/federation/federation.h"
 
+/* The denials that refer to the token. Secondaries compare these texts, so they never change. */
+#define ACL_SOURCE_UNKNOWN_TOKEN \
+    "the primary datacenter does not know the replication token; correct acl.tokens.replication"
+#define ACL_SOURCE_NO_PERMISSION "the replication token lacks the permission acl = \"write\""
+
 struct acl_source;
 
 /* Both pointers are borrowed. Returns NULL without memory. */

@@ -35,7 +35,8 @@ struct acl_replicator {
     int64_t now_ns; /* of the request */
     bool may_wait;  /* the last round left no difference */
     uint64_t scan_ms;
-    struct acl_diff_plan plan; /* of the last response */
+    unsigned char token_hash[REG_ACL_HASH]; /* of the request's token */
+    struct acl_diff_plan plan;              /* of the last response */
     unsigned n_proposals;
     struct errmsg failure; /* of a proposal of this round */
 };

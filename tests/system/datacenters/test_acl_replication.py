@@ -220,6 +220,34 @@ def test_replication_needs_a_token_with_acl_write(server):
     wait_known(replica, MANAGEMENT_TOKEN)
 
 
+@pytest.mark.parametrize("method", ["DELETE", "PUT"])
+def test_a_revoked_replication_token_stops_working_in_the_secondary(server, method):
+    primary = server(acl=True, config=settings("dc1"))
+    token = primary.create_token('acl = "write"')
+    replica = server(**secondary("dc2", primary, token))
+    accessor = replica.get("/v1/acl/token/self", token=token)["AccessorID"]
+    primary.call(method, f"/v1/acl/token/{accessor}", {"Policies": []})
+    wait_known(replica, token, False)
+    wait_error(replica, "replication token")
+    replica.put("/v1/agent/token/replication", {"Token": MANAGEMENT_TOKEN})
+    until("the replication", lambda: objects(replica) == objects(primary))
+
+
+def test_an_unsuitable_token_or_an_empty_primary_revokes_nothing(server):
+    primary = server(acl=True, config=settings("dc1"))
+    token = primary.create_token(READ_KEYS)
+    replica = server(**secondary("dc2", primary))
+    replica.put("/v1/agent/token/replication", {"Token": token})
+    primary.put("/v1/acl/token", {})
+    wait_error(replica, "lacks the permission")
+    primary.stop()
+    primary.wipe()
+    primary.config["acl"]["tokens"] = {}
+    primary.start(wait=False)
+    wait_error(replica, "have not been bootstrapped")
+    assert is_known(replica, token)
+
+
 def test_existing_acls_are_replaced_only_on_request(server):
     primary = server(acl=True, config=settings("dc1"))
     shared = primary.create_token(READ_KEYS)
