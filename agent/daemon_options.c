@@ -248,6 +248,7 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .federation = d->listener != NULL ? agent_listener_federation(d->listener) : NULL,
         .translate_wan_addrs = c->translate_wan_addrs,
         .client = daemon_client_port(d),
+        .acl_down_deny = c->acl_down_deny,
         .limits_stale = max_stale_ms < REG_AGE_UNKNOWN_MS,
         .max_stale_ms = max_stale_ms,
         .files_max = files_for_many(),

@@ -76,6 +76,7 @@ struct dns_options {
     uint64_t cache_bytes;          /* answers that are kept; 0 = 16 MiB, which is also the most */
     const struct dns_limit *limit; /* may change between two turns of the loop; NULL: none */
     struct acl_config *acl;        /* NULL: ACLs are off */
+    bool acl_down_deny;            /* on a client agent, acl.down_policy is "deny" */
     struct tls_identity *tls;      /* DNS over TLS: our certificate; NULL: off */
     uint16_t tls_port;
     struct reg_client *client; /* of a client agent (registry/client_agent.h); NULL on a server */

@@ -383,6 +383,14 @@ static bool respond_store_is_filled(const struct dns_responder *responder)
     return read_barrier == NULL || read_barrier->filled(read_barrier);
 }
 
+/* Returns true if acl.down_policy forbids a disconnected client agent to use its DNS token. */
+static bool respond_is_denied_while_down(const struct dns_responder *responder)
+{
+    struct reg_client *client = responder->zone.options.client;
+    return responder->zone.options.acl_down_deny && client != NULL &&
+           responder->rights.as != NULL && !client->status(client).connected;
+}
+
 /* Somebody has asked for the service that @plan is about. */
 static void respond_count(struct dns_responder *responder,
                           const struct dns_request *request,
@@ -436,7 +444,8 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         return respond_fill_gap(responder);
     } else if (may_relay && respond_is_remote(responder, request)) {
         return respond_ask_remote(responder, DNS_REMOTE_DATACENTER);
-    } else if (plan == NULL || !respond_store_is_filled(responder)) {
+    } else if (plan == NULL || !respond_store_is_filled(responder) ||
+               respond_is_denied_while_down(responder)) {
         *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
     } else if (responder->too_stale && round == ROUND_FIRST) {
         responder->upstream = (struct dns_upstream){.leader = true};

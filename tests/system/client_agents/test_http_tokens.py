@@ -3,6 +3,7 @@
 import contextlib
 import json
 
+import dns.rcode
 import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
@@ -120,6 +121,23 @@ def test_permissive_agent_does_not_reveal_its_cache(module_server, leader):
     agent = start_agent(module_server, leader, default_policy="allow")
     assert len(agent.get(WEB)) == 1
     assert agent.get(WEB, token=None) == []
+
+
+def test_dns_follows_the_down_policy(server):
+    leader = start_server(server)
+    extending = start_agent(server, leader)
+    denying = start_agent(server, leader, down_policy="deny")
+    for agent in (extending, denying):
+        agent.put("/v1/agent/token/dns", {"Token": MANAGEMENT_TOKEN})
+        assert agent.query("web.service.consul").answer
+    leader.kill()
+    for agent in (extending, denying):
+        until("the loss", lambda a=agent: a.request("GET", "/v1/status/ready?leader").status == 503)
+    assert extending.query("web.service.consul").answer
+    for tcp in (False, True):
+        assert denying.query("web.service.consul", tcp=tcp).rcode() == dns.rcode.SERVFAIL
+    leader.start()
+    until("the records", lambda: denying.query("web.service.consul").answer)
 
 
 def test_down_policies(server):
