@@ -14,11 +14,25 @@ static void request_answer(struct reg_probe_req *req, int code)
     (void)queue_push_reply(req->reply.to, &req->reply.link); /* closed: the asker is gone */
 }
 
+/* Returns false if the check's ID has passed to another service since @req was authorized. */
+static bool request_matches_owner(struct hc *hc, const struct reg_probe_req *req)
+{
+    struct reg_check stored;
+    reg_read_begin(hc->reader);
+    const bool matches = reg_check_find(hc->reader, hc->node, req->check_id, &stored) &&
+                         slice_ieq(stored.service_name, req->owner);
+    reg_read_end(hc->reader);
+    return matches;
+}
+
 static void on_ttl(struct hc *hc, struct reg_probe_req *req)
 {
     struct hc_check *check;
     enum reg_status status = reg_status_of(req->status);
     int rc = status == REG_STATUS_OTHER ? E_INVAL : hc_follow_one(hc, req->check_id, &check);
+    if (rc == 0 && req->has_owner && !request_matches_owner(hc, req)) {
+        rc = E_NOTFOUND;
+    }
     if (rc == 0 && check->kind != REG_PROBE_TTL) {
         rc = E_INVAL;
     }

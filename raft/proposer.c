@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "registry/history/author.h"
+#include "registry/write_scope.h"
 
 void proposer_init(struct proposer *proposer)
 {
@@ -92,6 +93,8 @@ static struct proposer_piece proposer_piece(const struct buf *cmd, uint8_t rules
     struct proposer_piece piece;
     if (rules < FEATURE_HISTORY) {
         piece.rest = reg_command_unsigned(buf_slice(cmd), piece.head);
+    } else if (rules < FEATURE_WRITE_SCOPE) {
+        piece.rest = write_scope_strip(buf_slice(cmd), piece.head);
     } else {
         memcpy(piece.head, cmd->p, sizeof piece.head);
         piece.rest = slice_of(cmd->p + sizeof piece.head, cmd->len - sizeof piece.head);

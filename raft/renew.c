@@ -106,6 +106,9 @@ static bool renew_ask(struct repl *repl, struct renew_wait *w, uint64_t whom)
         buf_put_bytes(&body, w->q->by.accessor);
         buf_put_bytes(&body, w->q->by.address);
         buf_put_bytes(&body, w->q->by.server);
+        if (w->q->has_owner && reg_rules(repl->options.store) >= FEATURE_HEARTBEAT_OWNER) {
+            buf_put_bytes(&body, w->q->owner);
+        }
     }
     bool good = buf_ok(&body);
     if (good) {
@@ -218,6 +221,8 @@ static int renew_decode(struct renew_remote *m, uint8_t kind)
         m->q.by.accessor = rd_bytes(&in);
         m->q.by.address = rd_bytes(&in);
         m->q.by.server = rd_bytes(&in);
+        m->q.has_owner = rd_left(&in) > 0;
+        m->q.owner = m->q.has_owner ? rd_bytes(&in) : slice_of(NULL, 0);
     }
     return rd_done(&in) ? 0 : E_PROTO;
 }

@@ -9,6 +9,7 @@
 #include "registry/acl/acl_object.h"
 #include "registry/history/author.h"
 #include "registry/prepared/prepared.h"
+#include "registry/write_scope.h"
 
 enum { BATCH_VERSION = 1, BATCH_COUNT_AT = 4 };
 
@@ -239,7 +240,7 @@ int reg_batch_next(struct reg_batch *batch, uint8_t *type, struct slice *body)
     }
     *type = rd_u8(&batch->rest);
     *body = rd_raw(&batch->rest, len - 1);
-    if (!rd_ok(&batch->rest)) {
+    if (!rd_ok(&batch->rest) || write_scope_split(type, body, &batch->scope) != 0) {
         return E_CORRUPT;
     }
     batch->count--;

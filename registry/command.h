@@ -230,6 +230,7 @@ struct reg_batch {
     int64_t wall_ns;
     struct rd rest;
     struct slice by; /* who sent the command that was read last: registry/history/author.h */
+    struct slice scope; /* of that command: registry/write_scope.h */
 };
 /* Returns 0 or E_CORRUPT. */
 int reg_batch_open(struct slice entry, struct reg_batch *batch);

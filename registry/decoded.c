@@ -10,6 +10,7 @@
 #include "base/rand.h"
 #include "registry/catalog/uptime.h"
 #include "registry/history/author.h"
+#include "registry/kv/reserved_keys.h"
 
 #define SESSION_TTL_MAX_NS ((int64_t)24 * 3600 * 1000000000)
 
@@ -243,13 +244,24 @@ static bool replaces_salt(const struct reg_acl_op *c)
            c->verb != REG_ACL_INIT;
 }
 
+/* An older server forwards such writes of its clients. */
+static bool decoded_sets_reserved_key(const struct reg_decoded *d)
+{
+    for (unsigned i = 0; d->type == REG_CMD_TXN && i < d->txn.n; i++) {
+        if (d->txn.ops[i].kind == REG_TXN_KV && kv_sets_reserved(&d->txn.ops[i].kv)) {
+            return true;
+        }
+    }
+    return d->type == REG_CMD_KV && kv_sets_reserved(&d->kv);
+}
+
 static bool is_for_leaders(const struct reg_decoded *d)
 {
     return d->type == REG_CMD_STATE_HASH || d->type == REG_CMD_REHOME ||
            (d->type == REG_CMD_HISTORY && d->history.verb == REG_HISTORY_FORGET) ||
            (d->type == REG_CMD_ACL &&
             (replaces_salt(&d->acl) || d->acl.verb == REG_ACL_REPLICATE)) ||
-           d->type == REG_CMD_SUPERSEDE ||
+           d->type == REG_CMD_SUPERSEDE || decoded_sets_reserved_key(d) ||
            (d->type == REG_CMD_MIGRATION && d->migration.verb != MIGRATION_SET);
 }
 

@@ -174,6 +174,8 @@ struct reg_probe_req {
     struct slice status; /* "passing", "warning", "critical" */
     struct slice output;
     struct reg_author by; /* who reports it */
+    bool has_owner;       /* the result is E_NOTFOUND unless the check's service name is @owner */
+    struct slice owner;
     bool delayed;         /* wait briefly before forwarding it, because the other server lags */
     struct slice
         session; /* RENEW: the id of the session whose TTL begins anew; borrowed likewise */

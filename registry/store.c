@@ -35,6 +35,7 @@
 #include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/checkpoint.h"
 #include "registry/storage/storage_state.h"
+#include "registry/write_scope.h"
 
 /* The state row of a fresh or existing file. */
 static int load_state(struct reg *r, struct errmsg *e)
@@ -258,6 +259,7 @@ static void apply_decoded(struct reg *r,
 static int apply_command(struct reg *r,
                          uint8_t type,
                          struct slice body,
+                         struct slice scope,
                          uint64_t raft_term,
                          struct reg_result *out)
 {
@@ -265,7 +267,8 @@ static int apply_command(struct reg *r,
     const char *lacks = rc == 0 ? reg_decoded_lacks(&r->decoded) : NULL;
     if (lacks != NULL) {
         result_fail(out, E_INVAL, "cannot store %s", lacks);
-    } else if (rc == 0 && !migration_rejects(r, &r->decoded, out)) {
+    } else if (rc == 0 && !migration_rejects(r, &r->decoded, out) &&
+               !write_scope_rejects(r, scope, out)) {
         apply_decoded(r, &r->decoded, raft_term, out);
     }
     return rc;
@@ -337,7 +340,7 @@ void reg_apply(struct reg *r,
         out->payload = NULL;
         out->payload_len = 0;
         uint64_t touches = r->touches;
-        rc = apply_command(r, type, body, raft_term, out);
+        rc = apply_command(r, type, body, batch.scope, raft_term, out);
         sessions_settle(r);
         out->changed = r->touches != touches;
         if (type == REG_CMD_RESTORE_END && out->changed) {

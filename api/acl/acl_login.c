@@ -324,7 +324,7 @@ static void make_token(struct api_req *r,
     a.roles = reg_list_end(&g->lists[GIFT_ROLE]);
     a.policies = reg_list_end(&g->lists[GIFT_POLICY]);
     a.templates = reg_list_end(&g->lists[GIFT_TEMPLATE]);
-    acl_make_token(r, REG_ACL_CREATE, 0, &a, slice_of(NULL, 0));
+    acl_make_token(r, REG_ACL_CREATE, method->create_index, &a, slice_of(NULL, 0));
 }
 
 static void login(struct api_req *r);

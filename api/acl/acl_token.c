@@ -303,6 +303,7 @@ void acl_logout(struct api_req *r)
     } else {
         struct buf *cmd = api_buf(r);
         reg_command_acl(cmd, &(struct reg_acl_op){.verb = REG_ACL_DELETE,
+                                                  .reset = a.create_index,
                                                   .object = {.kind = REG_ACL_TOKEN, .id = a.id}});
         api_propose(r, cmd, handler_on_true);
     }

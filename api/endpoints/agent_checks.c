@@ -210,8 +210,10 @@ static void on_deregistered(struct api_req *r, int status, const struct reg_resu
 void agent_check_deregister(struct api_req *r)
 {
     struct slice host;
+    struct slice service;
     struct slice id = r->tail;
-    if (owned_behind(r, agent_check_deregister) || !authorize_agent_check(r, &id, &host)) {
+    if (owned_behind(r, agent_check_deregister) ||
+        !authorize_agent_check(r, &id, &host, &service)) {
         return;
     }
     if (host.len > 0) {
@@ -333,10 +335,11 @@ static void set_status(struct api_req *r)
 {
     struct report *report = r->user;
     struct slice host;
+    struct slice service;
     struct slice id = r->tail;
     const bool passed_barrier = report->taken || r->looks > 0;
     const bool fresh = !r->server->cluster_owned || passed_barrier || api_is_fresh(r);
-    if (!authorize_agent_check(r, &id, &host)) {
+    if (!authorize_agent_check(r, &id, &host, &service)) {
         return;
     }
     if (host.len == 0) {
@@ -371,6 +374,8 @@ static void set_status(struct api_req *r)
                               .check_id = id,
                               .status = report->status,
                               .output = report->output,
+                              .has_owner = r->acl != NULL,
+                              .owner = service,
                               .delayed = repeated};
     if (!local) {
         q.node = host;

@@ -5,6 +5,7 @@
 #include "registry/acl/visibility.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/owned.h"
+#include "registry/kv/reserved_keys.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -63,6 +64,18 @@ const char *authorize_deregister(struct api_req *r, const struct reg_deregister 
 {
     const struct catalog_caller caller = authorize_caller(r);
     return catalog_acl_deregister(&caller, c);
+}
+
+const char *authorize_reserved_key(const struct api_req *r, const struct reg_kv_op *op)
+{
+    const bool deletes = op->verb == REG_KV_DELETE || op->verb == REG_KV_DELETE_CAS ||
+                         op->verb == REG_KV_DELETE_TREE;
+    /* Without route_fallback, the leader does not remove the keys that are left. */
+    if (kv_sets_reserved(op) ||
+        (deletes && r->server->has_route_fallback && kv_is_reserved(op->key))) {
+        return "Permission denied: only the leader writes the keys under " ROUTE_FALLBACK_PREFIX;
+    }
+    return NULL;
 }
 
 /* ---- transactions ---- */
@@ -157,10 +170,11 @@ static const char *authorize_op(struct api_req *r, struct reg_txn_op *ops, unsig
 const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned n)
 {
     struct reg_txn_op *op = &ops[n - 1];
-    if (r->acl == NULL || (op->kind != REG_TXN_KV && op->verb <= REG_TXN_GET)) {
-        return NULL;
+    const char *denial = op->kind == REG_TXN_KV ? authorize_reserved_key(r, &op->kv) : NULL;
+    if (denial != NULL || r->acl == NULL || (op->kind != REG_TXN_KV && op->verb <= REG_TXN_GET)) {
+        return denial;
     }
-    const char *denial = authorize_op(r, ops, n);
+    denial = authorize_op(r, ops, n);
     bool registers = (op->kind == REG_TXN_SERVICE || op->kind == REG_TXN_CHECK) &&
                      op->verb != REG_TXN_DELETE && op->verb != REG_TXN_DELETE_CAS;
     return denial == NULL && registers ? authorize_op_ids(r, op) : denial;
@@ -271,22 +285,24 @@ bool authorize_agent_service(struct api_req *r, struct slice *id, struct slice *
            authorize_change(r, api_denial_stored(r, ACL_SERVICE, name, ACL_WRITE));
 }
 
-bool authorize_agent_check(struct api_req *r, struct slice *id, struct slice *host)
+bool authorize_agent_check(struct api_req *r,
+                           struct slice *id,
+                           struct slice *host,
+                           struct slice *service)
 {
     struct reg_check c;
-    struct slice service = none;
-    *host = none;
+    *host = *service = none;
     reg_read_begin(r->reader);
     if (owned_check(r, *id, &c)) {
         *id = api_copy(r, c.check_id);
-        service = api_copy(r, c.service_name);
+        *service = api_copy(r, c.service_name);
         *host = api_copy(r, c.node);
     }
     reg_read_end(r->reader);
     if (host->len == 0) {
         return true;
     }
-    return authorize_change(r, service.len > 0
-                                   ? api_denial_stored(r, ACL_SERVICE, service, ACL_WRITE)
+    return authorize_change(r, service->len > 0
+                                   ? api_denial_stored(r, ACL_SERVICE, *service, ACL_WRITE)
                                    : api_denial_stored(r, ACL_NODE, *host, ACL_WRITE));
 }

@@ -10,6 +10,8 @@
 /* NULL if they may; else the text of the denial. */
 const char *authorize_register(struct api_req *r, const struct reg_register *c);
 const char *authorize_deregister(struct api_req *r, const struct reg_deregister *c);
+/* Denies a change of a key that only the leader writes, also if ACLs are off. */
+const char *authorize_reserved_key(const struct api_req *r, const struct reg_kv_op *op);
 /* The last of the @n operations, behind those that were looked at before. A get of a key that the
  * caller may not read becomes one that does not tell whether it is there. */
 const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned n);
@@ -29,7 +31,11 @@ const char *authorize_agent_register(struct api_req *r, const struct reg_registe
  * go to this one: who looks again may find what somebody else registered meanwhile. False: the
  * request was answered 403. */
 bool authorize_agent_service(struct api_req *r, struct slice *id, struct slice *host);
-bool authorize_agent_check(struct api_req *r, struct slice *id, struct slice *host);
+/* *@service receives the check's service name. */
+bool authorize_agent_check(struct api_req *r,
+                           struct slice *id,
+                           struct slice *host,
+                           struct slice *service);
 /* The same for an answer at hand. */
 bool authorize_change(struct api_req *r, const char *denial);
 

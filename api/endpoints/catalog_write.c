@@ -3,6 +3,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
 #include "base/log/log.h"
+#include "registry/write_scope.h"
 
 #define ARGS(s) (int)(s).len, (s).len == 0 ? "" : (s).p
 
@@ -144,7 +145,8 @@ struct deletion {
 
 static void propose_deletion(struct api_req *r);
 
-/* A transaction of one deletion fails only if that is too large, while a server is older. */
+/* A transaction of one deletion fails if it exceeds its scope, or is too large for an
+ * older server. */
 static void on_deleted(struct api_req *r, int status, const struct reg_result *result)
 {
     struct deletion *d = r->user;
@@ -166,7 +168,7 @@ static void on_deleted(struct api_req *r, int status, const struct reg_result *r
     struct rd it = rd_of(slice_of(result->payload, result->payload_len));
     (void)rd_u32(&it); /* which operation */
     struct slice text = rd_bytes(&it);
-    api_reply_error(r, 500, "%.*s", (int)text.len, text.len == 0 ? "" : text.p);
+    api_reply_error(r, write_scope_was_exceeded(result) ? 403 : 500, "%.*s", ARGS(text));
 }
 
 static void propose_deletion(struct api_req *r)

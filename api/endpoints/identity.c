@@ -30,10 +30,11 @@ struct replacement {
     const char *denial;
 };
 
-static void authorize_entry(struct replacement *replacement, const struct reg_service *old)
+static void authorize_entry(void *arg, const struct reg_service *old)
 {
+    struct replacement *replacement = arg;
     struct reg_register *c = replacement->command;
-    if (replacement->denial != NULL || !reg_is_replaced_by(old, &c->service)) {
+    if (replacement->denial != NULL) {
         return;
     }
     replacement->denial =
@@ -45,43 +46,14 @@ static void authorize_entry(struct replacement *replacement, const struct reg_se
     }
 }
 
-static void authorize_node_entries(struct replacement *replacement,
-                                   struct slice node,
-                                   struct slice prefix)
-{
-    struct reg_reader *reader = replacement->request->reader;
-    struct reg_iter it;
-    struct reg_service old;
-    if (reg_service_find(reader, node, slice_of(prefix.p, prefix.len - 1), &old)) {
-        authorize_entry(replacement, &old);
-    }
-    reg_node_services_like(reader, &it, node, prefix);
-    while (reg_node_services_next(&it, &old)) {
-        authorize_entry(replacement, &old);
-    }
-    reg_iter_end(&it);
-}
-
 static const char *authorize_entries(struct api_req *r,
                                      struct reg_register *c,
                                      struct slice *replaced)
 {
-    struct reg_iter servers;
-    struct reg_service server;
     struct replacement replacement = {.request = r, .command = c, .client = api_client(r)};
-    const struct slice id = reg_owned_said(c->service.id, c->service.address);
-    char *prefix = api_alloc(r, id.len + 1);
-    memcpy(prefix, id.p, id.len);
-    prefix[id.len] = '@';
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
-    reg_instances(r->reader, &servers, SLICE_LIT("consul"));
-    while (reg_instances_next(&servers, &server)) {
-        if (server.origin == REG_ORIGIN_SYSTEM) {
-            authorize_node_entries(&replacement, server.node, slice_of(prefix, id.len + 1));
-        }
-    }
-    reg_iter_end(&servers);
+    reg_each_replaced(r->reader, &c->service, authorize_entry, &replacement);
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     *replaced = replacement.address;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/key_listing.h"
@@ -238,6 +239,9 @@ static void on_kv(struct api_req *r, int status, const struct reg_result *result
 
 static void propose(struct api_req *r, const struct reg_kv_op *op)
 {
+    if (!authorize_change(r, authorize_reserved_key(r, op))) {
+        return;
+    }
     struct buf *cmd = api_buf(r);
     reg_command_kv(cmd, op);
     api_propose(r, cmd, on_kv);

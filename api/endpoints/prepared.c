@@ -61,6 +61,7 @@ static void show(struct api_req *r, struct json *j, const struct reg_prepared *q
     if (token.len > 0) {
         const bool may = acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE);
         buf_reset(room);
+        token = prepared_token_accessor(r->reader, r->server->acl, q);
         token = !may                                                ? ACL_HIDDEN
                 : prepared_token_open(r->server->acl, q, room)      ? buf_slice(room)
                 : r->acl == NULL                                    ? ACL_HIDDEN
@@ -505,7 +506,10 @@ static bool take_token(struct api_req *r, struct reg_prepared *q)
         return true;
     }
     if (r->acl != NULL && api_find_token(r, q->token, &who) == 0) {
-        q->token = api_copy(r, slice_str(who->accessor));
+        prepared_token_from_hash(slice_of((const char *)who->hash, sizeof who->hash), sealed);
+        q->token = reg_rules(r->server->store) >= FEATURE_QUERY_TOKEN_HASH && buf_ok(sealed)
+                       ? buf_slice(sealed)
+                       : api_copy(r, slice_str(who->accessor));
         acl_who_unref(who);
     } else if (prepared_token_seal(r->server->acl, q->id, q->token, sealed)) {
         q->token = buf_slice(sealed);

@@ -6,6 +6,7 @@
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
+#include "registry/kv/reserved_keys.h"
 
 enum {
     /* A historical read keeps the values that it reconstructs until its transaction ends. */
@@ -83,7 +84,8 @@ static void plan_key(struct kv_undo *undo,
         [KV_UNDO_CREATE] = "create", [KV_UNDO_CHANGE] = "change", [KV_UNDO_DELETE] = "delete"};
     const struct slice key = target != NULL ? target->key : current->key;
     const enum kv_undo_action action = kv_undo_decide(target, current, undo->force);
-    if (action == KV_UNDO_NONE || !key_listing_includes(&undo->listing, key)) {
+    if (action == KV_UNDO_NONE || kv_is_reserved(key) ||
+        !key_listing_includes(&undo->listing, key)) {
         return;
     }
     stepped_write_require(&undo->write, ACL_KEY, key);

@@ -148,6 +148,10 @@ const char *api_denial_stored(struct api_req *r,
 void api_reply_denied(struct api_req *pub, const char *text)
 {
     struct request *r = request_of(pub);
+    if (pub->error_prefix != NULL) {
+        api_reply_error(pub, 403, "%s", text);
+        return;
+    }
     request_finish(r, request_answer_failure(r, 403, text), false);
 }
 
@@ -169,6 +173,12 @@ bool api_find_allowed(struct api_resource *res, const char *denial)
         *res = (struct api_resource){.status = 403, .error = denial};
     }
     return denial == NULL;
+}
+
+bool api_rights_are_unchanged(struct api_req *r)
+{
+    loop_sync(request_of(r)->loop);
+    return authorize_holds(request_of(r));
 }
 
 /* ---- at the door ---- */

@@ -340,6 +340,8 @@ const char *api_denial_any(struct api_req *r, enum acl_resource resource);
 const char *api_denial_tree(struct api_req *r, struct slice prefix);
 /* Answer 403 with such a text. */
 void api_reply_denied(struct api_req *r, const char *text);
+/* Returns true if the token still has the permissions in @r->acl. */
+bool api_rights_are_unchanged(struct api_req *r);
 /* With ACLs on: the rights of a caller without any. */
 const struct acl *api_no_rights(const struct api_req *r);
 /* Whose is the token @secret? Returns 0, *@who to be unreferenced; or an error of acl_book_find().

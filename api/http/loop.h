@@ -77,6 +77,7 @@ struct api_loop {
     struct acl_mode acl_mode;      /* loop_has_acls() */
     bool settled;                  /* the store had what the leader has: authorize_request() */
     struct acl *nobody;            /* the rights of who has none; the same */
+    struct reg_decoded *decoded;   /* for write_scope_attach(); NULL without a book */
     struct gzipper *gzip;          /* NULL until first needed */
     struct api_kept *kept;         /* the same */
     struct api_channels *channels; /* the same: channel.h */

@@ -20,6 +20,7 @@
 #include "base/text/json.h"
 #include "registry/federation.h"
 #include "registry/history/author.h"
+#include "registry/write_scope.h"
 
 void request_add_json(const struct request *r, struct answer *a, struct slice json)
 {
@@ -127,6 +128,27 @@ static void adopt(struct request *r, void *memory, size_t size)
     }
 }
 
+/* Proposes the command again if an ID has passed to another owner that the token may also write.
+ * Returns true if it did. */
+static bool reply_retry_with_new_scope(struct request *r)
+{
+    enum { RETRIES_MAX = 16 };
+    struct reg_proposal *p = &r->proposal;
+    if (p->status != 0 || !write_scope_was_exceeded(&p->result) ||
+        r->scope_retries++ == RETRIES_MAX || !api_rights_are_unchanged(&r->pub) ||
+        !write_scope_attach(r->pub.reader, r->pub.acl, r->loop->decoded, &p->cmd)) {
+        r->scope_retries = 0;
+        return false;
+    }
+    free(p->result.payload);
+    reg_command_unsign(&p->cmd); /* api_propose() adds the author and the scope */
+    struct buf *command = api_buf(&r->pub);
+    *command = p->cmd;
+    p->cmd = (struct buf)BUF_INIT;
+    api_propose(&r->pub, command, r->proposed);
+    return true;
+}
+
 static void proposed(struct request *r)
 {
     struct reg_proposal *p = &r->proposal;
@@ -139,6 +161,9 @@ static void proposed(struct request *r)
         audit_change(r->loop->server->audit, &r->pub, buf_slice(&p->cmd));
     }
     client_memory_written(&r->loop->client_memory, p->cmd.cap);
+    if (reply_retry_with_new_scope(r)) {
+        return;
+    }
     buf_fini(&p->cmd);
     int status = p->status;
     struct reg_result result = p->result; /* the handler may propose again */
@@ -234,6 +259,15 @@ void api_propose(struct api_req *pub,
         return;
     }
     sign(r, cmd);
+    /* A client agent applies the command itself, and sends other commands to the servers. */
+    if (pub->acl != NULL &&
+        (pub->server->client != NULL || reg_rules(pub->server->store) >= FEATURE_WRITE_SCOPE)) {
+        (void)write_scope_attach(pub->reader, pub->acl, r->loop->decoded, cmd); /* see the result */
+    }
+    if (!buf_ok(cmd)) {
+        api_reply_error(pub, 413, "Request body too large");
+        return;
+    }
     r->proposal = (struct reg_proposal){
         .reply = {.to = r->loop->replies, .done = on_proposed},
         .cmd = *cmd,

@@ -251,6 +251,7 @@ static void reset(struct request *r)
     r->pub.endpoint = NULL;
     r->pub.user = NULL;
     r->pub.looks = 0;
+    r->scope_retries = 0;
     r->pub.status = 0;
     r->pub.type = r->pub.error_prefix = NULL;
     r->pub.note = slice_of(NULL, 0);

@@ -68,6 +68,7 @@ struct request {
     bool answered;
     struct reg_proposal proposal;
     uint64_t proposed_ns; /* when it was handed over */
+    unsigned scope_retries; /* of the current command */
     void (*proposed)(struct api_req *r, int status, const struct reg_result *result);
     struct request_job {
         struct work work;

@@ -124,9 +124,10 @@ static void export_sessions(struct exporter *x)
 static void export_query_token(struct exporter *x, const struct reg_prepared *query)
 {
     struct buf secret = BUF_INIT;
+    const struct slice accessor = prepared_token_accessor(x->reader, x->options->acl, query);
     const bool known = query->token.len == 0 ||
                        prepared_token_open(x->options->acl, query, &secret) ||
-                       export_token_secret(x, query->token, &secret);
+                       export_token_secret(x, accessor, &secret);
     pack_bytes(&x->writer, "Token",
                known && buf_ok(&secret) ? buf_slice(&secret) : SLICE_LIT("unknown"));
     buf_fini(&secret);

@@ -200,6 +200,10 @@ static void propose_next_step(struct api_req *r)
         w->done(r);
         return;
     }
+    if (!api_rights_are_unchanged(r)) {
+        api_reply_denied(r, "Permission denied: the token was changed during the request");
+        return;
+    }
     if (w->before_step != NULL) {
         w->before_step(r, w->step.command);
     }

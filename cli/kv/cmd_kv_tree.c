@@ -13,6 +13,7 @@
 #include "cli/api_call.h"
 #include "cli/command.h"
 #include "cli/input.h"
+#include "registry/kv/reserved_keys.h"
 
 /* "/v1/kv/@key?@query", or NULL without memory. */
 static const char *tree_path(struct buf *b, struct slice key, const char *query)
@@ -206,6 +207,15 @@ static int import_one(const struct cli_call *call, const json_t *list, size_t at
     if (read_tree_entry(call->values, list, at, &t, &e) != 0) {
         tree_entry_fini(&t);
         return cli_error("%s", e.text);
+    }
+    if (kv_is_reserved(buf_slice(&t.key))) { /* an export has it, but the leader writes it */
+        buf_add_str(&out, "Skipped reserved key: ");
+        escape_add(&out, buf_slice(&t.key), ESCAPE_FIELD);
+        buf_add_char(&out, '\n');
+        status = cli_print(&out);
+        buf_fini(&out);
+        tree_entry_fini(&t);
+        return status;
     }
     (void)snprintf(query, sizeof query, "?flags=%llu", (unsigned long long)t.flags); /* it fits */
     const char *text = tree_path(&path, buf_slice(&t.key), query);

@@ -11,6 +11,7 @@
 #include "registry/catalog/ports.h"
 #include "registry/decoded.h"
 #include "registry/routes/route_json.h"
+#include "registry/write_scope.h"
 
 enum {
     VERSION_TEXT_MAX = 31,
@@ -33,6 +34,7 @@ struct vetting {
     bool has_acls;
     struct acl_who *token; /* NULL if ACLs are off or the token is unusable */
     int token_status;      /* the result of acl_book_find() */
+    bool needs_scope;      /* the authorization depends on stored records */
     struct buf *out;
     struct errmsg *e;
 };
@@ -376,6 +378,7 @@ static int vet_register(struct vetting *v, struct reg_register *c)
     if (catalog_acl_register(&caller, c) != NULL || catalog_acl_ids(&caller, c) != NULL) {
         return E_DENIED;
     }
+    v->needs_scope = true;
     reg_command_register(v->out, c);
     return 0;
 }
@@ -407,6 +410,7 @@ static int vet_foreign_removal(struct vetting *v, const struct reg_deregister *c
     if (rc != 0) {
         return rc;
     }
+    v->needs_scope = !acl_may(caller.acl, ACL_NODE, c->node, ACL_WRITE);
     return catalog_acl_deregister(&caller, c) == NULL ? 0 : E_DENIED;
 }
 
@@ -509,6 +513,10 @@ int vet_command(const struct vet_context *context,
     rc = vet_decoded(&v, context->decoded);
     if (rc == 0 && out->len > 0) {
         vet_sign(&v, command);
+        if (v.needs_scope && v.token != NULL && reg_rules(context->store) >= FEATURE_WRITE_SCOPE) {
+            /* The state machine reports an exceeded scope. */
+            (void)write_scope_attach(context->reader, v.token->acl, context->decoded, out);
+        }
     }
     acl_who_unref(v.token);
     if (rc == 0 && !buf_ok(out)) {

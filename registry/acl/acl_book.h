@@ -23,6 +23,7 @@ struct acl_who {
     int64_t expires_ns;    /* unix time; 0: never */
     bool anonymous;        /* no token, or the anonymous one */
     char accessor[UUID_LEN + 1];
+    unsigned char hash[REG_ACL_HASH]; /* of the secret, with the salt */
     /* Private. */
     struct acl_book *book;
     struct acl_view *shared;
@@ -32,7 +33,6 @@ struct acl_who {
     int64_t used_s; /* when it was last noted in acl_config.used */
     bool touched;
     bool kept;
-    unsigned char hash[REG_ACL_HASH];
     struct reg_sub sub;
 };
 

@@ -372,8 +372,26 @@ static void replicate(struct reg *r, const struct reg_acl *given, struct reg_res
     put(r, &a);
 }
 
+/* Returns true if the auth method of a login, or the token of a logout, no longer exists. */
+static bool acl_op_is_outdated(struct reg *r, const struct reg_acl_op *c)
+{
+    struct reg_acl stored;
+    if (r->rules < FEATURE_LOGIN_INDEX || c->reset == 0 ||
+        (c->verb != REG_ACL_CREATE && c->verb != REG_ACL_DELETE)) {
+        return false;
+    }
+    const bool found = c->verb == REG_ACL_CREATE
+                           ? acl_get(r->tx, REG_ACL_METHOD, c->object.method, &stored)
+                           : acl_get(r->tx, c->object.kind, c->object.id, &stored);
+    return !found || stored.create_index != c->reset;
+}
+
 void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out)
 {
+    if (acl_op_is_outdated(r, c)) {
+        result_fail(out, E_DENIED, "ACL not found");
+        return;
+    }
     switch ((enum reg_acl_verb)c->verb) {
         case REG_ACL_CREATE:
             create(r, &c->object, out);

@@ -12,6 +12,7 @@
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
 #include "registry/history/author.h"
+#include "registry/write_scope.h"
 
 enum {
     /* The flags of a registration that concern only the local node. */
@@ -161,14 +162,15 @@ static void cache_local_check_status(struct reg *r,
     cache_settle_check(r, c->check_id, previous);
 }
 
-static bool cache_local_decode(struct reg *r, struct slice command)
+static bool cache_local_decode(struct reg *r, struct slice command, struct slice *scope)
 {
     struct rd in = rd_of(command);
     (void)rd_u32(&in); /* the length */
     uint8_t type = rd_u8(&in);
     struct slice body = rd_raw(&in, rd_left(&in));
     struct slice author;
-    return rd_ok(&in) && reg_author_split(&type, &body, &author) == 0 &&
+    return rd_ok(&in) && write_scope_split(&type, &body, scope) == 0 &&
+           reg_author_split(&type, &body, &author) == 0 &&
            reg_decode(&r->decoded, type, body) == 0 && reg_decoded_lacks(&r->decoded) == NULL;
 }
 
@@ -190,14 +192,18 @@ static bool cache_local_allows(const struct reg *r, const struct reg_decoded *c)
 void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_result *out)
 {
     struct reg_decoded *c = &r->decoded;
+    struct slice scope;
     cache_begin(r);
     *out = (struct reg_result){.ok = true, .index = r->state.index};
-    if (!cache_local_decode(r, command) || !cache_local_allows(r, c)) {
+    if (!cache_local_decode(r, command, &scope) || !cache_local_allows(r, c)) {
         result_fail(out, E_INVAL, "A client agent can only change its own services and checks");
         return;
     }
     const uint64_t touches = r->touches;
     r->rules = LOCAL_RULES;
+    if (write_scope_rejects(r, scope, out)) {
+        return;
+    }
     if (c->type == REG_CMD_DEREGISTER) {
         apply_deregister(r, &c->dereg, out);
     } else if (c->type == REG_CMD_CHECK_STATUS) {

@@ -51,6 +51,39 @@ bool reg_is_replaced_by(const struct reg_service *other, const struct reg_servic
 
 /* ---- the other entries with an ID ---- */
 
+void reg_each_replaced(struct reg_reader *rd,
+                       const struct reg_service *s,
+                       void (*visit)(void *arg, const struct reg_service *old),
+                       void *arg)
+{
+    struct reg_iter servers;
+    struct reg_iter entries;
+    struct reg_service server;
+    struct reg_service old;
+    struct buf prefix = BUF_INIT;
+    buf_add_slice(&prefix, plain_id(s));
+    buf_add_char(&prefix, '@');
+    stored_must(buf_ok(&prefix) ? 0 : E_NOMEM, "service ID");
+    reg_instances(rd, &servers, SLICE_LIT("consul"));
+    while (reg_instances_next(&servers, &server)) {
+        if (server.origin != REG_ORIGIN_SYSTEM) {
+            continue;
+        }
+        if (reg_service_find(rd, server.node, plain_id(s), &old) && reg_is_replaced_by(&old, s)) {
+            visit(arg, &old);
+        }
+        reg_node_services_like(rd, &entries, server.node, buf_slice(&prefix));
+        while (reg_node_services_next(&entries, &old)) {
+            if (reg_is_replaced_by(&old, s)) {
+                visit(arg, &old);
+            }
+        }
+        reg_iter_end(&entries);
+    }
+    reg_iter_end(&servers);
+    buf_fini(&prefix);
+}
+
 struct siblings {
     const struct reg_service *of;
     struct slice prefix; /* the plain ID and '@' */

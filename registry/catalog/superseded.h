@@ -36,6 +36,11 @@ int reg_supersede_decode(struct slice body, struct reg_supersede *c);
 
 /* Returns true if registering @s with REG_REG_UNIQUE_ID replaces @other. */
 bool reg_is_replaced_by(const struct reg_service *other, const struct reg_service *s);
+/* Visits each entry that @s replaces with REG_REG_UNIQUE_ID. Call it in a read transaction. */
+void reg_each_replaced(struct reg_reader *rd,
+                       const struct reg_service *s,
+                       void (*visit)(void *arg, const struct reg_service *old),
+                       void *arg);
 
 /* Returns the registry index of the latest registration of @s. Call it in a read transaction. */
 uint64_t reg_registered_index(struct reg_reader *rd, const struct reg_service *s);

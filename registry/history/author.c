@@ -6,6 +6,7 @@
 
 #include "base/err.h"
 #include "registry/command.h"
+#include "registry/write_scope.h"
 
 enum { SIGNED = 0x80, HEAD = 5, TYPE_OFFSET = 4, LENGTH_SIZE = 2 };
 
@@ -68,7 +69,11 @@ void reg_command_unsign(struct buf *command)
 
 int reg_author_split(uint8_t *type, struct slice *body, struct slice *by)
 {
+    struct slice scope;
     *by = slice_of(NULL, 0);
+    if (write_scope_split(type, body, &scope) != 0) {
+        return E_CORRUPT;
+    }
     if ((*type & SIGNED) == 0) {
         return 0;
     }

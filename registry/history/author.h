@@ -2,7 +2,8 @@
  *
  * A signed command has its author after its body, and the highest bit of its type is set.
  * reg_batch_next() separates the two, so applying a command never depends on its author. Servers
- * below FEATURE_HISTORY cannot read signed commands. */
+ * below FEATURE_HISTORY cannot read signed commands. Removing the author also removes the command's
+ * write scope. */
 #ifndef REGISTRY_HISTORY_AUTHOR_H_
 #define REGISTRY_HISTORY_AUTHOR_H_
 
@@ -17,7 +18,7 @@ struct reg_author {
 };
 enum {
     REG_AUTHOR_MAX = 255,   /* bytes; longer fields are truncated */
-    REG_COMMAND_TYPE = 0x7f /* the bits of a command's type without the signature bit */
+    REG_COMMAND_TYPE = 0x3f /* a command's type without the bits for its author and its scope */
 };
 
 /* Sign the encoded @command, unless that would make it too large for the log. */

@@ -9,6 +9,7 @@
 #include "registry/gc/dead_session.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
+#include "registry/kv/reserved_keys.h"
 #include "registry/routes/routes.h"
 
 enum {
@@ -237,6 +238,29 @@ void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_
     }
 }
 
+/* Returns true if the deletion of @prefix must keep the reserved keys below it. */
+static bool tree_keeps_reserved(const struct reg *r, struct slice prefix)
+{
+    return r->rules >= FEATURE_RESERVED_KEYS && !kv_is_reserved(prefix) &&
+           slice_starts(SLICE_LIT(ROUTE_FALLBACK_PREFIX), prefix);
+}
+
+/* Appends the records of the reserved keys. The limits exceed what the leader writes. */
+static void tree_copy_reserved(struct reg *r, struct buf *records)
+{
+    enum { KEYS_MAX = 1024, BYTES_MAX = 16 * 1024 * 1024 };
+    struct slice key;
+    struct slice record;
+    struct live l = live_begin(r->tx, T_KV, SLICE_LIT(ROUTE_FALLBACK_PREFIX));
+    bool more = live_seek(&l, l.within, &key, &record);
+    for (unsigned i = 0; more && i < KEYS_MAX && records->len < BYTES_MAX; i++) {
+        buf_put_bytes(records, record);
+        more = txn_goes_on(r, STEPS_DELETE) && live_next(&l, &key, &record);
+    }
+    live_end(&l);
+    stored_must(buf_ok(records) ? 0 : E_NOMEM, "list of keys");
+}
+
 /* Up to TREE_CHUNK keys below @prefix, copied, from *@at on, which moves behind them. Keys of a
  * bucket (keys.h) are compared in full. */
 static void collect(struct reg *r, struct slice prefix, struct key *at, struct buf *keys)
@@ -253,7 +277,8 @@ static void collect(struct reg *r, struct slice prefix, struct key *at, struct b
         memcpy(at->p, k.p, k.len);
         struct reg_kv e;
         stored_must(reg_kv_decode(v, &e), "key");
-        if (slice_starts(e.key, prefix)) {
+        if (slice_starts(e.key, prefix) &&
+            !(kv_is_reserved(e.key) && tree_keeps_reserved(r, prefix))) {
             buf_put_bytes(keys, e.key);
             n++;
         }
@@ -267,6 +292,10 @@ static void collect(struct reg *r, struct slice prefix, struct key *at, struct b
  * wake, as all are told that everything may have changed. */
 static void bury_tree(struct reg *r, struct slice prefix)
 {
+    struct buf reserved = BUF_INIT;
+    if (tree_keeps_reserved(r, prefix)) {
+        tree_copy_reserved(r, &reserved);
+    }
     if (range_tombstone_add(r, T_KV, prefix)) {
         index_bump(r, REG_W_KVS, none);
         r->all = true;
@@ -274,6 +303,13 @@ static void bury_tree(struct reg *r, struct slice prefix)
             routes_note_range_delete(r);
         }
     }
+    for (struct rd in = rd_of(buf_slice(&reserved)); rd_left(&in) > 0;) {
+        struct reg_kv e;
+        stored_must(reg_kv_decode(rd_bytes(&in), &e), "key");
+        dead_session_settle_key(r, e.key);
+        set(r, &(struct reg_kv_op){.verb = REG_KV_SET, .key = e.key, .value = e.value}, false, &e);
+    }
+    buf_fini(&reserved);
 }
 
 static void delete_each(struct reg *r, struct slice prefix)

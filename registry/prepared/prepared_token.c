@@ -7,6 +7,13 @@
 #include "registry/acl/acl_object.h"
 
 static const struct slice mark = {"sealed:", 7};
+static const struct slice hash_mark = {"hash:", 5};
+
+void prepared_token_from_hash(struct slice hash, struct buf *out)
+{
+    buf_add_slice(out, hash_mark);
+    buf_add_slice(out, hash);
+}
 
 bool prepared_token_seal(const struct acl_config *c,
                          struct slice id,
@@ -43,6 +50,10 @@ struct slice prepared_token_accessor(struct reg_reader *rd,
     struct reg_acl system;
     struct reg_acl token;
     unsigned char hash[REG_ACL_HASH];
+    if (slice_starts(q->token, hash_mark) && q->token.len == hash_mark.len + sizeof hash) {
+        memcpy(hash, q->token.p + hash_mark.len, sizeof hash);
+        return reg_acl_find_secret(rd, hash, &token) ? token.id : accessor;
+    }
     if (!slice_starts(q->token, mark)) {
         return q->token;
     }

@@ -1,8 +1,9 @@
 /* Whose rights a prepared query runs with.
  *
- * Stored is the accessor of its token. As in Consul the token may be made later, or never: the
- * secret of one that nobody has is stored sealed (struct acl_sealer), and looked for whenever the
- * query runs. For servers that do not know such a seal it is the accessor of nobody. */
+ * A query stores the salted hash of its token's secret, because another token can reuse an
+ * accessor. Queries from before FEATURE_QUERY_TOKEN_HASH, and those in a failover request, have the
+ * accessor. As in Consul the token may be created later: an unknown secret is stored sealed (struct
+ * acl_sealer). An older server finds no token for a form that it does not know. */
 #ifndef REGISTRY_PREPARED_TOKEN_H_
 #define REGISTRY_PREPARED_TOKEN_H_
 
@@ -15,6 +16,9 @@ bool prepared_token_seal(const struct acl_config *c,
                          struct slice id,
                          struct slice secret,
                          struct buf *out);
+
+/* Appends the stored form of the existing token whose secret has the salted @hash. */
+void prepared_token_from_hash(struct slice hash, struct buf *out);
 
 /* Append the secret that is sealed in @q. False: there is none, or it cannot be told. */
 bool prepared_token_open(const struct acl_config *c, const struct reg_prepared *q, struct buf *out);

@@ -400,6 +400,7 @@ static void free_parts(struct api_loop *a)
         free(a->tunnel_acl);
     }
     acl_free(a->nobody);
+    reg_decoded_free(a->decoded);
     router_free(a->router);
     measure_free(a->measure);
     gzipper_free(a->gzip);
@@ -465,7 +466,8 @@ static bool open_book(struct api_loop *a)
     }
     a->book = acl_book_new(a->reader, a->opts.tunnels ? a->tunnel_acl : a->server->acl);
     a->nobody = acl_new(&none, false);
-    return a->book != NULL && a->nobody != NULL;
+    a->decoded = reg_decoded_new();
+    return a->book != NULL && a->nobody != NULL && a->decoded != NULL;
 }
 
 int api_loop_start(struct api_loop **out,

@@ -94,12 +94,39 @@ def test_the_agent_token_must_read_the_other_catalog(server):
     assert listed(local, token=local.create_token(rules % "host-10-2")) == []
 
 
-@pytest.mark.parametrize("address", ["10.2.0.1;\nreturn 200", "", 7])
-def test_a_forged_key_cannot_change_more_than_the_instances(server, address):
-    local = server(config=settings("dc1", ports={"serf_wan": -1}, **fallback_to("dc2")))
+def test_a_remote_instance_cannot_inject_configuration(server):
+    local = server(config=settings("dc1", **fallback_to("dc2")))
+    second = server(config=settings("dc2", local))
     set_health(local, "10.1.0.1", "critical")
-    instance = {"ID": 'a"; b', "Node": "n", "Port": 80}
-    instances = [{**instance, "Address": address}, None, {**instance, "Address": "10.3.0.1"}]
-    local.put(KEY, {"Instances": instances})
-    text = local.request("GET", "/v1/routes/render/haproxy").text
-    assert listed(local, "haproxy") == ["10.3.0.1"] and "; b" not in text
+    for name, address in [("m", "10.2.0.1;\nreturn 200"), ("n", "10.3.0.1")]:
+        instance = {"ID": 'a"; b', "Service": "web", "Address": address, "Port": 80}
+        host = {"Node": name, "Address": "10.9.0.1"}
+        second.put("/v1/catalog/register", {**host, "Service": instance})
+    wait_listed(local, ["10.3.0.1"], path="haproxy")
+    assert "; b" not in local.request("GET", "/v1/routes/render/haproxy").text
+
+
+def test_only_the_leader_changes_a_fallback_key(server):
+    local = server(config=settings("dc1", **fallback_to("dc2")))
+    second = server(config=settings("dc2", local))
+    local.put("/v1/kv/a", b"1")
+    before = local.get("/v1/kv/a")[0]["ModifyIndex"]
+    set_health(local, "10.1.0.1", "critical")
+    set_health(second, "10.2.0.1", "passing")
+    wait_listed(local, ["10.2.0.1"])
+    stored, session = local.get(KEY), local.put("/v1/session/create")["ID"]
+    for query in ("", "?cas=0", f"?acquire={session}", f"?release={session}", "?recurse"):
+        for method in ("PUT", "DELETE"):
+            assert local.request(method, KEY + query).status == 403
+    for verb in ("set", "cas", "lock", "unlock", "delete", "delete-cas", "delete-tree"):
+        operation = {"Verb": verb, "Key": stored[0]["Key"], "Session": session}
+        assert "only the leader" in local.request("PUT", "/v1/txn", [{"KV": operation}]).text
+    local.put(f"/v1/x/kv-undo/?recurse&to={before}")
+    assert "Skipped" in local.output("kv", "import", "-", stdin=local.cli("kv", "export").stdout)
+    local.delete("/v1/kv/?recurse")
+    assert local.get("/v1/kv/?recurse") == stored
+
+    for batch in range(32):  # so many keys are deleted with a range tombstone
+        local.put("/v1/txn", [{"KV": {"Verb": "set", "Key": f"{batch}/{n}"}} for n in range(64)])
+    local.delete("/v1/kv/?recurse")
+    assert [entry["Value"] for entry in local.get("/v1/kv/?recurse")] == [stored[0]["Value"]]

@@ -413,6 +413,21 @@ static void a_ttl_update_finds_a_check_registered_just_before(void **state)
     assert_string_equal(live("c7"), "");
 }
 
+static void a_ttl_update_does_not_reach_the_check_of_another_service(void **state)
+{
+    (void)state;
+    start();
+    add_ttl("billing", "ready", 3600000 * MS, 0);
+    struct reg_probe_req req = {.op = REG_PROBE_REQ_TTL,
+                                .check_id = SLICE_LIT("ready"),
+                                .status = SLICE_LIT("passing"),
+                                .has_owner = true,
+                                .owner = SLICE_LIT("blog")};
+    assert_int_equal(ask(&req), E_NOTFOUND);
+    req.owner = SLICE_LIT("billing");
+    assert_int_equal(ask(&req), 0);
+}
+
 static void only_ttl_checks_take_updates(void **state)
 {
     (void)state;
@@ -1115,6 +1130,7 @@ int main(void)
         T(an_output_alone_is_stored_after_the_update_interval),
         T(without_an_update_interval_outputs_are_stored_at_once),
         T(a_ttl_update_finds_a_check_registered_just_before),
+        T(a_ttl_update_does_not_reach_the_check_of_another_service),
         T(only_ttl_checks_take_updates),
         T(a_ttl_that_passes_makes_the_check_critical),
         T(a_failed_write_is_reported_and_tried_again),
