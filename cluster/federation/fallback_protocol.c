@@ -30,21 +30,32 @@ int fallback_request_decode(struct slice body, struct fallback_request *out)
     return rd_ok(&in) ? 0 : E_PROTO;
 }
 
-static void fallback_list(struct reg_reader *reader,
+static int fallback_deny(struct buf *out)
+{
+    buf_reset(out);
+    buf_add_str(out, "acl.tokens.agent must be a global token with service:read and node:read");
+    return E_DENIED;
+}
+
+/* Returns true if any service has an instance. */
+static bool fallback_list(struct reg_reader *reader,
                           const char *datacenter,
                           const struct fallback_request *request,
                           struct buf *out)
 {
     struct buf value = BUF_INIT;
+    bool found = false;
     for (struct rd names = rd_of(request->services); rd_left(&names) > 0;) {
         const struct slice service = rd_bytes(&names);
         buf_reset(&value);
         if (out->len < RESPONSE_BYTES_MAX) {
             route_fallback_encode(reader, service, datacenter, request->translates, &value);
         }
+        found = found || value.len > 0;
         buf_put_bytes(out, buf_ok(&value) ? buf_slice(&value) : slice_of(NULL, 0));
     }
     buf_fini(&value);
+    return found;
 }
 
 int fallback_respond(struct reg_reader *reader,
@@ -61,15 +72,13 @@ int fallback_respond(struct reg_reader *reader,
             !acl_check_any(who->acl, ACL_SERVICE, ACL_READ) ||
             !acl_check_any(who->acl, ACL_NODE, ACL_READ)) {
             acl_who_unref(who);
-            buf_add_str(out,
-                        "acl.tokens.agent must be a global token with service:read and node:read");
-            return E_DENIED;
+            return fallback_deny(out);
         }
     }
     reg_read_begin(reader);
     (void)reg_read_as(reader, who != NULL ? who->acl : NULL); /* until the transaction ends */
-    fallback_list(reader, datacenter, request, out);
+    const bool hidden = !fallback_list(reader, datacenter, request, out) && reg_read_hid(reader);
     reg_read_end(reader);
     acl_who_unref(who);
-    return 0;
+    return hidden ? fallback_deny(out) : 0;
 }

@@ -20,7 +20,7 @@ void fallback_request_encode(struct buf *out, const struct fallback_request *req
 int fallback_request_decode(struct slice body, struct fallback_request *out);
 
 /* Appends the response from the local store, which may be stale. @tokens is NULL without ACLs.
- * Returns 0, or E_DENIED after it has appended the reason instead. */
+ * Returns 0, or E_DENIED with the reason in @out. A result that ACLs leave empty is denied. */
 int fallback_respond(struct reg_reader *reader,
                      struct acl_book *tokens,
                      const char *datacenter,

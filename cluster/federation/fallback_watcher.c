@@ -3,9 +3,13 @@
  *  1. List the services that have a route but no healthy instance.
  *  2. If there are any, request their instances from all reachable fallback datacenters.
  *  3. When all have responded, or after a timeout, take each service from the first datacenter that
- *     has it. Write the keys that differ, and delete the others. */
+ *     has it. Write the keys that differ, and delete the others.
+ *
+ * A missing response is not an empty one. If no other datacenter has the service, a key stays for
+ * UNCONFIRMED_MAX_MS while its datacenter does not respond or returns an error. */
 #include "cluster/federation/federation_private.h"
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/log/log.h"
@@ -14,7 +18,12 @@
 #include "registry/routes/route.h"
 #include "registry/routes/route_fallback.h"
 
-enum { RESPONSE_TIMEOUT_TICKS = 3, WARNING_INTERVAL_TICKS = 300, ERROR_SHOWN_MAX = 200 };
+enum {
+    RESPONSE_TIMEOUT_TICKS = 3,
+    WARNING_INTERVAL_TICKS = 300,
+    ERROR_SHOWN_MAX = 200,
+    UNCONFIRMED_MAX_MS = 30000
+};
 
 /* ---- writing the keys ---- */
 
@@ -47,9 +56,47 @@ static struct slice fallback_choose(struct rd *responses, size_t count)
     return chosen;
 }
 
+/* Returns true if the datacenter from which the stored @value came has responded in this round. */
+static bool fallback_source_responded(const struct fallback_watcher *watcher, struct slice value)
+{
+    struct rj_value name;
+    if (!rj_member(value, "Datacenter", &name) || name.type != RJ_STRING) {
+        return true; /* the leader did not write this value */
+    }
+    const uint64_t source = hash64(HASH64_INIT, slice_of(name.raw.p + 1, name.raw.len - 2));
+    for (size_t i = 0; i < watcher->calls.len; i++) {
+        if (watcher->calls.items[i].responder == source) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if @stored stays, although no datacenter has returned instances for it. Records its
+ * deadline in @unconfirmed. */
+static bool fallback_retains(const struct fallback_watcher *watcher,
+                             const struct reg_kv *stored,
+                             struct hash_map *unconfirmed)
+{
+    if (fallback_source_responded(watcher, stored->value)) {
+        return false;
+    }
+    const uint64_t hash = hash64(HASH64_INIT, stored->key);
+    const uint64_t *known = hash_map_find(&watcher->unconfirmed, hash);
+    const uint64_t deadline_ms = known != NULL ? *known : clock_mono_ms() + UNCONFIRMED_MAX_MS;
+    if (watcher->unconfirmed.len == 0 && unconfirmed->len == 0) {
+        log_warn(WAN_LOG,
+                 "Keeping fallback instances that their datacenter has not confirmed: limit=%ds",
+                 UNCONFIRMED_MAX_MS / 1000);
+    }
+    (void)hash_map_put(unconfirmed, hash, deadline_ms); /* without memory, the time restarts */
+    return clock_mono_ms() < deadline_ms;
+}
+
 static void fallback_write_keys(struct federation *federation, struct hash_map *kept)
 {
-    const struct fallback_watcher *watcher = &federation->fallback;
+    struct fallback_watcher *watcher = &federation->fallback;
+    struct hash_map unconfirmed = {0};
     struct rd responses[REG_DATACENTERS_MAX];
     struct buf key = BUF_INIT;
     struct reg_kv stored;
@@ -60,17 +107,22 @@ static void fallback_write_keys(struct federation *federation, struct hash_map *
         const struct slice value = fallback_choose(responses, watcher->calls.len);
         buf_reset(&key);
         route_fallback_key(&key, rd_bytes(&names));
-        if (value.len == 0 || !buf_ok(&key)) {
+        if (!buf_ok(&key)) {
+            continue;
+        }
+        const bool exists = reg_kv_find(federation->options.state.reader, buf_slice(&key), &stored);
+        if (value.len == 0 && !(exists && fallback_retains(watcher, &stored, &unconfirmed))) {
             continue;
         }
         (void)hash_map_put(kept, hash64(HASH64_INIT, buf_slice(&key)), 0); /* a set */
-        if (!reg_kv_find(federation->options.state.reader, buf_slice(&key), &stored) ||
-            !slice_eq(stored.value, value)) {
+        if (value.len > 0 && !(exists && slice_eq(stored.value, value))) {
             fallback_propose(
                 federation,
                 &(struct reg_kv_op){.verb = REG_KV_SET, .key = buf_slice(&key), .value = value});
         }
     }
+    hash_map_fini(&watcher->unconfirmed);
+    watcher->unconfirmed = unconfirmed;
     buf_fini(&key);
 }
 
@@ -89,7 +141,7 @@ static void fallback_delete_keys(struct federation *federation, const struct has
     reg_iter_end(&keys);
 }
 
-void fallback_reset(struct federation *federation)
+static void fallback_clear_round(struct federation *federation)
 {
     struct fallback_watcher *watcher = &federation->fallback;
     for (size_t i = 0; i < watcher->calls.len; i++) {
@@ -98,6 +150,12 @@ void fallback_reset(struct federation *federation)
     vector_fini(&watcher->calls);
     buf_fini(&watcher->services);
     watcher->n_awaited = 0;
+}
+
+void fallback_reset(struct federation *federation)
+{
+    fallback_clear_round(federation);
+    hash_map_fini(&federation->fallback.unconfirmed);
 }
 
 static void fallback_finish_round(struct federation *federation)
@@ -111,7 +169,7 @@ static void fallback_finish_round(struct federation *federation)
     }
     reg_read_end(reader);
     hash_map_fini(&kept);
-    fallback_reset(federation);
+    fallback_clear_round(federation);
 }
 
 void fallback_on_response(struct federation *federation,
@@ -127,6 +185,7 @@ void fallback_on_response(struct federation *federation,
         call->id = 0;
         if (response->status == 0) {
             buf_add_slice(&call->response, response->body);
+            call->responder = hash64(HASH64_INIT, slice_str(datacenter));
         } else if (watcher->quiet_ticks == 0) {
             watcher->quiet_ticks = WARNING_INTERVAL_TICKS;
             log_warn(WAN_LOG, "Cannot read fallback instances: datacenter=%s error=\"%.*s\"",

@@ -5,6 +5,7 @@
 
 #include <pthread.h>
 
+#include "base/hash_map.h"
 #include "cluster/federation/acl_diff.h"
 #include "cluster/federation/directory.h"
 #include "cluster/federation/federation.h"
@@ -42,7 +43,8 @@ struct acl_replicator {
 };
 
 struct fallback_call {
-    uint64_t id; /* 0 after its response */
+    uint64_t id;        /* 0 after its response */
+    uint64_t responder; /* a hash of the datacenter's name, after a successful response */
     struct buf response;
 };
 
@@ -50,6 +52,7 @@ struct fallback_watcher {
     uint64_t term;
     struct buf services;                /* of this round, by buf_put_bytes() */
     VECTOR(struct fallback_call) calls; /* in the order of preference */
+    struct hash_map unconfirmed; /* by the hash of a key: the time at which it is deleted, in ms */
     unsigned n_awaited;
     unsigned waited_ticks;
     unsigned n_proposals;
