@@ -10,6 +10,8 @@ import pytest
 from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
 from tests.system.datacenters.federation import lookup, register, secondary, settings
 
+pytestmark = pytest.mark.ci
+
 SECRETS = [f"5ec2e700-0000-4000-8000-00000000000{n}" for n in range(3)]
 ACCESSORS = [f"acce5500-0000-4000-8000-00000000000{n}" for n in range(4)]
 DNS_SECRET, QUERY_SECRET = SECRETS[:2]
@@ -136,9 +138,7 @@ def differences(model, node):
     return [each for each in decisions(model, node) if each[1] != each[2]]
 
 
-@pytest.mark.parametrize(
-    "rounds", [pytest.param(80, marks=pytest.mark.ci), pytest.param(500, marks=pytest.mark.long)]
-)
+@pytest.mark.parametrize("rounds", [80, pytest.param(500, marks=pytest.mark.long)])
 def test_every_decision_equals_the_model(cluster, server, seed, rounds):
     servers = cluster(acl=True, config=settings("dc1"))
     config = {"datacenter": "dc1", "acl": {"tokens": {"agent": MANAGEMENT_TOKEN}}}

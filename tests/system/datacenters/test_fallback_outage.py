@@ -14,6 +14,8 @@ from tests.system.datacenters.test_gateway_fallback import (
     wait_listed,
 )
 
+pytestmark = pytest.mark.ci
+
 KEEPING = "Keeping fallback instances"
 
 
@@ -24,7 +26,6 @@ def fall_back(local, remote):
     return local.get(KEY)[0]["CreateIndex"]
 
 
-@pytest.mark.ci
 def test_instances_outlast_a_frozen_server(server):
     local = server(config=settings("dc1", **fallback_to("dc2")))
     remote = server(config=settings("dc2", local))
@@ -42,7 +43,6 @@ def test_instances_outlast_a_frozen_server(server):
     wait_listed(local, [])
 
 
-@pytest.mark.ci
 def test_instances_outlast_a_lost_permission(server):
     remote = server(acl=True, config=settings("dc1"))
     local = server(**secondary("dc2", remote, **fallback_to("dc1")))
