@@ -63,6 +63,8 @@ enum {
     FEATURE_LOGIN_INDEX = 13,      /* a login or logout fails if its object was replaced */
     FEATURE_RESERVED_KEYS = 13,    /* deleting a parent prefix keeps the leader's keys */
     FEATURE_QUERY_TOKEN_HASH = 13, /* a prepared query stores the hash of its token's secret */
+    FEATURE_RESTORE_RECOVERY =
+        13, /* REG_RESTORE_RECOVERY; a repeated restore releases all checks */
 
     FEATURE_VERSION = 13 /* of this program: the highest value above */
 };

@@ -48,8 +48,8 @@ int mirror_add_command(struct mirror_pass *pass, struct errmsg *e)
 int mirror_open_list(struct slice body, struct rj_iter *items, struct errmsg *e)
 {
     struct rj_value list = {.type = RJ_NULL};
-    if (body.len > 0 &&
-        (!rj_parse_nested(body, RJ_DEPTH_MAX, &list) || (list.type != RJ_ARRAY && list.type != RJ_NULL))) {
+    if (body.len > 0 && (!rj_parse_nested(body, RJ_DEPTH_MAX, &list) ||
+                         (list.type != RJ_ARRAY && list.type != RJ_NULL))) {
         return err_set(e, E_PROTO, "Consul's response is not a JSON array of at most %d levels",
                        (int)ROUTE_JSON_DEPTH);
     }

@@ -65,7 +65,8 @@ struct restoring {
     uint64_t copy_index; /* the registry index at which the copy was saved */
     bool copy_is_exact;  /* it has every write up to the end of the restore */
     struct restore_report report;
-    struct restore_health health;
+    bool recovery; /* a plain restore gets REG_RESTORE_RECOVERY */
+    uint64_t left_critical;
     struct consul_import_options consul_options;
     struct consul_import *consul; /* exists from the first reading on */
     struct buf omitted; /* u64 position of each deregistered instance among the archive's rows */
@@ -232,15 +233,14 @@ static int on_header(void *arg, const struct state_header *h, struct slice body)
 {
     struct restoring *w = arg;
     w->header = *h;
-    w->health.archive_index = h->index;
     if (consul_import_is_active(w->consul) && w->options == 0) {
         w->options = REG_RESTORE_TRUST_HEALTH; /* nothing could give its checks a fresh result */
     }
     w->past_from = reg_snapshot_past(h);
     buf_reset(&w->header_body);
     buf_add_slice(&w->header_body, body);
-    if (w->options != 0) {
-        buf_put_u8(&w->header_body, w->options);
+    if (w->options != 0 || w->recovery) {
+        buf_put_u8(&w->header_body, w->options != 0 ? w->options : REG_RESTORE_RECOVERY);
     }
     return !buf_ok(&w->header_body) ? E_NOMEM : reg_snapshot_check_header(h, NULL);
 }
@@ -268,9 +268,6 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     }
     if (strcmp(name, "acl") == 0) {
         report_add_acl(&w->report, value);
-    } else if (strcmp(name, "checks") == 0 &&
-               restore_health_add_check(&w->health, w->report.reader, value) != 0) {
-        return E_NOMEM;
     } else if (strcmp(name, "services") == 0 && omits_deregistered(w) &&
                report_is_deregistered(&w->report, value)) {
         buf_put_u64(&w->omitted, w->position);
@@ -397,8 +394,8 @@ static int examine_archive(struct restoring *w)
     if (rc != 0) {
         return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
     }
-    w->health.trusted = w->options == REG_RESTORE_TRUST_HEALTH;
-    w->health.recovery = w->options == 0 && restore_health_is_recovery(w->report.reader);
+    w->recovery = reg_rules(w->server->store) >= FEATURE_RESTORE_RECOVERY &&
+                  restore_health_is_recovery(w->report.reader);
     rc = read_archive(w, &w->e);
     if (report_end(&w->report, rc == 0 && !is_kv_only(w)) != 0 && rc == 0) {
         rc = err_set(&w->e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -498,22 +495,20 @@ static int propose_all(struct restoring *w)
     return rc;
 }
 
-static int settle_health(struct restoring *w)
+static int count_left_critical(struct restoring *w)
 {
-    const uint64_t until_ms = clock_mono_ms() + LEADER_MS;
-    int rc = restore_health_finish(&w->health, w->server->store, w->server->proposer);
-    while ((rc == E_FULL || may_repeat(w, rc)) && clock_mono_ms() < until_ms) {
-        pause_ms(PAUSE_MS * 10);
-        rc = restore_health_finish(&w->health, w->server->store, w->server->proposer);
-    }
+    struct reg_reader *reader;
+    const int rc = reg_reader_open(w->server->store, NULL, NULL, &reader);
     if (rc != 0) {
         return err_set(&w->e, rc,
-                       "the data was restored, but instances may still be critical: %s. %s",
-                       err_text(rc), release_hint);
+                       "the data was restored, but critical instances cannot be counted: %s",
+                       err_text(rc));
     }
-    if (w->health.critical > 0) {
+    w->left_critical = restore_health_count_critical(reader);
+    reg_reader_close(reader);
+    if (w->left_critical > 0) {
         log_warn("agent", "The restore left instances critical: instances=%" PRIu64 " hint=\"%s\"",
-                 w->health.critical, release_hint);
+                 w->left_critical, release_hint);
     }
     return 0;
 }
@@ -540,7 +535,7 @@ static void restore(void *arg)
     }
     settle_copy(w);
     if (rc == 0 && !is_kv_only(w)) {
-        rc = settle_health(w);
+        rc = count_left_critical(w);
     }
     if (rc == 0) {
         metrics_gauge_set(w->gauge, 1);
@@ -554,7 +549,6 @@ static void restore(void *arg)
         (void)!ftruncate(w->fd, 0); /* here, as a long file takes a while to go */
     }
     w->status = rc;
-    buf_fini(&w->health.saved);
     buf_fini(&w->omitted);
     buf_fini(&w->piece);
     buf_fini(&w->header_body);
@@ -578,8 +572,8 @@ static void reply_report(struct api_req *r, const struct restoring *w, struct sl
         json_obj_end(&j);
     }
     report_render(&w->report, &j);
-    json_put_u64(&j, "InstancesLeftCritical", w->health.critical);
-    json_put_cstr(&j, "Hint", w->health.critical > 0 ? release_hint : "");
+    json_put_u64(&j, "InstancesLeftCritical", w->left_critical);
+    json_put_cstr(&j, "Hint", w->left_critical > 0 ? release_hint : "");
     if (consul_import_is_active(w->consul)) {
         json_key(&j, "Consul");
         consul_report_render(consul_import_report(w->consul), &j);
@@ -598,9 +592,9 @@ static void on_restored(struct api_req *r, void *arg)
         buf_printf(undo_id, "%" PRId64 "@%s", w->copy.number, r->server->node);
         api_set_header(r, "X-Rollcall-Undo", buf_slice(undo_id));
     }
-    if (w->health.critical > 0) {
+    if (w->left_critical > 0) {
         struct buf *count = api_buf(r);
-        buf_add_u64(count, w->health.critical);
+        buf_add_u64(count, w->left_critical);
         api_set_header(r, "X-Rollcall-Left-Critical", buf_slice(count));
     }
     if (w->status != 0) {

@@ -59,6 +59,7 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
     if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
         (r->rules < FEATURE_MIGRATION && (options & REG_RESTORE_TAKE_OVER) != 0) ||
+        (r->rules < FEATURE_RESTORE_RECOVERY && (options & REG_RESTORE_RECOVERY) != 0) ||
         (r->rules < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;

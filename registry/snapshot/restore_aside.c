@@ -165,8 +165,10 @@ static bool aside_put_pending(struct reg *r,
     struct reg_service s;
     struct buf pending = BUF_INIT;
     char since[REG_SINCE_SIZE];
-    if (r->rules < FEATURE_RESTORE_MERGE || options != 0 || reg_snapshot_past(h) != 0 ||
-        reg_check_decode(record, &c) != 0 || c.service_id.len == 0 || reg_is_maintenance(&c)) {
+    const bool recovery = r->rules >= FEATURE_RESTORE_RECOVERY && options == REG_RESTORE_RECOVERY;
+    if (r->rules < FEATURE_RESTORE_MERGE || (options != 0 && !recovery) ||
+        reg_snapshot_past(h) != 0 || reg_check_decode(record, &c) != 0 || c.service_id.len == 0 ||
+        reg_is_maintenance(&c) || (recovery && c.origin == REG_ORIGIN_CATALOG)) {
         return false;
     }
     tx_aside(r->tx, false);

@@ -26,6 +26,18 @@ static bool trusts_health(const struct merge *m)
     return (m->options & REG_RESTORE_TRUST_HEALTH) != 0;
 }
 
+static bool is_recovery(const struct merge *m)
+{
+    return m->r->rules >= FEATURE_RESTORE_RECOVERY && (m->options & REG_RESTORE_RECOVERY) != 0;
+}
+
+/* A placeholder stays pending after a failed probe, which only changes its output. */
+static bool awaits_result(const struct reg *r, const struct reg_check *c)
+{
+    return reg_check_is_pending(c) ||
+           (r->rules >= FEATURE_RESTORE_RECOVERY && reg_check_is_placeholder(c));
+}
+
 /* ---- indexes of blocking queries ---- */
 
 static void update_index(struct reg *r, enum reg_watch_kind kind, struct slice name, bool exists)
@@ -75,7 +87,7 @@ static struct check_counts count_checks(struct reg *r, struct slice node, struct
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         if (rows_find_check(r, node, rd_bytes(&it), &c) && !reg_is_maintenance(&c)) {
             counts.total++;
-            counts.pending += reg_check_is_pending(&c);
+            counts.pending += awaits_result(r, &c);
         }
     }
     buf_fini(&ids);
@@ -127,7 +139,7 @@ static void forget_pending_instances(const struct merge *m)
          more = live_next(&walk, &key, &value)) {
         stored_must(tx_get(r->tx, T_CHECKS, value, &value) ? 0 : E_CORRUPT, "index of checks");
         stored_must(reg_check_decode(value, &c), "check");
-        if (c.service_id.len > 0 && reg_check_is_pending(&c)) {
+        if (c.service_id.len > 0 && awaits_result(r, &c)) {
             buf_put_bytes(&instances, c.node);
             buf_put_bytes(&instances, c.service_id);
         }
@@ -228,6 +240,30 @@ static bool hides_live_check(const struct merge *m,
     return hides;
 }
 
+/* The servers run the definition of a catalog check only on such nodes (healthcheck/external.c). */
+static bool catalog_check_is_probed(struct reg *r, const struct reg_check *c)
+{
+    struct reg_node node;
+    return c->probe.kind != REG_PROBE_NONE && rows_find_node(r, c->node, &node) &&
+           slice_is(reg_map_value(node.meta, "external-node"), "true") &&
+           slice_is(reg_map_value(node.meta, "external-probe"), "true");
+}
+
+/* Returns true if the returning check @c must wait for a fresh result. A node check that is not
+ * probed keeps its status, because the instances on the node have pending checks of their own. The
+ * pending serfHealth of a server tells the leader to remove that server's node. */
+static bool needs_result(const struct merge *m, const struct reg_check *c)
+{
+    if (c->origin == REG_ORIGIN_SYSTEM) {
+        return true;
+    }
+    if (is_recovery(m) && c->origin == REG_ORIGIN_CATALOG) {
+        return catalog_check_is_probed(m->r, c);
+    }
+    return !trusts_health(m) && !reg_is_maintenance(c) &&
+           (c->service_id.len > 0 || c->probe.kind != REG_PROBE_NONE);
+}
+
 /* ---- live rows ---- */
 
 static void keep_node(struct reg *r, const struct reg_node *live)
@@ -276,6 +312,14 @@ static void keep_check(const struct merge *m, const struct reg_check *live)
     struct buf record = BUF_INIT;
     struct reg_check saved;
     const bool had = rows_keep_check(r, live->node, live->check_id, &record, &saved);
+    if (had && r->rules >= FEATURE_RESTORE_RECOVERY && reg_check_is_pending(live) &&
+        live->service_id.len == 0 && saved.service_id.len == 0 && !needs_result(m, &saved)) {
+        /* An earlier restore made this node check pending. It now gets its saved status. */
+        catalog_announce_status(r, live->status);
+        restored_check_announce(r, &saved);
+        buf_fini(&record);
+        return;
+    }
     if (had && saved.service_id.len > 0 && !is_live(m, saved.node, saved.service_id)) {
         drop_instance(r, saved.node, saved.service_id, true); /* it would lack this check */
     } else if (had) {
@@ -325,18 +369,6 @@ static void make_pending(struct reg *r, const struct reg_check *saved)
     restored_check_announce(r, &pending);
 }
 
-/* Returns true if the returning check @c must wait for a fresh result. A node check that is not
- * probed keeps its status, because the instances on the node have pending checks of their own. The
- * pending serfHealth of a server tells the leader to remove that server's node. */
-static bool needs_result(const struct merge *m, const struct reg_check *c)
-{
-    if (c->origin == REG_ORIGIN_SYSTEM) {
-        return true;
-    }
-    return !trusts_health(m) && !reg_is_maintenance(c) &&
-           (c->service_id.len > 0 || c->probe.kind != REG_PROBE_NONE);
-}
-
 static void admit_check(const struct merge *m, const struct reg_check *c)
 {
     struct reg *r = m->r;
@@ -360,12 +392,22 @@ static bool restored_is_guarded(struct reg *r, const struct reg_service *s)
            (s->origin == REG_ORIGIN_CATALOG && count_checks(r, s->node, none).pending > 0);
 }
 
+/* Returns true if only a placeholder can keep @s critical, and it needs one. After a recovery, only
+ * client agents register their instances again. */
+static bool needs_placeholder(const struct merge *m, const struct reg_service *s)
+{
+    if (trusts_health(m) || s->origin == REG_ORIGIN_SYSTEM || restored_is_guarded(m->r, s)) {
+        return false;
+    }
+    return !is_recovery(m) || (s->origin != REG_ORIGIN_CATALOG && !owner_is_server(m->r, s->node));
+}
+
 static void admit_service(const struct merge *m, const struct reg_service *s)
 {
     struct reg *r = m->r;
     if (!may_return(m, s)) {
         drop_instance(r, s->node, s->id, true);
-    } else if (!trusts_health(m) && s->origin != REG_ORIGIN_SYSTEM && !restored_is_guarded(r, s)) {
+    } else if (needs_placeholder(m, s)) {
         pending_put_placeholder(r, s);
         restored_check_announce(r, &(struct reg_check){.node = s->node,
                                                        .status = SLICE_LIT("critical"),

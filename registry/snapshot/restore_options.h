@@ -16,7 +16,10 @@ enum {
     /* Replace only keys, sessions and prepared queries, without keeping live locks, and complete
      * the take-over from Consul (registry/migration.h). It can fail like REG_RESTORE_KV_ONLY. */
     REG_RESTORE_TAKE_OVER = 4,
-    REG_RESTORE_OPTIONS = 7 /* all known options */
+    /* Instances that nothing probes or renews keep their saved health. The proposer sets it if the
+     * cluster has no instances, as after the loss of all servers. */
+    REG_RESTORE_RECOVERY = 8,
+    REG_RESTORE_OPTIONS = 15 /* all known options */
 };
 
 /* Returns true if a restore with REG_RESTORE_KV_ONLY uses the archive's table named @table. */
