@@ -1,4 +1,6 @@
 /* ready: whether clients may be sent to a server, and whether one may be restarted now. */
+#include <unistd.h>
+
 #include "cli/api_call.h"
 #include "cli/command.h"
 
@@ -28,11 +30,24 @@ static void ready_tell(const struct http_answer *a)
     json_decref(root);
 }
 
+static int ready_query(struct cli_call *call, const char *path)
+{
+    struct http_answer a;
+    struct errmsg e;
+    if (http_call(&call->client, "GET", path, slice_str(""), &a, &e) != 0) {
+        return cli_error("Error querying agent: %s", e.text);
+    }
+    const bool good = a.status == 200;
+    if (!good) {
+        ready_tell(&a);
+    }
+    buf_fini(&a.body);
+    return good ? 0 : 1;
+}
+
 static int ready_run(struct cli_call *call)
 {
     const struct ready_values *v = call->values;
-    struct http_answer a;
-    struct errmsg e;
     if (cli_no_arguments(call) != 0) {
         return 1;
     }
@@ -43,15 +58,13 @@ static int ready_run(struct cli_call *call)
                        : v->leader        ? "/v1/status/ready?leader"
                        : v->prefer_leader ? "/v1/status/ready?prefer-leader"
                                           : "/v1/status/ready";
-    if (http_call(&call->client, "GET", path, slice_str(""), &a, &e) != 0) {
-        return cli_error("Error querying agent: %s", e.text);
+    const int status = ready_query(call, path);
+    if (status != 0 || !v->settled) {
+        return status;
     }
-    const bool good = a.status == 200;
-    if (!good) {
-        ready_tell(&a);
-    }
-    buf_fini(&a.body);
-    return good ? 0 : 1;
+    /* A server that has frozen just now is noticed within this time (raft/membership/ready.c). */
+    (void)sleep(1);
+    return ready_query(call, path);
 }
 
 const struct cli_command cli_ready = {

@@ -76,6 +76,19 @@ static bool ready_all_well(const struct reg_cluster_view *view, char why[REG_WHY
     return true;
 }
 
+/* A server is declared failed only after two seconds, but a restart is unsafe from the first sign. */
+static void ready_judge_contact(struct reg_cluster_view *view)
+{
+    enum { SILENT_MS = 750 }; /* three status messages */
+    for (unsigned i = 0; i < view->n && view->not_settled[0] == '\0'; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (s->voter && (s->refuses || s->last_contact_ms > SILENT_MS)) {
+            (void)snprintf(view->not_settled, REG_WHY,
+                           "Another server is unreachable: %.100s (%.100s)", s->name, s->address);
+        }
+    }
+}
+
 /* The leader removes a failed voter, and the remaining voters are then all healthy. The intended
  * size therefore comes from the members that have not left, bootstrap_expect and min_quorum. */
 static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
@@ -166,6 +179,7 @@ bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
     if (!serves) {
         ready_say(view->not_ready, view->not_settled);
     }
+    ready_judge_contact(view);
     ready_judge_size(view, state->min_quorum);
     if (stopping) {
         ready_say(view->not_ready, "This server is shutting down");

@@ -48,7 +48,9 @@ def test_cluster_is_not_settled_after_the_leader_has_removed_a_failed_voter(clus
     autopilot = {"server_stabilization_time": "1s"}
     servers = cluster(config={"dead_server_timeout": "5s", "autopilot": autopilot})
     follower, failed = servers.followers()
+    until("a settled cluster", lambda: follower.request("GET", "/v1/status/settled").status == 200)
     failed.kill()
+    follower.output("ready", "-settled", status=1)
     until("the removal", lambda: status(follower).get("MissingVoters") == 1)
     reason = f"2 of 3 voters. A server is down or not a voter yet: {failed.name}".encode()
     until("the reason", lambda: reason in follower.cli("ready", "-settled").stderr)

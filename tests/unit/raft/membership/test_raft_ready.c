@@ -189,6 +189,11 @@ static void a_partly_working_voter_keeps_the_cluster_from_being_settled(void **s
 {
     (void)state;
     struct reg_cluster_view v = well();
+    v.servers[2].refuses = true;
+    judge(v, &fresh, "", "is unreachable: c");
+    v.servers[2].refuses = false;
+    v.servers[2].last_contact_ms = 800;
+    judge(v, &fresh, "", "is unreachable: c");
     v.servers[2].unavailable = true;
     judge(v, &served, "", "is lagging behind the leader: c");
     v.servers[2].indirect = true;
