@@ -24,6 +24,7 @@ struct own_parser {
     size_t from, to;
     bool has_routes; /* the operator's routes follow, and their key precedes */
     size_t column;
+    bool has_nested_routes; /* "routes" appears below the top level */
 };
 
 /* ---- text ---- */
@@ -117,6 +118,8 @@ static yaml_event_type_t own_next(struct own_parser *p)
     }
     if (event->type == YAML_SCALAR_EVENT) {
         own_remember(p, p->anchors, event->data.scalar.anchor);
+        p->has_nested_routes |=
+            p->depth > 1 && strcmp((const char *)event->data.scalar.value, "routes") == 0;
     } else if (event->type == YAML_SEQUENCE_START_EVENT) {
         own_remember(p, p->anchors, event->data.sequence_start.anchor);
         p->depth++;
@@ -198,6 +201,13 @@ static void own_read_stream(struct own_parser *p)
         p->event.data.mapping_start.style == YAML_BLOCK_MAPPING_STYLE) {
         while (p->rc == 0 && own_next(p) != YAML_MAPPING_END_EVENT) {
             own_read_member(p);
+        }
+        /* The generated key would override an inherited one. */
+        if (p->rc == 0 && p->has_nested_routes && json_object_get(p->keys, "<<") != NULL &&
+            json_object_get(p->keys, "routes") == NULL) {
+            p->rc = err_set(p->e, E_INVAL,
+                            "routes cannot be inherited through the merge key \"<<\"; write the "
+                            "key routes at the top level");
         }
     } else if (!own_value_is_omitted(&p->event)) {
         own_fail(p, p->event.start_mark, NEEDS_MAPPING);
