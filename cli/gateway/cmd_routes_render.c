@@ -241,6 +241,8 @@ static int render_watch(const struct cli_call *call, struct gateway_watch *w)
     struct errmsg e;
     add_list_question(&list, v);
     gateway_report_init(&w->report, &call->client, call->args[0], v->gateway);
+    w->inventory =
+        (struct inventory){.client = &call->client, .service = v->service, .gateway = v->gateway};
     w->routes.client = &call->client;
     w->routes.question = w->question;
     w->routes.list = list.p;

@@ -198,11 +198,19 @@ void gateway_watch_forever(struct gateway_watch *w)
                           : w->routes.newer == NEWER_WAITING ? LOOK_S
                                                              : WAIT_S;
         wait_s = report_s < wait_s ? report_s : wait_s;
-        if (watch_ask(w, index, wait_s, &a, &e) != 0) {
+        if (w->inventory.refresh_ms != 0 && wait_s > INVENTORY_DELAY_S) {
+            wait_s = INVENTORY_DELAY_S;
+        }
+        if (watch_ask(w, index, wait_s, &a, &e) != 0 ||
+            inventory_check(&w->inventory, &a, &e) != 0) {
             (void)watch_complain_kept(w, "Error rendering routes", &e);
             if (a.status == 403) {
                 gateway_report_denied(&w->report, e.text);
             }
+            index = 0;
+        } else if (w->inventory.loss != LOST_NOTHING) {
+            (void)watch_complain_kept(w, "Error rendering routes", &w->inventory.reason);
+            gateway_report_denied(&w->report, w->inventory.reason.text);
             index = 0;
         } else {
             index = a.index;
@@ -210,6 +218,7 @@ void gateway_watch_forever(struct gateway_watch *w)
             w->pause_s = good ? 0 : w->pause_s == 0 ? 1 : w->pause_s * 2;
             w->pause_s = w->pause_s < WAIT_S ? w->pause_s : WAIT_S;
         }
+        buf_fini(&a.body);
         (void)sleep(GATHER_S); /* a signal that does not end us may shorten it */
     }
 }

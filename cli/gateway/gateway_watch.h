@@ -9,6 +9,7 @@
 
 #include "cli/gateway/gateway_file.h"
 #include "cli/gateway/gateway_routes.h"
+#include "cli/gateway/inventory.h"
 
 struct gateway_watch {
     const struct http_client *client; /* borrowed, as the next two */
@@ -20,6 +21,7 @@ struct gateway_watch {
     struct gateway_file file; /* open, as the next two, but for gateway_watch_once() */
     struct gateway_routes routes;
     struct gateway_report report;
+    struct inventory inventory;
     /* Private. */
     struct buf written; /* what the file has */
     bool any;           /* ... unless that is not known */

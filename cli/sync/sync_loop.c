@@ -10,6 +10,7 @@
 #include "base/vector.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
+#include "cli/gateway/inventory.h"
 #include "cli/gateway/own_config.h"
 #include "cli/sync/reconciler.h"
 
@@ -34,11 +35,13 @@ struct sync {
     const struct sync_options *options;
     struct reconciler reconciler;
     struct gateway_report report;
+    struct inventory inventory;
     struct gateway_routes guard;       /* holds back large changes of the routes */
     struct gateway_routes start_guard; /* holds back large removals that the first scan found */
     const char *format;                /* NULL until the gateway has responded */
     struct buf query;                  /* the path and parameters of the rendering */
     struct buf config;                 /* the text of the wanted objects */
+    enum inventory_loss config_loss;   /* when @config was adopted */
     uint64_t index;                    /* of @config; 0 if it is unconfirmed */
     uint64_t routes_index;             /* of the latest routes that the guard let through */
     bool watching;                     /* false with -once and -dry-run, which send no report */
@@ -83,6 +86,7 @@ static int sync_open(struct sync *s, const struct sync_options *options, struct 
     *s = (struct sync){
         .options = options,
         .reconciler = {.driver = options->driver, .api = options->api, .dry_run = options->dry_run},
+        .inventory = {.client = options->registry, .gateway = options->api->owner},
         .guard = options->guard};
     options->registry->progress_s = REGISTRY_TIMEOUT_S;
     gateway_report_init(&s->report, options->registry, options->driver->name, options->api->owner);
@@ -96,6 +100,7 @@ static void sync_close(struct sync *s)
 {
     reconciler_fini(&s->reconciler);
     gateway_report_fini(&s->report);
+    inventory_fini(&s->inventory);
     gateway_routes_close(&s->guard);
     buf_fini(&s->query);
     buf_fini(&s->config);
@@ -123,10 +128,27 @@ static int sync_connect(struct sync *s, struct errmsg *e)
     return 0;
 }
 
+/* Mark @config as partial if it lacks lost services, unless the server has done that. Any other
+ * loss is an error, because the configuration would empty upstreams or the whole gateway. */
+static int sync_mark_loss(const struct inventory *inventory, json_t *config, struct errmsg *e)
+{
+    if (inventory->loss == LOST_NOTHING || json_object_get(config, "partial") != NULL) {
+        return 0;
+    }
+    json_t *partial = inventory->loss != LOST_SERVICES
+                          ? NULL
+                          : json_pack("{sssI}", "reason", inventory->reason.text, "fingerprint",
+                                      (json_int_t)(inventory->fingerprint >> 1U));
+    return partial != NULL && json_object_set_new(config, "partial", partial) == 0
+               ? 0
+               : err_set(e, E_DENIED, "%s", inventory->reason.text);
+}
+
 /* Make the configuration in @text the wanted one. Takes the text on success. */
 static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
 {
-    if (s->config.len > 0 && slice_eq(buf_slice(text), buf_slice(&s->config))) {
+    if (s->config.len > 0 && s->config_loss == s->inventory.loss &&
+        slice_eq(buf_slice(text), buf_slice(&s->config))) {
         return 0;
     }
     json_error_t error = {.text = "the response is empty"};
@@ -138,7 +160,8 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
         rc = err_set(e, E_UNSUPPORTED, "the server does not support routes sync; upgrade it");
     } else {
         const bool was_partial = s->reconciler.partial != NULL;
-        rc = reconciler_configure(&s->reconciler, config, e);
+        rc = sync_mark_loss(&s->inventory, config, e);
+        rc = rc != 0 ? rc : reconciler_configure(&s->reconciler, config, e);
         if (!was_partial && s->reconciler.partial != NULL) {
             (void)cli_error("Error reading some routes (the gateway keeps them): %s",
                             answer_str(s->reconciler.partial, "reason"));
@@ -148,6 +171,7 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
     if (rc == 0) {
         buf_fini(&s->config);
         s->config = *text;
+        s->config_loss = s->inventory.loss;
         *text = (struct buf)BUF_INIT;
     }
     return rc;
@@ -207,7 +231,10 @@ static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
     if (response.status == 403 && s->watching && (s->guard.percent == 0 || s->config.len > 0)) {
         gateway_report_denied(&s->report, e->text);
     }
-    if (s->reconciler.partial != NULL) {
+    if (rc == 0 && s->watching) {
+        rc = inventory_check(&s->inventory, &response, e);
+    }
+    if (s->reconciler.partial != NULL || s->registry.pause_ms > 0) {
         s->guard.index =
             0; /* a restored permission changes the list of routes, but not its index */
     }
