@@ -98,6 +98,7 @@ def main():
     args, suites = parse_arguments()
     variables = tree_variables(args.tree)
     if args.list:
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # a pipe to head ends without a traceback
         for suite in suites:
             level = f"{LONG}-{suite.part}" if suite.level == LONG else suite.level
             print(f"{level:15}{suite.name:36} {suite.command.format(**variables)}")
