@@ -2,6 +2,8 @@
 
 import contextlib
 import http.client
+import signal
+import socket
 
 import pytest
 
@@ -31,8 +33,8 @@ def all_succeed(method, path):
 
 
 @pytest.fixture
-def servers(network, tmp_path):
-    created = network.cluster()
+def servers(network, tmp_path, request):
+    created = network.cluster(config=getattr(request, "param", None))
     wait_settled(created)
     with contextlib.ExitStack() as stack:
         for name, port in PORTS.items():
@@ -72,8 +74,67 @@ def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
     network.isolate(other)
     until("no leader", lambda: all(readiness(node)[1:] == [503, 503] for node in servers))
     until("stale reads", lambda: all_succeed("GET", "/v1/catalog/nodes?stale"))
+    assert all_succeed("GET", "/v1/catalog/nodes?stale&index=1")
     for name in PORTS:
         until(
             "a refused heartbeat",
             lambda name=name: send(name, "PUT", PASS + "web") == (500, b"No cluster leader"),
         )
+
+
+@contextlib.contextmanager
+def requests_in_progress(target, headers=""):
+    """Start a request on each server through HAProxy, and yield the connections."""
+    with contextlib.ExitStack() as stack:
+        address = (CLIENT, PORTS["haproxy"])
+        sockets = [stack.enter_context(socket.create_connection(address, 30)) for _ in range(3)]
+        for connection in sockets:
+            connection.sendall(f"{target} HTTP/1.1\r\nHost: {CLIENT}\r\n{headers}\r\n".encode())
+        assert all_succeed("GET", "/v1/status/leader")  # HAProxy has forwarded the requests
+        yield sockets
+
+
+def blocking_queries(node):
+    node.put("/v1/kv/watched")
+    index = node.get("/v1/kv/watched")[0]["ModifyIndex"]
+    return requests_in_progress(f"GET /v1/kv/watched?stale&index={index}&wait=5m")
+
+
+def count_successes(sockets):
+    return sum(connection.recv(4096).startswith(b"HTTP/1.1 200") for connection in sockets)
+
+
+def test_haproxy_closes_the_blocking_queries_of_a_frozen_server(servers):
+    leader, (follower, _) = servers.leader(), servers.followers()
+    with blocking_queries(leader) as queries, stopped(follower):
+        leader.put("/v1/kv/watched", "changed")
+        assert count_successes(queries) == 2
+
+
+@pytest.mark.parametrize(
+    ("event", "servers"),
+    [("restart", {"performance": {"leave_drain_time": "5s"}}), ("election", None)],
+    indirect=["servers"],
+)
+def test_haproxy_keeps_requests_in_progress(network, servers, event):
+    leader, followers = servers.leader(), servers.followers()
+    with (
+        blocking_queries(leader) as queries,
+        requests_in_progress("PUT /v1/kv/slow", "Content-Length: 1\r\n") as writes,
+    ):
+        if event == "restart":
+            leader.signal(signal.SIGTERM)
+        else:
+            for node in followers:
+                network.isolate(node)
+            until("no leader", lambda: all(readiness(node)[2] == 503 for node in servers))
+        repeat(2, lambda: None)  # two health checks fail
+        if event == "election":
+            network.heal()
+            wait_settled(servers)
+        for connection in writes:
+            connection.sendall(b"x")
+        followers[0].put("/v1/kv/watched", "changed")
+        assert (count_successes(queries), count_successes(writes)) == (3, 3)
+    if event == "restart":
+        assert leader.wait_exit() == 0
