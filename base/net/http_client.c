@@ -93,14 +93,6 @@ static const char *chosen(const char *flag, const char *variable)
     return flag != NULL ? flag : http_environment(variable);
 }
 
-/* Is a variable set to @wanted, in one of Go's spellings? */
-static bool variable_is(const char *name, bool wanted)
-{
-    bool value;
-    const char *text = http_environment(name);
-    return text != NULL && flags_parse_bool(text, &value) == 0 && value == wanted;
-}
-
 static int read_certificates(struct http_client *c,
                              const struct http_flag_values *v,
                              struct errmsg *e)
@@ -110,8 +102,8 @@ static int read_certificates(struct http_client *c,
         .ca_path = chosen(v->ca_path, "CAPATH"),
         .cert_file = chosen(v->client_cert, "CLIENT_CERT"),
         .key_file = chosen(v->client_key, "CLIENT_KEY"),
-        .verify_outgoing = !variable_is("HTTP_SSL_VERIFY", false),
-        .unverified = variable_is("HTTP_SSL_VERIFY", false),
+        .verify_outgoing = !http_environment_is("HTTP_SSL_VERIFY", false),
+        .unverified = http_environment_is("HTTP_SSL_VERIFY", false),
     };
     c->tls_name = chosen(v->tls_server_name, "TLS_SERVER_NAME");
     if ((s.cert_file == NULL) != (s.key_file == NULL)) {
@@ -127,8 +119,9 @@ int http_client_init(struct http_client *c, const struct http_flag_values *v, st
     *c = (struct http_client){.datacenter = v->datacenter, .stale = v->stale, .at = v->at};
     const char *address = chosen(v->address, "HTTP_ADDR");
     int rc = split_addresses(c, address != NULL ? address : "localhost:8500",
-                             !v->plain && variable_is("HTTP_SSL", true), e);
+                             !v->plain && http_environment_is("HTTP_SSL", true), e);
     if (rc == 0 && !v->plain) {
+        c->to->warning = http_environment_warning();
         for (unsigned i = 0; rc == 0 && i < c->to->n; i++) {
             rc = http_environment_user(&c->to->items[i], e);
         }
@@ -259,6 +252,8 @@ static int on_value(http_parser *p, const char *at, size_t n)
         keep(a, a->rights.cut, sizeof a->rights.cut, at, n);
     } else if (is_field(a, "X-Definition-Warnings")) {
         keep(a, a->warnings, sizeof a->warnings, at, n);
+    } else if (is_field(a, "X-Route-Errors")) {
+        keep(a, a->route_errors, sizeof a->route_errors, at, n);
     } else if (is_field(a, "Location") && a->transfer != NULL && a->transfer->location != NULL) {
         if (!a->in_value) {
             buf_reset(a->transfer->location);
@@ -532,6 +527,9 @@ static int on_socket_idle(void *arg, uint64_t since_ms, struct errmsg *e)
     if (is_stream && x->receiving) {
         t->idle(t->arg);
     }
+    if (is_stream && !x->is_local && c->long_running && x->answer->streamed) {
+        x->attempt.quiet_ms = clock_mono_ms() - since_ms;
+    }
     since_ms = x->probed_ms > since_ms ? x->probed_ms : since_ms;
     if (c->warn == NULL || clock_mono_ms() - since_ms < HTTP_PROBE_INTERVAL_S * 1000) {
         return 0;
@@ -559,6 +557,7 @@ static int ask(struct http_exchange *x,
     const struct http_transfer *t = a->transfer;
     const struct proxy *proxy = proxy_for(c, at);
     struct http_target where = target_of(c, at, proxy, patience_s(c, t));
+    where.progress_s = http_failover_timeout_s(c, path, where.progress_s);
     where.ip = c->to->ip;
     where.on_idle = on_socket_idle;
     where.arg = x;
@@ -571,6 +570,7 @@ static int ask(struct http_exchange *x,
                  ? err_set(e, E_INVAL, "%s", proxy->error.text)
                  : http_socket_open(to, &where, e);
     x->sent = rc == 0;
+    x->attempt.pinned = x->sent && x->is_local && t != NULL && t->idle != NULL;
     if (rc == 0 && c->warn != NULL) {
         memcpy(c->to->ip, to->ip, sizeof to->ip);
     }
@@ -662,6 +662,10 @@ static int ask_all(const struct http_client *c,
     if (c->at != NULL && strcmp(method, "GET") != 0) {
         return err_set(e, E_INVAL, "-at cannot be used with a write: history is read-only");
     }
+    if (c->warn != NULL && c->to->warning != NULL) {
+        (void)c->warn("Warning: %s", c->to->warning);
+        c->to->warning = NULL;
+    }
     for (unsigned tried = 1;; tried++) {
         const struct http_address *at = &c->to->items[c->to->at];
         struct http_exchange x = {
@@ -676,7 +680,7 @@ static int ask_all(const struct http_client *c,
         if (rc == 0 && !(exchange_leaves_after_response(&x) && x.is_read && may_retry)) {
             return 0;
         }
-        const bool harmless = !x.sent || (x.is_read && !a->streamed);
+        const bool harmless = !x.sent || (x.is_read && !a->streamed && !x.attempt.pinned);
         if (rc == E_CONN || rc == E_EOF) {
             exchange_fail_over(&x, harmless);
         }

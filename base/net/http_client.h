@@ -48,6 +48,7 @@ struct http_client {
         unsigned at; /* the one that answered last; it is asked first */
         char ip[HTTP_IP_SIZE]; /* the IP address of that host to prefer; empty: none */
         bool warned;           /* a failure was reported, and no server has responded since */
+        const char *warning;   /* about the environment; the first request prints it */
         struct proxies proxies;
         struct http_address items[HTTP_ADDRESSES_MAX];
     } * to;                   /* owned */
@@ -83,6 +84,7 @@ struct http_answer {
     struct buf body;
     struct http_rights rights;
     char warnings[1100]; /* X-Definition-Warnings; cut to fit */
+    char route_errors[300]; /* X-Route-Errors */
     char cure[300];      /* http_cure() */
     bool complete;       /* private, as all below */
     char field[40];      /* the name of the header field that comes, as far as it fits */

@@ -23,6 +23,33 @@ const char *http_environment(const char *name)
     return NULL;
 }
 
+bool http_environment_is(const char *name, bool wanted)
+{
+    const char *text = http_environment(name);
+    const struct slice value = slice_str(text != NULL ? text : "");
+    return slice_is(value, wanted ? "1" : "0") || slice_ieq(value, slice_str(wanted ? "t" : "f")) ||
+           slice_ieq(value, slice_str(wanted ? "true" : "false"));
+}
+
+static bool environment_is_invalid(const char *name)
+{
+    return http_environment(name) != NULL && !http_environment_is(name, true) &&
+           !http_environment_is(name, false);
+}
+
+const char *http_environment_warning(void)
+{
+    if (environment_is_invalid("HTTP_SSL")) {
+        return "ignoring CONSUL_HTTP_SSL or ROLLCALL_HTTP_SSL: set it to true for HTTPS, or to "
+               "false";
+    }
+    if (environment_is_invalid("HTTP_SSL_VERIFY")) {
+        return "ignoring CONSUL_HTTP_SSL_VERIFY or ROLLCALL_HTTP_SSL_VERIFY: set it to true or "
+               "false";
+    }
+    return NULL;
+}
+
 static int environment_read_token(const char *path, char **out, struct errmsg *e)
 {
     char text[TOKEN_MAX];

@@ -7,6 +7,12 @@
 /* Returns ROLLCALL_<name>, or else CONSUL_<name>, or else NULL. An empty variable is unset. */
 const char *http_environment(const char *name);
 
+/* Returns true if the variable is a spelling of @wanted. */
+bool http_environment_is(const char *name, bool wanted);
+
+/* Returns a static warning about a Boolean variable with an invalid value, or NULL. */
+const char *http_environment_warning(void);
+
 /* Selects the token: @token, the content of @file, HTTP_TOKEN or the content of HTTP_TOKEN_FILE, in
  * this order. Both arguments may be NULL. The caller frees *@out, also after an error. It is NULL
  * if the selected token is empty. */

@@ -5,9 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/duration.h"
+
 enum {
     CANDIDATE_TIMEOUT_S = 2,
-    IPS_MAX = 16, /* of one host name */
+    WAIT_GRACE_S = 8, /* exceeds the 7 s for which a server waits for a leader */
+    IPS_MAX = 16,     /* of one host name */
     SERVER_NAME_SIZE = 384
 };
 
@@ -30,6 +33,21 @@ unsigned http_failover_servers(const struct http_client *client,
         }
     }
     return count;
+}
+
+int http_failover_timeout_s(const struct http_client *client, const char *path, int timeout_s)
+{
+    const char *wait = strstr(path + strcspn(path, "?"), "&wait=");
+    int64_t wait_ns = 0;
+    if (!client->long_running || wait == NULL) {
+        return timeout_s;
+    }
+    wait += strlen("&wait=");
+    if (duration_parse(slice_of(wait, strcspn(wait, "&")), &wait_ns) != 0 || wait_ns <= 0) {
+        return timeout_s;
+    }
+    const int64_t limit_s = wait_ns / 1000000000 + WAIT_GRACE_S;
+    return limit_s < timeout_s ? (int)limit_s : timeout_s;
 }
 
 static struct http_server failover_current(const struct http_client *client)
@@ -84,6 +102,9 @@ void http_failover_switch(struct http_attempt *attempt,
                           enum http_health health,
                           const struct http_socket *waiting)
 {
+    if (attempt->pinned) {
+        return;
+    }
     const struct http_client *client = attempt->client;
     const struct http_server current = failover_current(client);
     struct http_server servers[HTTP_SERVERS_MAX];
@@ -121,6 +142,11 @@ int http_failover_check(struct http_attempt *attempt,
     const bool silent = health == HTTP_SILENT;
     if (health >= HTTP_RESPONDING) {
         client->to->warned = false;
+    }
+    if (health == HTTP_READY && attempt->quiet_ms >= (uint64_t)WAIT_GRACE_S * 1000) {
+        /* A load balancer has sent the probe to another server. */
+        http_failover_report(client, &current, "has stopped sending", NULL);
+        return err_set(e, E_CONN, "the agent has stopped sending");
     }
     if (!silent && (health != HTTP_NOT_READY || !attempt->needs_leader)) {
         return 0;

@@ -31,6 +31,8 @@ struct http_attempt {
     const struct http_client *client;
     bool repeatable;   /* it can be sent to another server */
     bool needs_leader; /* a server that is ready would serve it better */
+    bool pinned;       /* it streams from one agent, which no other can replace */
+    uint64_t quiet_ms; /* of a feed, which sends a line each second while it has a leader */
     bool switched;     /* another server has been selected */
 };
 
@@ -39,6 +41,10 @@ struct http_attempt {
 unsigned http_failover_servers(const struct http_client *client,
                                unsigned first,
                                struct http_server servers[HTTP_SERVERS_MAX]);
+
+/* Returns @timeout_s, or less if @path is a blocking query of a long-running command. Behind a load
+ * balancer, probes can succeed although the query's server is frozen. */
+int http_failover_timeout_s(const struct http_client *client, const char *path, int timeout_s);
 
 /* Probes the current server, and selects another if necessary. Returns 0 if the request should
  * continue, or else E_CONN. @waiting is the request's connection, and may be NULL. */

@@ -20,10 +20,17 @@ static const struct flag monitor_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Prints complete lines, because a piece may end within a character. @arg holds the rest. */
+struct monitor_stream {
+    struct buf rest; /* an incomplete line */
+    bool started;
+};
+
+/* Prints complete lines, because a piece may end within a character. */
 static int print_piece(void *arg, struct slice piece)
 {
-    struct buf *rest = arg;
+    struct monitor_stream *stream = arg;
+    struct buf *rest = &stream->rest;
+    stream->started = true;
     buf_add_slice(rest, piece);
     if (!buf_ok(rest)) {
         return E_NOMEM;
@@ -44,7 +51,8 @@ static int print_piece(void *arg, struct slice piece)
 /* Lines come when they come. */
 static void wait_on(void *arg)
 {
-    (void)arg;
+    struct monitor_stream *stream = arg;
+    stream->started = true;
 }
 
 static int monitor_run(struct cli_call *call)
@@ -59,18 +67,17 @@ static int monitor_run(struct cli_call *call)
     http_escape_query(&path, slice_str(v->level == NULL ? "info" : v->level));
     buf_add_str(&path, v->json ? "&logjson" : "");
     buf_add_char(&path, '\0');
-    struct buf rest = {.max = MONITOR_PENDING_MAX};
-    const struct http_transfer lines = {.take = print_piece, .idle = wait_on, .arg = &rest};
+    struct monitor_stream stream = {.rest = {.max = MONITOR_PENDING_MAX}};
+    const struct http_transfer lines = {.take = print_piece, .idle = wait_on, .arg = &stream};
     struct http_answer a = {.status = 0};
     int rc = buf_ok(&path) ? http_transfer(&call->client, "GET", path.p, &lines, &a, &e) : E_NOMEM;
-    const bool started = rest.p != NULL;
     buf_fini(&path);
-    buf_fini(&rest);
+    buf_fini(&stream.rest);
     buf_fini(&a.body);
     if (rc == E_EOF) {
         return cli_error("The agent closed the log stream. It has probably stopped or crashed.");
     }
-    if (rc == E_CONN && started) {
+    if (rc == E_CONN && stream.started) {
         return cli_error("Error reading the log stream: %s", e.text);
     }
     return rc == 0 ? 0

@@ -277,6 +277,9 @@ static int register_one(const struct cli_call *call, const json_t *definition)
         if (a.warnings[0] != '\0') {
             (void)cli_error("Warning: %s", a.warnings);
         }
+        if (a.route_errors[0] != '\0') {
+            (void)cli_error("Warning: invalid routes were ignored: %s", a.route_errors);
+        }
         status = tell_registered(name, ((const struct service_values *)call->values)->format);
     }
     free(body);

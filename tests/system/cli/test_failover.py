@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import signal
+import socket
 import subprocess
 import threading
 
@@ -124,3 +125,70 @@ def test_slow_response_is_not_silence(binary):
         result = subprocess.run(command, capture_output=True, check=False)
         slow.shutdown()
     assert (result.returncode, result.stderr, requests) == (0, b"", [True])
+
+
+@pytest.mark.parametrize("line", [b"", b"a log line\n"])
+@pytest.mark.parametrize("frozen", [False, True])
+def test_monitor_never_switches_agents(server, line, frozen):
+    other = server()
+    with socket.create_server(("127.0.0.1", 0)) as agent:
+        agent.settimeout(WAIT_S)
+        env = {"CONSUL_HTTP_ADDR": f"127.0.0.1:{agent.getsockname()[1]},{other.http_address}"}
+        with (
+            background_command(other, "monitor", env=env, stderr=subprocess.PIPE) as monitor,
+            agent.accept()[0] as stream,
+        ):
+            stream.recv(4096)
+            stream.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n" + line)
+            if not frozen:
+                stream.close()
+            _, errors = monitor.communicate(timeout=WAIT_S)
+    assert monitor.returncode == 1
+    assert b"the log stream" in errors and b"switching" not in errors
+
+
+@contextlib.contextmanager
+def command_behind(handler, node, *args):
+    """Run a command against a mock of a load balancer."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        env = {"CONSUL_HTTP_ADDR": f"127.0.0.1:{proxy.server_port}"}
+        try:
+            with background_command(node, *args, env=env):
+                yield
+        finally:
+            proxy.shutdown()
+
+
+def test_quiet_feed_reconnects_although_probes_succeed(server):
+    resumed = threading.Event()
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(b'HTTP/1.1 200 OK\r\n\r\n{"Index":5}\n')
+            if "from=5" in self.path:
+                resumed.set()
+            if "/feed" in self.path:
+                with contextlib.suppress(ConnectionError):
+                    self.rfile.read()
+
+    with command_behind(Handler, server(), "feed"):
+        assert resumed.wait(WAIT_S)
+
+
+@pytest.mark.long
+def test_overdue_blocking_query_is_abandoned(server):
+    """Behind a load balancer, the probes succeed although the query is at a frozen server."""
+    abandoned = threading.Event()
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            if "wait=60s" in self.path:
+                self.rfile.read()
+                abandoned.set()
+            else:
+                self.wfile.write(b"HTTP/1.1 200 OK\r\nX-Consul-Index: 5\r\n\r\n{}\n")
+
+    with command_behind(Handler, server(), "watch", "-type=services", "true"):
+        assert not abandoned.wait(60)
+        assert abandoned.wait(WAIT_S)

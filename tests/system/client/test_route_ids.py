@@ -13,3 +13,11 @@ def test_unnamed_routes_equal_those_of_the_command_line(server):
     flags = [f"-route={line.lstrip(';')}" for line in meta.values()]
     node.output("services", "register", "-name=web", "-port=1", *flags)
     assert len(from_library) == 3 and routes() == from_library
+
+
+def test_command_line_warns_about_ignored_input(server):
+    args = ["services", "register", "-name=web", "-port=1", "-route=id GET /z"]
+    result = server().cli(*args, env={"CONSUL_HTTP_SSL": "junk"})
+    assert result.returncode == 0
+    assert b'Warning: invalid routes were ignored: 1 (Routes: "id"' in result.stderr
+    assert result.stderr.count(b"Warning: ignoring CONSUL_HTTP_SSL ") == 1
