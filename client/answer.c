@@ -25,14 +25,24 @@ static bool is_field(const struct answer *a, const char *name)
     return a->field_len == strlen(name) && strncasecmp(a->field, name, a->field_len) == 0;
 }
 
+/* Stores a piece of a header's value in @to, as far as it fits. */
+static void keep_value(char *to, size_t size, bool first, const char *at, size_t n)
+{
+    const size_t len = first ? 0 : strlen(to);
+    (void)snprintf(to + len, size - len, "%.*s", (int)n, at);
+}
+
 static int on_value(http_parser *p, const char *at, size_t n)
 {
     struct answer *a = p->data;
     bool first = !a->in_value; /* values come in pieces as well */
     a->in_value = true;
     if (is_field(a, "X-Acl-Missing-Rule")) {
-        size_t len = first ? 0 : strlen(a->missing);
-        (void)snprintf(a->missing + len, sizeof a->missing - len, "%.*s", (int)n, at);
+        keep_value(a->missing, sizeof a->missing, first, at, n);
+    } else if (is_field(a, "X-Definition-Warnings")) {
+        keep_value(a->warnings, sizeof a->warnings, first, at, n);
+    } else if (is_field(a, "X-Route-Errors")) {
+        keep_value(a->route_errors, sizeof a->route_errors, first, at, n);
     }
     if (!is_field(a, "X-Consul-Index")) {
         return 0;

@@ -23,6 +23,8 @@ struct answer {
     int status;
     uint64_t index; /* X-Consul-Index; 0: none, or no number */
     struct buf body;
+    char warnings[400];     /* X-Definition-Warnings; cut to fit */
+    char route_errors[300]; /* X-Route-Errors */
     /* private */
     http_parser parser;
     char field[24]; /* the name of the header field that comes, as far as it fits */

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/net/http_environment.h"
-#include "base/slice.h"
 #include "client/fail.h"
 
 /* An empty text of the program means none, whatever the environment has. */
@@ -18,15 +17,9 @@ static void take_text(const char **text, const char *name)
 /* Set *@truth when the variable is @wanted. */
 static int take_truth(bool *truth, const char *name, bool wanted, struct rollcall_error *e)
 {
-    static const char *const words[] = {"0", "f", "false", "1", "t", "true"};
     const char *text = http_environment(name);
-    for (size_t i = 0; text != NULL && i < 6; i++) {
-        if (slice_ieq(slice_str(text), slice_str(words[i]))) {
-            *truth = *truth || (i >= 3) == wanted;
-            return 0;
-        }
-    }
-    return text == NULL
+    *truth = *truth || http_environment_is(name, wanted);
+    return text == NULL || http_environment_is(name, true) || http_environment_is(name, false)
                ? 0
                : fail(e, ROLLCALL_EINVAL, "CONSUL_%s=%s is neither true nor false", name, text);
 }

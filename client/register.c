@@ -151,6 +151,21 @@ static void set_refused(struct rollcall_registration *r, const struct answer *a)
     }
 }
 
+/* Logs the warnings of the library and of the server about an accepted registration. */
+static void log_warnings(const struct rollcall_registration *r, const struct answer *a)
+{
+    const struct service *s = &r->service;
+    for (size_t at = 0; at < s->warnings.len; at += strlen(s->warnings.p + at) + 1) {
+        loop_log(r->task.loop, "%s: %s", s->id, s->warnings.p + at);
+    }
+    if (a->warnings[0] != '\0') {
+        loop_log(r->task.loop, "%s: %s", s->id, a->warnings);
+    }
+    if (a->route_errors[0] != '\0') {
+        loop_log(r->task.loop, "%s: invalid routes were ignored: %s", s->id, a->route_errors);
+    }
+}
+
 static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
@@ -180,6 +195,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
         r->refused = false;
         if (news) {
             loop_log(t->loop, "registered %s", r->service.id);
+            log_warnings(r, a);
         }
     }
     (void)pthread_cond_broadcast(&t->loop->changed);

@@ -47,8 +47,9 @@ static struct slice next_word(struct slice *rest)
 
 static bool methods_good(struct slice s)
 {
-    static const char *const known[] = {"GET",     "HEAD",    "POST",  "PUT",   "DELETE", "PATCH",
-                                        "OPTIONS", "CONNECT", "TRACE", "PURGE", "*",      "any"};
+    static const char *const known[] = {"GET",   "HEAD",    "POST",    "PUT",   "DELETE",
+                                        "PATCH", "OPTIONS", "CONNECT", "TRACE", "PURGE",
+                                        "*",     "any",     "WS"};
     while (s.len > 0) {
         if (!one_of(cut(&s, ","), known, COUNT(known))) {
             return false;
@@ -156,6 +157,14 @@ bool route_lacks_id(const char *line)
     may_be_id = may_be_id && memchr(first.p, ',', first.len) == NULL;
     return starts_path(first) ||
            (!may_be_id && methods_good(first) && starts_path(next_word(&rest)));
+}
+
+bool route_id_resembles_method(const char *line)
+{
+    struct slice rest = slice_str(line);
+    const struct slice id = next_word(&rest);
+    return (methods_good(id) || strspn(id.p, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == id.len) &&
+           starts_path(next_word(&rest));
 }
 
 int route_check(const char *line, struct rollcall_error *e)

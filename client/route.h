@@ -19,4 +19,7 @@ int route_check(const char *line, struct rollcall_error *e);
 /* Returns true if @line starts with a path, or with methods and a path, and not with an ID. */
 bool route_lacks_id(const char *line);
 
+/* Returns true if the ID at the start of @line may be a misspelled method: "get /a", "DELTE /a". */
+bool route_id_resembles_method(const char *line);
+
 #endif

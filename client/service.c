@@ -106,6 +106,51 @@ static int add_metas(json_t *meta, const struct rollcall_service *s, struct roll
     return rc;
 }
 
+/* Returns true if the registry reads the route @id as a part of another: "x-2" continues "x", and
+ * "x-3" continues "x-2". A space follows @id. */
+static bool continues_route(const json_t *meta, struct slice id)
+{
+    const char *dash = memrchr(id.p, '-', id.len);
+    if (dash == NULL || dash[1] < '1' || dash[1] > '9') {
+        return false;
+    }
+    char key[SERVICE_META_KEY_MAX + 1];
+    char *end = NULL;
+    const unsigned long number = strtoul(dash + 1, &end, 10);
+    if (number == 2) {
+        (void)snprintf(key, sizeof key, "route-%.*s", (int)(dash - id.p), id.p);
+    } else {
+        (void)snprintf(key, sizeof key, "route-%.*s-%lu", (int)(dash - id.p), id.p, number - 1);
+    }
+    return number >= 2 && *end == ' ' && json_object_get(meta, key) != NULL;
+}
+
+/* Appends warnings about @routes, which add_metas() has accepted. */
+static int add_route_warnings(struct buf *out,
+                              const json_t *meta,
+                              const char *const *routes,
+                              struct rollcall_error *e)
+{
+    for (size_t i = 0; routes != NULL && routes[i] != NULL; i++) {
+        const struct slice id = slice_of(routes[i], strcspn(routes[i], " "));
+        if (route_lacks_id(routes[i])) {
+            continue;
+        }
+        const char *problem =
+            continues_route(meta, id)
+                ? "marks the continuation of another route; rename it to get a separate route"
+            : route_id_resembles_method(routes[i])
+                ? "is read as an ID, so the route matches every method; write a valid method in "
+                  "upper case, or * after the ID"
+                : NULL;
+        if (problem != NULL) {
+            buf_printf(out, "route \"%.100s\": \"%.*s\" %s", routes[i], (int)id.len, id.p, problem);
+            buf_add_char(out, '\0');
+        }
+    }
+    return buf_ok(out) ? 0 : fail(e, ROLLCALL_ENOMEM, "out of memory");
+}
+
 static int add_tags(json_t *tags, const char *const *from, struct rollcall_error *e)
 {
     for (size_t i = 0; from != NULL && from[i] != NULL; i++) {
@@ -246,6 +291,7 @@ int service_init(struct service *s, const struct rollcall_service *given, struct
     rc = rc == 0 ? set_checks(s, &from, e) : rc;
     rc = rc == 0 ? add_tags(tags, from.tags, e) : rc;
     rc = rc == 0 ? add_metas(meta, &from, e) : rc;
+    rc = rc == 0 ? add_route_warnings(&s->warnings, meta, from.routes, e) : rc;
     s->body = json_pack("{s:s, s:s, s:i, s:o, s:o, s:{s:i, s:i}}", "ID", s->id, "Name", from.name,
                         "Port", from.port, "Tags", tags, "Meta", meta, "Weights", "Passing",
                         from.weight != 0 ? from.weight : 1, "Warning", 1);
@@ -265,6 +311,7 @@ void service_fini(struct service *s)
     free(s->address);
     free(s->http);
     free(s->grpc);
+    buf_fini(&s->warnings);
     *s = (struct service){.body = NULL};
 }
 

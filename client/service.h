@@ -25,6 +25,7 @@ struct service {
     char *address;                      /* NULL: found when it is registered */
     char *http;
     char *grpc;
+    struct buf warnings; /* about ambiguous routes; a NUL follows each */
     uint16_t port;
     uint32_t interval_ms;
     uint32_t ttl_ms; /* 0: no TTL check */

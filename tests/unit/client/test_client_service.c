@@ -96,6 +96,33 @@ static void a_route_needs_no_id(void **state)
     service_fini(&copy);
 }
 
+static void ambiguous_routes_get_a_warning(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"WS /a", NULL},
+        {"ANY /a", NULL},
+        {"chat ws /a", NULL},
+        {"API * /a", NULL},
+        {"trace GET /a", NULL},
+        {"y-2 /a", NULL},
+        {"x-2b /a", NULL},
+        {"get /a", "as an ID"},
+        {"DELTE /a", "as an ID"},
+        {"x-2 /a", "continuation"},
+        {"v-3 /a", "continuation"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct rollcall_service s = {
+            .size = sizeof s, .name = "a", .routes = LIST(cases[i][0], "x /x", "v-2 /v")};
+        struct service copy;
+        assert_int_equal(service_init(&copy, &s, NULL), 0);
+        assert_int_equal(copy.warnings.len > 0, cases[i][1] != NULL);
+        assert_true(cases[i][1] == NULL || strstr(copy.warnings.p, cases[i][1]) != NULL);
+        service_fini(&copy);
+    }
+}
+
 static void several_ports_have_names(void **state)
 {
     (void)state;
@@ -274,6 +301,7 @@ int main(void)
         cmocka_unit_test(an_id_is_made_of_name_host_and_port),
         cmocka_unit_test(bad_definitions_are_refused_by_name),
         cmocka_unit_test(a_route_needs_no_id),
+        cmocka_unit_test(ambiguous_routes_get_a_warning),
         cmocka_unit_test(routes_are_checked_word_by_word),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

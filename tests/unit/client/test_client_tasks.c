@@ -511,9 +511,48 @@ static void a_lock_that_is_lost_is_told_once(void **state)
     }
 }
 
+static bool serve_warnings(struct fake_request *r)
+{
+    static const char response[] =
+        "HTTP/1.1 200 OK\r\nX-Definition-Warnings: odd port\r\nX-Route-Errors: 1 (bad)\r\n"
+        "Content-Length: 0\r\n\r\n";
+    return fake_send(r, response, sizeof response - 1);
+}
+
+static void append_log(void *arg, const char *line)
+{
+    char *log = arg;
+    const size_t n = strlen(log);
+    (void)snprintf(log + n, TRACE_SIZE - n, "%s\n", line);
+}
+
+static void registration_warnings_are_logged(void **state)
+{
+    (void)state;
+    char log[TRACE_SIZE] = "";
+    char address[32];
+    struct fake *f = fake_start(serve_warnings, NULL);
+    (void)snprintf(address, sizeof address, "127.0.0.1:%u", fake_port(f));
+    const struct rollcall_options o = {
+        .size = sizeof o, .addresses = address, .log = append_log, .log_arg = log};
+    const struct rollcall_service s = {
+        .size = sizeof s, .name = "a", .routes = (const char *const[]){"get /a", "DELTE /d", NULL}};
+    struct rollcall *c;
+    struct rollcall_registration *r;
+    assert_int_equal(rollcall_new(&o, &c, NULL), 0);
+    assert_int_equal(rollcall_register(c, &s, &r, NULL), 0);
+    assert_int_equal(rollcall_registered(r, WAIT_S * 1000, NULL), 0);
+    rollcall_free(c);
+    fake_stop(f);
+    assert_non_null(strstr(log, "\"DELTE\" is read as an ID"));
+    assert_non_null(strstr(log, ": odd port\n"));
+    assert_non_null(strstr(log, ": invalid routes were ignored: 1 (bad)\n"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(registration_warnings_are_logged),
         cmocka_unit_test(a_service_is_registered_beaten_and_deregistered),
         cmocka_unit_test(a_service_that_the_registry_has_lost_comes_back),
         cmocka_unit_test(a_refusal_is_told_and_tried_again),
