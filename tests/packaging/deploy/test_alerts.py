@@ -99,8 +99,11 @@ def start_with_tmpfs(node, folder, size_mib):
 def fill_disk(node, folder, free_bytes):
     path = f"/proc/{node.process.pid}/root{folder}"
     disk = os.statvfs(path)
-    with open(f"{path}/ballast", "wb") as ballast:
-        os.posix_fallocate(ballast.fileno(), 0, disk.f_bavail * disk.f_frsize - free_bytes)
+    with open(f"{path}/ballast", "wb", buffering=0) as ballast:
+        if free_bytes:
+            os.posix_fallocate(ballast.fileno(), 0, disk.f_bavail * disk.f_frsize - free_bytes)
+        else:  # a write takes what is left, also if the server has used some space meanwhile
+            ballast.write(bytes(disk.f_blocks * disk.f_frsize))
 
 
 def test_each_alert_has_a_test():
