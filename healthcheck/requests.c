@@ -30,7 +30,9 @@ static void on_ttl(struct hc *hc, struct reg_probe_req *req)
     struct hc_check *check;
     enum reg_status status = reg_status_of(req->status);
     int rc = status == REG_STATUS_OTHER ? E_INVAL : hc_follow_one(hc, req->check_id, &check);
-    if (rc == 0 && req->has_owner && !request_matches_owner(hc, req)) {
+    if (rc == 0 && ((req->create_index != 0 && req->create_index != check->create_index) ||
+                    (req->same_status && status != check->status) ||
+                    (req->has_owner && !request_matches_owner(hc, req)))) {
         rc = E_NOTFOUND;
     }
     if (rc == 0 && check->kind != REG_PROBE_TTL) {

@@ -106,7 +106,11 @@ static bool renew_ask(struct repl *repl, struct renew_wait *w, uint64_t whom)
         buf_put_bytes(&body, w->q->by.accessor);
         buf_put_bytes(&body, w->q->by.address);
         buf_put_bytes(&body, w->q->by.server);
-        if (w->q->has_owner && reg_rules(repl->options.store) >= FEATURE_HEARTBEAT_OWNER) {
+        const bool conditional = w->q->has_owner || w->q->create_index != 0 || w->q->same_status;
+        if (conditional && reg_rules(repl->options.store) >= FEATURE_HEARTBEAT_OWNER) {
+            buf_put_u64(&body, w->q->create_index);
+            buf_put_u8(&body, w->q->same_status);
+            buf_put_u8(&body, w->q->has_owner);
             buf_put_bytes(&body, w->q->owner);
         }
     }
@@ -221,8 +225,12 @@ static int renew_decode(struct renew_remote *m, uint8_t kind)
         m->q.by.accessor = rd_bytes(&in);
         m->q.by.address = rd_bytes(&in);
         m->q.by.server = rd_bytes(&in);
-        m->q.has_owner = rd_left(&in) > 0;
-        m->q.owner = m->q.has_owner ? rd_bytes(&in) : slice_of(NULL, 0);
+    }
+    if (kind == CALL_REPORT && rd_left(&in) > 0) {
+        m->q.create_index = rd_u64(&in);
+        m->q.same_status = rd_u8(&in) != 0;
+        m->q.has_owner = rd_u8(&in) != 0;
+        m->q.owner = rd_bytes(&in);
     }
     return rd_done(&in) ? 0 : E_PROTO;
 }

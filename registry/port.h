@@ -174,9 +174,12 @@ struct reg_probe_req {
     struct slice status; /* "passing", "warning", "critical" */
     struct slice output;
     struct reg_author by; /* who reports it */
-    bool has_owner;       /* the result is E_NOTFOUND unless the check's service name is @owner */
+    /* Conditions. The result is E_NOTFOUND if the check does not meet one that is set. */
+    bool has_owner; /* its service name is @owner */
     struct slice owner;
-    bool delayed;         /* wait briefly before forwarding it, because the other server lags */
+    uint64_t create_index; /* 0: any */
+    bool same_status;      /* it already has @status */
+    bool delayed;          /* wait briefly before forwarding it, because the other server lags */
     struct slice
         session; /* RENEW: the id of the session whose TTL begins anew; borrowed likewise */
     /* Answer. RENEW: 0; E_NOTFOUND: it is gone, or just runs out. TTL: 0 once the change, if there

@@ -230,7 +230,11 @@ void agent_check_deregister(struct api_req *r)
  * The owning server accepts a heartbeat without a write if its store already has that status. That
  * store may lag: a cluster-owned check can be replaced, moved or changed through any server. So an
  * accepted heartbeat is compared with the check after a read barrier, and repeated if it had no
- * effect. The barrier follows the delivery so that the TTL restarts without waiting for it. */
+ * effect. The barrier follows the delivery so that the TTL restarts without waiting for it.
+ *
+ * Before the barrier, the ID may lead to the wrong check, because hosts share IDs. Such a delivery
+ * therefore has conditions, which the owning server tests: it reaches only the record that was
+ * looked up, and it changes only the status of the caller's own check. */
 
 /* Each attempt to reach the owning server takes a second. The leader moves the instances of an
  * unreachable server before these are used up. */
@@ -258,7 +262,7 @@ struct report {
     bool taken;
     unsigned repeats;  /* deliveries that were accepted without effect */
     unsigned timeouts; /* attempts that did not reach the owning server */
-    bool changes; /* the status is another one; only known if that matters */
+    bool changes;      /* the request has a trace ID and changes the status */
 };
 
 static void set_status(struct api_req *r);
@@ -279,13 +283,15 @@ static void on_set(struct api_req *r, struct reg_probe_req *q)
     const bool gone =
         q->code == E_NOTFOUND || (unreachable && ++report->timeouts < REPORT_ATTEMPTS_MAX);
     report->taken = q->code == 0;
+    /* The client of an abandoned heartbeat may have sent a newer one, so it is never repeated. */
+    const bool may_repeat = !api_is_abandoned(r);
     if (report->taken) {
-        if (!report->needs_barrier) {
+        if (!report->needs_barrier || !may_repeat) {
             reply_set(r, report);
         } else if (!owned_of_another(r, set_status)) {
             api_await_fresh(r, false, set_status);
         }
-    } else if (gone && owned_moved(r, set_status)) {
+    } else if (gone && may_repeat && owned_moved(r, set_status)) {
         return; /* it moved, or its host is lost and it soon will */
     } else if (q->code == E_NOTFOUND) {
         reply_unknown(r);
@@ -349,7 +355,7 @@ static void set_status(struct api_req *r)
         return;
     }
     const bool local = slice_ieq(host, handler_node(r));
-    const bool may_lag = !fresh || !local || r->of_another;
+    const bool may_lag = !fresh || !local;
     const bool repeated = report->taken && slice_eq(host, report->host) && slice_eq(id, report->id);
     struct stored_check stored = {0};
     if (may_lag || repeated || api_has_trace_id(r)) {
@@ -366,8 +372,9 @@ static void set_status(struct api_req *r)
         return;
     }
     report->taken = false;
-    report->changes = (r->of_another || api_has_trace_id(r)) && !stored.has_status;
-    if (r->of_another && report->changes && owned_behind(r, set_status)) {
+    report->changes = api_has_trace_id(r) && !stored.has_status;
+    const bool uncertain = !fresh && !stored.node_bound;
+    if (uncertain && r->of_another && !stored.has_status && owned_moved(r, set_status)) {
         return;
     }
     struct reg_probe_req q = {.op = REG_PROBE_REQ_TTL,
@@ -376,6 +383,8 @@ static void set_status(struct api_req *r)
                               .output = report->output,
                               .has_owner = r->acl != NULL,
                               .owner = service,
+                              .create_index = uncertain ? stored.create_index : 0,
+                              .same_status = uncertain && r->of_another,
                               .delayed = repeated};
     if (!local) {
         q.node = host;

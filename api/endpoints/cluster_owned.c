@@ -116,21 +116,18 @@ bool owned_service(struct api_req *r, struct slice id, struct reg_service *s)
     bool found = own || (!is_departed(r, id) && (listed_service(r, id, s) || service_at(r, id, s) ||
                                                  sole_service(r, id, s)));
     (void)reg_read_as(r->reader, as);
-    r->of_another = found && !own && s->origin == REG_ORIGIN_CLUSTER && !api_is_fresh(r);
+    r->of_another = found && !own && s->origin == REG_ORIGIN_CLUSTER;
     return found;
 }
 
 bool owned_check(struct api_req *r, struct slice id, struct reg_check *c)
 {
     const struct acl *as = reg_read_as(r->reader, NULL);
-    struct reg_service s;
     bool own = r->server->cluster_owned &&
                reg_owned_find_check_of(r->reader, api_client(r), id, client_acl(r), c);
     bool found =
         own || (listed_check(r, id, c) ? !is_departed(r, c->service_id) : sole_check(r, id, c));
-    r->of_another = found && !own && !api_is_fresh(r) &&
-                    reg_service_find(r->reader, c->node, c->service_id, &s) &&
-                    s.origin == REG_ORIGIN_CLUSTER;
+    r->of_another = found && !own;
     (void)reg_read_as(r->reader, as);
     return found;
 }
@@ -424,7 +421,7 @@ bool owned_behind(struct api_req *r, api_call_fn then)
 
 bool owned_of_another(struct api_req *r, api_call_fn then)
 {
-    bool unsure = r->of_another && r->looks == 0;
+    bool unsure = r->of_another && r->looks == 0 && !api_is_fresh(r);
     if (unsure) {
         r->looks++;
         api_try_fresh(r, then);

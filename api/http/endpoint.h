@@ -228,7 +228,7 @@ struct api_req {
     const char *type; /* ... and the content type; NULL = application/json, indented if asked */
     unsigned looks;   /* cluster_owned.c: how often an id was looked for once more */
     struct demand_view *lookups; /* api/console/consumers.c: the statistics that this request shows */
-    bool of_another;  /* ... what was found last is another host's, in a store that may be behind */
+    bool of_another;  /* cluster_owned.c: the latest lookup found no record of the caller's host */
     struct slice note; /* if not empty, history records it in place of ?note= */
     const char *error_prefix; /* if not NULL, the text of api_reply_error() starts with it */
 };
@@ -266,6 +266,8 @@ struct slice api_header(const struct api_req *r, const char *name);
 struct rng *api_rng(struct api_req *r);
 /* Where the request came from, also when the client has gone. False: that is not known. */
 bool api_peer(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
+/* Returns true if the client of @r has closed its connection. */
+bool api_is_abandoned(const struct api_req *r);
 /* Returns the token, client address, server and ?note of @r, for a handler that proposes commands
  * without api_propose(). The slices live as long as @r. */
 struct reg_author api_author(struct api_req *r);

@@ -317,6 +317,11 @@ void request_detach(struct request *r)
     }
 }
 
+bool api_is_abandoned(const struct api_req *pub)
+{
+    return request_of(pub)->exchange == NULL;
+}
+
 void *api_alloc(struct api_req *pub, size_t n)
 {
     struct request *r = request_of(pub);

@@ -12,19 +12,29 @@ pytestmark = pytest.mark.ci
 
 __all__ = ["shim"]  # a fixture
 CHECK = {"CheckID": "web", "TTL": "1h"}
-CLIENT = "127.0.0.2"
+CLIENT, NEIGHBOR = "127.0.0.2", "127.0.0.3"
 # Lengthens the time for which a server with a stalled disk accepts heartbeats.
 CONFIG = {"performance": {"raft_multiplier": 3}}
 
 
-def register(node):
-    node.put("/v1/agent/service/register", {"Name": "web", "Address": CLIENT, "Check": CHECK})
+def start_cluster(cluster, request):
+    servers = cluster(start=False, config=CONFIG)
+    for node in servers:
+        preload(node, request.getfixturevalue("shim"))
+    servers.start()
+    wait_settled(servers)
+    return servers
 
 
-def send_heartbeat(node):
+def register(node, address=CLIENT, **options):
+    body = {"Name": "web", "Address": address, "Check": CHECK}
+    node.put("/v1/agent/service/register", body, **options)
+
+
+def send_heartbeat(node, path=PASS + "web?note=latest"):
     """Send a heartbeat as the instance's host, and return the connection without waiting."""
     connection = http.client.HTTPConnection(node.host, node.http_port, timeout=TIMEOUT_S)
-    connection.request("PUT", PASS + "web?note=latest", headers={"X-Forwarded-For": CLIENT})
+    connection.request("PUT", path, headers={"X-Forwarded-For": CLIENT})
     return connection
 
 
@@ -54,11 +64,7 @@ def move_and_fail(node):
     ],
 )
 def test_heartbeat_is_not_lost_at_a_lagging_owner(cluster, request, make_critical, receiver):
-    servers = cluster(start=False, config=CONFIG)
-    for node in servers:
-        preload(node, request.getfixturevalue("shim"))
-    servers.start()
-    wait_settled(servers)
+    servers = start_cluster(cluster, request)
     leader, (owner, follower) = servers.leader(), servers.followers()
     roles = {"owner": owner, "leader": leader, "follower": follower}
     register(owner)
@@ -75,3 +81,31 @@ def test_heartbeat_is_not_lost_at_a_lagging_owner(cluster, request, make_critica
 
     assert status_of(heartbeat) == 200
     assert check_of(leader, "web")["Status"] == "passing"
+
+
+@pytest.mark.parametrize("first_holder", [NEIGHBOR, CLIENT])
+def test_heartbeat_does_not_change_the_check_of_another_host(cluster, request, first_holder):
+    """The receiver's store lacks the client's instance, or has one whose ID was reused since."""
+    servers = start_cluster(cluster, request)
+    leader, receiver = servers.leader(), servers.followers()[0]
+
+    def statuses():
+        entries = leader.get("/v1/health/service/web")
+        return {e["Service"]["Address"]: e["Checks"][-1]["Status"] for e in entries}
+
+    register(leader, first_holder, source=first_holder)
+    assert check_of(receiver, "web")["Status"] == "critical"
+    with stalled_disk(receiver):
+        if first_holder == CLIENT:
+            leader.put("/v1/agent/service/deregister/web", source=CLIENT)
+        for address in (NEIGHBOR, CLIENT):
+            register(leader, address, source=address)
+            leader.put(PASS + "web", source=address)
+        assert statuses() == {NEIGHBOR: "passing", CLIENT: "passing"}
+        heartbeat = send_heartbeat(receiver, "/v1/agent/check/fail/web")
+        # This gives the receiver time to forward the heartbeat. The result must not depend on it.
+        for _ in range(20):
+            receiver.get("/v1/agent/checks")
+
+    assert status_of(heartbeat) == 200
+    assert statuses() == {NEIGHBOR: "passing", CLIENT: "critical"}

@@ -428,6 +428,24 @@ static void a_ttl_update_does_not_reach_the_check_of_another_service(void **stat
     assert_int_equal(ask(&req), 0);
 }
 
+static void a_conditional_ttl_update_changes_no_other_check(void **state)
+{
+    (void)state;
+    start();
+    add_ttl("web", "ready", 3600000 * MS, 0);
+    assert_int_equal(ttl("ready", "passing", ""), 0);
+    struct reg_probe_req req = {.op = REG_PROBE_REQ_TTL,
+                                .check_id = SLICE_LIT("ready"),
+                                .status = SLICE_LIT("critical"),
+                                .create_index = UINT64_MAX};
+    assert_int_equal(ask(&req), E_NOTFOUND);
+    req.create_index = 0;
+    req.same_status = true;
+    assert_int_equal(ask(&req), E_NOTFOUND);
+    req.status = SLICE_LIT("passing");
+    assert_int_equal(ask(&req), 0);
+}
+
 static void only_ttl_checks_take_updates(void **state)
 {
     (void)state;
@@ -1131,6 +1149,7 @@ int main(void)
         T(without_an_update_interval_outputs_are_stored_at_once),
         T(a_ttl_update_finds_a_check_registered_just_before),
         T(a_ttl_update_does_not_reach_the_check_of_another_service),
+        T(a_conditional_ttl_update_changes_no_other_check),
         T(only_ttl_checks_take_updates),
         T(a_ttl_that_passes_makes_the_check_critical),
         T(a_failed_write_is_reported_and_tried_again),

@@ -32,6 +32,8 @@ static struct world {
     unsigned delays;     /* deliveries with reg_probe_req.delayed */
     unsigned ignored;    /* the prober accepts this many further heartbeats without a write */
     bool caught_up;      /* the read barrier opens at the next heartbeat */
+    bool hold;           /* the prober stores the next request in @held, and does not reply */
+    struct reg_probe_req *held;
 } w;
 
 static void happen(void)
@@ -92,7 +94,12 @@ static int probe(struct reg_prober *self, struct reg_probe_req *q)
     }
     q->code = w.code;
     w.code = 0;
-    assert_true(queue_push_reply(q->reply.to, &q->reply.link));
+    if (w.hold) {
+        w.hold = false;
+        w.held = q;
+    } else {
+        assert_true(queue_push_reply(q->reply.to, &q->reply.link));
+    }
     return 0;
 }
 
@@ -885,6 +892,26 @@ static void a_heartbeat_is_repeated_while_the_owner_lags(void **state)
     assert_int_equal(ask(PASS), 503);
 }
 
+static void an_abandoned_heartbeat_is_not_repeated(void **state)
+{
+    (void)state;
+    unsigned turns = 0;
+    put("two");
+    fail_on_two();
+    w.hold = true;
+    w.ignored = 1;
+    test_client_send(&w.client, PASS);
+    while (w.held == NULL) {
+        test_api_turn(&w.api, &turns);
+    }
+    test_client_close(&w.client, true);
+    test_client_open(&w.api, &w.client);
+    assert_int_equal(ask("PUT /v1/agent/check/fail/alive"), 200);
+    assert_true(queue_push_reply(w.held->reply.to, &w.held->reply.link));
+    assert_int_equal(ask("GET /v1/agent/service/w"), 200);
+    assert_int_equal(w.deliveries, 2);
+}
+
 static void overwrite_each_heartbeat(void)
 {
     write_status(SLICE_LIT("two"), SLICE_LIT("alive"), SLICE_LIT("passing"));
@@ -932,6 +959,7 @@ int main(void)
         T(a_follower_verifies_a_heartbeat_after_a_barrier),
         T(a_heartbeat_restarts_the_ttl_but_fails_if_the_barrier_fails),
         T(a_heartbeat_is_repeated_while_the_owner_lags),
+        T(an_abandoned_heartbeat_is_not_repeated),
         T(a_concurrent_write_does_not_fail_a_heartbeat),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
