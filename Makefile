@@ -249,7 +249,9 @@ tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
 unit: quick-deps
 	$(if $(UNIT_BINS),,$(error no unit test is named $(TEST); tests/run --list unit shows them))
 	@$(MAKE) unit-bins
-	@for t in $(UNIT_BINS); do echo "== $$t"; $$t || exit 1; done
+	@log=$(B)/unit.log; : >$$log; for t in $(UNIT_BINS); do \
+		echo "== $$t"; bash -o pipefail -c '"$$0" 2>&1 | tee -a "$$1"' $$t $$log || exit 1; \
+	done; grep -q '^\[ RUN' $$log || { echo "no test case matches CASE=$$CASE" >&2; exit 1; }
 
 ## make sim             simulate clusters with a fake clock, network and disk; runs SEEDS seeds, starting at FIRST
 SEEDS ?= 2000

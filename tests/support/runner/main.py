@@ -20,6 +20,7 @@ from tests.support.runner.suites import (
 )
 
 SUMMARY_LINES = 20
+TREES = ("asan", "debug", "clang", "coverage")
 # The CPU time of `make test` and `make test-ci` from a clean checkout, by their arguments.
 BUDGETS_S = {(QUICK,): 400, (QUICK, CI): 2000}
 
@@ -38,13 +39,15 @@ def parse_arguments():
     )
     parser.add_argument("-l", "--list", action="store_true", help="list the suites and exit")
     parser.add_argument("-v", "--verbose", action="store_true", help="print the log of each suite")
-    parser.add_argument("--tree", default="asan", help="the build: asan (default), debug or clang")
+    parser.add_argument("--tree", default="asan", choices=TREES, help="the build (default: asan)")
     args = parser.parse_args()
     args.names = args.names or ([QUICK, CI, LONG, EXTRA] if args.list else [QUICK])
     suites = all_suites()
     for name in args.names:
         if not any(suite.selected_by(name) for suite in suites):
-            parser.error(f"no level, part, folder or suite is named {name}; --list shows them")
+            parts = ", ".join(sorted({suite.part for suite in suites if suite.part}))
+            hint = f"the parts are {parts}" if name.startswith(f"{LONG}-") else "--list shows them"
+            parser.error(f"no level, part, folder or suite is named {name}; {hint}")
     return args, [suite for suite in suites if any(map(suite.selected_by, args.names))]
 
 
@@ -119,7 +122,11 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     print(f"{len(suites)} suites, SEED={seed}", flush=True)
     run, start = Run(variables, Path("build/test-logs"), args.verbose), time.monotonic()
-    run.run(suites)
+    try:
+        run.run(suites)
+    except KeyboardInterrupt:
+        print("interrupted; the suites that were running are reported as failed")
+        return 128 + signal.SIGINT
     print_costs(run, BUDGETS_S.get(tuple(args.names)))
     return print_summary(run, seed, time.monotonic() - start)
 
