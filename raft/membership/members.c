@@ -10,7 +10,8 @@
 #include "base/log/log.h"
 #include "registry/autopilot.h"
 
-enum { RULES_MS = 5000, DRAIN_MS = 1000, MS_NS = 1000000 };
+/* RULES_MS is well below the second for which `ready -settled` waits before its final request. */
+enum { RULES_MS = 250, DRAIN_MS = 1000, MS_NS = 1000000 };
 
 /* ---- changes of the configuration ---- */
 

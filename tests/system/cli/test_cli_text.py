@@ -57,6 +57,7 @@ RUN_FIRST = [
     "snapshot save",
 ]
 RUN_LAST = [
+    "operator autopilot set-config",  # with its min_quorum, a single server is never settled
     "services deregister",
     "services undo",
     "kv delete",

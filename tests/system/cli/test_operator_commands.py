@@ -37,6 +37,15 @@ def node(module_server):
     return module_server()
 
 
+def test_min_quorum_applies_to_settled(server):
+    single = server()
+    single.output("operator", "autopilot", "set-config", "-min-quorum=3")
+    until(
+        "the reason",
+        lambda: b"lower autopilot.min_quorum" in single.cli("ready", "-settled").stderr,
+    )
+
+
 def test_ready_succeeds_or_prints_the_reason(node, server):
     assert node.output("ready") == node.output("ready", "-settled") == ""
     closed = f"-http-addr=127.0.0.1:{free_ports(1)[0]}"
