@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/clock_boot.h"
+#include "base/net/readiness.h"
 #include "base/thread.h"
 #include "base/tls/tls_identity.h"
 #include "client/exit.h"
@@ -287,8 +288,13 @@ static void step(struct loop *l, struct task *t, short found, uint64_t now_ms)
  * A blocking query cannot distinguish an unchanged result from a server that is frozen, unreachable
  * or cut off from the leader. One readiness probe does that for all queries at a server. */
 
-/* Ends the probe of @server. With @leave, its blocking queries start again at the next server. */
-static void probe_end(struct loop *l, uint64_t server, bool leave, uint64_t now_ms)
+/* Ends the probe of @server. With @leave, its blocking queries start again at the next server.
+ * Otherwise, only the queries that have waited for @repeat_ms start again. */
+static void probe_end(struct loop *l,
+                      uint64_t server,
+                      bool leave,
+                      uint64_t repeat_ms,
+                      uint64_t now_ms)
 {
     exchange_end(&l->probe);
     if (leave) {
@@ -298,7 +304,8 @@ static void probe_end(struct loop *l, uint64_t server, bool leave, uint64_t now_
         struct task *t = task_of(i);
         if (t->busy && t->probed && t->x.server == server) {
             t->probed_ms = now_ms;
-            if (leave && t->x.active_ms + PROBE_INTERVAL_MS <= now_ms) {
+            if (t->x.active_ms + PROBE_INTERVAL_MS <= now_ms &&
+                (leave || now_ms - t->x.active_ms >= repeat_ms)) {
                 t->due_ms = 0;
                 finish(t);
             }
@@ -328,7 +335,7 @@ static void probe_begin(struct loop *l, uint64_t now_ms, uint64_t *next_ms)
     request_init(&r, "GET", "/v1/status/ready?leader", NULL);
     if (!servers_find(&l->servers, server, &to) ||
         send_request(l, &l->probe, &r, &to, take_kept(l, server), now_ms) != NULL) {
-        probe_end(l, server, true, now_ms);
+        probe_end(l, server, true, READINESS_NEVER, now_ms);
     }
     request_fini(&r);
 }
@@ -358,7 +365,11 @@ static void probe_step(struct loop *l, short found, uint64_t now_ms)
                  has_others ? ", trying another" : "");
     }
     l->probe_logged = silent || not_ready;
-    probe_end(l, x->server, silent || (not_ready && has_others), now_ms);
+    /* Several addresses name the servers themselves, whose queries need no repetition. */
+    const uint64_t repeat_ms = state == EXCHANGE_DONE && !has_others
+                                   ? readiness_repeat_ms(buf_slice(&x->answer.body))
+                                   : READINESS_NEVER;
+    probe_end(l, x->server, silent || (not_ready && has_others), repeat_ms, now_ms);
 }
 
 /* ---- the thread ---- */

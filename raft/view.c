@@ -146,6 +146,7 @@ static void view_fill_server(struct repl *repl,
         server->has_leader = peer->has_status && peer->status.leader != 0;
         server->indirect = peer->indirect;
         server->refuses = peer->refuses;
+        server->dial_failed = peer->dial_failed;
         server->erasure = peer->has_status
                               ? peer->status.erasure
                               : (struct reg_erasure_status){.state = REG_ERASURE_RUNNING};

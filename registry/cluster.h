@@ -54,6 +54,7 @@ struct reg_server {
     bool has_leader;  /* it last reported that it knows a leader */
     bool indirect;    /* this server cannot reach it, but the leader can */
     bool refuses;     /* it has refused a connection since it was last heard: it is not running */
+    bool dial_failed; /* its host does not accept connections; that of a frozen server does */
     struct reg_erasure_status erasure;
 };
 

@@ -2,7 +2,9 @@
  * off. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "base/net/readiness.h"
 #include "base/text/json.h"
+#include "base/vector.h"
 #include "registry/cache/cache.h"
 #include "registry/client_agent.h"
 
@@ -18,8 +20,12 @@ void status_leader(struct api_req *r)
     api_reply_json(r, buf_slice(b));
 }
 
-/* 503 while @why_not says why; @key: what it is not. */
-static void status_reply(struct api_req *r, const char *key, const char *why_not)
+/* 503 while @why_not says why; @key: what it is not. @repeat_ms is the optional age of readiness.h.
+ */
+static void status_reply(struct api_req *r,
+                         const char *key,
+                         const char *why_not,
+                         uint64_t repeat_ms)
 {
     const bool good = why_not[0] == '\0';
     struct json j = json_to(api_buf(r));
@@ -27,6 +33,8 @@ static void status_reply(struct api_req *r, const char *key, const char *why_not
     json_put_bool(&j, key, good);
     if (!good) {
         json_put_cstr(&j, "Reason", why_not);
+    } else if (repeat_ms != READINESS_NEVER) {
+        json_put_u64(&j, READINESS_REPEAT_FIELD, repeat_ms);
     }
     json_obj_end(&j);
     if (good) {
@@ -59,12 +67,33 @@ static void status_client_ready(struct api_req *r)
                           reg_cache_contains(r->reader, REG_CACHE_SYSTEM, SLICE_LIT(""));
     reg_read_end(r->reader);
     if (status.connected || (has_data && !api_flag(r, "leader"))) {
-        status_reply(r, "Ready", "");
+        status_reply(r, "Ready", "", READINESS_NEVER);
         return;
     }
     struct errmsg why = {""};
     client->explain(client, &why);
-    status_reply(r, "Ready", why.text[0] != '\0' ? why.text : "the agent is not connected");
+    status_reply(r, "Ready", why.text[0] != '\0' ? why.text : "the agent is not connected",
+                 READINESS_NEVER);
+}
+
+/* Returns the age from which a request through a load balancer might wait at a silent server, or
+ * READINESS_NEVER. A server that refuses connections has no requests in progress. */
+static uint64_t status_repeat_ms(struct api_req *r, const struct reg_cluster_view *view)
+{
+    enum { SILENT_MS = 2000, HEALTH_CHECK_MS = 10000 };
+    /* This header marks a proxy without health checks, which keeps using a frozen server. */
+    const bool unchecked = api_header(r, "X-Require-Leader").len > 0;
+    uint64_t repeat_ms = READINESS_NEVER;
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *s = &view->servers[i];
+        if (s->status == REG_SERVER_LEFT || s->refuses || s->indirect ||
+            s->last_contact_ms < SILENT_MS) {
+            continue;
+        }
+        const bool in_use = s->last_contact_ms < HEALTH_CHECK_MS || (unchecked && !s->dial_failed);
+        repeat_ms = MIN(repeat_ms, in_use ? 0 : s->last_contact_ms - HEALTH_CHECK_MS);
+    }
+    return repeat_ms;
 }
 
 void status_ready(struct api_req *r)
@@ -77,7 +106,8 @@ void status_ready(struct api_req *r)
     const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
     const bool needs_leader =
         view->not_ready[0] == '\0' && status_needs_leader(r, view, contact.state);
-    status_reply(r, "Ready", needs_leader ? reg_contact_text(contact.cause) : view->not_ready);
+    status_reply(r, "Ready", needs_leader ? reg_contact_text(contact.cause) : view->not_ready,
+                 status_repeat_ms(r, view));
 }
 
 void status_settled(struct api_req *r)
@@ -86,7 +116,8 @@ void status_settled(struct api_req *r)
     const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
     const bool stalled = contact.state != REG_CONTACT_OK && contact.cause == REG_CAUSE_STALLED;
     status_reply(r, "Settled",
-                 stalled ? reg_contact_text(contact.cause) : handler_cluster(r)->not_settled);
+                 stalled ? reg_contact_text(contact.cause) : handler_cluster(r)->not_settled,
+                 READINESS_NEVER);
 }
 
 void mesh_disabled(struct api_req *r)

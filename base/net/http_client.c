@@ -14,6 +14,7 @@
 #include "base/escape.h"
 #include "base/net/http_environment.h"
 #include "base/net/http_failover.h"
+#include "base/net/readiness.h"
 
 enum { PROGRESS_S = 120, PROBE_BODY_MAX = 65536, PIECE_SIZE = 256 * 1024 };
 
@@ -475,7 +476,8 @@ static int patience_s(const struct http_client *c, const struct http_transfer *t
 enum http_health http_probe(const struct http_client *client,
                             const struct http_server *server,
                             int timeout_s,
-                            const struct http_socket *waiting)
+                            const struct http_socket *waiting,
+                            uint64_t *repeat_ms)
 {
     const struct http_client local = {.token = client->token}; /* without ?dc and ?at */
     const struct http_address *at = &client->to->items[server->address];
@@ -496,6 +498,9 @@ enum http_health http_probe(const struct http_client *client,
         rc = tls_pipe_send(&to.pipe, buf_slice(&request), &unused);
         rc = rc == 0 ? receive(&to, &a, &unused) : rc;
         http_socket_close(&to);
+    }
+    if (repeat_ms != NULL) {
+        *repeat_ms = readiness_repeat_ms(buf_slice(&a.body));
     }
     buf_fini(&request);
     buf_fini(&a.body);
@@ -527,9 +532,8 @@ static int on_socket_idle(void *arg, uint64_t since_ms, struct errmsg *e)
     if (is_stream && x->receiving) {
         t->idle(t->arg);
     }
-    if (is_stream && !x->is_local && c->long_running && x->answer->streamed) {
-        x->attempt.quiet_ms = clock_mono_ms() - since_ms;
-    }
+    x->attempt.is_feed = is_stream && c->long_running;
+    x->attempt.quiet_ms = x->is_local ? 0 : clock_mono_ms() - since_ms;
     since_ms = x->probed_ms > since_ms ? x->probed_ms : since_ms;
     if (c->warn == NULL || clock_mono_ms() - since_ms < HTTP_PROBE_INTERVAL_S * 1000) {
         return 0;

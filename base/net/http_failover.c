@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/net/readiness.h"
 
 enum {
     CANDIDATE_TIMEOUT_S = 2,
@@ -117,7 +118,8 @@ void http_failover_switch(struct http_attempt *attempt,
             (server->ip[0] == '\0' || strcmp(server->ip, current.ip) == 0)) {
             continue;
         }
-        const enum http_health found = http_probe(client, server, CANDIDATE_TIMEOUT_S, waiting);
+        const enum http_health found =
+            http_probe(client, server, CANDIDATE_TIMEOUT_S, waiting, NULL);
         if (found > best_health) {
             best = server;
             best_health = found;
@@ -138,15 +140,23 @@ int http_failover_check(struct http_attempt *attempt,
 {
     const struct http_client *client = attempt->client;
     const struct http_server current = failover_current(client);
-    const enum http_health health = http_probe(client, &current, HTTP_PROBE_TIMEOUT_S, waiting);
+    uint64_t repeat_ms = READINESS_NEVER;
+    const enum http_health health =
+        http_probe(client, &current, HTTP_PROBE_TIMEOUT_S, waiting, &repeat_ms);
     const bool silent = health == HTTP_SILENT;
     if (health >= HTTP_RESPONDING) {
         client->to->warned = false;
     }
-    if (health == HTTP_READY && attempt->quiet_ms >= (uint64_t)WAIT_GRACE_S * 1000) {
+    if (health == HTTP_READY && attempt->is_feed &&
+        attempt->quiet_ms >= (uint64_t)WAIT_GRACE_S * 1000) {
         /* A load balancer has sent the probe to another server. */
         http_failover_report(client, &current, "has stopped sending", NULL);
         return err_set(e, E_CONN, "the agent has stopped sending");
+    }
+    if (attempt->quiet_ms > 0 && attempt->quiet_ms >= repeat_ms &&
+        (attempt->repeatable || client->long_running)) {
+        attempt->switched = attempt->repeatable; /* the load balancer selects the server */
+        return err_set(e, E_CONN, "a server of the cluster does not respond");
     }
     if (!silent && (health != HTTP_NOT_READY || !attempt->needs_leader)) {
         return 0;

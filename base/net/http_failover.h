@@ -32,7 +32,8 @@ struct http_attempt {
     bool repeatable;   /* it can be sent to another server */
     bool needs_leader; /* a server that is ready would serve it better */
     bool pinned;       /* it streams from one agent, which no other can replace */
-    uint64_t quiet_ms; /* of a feed, which sends a line each second while it has a leader */
+    bool is_feed;      /* it receives a line each second while its server has a leader */
+    uint64_t quiet_ms; /* since it last made progress; 0 if that is irrelevant */
     bool switched;     /* another server has been selected */
 };
 
@@ -64,10 +65,12 @@ void http_failover_report(const struct http_client *client,
                           const char *problem,
                           const struct http_server *to);
 
-/* Sends one probe (http_client.c). It ends early when @waiting, which may be NULL, can continue. */
+/* Sends one probe (http_client.c). It ends early when @waiting, which may be NULL, can continue.
+ * @repeat_ms may be NULL, and receives the result of readiness_repeat_ms(). */
 enum http_health http_probe(const struct http_client *client,
                             const struct http_server *server,
                             int timeout_s,
-                            const struct http_socket *waiting);
+                            const struct http_socket *waiting,
+                            uint64_t *repeat_ms);
 
 #endif

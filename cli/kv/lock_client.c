@@ -1,5 +1,6 @@
 /* A polled request goes to the current address only, with a short timeout, so that the loop around
- * it can renew the session in time. Other requests try each address once. */
+ * it can renew the session in time. Other requests try each address once, or a single address three
+ * times, because it may belong to a load balancer. */
 #include "cli/kv/lock_client.h"
 
 #include <inttypes.h>
@@ -16,6 +17,7 @@ enum {
     SLOW_SERVER_S = 5,     /* the same for a single server, or after all servers have failed */
     LAST_SERVER_S = 15,    /* how long the last server may take when no lease is at risk */
     SESSION_EXPIRY_S = 30, /* twice the TTL */
+    SINGLE_ADDRESS_ATTEMPTS = 3,
     UNVERIFIED_MAX_MS = 2 * KEY_LOCK_LEASE_MS,
 };
 
@@ -117,8 +119,8 @@ static int send_with_failover(struct key_lock *lock,
     struct buf target = BUF_INIT;
     const int wait_s = format_target(client, request, &target);
     int rc = buf_ok(&target) ? E_CONN : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    for (unsigned left = request->polled ? 1 : client->n_servers; rc == E_CONN && left > 0;
-         left--) {
+    const unsigned attempts = client->n_servers > 1 ? client->n_servers : SINGLE_ADDRESS_ATTEMPTS;
+    for (unsigned left = request->polled ? 1 : attempts; rc == E_CONN && left > 0; left--) {
         const int timeout_s = wait_s + attempt_timeout_s(client, request->polled, left);
         rc = send_to_current(client, request, target.p, timeout_s, &answer, e);
     }

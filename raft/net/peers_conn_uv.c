@@ -70,6 +70,9 @@ void peers_conn_failed(struct conn *c, int status, const char *text)
     uint64_t now_ms = clock_mono_ms();
     uint64_t opened_ms = c->opened_ms;
     bool outgoing = c->outgoing;
+    if (r != NULL && outgoing) {
+        r->pub.dial_failed = c->state == CONN_DIALING;
+    }
     if (r != NULL && !list_empty(&r->joins) && outgoing && c->state != CONN_DIALING && !was_open) {
         census_note(&p->census, PEERS_OCCUPIED);
     }

@@ -167,6 +167,7 @@ static void connect_to(struct peers *p, struct row *r, const struct sockaddr *to
     int sys = 0;
     int rc = peers_conn_dial(p, r, to, &sys, &e);
     if (rc != 0) {
+        r->pub.dial_failed = true;
         dial_failed(p, r, rc, sys, e.text);
     }
 }

@@ -148,6 +148,7 @@ void row_heard(struct peers *p, struct row *r, uint64_t now_ms)
     r->pub.heard_ms = now_ms;
     r->pub.indirect = false;
     r->pub.refuses = false;
+    r->pub.dial_failed = false;
     if (r->pub.state == PEER_UNKNOWN || r->pub.state == PEER_FAILED) {
         row_set_state(p, r, PEER_ALIVE, now_ms);
     }

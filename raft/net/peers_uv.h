@@ -66,6 +66,7 @@ struct peer {
     uint64_t answered_ms;      /* ... when a frame last arrived on our outgoing connection */
     bool indirect;             /* it is alive only through peers_heard_indirectly() */
     bool refuses;              /* it has refused a connection since it was last heard */
+    bool dial_failed;          /* the last attempt did not even establish a TCP connection */
 };
 
 struct peers;

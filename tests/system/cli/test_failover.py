@@ -176,6 +176,44 @@ def test_quiet_feed_reconnects_although_probes_succeed(server):
         assert resumed.wait(WAIT_S)
 
 
+def test_lock_repeats_its_release_at_a_single_address(server):
+    """A load balancer has sent the first release to a frozen server."""
+    node, releases, repeated = server(), [], threading.Event()
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def forward(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            releases.extend([self.path] if "release=" in self.path else [])
+            if releases == [self.path]:
+                self.rfile.read()
+                return
+            response = node.request(self.command, self.path, body or None)
+            if len(releases) > 1:
+                repeated.set()
+            with contextlib.suppress(ConnectionError):
+                self.wfile.write(f"HTTP/1.1 {response.status} OK\r\n\r\n{response.text}".encode())
+
+        do_GET = do_PUT = do_DELETE = forward  # noqa: N815
+
+    with command_behind(Handler, node, "lock", "job", "true"):
+        assert repeated.wait(WAIT_S)
+
+
+def test_watch_is_repeated_when_the_probe_reports_a_silent_server(server):
+    queries = threading.Semaphore(0)
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            if "index=5" in self.path:
+                queries.release()
+                self.rfile.read()
+            else:
+                self.wfile.write(b'HTTP/1.1 200 OK\r\nX-Consul-Index: 5\r\n\r\n{"RepeatAfterMs":0}')
+
+    with command_behind(Handler, server(), "watch", "-type=services", "true"):
+        assert all(queries.acquire(timeout=WAIT_S) for _ in range(2))
+
+
 @pytest.mark.long
 def test_overdue_blocking_query_is_abandoned(server):
     """Behind a load balancer, the probes succeed although the query is at a frozen server."""

@@ -10,6 +10,9 @@ import pytest
 from tests.support.balancer import balancer
 from tests.support.harness import TIMEOUT_S, until
 from tests.support.network import CLIENT
+from tests.system.cli.background import background_command
+from tests.system.cli.test_failover import register as register_route
+from tests.system.cli.test_failover import wait_for_text
 from tests.system.cluster.test_stalls import stopped
 from tests.system.health.heartbeats import PASS, check_of, readiness, register, repeat, wait_settled
 
@@ -62,6 +65,39 @@ def test_no_heartbeat_fails_when_the_leader_fails(network, servers, fault):
         repeat(6, heartbeats)
         check = check_of(follower, "web")
         assert check["Status"] == "passing" and check["Node"] != leader.name
+
+
+@pytest.mark.parametrize("name", PORTS)
+@pytest.mark.parametrize("fault", ["partitioned", "frozen"])
+def test_commands_leave_a_failed_server(network, servers, tmp_path, fault, name):
+    """Three copies of each command run, so that each server has some."""
+    leader, (failing, _) = servers.leader(), servers.followers()
+    register_route(leader, 19101)
+    env = {"CONSUL_HTTP_ADDR": f"{CLIENT}:{PORTS[name]}"}
+    results = []
+    with contextlib.ExitStack() as stack:
+        for command in ("watch", "stale", "feed", "render") * 3:
+            path = tmp_path / f"{command}{len(results)}"
+            args = {
+                "watch": ["watch", "-type=service", "-service=web", "cat"],
+                "stale": ["watch", "-stale", "-type=service", "-service=web", "cat"],
+                "feed": ["feed", "web"],
+                "render": ["routes", "render", "-watch", f"-out={path}", "traefik"],
+            }[command]
+            log = stack.enter_context(path.open("wb")) if command != "render" else None
+            stack.enter_context(background_command(leader, *args, env=env, stdout=log))
+            wait_for_text(path, "19101")
+            results.append(path)
+        if fault == "frozen":
+            stack.enter_context(stopped(failing))
+        else:
+            network.isolate(failing)
+        # The second change follows the time for which servers distrust a balancer's health checks.
+        for port, delay_s in ((19102, 0), (19103, 12)):
+            repeat(delay_s, lambda: None)
+            register_route(leader, port)
+            for path in results:
+                wait_for_text(path, str(port))
 
 
 def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):

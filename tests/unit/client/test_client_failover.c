@@ -15,7 +15,7 @@
 #include "tests/support/fake.h"
 
 enum { TICK_US = 10000, WAIT_TICKS = 3000, SLOW_PIECES = 400, SLOW_PIECE_SIZE = 1000 };
-enum fault { FROZEN, NO_LEADER, NO_PROBE_ENDPOINT, SLOW, FAULTS };
+enum fault { FROZEN, NO_LEADER, NO_PROBE_ENDPOINT, SLOW, BALANCED, FAULTS };
 
 struct scenario {
     enum fault fault;
@@ -48,6 +48,11 @@ static bool serve(struct fake_request *r)
         return s->fault == SLOW ? send_slowly(r) : fake_reply(r, 404, 5, "");
     }
     const bool is_probe = fake_is(r, "GET /v1/status/ready?leader ");
+    if (s->fault == BALANCED) { /* a query after the probe is a repeated one */
+        s->switched = s->switched || (!is_probe && s->probes > 0);
+        s->probes += is_probe;
+        return is_probe ? fake_reply(r, 200, 0, "{\"RepeatAfterMs\":0}") : fake_hang(r);
+    }
     if (first != r->fake) {
         s->switched = true;
         return is_probe ? fake_reply(r, 200, 0, "") : fake_hang(r);
@@ -80,6 +85,9 @@ static void scenario_start(struct scenario *s)
     s->servers[1] = fake_start(serve, s);
     (void)snprintf(addresses, sizeof addresses, "127.0.0.1:%u,127.0.0.1:%u",
                    fake_port(s->servers[0]), fake_port(s->servers[1]));
+    if (s->fault == BALANCED) {
+        addresses[strcspn(addresses, ",")] = '\0';
+    }
     const struct rollcall_options options = {.size = sizeof options,
                                              .addresses = addresses,
                                              .datacenter = "far",
@@ -112,7 +120,7 @@ static void a_watch_leaves_only_a_failed_server(void **state)
         fake_stop(s->servers[0]);
         fake_stop(s->servers[1]);
         assert_true(scenario_is_over(s));
-        assert_int_equal(s->switched, failed);
+        assert_int_equal(s->switched, failed || s->fault == BALANCED);
         assert_int_equal(s->log_lines, failed);
     }
 }
