@@ -1,9 +1,10 @@
-/* Tokens are matched by accessor ID. */
+/* Tokens are matched by accessor ID, unless that ID was reused. */
 #include "api/snapshot/snapshot_report.h"
 
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/owned.h"
 
@@ -23,6 +24,13 @@ static void add_token(struct report_tokens *tokens, const struct reg_acl *token)
     }
 }
 
+/* The hash of a secret depends on the cluster, so an equal creation time also suffices. */
+static bool is_same_token(const struct reg_acl *saved, const struct reg_acl *current)
+{
+    return slice_eq(saved->secret, current->secret) || saved->created_ns == current->created_ns ||
+           slice_is(saved->id, ACL_ANONYMOUS_ID);
+}
+
 void report_add_acl(struct restore_report *report, struct slice row)
 {
     struct reg_acl saved;
@@ -31,7 +39,8 @@ void report_add_acl(struct restore_report *report, struct slice row)
         return;
     }
     reg_read_begin(report->reader);
-    if (reg_acl_find(report->reader, REG_ACL_TOKEN, saved.id, &current)) {
+    if (reg_acl_find(report->reader, REG_ACL_TOKEN, saved.id, &current) &&
+        is_same_token(&saved, &current)) {
         const uint64_t hash = hash64(HASH64_INIT, current.id);
         buf_add(&report->kept, &hash, sizeof hash);
     } else {

@@ -53,7 +53,8 @@ static const double CHECKING = 0.2;
 
 static const char release_hint[] =
     "Each recovers with its next successful probe, heartbeat or registration. To give them their "
-    "saved status now, repeat the restore with -trust-health (HTTP: ?trust-health).";
+    "saved status now, repeat the restore with -trust-health (HTTP: ?trust-health). "
+    "The instances on a client agent's node also need that agent to reconnect.";
 
 struct restoring {
     const struct api_server *server;

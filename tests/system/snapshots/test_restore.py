@@ -271,12 +271,14 @@ def test_history_continues_across_a_small_restore(server):
     assert node.get(f"/v1/routes?{at}") == routes != node.get("/v1/routes")
 
 
-def test_undo_and_token_report(server):
+@pytest.mark.parametrize("reused", [False, True])
+def test_undo_and_token_report(server, reused):
     node = server(acl=True)
     deleted = node.put("/v1/acl/token", {"Description": "leaked"})
     archive = save(node)
     node.delete(f"/v1/acl/token/{deleted['AccessorID']}")
-    created = node.put("/v1/acl/token", {"Description": "dns"})
+    accessor = {"AccessorID": deleted["AccessorID"]} if reused else {}
+    created = node.put("/v1/acl/token", {"Description": "dns", **accessor})
     node.put("/v1/kv/precious", "today")
 
     result = node.cli("snapshot", "restore", "-", stdin=archive)
