@@ -147,6 +147,7 @@ static void view_fill_server(struct repl *repl,
         server->indirect = peer->indirect;
         server->refuses = peer->refuses;
         server->dial_failed = peer->dial_failed;
+        server->knows_unmet = peer->knows_unmet;
         server->erasure = peer->has_status
                               ? peer->status.erasure
                               : (struct reg_erasure_status){.state = REG_ERASURE_RUNNING};

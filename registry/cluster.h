@@ -55,6 +55,7 @@ struct reg_server {
     bool indirect;    /* this server cannot reach it, but the leader can */
     bool refuses;     /* it has refused a connection since it was last heard: it is not running */
     bool dial_failed; /* its host does not accept connections; that of a frozen server does */
+    bool knows_unmet; /* it lists a server that this server has not met since its start */
     struct reg_erasure_status erasure;
 };
 

@@ -90,7 +90,8 @@ static void ready_judge_contact(struct reg_cluster_view *view)
 }
 
 /* The leader removes a failed voter, and the remaining voters are then all healthy. The intended
- * size therefore comes from the members that have not left, bootstrap_expect and min_quorum. */
+ * size therefore comes from the members that have not left, bootstrap_expect and min_quorum.
+ * A restart forgets the failed members, but the other voter still lists them. */
 static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
 {
     enum { TOLERANT_MIN = 3 };
@@ -98,6 +99,8 @@ static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
     unsigned voters = 0;
     unsigned members = 0;
     unsigned intended = min_quorum;
+    bool unmet = false;
+    bool declared = min_quorum > 1;
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
         if (s->voter ||
@@ -106,7 +109,13 @@ static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
             members++;
             intended = MAX(intended, MAX(members, s->expect));
             absent = s->voter ? absent : s->name[0] != '\0' ? s->name : s->address;
+            unmet = unmet || (s->voter && s->knows_unmet);
+            declared = declared || s->expect > 1;
         }
+    }
+    if (voters == 2 && intended < TOLERANT_MIN && unmet && !declared) {
+        intended = TOLERANT_MIN;
+        absent = "see rollcall members on the other server";
     }
     view->missing_voters = voters < TOLERANT_MIN && intended >= TOLERANT_MIN ? intended - voters : 0;
     if (view->missing_voters > 0 && view->not_settled[0] == '\0') {

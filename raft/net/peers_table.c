@@ -185,6 +185,23 @@ bool row_introduced(struct peers *p, struct row *r, const struct wire_hello *h, 
     return moved;
 }
 
+/* Returns true if @r lists a server that we have not met since our start, usually a failed one. */
+static bool row_knows_unmet(const struct peers *p, const struct row *r, const struct wire_status *s)
+{
+    char own[WIRE_ADDRESS] = "";
+    (void)address_text(p->self.host, p->self.port, own); /* it was validated at the start */
+    for (unsigned i = 0; i < s->n_known; i++) {
+        const struct wire_known *k = &s->known[i];
+        const struct row *same = row_find(p, k->raft_id);
+        const bool replaced =
+            strcmp(k->address, own) == 0 || strcmp(k->address, r->pub.address) == 0;
+        if (k->raft_id != p->self.raft_id && (same == NULL || !same->pub.has_hello) && !replaced) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void row_status(struct peers *p, struct row *r, const struct wire_status *s, uint64_t now_ms)
 {
     struct wire_status *mine = &r->pub.status;
@@ -194,6 +211,7 @@ void row_status(struct peers *p, struct row *r, const struct wire_status *s, uin
         was = *mine;
     }
     *mine = *s;
+    r->pub.knows_unmet = row_knows_unmet(p, r, s);
     mine->n_known = 0;
     memset(mine->known, 0, sizeof mine->known);
     r->pub.has_status = true;

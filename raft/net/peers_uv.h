@@ -67,6 +67,7 @@ struct peer {
     bool indirect;             /* it is alive only through peers_heard_indirectly() */
     bool refuses;              /* it has refused a connection since it was last heard */
     bool dial_failed;          /* the last attempt did not even establish a TCP connection */
+    bool knows_unmet;          /* it lists a server that we have not met since our start */
 };
 
 struct peers;

@@ -61,6 +61,24 @@ def test_cluster_is_not_settled_after_the_leader_has_removed_a_failed_voter(clus
     assert [s["Voter"] for s in status(follower)["Servers"]] == [True] * 3
 
 
+def test_restarted_server_still_misses_a_removed_voter(cluster):
+    """No bootstrap_expect remains, as after a replacement of the servers."""
+    autopilot = {"server_stabilization_time": "1s"}
+    servers = cluster(config={"dead_server_timeout": "5s", "autopilot": autopilot})
+    leader, (follower, failed) = servers.leader(), servers.followers()
+    for node in (leader, follower):
+        del node.config["bootstrap_expect"]
+        node.restart()
+        until("a settled cluster", lambda node=node: node.cli("ready", "-settled").returncode == 0)
+    failed.kill()
+    until("the removal", lambda: len(leader.get("/v1/status/peers")) == 2)
+    follower.restart()
+    until("the reason", lambda: b"2 of 3 voters" in follower.cli("ready", "-settled").stderr)
+
+    leader.output("force-leave", failed.name)
+    until("a settled cluster", lambda: follower.cli("ready", "-settled").returncode == 0)
+
+
 @pytest.mark.long
 def test_server_that_only_the_leader_reached_becomes_unreachable_when_it_fails(network):
     servers = network.cluster()
