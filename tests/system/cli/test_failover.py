@@ -193,7 +193,7 @@ def test_lock_repeats_its_release_at_a_single_address(server):
             with contextlib.suppress(ConnectionError):
                 self.wfile.write(f"HTTP/1.1 {response.status} OK\r\n\r\n{response.text}".encode())
 
-        do_GET = do_PUT = do_DELETE = forward  # noqa: N815
+        do_GET = do_PUT = do_DELETE = forward
 
     with command_behind(Handler, node, "lock", "job", "true"):
         assert repeated.wait(WAIT_S)
