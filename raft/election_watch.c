@@ -90,11 +90,12 @@ void election_watch_step(struct election_watch *w,
                          bool store_is_empty,
                          uint64_t now_ms)
 {
-    const bool stalled = w->has_leader && now_ms - w->step_ms >= ELECTION_STALL_MS;
+    const bool has_gap = now_ms - w->step_ms >= ELECTION_STALL_MS;
+    const bool stalled = w->has_leader && has_gap;
     if (w->step_ms == 0) {
         w->current.start_ms = now_ms;
         w->started_empty = store_is_empty;
-    } else if (stalled) {
+    } else if (stalled || (has_gap && !w->current.start_observed)) {
         w->current.start_observed = false;
         w->unreliable_until_ms = now_ms + ELECTION_STALL_MS;
     }
@@ -111,13 +112,19 @@ void election_watch_step(struct election_watch *w,
     if (term != w->term) {
         const bool is_first = w->started_empty && w->term == 0;
         end_period(w, is_first || is_sole_voter, now_ms);
+        /* The first leader that a stalled server sees may date from before the stall. */
+        w->unreliable_until_ms = w->term == 0 ? w->unreliable_until_ms : 0;
         w->term = term;
-        w->unreliable_until_ms = 0;
     } else if (stalled && w->leads && !is_sole_voter && w->report_ms == 0) {
         end_period(w, false, now_ms);
         w->finding = REG_QUORUM_LEADER_STALLED;
     } else if (w->current.start_observed && w->current.quorum_lost) {
         end_period(w, false, now_ms);
+    }
+    /* A stalled follower reads old heartbeats, and follows their sender for an election timeout. */
+    if (!w->current.start_observed && w->unreliable_until_ms != 0 && !leader->self &&
+        !leader->has_leader) {
+        w->unreliable_until_ms = now_ms + ELECTION_STALL_MS;
     }
     if (now_ms >= w->unreliable_until_ms) {
         w->current.start_ms = now_ms;

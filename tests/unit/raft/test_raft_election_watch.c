@@ -35,7 +35,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* Runs for @ms. @servers has one letter for each voter: L leader, f follower, - unreachable. */
+/* Runs for @ms. @servers has one letter for each voter: L leader, f follower, - unreachable,
+ * D a leader that reports that it has stepped down. */
 static void run(const char *servers, uint64_t term, uint64_t ms)
 {
     o.view = (struct reg_cluster_view){.term = term, .n = (unsigned)strlen(servers)};
@@ -44,7 +45,8 @@ static void run(const char *servers, uint64_t term, uint64_t ms)
             (struct reg_server){.name = {'n', (char)('1' + i)},
                                 .self = i == 0,
                                 .voter = true,
-                                .leader = servers[i] == 'L',
+                                .leader = servers[i] == 'L' || servers[i] == 'D',
+                                .has_leader = servers[i] == 'L',
                                 .status = servers[i] == '-' ? REG_SERVER_FAILED : REG_SERVER_ALIVE};
     }
     for (const uint64_t end_ms = o.now_ms + ms; o.now_ms < end_ms;) {
@@ -101,6 +103,29 @@ static void stall_of_a_leader_that_keeps_its_term_is_reported(void **state)
     assert_int_equal(o.reports[0].finding, REG_QUORUM_LEADER_STALLED);
     assert_int_equal(o.reports[1].finding, REG_QUORUM_LOST_UNOBSERVED);
     assert_int_equal(o.reports[1].duration_ms, SETTLE_MS + STEP_MS);
+}
+
+static void stalled_follower_of_a_deposed_leader_reports_nothing(void **state)
+{
+    (void)state;
+    run("fLf", 2, SECOND_MS);
+    o.now_ms += SETTLE_MS;
+    run("fDf", 2, SETTLE_MS);
+    run("fLf", 5, SETTLE_MS);
+    assert_int_equal(o.n_reports, 0);
+}
+
+static void stall_before_the_first_leader_is_seen_gives_no_finding(void **state)
+{
+    (void)state;
+    o.store_is_empty = true;
+    run("fff", 1, SECOND_MS);
+    o.now_ms += SETTLE_MS;
+    run("Lff", 2, STEP_MS);
+    run("fff", 3, SECOND_MS);
+    run("Lff", 5, STEP_MS);
+    assert_int_equal(o.n_reports, 1);
+    assert_int_equal(o.reports[0].finding, REG_QUORUM_UNKNOWN);
 }
 
 static void failover_keeps_the_quorum(void **state)
@@ -164,6 +189,9 @@ int main(void)
         cmocka_unit_test_teardown(restart_of_a_sole_voter_is_not_reported, tear_down),
         cmocka_unit_test_teardown(outage_within_one_term_is_reported, tear_down),
         cmocka_unit_test_teardown(stall_of_a_leader_that_keeps_its_term_is_reported, tear_down),
+        cmocka_unit_test_teardown(stalled_follower_of_a_deposed_leader_reports_nothing, tear_down),
+        cmocka_unit_test_teardown(stall_before_the_first_leader_is_seen_gives_no_finding,
+                                  tear_down),
         cmocka_unit_test_teardown(failover_keeps_the_quorum, tear_down),
         cmocka_unit_test_teardown(outage_is_reported_although_the_first_new_leader_fails,
                                   tear_down),
