@@ -12,9 +12,10 @@
 #include "api/json/render.h"
 
 /* An instance that cannot be reached may have died since its last check. Draw another one, at once
- * and again, as chance may take the same; only while no request was sent to anybody. */
+ * and again, as chance may take the same; only while no request was sent to anybody.
+ * With one of two instances dead, all attempts fail for one request in 2^41. */
 #define RETRIES                                                                               \
-    "{\"retries\":15,\"try_duration\":5000000000,\"try_interval\":1000000,\"retry_match\":[{" \
+    "{\"retries\":40,\"try_duration\":5000000000,\"try_interval\":1000000,\"retry_match\":[{" \
     "\"method\":[]}]}"
 
 enum { UPSTREAMS_MAX = 256 }; /* in the list of one route, but for one of each instance */
