@@ -54,7 +54,7 @@ struct reg_server {
     bool has_leader;  /* it last reported that it knows a leader */
     bool indirect;    /* this server cannot reach it, but the leader can */
     bool refuses;     /* it has refused a connection since it was last heard: it is not running */
-    bool dial_failed; /* its host does not accept connections; that of a frozen server does */
+    bool dial_failed; /* the last TCP connect failed; a frozen server still accepts connections */
     bool knows_unmet; /* it lists a server that this server has not met since its start */
     struct reg_erasure_status erasure;
 };

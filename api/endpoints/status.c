@@ -20,8 +20,8 @@ void status_leader(struct api_req *r)
     api_reply_json(r, buf_slice(b));
 }
 
-/* 503 while @why_not says why; @key: what it is not. @repeat_ms is the optional age of readiness.h.
- */
+/* Responds with @key set to true, or with 503 and the reason @why_not if that is not empty.
+ * A successful response includes @repeat_ms, unless it is READINESS_NEVER. */
 static void status_reply(struct api_req *r,
                          const char *key,
                          const char *why_not,

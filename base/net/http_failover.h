@@ -33,7 +33,7 @@ struct http_attempt {
     bool needs_leader; /* a server that is ready would serve it better */
     bool pinned;       /* it streams from one agent, which no other can replace */
     bool is_feed;      /* it receives a line each second while its server has a leader */
-    uint64_t quiet_ms; /* since it last made progress; 0 if that is irrelevant */
+    uint64_t quiet_ms; /* time without progress; 0 for a request about the agent itself */
     bool switched;     /* another server has been selected */
 };
 
