@@ -113,6 +113,9 @@ def main():
         SEED=seed,
         CI="1",
         PYTHONHASHSEED="0",
+        # Two pytest processes that exit together delete the same old temporary directory. The
+        # resulting warning would follow the summary, which must be the last line.
+        PYTHONWARNINGS="ignore:(rm_rf) error removing",
         # These two settings shorten the start of pytest.
         PYTHONPYCACHEPREFIX=os.path.abspath("build/pycache"),
         PYTEST_DISABLE_PLUGIN_AUTOLOAD="1",
