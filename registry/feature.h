@@ -66,6 +66,10 @@ enum {
     FEATURE_RESTORE_RECOVERY =
         13, /* REG_RESTORE_RECOVERY; a repeated restore releases all checks */
 
+    FEATURE_SHARED_TUNNELS = 13, /* forwarded requests share HTTP/2 tunnels */
+    FEATURE_AGENT_LOOKUPS = 13,  /* client agents report their lookups */
+    FEATURE_AGENT_REMOVALS = 13, /* the catalog records what was removed from an agent's node */
+
     FEATURE_VERSION = 13 /* of this program: the highest value above */
 };
 
