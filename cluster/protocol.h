@@ -63,7 +63,9 @@ struct agent_hello {
 void agent_hello_encode(struct buf *out, const struct agent_hello *hello);
 int agent_hello_decode(struct slice payload, struct agent_hello *out);
 
-/* The HELLO of a tunnel. The server responds with an empty WELCOME. */
+enum { AGENT_TUNNEL_SHARED = 1 }; /* the server accepts HTTP/2 on the tunnel */
+
+/* The HELLO of a tunnel. The server's WELCOME is empty or has one byte of flags. */
 struct agent_tunnel_hello {
     uint8_t ticket[AGENT_TICKET]; /* of the agent's control connection to the same server */
 };

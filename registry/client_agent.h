@@ -44,6 +44,7 @@ struct reg_tunnel_req {
     int fd;              /* non-blocking; the requester owns it */
     struct tls *tls;     /* NULL: not encrypted; the requester owns it */
     uint64_t generation; /* of the control connection that it belongs to */
+    bool is_shared;      /* the server accepts HTTP/2 on this tunnel */
     struct errmsg why;
 };
 
