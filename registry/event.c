@@ -2,7 +2,10 @@
  * first. One more than is kept never stays: each apply removes what is too much. */
 #include "registry/event.h"
 
+#include "registry/acl/visibility.h"
+#include "registry/history/history.h"
 #include "registry/reader.h"
+#include "registry/history/mvcc.h"
 #include "registry/storage/scan.h"
 
 static const struct slice none = {NULL, 0};
@@ -89,4 +92,28 @@ bool reg_events_next(struct reg_iter *it, struct reg_event *out)
         }
     }
     return false;
+}
+
+bool reg_event_any_instance(struct reg_reader *rd,
+                            const struct reg_event *e,
+                            struct slice node,
+                            bool (*matches)(void *arg, const struct reg_service *instance),
+                            void *arg)
+{
+    const struct state state = rd->state;
+    const uint64_t read_index = tx_read_index(rd->tx);
+    const bool lags = tx_lags(rd->tx);
+    struct reg_iter it;
+    struct reg_service s;
+    bool found = false;
+    (void)reg_read_at(rd, e->ltime); /* after a failure, the reader shows the current state */
+    reg_node_services(rd, &it, node);
+    while (!found && reg_instances_next_on_any_node(&it, &s)) {
+        found = reg_origin_is_agent(s.origin) && s.create_index < e->ltime && matches(arg, &s);
+    }
+    reg_iter_end(&it);
+    tx_read_at(rd->tx, read_index);
+    tx_set_lag(rd->tx, lags);
+    rd->state = state;
+    return found;
 }

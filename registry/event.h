@@ -33,4 +33,13 @@ void reg_command_event(struct buf *b, const struct reg_event *e);
 void reg_events(struct reg_reader *rd, struct reg_iter *it);
 bool reg_events_next(struct reg_iter *it, struct reg_event *out);
 
+/* Returns true if @matches accepts an instance that was registered with the agent of @node when @e
+ * was fired. Later changes therefore neither deliver a past event nor hide a delivered one. Without
+ * history for that moment, it tests the current instances that are older than the event. */
+bool reg_event_any_instance(struct reg_reader *rd,
+                            const struct reg_event *e,
+                            struct slice node,
+                            bool (*matches)(void *arg, const struct reg_service *instance),
+                            void *arg);
+
 #endif

@@ -4,31 +4,32 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/encoding.h"
 #include "base/hash.h"
 
-/* The index that stands for an event: the two halves of its id, as Consul folds them. */
-static uint64_t event_index(const char *id)
+/* Records @event. Returns false if an earlier result has listed it. */
+static bool watch_view_add_event(struct watch_view *v, const json_t *event)
 {
-    uint64_t half[2] = {0, 0};
-    unsigned digits = 0;
-    for (; id != NULL && *id != '\0' && digits < 32; id++) {
-        const int digit = hex_value(*id);
-        if (digit >= 0) {
-            half[digits / 16] = half[digits / 16] << 4 | (uint64_t)digit;
-            digits++;
+    const json_t *id = json_object_get(event, "ID");
+    const uint64_t hash =
+        hash64(HASH64_INIT, slice_of(json_string_value(id), json_string_length(id)));
+    for (size_t i = 0; i < WATCH_EVENTS_MAX; i++) {
+        if (v->events[i] == hash) {
+            return false;
         }
     }
-    return half[0] ^ half[1];
+    v->events[v->next_event++ % WATCH_EVENTS_MAX] = hash;
+    return true;
 }
 
-/* Take away the events up to the last one that was seen. */
-static void keep_new_events(json_t *all, uint64_t seen)
+/* Removes the events up to the last known one. Neither the latest ID nor an LTime would do as a
+ * cursor: a lagging server lacks that ID, and LTime starts again in a rebuilt cluster. */
+static void keep_new_events(struct watch_view *v, json_t *all)
 {
     size_t from = 0;
     for (size_t i = 0; i < json_array_size(all); i++) {
-        const char *id = json_string_value(json_object_get(json_array_get(all, i), "ID"));
-        from = event_index(id) == seen ? i + 1 : from;
+        if (!watch_view_add_event(v, json_array_get(all, i)) || !v->any) {
+            from = i + 1;
+        }
     }
     for (size_t i = 0; i < from; i++) {
         (void)json_array_remove(all, 0); /* it is there */
@@ -63,7 +64,7 @@ static void entry_of_list(struct buf *b)
 
 /* What Consul gives a handler: a key's entry itself, null for what is not there, one line of text.
  * An answer with flags above 2^63, which jansson does not read, keeps its text. */
-static void watch_view_shape(const struct watch_view *v, const char *type, struct http_answer *a)
+static void watch_view_shape(struct watch_view *v, const char *type, struct http_answer *a)
 {
     bool keys = strncmp(type, "key", 3) == 0;
     json_t *root = a->status == 404 || a->body.len == 0
@@ -72,8 +73,8 @@ static void watch_view_shape(const struct watch_view *v, const char *type, struc
     for (size_t i = 0; keys && i < json_array_size(root); i++) {
         (void)json_array_set_new(root, i, shape_entry(json_array_get(root, i))); /* it is there */
     }
-    if (strcmp(type, "event") == 0 && v->any) {
-        keep_new_events(root, v->index);
+    if (v->delivers_events) {
+        keep_new_events(v, root);
     }
     json_t *shown =
         strcmp(type, "key") == 0 && json_is_array(root) ? json_array_get(root, 0) : root;
@@ -103,6 +104,8 @@ int watch_view_ask(const struct watch_view *v,
         buf_printf(&b, "%chash=%s&wait=%ds", sep, v->hash, wait_s);
     } else if (v->index > 0) {
         buf_printf(&b, "%cindex=%llu&wait=%ds", sep, (unsigned long long)v->index, wait_s);
+    } else if (v->delivers_events) {
+        buf_printf(&b, "%cconsistent", sep); /* an event that this list lacks will count as new */
     }
     buf_add_char(&b, '\0');
     int rc = buf_ok(&b) ? http_call(c, "GET", b.p, slice_of(NULL, 0), a, e)
@@ -131,10 +134,13 @@ bool watch_view_take(struct watch_view *v, const char *type, struct http_answer 
     bool another = !v->any || (changed && hash != v->seen);
     if (another) {
         watch_view_shape(v, type, a);
+        another = !v->any || !v->delivers_events || !slice_is(buf_slice(&a->body), "[]\n");
     }
     /* An index that went back, after a restore, is taken as it is: it is no reason to begin anew.
      */
-    *v = (struct watch_view){.index = a->index, .seen = hash, .any = true};
+    v->index = a->index;
+    v->seen = hash;
+    v->any = true;
     memcpy(v->hash, a->hash, sizeof v->hash);
     return another;
 }

@@ -5,11 +5,18 @@
 
 #include "base/net/http_client.h"
 
+enum { WATCH_EVENTS_MAX = 512 }; /* twice the length of a list of events */
+
 struct watch_view { /* all zero: nothing yet */
     uint64_t index;
     char hash[HTTP_HASH_SIZE]; /* in place of the index, where answers have one */
     uint64_t seen;             /* hash of the last result */
     bool any;                  /* there was one */
+    /* The owner sets this for a handler of events, which receives each event once. Events that were
+     * fired before the first result are not delivered. */
+    bool delivers_events;
+    uint64_t events[WATCH_EVENTS_MAX]; /* a ring with the hashed IDs of the latest listed events */
+    size_t next_event;
 };
 
 /* Ask for @path, and wait up to @wait_s for a change of what was seen. E_DENIED when the token may

@@ -146,18 +146,23 @@ static void *watch_thread(void *arg)
     while (!atomic_load(&w->stop)) {
         struct http_answer a;
         struct errmsg e;
-        if (watch_view_ask(&w->view, &w->client, w->path, WATCH_WAIT_S, &a, &e) == 0) {
+        const int rc = watch_view_ask(&w->view, &w->client, w->path, WATCH_WAIT_S, &a, &e);
+        if (rc == 0) {
             watch_look(w, &a);
             buf_fini(&a.body);
             rest_ms = REST_FIRST_MS;
             continue;
         }
-        if (!atomic_load(&w->stop)) {
+        /* An event watch misses the events before its first result, so it does not back off while
+         * it waits for the servers. It logs only its first failures. */
+        const bool urgent = rc == E_BUSY && w->view.delivers_events && !w->view.any;
+        const int64_t retry_ms = urgent ? REST_FIRST_MS : rest_ms;
+        if (!atomic_load(&w->stop) && (!urgent || rest_ms < REST_MAX_MS)) {
             log_warn("agent", "Watch failed, retrying: type=%s retry_ms=%lld error=%s", w->type,
-                     (long long)rest_ms, e.text);
-            watch_rest(w, rest_ms);
-            rest_ms = 2 * rest_ms < REST_MAX_MS ? 2 * rest_ms : REST_MAX_MS;
+                     (long long)retry_ms, e.text);
         }
+        watch_rest(w, retry_ms);
+        rest_ms = 2 * rest_ms < REST_MAX_MS ? 2 * rest_ms : REST_MAX_MS;
     }
     atomic_store(&w->ended, true);
     return NULL;
@@ -229,6 +234,7 @@ static bool watch_copy(struct watch *w, const struct watch_definition *d)
 {
     w->type = strdup(d->type);
     w->path = strdup(d->path);
+    w->view.delivers_events = strcmp(d->type, "event") == 0;
     return w->type != NULL && w->path != NULL &&
            (d->args != NULL ? copy_args(w, d->args) : copy_url(w, &d->url));
 }

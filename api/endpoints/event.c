@@ -10,7 +10,6 @@
 #include "base/encoding.h"
 #include "base/rand.h"
 #include "base/text/json.h"
-#include "registry/acl/visibility.h"
 
 /* What Consul's gossip can carry: an event's name, and its form on the wire. */
 enum { EVENT_WIRE_FIXED = 13 + 1 + 3 + 39 + 2 + 2 + 2 + 2 };
@@ -164,30 +163,34 @@ static bool finds_tag(const struct regex *re, struct reg_list tags, uint32_t *st
     return false;
 }
 
-/* Some service registered with this agent has the event's service name and tag. Consul compares
- * ids, and its manual speaks of names: so either will do. */
+struct service_filter {
+    const struct regex *name;
+    const struct regex *tag; /* NULL: any */
+    uint32_t *steps;
+};
+
+/* Consul compares IDs, and its manual speaks of names, so either can match. */
+static bool service_filter_matches(void *arg, const struct reg_service *s)
+{
+    const struct service_filter *f = arg;
+    return (regex_search_within(f->name, s->name, f->steps) ||
+            regex_search_within(f->name, s->id, f->steps)) &&
+           (f->tag == NULL || finds_tag(f->tag, s->tags, f->steps));
+}
+
+/* Returns true if this agent had an instance with the event's service name and tag. */
 static bool finds_service(struct api_req *r, const struct reg_event *e, uint32_t *steps)
 {
     struct errmsg error;
     struct decode_memory m = handler_memory(r);
-    const struct regex *name = regex_compile(&m, e->service_filter, &error);
-    const struct regex *tag = NULL;
-    bool found = false;
-    if (name == NULL ||
-        (e->tag_filter.len > 0 && (tag = regex_compile(&m, e->tag_filter, &error)) == NULL)) {
+    struct service_filter f = {.name = regex_compile(&m, e->service_filter, &error),
+                               .steps = steps};
+    if (f.name == NULL ||
+        (e->tag_filter.len > 0 && (f.tag = regex_compile(&m, e->tag_filter, &error)) == NULL)) {
         return false;
     }
-    struct reg_iter it;
-    struct reg_service s;
-    reg_node_services(r->reader, &it, handler_node(r));
-    while (!found && *steps > 0 && reg_instances_next_on_any_node(&it, &s)) {
-        found =
-            reg_origin_is_agent(s.origin) &&
-            (regex_search_within(name, s.name, steps) || regex_search_within(name, s.id, steps)) &&
-            (tag == NULL || finds_tag(tag, s.tags, steps));
-    }
-    reg_iter_end(&it);
-    return found;
+    return *steps > 0 &&
+           reg_event_any_instance(r->reader, e, handler_node(r), service_filter_matches, &f);
 }
 
 /* What is to be shown, in the order of firing; views into the map. */
@@ -235,6 +238,7 @@ void event_list_find(struct api_req *r, struct api_resource *res)
     struct listed *l = list_events(r);
     r->user = l; /* rendering follows in the same bracket */
     res->index = l->n == 0 ? 1 : id_index(l->events[l->n - 1].id);
+    res->private_body = true; /* a cached response would bypass the read barrier */
     handler_watch(res, REG_W_EVENTS, slice_of(NULL, 0));
     handler_watch(res, REG_W_NODE, handler_node(r));
 }

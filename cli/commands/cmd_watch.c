@@ -167,7 +167,7 @@ static int handle_result(const struct cli_call *call, bool shell, uint64_t index
 static int watch_loop(const struct cli_call *call, const char *path, bool shell)
 {
     const struct watch_values *v = call->values;
-    struct watch_view view = {.any = false};
+    struct watch_view view = {.delivers_events = call->n_args > 0 && strcmp(v->type, "event") == 0};
     unsigned rest_s = RETRY_FIRST_S;
     for (;;) {
         struct http_answer a;
@@ -230,7 +230,8 @@ const struct cli_command cli_watch = {
         "Without PROGRAM, prints the current result as JSON and exits. With PROGRAM, runs it with "
         "the result on standard input, and runs it again whenever the result changes. The "
         "environment variable CONSUL_INDEX contains the index of the result. The command exits if "
-        "the program fails.",
+        "the program fails. With -type=event, PROGRAM receives only the events that are fired "
+        "after the command has started.",
     .example = "rollcall watch -type=service -service=web -passingonly=true",
     .flags = watch_flags,
     .values_size = sizeof(struct watch_values),

@@ -329,6 +329,11 @@ bool restore_replaces(enum table t, uint8_t options, bool past)
     return table_is_data(t) || t == T_ADDRESSES || t == T_MIRRORS || (past && table_is_past(t));
 }
 
+bool restore_keeps(const struct reg *r, enum table t)
+{
+    return t == T_EVENTS && r->rules >= FEATURE_LIVE_EVENTS;
+}
+
 bool reg_restore_is_kv_table(const char *table)
 {
     enum table t;
@@ -359,7 +364,7 @@ static void replace_tables(struct reg *r, const struct state_header *h, uint8_t 
     const bool past = history_size_max(r) != 0 && reg_snapshot_past(h) != 0 &&
                       restore_replaces(T_VERSIONS, options, true);
     for (int t = 0; t < TABLE_COUNT; t++) {
-        if (restore_replaces((enum table)t, options, past)) {
+        if (restore_replaces((enum table)t, options, past) && !restore_keeps(r, (enum table)t)) {
             tx_aside_swap(r->tx, (enum table)t);
         }
     }

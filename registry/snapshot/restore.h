@@ -36,6 +36,9 @@ void restore_switch(struct reg *r,
 /* Returns true if a restore with these REG_RESTORE_* @options replaces @t. @past: it also replaces
  * the history. */
 bool restore_replaces(enum table t, uint8_t options, bool past);
+/* Returns true if @t stays although restore_replaces() names it. Restored user events would run
+ * their handlers again. */
+bool restore_keeps(const struct reg *r, enum table t);
 
 /* restore_history.c: lists in the empty @plan the rows that differ between the tables and the
  * shadow tables. @plan stays empty if the comparison or the exchange would take too long. */

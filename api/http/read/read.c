@@ -358,7 +358,9 @@ static bool read_tries_barrier(struct request *r)
     /* The leader settles whether an index above the store's is from this cluster. */
     const bool ahead = r->read.index != 0 && loop_moment(a)->last_contact_ms < REG_STALL_MS &&
                        read_index_origin(r, r->read.index) == READ_INDEX_AHEAD;
-    return (owned || ahead) && loop_moment(a)->known_leader && !read_barrier_open(a, false) &&
+    const bool events = read_has(r, API_UNORDERED) && !r->read.consistent;
+    return (owned || ahead || events) && loop_moment(a)->known_leader &&
+           !read_barrier_open(a, false) &&
            read_barrier_wait(r, false, on_read_barrier_tried) == 0;
 }
 
@@ -368,7 +370,7 @@ static void read_pass_barrier(struct request *r)
     if (read_tries_barrier(r)) {
         return;
     }
-    if ((r->pub.endpoint->flags & API_META) == 0 || o->stale ||
+    if (((r->pub.endpoint->flags & API_META) == 0 && !o->consistent) || o->stale ||
         read_barrier_open(r->loop, o->consistent)) {
         read_answer_or_park(r);
         return;

@@ -135,6 +135,9 @@ const char *read_options_parse(struct request *r, struct read_options *o)
         return NULL;
     }
     const char *error = (r->pub.endpoint->flags & API_META) == 0 ? NULL : read_options_level(r, o);
+    if ((r->pub.endpoint->flags & API_UNORDERED) != 0) {
+        o->consistent = api_flag(&r->pub, "consistent");
+    }
     error = error != NULL ? error : read_options_wait(r, o);
     o->index = read_past_asked(r) ? 0 : o->index; /* it does not change */
     return error;

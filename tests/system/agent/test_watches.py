@@ -12,6 +12,7 @@ from contextlib import closing
 import pytest
 
 from tests.support.harness import until
+from tests.system.cli.background import background_command
 
 TIMEOUT_S = 30
 WATCHES = {
@@ -117,15 +118,79 @@ def test_unchanged_key_does_not_run_the_handler(node):
     assert len(runs(node, "key")) == before + 1
 
 
-def test_each_event_is_delivered_once(node):
-    def event_ids():
-        return [event["ID"] for _, events in runs(node, "event") for event in events]
+def expect_events(node, expected):
+    """Fire the last expected event, and compare the payloads of all deliveries."""
 
-    for count, payload in enumerate(("one", "two"), 1):
-        node.put("/v1/event/fire/deploy", payload)
-        node.put("/v1/event/fire/other", "")
-        until(f"event {count}", lambda count=count: len(event_ids()) == count, TIMEOUT_S)
-    assert len(set(event_ids())) == 2
+    def payloads():
+        events = [event for _, events in runs(node, "event") for event in events]
+        return [base64.b64decode(event["Payload"]).decode() for event in events]
+
+    last = expected.split()[-1]
+    node.put("/v1/event/fire/deploy", last)
+    until(f"the event {last}", lambda: last in payloads(), TIMEOUT_S)
+    assert payloads() == expected.split()
+
+
+def test_each_event_is_delivered_once(node):
+    expect_events(node, "a")
+    node.put("/v1/event/fire/other", "x")
+    node.restart()
+    wait_for_input(node, "event", lambda events: events == [])
+    expect_events(node, "a b")
+    node.config["watches"] = [{**recording_watch(node, "event"), "stale": True, "token": "new"}]
+    node.reload()
+    wait_for_input(node, "event", lambda events: events == [])
+    expect_events(node, "a b c")
+
+
+def test_restore_delivers_no_event(node, server):
+    other = server()
+    other.put("/v1/event/fire/deploy", "x")
+    expect_events(node, "a")
+    node.put("/v1/snapshot", other.request("GET", "/v1/snapshot").body)
+    expect_events(node, "a b")
+    assert len(node.get("/v1/event/list")) == 2
+
+
+@pytest.mark.parametrize("history", [{}, {"max_size": 0}])
+def test_registrations_deliver_no_past_event(server, history):
+    node = server(start=False, config={"history": history})
+    node.config["watches"] = [recording_watch(node, "event")]
+    node.start()
+    wait_for_input(node, "event")
+    node.put("/v1/event/fire/deploy?service=web", "x")
+    register_web(node, [])
+    expect_events(node, "a")
+    node.put("/v1/event/fire/deploy?service=web", "b")
+    wait_for_input(node, "event", lambda events: events[-1]["ServiceFilter"])
+    node.put("/v1/agent/service/deregister/web")
+    expect_events(node, "a b c")
+
+
+def test_new_agent_and_rebuilt_cluster_deliver_only_new_events(server, client_agent):
+    node = server()
+    for _ in range(20):
+        node.put("/v1/event/fire/deploy", "x")
+    agent = client_agent(node, start=False)
+    agent.config["watches"] = [recording_watch(agent, "event")]
+    agent.start()
+    wait_for_input(agent, "event")
+    expect_events(agent, "a")
+    node.kill()
+    node.wipe()
+    node.start()
+    agent.wait_ready()
+    expect_events(agent, "a b")
+
+
+def test_watch_command_delivers_only_new_events(server):
+    node = server()
+    node.put("/v1/event/fire/deploy", "x")
+    assert len(json.loads(node.output("watch", "-type=event"))) == 1
+    script = recording_watch(node, "event")["args"][-1]
+    with background_command(node, "watch", "-type=event", script):
+        wait_for_input(node, "event")
+        expect_events(node, "a")
 
 
 def test_reload_does_not_rerun_unchanged_watches(node):

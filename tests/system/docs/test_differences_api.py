@@ -362,14 +362,6 @@ def test_event_filter_matches_service_name_or_id(node):
     assert [event["ServiceFilter"] for event in events] == ["heard", "number-1"]
 
 
-@row("Event filters")
-def test_event_filters_are_applied_when_events_are_listed(node):
-    node.put("/v1/event/fire/early?service=late")
-    assert not node.get("/v1/event/list?name=early")
-    node.put(REGISTER, {"Name": "late"})
-    assert node.get("/v1/event/list?name=early")
-
-
 @row("Service operations in `txn`")
 def test_transaction_keeps_tagged_addresses(node):
     addresses = {"x": {"Address": "10.0.0.9", "Port": 1}}
