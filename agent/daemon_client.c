@@ -74,7 +74,10 @@ int daemon_start_connection(struct daemon *d, struct errmsg *e)
 {
     const struct config *c = d->config;
     d->node = client_node_new(c, d->id->node_id, d->id->address);
-    if (d->node == NULL) {
+    uint8_t host[ZONE_ADDRESS_SIZE] = {0};
+    (void)access_address_parse(d->id->address, host); /* an advertised address is an IP address */
+    d->server_zones = zone_subnets_new(host);
+    if (d->node == NULL || d->server_zones == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     const struct cluster_client_options options = {
@@ -92,6 +95,7 @@ int daemon_start_connection(struct daemon *d, struct errmsg *e)
         .store = d->store,
         .acl = d->acl == NULL ? NULL : &d->acl->config,
         .trust = agent_trust_get(d->trust),
+        .server_zones = d->server_zones,
         .describe_node = daemon_describe_node,
         .on_same_id = d->hooks.on_clone == NULL ? NULL : daemon_on_same_id,
         .arg = d,
@@ -111,6 +115,7 @@ void daemon_stop_connection(struct daemon *d)
     cluster_client_stop(d->client);
     cluster_client_free(d->client);
     client_node_free(d->node);
+    zone_subnets_free(d->server_zones);
 }
 
 static int daemon_sync_definitions(struct daemon *d, const struct config *config, struct errmsg *e)

@@ -63,6 +63,13 @@ struct repl_options daemon_repl_options(const struct daemon *d)
     };
 }
 
+static struct zone_map daemon_zones(const struct daemon *d)
+{
+    struct zone_map zones = d->config->zones;
+    zones.of_servers = d->server_zones;
+    return zones;
+}
+
 struct audit_options daemon_audit_options(const struct config *c)
 {
     bool file = c->audit_path != NULL && c->audit_path[0] != '\0';
@@ -160,7 +167,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .scripts_remote = c->enable_script_checks,
         .route_imports = c->route_imports,
         .has_route_fallback = c->fallback_datacenters.n > 0,
-        .zones = c->zones,
+        .zones = daemon_zones(d),
         .cluster_owned = c->server && strcmp(c->registration_scope, "node") != 0,
         .lists_by_host = c->server && strcmp(c->registration_scope, "host") == 0,
         .unique_service_ids = c->unique_service_ids,
@@ -243,7 +250,7 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .datacenter = c->datacenter,
         .node = c->node_name,
         .server_service = "consul",
-        .caller_zones = d->config->zones, /* a reload does not change them */
+        .caller_zones = daemon_zones(d), /* a reload does not change them */
         .read_barrier = d->read_barrier,
         .federation = d->listener != NULL ? agent_listener_federation(d->listener) : NULL,
         .translate_wan_addrs = c->translate_wan_addrs,

@@ -31,6 +31,7 @@
 #include "cluster/server/agent_listener.h"
 #include "healthcheck/hc.h"
 #include "raft/repl.h"
+#include "registry/cache/zone_subnets.h"
 
 enum { LEADER_ADDRESS_SIZE = 80, HOST_SIZE = 256 };
 
@@ -63,6 +64,8 @@ struct daemon {
     struct agent_listener *listener; /* of a server */
     struct client_node *node;        /* of a client agent */
     struct cluster_client *client;   /* of a client agent */
+    struct zone_subnets *server_zones; /* of a client agent */
+    struct buf encoded_zones;          /* of a server, for its client agents */
     /* Replication or the connection thread implements these. */
     struct reg_proposer *proposer;
     struct reg_read_barrier *read_barrier;

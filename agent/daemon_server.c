@@ -263,6 +263,12 @@ static struct federation_settings daemon_federation_settings(const struct daemon
 
 int daemon_create_listener(struct daemon *d, struct errmsg *e)
 {
+    zone_subnets_encode(&d->encoded_zones, &d->config->zones);
+    if (!buf_ok(&d->encoded_zones) || d->encoded_zones.len > ZONE_SUBNETS_SIZE_MAX) {
+        log_warn("agent",
+                 "zone_subnets is too large for client agents; set it on each agent");
+        buf_fini(&d->encoded_zones);
+    }
     const struct agent_listener_options options = {
         .node = d->config->node_name,
         .datacenter = d->config->datacenter,
@@ -278,6 +284,7 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
         .reconnect_timeout_ms = (uint64_t)(d->config->reconnect_ns / 1000000),
         .files_max = files_for_many(),
         .disable_coordinates = d->config->disable_coordinates,
+        .zone_subnets = buf_slice(&d->encoded_zones),
         .federation = daemon_federation_settings(d),
         .adopt_tunnel = daemon_adopt_tunnel,
         .arg = d,
@@ -288,6 +295,7 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
 void daemon_free_listener(struct daemon *d)
 {
     agent_listener_free(d->listener);
+    buf_fini(&d->encoded_zones);
 }
 
 static void daemon_adopt_agent(void *listener, int fd)

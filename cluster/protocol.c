@@ -132,6 +132,9 @@ void agent_welcome_encode(struct buf *out, const struct agent_welcome *welcome)
     buf_add(out, welcome->ticket, sizeof welcome->ticket);
     buf_put_bytes(out, welcome->server);
     buf_put_bytes(out, buf_slice(&status));
+    if (welcome->zone_subnets.len > 0) {
+        buf_put_bytes(out, welcome->zone_subnets);
+    }
     buf_fini(&status);
 }
 
@@ -142,6 +145,8 @@ int agent_welcome_decode(struct slice payload, struct agent_welcome *out)
     protocol_read_array(&in, out->ticket, sizeof out->ticket);
     out->server = rd_bytes(&in);
     const struct slice status = rd_bytes(&in);
+    struct rd optional = in;
+    out->zone_subnets = rd_bytes(&optional);
     return rd_ok(&in) ? agent_status_decode(status, &out->status) : E_PROTO;
 }
 

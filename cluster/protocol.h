@@ -97,6 +97,7 @@ struct agent_welcome {
     uint8_t ticket[AGENT_TICKET]; /* random; opens tunnels while this connection lasts */
     struct slice server;          /* the node name of the sender */
     struct agent_status status;   /* includes the servers */
+    struct slice zone_subnets;    /* registry/cache/zone_subnets.h; earlier releases omit it */
 };
 void agent_welcome_encode(struct buf *out, const struct agent_welcome *welcome);
 int agent_welcome_decode(struct slice payload, struct agent_welcome *out);

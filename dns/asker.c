@@ -18,6 +18,15 @@ static void asker_on_fetched(struct dns_forward_wait *wait, int status, struct s
 static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct slice response);
 static void asker_on_remote(struct dns_remote *remote, struct slice response);
 
+static struct slice asker_forwarded_query(struct dns_asker *asker)
+{
+    const struct dns_request *request = &asker->request;
+    const size_t len =
+        dns_respond_forwarded(asker->responder, request, asker->forwarded, sizeof asker->forwarded);
+    return len > 0 ? slice_of((const char *)asker->forwarded, len)
+                   : slice_of((const char *)request->msg, request->n);
+}
+
 static int asker_forward(struct dns_asker *asker)
 {
     const struct dns_request *request = &asker->request;
@@ -27,7 +36,7 @@ static int asker_forward(struct dns_asker *asker)
     const bool translates = asker->responder->zone.options.translate_wan_addrs;
     asker->forward.done = asker_on_forwarded;
     return dns_forwarder_send(asker->responder->forwarder, &asker->forward,
-                              slice_of((const char *)request->msg, request->n),
+                              asker_forwarded_query(asker),
                               (request->transport == DNS_UDP ? DNS_FORWARD_ID_UDP : 0U) |
                                   (translates ? DNS_FORWARD_ID_TRANSLATE : 0U));
 }
@@ -59,7 +68,7 @@ static bool asker_send_remote(struct dns_asker *asker)
     const bool is_own = request->tunnel == NULL;
     char room[ACL_SECRET_MAX + 1];
     const struct dns_remote_query query = {
-        .message = {.query = slice_of((const char *)request->msg, request->n),
+        .message = {.query = asker_forwarded_query(asker),
                     .translates = is_own ? options->translate_wan_addrs : request->translates,
                     .token = is_own ? dns_forwarder_token(options->acl, room) : request->token},
         .is_udp = request->transport == DNS_UDP,

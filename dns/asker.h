@@ -15,6 +15,7 @@
 
 /* Each kind of round has its own limit: one fetch for the token, and one for each dependency. */
 enum { DNS_ASKER_ROUNDS = 4, DNS_ASKER_FETCHES = 1 + DNS_DEPS_MAX };
+enum { DNS_ASKER_FORWARDED_MAX = 768 }; /* bytes of a query with the caller's zone */
 
 struct dns_asker {
     /* For the socket to fill in. */
@@ -32,6 +33,7 @@ struct dns_asker {
     struct dns_upstream up;
     unsigned rounds;
     unsigned fetches;
+    uint8_t forwarded[DNS_ASKER_FORWARDED_MAX];
 };
 
 /* Pass the query on, right after dns_respond() said DNS_RELAYED. 0: done() will be called, later.

@@ -751,7 +751,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     buf_fini(&lookup.node_addresses);
     buf_fini(&lookup.instance_addresses);
     lookup.builder->head.subject = lookup.subject;
-    if (deps->by_zone && context->zone->options.caller_zones.n_subnets > 0) {
+    if (deps->by_zone && (lookup.ask->zone_key != 0 || lookup.ask->agent != NULL)) {
         context->builder->head.for_subnet = true; /* resolvers must not share it between subnets */
     }
     if (lookup.cut || deps->gap != DNS_GAP_NONE) {

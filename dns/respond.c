@@ -16,6 +16,7 @@
 #include "base/log/metrics.h"
 #include "dns/recursors.h"
 #include "dns/text.h"
+#include "registry/cache/zone_subnets.h"
 #include "registry/catalog/zone.h"
 #include "registry/federation.h"
 #include "registry/lookups/demand.h"
@@ -195,7 +196,7 @@ static uint16_t respond_find_zone(const struct zone_map *map,
 {
     uint8_t address[ZONE_ADDRESS_SIZE] = {[10] = 0xff, [11] = 0xff};
     memcpy(address + ZONE_ADDRESS_SIZE - size, ip, size);
-    return zone_map_find(map, address, size == 4 ? ZONE_IPV4_OFFSET_BITS + bits : bits);
+    return zone_subnets_find(map, address, size == 4 ? ZONE_IPV4_OFFSET_BITS + bits : bits);
 }
 
 /* Sets the client's availability zone: that of its EDNS client subnet, else of the source address,
@@ -206,7 +207,7 @@ static void respond_set_zone(struct dns_responder *responder,
 {
     const struct zone_map *map = &responder->zone.options.caller_zones;
     uint16_t id = ZONE_ID_AGENT;
-    if (map->n_subnets > 0) {
+    if (zone_subnets_apply(map)) {
         uint8_t ip[ZONE_ADDRESS_SIZE] = {0};
         if (query->ecs_len != 0 && query->ecs[2] != 0) {
             memcpy(ip, query->ecs + 4, query->ecs_len - 4u);
@@ -218,7 +219,35 @@ static void respond_set_zone(struct dns_responder *responder,
         }
         responder->ask.zone_key = (uint16_t)(id + 1);
     }
-    responder->ask.caller_zone = zone_map_name(map, id);
+    responder->ask.caller_zone = zone_subnets_name(map, id);
+}
+
+/* A forwarded query has this mark and the caller's zone after its last record. Earlier releases
+ * ignore both. */
+#define ZONE_MARK SLICE_LIT("zone=")
+
+size_t dns_respond_forwarded(struct dns_responder *responder,
+                             const struct dns_request *request,
+                             uint8_t *out,
+                             size_t max)
+{
+    struct dns_query query;
+    if (request->tunnel != NULL ||
+        dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
+        return 0;
+    }
+    respond_set_zone(responder, &query, request->from);
+    const struct slice zone = responder->ask.caller_zone;
+    const size_t len = query.len + ZONE_MARK.len + zone.len;
+    if (len > max) {
+        return 0;
+    }
+    memcpy(out, request->msg, query.len);
+    memcpy(out + query.len, ZONE_MARK.p, ZONE_MARK.len);
+    if (zone.len > 0) {
+        memcpy(out + len - zone.len, zone.p, zone.len);
+    }
+    return len;
 }
 
 /* Make the plan for the question in responder->ask, which is parsed. When there is no time for
@@ -335,7 +364,13 @@ static bool respond_plan_for_agent(struct dns_responder *responder,
     char zone[DNS_NAME_MAX];
     struct acl_who *who;
     responder->ask.agent = request->tunnel->node;
-    respond_set_agent_zone(responder, zone);
+    const struct slice rest =
+        slice_of((const char *)request->msg + query->len, request->n - query->len);
+    if (slice_starts(rest, ZONE_MARK)) {
+        responder->ask.caller_zone = slice_from(rest, ZONE_MARK.len);
+    } else {
+        respond_set_agent_zone(responder, zone);
+    }
     respond_set_from(&responder->ask, query, request->from);
     const struct acl *as = dns_rights_of_agent(&responder->rights, request->token, &who);
     struct reg_prepared definition;

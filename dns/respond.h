@@ -118,6 +118,13 @@ size_t dns_respond_upstream(const struct dns_responder *responder,
                             uint8_t *out,
                             size_t max);
 
+/* Writes the query for another server, with the caller's zone, into @out of @max bytes. Returns its
+ * length, or 0 if the message of @request is to be forwarded unchanged. */
+size_t dns_respond_forwarded(struct dns_responder *responder,
+                             const struct dns_request *request,
+                             uint8_t *out,
+                             size_t max);
+
 /* The query itself went to a recursor, which answered @reply of @n_reply bytes; 0: none did. Writes
  * the answer for the client into @out and returns its length. */
 size_t dns_respond_relayed(struct dns_responder *responder,

@@ -172,6 +172,7 @@ enum dns_verdict dns_query_parse(const uint8_t *p, size_t n, struct dns_query *q
             return DNS_VERDICT_FORMERR;
         }
     }
+    query->len = in.at;
     return DNS_VERDICT_ANSWER;
 }
 

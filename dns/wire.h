@@ -78,6 +78,7 @@ struct dns_query {
     bool nsid;       /* asks which server this is (RFC 5001) */
     uint8_t ecs_len; /* 0: no client subnet option */
     uint8_t ecs[DNS_ECS_MAX];
+    size_t len; /* of the message up to the end of its last record */
 };
 
 /* What to do with a message. */

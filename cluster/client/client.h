@@ -8,6 +8,7 @@
 
 #include "cluster/client/client_state.h"
 #include "cluster/connection.h"
+#include "registry/cache/zone_subnets.h"
 #include "registry/store.h"
 
 struct cluster_client;
@@ -28,6 +29,7 @@ struct cluster_client_options {
     struct reg *store;
     struct acl_config *acl; /* may be NULL */
     const struct cluster_trust *trust;
+    struct zone_subnets *server_zones; /* receives the subnets of each WELCOME */
     /* Appends the local node's current record, as reg_node_encode() does. It is called for each
      * HELLO, on the connection thread. */
     void (*describe_node)(void *arg, struct buf *out);

@@ -114,6 +114,10 @@ static bool client_on_welcome(void *arg,
     if (client->control.phase != CONTROL_CLOSED && !welcome->status.has_leader) {
         return false;
     }
+    const int rc = zone_subnets_set(client->options.server_zones, welcome->zone_subnets);
+    if (rc != 0) {
+        log_warn("agent.client", "Ignoring the server's zone_subnets: error=\"%s\"", err_text(rc));
+    }
     control_adopt(&client->control, conn, address, welcome);
     join_requests_on_cancel(&client->joins);
     client->return_ms = clock_mono_ms() + retry_return_ms(&client->rng);

@@ -129,7 +129,8 @@ static void agent_conn_send_welcome(struct agent_conn *agent)
     const struct agent_listener *listener = agent->listener;
     struct buf payload = BUF_INIT;
     struct agent_welcome welcome = {.server = slice_str(listener->options.node),
-                                    .status = listener->status};
+                                    .status = listener->status,
+                                    .zone_subnets = listener->options.zone_subnets};
     memcpy(welcome.cluster, listener->view.cluster_id, sizeof welcome.cluster);
     memcpy(welcome.ticket, agent->ticket, sizeof welcome.ticket);
     agent_welcome_encode(&payload, &welcome);

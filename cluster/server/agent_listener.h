@@ -31,6 +31,7 @@ struct agent_listener_options {
     uint64_t reconnect_timeout_ms; /* after which a failed agent's node is removed */
     unsigned files_max;            /* the limit of file descriptors of the process */
     bool disable_coordinates;
+    struct slice zone_subnets;             /* see struct agent_welcome */
     struct federation_settings federation; /* used if trust->wan is set */
     /* Passes a tunnel to a serving thread. Returns 0 if it took ownership. */
     int (*adopt_tunnel)(void *arg, struct reg_tunnel *tunnel);

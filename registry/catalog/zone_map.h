@@ -29,6 +29,7 @@ struct zone_map {
     const struct slice *names; /* names[id - 1] is a zone of the subnets, and can be empty */
     const struct zone_subnet *subnets;
     size_t n_subnets;
+    struct zone_subnets *of_servers; /* on a client agent: registry/cache/zone_subnets.h */
 };
 
 /* Clears the bits of @address that follow the first @bits. */

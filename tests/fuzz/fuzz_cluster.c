@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "cluster/server/vetting.h"
+#include "registry/cache/zone_subnets.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 
@@ -90,6 +91,15 @@ static void try_message_of_agent(uint8_t type, struct slice payload)
     }
 }
 
+static void try_zone_subnets(struct slice encoded)
+{
+    const uint8_t address[ZONE_ADDRESS_SIZE] = {0};
+    const struct zone_map map = {.of_servers = zone_subnets_new(address)};
+    (void)zone_subnets_set(map.of_servers, encoded);
+    (void)zone_subnets_name(&map, zone_subnets_find(&map, address, ZONE_ADDRESS_BITS));
+    zone_subnets_free(map.of_servers);
+}
+
 static void try_message_of_server(uint8_t type, struct slice payload)
 {
     struct agent_welcome welcome;
@@ -97,7 +107,8 @@ static void try_message_of_server(uint8_t type, struct slice payload)
     struct agent_response response;
     struct agent_result result;
     if (type == AGENT_WELCOME) {
-        (void)agent_welcome_decode(payload, &welcome);
+        try_zone_subnets(agent_welcome_decode(payload, &welcome) == 0 ? welcome.zone_subnets
+                                                                      : payload);
     } else if (type == AGENT_HEARTBEAT) {
         (void)agent_status_decode(payload, &welcome.status);
     } else if (type == AGENT_REFUSED) {

@@ -3,17 +3,18 @@
 
 #include "api/http/read/cache.h"
 #include "api/http/tunnel_origin.h"
+#include "registry/cache/zone_subnets.h"
 
 enum { SUFFIX_MARK = '\n', SUFFIX_SIZE = 1 + sizeof(uint16_t) };
 
 static uint16_t read_zone_id(struct request *r)
 {
     const struct zone_map *map = &r->pub.server->zones;
-    if (!r->zone.known && map->n_subnets > 0) {
+    if (!r->zone.known && zone_subnets_apply(map)) {
         unsigned char address[ACCESS_ADDRESS];
         const struct slice client = api_client(&r->pub); /* NUL-terminated */
         if (client.len > 0 && access_address_parse(client.p, address)) {
-            r->zone.id = zone_map_find(map, address, ZONE_ADDRESS_BITS);
+            r->zone.id = zone_subnets_find(map, address, ZONE_ADDRESS_BITS);
         }
         r->zone.known = true;
     }
@@ -31,7 +32,7 @@ struct slice api_caller_zone(struct api_req *r)
     if (request->loop->opts.tunnels) {
         return request->zone.forwarded;
     }
-    return zone_map_name(&r->server->zones, read_zone_id(request));
+    return zone_subnets_name(&r->server->zones, read_zone_id(request));
 }
 
 void read_zone_add_suffix(struct request *r, struct buf *key)
@@ -40,7 +41,7 @@ void read_zone_add_suffix(struct request *r, struct buf *key)
         tunnel_origin_add_suffix(r, key);
         return;
     }
-    if (r->pub.server->zones.n_subnets > 0 && (r->pub.endpoint->flags & API_BY_ZONE) != 0 &&
+    if (zone_subnets_apply(&r->pub.server->zones) && (r->pub.endpoint->flags & API_BY_ZONE) != 0 &&
         !api_flag(&r->pub, "zone")) {
         const uint16_t id = read_zone_id(r);
         buf_add_char(key, SUFFIX_MARK);

@@ -3,7 +3,7 @@
  * A request's target does not show a zone that comes from zone_subnets. The key of such a read
  * therefore ends in a zone suffix, and blocking queries are shared only within a zone. A response
  * that did not use api_caller_zone() is cached without the suffix, so all zones share it and
- * read_cached() finds it from the target alone. Without zone_subnets, no key has a suffix.
+ * read_cached() finds it from the target alone. A server without zone_subnets adds no suffix.
  * Forwarded requests have the suffix of api/http/tunnel_origin.h instead. */
 #ifndef API_HTTP_READ_READ_ZONE_H_
 #define API_HTTP_READ_READ_ZONE_H_

@@ -54,6 +54,30 @@ def test_locality_setting_is_the_locality_of_the_node(node):
     assert own["Locality"] == {"Region": "eu", "Zone": "a"}
 
 
+def test_client_agent_follows_the_subnets_of_its_server(server, client_agent):
+    node = server()
+    register_all(node, ALL)
+    node.call("POST", "/v1/query", {"Name": "web", "Service": {"Service": "web"}})
+    own = {"advertise_addr": IN_B, "zone_subnets": {"127.0.1.7/32": "a"}, "serving_threads": 1}
+    agent = client_agent(node, config=own)
+    for subnets, expected in [
+        ({}, {"127.0.0.1": ALL, IN_C: ALL}),
+        (SUBNETS, {"127.0.0.1": "b1 b2", IN_C: "c1 c2", NO_ZONE: ALL, "127.0.1.7": "a1 a2"}),
+        ({"127.0.1.0/25": "c"}, {"127.0.0.1": "c1 c2", IN_C: ALL}),
+    ]:
+        node.config["zone_subnets"] = subnets
+        node.restart()
+        until(
+            "the agent",
+            lambda: agent.request("GET", "/v1/health/service/web?consistent").status == 200,
+        )
+        for source, instances in expected.items():
+            assert health(agent, source=source) == instances
+            assert resolve(agent, source=source) == instances
+            assert execute(agent, "web", source=source) == instances
+            assert resolve(agent, "web.query.consul", source=source) == instances
+
+
 def test_each_caller_receives_its_own_zone_also_from_the_caches(node):
     node.call("POST", "/v1/query", {"Name": "near-web", "Service": {"Service": "web"}})
     expected = {IN_A: "a1 a2", IN_B: "b1 b2", IN_C: "c1 c2", NO_ZONE: ALL}
