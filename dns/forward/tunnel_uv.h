@@ -23,8 +23,7 @@ struct dns_tunnel *dns_tunnel_open(uv_loop_t *loop,
                                    struct tls *tls,
                                    const struct dns_tunnel_events *events,
                                    void *owner);
-/* Sends @head and @rest as one message. Returns 0, E_FULL if the server does not read, E_NOMEM or
- * E_CONN. */
+/* Sends @head and @rest as one message. Returns 0, or E_FULL if the server does not read. */
 int dns_tunnel_send(struct dns_tunnel *tunnel, struct slice head, struct slice rest);
 /* Closes @tunnel. No event follows. The memory is freed while the loop runs. */
 void dns_tunnel_close(struct dns_tunnel *tunnel);
