@@ -167,7 +167,9 @@ static void serve_take_tunnels(struct loop *l)
 int serve_adopt_tunnel(void *serve, struct reg_tunnel *tunnel)
 {
     struct serve *s = serve;
-    struct loop *l = &s->loops[atomic_fetch_add(&s->next_loop, 1) % s->n_loops];
+    /* Agents open their tunnels in pairs. Each round therefore starts at another thread. */
+    const unsigned number = atomic_fetch_add(&s->next_loop, 1);
+    struct loop *l = &s->loops[(number + number / s->n_loops) % s->n_loops];
     return queue_push(&l->tunnels, &tunnel->link);
 }
 

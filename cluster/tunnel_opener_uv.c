@@ -2,6 +2,7 @@
 #include "cluster/tunnel_opener.h"
 
 #include "base/vector.h"
+#include "registry/feature.h"
 
 enum { TUNNEL_REQUESTS_MAX = 4096, TUNNEL_OPEN_MS = 5000 };
 
@@ -62,6 +63,12 @@ static void tunnel_try_detach(void *owner)
     }
 }
 
+struct slice tunnel_welcome(uint8_t feature_version)
+{
+    static const char flags = AGENT_TUNNEL_SHARED;
+    return slice_of(&flags, feature_version >= FEATURE_SHARED_TUNNELS ? sizeof flags : 0);
+}
+
 static void tunnel_on_frame(void *owner, uint8_t type, struct slice payload)
 {
     struct opening_tunnel *tunnel = owner;
@@ -69,6 +76,7 @@ static void tunnel_on_frame(void *owner, uint8_t type, struct slice payload)
     struct errmsg why = {"the server sent a malformed message"};
     if (type == AGENT_WELCOME) {
         tunnel->welcomed = true;
+        tunnel->req->is_shared = payload.len > 0 && (payload.p[0] & AGENT_TUNNEL_SHARED) != 0;
         tunnel_try_detach(tunnel);
         return;
     }

@@ -65,6 +65,7 @@ struct api_loop {
     struct router *router;
     struct blocking *blocking;
     struct cache *cache;
+    struct cache *last_responses; /* api/http/forward/last_response.h; NULL until first needed */
     struct list_cache *lists;
     struct read_barrier read_barrier;
     struct measure *measure;

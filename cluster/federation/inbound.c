@@ -111,8 +111,9 @@ static void inbound_on_hello(struct inbound *inbound, struct slice payload)
         return;
     }
     inbound->welcomed = true;
+    const uint8_t version = reg_rules(inbound->federation->options.state.store);
     const int rc = is_tunnel
-                       ? cluster_conn_send(inbound->conn, AGENT_WELCOME, slice_of(NULL, 0))
+                       ? cluster_conn_send(inbound->conn, AGENT_WELCOME, tunnel_welcome(version))
                        : federation_send_hello(inbound->federation, inbound->conn, AGENT_WELCOME);
     if (rc != 0) {
         inbound_close(inbound);

@@ -12,8 +12,10 @@
 
 #include <openssl/crypto.h>
 
+#include "cluster/tunnel_opener.h"
+
 enum {
-    TUNNELS_MAX = 4096, /* of one agent; each forwarded blocking query needs one */
+    TUNNELS_MAX = 4096, /* of one agent; an older one needs one for each blocking query */
     TICKET_KEY_SIZE = 8 /* the search compares these bytes; the others stay secret */
 };
 
@@ -143,7 +145,10 @@ void agent_tunnel_on_hello(struct agent_conn *tunnel, struct slice payload)
     }
     memcpy(tunnel->ticket, hello.ticket, sizeof tunnel->ticket);
     tunnel->state = CONN_DETACHING;
-    agent_conn_send(tunnel, AGENT_WELCOME, &(struct buf)BUF_INIT);
+    struct buf welcome = BUF_INIT;
+    buf_add_slice(&welcome, tunnel_welcome(reg_rules(tunnel->listener->options.store)));
+    agent_conn_send(tunnel, AGENT_WELCOME, &welcome);
+    buf_fini(&welcome);
     if (tunnel->state == CONN_DETACHING) {
         agent_tunnel_detach(tunnel);
     }

@@ -152,7 +152,8 @@ static int on_closed(nghttp2_session *session, int32_t id, uint32_t why, void *a
         h2_stream_free(s);
     }
     h->head_id = h->head_id == id ? 0 : h->head_id;
-    return why == NGHTTP2_NO_ERROR ? 0 : h2_spend(h, &h->resets, H2_RESETS_MAX, H2_RESETS_RATE);
+    const bool is_free = why == NGHTTP2_NO_ERROR || h->conn->loop->opts.tunnels;
+    return is_free ? 0 : h2_spend(h, &h->resets, H2_RESETS_MAX, H2_RESETS_RATE);
 }
 
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *arg)
@@ -219,6 +220,10 @@ static nghttp2_option *options_new(const struct api_loop *a)
     nghttp2_option_set_no_closed_streams(o, 1);
     /* Its own limit is too low for who gives up a thousand queries; ours is in on_closed(). */
     nghttp2_option_set_stream_reset_rate_limit(o, H2_RESETS_MAX, H2_RESETS_RATE);
+    if (a->opts.tunnels) { /* the other end limits its callers, and has validated their headers */
+        nghttp2_option_set_stream_reset_rate_limit(o, UINT32_MAX, UINT32_MAX);
+        nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(o, 1);
+    }
     nghttp2_option_set_max_continuations(o, a->opts.header_max / FRAME_SIZE + FRAMES_SPARE);
     return o;
 }
@@ -226,7 +231,8 @@ static nghttp2_option *options_new(const struct api_loop *a)
 static int submit_settings(nghttp2_session *session, const struct api_loop *a)
 {
     const nghttp2_settings_entry all[] = {
-        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, H2_STREAMS_MAX},
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
+         a->opts.tunnels ? H2_TUNNEL_STREAMS_MAX : H2_STREAMS_MAX},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, H2_WINDOW},
         {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, a->opts.header_max},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
@@ -318,6 +324,12 @@ static bool h2_is_late(const struct h2 *h)
     return h->leaving_s != 0 && h->leaving_s + LEAVE_S <= h2_now_s(h);
 }
 
+/* A tunnel has no idle timeout: its other end closes it, and TCP keepalive detects a dead host. */
+static bool h2_is_idle(const struct h2 *h)
+{
+    return h->n_streams == 0 && !h->conn->loop->opts.tunnels;
+}
+
 static void h2_set_deadline(struct h2 *h)
 {
     const struct api_loop *a = h->conn->loop;
@@ -325,7 +337,7 @@ static void h2_set_deadline(struct h2 *h)
     uint64_t at_s = now_s + FOREVER_S;
     if (h->leaving_s != 0) {
         at_s = h->leaving_s + LEAVE_S;
-    } else if (h->n_streams == 0) {
+    } else if (h2_is_idle(h)) {
         at_s = h->idle_s + loop_seconds(a->opts.idle_ms);
     }
     if (h->head_id != 0 && h->head_s + loop_seconds(a->opts.header_ms) < at_s) {
@@ -452,7 +464,7 @@ void h2_expire(struct h2 *h)
         terminate(h, NGHTTP2_ENHANCE_YOUR_CALM);
         return;
     }
-    if (h->n_streams == 0 && h->idle_s + loop_seconds(a->opts.idle_ms) <= now_s) {
+    if (h2_is_idle(h) && h->idle_s + loop_seconds(a->opts.idle_ms) <= now_s) {
         terminate(h, NGHTTP2_NO_ERROR);
         return;
     }

@@ -30,6 +30,15 @@ enum {
     H2_SETTINGS_RATE = 1
 };
 
+/* A tunnel carries the requests of a whole host or datacenter, so its limits are higher. */
+enum {
+    H2_TUNNEL_STREAMS_MAX = 131072,
+    H2_TUNNEL_LOOP_STREAMS_MAX = 262144, /* of all tunnels of a loop */
+    H2_TUNNEL_STREAMS_RESERVED = 64      /* each tunnel gets these in any case */
+};
+/* On a tunnel, this header marks a response that ends only with its stream. */
+#define H2_TUNNEL_ENDLESS "x-rollcall-agent-endless"
+
 /* What the client may still do, and when that was so. */
 struct h2_allowance {
     uint64_t left;

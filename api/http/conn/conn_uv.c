@@ -11,7 +11,6 @@
 #include "api/http/conn/conn_h2.h"
 #include "api/http/conn/conn_send_uv.h"
 #include "api/http/conn/conn_tls.h"
-#include "api/http/read/channel.h"
 #include "api/http/read/read.h"
 #include "api/http/request.h"
 #include "base/clock.h"
@@ -127,8 +126,7 @@ void conn_close(struct conn *c)
     list_remove(&c->wheel_link);
     h2_free(c->h2);
     c->h2 = NULL;
-    waiter_unpark(&c->x.waiter);
-    follower_leave(&c->x);
+    exchange_cancel_wait(&c->x);
     if (c->x.request != NULL) {
         request_detach(c->x.request);
         c->x.request = NULL;
@@ -569,7 +567,7 @@ static void on_eof(struct conn *c)
     if (c->state == CONN_BODY) {
         request_abort(c->x.request, 500, "unexpected EOF");
     }
-    bool blocks = c->state == CONN_BUSY && c->x.request->read.index > 0;
+    bool blocks = c->state == CONN_BUSY && c->x.request != NULL && c->x.request->read.index > 0;
     bool listens = c->streaming && !c->stream_ends;
     if (!listens && !blocks && (c->state == CONN_BUSY || c->state == CONN_SENDING)) {
         c->keep_alive = false;
@@ -587,8 +585,31 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
     *out = uv_buf_init(c->loop->read_buf, LOOP_READ_SIZE);
 }
 
+/* A tunnel speaks HTTP/2 if it starts with that preface (RFC 9113, section 3.4). */
+static void receive_tunnel_start(struct conn *c, struct slice in)
+{
+    const struct slice preface = SLICE_LIT("PRI *");
+    if (!keep_unused(c, in) || c->in->len < preface.len) {
+        return;
+    }
+    c->is_new_tunnel = false;
+    if (!slice_starts(unused(c), preface)) {
+        serve(c, unused(c));
+        return;
+    }
+    conn_speak_h2(c);
+    if (c->h2 != NULL) {
+        h2_receive(c->h2, unused(c));
+    }
+    forget_unused(c);
+}
+
 static void receive(struct conn *c, struct slice in)
 {
+    if (c->is_new_tunnel) {
+        receive_tunnel_start(c, in);
+        return;
+    }
     if (c->h2 != NULL) {
         h2_receive(c->h2, in);
         return;
@@ -780,6 +801,7 @@ void conn_adopt(struct api_loop *a, int fd, struct tls *tls, const char *node)
     }
     c->served = true; /* a stopping server need not wait for its first request */
     c->x.client = find_client(c, c->client) ? c->client : NULL;
+    c->is_new_tunnel = true;
     c->x.agent_node = strdup(node);
     if (c->x.agent_node == NULL) {
         conn_close(c);

@@ -189,6 +189,15 @@ void exchange_set_waiting(struct exchange *x, bool waiting)
     x->ways->waits(x, waiting);
 }
 
+void exchange_cancel_wait(struct exchange *x)
+{
+    waiter_unpark(&x->waiter);
+    follower_leave(x);
+    if (x->holder != NULL) {
+        x->holder->on_closed(x->holder);
+    }
+}
+
 void exchange_resume(struct exchange *x, struct request *r)
 {
     x->request = r;

@@ -32,12 +32,18 @@ struct exchange_ways {
     const uv_tcp_t *(*socket)(const struct exchange *x);
 };
 
+/* Holds an exchange while it has no request. */
+struct exchange_holder {
+    void (*on_closed)(struct exchange_holder *holder); /* it must clear `holder` of the exchange */
+};
+
 struct exchange {
     const struct exchange_ways *ways;
     struct api_loop *loop;
     const unsigned char *client; /* ACCESS_ADDRESS bytes; NULL: it had gone when it was let in */
     struct request *request;     /* from its head to its answer; NULL while it is parked */
     struct follower *follower;   /* api/http/read/channel.h; NULL: it follows no channel */
+    struct exchange_holder *holder; /* NULL: none */
     char *agent_node;            /* of a tunnel, whose connection owns it; else NULL */
     struct waiter waiter;
     struct client_held client_held;
@@ -73,6 +79,8 @@ int exchange_park(struct exchange *x, struct group *g, uint64_t index, uint64_t 
 /* Marks a request that waits for a change elsewhere. Like a blocking query, it is not counted as
  * load, and it ends when its client closes the connection. */
 void exchange_set_waiting(struct exchange *x, bool waiting);
+/* The client is gone: ends the wait of a parked query, a follower or a holder. */
+void exchange_cancel_wait(struct exchange *x);
 /* Its query was parked and goes on as @r. */
 void exchange_resume(struct exchange *x, struct request *r);
 

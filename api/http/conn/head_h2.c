@@ -77,11 +77,11 @@ int head_h2_read(struct slice fields, bool whole, struct http_head *head, const 
 /* ---- of an answer ---- */
 
 /* Fields of one connection, which an operator may have set for all answers (RFC 9113, 8.2.2):
- * clients would refuse the answer. Those that frame a body cannot be set. */
+ * clients would refuse the answer. A forwarded request may be chunked. */
 static bool is_of_connection(struct slice name)
 {
     return slice_is(name, "keep-alive") || slice_is(name, "proxy-connection") ||
-           slice_is(name, "upgrade");
+           slice_is(name, "upgrade") || slice_is(name, "transfer-encoding");
 }
 
 /* Take the lines of @text apart, which are changed to what HTTP/2 has: names in small letters. */
@@ -138,4 +138,37 @@ int head_h2_submit(nghttp2_session *session,
                ? NGHTTP2_ERR_NOMEM
                : nghttp2_submit_response(session, id, (const nghttp2_nv *)(const void *)scratch->p,
                                          n, body);
+}
+
+static void add_pseudo_header(struct buf *fields, const char *name, const char *value, size_t size)
+{
+    const nghttp2_nv field = {.name = (uint8_t *)(uintptr_t)name,
+                              .namelen = strlen(name),
+                              .value = (uint8_t *)(uintptr_t)value,
+                              .valuelen = size};
+    buf_add(fields, &field, sizeof field);
+}
+
+int32_t head_h2_submit_request(nghttp2_session *session,
+                               struct buf *text,
+                               struct buf *scratch,
+                               const nghttp2_data_provider *body,
+                               void *user_data)
+{
+    if (!buf_ok(text)) {
+        return NGHTTP2_ERR_NOMEM;
+    }
+    const char *space = memchr(text->p, ' ', text->len);
+    char *eol = memchr(text->p, '\r', text->len);
+    assert(space != NULL && eol != NULL);
+    struct buf lines = {.p = eol + 2, .len = text->len - (size_t)(eol + 2 - text->p)};
+    buf_reset(scratch);
+    add_pseudo_header(scratch, ":method", text->p, (size_t)(space - text->p));
+    add_pseudo_header(scratch, ":scheme", "http", strlen("http"));
+    add_pseudo_header(scratch, ":path", space + 1, (size_t)(eol - space - 1) - strlen(" HTTP/1.1"));
+    const size_t n = 3 + split_lines(&lines, scratch);
+    return !buf_ok(scratch)
+               ? NGHTTP2_ERR_NOMEM
+               : nghttp2_submit_request(session, NULL, (const nghttp2_nv *)(const void *)scratch->p,
+                                        n, body, user_data);
 }

@@ -22,5 +22,11 @@ int head_h2_submit(nghttp2_session *session,
                    struct buf *text,
                    struct buf *scratch,
                    const nghttp2_data_provider *body);
+/* Does the same for a request. Returns the ID of its stream, or an error of nghttp2. */
+int32_t head_h2_submit_request(nghttp2_session *session,
+                               struct buf *text,
+                               struct buf *scratch,
+                               const nghttp2_data_provider *body,
+                               void *user_data);
 
 #endif

@@ -337,11 +337,14 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
 /* ---- tunnels ---- */
 
 /* The control connection detects a dead peer. Its short TCP_USER_TIMEOUT would also end a tunnel
- * whose reader pauses for flow control. */
+ * whose reader pauses for flow control. The limit on unsent bytes lets a short response overtake
+ * a long one on a slow link. */
 void loop_tune_tunnel(int fd)
 {
     const int off = 0;
     const int on = 1;
+    const int unsent_max = 64 * 1024;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_max, sizeof unsent_max);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &off, sizeof off);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     keepalive_set(fd);
@@ -388,6 +391,7 @@ static void free_parts(struct api_loop *a)
     }
     channels_free(a->channels);
     cache_free(a->cache);
+    cache_free(a->last_responses);
     list_cache_free(a->lists);
     blocking_free(a->blocking);
     forwarder_free(a->forwarder);

@@ -97,10 +97,15 @@ static void stream_submit(struct h2_stream *s, bool body)
     h2_touch(s->h2);
 }
 
-/* Others of the same connection get their turn while its body leaves. */
+/* Others of the same connection get their turn while its body leaves. A tunnel instead sends the
+ * shorter bodies first, each in one run, so that its other end does not collect thousands at once. */
 static void stream_share(struct h2_stream *s)
 {
     nghttp2_extpri p = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
+    if (s->x.loop->opts.tunnels && !s->streaming) {
+        p.urgency += s->rest.len > H2_WINDOW ? 2 : 1;
+        p.inc = 0;
+    }
     (void)nghttp2_session_change_extpri_stream_priority(s->h2->session, s->id, &p,
                                                         1); /* else it is merely first */
 }
@@ -152,6 +157,9 @@ static void stream_stream(struct exchange *x, struct slice head, bool ends)
     s->ends = ends;
     buf_reset(text);
     buf_add_slice(text, head);
+    if (x->loop->opts.tunnels && !ends) {
+        buf_add_str(text, H2_TUNNEL_ENDLESS ": true\r\n");
+    }
     buf_add(text, now->date, now->date_len);
     stream_share(s);
     stream_submit(s, true);
@@ -214,8 +222,7 @@ static void stream_give_up(struct h2_stream *s, uint32_t why)
     s->x.request = NULL;
     s->streaming = s->coming = false;
     s->lost = true;
-    waiter_unpark(&s->x.waiter);
-    follower_leave(&s->x);
+    exchange_cancel_wait(&s->x);
     exchange_pause_body(&s->x, false);
     stream_waits(&s->x, false);
     stream_drop(s);
@@ -269,8 +276,10 @@ struct h2_stream *h2_stream_new(struct h2 *h, int32_t id)
 {
     struct conn *c = h->conn;
     struct api_loop *a = c->loop;
-    if (a->n_streams >= a->opts.connections_max ||
-        (c->counted != NULL && !client_stream_begins(a->server->clients, c->counted))) {
+    const bool is_full = a->opts.tunnels ? a->n_streams >= H2_TUNNEL_LOOP_STREAMS_MAX &&
+                                               h->n_streams >= H2_TUNNEL_STREAMS_RESERVED
+                                         : a->n_streams >= a->opts.connections_max;
+    if (is_full || (c->counted != NULL && !client_stream_begins(a->server->clients, c->counted))) {
         return NULL;
     }
     struct h2_stream *s = calloc(1, sizeof *s);
@@ -281,6 +290,7 @@ struct h2_stream *h2_stream_new(struct h2 *h, int32_t id)
         return NULL;
     }
     exchange_init(&s->x, &http2, a, c->x.client);
+    s->x.agent_node = c->x.agent_node;
     s->h2 = h;
     s->id = id;
     list_init(&s->turn);
@@ -295,8 +305,7 @@ void h2_stream_free(struct h2_stream *s)
 {
     struct conn *c = s->h2->conn;
     struct request *r = s->x.request;
-    waiter_unpark(&s->x.waiter);
-    follower_leave(&s->x);
+    exchange_cancel_wait(&s->x);
     exchange_pause_body(&s->x, false);
     stream_waits(&s->x, false);
     stream_drop(s);

@@ -5,8 +5,10 @@
  *        └── a read whose ────┘
  *            tunnel failed
  *
- * A short response is collected and then sent like a local one. The state lives in the request's
- * arena, and any call that responds to the caller may free it, so such calls come last. */
+ * A short response is collected and then sent like a local one. The state is freed with the
+ * request. Any call that responds to the caller may therefore free it, so such calls come last.
+ *
+ * A read that waits is parked (parked_request.h). Each event first restores its request. */
 #include "api/http/forward/forward.h"
 
 #include <stdlib.h>
@@ -14,6 +16,8 @@
 #include "api/http/audit/audit.h"
 #include "api/http/conn/exchange.h"
 #include "api/http/forward/forward_request.h"
+#include "api/http/forward/last_response.h"
+#include "api/http/forward/parked_request.h"
 #include "api/http/read/read_client.h"
 #include "registry/federation.h"
 
@@ -21,6 +25,8 @@ enum {
     FORWARD_BUFFER_SIZE = 64 * 1024, /* a longer response is streamed */
     FORWARD_ATTEMPTS_MAX = 4,        /* in a row that each failed within FORWARD_ATTEMPT_MS */
     FORWARD_ATTEMPT_MS = 1000,
+    FORWARD_SHARED_SIZE = 64 * 1024, /* a request with a longer head or body is a transfer */
+    FORWARD_UNPARKED_MAX = 128,      /* with more requests, short reads are parked too */
     FORWARD_POLL_MS = 5,
     FORWARD_STOP_MS = 2000
 };
@@ -31,7 +37,7 @@ struct forwarder {
     struct api_loop *loop;
     struct tunnel_pool pool;
     struct list forwards;
-    unsigned n_blocking;
+    unsigned n_forwards;
     struct reg_reply notice; /* of a change of the connection */
     uint64_t lost_ms;        /* since when there has been no control connection */
     uint64_t stopped_ms;
@@ -40,18 +46,20 @@ struct forwarder {
 struct forward {
     struct list link;
     struct forwarder *forwarder;
-    struct request *request;
+    struct request *request; /* NULL while it is parked */
+    struct parked_request parked;
     struct forward_external *external; /* NULL on a client agent */
     enum forward_state state;
-    struct tunnel_waiter waiter;
-    struct tunnel *tunnel; /* NULL while it is queued, and after the response is complete */
-    struct forward_response response;
+    struct tunnel_call call;
+    size_t counted; /* bytes of the response in the loop's client memory */
+    uint64_t index; /* of a blocking query; else 0 */
     uint64_t started_ms;
     uint64_t sent_ms;
     uint64_t progress_ms; /* when it was queued, or bytes last moved */
     unsigned quick_failures;
-    bool blocking;
-    bool chunked; /* the request's body */
+    bool is_read;
+    bool keeps_last; /* last_response.h applies */
+    bool chunked;    /* the request's body */
     /* Of a request with a timeout, and of forward_finish_when(): */
     uv_timer_t *timer;
     uint64_t deadline_ms;
@@ -65,7 +73,7 @@ static uint64_t forward_now_ms(const struct forward *f)
 
 static uint64_t forward_hold_ms(const struct forward *f)
 {
-    return reg_hold_limit_ms(f->request->pub.server->hold_ms);
+    return reg_hold_limit_ms(f->forwarder->loop->server->hold_ms);
 }
 
 /* Returns NULL unless the requests go to another datacenter. */
@@ -80,18 +88,27 @@ static bool forwarder_is_cut_off(const struct forwarder *forwarder)
            !forwarder->loop->stopping;
 }
 
-static bool forward_is_read(const struct forward *f)
+static bool forward_is_watch(const struct forward *f)
 {
-    return (f->request->pub.method & (API_GET | API_HEAD)) != 0;
+    return f->call.kind == TUNNEL_WATCH;
 }
 
-static void forward_release_tunnel(struct forward *f, bool reusable)
+/* A loop that exceeds its client memory closes the connections of callers that do not read. */
+static void forward_count_memory(struct forward *f)
 {
-    struct tunnel *tunnel = f->tunnel;
-    if (tunnel != NULL) {
-        f->tunnel = NULL;
-        tunnel_pool_release(&f->forwarder->pool, tunnel, reusable);
-    }
+    struct client_memory *memory = &f->forwarder->loop->client_memory;
+    memory->bytes -= f->counted;
+    f->counted = f->call.response.body.cap;
+    memory->bytes += f->counted;
+}
+
+/* Gives up the tunnel and the response. */
+static void forward_end_attempt(struct forward *f)
+{
+    tunnel_pool_release(&f->forwarder->pool, &f->call);
+    forward_response_fini(&f->call.response);
+    forward_response_init(&f->call.response);
+    forward_count_memory(f);
 }
 
 static void on_forward_timer_closed(uv_handle_t *timer)
@@ -100,35 +117,72 @@ static void on_forward_timer_closed(uv_handle_t *timer)
     free(timer);
 }
 
-/* It may run twice. */
-static void on_forward_request_freed(void *arg)
+static void forward_free(struct forward *f)
 {
-    struct forward *f = arg;
-    if (f->forwarder == NULL) {
-        return;
-    }
     list_remove(&f->link);
-    f->forwarder->n_blocking -= f->blocking ? 1 : 0;
-    f->blocking = false;
-    tunnel_pool_cancel(&f->forwarder->pool, &f->waiter);
-    forward_release_tunnel(f, false);
-    forward_response_fini(&f->response);
+    f->forwarder->n_forwards--;
+    forward_end_attempt(f);
     if (f->timer != NULL) {
         f->timer->data = f->forwarder->loop;
         uv_close((uv_handle_t *)f->timer, on_forward_timer_closed);
-        f->timer = NULL;
     }
-    f->forwarder = NULL; /* which may be freed before the request */
+    free(f);
+}
+
+static void on_forward_request_freed(void *request)
+{
+    struct request *r = request;
+    if (r->forward != NULL) {
+        forward_free(r->forward);
+        r->forward = NULL;
+    }
 }
 
 void forward_cancel(struct request *r)
 {
-    struct forward *f = r->forward;
-    if (f->blocking) {
+    if (forward_is_watch(r->forward)) {
         exchange_set_waiting(r->exchange, false);
     }
-    r->forward = NULL;
-    on_forward_request_freed(f);
+    on_forward_request_freed(r);
+}
+
+/* ---- parking ---- */
+
+static void forward_bind(struct forward *f, struct request *r)
+{
+    f->request = r;
+    r->forward = f;
+    api_at_end(&r->pub, on_forward_request_freed, r);
+}
+
+static void on_forward_caller_gone(struct exchange_holder *holder)
+{
+    struct forward *f = container_of(holder, struct forward, parked.holder);
+    parked_request_drop(&f->parked);
+    forward_free(f);
+}
+
+static void forward_park(struct forward *f)
+{
+    struct request *r = f->request;
+    const bool saves_memory =
+        forward_is_watch(f) || f->forwarder->n_forwards > FORWARD_UNPARKED_MAX;
+    if (r != NULL && saves_memory && f->external == NULL && parked_request_store(&f->parked, r)) {
+        f->request = NULL;
+        r->forward = NULL;
+        request_free(r);
+    }
+}
+
+static struct request *forward_unpark(struct forward *f)
+{
+    if (f->request == NULL) {
+        forward_bind(f, parked_request_restore(&f->parked));
+        if (f->index > 0) {
+            (void)read_options_parse(f->request, &f->request->read); /* it succeeded before */
+        }
+    }
+    return f->request;
 }
 
 /* ---- failures ---- */
@@ -153,12 +207,23 @@ void forward_reject(struct request *r,
     request_finish(r, answer, false);
 }
 
+/* Returns false if no earlier response can replace an error. */
+static bool forward_respond_with_last(struct forward *f)
+{
+    struct answer *last = f->keeps_last ? last_response_find(forward_unpark(f), f->index) : NULL;
+    if (last != NULL) {
+        request_finish(f->request, last, false);
+    }
+    return last != NULL;
+}
+
 static void forward_fail(struct forward *f, const char *text)
 {
+    struct request *r = forward_unpark(f);
     if (f->state == FORWARD_STREAMING) {
-        exchange_abort(f->request->exchange);
-    } else {
-        forward_reject(f->request, f->external, 500, text);
+        exchange_abort(r->exchange);
+    } else if (!forward_respond_with_last(f)) {
+        forward_reject(r, f->external, 500, text);
     }
 }
 
@@ -168,10 +233,10 @@ static void forward_fail_queued(struct forward *f)
     const struct reg_datacenter *datacenter = forwarder_datacenter(f->forwarder);
     const char *failure = pool->failure.text[0] != '\0' ? pool->failure.text : "the server is busy";
     if (pool->generation == 0 && datacenter == NULL) {
-        forward_fail(f, read_client_explain(f->request));
+        forward_fail(f, read_client_explain(forward_unpark(f)));
         return;
     }
-    struct buf *text = api_buf(&f->request->pub);
+    struct buf *text = api_buf(&forward_unpark(f)->pub);
     if (datacenter != NULL) { /* Consul's clients compare the beginning */
         buf_printf(text, "Remote DC has no server currently reachable: datacenter %s: %s",
                    datacenter->name, pool->generation == 0 ? datacenter->why : failure);
@@ -188,7 +253,7 @@ static void forward_fail_queued(struct forward *f)
 static bool forward_has_waited_enough(const struct forward *f)
 {
     const struct forwarder *forwarder = f->forwarder;
-    const bool outage = forward_is_read(f) && forwarder->pool.generation == 0;
+    const bool outage = f->is_read && forwarder->pool.generation == 0;
     const uint64_t since_ms =
         outage && forwarder->lost_ms < f->progress_ms ? forwarder->lost_ms : f->progress_ms;
     return forwarder_is_cut_off(forwarder) || forward_now_ms(f) - since_ms >= forward_hold_ms(f);
@@ -198,16 +263,22 @@ static void forward_enqueue(struct forward *f)
 {
     f->state = FORWARD_QUEUED;
     f->progress_ms = forward_now_ms(f);
-    tunnel_pool_acquire(&f->forwarder->pool, &f->waiter);
+    tunnel_pool_acquire(&f->forwarder->pool, &f->call);
+    forward_park(f);
 }
 
-static void on_forward_tunnel_failed(void *owner)
+static void on_forward_call_failed(struct tunnel_call *call, int status)
 {
-    struct forward *f = owner;
+    struct forward *f = container_of(call, struct forward, call);
     const bool quick = forward_now_ms(f) - f->sent_ms < FORWARD_ATTEMPT_MS;
-    f->quick_failures = quick ? f->quick_failures + 1 : 0;
-    forward_release_tunnel(f, false);
-    if (!forward_is_read(f)) {
+    f->quick_failures = quick || status == E_BUSY ? f->quick_failures + 1 : 0;
+    forward_end_attempt(f);
+    if (status == E_PROTO) {
+        forward_fail(f, "The server sent a malformed response");
+    } else if (status == E_BUSY && f->quick_failures >= FORWARD_ATTEMPTS_MAX) {
+        forward_reject(forward_unpark(f), f->external, 429,
+                       "The server has reached its limit of forwarded requests; try again later");
+    } else if (status != E_BUSY && !f->is_read) {
         forward_fail(f,
                      "The connection to the server was lost after the request was sent. The write "
                      "may have been applied");
@@ -217,8 +288,6 @@ static void on_forward_tunnel_failed(void *owner)
     } else if (forwarder_is_cut_off(f->forwarder)) {
         forward_fail_queued(f);
     } else {
-        forward_response_fini(&f->response);
-        forward_response_init(&f->response);
         forward_enqueue(f);
     }
 }
@@ -228,19 +297,19 @@ static void on_forward_tunnel_failed(void *owner)
 static struct answer *forward_answer_new(const struct forward *f)
 {
     struct answer *answer = must(answer_new());
-    answer->status = f->response.status;
-    answer->routed = f->response.routed;
+    answer->status = f->call.response.status;
+    answer->routed = f->call.response.routed;
     answer->gzip_tried = true; /* the server has compressed the body if the caller accepts that */
     answer_status_line(&answer->head, 1, answer->status);
-    buf_add_slice(&answer->head, buf_slice(&f->response.headers));
+    buf_add_slice(&answer->head, buf_slice(&f->call.response.headers));
     return answer;
 }
 
 static void forward_respond(struct forward *f)
 {
     struct answer *answer = forward_answer_new(f);
-    answer->body = f->response.body;
-    f->response.body = (struct buf)BUF_INIT;
+    answer->body = f->call.response.body;
+    f->call.response.body = (struct buf)BUF_INIT;
     request_finish(f->request, answer, false);
 }
 
@@ -296,11 +365,17 @@ static void forward_complete(struct forward *f)
 {
     struct request *r = f->request;
     if (f->external != NULL) {
-        f->external->on_response(f->external, &f->response);
+        f->external->on_response(f->external, &f->call.response);
         return;
     }
+    if (f->call.response.status >= 500 && forward_respond_with_last(f)) {
+        return;
+    }
+    if (f->keeps_last && f->call.response.status < 429) {
+        last_response_store(r, &f->call.response);
+    }
     const bool changed_catalog = r->pub.server->client != NULL && r->pub.method == API_PUT &&
-                                 f->response.status == 200 && r->pub.endpoint != NULL &&
+                                 f->call.response.status == 200 && r->pub.endpoint != NULL &&
                                  slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"));
     if (!changed_catalog || read_barrier_wait(r, false, on_forward_cache_updated) != 0) {
         forward_respond(f);
@@ -314,16 +389,18 @@ static void forward_pump_response(struct api_req *pub)
     struct forward *f = r->forward;
     struct exchange *x = r->exchange;
     f->progress_ms = forward_now_ms(f);
-    if (f->response.body.len > 0 && exchange_stream_ready(x)) {
+    if (f->call.response.body.len > 0 && exchange_stream_ready(x)) {
         r->in_call = true; /* keeps @r if the caller has disconnected */
-        exchange_stream_send(x, buf_slice(&f->response.body));
+        exchange_stream_send(x, buf_slice(&f->call.response.body));
         r->in_call = false;
-        buf_reset(&f->response.body);
+        buf_fini(&f->call.response.body);
+        f->call.response.body.max = FORWARD_BODY_MAX;
+        forward_count_memory(f);
     }
     if (r->exchange == NULL) {
         request_free(r);
-    } else if (!f->response.complete) {
-        tunnel_pause(f->tunnel, !exchange_stream_ready(x));
+    } else if (!f->call.response.complete) {
+        tunnel_pause(&f->call, !exchange_stream_ready(x));
     } else if (exchange_stream_ready(x)) {
         r->exchange = NULL;
         exchange_stream_end(x);
@@ -337,14 +414,17 @@ static void forward_begin_stream(struct forward *f)
     struct answer *answer = forward_answer_new(f);
     exchange_add_policy(r->loop, &answer->head, answer);
     audit_request(r->pub.server->audit, &r->pub, answer->status, SLICE_LIT(""));
-    if (f->blocking) {
+    if (forward_is_watch(f)) {
         exchange_set_waiting(r->exchange, false);
+    }
+    if (f->keeps_last) {
+        last_response_store(r, &f->call.response);
     }
     f->state = FORWARD_STREAMING;
     r->answered = true;
     r->stream_sent = forward_pump_response;
     r->in_call = true; /* keeps @r if the caller has disconnected */
-    exchange_stream(r->exchange, buf_slice(&answer->head), f->response.keep_alive);
+    exchange_stream(r->exchange, buf_slice(&answer->head), f->call.response.keep_alive);
     r->in_call = false;
     answer_unref(answer);
     if (r->exchange == NULL) {
@@ -354,35 +434,34 @@ static void forward_begin_stream(struct forward *f)
     }
 }
 
-/* A server sends an endless response with "Connection: close". */
 static bool forward_should_stream(const struct forward *f)
 {
-    const struct forward_response *response = &f->response;
+    const struct forward_response *response = &f->call.response;
     if (f->external != NULL && (f->external->collects || response->status != 200)) {
         return false;
     }
+    const size_t collected_max = f->keeps_last ? LAST_RESPONSE_SIZE_MAX : FORWARD_BUFFER_SIZE;
     return response->has_head && !f->request->spooling && f->request->pub.method != API_HEAD &&
-           (response->body.len >= FORWARD_BUFFER_SIZE || !response->keep_alive);
+           (response->body.len >= collected_max || !response->keep_alive);
 }
 
-static void on_forward_tunnel_data(void *owner, struct slice bytes)
+static void on_forward_call_received(struct tunnel_call *call)
 {
-    struct forward *f = owner;
+    struct forward *f = container_of(call, struct forward, call);
+    struct request *r = forward_unpark(f);
     f->progress_ms = forward_now_ms(f);
-    if (forward_response_feed(&f->response, bytes) != 0) {
-        forward_fail(f, "The server sent a malformed response");
-        return;
-    }
-    if (f->response.complete) {
-        forward_release_tunnel(
-            f, f->response.keep_alive && !f->request->spooling && tunnel_is_drained(f->tunnel));
+    forward_count_memory(f);
+    if (call->response.complete) {
+        tunnel_pool_release(&f->forwarder->pool, call);
     }
     if (f->state == FORWARD_STREAMING) {
-        forward_pump_response(&f->request->pub);
-    } else if (f->response.complete) {
+        forward_pump_response(&r->pub);
+    } else if (f->call.response.complete) {
         forward_complete(f);
     } else if (forward_should_stream(f)) {
         forward_begin_stream(f);
+    } else {
+        forward_park(f); /* a server sends the heads of many responses before their bodies */
     }
 }
 
@@ -392,34 +471,33 @@ static void on_forward_tunnel_data(void *owner, struct slice bytes)
 static void forward_send(struct forward *f, struct buf *out)
 {
     struct request *r = f->request;
-    forward_request_body(buf_slice(&r->body), f->chunked, !r->spooling, out);
+    tunnel_send(
+        &f->call, out,
+        (struct tunnel_body){
+            .bytes = buf_slice(&r->body), .is_chunked = f->chunked, .has_more = r->spooling});
     if (request_spools(r)) {
         r->pub.body_len += r->body.len;
         buf_reset(&r->body);
     }
-    if (out->len > 0 || !buf_ok(out)) {
-        tunnel_write(f->tunnel, out);
-    }
-    buf_fini(out);
 }
 
 void forward_upload(struct request *r)
 {
     struct forward *f = r->forward;
-    if (f->tunnel != NULL) {
+    if (f->call.tunnel != NULL) {
         struct buf out = BUF_INIT;
         f->progress_ms = forward_now_ms(f);
         forward_send(f, &out);
     }
-    exchange_pause_body(r->exchange,
-                        r->spooling && (f->tunnel == NULL || !tunnel_is_drained(f->tunnel)));
+    exchange_pause_body(
+        r->exchange, r->spooling && (f->call.tunnel == NULL || !tunnel_is_drained(f->call.tunnel)));
 }
 
-static void on_forward_tunnel_drained(void *owner)
+static void on_forward_call_drained(struct tunnel_call *call)
 {
-    struct forward *f = owner;
+    struct forward *f = container_of(call, struct forward, call);
     f->progress_ms = forward_now_ms(f);
-    exchange_pause_body(f->request->exchange, false);
+    exchange_pause_body(forward_unpark(f)->exchange, false);
 }
 
 /* Returns the wait time that a delayed or repeated blocking query has left, or 0 to keep the
@@ -436,61 +514,61 @@ static uint64_t forward_remaining_wait_ms(const struct forward *f)
     return wait_ms > elapsed_ms ? wait_ms - elapsed_ms : 1;
 }
 
-static void on_forward_tunnel_granted(struct tunnel_waiter *waiter, struct tunnel *tunnel)
+static void on_forward_call_granted(struct tunnel_call *call)
 {
-    static const struct tunnel_events events = {.data = on_forward_tunnel_data,
-                                                .drained = on_forward_tunnel_drained,
-                                                .failed = on_forward_tunnel_failed};
-    struct forward *f = container_of(waiter, struct forward, waiter);
+    struct forward *f = container_of(call, struct forward, call);
+    struct request *r = forward_unpark(f);
     struct buf out = BUF_INIT;
     f->state = FORWARD_SENT;
-    f->tunnel = tunnel;
     f->sent_ms = f->progress_ms = forward_now_ms(f);
-    tunnel_own(tunnel, &events, f);
-    const bool is_wan = forwarder_datacenter(f->forwarder) != NULL;
-    if (f->external != NULL && !is_wan) {
-        forward_request_external(f->request, f->external, forward_remaining_wait_ms(f), &out);
-        tunnel_write(tunnel, &out);
-        buf_fini(&out);
+    if (f->external != NULL && forwarder_datacenter(f->forwarder) == NULL) {
+        forward_request_external(r, f->external, forward_remaining_wait_ms(f), &out);
+        tunnel_send(call, &out, (struct tunnel_body){0});
         return;
     }
-    f->chunked = forward_request_head(f->request, f->external, forward_remaining_wait_ms(f), &out);
+    f->chunked = forward_request_head(r, f->external, forward_remaining_wait_ms(f), &out);
     forward_send(f, &out);
+    forward_park(f);
 }
 
-/* Returns true if @r occupies its tunnel until something changes. Sets r->read. */
-static bool forward_is_blocking(struct request *r)
+/* Also sets r->read for a blocking query. */
+static enum tunnel_call_kind forward_classify(struct request *r, bool is_read)
 {
     const struct api_endpoint *endpoint = r->pub.endpoint;
-    if (r->pub.method != API_GET || endpoint == NULL) {
-        return false;
+    if (r->pub.method == API_GET && endpoint != NULL) {
+        if (endpoint->find == NULL || read_options_parse(r, &r->read) != NULL) {
+            r->read.index = 0; /* the server reports invalid parameters */
+        }
+        if (r->read.index > 0 || strcmp(endpoint->pattern, "/v1/x/feed") == 0) {
+            return TUNNEL_WATCH;
+        }
     }
-    if (strcmp(endpoint->pattern, "/v1/x/feed") == 0) {
-        return true;
+    if ((endpoint != NULL && (endpoint->flags & API_SPOOL) != 0) ||
+        r->head_bytes + r->body.len > FORWARD_SHARED_SIZE) {
+        return TUNNEL_TRANSFER;
     }
-    if (endpoint->find == NULL || read_options_parse(r, &r->read) != NULL) {
-        r->read.index = 0; /* the server reports invalid parameters */
-    }
-    return r->read.index > 0;
+    return is_read ? TUNNEL_READ : TUNNEL_WRITE;
 }
 
 static bool forward_admit(const struct forwarder *forwarder,
                           struct request *r,
                           struct forward_external *external,
-                          bool blocking)
+                          enum tunnel_call_kind kind)
 {
-    const unsigned blocking_max =
-        r->pub.server->client != NULL ? FORWARD_BLOCKING_MAX : FORWARD_EXTERNAL_BLOCKING_MAX;
     if (r->loop->stopping) {
         forward_reject(r, external, 500, "The agent is shutting down");
-    } else if (blocking && forwarder->n_blocking >= blocking_max) {
+    } else if (!tunnel_pool_is_full(&forwarder->pool, kind)) {
+        return true;
+    } else if (kind != TUNNEL_WATCH) {
+        forward_reject(r, external, 429, "Too many requests wait for a server; try again later");
+    } else if (r->pub.server->client != NULL && !forwarder->pool.can_share) {
+        forward_reject(r, external, 429,
+                       "This agent forwards too many blocking queries for the servers' version. "
+                       "Upgrade all servers");
+    } else {
         forward_reject(r, external, 429,
                        "This agent forwards too many blocking queries. Watch a prefix instead of "
                        "single keys, or send the queries to a server");
-    } else if (forwarder->pool.n_waiters >= FORWARD_QUEUE_MAX) {
-        forward_reject(r, external, 429, "Too many requests wait for a server; try again later");
-    } else {
-        return true;
     }
     return false;
 }
@@ -499,23 +577,32 @@ bool forward_start_with(struct forwarder *forwarder,
                         struct request *r,
                         struct forward_external *external)
 {
-    const bool blocking = forward_is_blocking(r);
-    if (!forward_admit(forwarder, r, external, blocking)) {
+    static const struct tunnel_call_events events = {.granted = on_forward_call_granted,
+                                                     .received = on_forward_call_received,
+                                                     .drained = on_forward_call_drained,
+                                                     .failed = on_forward_call_failed};
+    const bool is_read = (r->pub.method & (API_GET | API_HEAD)) != 0;
+    const enum tunnel_call_kind kind = forward_classify(r, is_read);
+    if (!forward_admit(forwarder, r, external, kind)) {
         return false;
     }
-    struct forward *f = api_alloc(&r->pub, sizeof *f);
+    struct forward *f = must(malloc(sizeof *f));
     *f = (struct forward){.forwarder = forwarder,
-                          .request = r,
+                          .parked.holder.on_closed = on_forward_caller_gone,
                           .external = external,
-                          .waiter.granted = on_forward_tunnel_granted,
-                          .blocking = blocking};
+                          .call = {.events = &events, .kind = kind},
+                          .index = r->read.index,
+                          .is_read = is_read,
+                          .keeps_last = last_response_applies(r)};
     f->started_ms = f->progress_ms = forward_now_ms(f);
-    list_init(&f->waiter.link);
-    forward_response_init(&f->response);
+    list_init(&f->call.link);
+    forward_response_init(&f->call.response);
     list_push(&forwarder->forwards, &f->link);
-    forwarder->n_blocking += blocking ? 1 : 0;
-    r->forward = f;
-    api_at_end(&r->pub, on_forward_request_freed, f);
+    forwarder->n_forwards++;
+    forward_bind(f, r);
+    if (read_client_is_disconnected(r->loop) && forward_respond_with_last(f)) {
+        return false;
+    }
     if (forward_has_waited_enough(f)) {
         forward_fail_queued(f);
         return false;
@@ -523,7 +610,7 @@ bool forward_start_with(struct forwarder *forwarder,
     if (r->pub.endpoint != NULL) {
         r->exchange->metric = measure_request(r->loop->measure, r->pub.endpoint, r->pub.method);
     }
-    if (blocking) {
+    if (kind == TUNNEL_WATCH) {
         exchange_set_waiting(r->exchange, true);
     }
     if (external != NULL && external->timeout_ms > 0) {
@@ -544,32 +631,31 @@ bool forward_start(struct request *r)
  * server. A write or a stream cannot move, and continues while it makes progress. */
 static bool forward_has_lost_server(const struct forward *f)
 {
-    if (f->tunnel == NULL || f->tunnel->generation == f->forwarder->pool.generation) {
+    if (f->call.tunnel == NULL || f->call.tunnel->generation == f->forwarder->pool.generation) {
         return false;
     }
     if (f->state == FORWARD_STREAMING && !exchange_stream_ready(f->request->exchange)) {
         return false; /* it waits for its caller */
     }
-    const bool can_move =
-        f->state == FORWARD_SENT && forward_is_read(f) && !f->forwarder->loop->stopping;
+    const bool can_move = f->state == FORWARD_SENT && f->is_read && !f->forwarder->loop->stopping;
     return can_move || forwarder_is_cut_off(f->forwarder) ||
-           forward_now_ms(f) - f->progress_ms >= forward_hold_ms(f);
+           forward_now_ms(f) - f->progress_ms >= forward_hold_ms(f) + TUNNEL_SILENCE_MS;
 }
 
 static void forward_check(struct forward *f)
 {
     const struct forwarder *forwarder = f->forwarder;
-    if (f->state == FORWARD_SENT && f->response.complete) {
+    if (f->state == FORWARD_SENT && f->call.response.complete) {
         return; /* it waits at the read barrier, or for forward_finish() */
     }
     if (forwarder->loop->stopping &&
-        (f->blocking || f->state == FORWARD_QUEUED ||
+        (forward_is_watch(f) || f->state == FORWARD_QUEUED ||
          forward_now_ms(f) - forwarder->stopped_ms >= FORWARD_STOP_MS)) {
         forward_fail(f, "The agent is shutting down");
     } else if (f->state == FORWARD_QUEUED && forward_has_waited_enough(f)) {
         forward_fail_queued(f);
     } else if (forward_has_lost_server(f)) {
-        on_forward_tunnel_failed(f);
+        on_forward_call_failed(&f->call, E_CONN);
     }
 }
 

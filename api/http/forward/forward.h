@@ -3,8 +3,8 @@
  * a live migration (consul_gate.h).
  *
  * Large bodies are streamed in both directions, at the speed of the slower side. A read is repeated
- * on another tunnel if its caller has received nothing yet. A write is never sent twice. Freeing a
- * request cancels its forwarding. */
+ * on another tunnel if its caller has received nothing yet. A write is repeated only if the server
+ * has refused it unprocessed. Freeing a request cancels its forwarding. */
 #ifndef API_HTTP_FORWARD_FORWARD_H_
 #define API_HTTP_FORWARD_FORWARD_H_
 
@@ -12,13 +12,6 @@
 #include "api/http/forward/tunnel_pool.h"
 #include "api/http/request.h"
 #include "registry/routes/route_json.h"
-
-/* Further requests are rejected with 429. The limits apply to one loop. */
-enum {
-    FORWARD_BLOCKING_MAX = 256, /* blocking queries and feeds, each of which occupies a tunnel */
-    FORWARD_EXTERNAL_BLOCKING_MAX = 8192, /* the same on a server */
-    FORWARD_QUEUE_MAX = 4096              /* requests that wait for a tunnel */
-};
 
 /* Creates the forwarding state of a loop. @source is NULL on a client agent, and is borrowed
  * otherwise. Returns NULL without memory. */
@@ -36,8 +29,9 @@ bool forwarder_is_idle(const struct forwarder *forwarder);
 /* Frees the state of a loop that has stopped. NULL is allowed. */
 void forwarder_free(struct forwarder *forwarder);
 
-/* Forwards @r. If r->spooling is set, more of its body follows. Returns false if @r was rejected,
- * and may have been freed. Otherwise the response follows later. */
+/* Forwards @r. If r->spooling is set, more of its body follows. Returns false if @r has its
+ * response already. Otherwise the response follows later. Only an upload that was accepted may be
+ * used afterwards, because any other @r may have been freed. */
 bool forward_start(struct request *r);
 /* Sends the part of the body in r->body. It is the last part unless r->spooling is set. */
 void forward_upload(struct request *r);

@@ -219,22 +219,6 @@ void forward_request_external(struct request *r,
     }
 }
 
-void forward_request_body(struct slice part, bool chunked, bool last, struct buf *out)
-{
-    if (!chunked) {
-        buf_add_slice(out, part);
-        return;
-    }
-    if (part.len > 0) {
-        buf_printf(out, "%zx\r\n", part.len);
-        buf_add_slice(out, part);
-        buf_add_str(out, "\r\n");
-    }
-    if (last) {
-        buf_add_str(out, "0\r\n\r\n");
-    }
-}
-
 bool forward_body_member(struct slice body, const char *name, struct rj_value *out)
 {
     struct rj_value object;

@@ -11,8 +11,6 @@ bool forward_request_head(struct request *r,
                           const struct forward_external *external,
                           uint64_t wait_ms,
                           struct buf *out);
-/* Appends a part of the body to @out. @last ends the body. */
-void forward_request_body(struct slice part, bool chunked, bool last, struct buf *out);
 /* Appends the complete request for Consul. @wait_ms is as for forward_request_head(). */
 void forward_request_external(struct request *r,
                               const struct forward_external *external,

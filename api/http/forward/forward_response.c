@@ -25,23 +25,22 @@ static struct forward_response *forward_response_of(http_parser *parser)
 }
 
 /* The library accepts some control characters, which could split a line that is passed on. */
-static bool forward_response_is_printable(const struct buf *text)
+static bool forward_response_is_printable(struct slice text)
 {
-    for (size_t i = 0; i < text->len; i++) {
-        if ((unsigned char)text->p[i] < ' ' && text->p[i] != '\t') {
+    for (size_t i = 0; i < text.len; i++) {
+        if ((unsigned char)text.p[i] < ' ' && text.p[i] != '\t') {
             return false;
         }
     }
-    return buf_ok(text);
+    return true;
 }
 
-/* Returns 0, or -1 to stop the parser. */
-static int forward_response_end_header(struct forward_response *response)
+static int forward_response_add_header(struct forward_response *response,
+                                       struct slice name,
+                                       struct slice value)
 {
-    const struct slice name = buf_slice(&response->name);
-    if (!forward_response_is_printable(&response->name) ||
-        !forward_response_is_printable(&response->value)) {
-        return -1;
+    if (!forward_response_is_printable(name) || !forward_response_is_printable(value)) {
+        return E_PROTO;
     }
     if (slice_ieq(name, SLICE_LIT("X-Consul-Default-Acl-Policy"))) {
         response->routed = true;
@@ -49,13 +48,41 @@ static int forward_response_end_header(struct forward_response *response)
                !slice_ieq(name, SLICE_LIT("Date"))) {
         buf_add_slice(&response->headers, name);
         buf_add_str(&response->headers, ": ");
-        buf_add_slice(&response->headers, buf_slice(&response->value));
+        buf_add_slice(&response->headers, value);
         buf_add_str(&response->headers, "\r\n");
+    }
+    return buf_ok(&response->headers) ? 0 : E_PROTO;
+}
+
+int forward_response_add_h2_header(struct forward_response *response,
+                                   struct slice name,
+                                   struct slice value)
+{
+    const size_t start = response->headers.len;
+    name = slice_is(name, "etag") ? SLICE_LIT("ETag") : name;
+    if (response->has_head || forward_response_add_header(response, name, value) != 0) {
+        return E_PROTO;
+    }
+    for (size_t i = 0; response->headers.len > start && i < name.len; i++) {
+        if ((i == 0 || name.p[i - 1] == '-') && name.p[i] >= 'a' && name.p[i] <= 'z') {
+            response->headers.p[start + i] = (char)(name.p[i] - 'a' + 'A');
+        }
+    }
+    return 0;
+}
+
+/* Returns 0, or -1 to stop the parser. */
+static int forward_response_end_header(struct forward_response *response)
+{
+    if (!buf_ok(&response->name) || !buf_ok(&response->value) ||
+        forward_response_add_header(response, buf_slice(&response->name),
+                                    buf_slice(&response->value)) != 0) {
+        return -1;
     }
     buf_reset(&response->name);
     buf_reset(&response->value);
     response->in_value = false;
-    return buf_ok(&response->headers) ? 0 : -1;
+    return 0;
 }
 
 static int on_response_begin(http_parser *parser)
@@ -111,7 +138,8 @@ static int on_response_complete(http_parser *parser)
 
 void forward_response_init(struct forward_response *response)
 {
-    *response = (struct forward_response){.body.max = FORWARD_BODY_MAX};
+    *response =
+        (struct forward_response){.headers.max = FORWARD_HEADERS_MAX, .body.max = FORWARD_BODY_MAX};
     http_parser_init(&response->parser, HTTP_RESPONSE);
 }
 

@@ -1,11 +1,30 @@
-/* The most recently used tunnel is reused first, so that the others can expire. */
+/* A tunnel gets its role when its handshake is complete. The most recently used exclusive tunnel is
+ * reused first, so that the others can expire. */
 #include "api/http/forward/tunnel_pool.h"
 
 #include <stdlib.h>
 
 #include "registry/client_agent.h"
 
-enum { TUNNEL_POOL_SURPLUS_MS = 1000, TUNNEL_POOL_RENEW_MS = TUNNEL_POOL_IDLE_MS - 10 * 1000 };
+enum {
+    POOL_READS_MAX = 65536,  /* and as many watches */
+    POOL_WRITES_MAX = 16384, /* and as many transfers */
+    POOL_EXCLUSIVE_WATCHES_MAX = 256,
+    POOL_EXTERNAL_WATCHES_MAX = 8192, /* the same with a tunnel_source */
+    POOL_OTHER_TUNNELS_MAX = 64,      /* beyond those of the watches */
+    POOL_OPENING_MAX = 8,
+    POOL_WAN_OPENING_MAX = 128, /* the same to another datacenter, where it takes longer */
+    POOL_IDLE_MAX = 4,          /* further ones are closed after a second, except on a WAN */
+    POOL_SECOND_MS = 1000,
+    POOL_IDLE_MS = 60 * 1000,
+    /* An older exclusive tunnel is not reused, so that the pool notices when it can share. */
+    POOL_EXCLUSIVE_AGE_MS = 5 * 60 * 1000
+};
+
+static const enum tunnel_role roles[TUNNEL_KINDS] = {[TUNNEL_WRITE] = TUNNEL_FOR_WRITES,
+                                                     [TUNNEL_READ] = TUNNEL_FOR_READS,
+                                                     [TUNNEL_TRANSFER] = TUNNEL_EXCLUSIVE,
+                                                     [TUNNEL_WATCH] = TUNNEL_FOR_READS};
 
 struct tunnel_opening {
     struct reg_tunnel_req request;
@@ -13,64 +32,113 @@ struct tunnel_opening {
     uint64_t generation; /* of the pool when the request was made */
 };
 
+static void tunnel_pool_dispatch(struct tunnel_pool *pool);
+
 void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunnel_source *source)
 {
-    *pool = (struct tunnel_pool){.loop = a, .source = source};
-    list_init(&pool->waiters);
+    *pool = (struct tunnel_pool){.loop = a, .source = source, .can_share = true};
+    for (unsigned kind = 0; kind < TUNNEL_KINDS; kind++) {
+        list_init(&pool->queues[kind]);
+    }
+    list_init(&pool->shared);
     list_init(&pool->idle);
+}
+
+static bool tunnel_pool_is_wan(const struct tunnel_pool *pool)
+{
+    return pool->source != NULL && pool->source->datacenter != NULL;
+}
+
+static uint64_t tunnel_pool_age_ms(const struct tunnel_pool *pool, uint64_t since_ms)
+{
+    return uv_now(pool->loop->uv) - since_ms;
+}
+
+static unsigned tunnel_pool_exclusive_watches_max(const struct tunnel_pool *pool)
+{
+    return pool->source != NULL ? POOL_EXTERNAL_WATCHES_MAX : POOL_EXCLUSIVE_WATCHES_MAX;
+}
+
+static unsigned tunnel_pool_limit(const struct tunnel_pool *pool, enum tunnel_call_kind kind)
+{
+    if (kind == TUNNEL_WATCH && !pool->can_share) {
+        return tunnel_pool_exclusive_watches_max(pool);
+    }
+    return roles[kind] == TUNNEL_FOR_READS ? POOL_READS_MAX : POOL_WRITES_MAX;
+}
+
+/* Returns the number of calls of @kind that wait and may start. The limit may have fallen since
+ * they were admitted. */
+static unsigned tunnel_pool_startable(const struct tunnel_pool *pool, enum tunnel_call_kind kind)
+{
+    return pool->n_running[kind] < tunnel_pool_limit(pool, kind) ? pool->n_waiting[kind] : 0;
+}
+
+/* ---- open tunnels ---- */
+
+static void tunnel_pool_unlink(struct tunnel_pool *pool, struct tunnel *tunnel)
+{
+    pool->n_idle -= tunnel->role == TUNNEL_EXCLUSIVE && !list_empty(&tunnel->link) ? 1 : 0;
+    list_remove(&tunnel->link);
 }
 
 static void tunnel_pool_discard(struct tunnel_pool *pool, struct tunnel *tunnel)
 {
+    tunnel_pool_unlink(pool, tunnel);
     pool->n_tunnels--;
     tunnel_close(tunnel);
 }
 
-static void tunnel_pool_remove_idle(struct tunnel_pool *pool, struct tunnel *tunnel)
+static bool tunnel_pool_can_use(const struct tunnel_pool *pool, const struct tunnel *tunnel)
 {
-    list_remove(&tunnel->link);
-    pool->n_idle--;
+    return tunnel->generation == pool->generation && tunnel_is_usable(tunnel) &&
+           (tunnel->role != TUNNEL_EXCLUSIVE ||
+            tunnel_pool_age_ms(pool, tunnel->opened_ms) < POOL_EXCLUSIVE_AGE_MS);
 }
 
-/* ---- idle tunnels ---- */
-
-static void on_idle_tunnel_failed(void *owner)
+/* Closes or keeps a tunnel that may have become unused, and serves the calls that wait. */
+static void on_tunnel_changed(struct tunnel *tunnel)
 {
-    struct tunnel *tunnel = owner;
-    tunnel_pool_remove_idle(tunnel->pool, tunnel);
-    tunnel_pool_discard(tunnel->pool, tunnel);
+    struct tunnel_pool *pool = tunnel->pool;
+    if (list_empty(&tunnel->calls) && !tunnel_pool_can_use(pool, tunnel)) {
+        /* A server that closes each new tunnel must not cause a loop of handshakes. */
+        if (tunnel->role != TUNNEL_EXCLUSIVE && tunnel->generation == pool->generation &&
+            tunnel_pool_age_ms(pool, tunnel->opened_ms) < POOL_SECOND_MS) {
+            pool->backing_off = true;
+        }
+        tunnel_pool_discard(pool, tunnel);
+    } else if (list_empty(&tunnel->calls) && list_empty(&tunnel->link)) {
+        list_push(tunnel->role == TUNNEL_EXCLUSIVE ? &pool->idle : &pool->shared, &tunnel->link);
+        pool->n_idle += tunnel->role == TUNNEL_EXCLUSIVE ? 1 : 0;
+    }
+    tunnel_pool_dispatch(pool);
 }
 
-static void on_idle_tunnel_data(void *owner, struct slice bytes)
+/* Returns the oldest usable tunnel of the shared @role, or NULL. */
+static struct tunnel *tunnel_pool_find_shared(const struct tunnel_pool *pool,
+                                              enum tunnel_role role,
+                                              bool must_be_ready)
 {
-    (void)bytes; /* no request was sent */
-    on_idle_tunnel_failed(owner);
+    for (struct list *link = pool->shared.next; link != &pool->shared; link = link->next) {
+        struct tunnel *tunnel = container_of(link, struct tunnel, link);
+        if (tunnel->role == role && tunnel_pool_can_use(pool, tunnel) &&
+            (!must_be_ready || tunnel_is_ready(tunnel))) {
+            return tunnel;
+        }
+    }
+    return NULL;
 }
 
-static void on_idle_tunnel_drained(void *owner)
+/* Returns a tunnel on which a call of @kind can start, or NULL. */
+static struct tunnel *tunnel_pool_take(struct tunnel_pool *pool, enum tunnel_call_kind kind)
 {
-    (void)owner;
-}
-
-static void tunnel_pool_add_idle(struct tunnel_pool *pool, struct tunnel *tunnel)
-{
-    static const struct tunnel_events events = {.data = on_idle_tunnel_data,
-                                                .drained = on_idle_tunnel_drained,
-                                                .failed = on_idle_tunnel_failed};
-    tunnel_own(tunnel, &events, tunnel);
-    tunnel_pause(tunnel, false);
-    tunnel->idle_since_ms = uv_now(pool->loop->uv);
-    list_push(&pool->idle, &tunnel->link);
-    pool->n_idle++;
-}
-
-/* A write cannot be repeated, so a tunnel is checked before it is used. */
-static struct tunnel *tunnel_pool_take_idle(struct tunnel_pool *pool)
-{
+    if (pool->can_share && roles[kind] != TUNNEL_EXCLUSIVE) {
+        return tunnel_pool_find_shared(pool, roles[kind], true);
+    }
     while (!list_empty(&pool->idle)) {
         struct tunnel *tunnel = container_of(pool->idle.prev, struct tunnel, link);
-        tunnel_pool_remove_idle(pool, tunnel);
-        if (tunnel_is_quiet(tunnel)) {
+        if (tunnel_is_ready(tunnel)) {
+            tunnel_pool_unlink(pool, tunnel);
             return tunnel;
         }
         tunnel_pool_discard(pool, tunnel);
@@ -78,23 +146,101 @@ static struct tunnel *tunnel_pool_take_idle(struct tunnel_pool *pool)
     return NULL;
 }
 
+/* A handshake takes several round trips. A pool therefore keeps both shared tunnels open while it
+ * is in use, and to another datacenter at all times. */
+static bool tunnel_pool_keeps_shared(const struct tunnel_pool *pool)
+{
+    return tunnel_pool_is_wan(pool) ||
+           (!list_empty(&pool->shared) && tunnel_pool_age_ms(pool, pool->used_ms) < POOL_IDLE_MS);
+}
+
+/* Closes the tunnels without calls that are outdated or not needed. */
+static void tunnel_pool_trim(struct tunnel_pool *pool)
+{
+    for (struct list *link = pool->shared.next; link != &pool->shared;) {
+        struct tunnel *tunnel = container_of(link, struct tunnel, link);
+        link = link->next;
+        const struct tunnel *preferred = tunnel_pool_find_shared(pool, tunnel->role, true);
+        if (list_empty(&tunnel->calls) &&
+            (!tunnel_pool_keeps_shared(pool) || !tunnel_pool_can_use(pool, tunnel) ||
+             (preferred != NULL && preferred != tunnel))) {
+            tunnel_pool_discard(pool, tunnel);
+        }
+    }
+    while (!list_empty(&pool->idle)) {
+        struct tunnel *oldest = container_of(pool->idle.next, struct tunnel, link);
+        const bool is_surplus = pool->n_idle > POOL_IDLE_MAX && !tunnel_pool_is_wan(pool);
+        if (oldest->generation == pool->generation &&
+            tunnel_pool_age_ms(pool, oldest->active_ms) <
+                (is_surplus ? POOL_SECOND_MS : POOL_IDLE_MS)) {
+            break;
+        }
+        tunnel_pool_discard(pool, oldest);
+    }
+}
+
 /* ---- opening ---- */
 
-static void tunnel_pool_dispatch(struct tunnel_pool *pool);
+/* Returns true if the pool needs another tunnel of the shared @role. */
+static bool tunnel_pool_lacks(const struct tunnel_pool *pool, enum tunnel_role role)
+{
+    for (enum tunnel_call_kind kind = 0; kind < TUNNEL_KINDS; kind++) {
+        if (roles[kind] == role && tunnel_pool_startable(pool, kind) > 0) {
+            return true;
+        }
+    }
+    return tunnel_pool_keeps_shared(pool) && tunnel_pool_find_shared(pool, role, false) == NULL;
+}
+
+/* Returns the number of tunnels that the pool lacks. */
+static unsigned tunnel_pool_demand(const struct tunnel_pool *pool)
+{
+    if (pool->can_share) {
+        return (unsigned)tunnel_pool_lacks(pool, TUNNEL_FOR_WRITES) +
+               (unsigned)tunnel_pool_lacks(pool, TUNNEL_FOR_READS) +
+               tunnel_pool_startable(pool, TUNNEL_TRANSFER);
+    }
+    unsigned demand = tunnel_pool_is_wan(pool) && list_empty(&pool->idle) ? 1 : 0;
+    for (enum tunnel_call_kind kind = 0; kind < TUNNEL_KINDS; kind++) {
+        demand += tunnel_pool_startable(pool, kind);
+    }
+    return demand;
+}
+
+static enum tunnel_role tunnel_pool_next_role(const struct tunnel_pool *pool)
+{
+    if (!pool->can_share) {
+        return TUNNEL_EXCLUSIVE;
+    }
+    for (enum tunnel_call_kind kind = 0; kind < TUNNEL_KINDS; kind++) {
+        if (pool->n_waiting[kind] > 0 && roles[kind] != TUNNEL_EXCLUSIVE) {
+            return roles[kind];
+        }
+    }
+    if (tunnel_pool_lacks(pool, TUNNEL_FOR_WRITES)) {
+        return TUNNEL_FOR_WRITES;
+    }
+    return tunnel_pool_lacks(pool, TUNNEL_FOR_READS) ? TUNNEL_FOR_READS : TUNNEL_EXCLUSIVE;
+}
 
 static void tunnel_pool_add_opened(struct tunnel_pool *pool, const struct reg_tunnel_req *request)
 {
-    struct tunnel *tunnel = tunnel_new(pool->loop, request->fd, request->tls);
+    if (request->generation == pool->generation) {
+        pool->can_share = request->is_shared;
+    }
+    struct tunnel *tunnel =
+        tunnel_new(pool->loop, request->fd, request->tls, tunnel_pool_next_role(pool));
     if (tunnel == NULL) {
         pool->backing_off = true;
         (void)err_set(&pool->failure, E_NOMEM, "%s", err_text(E_NOMEM));
         return;
     }
     tunnel->pool = pool;
+    tunnel->changed = on_tunnel_changed;
     tunnel->generation = request->generation;
     pool->n_tunnels++;
     pool->failure.text[0] = '\0';
-    tunnel_pool_release(pool, tunnel, true);
+    on_tunnel_changed(tunnel);
 }
 
 static void on_tunnel_opened(struct reg_reply *reply)
@@ -142,40 +288,26 @@ static int tunnel_pool_open(struct tunnel_pool *pool)
     return 0;
 }
 
-static bool tunnel_pool_is_wan(const struct tunnel_pool *pool)
-{
-    return pool->source != NULL && pool->source->datacenter != NULL;
-}
-
-/* A handshake with another datacenter takes several round trips, so such a pool keeps one tunnel
- * ready, and replaces it before it expires. */
-static bool tunnel_pool_lacks_spare(const struct tunnel_pool *pool)
-{
-    return tunnel_pool_is_wan(pool) &&
-           (list_empty(&pool->idle) ||
-            uv_now(pool->loop->uv) -
-                    container_of(pool->idle.prev, struct tunnel, link)->idle_since_ms >=
-                TUNNEL_POOL_RENEW_MS);
-}
-
 static bool tunnel_pool_should_open(const struct tunnel_pool *pool)
 {
-    const unsigned max = pool->source != NULL ? TUNNEL_POOL_EXTERNAL_MAX : TUNNEL_POOL_MAX;
-    const unsigned opening_max =
-        tunnel_pool_is_wan(pool) ? TUNNEL_POOL_WAN_OPENING_MAX : TUNNEL_POOL_OPENING_MAX;
-    const unsigned wanted = pool->n_waiters + (tunnel_pool_lacks_spare(pool) ? 1U : 0U);
-    return pool->generation != 0 && !pool->backing_off && pool->n_opening < wanted &&
-           pool->n_opening < opening_max && pool->n_tunnels + pool->n_opening < max;
+    const unsigned max = tunnel_pool_exclusive_watches_max(pool) + POOL_OTHER_TUNNELS_MAX;
+    const unsigned opening_max = tunnel_pool_is_wan(pool) ? POOL_WAN_OPENING_MAX : POOL_OPENING_MAX;
+    return pool->generation != 0 && !pool->backing_off && pool->n_opening < opening_max &&
+           pool->n_tunnels + pool->n_opening < max && pool->n_opening < tunnel_pool_demand(pool);
 }
 
-/* Gives the idle tunnels to waiters, and opens tunnels for the remaining ones. */
+/* Starts the calls for which a tunnel is available, and opens tunnels for the others. */
 static void tunnel_pool_dispatch(struct tunnel_pool *pool)
 {
-    struct tunnel *tunnel;
-    while (pool->n_waiters > 0 && (tunnel = tunnel_pool_take_idle(pool)) != NULL) {
-        struct tunnel_waiter *waiter = container_of(pool->waiters.next, struct tunnel_waiter, link);
-        tunnel_pool_cancel(pool, waiter);
-        waiter->granted(waiter, tunnel);
+    for (enum tunnel_call_kind kind = 0; kind < TUNNEL_KINDS; kind++) {
+        struct tunnel *tunnel;
+        while (tunnel_pool_startable(pool, kind) > 0 &&
+               (tunnel = tunnel_pool_take(pool, kind)) != NULL) {
+            struct list *link = list_pop(&pool->queues[kind]);
+            pool->n_waiting[kind]--;
+            pool->n_running[kind]++;
+            tunnel_attach(tunnel, container_of(link, struct tunnel_call, link));
+        }
     }
     while (tunnel_pool_should_open(pool)) {
         pool->backing_off = tunnel_pool_open(pool) != 0;
@@ -184,55 +316,46 @@ static void tunnel_pool_dispatch(struct tunnel_pool *pool)
 
 /* ---- the interface ---- */
 
-void tunnel_pool_acquire(struct tunnel_pool *pool, struct tunnel_waiter *waiter)
+bool tunnel_pool_is_full(const struct tunnel_pool *pool, enum tunnel_call_kind kind)
 {
-    list_push(&pool->waiters, &waiter->link);
-    pool->n_waiters++;
+    return pool->n_waiting[kind] + pool->n_running[kind] >= tunnel_pool_limit(pool, kind);
+}
+
+void tunnel_pool_acquire(struct tunnel_pool *pool, struct tunnel_call *call)
+{
+    list_push(&pool->queues[call->kind], &call->link);
+    pool->n_waiting[call->kind]++;
+    pool->used_ms = uv_now(pool->loop->uv);
     tunnel_pool_dispatch(pool);
 }
 
-void tunnel_pool_cancel(struct tunnel_pool *pool, struct tunnel_waiter *waiter)
+void tunnel_pool_release(struct tunnel_pool *pool, struct tunnel_call *call)
 {
-    if (!list_empty(&waiter->link)) {
-        list_remove(&waiter->link);
-        pool->n_waiters--;
+    struct tunnel *tunnel = call->tunnel;
+    if (tunnel != NULL) {
+        pool->n_running[call->kind]--;
+        tunnel_detach(call);
+        on_tunnel_changed(tunnel);
+    } else if (!list_empty(&call->link)) {
+        pool->n_waiting[call->kind]--;
+        list_remove(&call->link);
     }
-}
-
-void tunnel_pool_release(struct tunnel_pool *pool, struct tunnel *tunnel, bool reusable)
-{
-    if (reusable && tunnel->generation == pool->generation) {
-        tunnel_pool_add_idle(pool, tunnel);
-    } else {
-        tunnel_pool_discard(pool, tunnel);
-    }
-    tunnel_pool_dispatch(pool);
 }
 
 void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation)
 {
-    while (!list_empty(&pool->idle)) {
-        on_idle_tunnel_failed(container_of(pool->idle.next, struct tunnel, link));
-    }
     pool->generation = generation;
-    pool->backing_off = false;
+    pool->can_share = true;
     pool->failure.text[0] = '\0';
-    tunnel_pool_dispatch(pool);
+    tunnel_pool_tick(pool);
 }
 
 void tunnel_pool_tick(struct tunnel_pool *pool)
 {
-    const uint64_t now_ms = uv_now(pool->loop->uv);
-    while (!list_empty(&pool->idle)) {
-        struct tunnel *oldest = container_of(pool->idle.next, struct tunnel, link);
-        const uint64_t keep_ms = pool->n_idle > TUNNEL_POOL_IDLE_MAX && !tunnel_pool_is_wan(pool)
-                                     ? TUNNEL_POOL_SURPLUS_MS
-                                     : TUNNEL_POOL_IDLE_MS;
-        if (now_ms - oldest->idle_since_ms < keep_ms) {
-            break;
-        }
-        on_idle_tunnel_failed(oldest);
+    if (pool->n_running[TUNNEL_WATCH] + pool->n_running[TUNNEL_READ] > 0) {
+        pool->used_ms = uv_now(pool->loop->uv);
     }
+    tunnel_pool_trim(pool);
     pool->backing_off = false;
     tunnel_pool_dispatch(pool);
 }

@@ -1,20 +1,13 @@
 /* The HTTP tunnels of one serving loop: it opens them on demand and reuses them.
  *
- * Waiters get tunnels in the order of their arrival. The pool has no deadlines: a waiter stays
- * until it gets a tunnel or its owner removes it. */
+ * All reads share one tunnel, and all writes share another, so that no read delays a session
+ * renewal. Consul and older servers need an exclusive tunnel for each call.
+ *
+ * The pool has no deadlines: a call waits until it gets a tunnel or its owner releases it. */
 #ifndef API_HTTP_FORWARD_TUNNEL_POOL_H_
 #define API_HTTP_FORWARD_TUNNEL_POOL_H_
 
 #include "api/http/forward/tunnel_uv.h"
-
-enum {
-    TUNNEL_POOL_MAX = 320,           /* tunnels that are idle, in use or being opened */
-    TUNNEL_POOL_EXTERNAL_MAX = 8448, /* the same with a tunnel_source */
-    TUNNEL_POOL_OPENING_MAX = 8,
-    TUNNEL_POOL_WAN_OPENING_MAX = 128, /* the same to another datacenter, where it takes longer */
-    TUNNEL_POOL_IDLE_MAX = 4,          /* further ones are closed after a second, except on a WAN */
-    TUNNEL_POOL_IDLE_MS = 60 * 1000
-};
 
 struct reg_datacenter;
 struct reg_tunnel_req;
@@ -28,24 +21,22 @@ struct tunnel_source {
     const struct reg_datacenter *datacenter; /* to which the tunnels lead; NULL: to Consul */
 };
 
-struct tunnel_waiter {
-    struct list link; /* initialized by the owner */
-    /* Receives the tunnel, and must call tunnel_own(). It must not call the pool. */
-    void (*granted)(struct tunnel_waiter *waiter, struct tunnel *tunnel);
-};
-
 struct tunnel_pool {
     uint64_t generation;   /* of the agent's control connection; 0: there is none */
     struct errmsg failure; /* why the last attempt to open a tunnel failed; empty after a success */
-    unsigned n_waiters;
+    bool can_share;        /* false if the server of the latest tunnel did not accept HTTP/2 */
     /* Private. */
     struct api_loop *loop;
     struct tunnel_source *source;
-    struct list waiters;
-    struct list idle; /* the most recently used tunnel is last */
+    struct list queues[TUNNEL_KINDS];
+    unsigned n_waiting[TUNNEL_KINDS];
+    unsigned n_running[TUNNEL_KINDS];
+    struct list shared;
+    struct list idle; /* exclusive tunnels; the most recently used one is last */
     unsigned n_idle;
-    unsigned n_tunnels; /* idle or in use */
+    unsigned n_tunnels;
     unsigned n_opening;
+    uint64_t used_ms; /* when the pool was last known to have a call */
     bool backing_off; /* no tunnel is opened until the next tick or generation */
 };
 
@@ -57,11 +48,11 @@ void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation);
 /* Closes surplus idle tunnels and retries failed attempts. Call it once a second. */
 void tunnel_pool_tick(struct tunnel_pool *pool);
 
-/* Queues @waiter. If a tunnel is idle, `granted` runs inside this call. */
-void tunnel_pool_acquire(struct tunnel_pool *pool, struct tunnel_waiter *waiter);
-/* Removes @waiter from the queue, if it is there. */
-void tunnel_pool_cancel(struct tunnel_pool *pool, struct tunnel_waiter *waiter);
-/* Takes a granted tunnel back. It is closed unless it is @reusable. */
-void tunnel_pool_release(struct tunnel_pool *pool, struct tunnel *tunnel, bool reusable);
+/* Returns true if the pool has reached its limit for calls of @kind. */
+bool tunnel_pool_is_full(const struct tunnel_pool *pool, enum tunnel_call_kind kind);
+/* Queues @call. If a tunnel is available, `granted` runs inside this function. */
+void tunnel_pool_acquire(struct tunnel_pool *pool, struct tunnel_call *call);
+/* Removes @call from its queue or its tunnel, if it has one. */
+void tunnel_pool_release(struct tunnel_pool *pool, struct tunnel_call *call);
 
 #endif

@@ -1,184 +1,246 @@
-/* Tunnels read into the buffers of their loop. Every failure reaches the owner through the read
- * side, because a server may have sent a response before it stopped reading. */
+/* A shared tunnel collects the frames of one loop iteration, and sends them in one write. Any event
+ * may close the tunnel, whose memory stays valid until the loop iteration ends. */
 #include "api/http/forward/tunnel_uv.h"
 
-#include <errno.h>
+#include <assert.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-struct tunnel_write {
-    uv_write_t request;
-    struct tunnel *tunnel;
-    struct buf bytes;
-};
+#include "api/http/forward/tunnel_h2.h"
 
-static int tunnel_fd(const struct tunnel *t)
+enum { TUNNEL_BACKLOG_MAX = 64 * 1024 * 1024 }; /* bytes; a shared tunnel with more has failed */
+
+/* Returns NULL if the tunnel has no call. */
+static struct tunnel_call *tunnel_first_call(const struct tunnel *t)
 {
-    uv_os_fd_t fd = -1;
-    (void)uv_fileno((const uv_handle_t *)&t->tcp, &fd); /* calls on -1 fail harmlessly */
-    return fd;
+    return list_empty(&t->calls) ? NULL : container_of(t->calls.next, struct tunnel_call, link);
 }
 
-/* Makes the next read report the end of the connection. */
-static void tunnel_break(struct tunnel *t)
+static void tunnel_notify_pool(struct tunnel *t)
 {
-    (void)shutdown(tunnel_fd(t), SHUT_RDWR); /* fails if the connection has ended already */
-}
-
-static void on_tunnel_written(uv_write_t *request, int status)
-{
-    struct tunnel_write *write = container_of(request, struct tunnel_write, request);
-    struct tunnel *t = write->tunnel;
-    buf_fini(&write->bytes);
-    free(write);
-    t->n_writes--;
-    if (t->events == NULL) {
-        return;
-    }
-    if (status < 0) {
-        tunnel_break(t);
-    } else if (t->n_writes == 0) {
-        t->events->drained(t->owner);
+    if (!stream_is_closing(&t->stream)) {
+        t->changed(t);
     }
 }
 
-/* Sends @bytes without encrypting them, and leaves the buffer empty. */
-static void tunnel_write_raw(struct tunnel *t, struct buf *bytes)
+static void tunnel_fail(struct tunnel *t, int status)
 {
-    struct tunnel_write *write = buf_ok(bytes) ? malloc(sizeof *write) : NULL;
-    const uv_buf_t part = uv_buf_init(bytes->p, (unsigned)bytes->len);
-    if (write == NULL ||
-        uv_write(&write->request, (uv_stream_t *)&t->tcp, &part, 1, on_tunnel_written) != 0) {
-        free(write);
-        buf_fini(bytes);
-        tunnel_break(t);
-        return;
+    t->is_spent = true;
+    for (struct tunnel_call *call; (call = tunnel_first_call(t)) != NULL;) {
+        call->events->failed(call, status);
     }
-    write->tunnel = t;
-    write->bytes = *bytes;
-    *bytes = (struct buf)BUF_INIT;
-    t->n_writes++;
+    tunnel_notify_pool(t);
 }
 
-void tunnel_write(struct tunnel *t, struct buf *bytes)
-{
-    if (t->tls == NULL) {
-        tunnel_write_raw(t, bytes);
-        return;
-    }
-    struct buf sealed = BUF_INIT;
-    if (!buf_ok(bytes) || tls_write(t->tls, buf_slice(bytes), &sealed) != 0) {
-        sealed.failed = true;
-    }
-    buf_fini(bytes);
-    tunnel_write_raw(t, &sealed);
-}
+/* ---- HTTP/2 ---- */
 
-bool tunnel_is_drained(const struct tunnel *t)
+static void tunnel_run_events(struct tunnel *t)
 {
-    return t->n_writes == 0;
-}
-
-/* Replaces *@bytes with their plain text. Returns false if the session has ended. */
-static bool tunnel_decrypt(struct tunnel *t, struct slice *bytes)
-{
-    char *plain = t->loop->plain;
-    struct buf reply = BUF_INIT;
-    size_t size = 0;
-    int n;
-    while ((n = tls_read(t->tls, bytes, plain + size, LOOP_PLAIN_SIZE - size, &reply, NULL)) > 0) {
-        size += (size_t)n;
+    for (struct list *link; (link = list_pop(&t->h2->ready)) != NULL;) {
+        struct tunnel_call *call = container_of(link, struct tunnel_call, ready_link);
+        if (call->failure != 0) {
+            call->events->failed(call, call->failure);
+        } else {
+            call->events->received(call);
+        }
     }
-    if (reply.len > 0) {
-        tunnel_write_raw(t, &reply);
-    }
-    buf_fini(&reply);
-    *bytes = slice_of(plain, size);
-    return n == E_AGAIN;
-}
-
-static void on_tunnel_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
-{
-    const struct tunnel *t = container_of((uv_tcp_t *)handle, struct tunnel, tcp);
-    (void)suggested;
-    *out = uv_buf_init(t->loop->read_buf, LOOP_READ_SIZE);
-}
-
-static void on_tunnel_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buffer)
-{
-    struct tunnel *t = container_of((uv_tcp_t *)stream, struct tunnel, tcp);
-    struct slice bytes = slice_of(buffer->base, n > 0 ? (size_t)n : 0);
-    const bool open = n >= 0 && (t->tls == NULL || tunnel_decrypt(t, &bytes));
-    if (bytes.len > 0) {
-        t->events->data(t->owner, bytes);
-    }
-    if (!open && t->events != NULL) {
-        t->events->failed(t->owner);
+    if (t->h2->is_broken || t->stream.backlog > TUNNEL_BACKLOG_MAX) {
+        tunnel_fail(t, E_CONN);
     }
 }
 
-void tunnel_pause(struct tunnel *t, bool pause)
+static void on_tunnel_flush(uv_idle_t *flush)
 {
-    if (pause == t->paused) {
-        return;
+    struct tunnel *t = container_of(flush, struct tunnel, flush);
+    (void)uv_idle_stop(flush); /* it cannot fail */
+    if (t->h2->out.len > 0 || !buf_ok(&t->h2->out)) {
+        stream_write(&t->stream, &t->h2->out);
     }
-    t->paused = pause;
-    /* These fail only for a handle that is closing or has reported its end. */
-    if (pause) {
-        (void)uv_read_stop((uv_stream_t *)&t->tcp);
+    tunnel_run_events(t);
+}
+
+static void tunnel_schedule_flush(struct tunnel *t)
+{
+    (void)uv_idle_start(&t->flush, on_tunnel_flush); /* it cannot fail */
+}
+
+/* ---- the stream ---- */
+
+static void on_tunnel_data(struct stream *stream, struct slice bytes)
+{
+    struct tunnel *t = container_of(stream, struct tunnel, stream);
+    struct tunnel_call *call = tunnel_first_call(t);
+    t->active_ms = uv_now(t->loop->uv);
+    if (t->h2 != NULL) {
+        tunnel_h2_receive(t->h2, bytes);
+        tunnel_schedule_flush(t);
+        tunnel_run_events(t);
+        tunnel_notify_pool(t);
+    } else if (call != NULL && forward_response_feed(&call->response, bytes) == 0) {
+        call->events->received(call);
     } else {
-        (void)uv_read_start((uv_stream_t *)&t->tcp, on_tunnel_alloc, on_tunnel_read);
+        tunnel_fail(t, E_PROTO);
     }
 }
 
-bool tunnel_is_quiet(const struct tunnel *t)
+static void on_tunnel_drained(struct stream *stream)
 {
-    char byte;
-    return recv(tunnel_fd(t), &byte, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && errno == EAGAIN;
+    const struct tunnel *t = container_of(stream, struct tunnel, stream);
+    struct tunnel_call *call = tunnel_first_call(t);
+    if (call != NULL && call->kind == TUNNEL_TRANSFER) {
+        call->events->drained(call);
+    }
 }
 
-static void on_tunnel_closed(uv_handle_t *handle)
+static void on_tunnel_ended(struct stream *stream)
 {
-    struct tunnel *t = container_of((uv_tcp_t *)handle, struct tunnel, tcp);
+    tunnel_fail(container_of(stream, struct tunnel, stream), E_CONN);
+}
+
+static void on_tunnel_flush_closed(uv_handle_t *handle)
+{
+    struct tunnel *t = container_of((uv_idle_t *)handle, struct tunnel, flush);
     struct api_loop *a = t->loop;
-    tls_free(t->tls);
+    tunnel_h2_free(t->h2);
     free(t);
     loop_release(a);
 }
 
+static void on_tunnel_closed(struct stream *stream)
+{
+    struct tunnel *t = container_of(stream, struct tunnel, stream);
+    uv_close((uv_handle_t *)&t->flush, on_tunnel_flush_closed);
+}
+
 void tunnel_close(struct tunnel *t)
 {
-    t->events = NULL;
-    uv_close((uv_handle_t *)&t->tcp, on_tunnel_closed);
+    assert(list_empty(&t->calls));
+    (void)uv_idle_stop(&t->flush); /* it cannot fail */
+    stream_close(&t->stream);
 }
 
-void tunnel_own(struct tunnel *t, const struct tunnel_events *events, void *owner)
+struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunnel_role role)
 {
-    t->events = events;
-    t->owner = owner;
-}
-
-struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls)
-{
+    static const struct stream_events events = {.data = on_tunnel_data,
+                                                .drained = on_tunnel_drained,
+                                                .ended = on_tunnel_ended,
+                                                .closed = on_tunnel_closed};
     struct tunnel *t = calloc(1, sizeof *t);
-    if (t == NULL || uv_tcp_init(a->uv, &t->tcp) != 0) {
-        free(t);
+    if (t == NULL) {
         tls_free(tls);
         (void)close(fd);
         return NULL;
     }
     t->loop = a;
-    t->tls = tls;
-    t->paused = true;
+    t->role = role;
+    t->opened_ms = t->active_ms = uv_now(a->uv);
     list_init(&t->link);
+    list_init(&t->calls);
     loop_retain(a);
     loop_tune_tunnel(fd);
-    if (uv_tcp_open(&t->tcp, fd) != 0) {
-        (void)close(fd);
+    (void)uv_idle_init(a->uv, &t->flush); /* it cannot fail */
+    t->h2 = role == TUNNEL_EXCLUSIVE ? NULL : tunnel_h2_new();
+    if (stream_open(&t->stream, a->uv, fd, tls, &events) != 0 ||
+        (role != TUNNEL_EXCLUSIVE && t->h2 == NULL)) {
         tunnel_close(t);
         return NULL;
     }
-    tunnel_pause(t, false);
+    if (t->h2 != NULL) {
+        tunnel_schedule_flush(t);
+    }
     return t;
+}
+
+/* ---- calls ---- */
+
+bool tunnel_is_usable(const struct tunnel *t)
+{
+    return !t->is_spent && (t->h2 == NULL || tunnel_h2_accepts(t->h2));
+}
+
+/* A write cannot be repeated, so it must not start on an idle tunnel that the server has closed. */
+bool tunnel_is_ready(const struct tunnel *t)
+{
+    if (t->role == TUNNEL_FOR_READS) {
+        return true;
+    }
+    if (t->h2 != NULL && t->h2->n_streams > 0) {
+        return uv_now(t->loop->uv) - t->active_ms < TUNNEL_SILENCE_MS;
+    }
+    return stream_is_quiet(&t->stream);
+}
+
+void tunnel_attach(struct tunnel *t, struct tunnel_call *call)
+{
+    if (t->h2 != NULL && t->h2->n_streams == 0) {
+        t->active_ms = uv_now(t->loop->uv);
+    }
+    call->tunnel = t;
+    list_push(&t->calls, &call->link);
+    call->events->granted(call);
+}
+
+void tunnel_detach(struct tunnel_call *call)
+{
+    struct tunnel *t = call->tunnel;
+    call->tunnel = NULL;
+    list_remove(&call->link);
+    if (t->h2 != NULL) {
+        tunnel_h2_remove(t->h2, call);
+        tunnel_schedule_flush(t);
+    } else if (call->response.complete && call->response.keep_alive && !t->is_uploading &&
+               tunnel_is_drained(t)) {
+        stream_pause(&t->stream, false);
+    } else {
+        t->is_spent = true;
+    }
+}
+
+static void tunnel_encode_body(struct buf *out, struct tunnel_body body)
+{
+    if (!body.is_chunked) {
+        buf_add_slice(out, body.bytes);
+        return;
+    }
+    if (body.bytes.len > 0) {
+        buf_printf(out, "%zx\r\n", body.bytes.len);
+        buf_add_slice(out, body.bytes);
+        buf_add_str(out, "\r\n");
+    }
+    if (!body.has_more) {
+        buf_add_str(out, "0\r\n\r\n");
+    }
+}
+
+void tunnel_send(struct tunnel_call *call, struct buf *head, struct tunnel_body body)
+{
+    struct tunnel *t = call->tunnel;
+    if (t->h2 != NULL) {
+        assert(!body.has_more);
+        tunnel_h2_submit(t->h2, call, head, body.bytes);
+        tunnel_schedule_flush(t);
+    } else {
+        t->is_uploading = body.has_more;
+        tunnel_encode_body(head, body);
+        if (head->len > 0 || !buf_ok(head)) {
+            stream_write(&t->stream, head);
+        }
+    }
+    buf_fini(head);
+}
+
+bool tunnel_is_drained(const struct tunnel *t)
+{
+    return t->stream.backlog == 0;
+}
+
+void tunnel_pause(struct tunnel_call *call, bool pause)
+{
+    struct tunnel *t = call->tunnel;
+    if (t->h2 != NULL) {
+        tunnel_h2_pause(t->h2, call, pause);
+        tunnel_schedule_flush(t);
+    } else {
+        stream_pause(&t->stream, pause);
+    }
 }

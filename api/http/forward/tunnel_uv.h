@@ -1,53 +1,68 @@
-/* A client agent's end of an HTTP tunnel: a byte stream with optional TLS.
+/* The forwarding end of an HTTP tunnel.
  *
- * It knows nothing about HTTP. No event runs inside a call, and none runs after tunnel_close(). */
+ * A shared tunnel carries many calls over HTTP/2. An exclusive tunnel carries one at a time over
+ * HTTP/1.1. Except for `granted`, no event runs inside a function of this header. */
 #ifndef API_HTTP_FORWARD_TUNNEL_UV_H_
 #define API_HTTP_FORWARD_TUNNEL_UV_H_
 
+#include "api/http/forward/tunnel_call.h"
 #include "api/http/loop.h"
+#include "transport/stream_uv.h"
 
-struct tunnel_pool;
+/* A server that resumes after a stall rejects the writes that are too old. It knows only the age of
+ * the last bytes in each socket (conn/overdue.h). A tunnel whose writes get no response for this
+ * time therefore sends nothing more, so that later bytes cannot hide their age. */
+enum { TUNNEL_SILENCE_MS = 1000 };
 
-/* Each event may close the tunnel. */
-struct tunnel_events {
-    /* @bytes is valid during the call. */
-    void (*data)(void *owner, struct slice bytes);
-    /* The kernel has accepted everything that was written. */
-    void (*drained)(void *owner);
-    /* The connection has ended. The owner must still close the tunnel. */
-    void (*failed)(void *owner);
-};
+enum tunnel_role { TUNNEL_FOR_WRITES, TUNNEL_FOR_READS, TUNNEL_EXCLUSIVE };
 
 struct tunnel {
     /* For the pool. */
     struct tunnel_pool *pool;
+    /* Runs after the tunnel has received bytes or has ended. It may close an unused tunnel. */
+    void (*changed)(struct tunnel *tunnel);
     struct list link;
     uint64_t generation;
-    uint64_t idle_since_ms;
+    /* Read-only. */
+    enum tunnel_role role;
+    struct list calls;
+    uint64_t opened_ms;
+    uint64_t active_ms; /* when it last received bytes, or stopped being idle */
     /* Private. */
-    uv_tcp_t tcp;
+    struct stream stream;
     struct api_loop *loop;
-    struct tls *tls;
-    const struct tunnel_events *events;
-    void *owner;
-    unsigned n_writes;
-    bool paused;
+    struct tunnel_h2 *h2; /* NULL if it is exclusive */
+    uv_idle_t flush;
+    bool is_spent;     /* it accepts no further call */
+    bool is_uploading; /* the body of the exclusive call is not complete */
 };
 
-/* Takes ownership of @fd and @tls, also on failure, when it returns NULL. @tls may be NULL. Call
- * tunnel_own() before the loop runs again. */
-struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls);
-void tunnel_own(struct tunnel *t, const struct tunnel_events *events, void *owner);
-/* Closes the tunnel. The loop does not stop before the memory is freed. */
+/* Takes ownership of @fd and @tls, also on failure, when it returns NULL. @tls may be NULL. */
+struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunnel_role role);
+/* Closes a tunnel without calls. The loop does not stop before the memory is freed. */
 void tunnel_close(struct tunnel *t);
 
-/* Sends the content of @bytes, which is empty afterwards. An error causes the `failed` event. */
-void tunnel_write(struct tunnel *t, struct buf *bytes);
-/* Returns true if no write is pending. */
+/* Returns true if the connection can carry a further call. */
+bool tunnel_is_usable(const struct tunnel *t);
+/* Returns true if a call may start on a usable tunnel now. */
+bool tunnel_is_ready(const struct tunnel *t);
+/* Adds @call to the tunnel, and runs its `granted` event. */
+void tunnel_attach(struct tunnel *t, struct tunnel_call *call);
+/* Removes @call from its tunnel. No event follows. */
+void tunnel_detach(struct tunnel_call *call);
+
+/* A request's body, or a part of it. Only a TUNNEL_TRANSFER may have several parts. */
+struct tunnel_body {
+    struct slice bytes; /* a shared tunnel borrows them until the call is released */
+    bool is_chunked;
+    bool has_more;
+};
+/* Sends @head, which has the syntax of HTTP/1.1, and takes its memory. @head is empty for the later
+ * parts of a body. */
+void tunnel_send(struct tunnel_call *call, struct buf *head, struct tunnel_body body);
+/* Returns true if the kernel has accepted everything that was sent. */
 bool tunnel_is_drained(const struct tunnel *t);
-/* Stops or resumes reading. */
-void tunnel_pause(struct tunnel *t, bool pause);
-/* Returns true if the server has neither closed the idle tunnel nor sent anything on it. */
-bool tunnel_is_quiet(const struct tunnel *t);
+/* Stops or resumes the response. Up to 1 MiB of it may still arrive. */
+void tunnel_pause(struct tunnel_call *call, bool pause);
 
 #endif

@@ -14,8 +14,6 @@ from tests.support.harness import client_options, until
 from tests.support.pki import Pki
 from tests.support.ports import free_ports
 
-BLOCKING_MAX = 256
-
 
 @pytest.fixture(scope="module")
 def pki(binary, tmp_path_factory):
@@ -169,19 +167,6 @@ def test_http2_caller(agent, pki):
                     break
     assert bodies == {write: b"true", read: b"x" * 300_000}
     assert base64.b64decode(agent.get("/v1/kv/h2/small")[0]["Value"]) == b"value"
-
-
-@pytest.mark.long
-def test_blocking_queries_are_limited_and_end_with_their_callers(leader, agent):
-    agent.put("/v1/kv/limited", "x")
-    path = f"/v1/kv/limited?index={index_of(agent, '/v1/kv/limited')}"
-    with contextlib.ExitStack() as stack:
-        for _ in range(BLOCKING_MAX):
-            stack.enter_context(contextlib.closing(agent.connect())).request("GET", path)
-        until("all queries to wait", lambda: blocking_queries(leader) == BLOCKING_MAX)
-        assert agent.request("GET", path).status == 429
-        assert agent.put("/v1/kv/unlimited", "x") is True
-    until("the server to drop the queries", lambda: blocking_queries(leader) == 0)
 
 
 def test_tunnels_need_no_http_or_dns_port_on_the_server(server, client_agent):

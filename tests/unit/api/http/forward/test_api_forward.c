@@ -26,6 +26,7 @@ struct agent {
     struct reg_reply *notice;
     int tunnels[TUNNELS_MAX]; /* the server's ends; -1: closed */
     unsigned n_tunnels;
+    bool shares; /* the server accepts HTTP/2 */
     struct test_client caller;
     char request[REQUEST_MAX]; /* the last one that the server received */
 };
@@ -43,6 +44,7 @@ static int open_tunnel(struct reg_client *client, struct reg_tunnel_req *req)
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
     agent->tunnels[agent->n_tunnels++] = ends[0];
     req->fd = ends[1];
+    req->is_shared = agent->shares;
     req->generation = agent->status.generation;
     assert_true(queue_push_reply(req->reply.to, &req->reply.link));
     return 0;
@@ -297,6 +299,55 @@ static void a_response_may_arrive_byte_by_byte(void **state)
     forward_response_fini(&response);
 }
 
+/* Frames of HTTP/2. The arguments are strings of one byte. */
+#define H2_SETTINGS "\0\0\0\4\0\0\0\0\0"
+#define H2_OK(id) "\0\0\1\1\4\0\0\0" id "\x88\0\0\4\0\1\0\0\0" id "true"
+#define H2_RESET(id, code) "\0\0\4\3\0\0\0\0" id "\0\0\0" code
+#define H2_REFUSED "\7"
+
+/* Waits for the next frames on the first tunnel, and responds with @frames. */
+static void exchange_frames(struct agent *agent, struct slice frames)
+{
+    (void)receive(agent, 0);
+    assert_int_equal(send(agent->tunnels[0], frames.p, frames.len, MSG_NOSIGNAL), frames.len);
+}
+
+static void a_shared_write_is_repeated_only_if_it_was_refused(void **state)
+{
+    struct agent *agent = *state;
+    agent->shares = true;
+    test_client_send(&agent->caller, "PUT /v1/kv/a");
+    exchange_frames(agent, SLICE_LIT(H2_SETTINGS H2_RESET("\1", H2_REFUSED)));
+    exchange_frames(agent, SLICE_LIT(H2_OK("\3")));
+    expect_response(agent, 200, "true");
+    test_client_send(&agent->caller, "PUT /v1/kv/a");
+    exchange_frames(agent, SLICE_LIT(H2_RESET("\5", "\2")));
+    expect_response(agent, 500, "may have been applied");
+}
+
+static void a_full_server_causes_429(void **state)
+{
+    struct agent *agent = *state;
+    agent->shares = true;
+    test_client_send(&agent->caller, "GET /v1/kv/a?index=5");
+    exchange_frames(agent, SLICE_LIT(H2_SETTINGS H2_RESET("\1", H2_REFUSED)));
+    exchange_frames(agent, SLICE_LIT(H2_RESET("\3", H2_REFUSED)));
+    exchange_frames(agent, SLICE_LIT(H2_RESET("\5", H2_REFUSED)));
+    exchange_frames(agent, SLICE_LIT(H2_RESET("\7", H2_REFUSED)));
+    expect_response(agent, 429, "limit");
+}
+
+static void a_blocking_query_waits_without_its_request(void **state)
+{
+    struct agent *agent = *state;
+    agent->shares = true;
+    test_client_send(&agent->caller, "GET /v1/kv/a?index=5");
+    exchange_frames(agent, SLICE_LIT(H2_SETTINGS));
+    assert_true(list_empty(&agent->api.loop->requests));
+    exchange_frames(agent, SLICE_LIT(H2_OK("\1")));
+    expect_response(agent, 200, "true");
+}
+
 static void on_tunnel_loop_stopped(void *arg)
 {
     *(bool *)arg = true;
@@ -354,6 +405,9 @@ int main(void)
         AGENT_TEST(a_disconnect_of_the_caller_closes_the_tunnel),
         AGENT_TEST(a_stopping_agent_responds_to_blocking_queries),
         AGENT_TEST(a_malformed_response_is_an_error),
+        AGENT_TEST(a_shared_write_is_repeated_only_if_it_was_refused),
+        AGENT_TEST(a_full_server_causes_429),
+        AGENT_TEST(a_blocking_query_waits_without_its_request),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

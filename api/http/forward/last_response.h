@@ -1,0 +1,22 @@
+/* The last responses to the forwarded reads that a Consul agent serves without its servers.
+ *
+ * A client agent returns such a response only in place of an error, and only for the same target,
+ * token and zone. */
+#ifndef API_HTTP_FORWARD_LAST_RESPONSE_H_
+#define API_HTTP_FORWARD_LAST_RESPONSE_H_
+
+#include "api/http/forward/forward_response.h"
+#include "api/http/request.h"
+
+enum { LAST_RESPONSE_SIZE_MAX = 1024 * 1024 }; /* bytes of a body */
+
+/* Returns true if the responses to @r are stored. */
+bool last_response_applies(const struct request *r);
+/* Replaces the stored response. A @response that is incomplete or has a status other than 200
+ * leaves none. */
+void last_response_store(struct request *r, const struct forward_response *response);
+/* Returns a new reference to the response for @r, or NULL. A blocking query gets only a response
+ * whose index is above @index, because its caller would repeat the query without a pause. */
+struct answer *last_response_find(struct request *r, uint64_t index);
+
+#endif

@@ -1,0 +1,41 @@
+/* The HTTP/2 client of a shared tunnel. It does no I/O, and runs no event.
+ *
+ * Each function may append frames to `out` and calls to `ready`. The owner empties both. */
+#ifndef API_HTTP_FORWARD_TUNNEL_H2_H_
+#define API_HTTP_FORWARD_TUNNEL_H2_H_
+
+#include <nghttp2/nghttp2.h>
+
+#include "api/http/forward/tunnel_call.h"
+
+struct tunnel_h2 {
+    struct buf out;
+    struct list ready;  /* calls that have failed, or have received more of their response */
+    unsigned n_streams; /* includes abandoned writes */
+    bool is_broken;     /* the connection must be closed */
+    /* Private. */
+    nghttp2_session *session;
+    struct buf fields;
+};
+
+/* Returns NULL without memory. */
+struct tunnel_h2 *tunnel_h2_new(void);
+/* All calls must have been removed. NULL is allowed. */
+void tunnel_h2_free(struct tunnel_h2 *h2);
+
+/* Returns true if the server accepts another stream. */
+bool tunnel_h2_accepts(const struct tunnel_h2 *h2);
+/* Starts @call. @head has the syntax of HTTP/1.1, and is modified. @body is borrowed until the call
+ * is removed. */
+void tunnel_h2_submit(struct tunnel_h2 *h2,
+                      struct tunnel_call *call,
+                      struct buf *head,
+                      struct slice body);
+/* Processes @bytes from the server. */
+void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes);
+/* Stops or resumes the response of @call. The server still sends the rest of its window. */
+void tunnel_h2_pause(struct tunnel_h2 *h2, struct tunnel_call *call, bool pause);
+/* Removes a submitted call. An unfinished read is canceled, and an unfinished write continues. */
+void tunnel_h2_remove(struct tunnel_h2 *h2, struct tunnel_call *call);
+
+#endif

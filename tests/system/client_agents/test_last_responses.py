@@ -1,0 +1,82 @@
+"""Forwarded reads that a Consul agent serves without servers return their last response."""
+
+import pytest
+
+from tests.support.harness import client_options, until
+
+pytestmark = pytest.mark.ci
+
+SERVICES, QUERY = "/v1/catalog/services?cached", "/v1/query/web/execute?cached"
+KEPT = [
+    SERVICES,
+    QUERY,
+    "/v1/catalog/datacenters?cached",
+    "/v1/health/service/web?cached&near=_agent",
+    "/v1/event/list",
+]
+NOT_KEPT = ["/v1/catalog/services", "/v1/catalog/nodes?cached"]
+
+
+@pytest.fixture(scope="module")
+def outage(module_server):
+    leader = module_server(acl=True)
+
+    def start_agent(**acl):
+        config = {"acl": {"tokens": {"agent": leader.token}, **acl}}
+        config["performance"] = {"rpc_hold_timeout": "1s"}
+        started = module_server(**client_options(leader, config, acl=True))
+        until("a tunnel", lambda: started.request("GET", SERVICES).status == 200)
+        return started
+
+    agent, denying = start_agent(), start_agent(down_policy="deny")
+    leader.put("/v1/agent/service/register", {"Name": "web"})
+    leader.call("POST", "/v1/query", {"Name": "web", "Service": {"Service": "web"}})
+    leader.put("/v1/event/fire/deploy")
+    revoked = leader.put("/v1/acl/token", {})
+    agent.get(SERVICES, token=revoked["SecretID"])
+    leader.delete(f"/v1/acl/token/{revoked['AccessorID']}")
+    assert agent.request("GET", SERVICES, token=revoked["SecretID"]).status == 403
+    before = {path: agent.get(path) for path in KEPT + NOT_KEPT}
+    assert "web" in before[SERVICES]
+    leader.kill()
+    return {"agent": agent, "denying": denying, "before": before, "revoked": revoked["SecretID"]}
+
+
+@pytest.mark.parametrize("path", KEPT)
+def test_the_last_response_is_marked_as_stale(outage, path):
+    response = outage["agent"].request("GET", path)
+    assert response.status == 200 and response.json() == outage["before"][path]
+    assert response.headers["X-Cache"] == "HIT" and int(response.headers["Age"]) >= 0
+    assert response.headers["X-Consul-Knownleader"] == "false"
+
+
+@pytest.mark.parametrize("path", [*NOT_KEPT, f"{SERVICES}&node-meta=a:b"])
+def test_other_reads_fail(outage, path):
+    assert outage["agent"].request("GET", path).status == 500
+
+
+def test_other_tokens_get_no_response(outage):
+    for token in (None, "unknown", outage["revoked"]):
+        assert outage["agent"].request("GET", SERVICES, token=token).status == 500
+    assert outage["denying"].request("GET", SERVICES).status == 500
+
+
+def test_a_blocking_query_gets_only_a_newer_response(outage):
+    agent = outage["agent"]
+    index = int(agent.request("GET", SERVICES).headers["X-Consul-Index"])
+    assert agent.request("GET", f"{SERVICES}&index={index - 1}").status == 200
+    assert agent.request("GET", f"{SERVICES}&index={index}").status == 500
+
+
+@pytest.mark.parametrize(
+    ("path", "control", "status"),
+    [
+        (QUERY, "max-age=3600", 200),
+        (QUERY, "max-age=0", 500),
+        (QUERY, "must-revalidate", 500),
+        (QUERY, "max-age=0, stale-if-error=3600", 200),
+        (SERVICES, "max-age=0", 200),
+    ],
+)
+def test_cache_control_limits_the_age(outage, path, control, status):
+    assert outage["agent"].request("GET", path, headers={"Cache-Control": control}).status == status
