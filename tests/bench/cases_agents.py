@@ -200,8 +200,8 @@ class Datacenter:
         yield from self.outage()
 
 
-def measure_product(bench, program):
-    """Return the rows of one product. It moves the calling thread to a new network namespace."""
+def measure_product(bench, program, measure):
+    """Return the rows of measure(bench, network). The calling thread gets a new namespace."""
     if not enter_network_namespace():
         return [Row("network", "", figure="needs root")]
     nodes = []
@@ -213,7 +213,7 @@ def measure_product(bench, program):
 
         network = Network(create)
         try:
-            rows = list(Datacenter(bench, network).rows())
+            rows = list(measure(bench, network))
         finally:
             faults = [fault for fault in map(Server.close, nodes) if fault]
             network.close()
@@ -222,21 +222,25 @@ def measure_product(bench, program):
     return rows
 
 
-@case("agents")
-def measure_agents(bench, name, _):
-    products = {name: bench.binary, "consul": find_peer("Consul")}
+def compare_products(bench, measure):
+    products = {"agents": bench.binary, "consul": find_peer("Consul")}
     results = []
     for product, program in products.items():
         if not program:
             continue
         with ThreadPoolExecutor(1) as thread:
-            rows = thread.submit(measure_product, bench, program).result()
+            rows = thread.submit(measure_product, bench, program, measure).result()
         for row in rows:
             row.name = f"{product}-{row.name}"
-            if product != name:
+            if product != "agents":
                 row.target, row.wrong = "(reference)", ""
         results += rows
     return results
+
+
+@case("agents")
+def measure_agents(bench, *_):
+    return compare_products(bench, lambda *setup: Datacenter(*setup).rows())
 
 
 @case("agents-5000", "≤ 3 %")
