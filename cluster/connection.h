@@ -57,6 +57,9 @@ struct cluster_conn_events {
     void (*frame)(void *owner, uint8_t type, struct slice payload);
     /* All queued frames were passed to the kernel. It may be NULL. */
     void (*drained)(void *owner);
+    /* A large frame is advancing in either direction, so the peer is alive although its responses
+     * are late. It may be NULL. */
+    void (*progress)(void *owner);
     /* The connection failed, also before `open`. The owner must still close it. */
     void (*failed)(void *owner, const struct cluster_conn_error *error);
 };
@@ -102,6 +105,8 @@ void cluster_conn_admit(struct cluster_conn *conn);
 int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct slice payload);
 /* Returns the number of queued bytes that the kernel has not accepted. */
 size_t cluster_conn_backlog(const struct cluster_conn *conn);
+/* Returns true if received bytes wait in the kernel, as they do after a pause of this process. */
+bool cluster_conn_has_input(const struct cluster_conn *conn);
 /* Renews the agent's certificate if that is due. The owner of a control connection calls it with
  * each heartbeat. */
 void cluster_conn_maintain(struct cluster_conn *conn);

@@ -65,6 +65,7 @@ struct cluster_conn {
     struct keyring_talk talk;
     bool owner_sent; /* `drained` is due when the queue is empty */
     unsigned retry_after_ms;
+    uint64_t next_receiving_ms; /* the earliest time for the next HANDSHAKE_RECEIVING */
     char peer[INET6_ADDRSTRLEN];
     /* Only on an agent: */
     uint32_t segments; /* received until the last poll */
@@ -103,7 +104,6 @@ int cluster_conn_send_raw(struct cluster_conn *conn, struct buf *bytes);
 /* Starts to watch a connection that has just opened. */
 void cluster_silence_start(struct cluster_conn *conn);
 void cluster_silence_on_write(struct cluster_conn *conn);
-void cluster_silence_on_frame(struct cluster_conn *conn);
 
 /* ---- connection_accept.c ---- */
 

@@ -1,7 +1,10 @@
 /* Detects a dead link. A control connection fails at most SILENCE_MS after the peer's last packet.
  *
  * The server's kernel sends a keepalive probe every second. The agent sends none, which halves the
- * idle traffic: it watches the number of packets that it receives instead. */
+ * idle traffic: it watches the number of packets that it receives instead.
+ *
+ * TCP_USER_TIMEOUT is not used, because it also ends a connection whose peer has only stopped
+ * reading. Heartbeats detect such a peer, and give it more time. */
 #include <netinet/tcp.h>
 
 #include "cluster/connection_parts.h"
@@ -23,9 +26,9 @@ static void silence_fail(struct cluster_conn *conn)
 
 /* ---- on a server ---- */
 
-/* Unacknowledged data suspends keepalive, and TCP_USER_TIMEOUT then counts from the write. This
- * timer counts from the agent's last packet instead. A write starts it and a received frame stops
- * it, so an agent that responds within RESPONSE_MS causes no system call. */
+/* Unacknowledged data suspends keepalive, so a write starts this timer. While the agent's receive
+ * window is closed, the kernel sends probes at growing intervals. Silence alone is then no fault.
+ */
 static void silence_check_write(uv_timer_t *timer)
 {
     struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
@@ -33,12 +36,12 @@ static void silence_check_write(uv_timer_t *timer)
     if (!tcp_activity_read(link_socket(&conn->link), &activity) || !activity.unacknowledged) {
         return; /* keepalive watches the link */
     }
-    if (activity.silent_ms >= SILENCE_MS) {
+    if (activity.silent_ms >= SILENCE_MS && activity.unanswered) {
         silence_fail(conn);
         return;
     }
-    /* The call has a callback, so it succeeds. */
-    (void)uv_timer_start(timer, silence_check_write, SILENCE_MS - activity.silent_ms, 0);
+    const uint32_t wait_ms = SILENCE_MS - activity.silent_ms % SILENCE_MS;
+    (void)uv_timer_start(timer, silence_check_write, wait_ms, 0); /* it has a callback */
 }
 
 static bool silence_watches_writes(const struct cluster_conn *conn)
@@ -51,13 +54,6 @@ void cluster_silence_on_write(struct cluster_conn *conn)
     if (silence_watches_writes(conn) && !uv_is_active((uv_handle_t *)&conn->timer)) {
         /* The call has a callback, so it succeeds. */
         (void)uv_timer_start(&conn->timer, silence_check_write, RESPONSE_MS, 0);
-    }
-}
-
-void cluster_silence_on_frame(struct cluster_conn *conn)
-{
-    if (silence_watches_writes(conn)) {
-        (void)uv_timer_stop(&conn->timer); /* always succeeds */
     }
 }
 
@@ -91,23 +87,23 @@ static void silence_set_option(const struct cluster_conn *conn, int level, int n
     (void)setsockopt(link_socket(&conn->link), level, name, &value, sizeof value);
 }
 
-static void silence_send_probes(const struct cluster_conn *conn, int idle_s, int interval_s)
+static void silence_send_probes(const struct cluster_conn *conn,
+                                int idle_s,
+                                int interval_s,
+                                int count)
 {
     silence_set_option(conn, SOL_SOCKET, SO_KEEPALIVE, 1);
     silence_set_option(conn, IPPROTO_TCP, TCP_KEEPIDLE, idle_s);
     silence_set_option(conn, IPPROTO_TCP, TCP_KEEPINTVL, interval_s);
-    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPCNT, 3);
+    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPCNT, count);
 }
 
 void cluster_silence_start(struct cluster_conn *conn)
 {
-    const bool is_control = conn->purpose == CLUSTER_CONTROL;
-    /* The timeout would also close a tunnel whose reader is only slow. */
-    silence_set_option(conn, IPPROTO_TCP, TCP_USER_TIMEOUT, is_control ? SILENCE_MS : 0);
-    if (!is_control) {
-        silence_send_probes(conn, 5, 2);
+    if (conn->purpose != CLUSTER_CONTROL) {
+        silence_send_probes(conn, 5, 2, 3);
     } else if (conn->accepted) {
-        silence_send_probes(conn, 1, 1);
+        silence_send_probes(conn, 1, 1, 2); /* fails after SILENCE_MS */
     } else {
         /* The call has a callback, so it succeeds. */
         (void)uv_timer_start(&conn->timer, silence_poll, POLL_MS, POLL_MS);

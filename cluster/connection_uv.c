@@ -6,11 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "cluster/connection_parts.h"
 
-enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000 };
+enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000, RECEIVING_INTERVAL_MS = 500 };
 
 /* ---- failure ---- */
 
@@ -121,12 +122,36 @@ static void cluster_conn_on_preamble(struct link *link, struct slice bytes)
     }
 }
 
+/* Excludes tunnels, whose bytes after the WELCOME belong to another protocol. */
+static bool cluster_conn_reports_progress(const struct cluster_conn *conn)
+{
+    return conn->state == CLUSTER_CONN_OPEN && conn->events->progress != NULL &&
+           (conn->purpose == CLUSTER_CONTROL || conn->purpose == CLUSTER_WAN);
+}
+
+/* The sender needs a message, because buffers and proxies hide the progress from it. */
+static void cluster_conn_on_partial(struct link *link)
+{
+    struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
+    const uint64_t now_ms = uv_now(conn->timer.loop);
+    if (!cluster_conn_reports_progress(conn)) {
+        return;
+    }
+    if (now_ms >= conn->next_receiving_ms) {
+        struct buf empty = BUF_INIT;
+        conn->next_receiving_ms = now_ms + RECEIVING_INTERVAL_MS;
+        (void)cluster_conn_send_buf(conn, HANDSHAKE_RECEIVING, &empty); /* it is repeated */
+    }
+    conn->events->progress(conn->owner);
+}
+
 static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice payload)
 {
     struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
     if (conn->state == CLUSTER_CONN_OPEN && type >= AGENT_HELLO) {
-        cluster_silence_on_frame(conn);
         conn->events->frame(conn->owner, type, payload);
+    } else if (type == HANDSHAKE_RECEIVING && cluster_conn_reports_progress(conn)) {
+        conn->events->progress(conn->owner);
     } else if (conn->state <= CLUSTER_CONN_OPEN) {
         struct errmsg why = {""};
         cluster_conn_check(conn, conn->role->frame(conn, type, payload, &why), &why);
@@ -161,6 +186,7 @@ static const struct link_events cluster_link_events = {
     .open = cluster_conn_on_open,
     .preamble = cluster_conn_on_preamble,
     .frame = cluster_conn_on_frame,
+    .partial = cluster_conn_on_partial,
     .written = cluster_conn_on_written,
     .end = cluster_conn_on_end,
 };
@@ -272,6 +298,12 @@ int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct s
 size_t cluster_conn_backlog(const struct cluster_conn *conn)
 {
     return (size_t)(conn->link.queued - conn->link.written);
+}
+
+bool cluster_conn_has_input(const struct cluster_conn *conn)
+{
+    int bytes = 0;
+    return ioctl(link_socket(&conn->link), FIONREAD, &bytes) == 0 && bytes > 0;
 }
 
 void cluster_conn_maintain(struct cluster_conn *conn)

@@ -31,6 +31,7 @@ enum handshake_frame {
     HANDSHAKE_KEYS = 16,   /* from the server: its keyring (keyring_export()) */
     HANDSHAKE_RENEW,       /* from the agent: a certificate request */
     HANDSHAKE_CERTIFICATE, /* from the server: a grant */
+    HANDSHAKE_RECEIVING    /* from either side, empty: a large frame is still arriving */
 };
 
 enum handshake_flag {

@@ -8,7 +8,8 @@
 struct tcp_activity {
     uint32_t segments;   /* received, including keepalive probes; 0 if the kernel does not count */
     uint32_t silent_ms;  /* since the last data or acknowledgment; probes do not reset it */
-    bool unacknowledged; /* sent data awaits its acknowledgment */
+    bool unacknowledged; /* written data awaits its transmission or its acknowledgment */
+    bool unanswered;     /* the peer has not responded to the last data, or to two window probes */
 };
 
 /* Returns false if the kernel has no information about @fd. */

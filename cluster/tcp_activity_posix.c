@@ -17,7 +17,8 @@ bool tcp_activity_read(int fd, struct tcp_activity *activity)
         .segments = info.tcpi_segs_in,
         .silent_ms = info.tcpi_last_ack_recv < info.tcpi_last_data_recv ? info.tcpi_last_ack_recv
                                                                         : info.tcpi_last_data_recv,
-        .unacknowledged = info.tcpi_unacked > 0,
+        .unacknowledged = info.tcpi_unacked > 0 || info.tcpi_notsent_bytes > 0,
+        .unanswered = info.tcpi_last_data_sent < info.tcpi_last_ack_recv || info.tcpi_probes >= 2,
     };
     return true;
 }

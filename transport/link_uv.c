@@ -97,6 +97,7 @@ static void dispatch(struct link *l)
         if (rc == 0) {
             at += used;
             l->delivered = at;
+            l->got_frame = true;
             l->on->frame(l, type, payload); /* may pause, close or encrypt us */
             /* What came in the clear must never pass for what comes encrypted. */
             rc = l->tls != tls && at < l->in.len ? E_PROTO : 0;
@@ -267,7 +268,13 @@ static void on_read(uv_stream_t *s, ssize_t n, const uv_buf_t *b)
         link_peek(l);
         return;
     }
+    l->got_frame = false;
     link_received(l, n);
+    /* TLS keeps an incomplete record to itself, so `in` can be empty. */
+    const bool is_partial = n > 0 && (l->in.len > 0 || !l->got_frame);
+    if (is_partial && l->state == LINK_OPEN && l->on->partial != NULL) {
+        l->on->partial(l);
+    }
     /* A link that was closed meanwhile keeps its memory until the loop has turned. */
     buf_reset(&l->raw);
     link_trim(l, &l->raw);

@@ -47,6 +47,8 @@ struct link_events {
     void (*peeked)(struct link *l, struct slice first);
     /* Delivers the bytes that link_read_preamble() asked for. */
     void (*preamble)(struct link *l, struct slice bytes);
+    /* Optional: bytes of an incomplete frame have arrived. */
+    void (*partial)(struct link *l);
 };
 
 enum link_state { LINK_CLOSED, LINK_CONNECTING, LINK_OPEN, LINK_ENDED, LINK_CLOSING };
@@ -91,6 +93,7 @@ struct link {
     bool paused;
     bool writing;
     bool dispatching;
+    bool got_frame; /* the current read has completed a frame */
 };
 
 struct link_options {

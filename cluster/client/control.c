@@ -170,6 +170,12 @@ static void control_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
+static void control_on_progress(void *owner)
+{
+    struct control *control = owner;
+    control->times.heard_ms = clock_mono_ms();
+}
+
 static void control_on_failed(void *owner, const struct cluster_conn_error *error)
 {
     control_lose(owner, error->why.text, error->silent);
@@ -180,8 +186,8 @@ void control_adopt(struct control *control,
                    const char *address,
                    const struct agent_welcome *welcome)
 {
-    static const struct cluster_conn_events events = {.frame = control_on_frame,
-                                                      .failed = control_on_failed};
+    static const struct cluster_conn_events events = {
+        .frame = control_on_frame, .progress = control_on_progress, .failed = control_on_failed};
     const uint64_t now_ms = clock_mono_ms();
     const bool moves = control->conn != NULL && control->connected;
     control_drop(control);
@@ -239,6 +245,9 @@ static void control_update_health(struct control *control, uint64_t now_ms)
         times->asked_ms = control->opened_ms;
     } else {
         times->asked_ms = client_barrier_called_ms(control->parts.barrier);
+    }
+    if (link_health_of(times, now_ms).slow && cluster_conn_has_input(control->conn)) {
+        times->heard_ms = now_ms; /* this process was late, not the server */
     }
     control->health = link_health_of(times, now_ms);
     if (control->health.leaderless == was_leaderless || control->phase == CONTROL_LEAVING) {

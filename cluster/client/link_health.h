@@ -12,7 +12,7 @@
 enum { LINK_LEADERLESS_MS = 1000 }; /* without a leader, until the agent is disconnected */
 
 struct link_times {
-    uint64_t heard_ms;      /* the last frame from the server */
+    uint64_t heard_ms;      /* the last frame from the server, or progress of a large one */
     uint64_t asked_ms;      /* since when the agent has been waiting for a response; 0: it is not */
     uint64_t leaderless_ms; /* since when the server has had no leader; 0: it has one */
     uint32_t heartbeat_ms;

@@ -357,6 +357,14 @@ static void agent_conn_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
+static void agent_conn_on_progress(void *owner)
+{
+    struct agent_conn *agent = owner;
+    if (agent->state == CONN_ADMITTED) {
+        heartbeats_on_frame(agent);
+    }
+}
+
 static void agent_conn_on_drained(void *owner)
 {
     struct agent_conn *agent = owner;
@@ -380,6 +388,7 @@ void agent_conn_accept(void *arg, struct cluster_conn *conn, enum cluster_purpos
 {
     static const struct cluster_conn_events events = {.frame = agent_conn_on_frame,
                                                       .drained = agent_conn_on_drained,
+                                                      .progress = agent_conn_on_progress,
                                                       .failed = agent_conn_on_failed};
     struct agent_listener *listener = arg;
     struct agent_conn *agent = malloc(sizeof *agent);

@@ -16,7 +16,8 @@ enum {
     HEARTBEAT_SLOW_MS = 10000,
     SLOW_ABOVE_AGENTS = 3000,
     FAST_BELOW_AGENTS = 2700, /* lower, so that the interval does not flap */
-    MISSED_HEARTBEATS_MAX = 3
+    /* An agent may pause for three intervals, and its last heartbeat can be one interval older. */
+    MISSED_HEARTBEATS_MAX = 4
 };
 
 static uint32_t heartbeats_interval_ms(const struct agent_listener *listener)

@@ -79,7 +79,10 @@ static void on_failed(void *owner, const struct cluster_conn_error *error)
     ((struct side *)owner)->error = *error;
 }
 
-static const struct cluster_conn_events events = {on_open, on_frame, on_drained, on_failed};
+static const struct cluster_conn_events events = {.open = on_open,
+                                                  .frame = on_frame,
+                                                  .drained = on_drained,
+                                                  .failed = on_failed};
 
 static void on_accepted(void *arg, struct cluster_conn *conn, enum cluster_purpose purpose)
 {
@@ -323,14 +326,15 @@ static int user_timeout_ms(int fd)
     return ms;
 }
 
-static void only_a_control_connection_times_out_a_slow_reader(void **state)
+static void the_kernel_does_not_time_out_a_slow_reader(void **state)
 {
     (void)state;
     int fd;
     struct tls *tls;
     begin(&(struct credentials){.key = KEY_A}, &(struct credentials){.key = KEY_A});
     assert_contains(dial(CLUSTER_CONTROL), "");
-    assert_int_equal(user_timeout_ms(link_socket(&agent.conn->link)), 3000);
+    assert_int_equal(user_timeout_ms(link_socket(&agent.conn->link)), 0);
+    assert_int_equal(user_timeout_ms(link_socket(&server.conn->link)), 0);
     assert_contains(dial(CLUSTER_HTTP_TUNNEL), "");
     assert_int_equal(cluster_conn_send(server.conn, AGENT_WELCOME, SLICE_LIT("")), 0);
     assert_int_equal(cluster_conn_detach(server.conn, &fd, &tls), E_BUSY);
@@ -490,7 +494,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(credentials_decide_whether_an_agent_connects),
         cmocka_unit_test(other_listeners_get_an_explanation),
-        cmocka_unit_test(only_a_control_connection_times_out_a_slow_reader),
+        cmocka_unit_test(the_kernel_does_not_time_out_a_slow_reader),
         cmocka_unit_test(a_write_during_silence_does_not_restart_the_timeout),
         cmocka_unit_test(an_agent_tells_missing_probes_from_a_dead_link),
         cmocka_unit_test(key_changes_reach_an_agent_that_has_any_of_the_keys),

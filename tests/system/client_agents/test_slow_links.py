@@ -1,0 +1,61 @@
+"""A slow link or a paused process is not a failure."""
+
+import signal
+import time
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.slow_link import SlowLink
+from tests.system.client_agents.members import health
+
+pytestmark = [pytest.mark.long, pytest.mark.parallel(3)]
+
+KEYED = {"encrypt": "YWFhYWFhYWFhYWFhYWFhYQ=="}
+SHOP = "/v1/health/service/shop"
+
+
+def large_service(number, letter="a"):
+    """Return an instance of about 30 kB."""
+    meta = {f"key{i}": letter * 500 for i in range(60)}
+    return {"Name": "shop", "ID": f"shop{number}", "Meta": meta}
+
+
+def register(node, count, letter="a"):
+    for number in range(count):
+        node.put("/v1/agent/service/register", large_service(number, letter))
+
+
+@pytest.mark.exclusive
+@pytest.mark.parametrize("instances", [0, 100], ids=["idle", "updates"])
+def test_paused_agent_keeps_its_connection(server, client_agent, instances):
+    node = server()
+    agent = client_agent(node)
+    session = agent.put("/v1/session/create")["ID"]
+    agent.get(SHOP)
+    time.sleep(4)  # the pause begins shortly before a heartbeat
+    agent.signal(signal.SIGSTOP)
+    end = time.monotonic() + 13
+    for letter in "abc":
+        register(node, instances, letter)
+    time.sleep(max(0, end - time.monotonic()))  # the pause
+    agent.signal(signal.SIGCONT)
+    assert len(agent.get(SHOP)) == instances
+    assert node.get(f"/v1/session/info/{session}")
+    assert not agent.logged("Lost the connection")
+
+
+@pytest.mark.parametrize("config", [{}, KEYED], ids=["plain", "encrypted"])
+@pytest.mark.parametrize("direction", ["download", "upload"])
+def test_frame_can_take_longer_than_every_timeout(server, client_agent, direction, config):
+    node = server(config={**config, "advertise_addr": "127.0.0.2"})
+    with SlowLink(node) as link:
+        agent = client_agent(node, config={**config, "retry_join": [link.address]})
+        agent.get(SHOP)
+        before = health(node, agent.name)
+        link.bytes_per_s[direction] = 1300
+        register(node if direction == "download" else agent, 1)
+        assert agent.get(SHOP + "?consistent")
+        until("the registration", lambda: node.get(SHOP))
+        assert health(node, agent.name) == before
+        assert not agent.logged("Lost the connection")
