@@ -254,8 +254,9 @@ static int process_replace_node_id(struct running *run, struct errmsg *e)
     char id[UUID_LEN + 1];
     uuid_make(id);
     log_warn("agent",
-             "Another live node has this node's ID, probably because the data directory was "
-             "cloned. Continuing with a new ID: old=%s new=%s",
+             "Another node has this node's ID. Either the data directory was cloned, or the host "
+             "was renamed and the agent token lacks node:write on the old name; then remove that "
+             "name with `rollcall force-leave`. Continuing with a new ID: old=%s new=%s",
              run->id.node_id, id);
     daemon_stop(run->daemon);
     run->daemon = NULL;

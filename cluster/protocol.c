@@ -51,6 +51,7 @@ void agent_hello_encode(struct buf *out, const struct agent_hello *hello)
     buf_put_bytes(out, hello->tokens.agent);
     buf_put_bytes(out, hello->tokens.fallback);
     buf_put_bytes(out, hello->tokens.dns);
+    buf_put_u8(out, hello->flags);
     buf_fini(&node);
 }
 
@@ -69,6 +70,7 @@ int agent_hello_decode(struct slice payload, struct agent_hello *out)
     out->tokens.agent = rd_bytes(&in);
     out->tokens.fallback = rd_bytes(&in);
     out->tokens.dns = rd_bytes(&in);
+    out->flags = rd_left(&in) > 0 ? rd_u8(&in) : 0;
     return rd_ok(&in) && reg_node_decode(node, &out->node) == 0 ? 0 : E_PROTO;
 }
 

@@ -47,6 +47,10 @@ struct agent_tokens {
     struct slice dns;
 };
 
+enum agent_hello_flag {
+    AGENT_HELLO_SAME_CLUSTER = 1 /* a server of another cluster must refuse the agent */
+};
+
 /* The first message of a control connection. */
 struct agent_hello {
     uint8_t feature_version; /* FEATURE_VERSION of the agent, which implies its record versions */
@@ -59,6 +63,7 @@ struct agent_hello {
     struct slice version; /* the Consul version that agent/members shows */
     struct reg_node node;
     struct agent_tokens tokens;
+    uint8_t flags; /* enum agent_hello_flag; older agents omit it, and older servers ignore it */
 };
 void agent_hello_encode(struct buf *out, const struct agent_hello *hello);
 int agent_hello_decode(struct slice payload, struct agent_hello *out);
@@ -103,10 +108,11 @@ void agent_welcome_encode(struct buf *out, const struct agent_welcome *welcome);
 int agent_welcome_decode(struct slice payload, struct agent_welcome *out);
 
 enum agent_refusal_reason {
-    AGENT_REFUSED_OTHER = 1, /* the operator must act, for example on another datacenter */
-    AGENT_REFUSED_BUSY,      /* this server is full, behind or stopping; another may accept */
-    AGENT_REFUSED_SAME_ID,   /* a live node has this ID */
-    AGENT_REFUSED_SAME_NAME  /* another node has this name */
+    AGENT_REFUSED_OTHER = 1,    /* the operator must act, for example on another datacenter */
+    AGENT_REFUSED_BUSY,         /* this server is full, behind or stopping; another may accept */
+    AGENT_REFUSED_SAME_ID,      /* a live node has this ID */
+    AGENT_REFUSED_SAME_NAME,    /* another node has this name */
+    AGENT_REFUSED_OTHER_CLUSTER /* see AGENT_HELLO_SAME_CLUSTER */
 };
 
 /* A server may also send it on an open connection, which it then closes. */

@@ -64,6 +64,8 @@ struct reg_client {
     int (*open_tunnel)(struct reg_client *self, struct reg_tunnel_req *req);
     /* Takes no lock. */
     struct reg_client_status (*status)(struct reg_client *self);
+    /* Returns true if the servers reject the agent, or its first attempts have no result yet. */
+    bool (*may_be_rejected)(struct reg_client *self);
     /* Writes why the agent is not connected, for error responses. */
     void (*explain)(struct reg_client *self, struct errmsg *out);
     /* Adds a queue that receives @notice when the result of `status` changes in more than its age.

@@ -57,7 +57,8 @@ static bool status_needs_leader(struct api_req *r,
            (api_flag(r, "prefer-leader") ? view->quorum_elsewhere : view->leader_elsewhere);
 }
 
-/* A client agent stays ready while the servers are down, because it serves its cache. */
+/* A client agent stays ready while the servers are down, because it serves its cache. One
+ * successful probe continues a rolling update, so a restarted agent first tries every server. */
 static void status_client_ready(struct api_req *r)
 {
     struct reg_client *client = r->server->client;
@@ -66,7 +67,8 @@ static void status_client_ready(struct api_req *r)
     const bool has_data = status.age_ms != REG_AGE_UNKNOWN_MS ||
                           reg_cache_contains(r->reader, REG_CACHE_SYSTEM, SLICE_LIT(""));
     reg_read_end(r->reader);
-    if (status.connected || (has_data && !api_flag(r, "leader"))) {
+    if (status.connected ||
+        (has_data && !client->may_be_rejected(client) && !api_flag(r, "leader"))) {
         status_reply(r, "Ready", "", READINESS_NEVER);
         return;
     }

@@ -75,7 +75,8 @@ const struct cli_command cli_ready = {
         "Checks whether the agent is ready for client traffic. Exits with 0 if it is; otherwise "
         "prints the reason and exits with a non-zero status. Use it in readiness probes, and with "
         "-settled between the steps of a rolling restart of the servers. A client agent is ready "
-        "while it is connected to a server that has a leader.",
+        "while it is connected to a server that has a leader, or serves its cache while the "
+        "servers are down. It is not ready if the servers reject it.",
     .example =
         "rollcall ready\n"
         "# Wait until it is safe to restart the next server\n"

@@ -47,6 +47,14 @@ void client_state_set(struct client_state *state, bool connected, bool leader, u
     pthread_mutex_unlock(&state->lock);
 }
 
+void client_state_set_outcome(struct client_state *state, enum join_outcome outcome)
+{
+    if (outcome == JOIN_ACCEPTED ||
+        (outcome != JOIN_UNDECIDED && atomic_load(&state->outcome) != JOIN_REJECTED)) {
+        atomic_store(&state->outcome, outcome);
+    }
+}
+
 void client_state_confirm(struct client_state *state, uint64_t age_ms)
 {
     const uint64_t now_ms = clock_mono_ms();
@@ -119,6 +127,12 @@ struct reg_client_status client_state_status(struct client_state *state)
     return (struct reg_client_status){.connected = (status & STATUS_CONNECTED) != 0,
                                       .generation = status >> STATUS_GENERATION_SHIFT,
                                       .age_ms = client_state_age_ms(state)};
+}
+
+bool client_state_may_be_rejected(struct client_state *state)
+{
+    const enum join_outcome outcome = atomic_load(&state->outcome);
+    return outcome == JOIN_UNDECIDED || outcome == JOIN_REJECTED;
 }
 
 struct reg_freshness client_state_freshness(struct client_state *state)

@@ -18,7 +18,8 @@ struct client_state {
     /* Private. */
     _Atomic uint64_t status;     /* generation << 2 | has_leader << 1 | connected */
     _Atomic uint64_t current_ms; /* when the cache was last known to be current; 0: never */
-    pthread_mutex_t lock;        /* for the rest */
+    _Atomic enum join_outcome outcome;
+    pthread_mutex_t lock; /* for the rest */
     pthread_cond_t settled_changed;
     bool settled;
     struct list notices;
@@ -35,6 +36,8 @@ void client_state_fini(struct client_state *state);
 
 /* Sets the status, and queues the notices if it has changed. */
 void client_state_set(struct client_state *state, bool connected, bool leader, uint64_t generation);
+/* Sets the outcome of the attempts to join. Only JOIN_ACCEPTED ends a rejection. */
+void client_state_set_outcome(struct client_state *state, enum join_outcome outcome);
 /* Records that the cache was current @age_ms ago. */
 void client_state_confirm(struct client_state *state, uint64_t age_ms);
 /* Sets why the agent is not connected. */
@@ -51,6 +54,7 @@ void client_state_settle(struct client_state *state);
 /* ---- any thread ---- */
 
 struct reg_client_status client_state_status(struct client_state *state);
+bool client_state_may_be_rejected(struct client_state *state);
 struct reg_freshness client_state_freshness(struct client_state *state);
 void client_state_explain(struct client_state *state, struct errmsg *out);
 void client_state_view(struct client_state *state, struct reg_cluster_view *out);

@@ -14,6 +14,7 @@
 #include "cluster/client/dial/join_requests.h"
 #include "cluster/client/dial/retry_join.h"
 #include "cluster/client/hello.h"
+#include "registry/cache/cache.h"
 
 enum { LEAVE_MS = 5000 };
 
@@ -47,7 +48,8 @@ struct cluster_client {
     struct client_hello hello;
     bool may_dial;
     bool settled;
-    uint64_t return_ms; /* when to look whether a better server is alive */
+    enum dial_result shown_result; /* of the failure that is shown as the reason */
+    uint64_t return_ms;            /* when to look whether a better server is alive */
     struct server_list servers;
     struct server_file file;
     struct control control;
@@ -76,10 +78,13 @@ static void client_order(struct cluster_client *client, enum client_order order)
 
 /* ---- HELLO ---- */
 
-static void client_encode_hello(void *arg, struct buf *out)
+static void client_encode_hello(void *arg, uint8_t flags, struct buf *out)
 {
     struct cluster_client *client = arg;
-    client_hello_encode(&client->hello, client->subscriptions, out);
+    if (client->control.phase == CONTROL_CLOSED && client->shown_result == DIAL_UNTRIED) {
+        client_state_set_reason(&client->state, "the agent is waiting for the servers to admit it");
+    }
+    client_hello_encode(&client->hello, client->servers.cluster, flags, out);
 }
 
 /* Sends the node and the tokens again. An attempt that has sent the old ones starts over. */
@@ -87,7 +92,7 @@ static void client_announce(struct cluster_client *client)
 {
     struct buf hello = BUF_INIT;
     struct server_link *link = &client->control.link;
-    client_encode_hello(client, &hello);
+    client_hello_encode(&client->hello, client->servers.cluster, 0, &hello);
     if (buf_ok(&hello)) {
         (void)link->send(link, AGENT_HELLO, buf_slice(&hello)); /* else the next connection does */
     }
@@ -119,6 +124,8 @@ static bool client_on_welcome(void *arg,
         log_warn("agent.client", "Ignoring the server's zone_subnets: error=\"%s\"", err_text(rc));
     }
     control_adopt(&client->control, conn, address, welcome);
+    client->shown_result = DIAL_UNTRIED;
+    client_state_set_outcome(&client->state, JOIN_ACCEPTED);
     join_requests_on_cancel(&client->joins);
     client->return_ms = clock_mono_ms() + retry_return_ms(&client->rng);
     return true;
@@ -129,7 +136,11 @@ static void client_on_dial_failed(void *arg, const struct dial_failure *failure)
     struct cluster_client *client = arg;
     join_requests_on_failure(&client->joins, failure);
     client_wake(client); /* this may run inside client_update() */
-    if (client->control.phase == CONTROL_CLOSED) {
+    /* A server that is down must not hide the reason for a rejection. */
+    const bool hides_rejection =
+        client->shown_result >= DIAL_REJECTED && failure->result < DIAL_REJECTED;
+    if (client->control.phase == CONTROL_CLOSED && !hides_rejection) {
+        client->shown_result = failure->result;
         client_state_set_reason(&client->state, "failed to connect to the server at %s: %s",
                                 failure->address, failure->why);
     }
@@ -225,6 +236,9 @@ static void client_update_dialer(struct cluster_client *client)
         .agents = control->times.agents};
     retry_join_enable(client->retry_join, goal.any_server);
     dialer_update(client->dialer, &goal);
+    if (client->may_dial && !open && !retry_join_is_resolving(client->retry_join)) {
+        client_state_set_outcome(&client->state, server_list_outcome(&client->servers));
+    }
 }
 
 /* Ends the wait of cluster_client_connect() unless a connection is still likely. */
@@ -346,6 +360,11 @@ static struct reg_client_status client_status(struct reg_client *self)
     return client_state_status(&container_of(self, struct cluster_client, port)->state);
 }
 
+static bool client_may_be_rejected(struct reg_client *self)
+{
+    return client_state_may_be_rejected(&container_of(self, struct cluster_client, port)->state);
+}
+
 static void client_explain(struct reg_client *self, struct errmsg *out)
 {
     client_state_explain(&container_of(self, struct cluster_client, port)->state, out);
@@ -409,6 +428,7 @@ static void client_init_parts(struct cluster_client *client)
     rng_seed(&client->rng, seed);
     client->port = (struct reg_client){.open_tunnel = client_open_tunnel,
                                        .status = client_status,
+                                       .may_be_rejected = client_may_be_rejected,
                                        .explain = client_explain,
                                        .notify = client_notify};
     client->cluster = (struct reg_cluster){.view = client_view, .submit = client_submit};
@@ -456,6 +476,9 @@ static int client_open_dialer(struct cluster_client *client, struct errmsg *e)
     for (size_t i = 0; i < options->n_join; i++) {
         client->file.join_hash += hash64(HASH64_INIT, slice_str(options->join[i]));
     }
+    /* The file of an older release has no cluster ID. */
+    const struct reg_cache_position cached = reg_cache_position(options->store);
+    memcpy(client->servers.cluster, cached.cluster, AGENT_CLUSTER_ID);
     server_file_load(&client->file, &client->servers);
     client_state_set_servers(&client->state, &client->servers, "", 0);
     if (options->n_join == 0 && client->servers.all.len == 0) {

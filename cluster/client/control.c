@@ -181,6 +181,24 @@ static void control_on_failed(void *owner, const struct cluster_conn_error *erro
     control_lose(owner, error->why.text, error->silent);
 }
 
+/* Records the cluster and its servers, which must be saved together. */
+static void control_set_cluster(struct control *control, const struct agent_welcome *welcome)
+{
+    static const uint8_t no_cluster[AGENT_CLUSTER_ID];
+    struct server_list *servers = control->parts.servers;
+    const bool changed = memcmp(servers->cluster, welcome->cluster, AGENT_CLUSTER_ID) != 0;
+    if (changed && memcmp(servers->cluster, no_cluster, AGENT_CLUSTER_ID) != 0) {
+        log_warn("agent.client", "Joining another cluster at a join address: address=%s",
+                 control->address);
+    }
+    memcpy(servers->cluster, welcome->cluster, AGENT_CLUSTER_ID);
+    /* At the first connection, the file may be one of an older release, without the ID. */
+    if (server_list_update(servers, &welcome->status) || changed ||
+        control->target.generation == 1) {
+        server_file_save(control->parts.file, servers);
+    }
+}
+
 void control_adopt(struct control *control,
                    struct cluster_conn *conn,
                    const char *address,
@@ -205,6 +223,7 @@ void control_adopt(struct control *control,
     (void)snprintf(control->server, sizeof control->server, "%.*s",
                    (int)MIN(welcome->server.len, sizeof control->server),
                    welcome->server.len == 0 ? "" : welcome->server.p);
+    control_set_cluster(control, welcome);
     control_apply_status(control, &welcome->status);
     control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms + HEARTBEAT_WAIT_MS;
     log_info("agent.client", "Connected to a server: server=%s address=%s", control->server,

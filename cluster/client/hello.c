@@ -49,12 +49,14 @@ static void client_hello_refresh_node(struct client_hello *hello)
 }
 
 void client_hello_encode(struct client_hello *hello,
-                         const struct subscriptions *subscriptions,
+                         const uint8_t cluster[AGENT_CLUSTER_ID],
+                         uint8_t flags,
                          struct buf *out)
 {
     const struct cluster_client_options *options = hello->options;
     char secrets[3][ACL_SECRET_MAX + 1];
     struct agent_hello message = {.feature_version = FEATURE_VERSION,
+                                  .flags = flags,
                                   .incarnation = hello->incarnation,
                                   .reconnect_timeout_ms = options->reconnect_timeout_ms,
                                   .serf_port = options->serf_port,
@@ -62,7 +64,10 @@ void client_hello_encode(struct client_hello *hello,
                                   .version = slice_str(options->version)};
     client_hello_refresh_node(hello);
     (void)reg_node_decode(buf_slice(&hello->node), &message.node); /* it has been decoded before */
-    subscriptions_position(subscriptions, &message);
+    const struct reg_cache_position cached = reg_cache_position(options->store);
+    memcpy(message.cluster, cluster, sizeof message.cluster);
+    message.highest_index =
+        memcmp(cached.cluster, cluster, AGENT_CLUSTER_ID) == 0 ? cached.index : 0;
     if (options->acl != NULL) {
         message.tokens.agent = acl_own_get(options->acl, ACL_OWN_AGENT, secrets[0]);
         message.tokens.fallback = acl_own_get(options->acl, ACL_OWN_DEFAULT, secrets[1]);

@@ -4,7 +4,6 @@
 #define CLUSTER_CLIENT_HELLO_H_
 
 #include "cluster/client/client.h"
-#include "cluster/client/subscriptions.h"
 
 struct client_hello {
     /* Private. */
@@ -23,7 +22,8 @@ void client_hello_fini(struct client_hello *hello);
 
 /* Updates the node's record, and appends the payload of HELLO, which holds tokens, to @out. */
 void client_hello_encode(struct client_hello *hello,
-                         const struct subscriptions *subscriptions,
+                         const uint8_t cluster[AGENT_CLUSTER_ID],
+                         uint8_t flags,
                          struct buf *out);
 /* Returns true if a token has changed since the previous call. */
 bool client_hello_tokens_changed(struct client_hello *hello);

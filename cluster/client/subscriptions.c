@@ -411,13 +411,6 @@ void subscriptions_tokens_changed(struct subscriptions *subscriptions)
     subscriptions_request_servers(subscriptions);
 }
 
-void subscriptions_position(const struct subscriptions *subscriptions, struct agent_hello *hello)
-{
-    const struct reg_cache_position position = reg_cache_position(subscriptions->options.store);
-    memcpy(hello->cluster, position.cluster, sizeof hello->cluster);
-    hello->highest_index = position.index;
-}
-
 /* ---- life cycle ---- */
 
 static void subscriptions_on_maintenance(uv_timer_t *timer)

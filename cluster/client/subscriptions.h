@@ -45,7 +45,4 @@ void subscriptions_disconnect(struct subscriptions *subscriptions);
 /* Discards cached denials. Call it after the agent has sent new tokens. */
 void subscriptions_tokens_changed(struct subscriptions *subscriptions);
 
-/* Writes the cluster and the highest index that the cache has seen, for HELLO. */
-void subscriptions_position(const struct subscriptions *subscriptions, struct agent_hello *hello);
-
 #endif

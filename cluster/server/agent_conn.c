@@ -222,7 +222,11 @@ static void agent_conn_poll_sync(struct agent_conn *agent)
     const bool at_barrier = !list_empty(&agent->sync.link);
     const uint8_t version = reg_rules(listener->options.store);
     const bool ready = agent_conn_store_is_ready(agent);
-    if (ready && version >= FEATURE_CLIENT_AGENTS && (!at_barrier || expired)) {
+    if (ready && (agent->hello.flags & AGENT_HELLO_SAME_CLUSTER) != 0 &&
+        memcmp(listener->view.cluster_id, agent->hello.cluster, AGENT_CLUSTER_ID) != 0) {
+        agent_conn_refuse(agent, AGENT_REFUSED_OTHER_CLUSTER,
+                          "the agent belongs to another cluster");
+    } else if (ready && version >= FEATURE_CLIENT_AGENTS && (!at_barrier || expired)) {
         agent_conn_join(agent);
     } else if (expired && ready && version > 0) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER,

@@ -43,6 +43,10 @@ static enum claim_result claim_against_name(const struct member_claim *claim,
     if (holder->state == TRACKED_CONNECTED) {
         return CLAIM_CONFLICTS;
     }
+    if (holder->state == TRACKED_LOST && claim->may_write_node &&
+        slice_is(claim->node.address, holder->address)) {
+        return CLAIM_YIELDS; /* the host was rebuilt, so its previous agent cannot return */
+    }
     return holder->state == TRACKED_FAILED ? CLAIM_YIELDS : CLAIM_WAITS;
 }
 

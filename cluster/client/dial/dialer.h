@@ -15,12 +15,13 @@ struct dial_failure {
     const char *address;
     int status;
     uint8_t refusal; /* enum agent_refusal_reason; 0: the server did not send REFUSED */
+    enum dial_result result;
     const char *why;
 };
 
 struct dialer_events {
-    /* Appends the payload of HELLO to @out. */
-    void (*hello)(void *arg, struct buf *out);
+    /* Appends the payload of HELLO to @out. @flags is an enum agent_hello_flag. */
+    void (*hello)(void *arg, uint8_t flags, struct buf *out);
     /* Offers a connection. Returns true after it has called cluster_conn_own(). All other attempts
      * then end. */
     bool (*welcomed)(void *arg,

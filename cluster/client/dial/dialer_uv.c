@@ -21,6 +21,7 @@ struct attempt {
     struct dialer *dialer;
     enum attempt_state state;
     bool once; /* it was started for `dial_once` */
+    bool may_change_cluster;
     struct cluster_conn *conn;
     uint64_t since_ms; /* when it began to dial, or to greet */
     char address[SERVER_ADDRESS_SIZE];
@@ -54,13 +55,27 @@ static struct attempt *dialer_find(struct dialer *dialer, enum attempt_state sta
 
 /* ---- failures ---- */
 
-static bool dial_needs_operator(const struct dial_failure *failure)
+static enum dial_result dial_classify(const struct dial_failure *failure)
 {
-    if (failure->refusal != 0) {
-        return failure->refusal != AGENT_REFUSED_BUSY;
+    const int status = failure->status;
+    if (failure->refusal == AGENT_REFUSED_OTHER_CLUSTER) {
+        return DIAL_OTHER_CLUSTER;
     }
-    return failure->status == E_DENIED || failure->status == E_PROTO ||
-           failure->status == E_UNSUPPORTED;
+    if (failure->refusal == AGENT_REFUSED_SAME_ID || failure->refusal == AGENT_REFUSED_SAME_NAME) {
+        return DIAL_CONFLICT;
+    }
+    if (status == E_BUSY || status == E_NOTLEADER) {
+        return DIAL_DELAYED;
+    }
+    const bool is_denied = status == E_DENIED || status == E_PROTO || status == E_UNSUPPORTED;
+    return is_denied && failure->refusal != AGENT_REFUSED_BUSY ? DIAL_REJECTED : DIAL_UNAVAILABLE;
+}
+
+/* Another cluster at a join address may be the rebuilt one, which the agent joins by itself. */
+static bool dial_needs_operator(const struct known_server *server)
+{
+    return server->result == DIAL_REJECTED || server->result == DIAL_CONFLICT ||
+           (server->result == DIAL_OTHER_CLUSTER && server->sources == SERVER_FROM_HEARTBEAT);
 }
 
 static void dialer_log(struct known_server *server,
@@ -74,7 +89,7 @@ static void dialer_log(struct known_server *server,
     }
     server->logged_status = status;
     server->logged_ms = now_ms;
-    if (dial_needs_operator(failure)) {
+    if (dial_needs_operator(server)) {
         log_error("agent.client", "Failed to join the server: address=%s error=\"%s\"",
                   failure->address, failure->why);
     } else {
@@ -83,7 +98,8 @@ static void dialer_log(struct known_server *server,
     }
 }
 
-/* @failure.address is set here. @delay_ms is the delay that the server asked for, or 0. */
+/* @failure.address and @failure.result are set here. @delay_ms is the delay that the server asked
+ * for, or 0. */
 static void attempt_fail(struct attempt *attempt, struct dial_failure failure, unsigned delay_ms)
 {
     struct dialer *dialer = attempt->dialer;
@@ -91,11 +107,17 @@ static void attempt_fail(struct attempt *attempt, struct dial_failure failure, u
     const uint64_t now_ms = uv_now(options->loop);
     struct known_server *server = server_list_find(options->servers, attempt->address);
     failure.address = attempt->address;
+    failure.result = dial_classify(&failure);
     if (server != NULL) {
+        if (server->result != failure.result) {
+            server->result = failure.result;
+            server->result_since_ms = now_ms;
+        }
+        server->tried_ms = attempt->since_ms;
         dialer_log(server, &failure, now_ms);
         if (delay_ms > 0) {
             retry_delayed(&server->retry, now_ms, delay_ms, options->rng);
-        } else if (dial_needs_operator(&failure) || failure.status == E_NOTLEADER) {
+        } else if (dial_needs_operator(server) || failure.status == E_NOTLEADER) {
             retry_rejected(&server->retry, now_ms, options->rng);
         } else {
             retry_failed(&server->retry, now_ms, dialer->agents, options->rng);
@@ -117,7 +139,8 @@ static void attempt_greet(struct attempt *attempt)
 {
     const struct dialer_options *options = &attempt->dialer->options;
     struct buf hello = BUF_INIT;
-    options->events->hello(options->arg, &hello);
+    options->events->hello(options->arg, attempt->may_change_cluster ? 0 : AGENT_HELLO_SAME_CLUSTER,
+                           &hello);
     const int rc =
         buf_ok(&hello) ? cluster_conn_send(attempt->conn, AGENT_HELLO, buf_slice(&hello)) : E_NOMEM;
     OPENSSL_cleanse(hello.p, hello.len); /* it holds tokens */
@@ -136,9 +159,24 @@ static void attempt_on_open(void *owner)
     attempt->state = ATTEMPT_OPEN;
 }
 
+static void attempt_fail_other_cluster(struct attempt *attempt)
+{
+    static const char why[] =
+        "the server belongs to another cluster; to move this agent there, "
+        "run `rollcall join` with that address";
+    attempt_fail(attempt,
+                 (struct dial_failure){
+                     .status = E_DENIED, .refusal = AGENT_REFUSED_OTHER_CLUSTER, .why = why},
+                 0);
+}
+
 static void attempt_refused(struct attempt *attempt, const struct agent_refusal *refusal)
 {
     struct errmsg why;
+    if (refusal->reason == AGENT_REFUSED_OTHER_CLUSTER) {
+        attempt_fail_other_cluster(attempt);
+        return;
+    }
     (void)err_set(&why, E_DENIED, "%.*s", (int)MIN(refusal->text.len, (size_t)ERRMSG_SIZE),
                   refusal->text.len == 0 ? "" : refusal->text.p);
     /* An empty or invalid address is ignored, and the next WELCOME corrects the list. */
@@ -153,6 +191,11 @@ static void attempt_welcomed(struct attempt *attempt, const struct agent_welcome
 {
     struct dialer *dialer = attempt->dialer;
     const struct dialer_options *options = &dialer->options;
+    if (!attempt->may_change_cluster &&
+        memcmp(welcome->cluster, options->servers->cluster, AGENT_CLUSTER_ID) != 0) {
+        attempt_fail_other_cluster(attempt); /* an older server has ignored the flag */
+        return;
+    }
     if (!options->events->welcomed(options->arg, attempt->conn, attempt->address, welcome)) {
         attempt_fail(
             attempt,
@@ -165,6 +208,8 @@ static void attempt_welcomed(struct attempt *attempt, const struct agent_welcome
         struct known_server *server = &options->servers->all.items[i];
         retry_succeeded(&server->retry); /* after the next loss, no server waits for old failures */
         server->dial_once = false;
+        server->join_requested = false;
+        server->result = DIAL_UNTRIED;
     }
 }
 
@@ -219,12 +264,15 @@ static void dialer_dial(struct dialer *dialer, struct attempt *attempt, struct k
     const struct dialer_options *options = &dialer->options;
     struct sockaddr_storage address;
     (void)server_list_sockaddr(server->address, &address); /* checked by server_list_add() */
-    *attempt = (struct attempt){.dialer = dialer,
-                                .state = ATTEMPT_DIALING,
-                                .once = server->dial_once,
-                                .since_ms = uv_now(options->loop)};
+    *attempt = (struct attempt){
+        .dialer = dialer,
+        .state = ATTEMPT_DIALING,
+        .once = server->dial_once,
+        .may_change_cluster = server_list_may_change_cluster(options->servers, server),
+        .since_ms = uv_now(options->loop)};
     memcpy(attempt->address, server->address, sizeof attempt->address);
     server->dial_once = false;
+    server->join_requested = false;
     retry_started(&server->retry, attempt->since_ms);
     log_debug("agent.client", "Connecting to a server: address=%s", server->address);
     attempt->conn = cluster_conn_dial(options->loop, options->trust, (struct sockaddr *)&address,

@@ -87,6 +87,7 @@ static void join_advance(struct join_requests *joins, const char *connected)
         return;
     }
     server->dial_once = true;
+    server->join_requested = true;
     joins->dialing = true;
 }
 

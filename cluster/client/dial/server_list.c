@@ -1,6 +1,7 @@
 /* A vector with linear searches. Servers from heartbeats outrank join addresses, which may be out
  * of date. The saved form is a magic number, the hash of the join addresses, and the name and
- * address of each server. */
+ * address of each server. An entry without an address has the cluster ID as its name. Older
+ * releases skip that entry. */
 #include "cluster/client/dial/server_list.h"
 
 #include <arpa/inet.h>
@@ -168,10 +169,47 @@ bool server_list_update(struct server_list *list, const struct agent_status *sta
     return changed;
 }
 
+bool server_list_may_change_cluster(const struct server_list *list,
+                                    const struct known_server *server)
+{
+    static const uint8_t no_cluster[AGENT_CLUSTER_ID];
+    if (server->join_requested || memcmp(list->cluster, no_cluster, sizeof no_cluster) == 0) {
+        return true;
+    }
+    for (size_t i = 0; i < list->all.len; i++) {
+        const struct known_server *other = &list->all.items[i];
+        /* An earlier failure may have been an outage of the agent's own network. */
+        const bool has_failed =
+            (other->result == DIAL_UNAVAILABLE || other->result == DIAL_REJECTED) &&
+            server->result == DIAL_OTHER_CLUSTER && other->tried_ms >= server->result_since_ms;
+        if (other != server && other->result != DIAL_OTHER_CLUSTER && !has_failed) {
+            return false;
+        }
+    }
+    return server->sources != SERVER_FROM_HEARTBEAT;
+}
+
+enum join_outcome server_list_outcome(const struct server_list *list)
+{
+    size_t counts[DIAL_OTHER_CLUSTER + 1] = {0};
+    for (size_t i = 0; i < list->all.len; i++) {
+        counts[list->all.items[i].result]++;
+    }
+    if (counts[DIAL_UNTRIED] + counts[DIAL_DELAYED] > 0) {
+        return JOIN_UNDECIDED;
+    }
+    /* A reused address says nothing about the servers that are down. */
+    const bool is_replaced = counts[DIAL_OTHER_CLUSTER] > 0 && counts[DIAL_UNAVAILABLE] == 0;
+    return is_replaced || counts[DIAL_REJECTED] + counts[DIAL_CONFLICT] > 0 ? JOIN_REJECTED
+                                                                            : JOIN_UNAVAILABLE;
+}
+
 void server_list_encode(const struct server_list *list, uint64_t join_hash, struct buf *out)
 {
     buf_put_u32(out, SAVED_MAGIC);
     buf_put_u64(out, join_hash);
+    buf_put_bytes(out, slice_of((const char *)list->cluster, sizeof list->cluster));
+    buf_put_bytes(out, SLICE_LIT(""));
     for (size_t i = 0; i < list->all.len; i++) {
         const struct known_server *server = &list->all.items[i];
         if ((server->sources & SERVER_FROM_HEARTBEAT) != 0) {
@@ -184,17 +222,25 @@ void server_list_encode(const struct server_list *list, uint64_t join_hash, stru
 int server_list_decode(struct server_list *list, uint64_t join_hash, struct slice saved)
 {
     struct agent_status status = {.n_servers = 0};
+    const char *cluster = NULL;
     struct rd in = rd_of(saved);
     const uint32_t magic = rd_u32(&in);
     const uint64_t saved_hash = rd_u64(&in);
     while (rd_ok(&in) && rd_left(&in) > 0 && status.n_servers < REG_SERVERS_MAX) {
-        struct agent_server *entry = &status.servers[status.n_servers++];
-        entry->name = rd_bytes(&in);
-        entry->address = rd_bytes(&in);
-        entry->status = REG_SERVER_ALIVE;
+        struct agent_server entry = {.status = REG_SERVER_ALIVE};
+        entry.name = rd_bytes(&in);
+        entry.address = rd_bytes(&in);
+        if (entry.address.len == 0 && entry.name.len == sizeof list->cluster) {
+            cluster = entry.name.p;
+        } else {
+            status.servers[status.n_servers++] = entry;
+        }
     }
     if (magic != SAVED_MAGIC || !rd_done(&in)) {
         return E_CORRUPT;
+    }
+    if (cluster != NULL) {
+        memcpy(list->cluster, cluster, sizeof list->cluster);
     }
     if (saved_hash != join_hash) {
         return E_INVAL;

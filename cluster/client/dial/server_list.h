@@ -19,13 +19,28 @@ enum server_source {
     SERVER_FROM_JOIN = 4    /* `rollcall join` */
 };
 
+/* The result of the last attempt at an address since the agent was last welcomed. */
+enum dial_result {
+    DIAL_UNTRIED,
+    DIAL_DELAYED,     /* the server is running, and the agent must try again */
+    DIAL_UNAVAILABLE, /* no working server has responded */
+    /* The following results are rejections. */
+    DIAL_REJECTED, /* the settings or credentials do not match */
+    DIAL_CONFLICT, /* the agent's cluster has another node with its name or ID */
+    DIAL_OTHER_CLUSTER
+};
+
 struct known_server {
     char address[SERVER_ADDRESS_SIZE]; /* "ip:port" */
     unsigned sources;                  /* enum server_source */
     struct retry retry;
-    bool dial_once;     /* the next attempt is wanted although the agent has a connection */
-    int logged_status;  /* of the last failure that was logged */
-    uint64_t logged_ms; /* when it was logged */
+    bool dial_once;      /* the next attempt is wanted although the agent has a connection */
+    bool join_requested; /* `rollcall join` wants that attempt, so it may change the cluster */
+    enum dial_result result;
+    uint64_t result_since_ms; /* when @result last changed */
+    uint64_t tried_ms;        /* when the last failed attempt began */
+    int logged_status;        /* of the last failure that was logged */
+    uint64_t logged_ms;       /* when it was logged */
     /* From heartbeats: */
     char name[SERVER_NAME_SIZE];
     char node_id[UUID_LEN + 1];
@@ -34,7 +49,8 @@ struct known_server {
 };
 
 struct server_list {
-    const char *node_id; /* of the agent; borrowed */
+    const char *node_id;               /* of the agent; borrowed */
+    uint8_t cluster[AGENT_CLUSTER_ID]; /* that the agent belongs to; zeros: none yet */
     VECTOR(struct known_server) all;
 };
 
@@ -57,7 +73,22 @@ void server_list_remove(struct server_list *list, const char *address, enum serv
  * addresses changed. */
 bool server_list_update(struct server_list *list, const struct agent_status *status);
 
-/* Appends the servers from heartbeats to @out. @join_hash identifies the join addresses. */
+/* Returns true if the agent may join another cluster at @server. The operator must have given that
+ * address, and every other address must have failed since the other cluster appeared there. */
+bool server_list_may_change_cluster(const struct server_list *list,
+                                    const struct known_server *server);
+
+enum join_outcome {
+    JOIN_UNDECIDED, /* a server may still accept the agent */
+    JOIN_ACCEPTED,
+    JOIN_UNAVAILABLE, /* the servers are down or unreachable */
+    JOIN_REJECTED     /* the operator must act */
+};
+/* Summarizes the results of all addresses while the agent has no connection. */
+enum join_outcome server_list_outcome(const struct server_list *list);
+
+/* Appends the cluster ID and the servers from heartbeats to @out. @join_hash identifies the join
+ * addresses. */
 void server_list_encode(const struct server_list *list, uint64_t join_hash, struct buf *out);
 /* Adds the servers that server_list_encode() wrote. Returns E_CORRUPT, or E_INVAL if the join
  * addresses have changed since: they may now belong to another cluster. */

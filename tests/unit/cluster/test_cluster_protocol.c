@@ -38,20 +38,28 @@ static const struct agent_status status = {
     .servers = {{{"a", 1}, {"id-a", 4}, {"10.0.0.1:8300", 13}, REG_SERVER_ALIVE, true},
                 {{"b", 1}, {"id-b", 4}, {"10.0.0.2:8300", 13}, REG_SERVER_FAILED, false}}};
 
-/* Checks the round trip, every truncation, and a field that a later version appends. */
-static void assert_codec(struct buf *payload, recode_fn *recode)
+/* Checks the round trip with a field that a later version appends. */
+static void assert_round_trip(struct buf *payload, recode_fn *recode)
 {
     struct buf again = BUF_INIT;
     const size_t length = payload->len;
-    for (size_t cut = 0; cut < length; cut++) {
-        assert_int_equal(recode(slice_of(payload->p, cut), &again), E_PROTO);
-    }
     buf_put_u32(payload, 1);
     assert_int_equal(recode(buf_slice(payload), &again), 0);
     assert_int_equal(again.len, length);
     assert_memory_equal(again.p, payload->p, length);
     buf_fini(&again);
     buf_fini(payload);
+}
+
+/* Also checks every truncation. */
+static void assert_codec(struct buf *payload, recode_fn *recode)
+{
+    struct buf unused = BUF_INIT;
+    for (size_t cut = 0; cut < payload->len; cut++) {
+        assert_int_equal(recode(slice_of(payload->p, cut), &unused), E_PROTO);
+    }
+    buf_fini(&unused);
+    assert_round_trip(payload, recode);
 }
 
 static void the_messages_of_an_agent_survive_encoding(void **state)
@@ -65,12 +73,20 @@ static void the_messages_of_an_agent_survive_encoding(void **state)
         .highest_index = 5,
         .reconnect_timeout_ms = 6,
         .serf_port = 8301,
+        .flags = AGENT_HELLO_SAME_CLUSTER,
         .datacenter = SLICE_LIT("dc1"),
         .version = SLICE_LIT("1.16.4"),
         .node = {.name = SLICE_LIT("host"), .address = SLICE_LIT("10.0.0.7")},
         .tokens = {SLICE_LIT("agent"), SLICE_LIT("default"), SLICE_LIT("dns")}};
     agent_hello_encode(&payload, &hello);
-    assert_codec(&payload, recode_hello);
+    struct agent_hello decoded;
+    for (size_t cut = 0; cut < payload.len - 1; cut++) {
+        assert_int_equal(agent_hello_decode(slice_of(payload.p, cut), &decoded), E_PROTO);
+    }
+    /* An older agent sends no flags. */
+    assert_int_equal(agent_hello_decode(slice_of(payload.p, payload.len - 1), &decoded), 0);
+    assert_int_equal(decoded.flags, 0);
+    assert_round_trip(&payload, recode_hello);
     agent_tunnel_hello_encode(&payload, &(struct agent_tunnel_hello){.ticket = {1, 2, 3}});
     assert_codec(&payload, recode_tunnel_hello);
     agent_call_encode(&payload, &(struct agent_call){9, AGENT_CALL_LEAVE, SLICE_LIT("\1")});

@@ -144,6 +144,7 @@ static struct peer *join(unsigned server, struct identity who)
     struct buf claim = BUF_INIT;
     struct peer *peer = &f.peers[f.n_peers++];
     member_claim_encode(&claim, &(struct member_claim){.incarnation = who.incarnation,
+                                                       .may_write_node = true,
                                                        .node = node_of(who, &texts)});
     peer->server = server;
     peer->connection = reporter_connect(f.reporters[server], buf_slice(&claim), peer, f.now_ms);
@@ -361,7 +362,8 @@ static void test_claims_are_decided_by_the_state_of_the_holder(void **state)
         {"rename", LOST, {1, 0, 1, 2}, 0, 0},
         {"new address", LOST, {0, 0, 2, 2}, 0, 0},
         {"clone during a restart", LOST, {1, 0, 2, 2}, TRACKER_CLOSED_MS, 0},
-        {"successor", LOST, {0, 1, 1, 2}, TRACKER_CLOSED_MS, 0},
+        {"rebuilt host", LOST, {0, 1, 1, 2}, 0, 0},
+        {"successor", LOST, {0, 1, 2, 2}, TRACKER_CLOSED_MS, 0},
         {"restart with the server", ORPHANED, {0, 0, 1, 2}, 0, 0},
         {"twin during a failover", ORPHANED, {0, 0, 2, 2}, TRACKER_SERVER_MS, 0},
     };
