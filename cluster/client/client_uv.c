@@ -157,6 +157,11 @@ static void client_on_local_node(void *arg, const struct reg_update *update)
     client_coordinates_on_update(&client->coordinates, update, client->control.times.agents);
 }
 
+static void client_on_own_token(void *arg)
+{
+    client_order(arg, ORDER_ANNOUNCE);
+}
+
 /* ---- leaving and stopping ---- */
 
 static void client_on_left(void *arg, int status, struct slice body)
@@ -292,7 +297,7 @@ static void client_on_wake(uv_async_t *wake)
     if ((orders & ORDER_CONNECT) != 0) {
         client->may_dial = true;
     }
-    if ((orders & ORDER_ANNOUNCE) != 0) {
+    if ((orders & ORDER_ANNOUNCE) != 0 && !client->leave.begun) {
         client_announce(client);
     }
     if ((orders & ORDER_LEAVE) != 0) {
@@ -526,6 +531,8 @@ static int client_open_cache(struct cluster_client *client, struct errmsg *e)
                                                         .store = options->store,
                                                         .link = &client->control.link,
                                                         .node = options->node,
+                                                        .acl = options->acl,
+                                                        .on_own_token = client_on_own_token,
                                                         .on_local_node = client_on_local_node,
                                                         .arg = client};
     rc = subscriptions_new(&client->subscriptions, &subscriptions, e);

@@ -234,6 +234,54 @@ struct reg_cache_port *subscriptions_port(struct subscriptions *subscriptions)
     return &subscriptions->port;
 }
 
+/* ---- the agent's own tokens ---- */
+
+static void subscriptions_pin_token(struct subscriptions *subscriptions, struct slice secret)
+{
+    unsigned char hash[REG_ACL_HASH];
+    acl_secret_hash(slice_of((const char *)subscriptions->salt, REG_ACL_SALT), secret, hash);
+    const struct slice name = slice_of((const char *)hash, sizeof hash);
+    struct cache_entry *entry = cache_entry_find(subscriptions, REG_CACHE_TOKEN, name);
+    if (entry == NULL) {
+        entry = subscriptions_start(subscriptions, REG_CACHE_TOKEN, name);
+    }
+    if (entry == NULL) {
+        return; /* the next maintenance tries again */
+    }
+    cache_entry_set_permanent(subscriptions, entry, true);
+    if (subscriptions->n_blocking > 0 && entry->awaited && !entry->blocks_ready) {
+        entry->blocks_ready = true;
+        subscriptions->n_blocking++;
+    }
+}
+
+/* Makes exactly the agent's own tokens permanent, so that their first use needs no server. */
+static void subscriptions_pin_own_tokens(struct subscriptions *subscriptions)
+{
+    static const enum acl_own_token kinds[] = {ACL_OWN_DEFAULT, ACL_OWN_DNS, ACL_OWN_AGENT,
+                                               ACL_OWN_REGISTRATION};
+    static const unsigned char no_salt[REG_ACL_SALT];
+    char room[ACL_SECRET_MAX + 1];
+    if (!subscriptions->connected || subscriptions->options.acl == NULL ||
+        memcmp(subscriptions->salt, no_salt, sizeof no_salt) == 0) {
+        return;
+    }
+    for (struct list *link = subscriptions->entries.next; link != &subscriptions->entries;
+         link = link->next) {
+        struct cache_entry *entry = container_of(link, struct cache_entry, link);
+        if (entry->kind == REG_CACHE_TOKEN) {
+            cache_entry_set_permanent(subscriptions, entry, false);
+        }
+    }
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const struct slice secret = acl_own_get(subscriptions->options.acl, kinds[i], room);
+        if (secret.len > 0) {
+            subscriptions_pin_token(subscriptions, secret);
+        }
+    }
+    explicit_bzero(room, sizeof room);
+}
+
 /* ---- updates ---- */
 
 /* Reads the salt of the token hashes. Returns true if it has changed. */
@@ -288,11 +336,15 @@ static int subscriptions_apply_essential(struct subscriptions *subscriptions,
         return E_PROTO;
     }
     (void)cache_entry_load(subscriptions, entry); /* the hash is not needed */
+    if (entry->kind == REG_CACHE_SYSTEM && subscriptions_load_salt(subscriptions)) {
+        subscriptions_drop_tokens(subscriptions);
+        subscriptions_pin_own_tokens(subscriptions);
+    }
     cache_entry_settle(subscriptions, entry, 0);
     if (entry->kind == REG_CACHE_NODE) {
         subscriptions->options.on_local_node(subscriptions->options.arg, &update);
-    } else if (subscriptions_load_salt(subscriptions)) {
-        subscriptions_drop_tokens(subscriptions);
+    } else if (update.status != REG_UPDATE_UNCHANGED) {
+        subscriptions_forget_denials(subscriptions); /* the anonymous token may read more */
     }
     return 0;
 }
@@ -316,6 +368,11 @@ static void subscriptions_apply(struct subscriptions *subscriptions,
         return;
     }
     (void)cache_entry_load(subscriptions, entry); /* the hash is not needed */
+    if (entry->kind == REG_CACHE_TOKEN && entry->permanent && !entry->empty &&
+        !entry->blocks_ready && update.status != REG_UPDATE_UNCHANGED) {
+        subscriptions_forget_denials(subscriptions);
+        subscriptions->options.on_own_token(subscriptions->options.arg);
+    }
     cache_entry_settle(subscriptions, entry, 0);
 }
 
@@ -376,6 +433,7 @@ void subscriptions_connect(struct subscriptions *subscriptions, const struct age
         cache_entry_subscribe(subscriptions, entry, is_local ? 0 : hash);
     }
     subscriptions_request_servers(subscriptions);
+    subscriptions_pin_own_tokens(subscriptions);
     for (struct list *link = subscriptions->entries.next; link != &subscriptions->entries;
          link = link->next) {
         container_of(link, struct cache_entry, link)->blocks_ready = true;
@@ -409,6 +467,7 @@ void subscriptions_tokens_changed(struct subscriptions *subscriptions)
 {
     subscriptions_forget_denials(subscriptions);
     subscriptions_request_servers(subscriptions);
+    subscriptions_pin_own_tokens(subscriptions);
 }
 
 /* ---- life cycle ---- */
@@ -417,7 +476,7 @@ static void subscriptions_on_maintenance(uv_timer_t *timer)
 {
     struct subscriptions *subscriptions = timer->data;
     subscriptions_evict_unused(subscriptions);
-    subscriptions_tokens_changed(subscriptions); /* their policies may have changed */
+    subscriptions_tokens_changed(subscriptions); /* a limit may no longer apply */
 }
 
 struct restoration {

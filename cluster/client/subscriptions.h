@@ -7,6 +7,7 @@
 #include <uv.h>
 
 #include "cluster/client/server_link.h"
+#include "registry/acl/acl_config.h"
 #include "registry/client_agent.h"
 #include "registry/store.h"
 
@@ -18,6 +19,9 @@ struct subscriptions_options {
     struct reg *store;
     struct server_link *link;
     const char *node;
+    struct acl_config *acl; /* the agent's own tokens, which are always cached; may be NULL */
+    /* Reports that one of these tokens may have gained permissions. It is required with @acl. */
+    void (*on_own_token)(void *arg);
     /* Receives each update of the local node, after the cache has applied it. The first one on a
      * connection is REG_UPDATE_COMPLETE. */
     void (*on_local_node)(void *arg, const struct reg_update *update);
@@ -42,7 +46,8 @@ int subscriptions_on_update(struct subscriptions *subscriptions, struct slice pa
 bool subscriptions_ready(const struct subscriptions *subscriptions);
 /* Fails the pending requests with E_CONN. */
 void subscriptions_disconnect(struct subscriptions *subscriptions);
-/* Discards cached denials. Call it after the agent has sent new tokens. */
+/* Discards cached denials, and caches the own tokens. Call it after the agent has sent new tokens.
+ */
 void subscriptions_tokens_changed(struct subscriptions *subscriptions);
 
 #endif

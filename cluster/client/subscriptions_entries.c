@@ -46,6 +46,16 @@ static void cache_entry_set_empty(struct subscriptions *subscriptions,
     entry->empty = empty;
 }
 
+void cache_entry_set_permanent(struct subscriptions *subscriptions,
+                               struct cache_entry *entry,
+                               bool permanent)
+{
+    const bool empty = entry->empty;
+    cache_entry_set_empty(subscriptions, entry, false);
+    entry->permanent = permanent;
+    cache_entry_set_empty(subscriptions, entry, empty);
+}
+
 struct cache_entry *cache_entry_new(struct subscriptions *subscriptions,
                                     enum reg_cache_kind kind,
                                     struct slice name,

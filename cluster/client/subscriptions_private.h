@@ -66,6 +66,9 @@ struct cache_entry *cache_entry_new(struct subscriptions *subscriptions,
                                     enum reg_cache_kind kind,
                                     struct slice name,
                                     bool permanent);
+void cache_entry_set_permanent(struct subscriptions *subscriptions,
+                               struct cache_entry *entry,
+                               bool permanent);
 /* Frees @entry without changing the store. Its waiters receive @status. */
 void cache_entry_free(struct subscriptions *subscriptions, struct cache_entry *entry, int status);
 /* Reads the state of @entry from the committed store. Returns the hash of its records, or 0. */

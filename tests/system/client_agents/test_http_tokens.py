@@ -158,3 +158,32 @@ def test_down_policies(server):
     for path in (WEB, "/v1/agent/services"):
         response = denying.request("GET", path)
         assert response.status == 403 and "down_policy" in response.text
+
+
+@pytest.mark.ci
+def test_own_tokens_work_without_servers_at_their_first_use(server, client_agent):
+    node = start_server(server)
+    tokens = {kind: node.create_token(READ_ALL) for kind in ("default", "dns", "agent")}
+    agent = client_agent(node, acl=True, config={"acl": {"tokens": tokens}})
+    agent.wait_logged("Synced node info")
+    assert agent.get(WEB)
+    node.kill()
+    agent.wait_logged("Lost the connection")
+    assert agent.query("web.service.consul").answer
+    assert agent.get(WEB, token=None) and agent.get(WEB, token=tokens["agent"])
+
+
+@pytest.mark.ci
+def test_agent_token_applies_as_soon_as_it_exists(server, client_agent):
+    node = start_server(server)
+    config = {"acl": {"tokens": {"agent": UNKNOWN}}, "node_meta": {"rack": "7"}}
+    agent = client_agent(node, acl=True, config=config)
+    agent.wait_logged("Synced node info")
+    assert agent.get(WEB)
+    node.put("/v1/acl/policy", {"Name": "agent", "Rules": AGENT_RULES})
+    node.put("/v1/acl/token", {"SecretID": UNKNOWN, "Policies": [{"Name": "agent"}]})
+    until("the metadata", lambda: node.get("/v1/catalog/nodes?node-meta=rack:7"))
+    assert agent.get(WEB)
+    node.kill()
+    agent.wait_logged("Lost the connection")
+    assert agent.get(WEB)
