@@ -31,7 +31,9 @@ enum agent_frame {
     AGENT_HELLO = 32, /* an agent sends it again when its node record or its tokens change */
     AGENT_WELCOME,
     AGENT_REFUSED,
-    AGENT_HEARTBEAT, /* struct agent_status from a server; empty from an agent */
+    /* From a server: struct agent_status. From an agent: empty, or a report that older servers
+     * ignore (registry/lookups/agent_lookups.h). */
+    AGENT_HEARTBEAT,
     AGENT_SUBSCRIBE,
     AGENT_UNSUBSCRIBE,
     AGENT_UPDATE,
@@ -48,7 +50,8 @@ struct agent_tokens {
 };
 
 enum agent_hello_flag {
-    AGENT_HELLO_SAME_CLUSTER = 1 /* a server of another cluster must refuse the agent */
+    AGENT_HELLO_SAME_CLUSTER = 1, /* a server of another cluster must refuse the agent */
+    AGENT_HELLO_LOOKUPS = 2       /* the agent reports its lookups */
 };
 
 /* The first message of a control connection. */

@@ -2,7 +2,9 @@
 #include "api/console/consumers.h"
 
 #include "api/gateways/route_table.h"
+#include "registry/feature.h"
 #include "registry/history/history.h"
+#include "registry/members.h"
 #include "registry/routes/route.h"
 
 static void release_view(void *arg)
@@ -135,6 +137,19 @@ static unsigned put_server_names(struct api_req *r, struct json *j, const char *
     return n;
 }
 
+/* Returns true if a client agent may serve lookups that no server counts. A failed agent can be
+ * running behind a partition, and an older server ignores the reports. */
+static bool lacks_agent_lookups(const struct api_req *r, const struct demand_view *view)
+{
+    uint32_t all = 0;
+    uint32_t failed = 0;
+    if (r->server->members != NULL) {
+        r->server->members->count(r->server->members, &all, &failed);
+    }
+    return (view->gaps & LOOKUP_GAP_OLD_AGENTS) != 0 || failed > 0 ||
+           (all > 0 && reg_rules(r->server->store) < FEATURE_AGENT_LOOKUPS);
+}
+
 void consumers_put_scope(struct api_req *r, struct json *j)
 {
     const struct demand_view *view = lookups_of(r);
@@ -142,8 +157,12 @@ void consumers_put_scope(struct api_req *r, struct json *j)
     json_put_bool(j, "Available", view != NULL);
     (void)put_server_names(r, j, "Servers", true);
     const unsigned missing = put_server_names(r, j, "Missing", false);
-    json_put_bool(j, "Complete", view != NULL && view->merged && missing == 0 && !view->truncated);
-    json_put_bool(j, "Truncated", view != NULL && view->truncated);
+    const bool truncated = view != NULL && (view->gaps & LOOKUP_GAP_TRUNCATED) != 0;
+    const bool lacks_agents = view != NULL && lacks_agent_lookups(r, view);
+    json_put_bool(j, "AgentsMissing", lacks_agents);
+    json_put_bool(j, "Complete",
+                  view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents);
+    json_put_bool(j, "Truncated", truncated);
     json_put_ms(j, "Updated", view != NULL ? view->updated_s * 1000 : 0);
     json_obj_end(j);
 }

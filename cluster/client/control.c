@@ -7,11 +7,13 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/cache/cache.h"
+#include "registry/lookups/agent_lookups.h"
 
 enum {
     HEARTBEAT_MIN_MS = 100,
     HEARTBEAT_MAX_MS = 60000,
     HEARTBEAT_WAIT_MS = 500, /* for the server's heartbeat, before the agent sends its own */
+    REPORT_MIN_MS = 400,     /* between two reports of new consumers */
     MOVE_MAX_MS = 1000,      /* for which reads wait while the agent moves to another server */
     SHORT_LIVED_MS = 2000    /* a connection that ends this soon counts as a rejection */
 };
@@ -23,6 +25,14 @@ static int control_send_frame(struct control *control, enum agent_frame type, st
     }
     control->send_error = cluster_conn_send(control->conn, type, payload);
     return control->send_error == 0 ? 0 : E_CONN;
+}
+
+static void control_send_heartbeat(struct control *control, bool is_periodic)
+{
+    struct buf report = BUF_INIT;
+    agent_lookups_take(control->parts.store, is_periodic, clock_wall_ns() / 1000000000, &report);
+    (void)control_send_frame(control, AGENT_HEARTBEAT, buf_slice(&report)); /* see send_error */
+    buf_fini(&report);
 }
 
 static int control_link_send(struct server_link *self, enum agent_frame type, struct slice payload)
@@ -245,6 +255,7 @@ int control_leave(struct control *control,
     if (control->conn == NULL) {
         return E_CONN;
     }
+    control_send_heartbeat(control, true);
     control->phase = CONTROL_LEAVING;
     control_end_sync(control, was);
     client_state_set_reason(control->parts.state, "the agent is leaving the cluster");
@@ -300,8 +311,13 @@ static void control_update_connection(struct control *control, uint64_t now_ms)
 {
     if (now_ms >= control->next_heartbeat_ms) {
         control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms + HEARTBEAT_WAIT_MS;
-        (void)control_send_frame(control, AGENT_HEARTBEAT, slice_of(NULL, 0)); /* see send_error */
+        control_send_heartbeat(control, true);
         cluster_conn_maintain(control->conn);
+    } else if (now_ms >= control->next_report_ms &&
+               agent_lookups_are_urgent(control->parts.store)) {
+        /* No timer is needed, because the connection wakes the loop twice a second. */
+        control->next_report_ms = now_ms + REPORT_MIN_MS;
+        control_send_heartbeat(control, false);
     }
     control_update_health(control, now_ms);
     control_update_phase(control, now_ms);

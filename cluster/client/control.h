@@ -58,7 +58,8 @@ struct control {
     int send_error; /* a frame was lost, so the connection must be closed */
     uint64_t opened_ms;
     uint64_t next_heartbeat_ms;
-    uint32_t leader_age_ms; /* of the last heartbeat */
+    uint64_t next_report_ms; /* the earliest time for an additional heartbeat with lookups */
+    uint32_t leader_age_ms;  /* of the last heartbeat */
 };
 
 void control_init(struct control *control);

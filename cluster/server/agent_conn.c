@@ -8,8 +8,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "registry/lookups/agent_lookups.h"
 
 enum {
     AGENTS_MAX = 50000,
@@ -30,6 +32,7 @@ void agent_conn_close(struct agent_conn *agent, enum member_loss loss)
     }
     if (agent->state == CONN_ADMITTED) {
         agent->listener->n_admitted--;
+        agent_lookups_add_old_agents(agent->listener->options.store, -agent->omits_lookups);
     }
     agent->state = CONN_CLOSED;
     agent->loss = loss;
@@ -155,6 +158,8 @@ static void agent_conn_on_admitted(void *owner)
     heartbeats_refresh(listener);
     agent_conn_enter(agent, CONN_ADMITTED);
     listener->n_admitted++;
+    agent->omits_lookups = (agent->hello.flags & AGENT_HELLO_LOOKUPS) == 0;
+    agent_lookups_add_old_agents(listener->options.store, agent->omits_lookups);
     heartbeats_add(agent);
     cluster_conn_admit(agent->conn);
     agent_conn_send_welcome(agent);
@@ -355,6 +360,9 @@ static void agent_conn_on_frame(void *owner, uint8_t type, struct slice payload)
         agent_calls_on_frame(agent, payload);
     } else if (admitted && (type == AGENT_SUBSCRIBE || type == AGENT_UNSUBSCRIBE)) {
         agent_conn_on_subscription(agent, type, payload);
+    } else if (admitted && type == AGENT_HEARTBEAT && payload.len > 0) {
+        agent_lookups_count(agent->listener->reader, payload, agent->hello.node.address,
+                            clock_wall_ns() / 1000000000);
     } else if (type != AGENT_HEARTBEAT) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER,
                           "the agent sent an unexpected message of type %u", type);

@@ -62,6 +62,7 @@ struct agent_conn {
     struct barrier_waiter sync; /* precedes the authorization of a HELLO */
     bool store_is_current;      /* the read barrier has passed since the last HELLO */
     bool has_ticket;
+    bool omits_lookups; /* it was admitted without AGENT_HELLO_LOOKUPS */
     struct member *member;
     struct subscriber *subscriber;
     struct agent_calls calls;

@@ -6,7 +6,9 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "registry/acl/acl_object.h"
 #include "registry/lookups/demand_parts.h"
@@ -122,6 +124,9 @@ static uint16_t demand_name_of(struct demand *d, uint64_t id, struct slice name)
         }
     }
     pthread_mutex_unlock(&d->lock);
+    if (n == 0 && name.len > 0) {
+        atomic_store(&d->dropped_s, clock_wall_ns() / 1000000000);
+    }
     return n;
 }
 
@@ -246,15 +251,16 @@ static struct demand_pair *demand_seat(const struct demand_table *t, const struc
     return oldest;
 }
 
-/* Twice as many places, unless there are enough. Without memory it stays as it is. */
-static void demand_grow(struct demand_table *t)
+/* Twice as many places, unless there are enough. Without memory it stays as it is. Returns true
+ * if it grew. */
+static bool demand_grow(struct demand_table *t)
 {
     struct demand_table more = {.n_sets = 2 * t->n_sets};
-    if (more.n_sets * DEMAND_SET <= DEMAND_PAIRS_MAX) {
+    if (more.n_sets * DEMAND_SET <= t->pairs_max) {
         more.pairs = calloc(more.n_sets * DEMAND_SET, sizeof *more.pairs);
     }
     if (more.pairs == NULL) {
-        return;
+        return false;
     }
     for (size_t i = 0; i < t->n_sets * DEMAND_SET; i++) {
         if (t->pairs[i].subject != 0) {
@@ -264,9 +270,10 @@ static void demand_grow(struct demand_table *t)
     free(t->pairs);
     t->pairs = more.pairs;
     t->n_sets = more.n_sets;
+    return true;
 }
 
-static struct demand_table *demand_table_of(struct reg_reader *rd)
+static struct demand_table *demand_table_of(struct reg_reader *rd, const struct demand_read *r)
 {
     struct demand *d = rd->reg->demand;
     if (rd->demand != NULL) {
@@ -280,6 +287,7 @@ static struct demand_table *demand_table_of(struct reg_reader *rd)
         return NULL;
     }
     t->pairs = pairs;
+    t->pairs_max = r->reported != 0 ? DEMAND_AGENT_PAIRS_MAX : DEMAND_PAIRS_MAX;
     t->n_sets = SETS_LEAST;
     pthread_mutex_init(&t->lock, NULL);
     pthread_mutex_lock(&d->lock);
@@ -315,15 +323,18 @@ static uint64_t demand_token(const char *accessor)
     return h;
 }
 
-/* One more read of @p at @now_s. */
-static void demand_add(struct demand_pair *p, uint32_t now_s)
+/* Adds the lookups of @r to @p. */
+static void demand_add(struct demand_pair *p, const struct demand_read *r)
 {
+    /* The reports of a client agent's threads are not ordered by time. */
+    const uint32_t now_s = (uint32_t)(r->reported != 0 ? MAX(r->now_s, p->last_s) : r->now_s);
     const uint32_t windows = now_s / DEMAND_WINDOW_S - p->last_s / DEMAND_WINDOW_S;
     if (windows > 0) {
         p->before = windows == 1 ? p->now : 0;
         p->now = 0;
     }
-    p->now += p->now < UINT32_MAX;
+    p->now += MIN(MAX(r->reported, 1U), UINT32_MAX - p->now);
+    p->unreported += p->unreported < UINT32_MAX;
     p->last_s = now_s;
 }
 
@@ -348,27 +359,45 @@ static bool demand_begin(struct reg_reader *rd,
         reg_iter_end(&it);
         reg_read_end(rd);
     }
+    if (rd->reg->cache != NULL) { /* the server names the client */
+        const struct slice accessor = slice_str(r->accessor != NULL ? r->accessor : "");
+        new->name = demand_name_of(d, demand_subject(DEMAND_SERVICE, accessor), accessor);
+        return new->service != 0;
+    }
     if (exists) {
         demand_christen(rd, new, r->accessor);
     }
     return new->name != 0;
 }
 
+/* Records that a lookup at @time_s is missing from the statistics. */
+static void demand_note_loss(struct demand *d, int64_t time_s)
+{
+    if (time_s > atomic_load(&d->dropped_s)) {
+        atomic_store(&d->dropped_s, time_s);
+    }
+}
+
 /* Count @p if that needs no look at the store. False: it does. */
-static bool demand_count_known(struct demand_table *t,
+static bool demand_count_known(struct reg_reader *rd,
                                const struct demand_pair *p,
-                               uint32_t now_s,
+                               const struct demand_read *r,
                                struct demand_pair **seat)
 {
+    const struct demand_table *t = rd->demand;
     *seat = demand_seat(t, p);
     if (!demand_is_pair(*seat, p)) {
-        return (*seat)->subject != 0 && t->n_sets * DEMAND_SET == DEMAND_PAIRS_MAX &&
-               now_s < (*seat)->last_s + BUSY_S;
+        const bool is_full = (*seat)->subject != 0 && t->n_sets * DEMAND_SET == t->pairs_max &&
+                             r->now_s < (*seat)->last_s + BUSY_S;
+        if (is_full) {
+            demand_note_loss(rd->reg->demand, r->now_s);
+        }
+        return is_full;
     }
-    if ((*seat)->last_s / DEMAND_WINDOW_S != now_s / DEMAND_WINDOW_S) {
+    if ((*seat)->last_s / DEMAND_WINDOW_S != r->now_s / DEMAND_WINDOW_S && rd->reg->cache == NULL) {
         return false; /* another service may be at that address now */
     }
-    demand_add(*seat, now_s);
+    demand_add(*seat, r);
     return true;
 }
 
@@ -376,15 +405,15 @@ void demand_count(struct reg_reader *rd, const struct demand_read *r)
 {
     struct demand_pair p = {
         .subject = r->subject, .way = r->way, .token = demand_token(r->accessor)};
-    const uint32_t now_s = (uint32_t)r->now_s;
     struct demand_pair *seat;
-    struct demand_table *t = r->subject == 0 ? NULL : demand_table_of(rd);
-    if (t == NULL || pthread_mutex_trylock(&t->lock) != 0) {
+    struct demand_table *t = r->subject == 0 ? NULL : demand_table_of(rd, r);
+    if (t == NULL) {
         return;
     }
     memcpy(p.address, r->address, sizeof p.address);
-    const bool done = demand_count_known(t, &p, now_s, &seat);
-    pthread_mutex_unlock(&t->lock); /* names are looked for without it; only this thread writes */
+    pthread_mutex_lock(&t->lock);
+    const bool done = demand_count_known(rd, &p, r, &seat);
+    pthread_mutex_unlock(&t->lock); /* names are looked for without it; only this thread adds pairs */
     if (done) {
         return;
     }
@@ -395,11 +424,15 @@ void demand_count(struct reg_reader *rd, const struct demand_read *r)
         return;
     }
     pthread_mutex_lock(&t->lock);
-    if (seat->subject != 0 && !demand_is_pair(seat, &p)) {
-        demand_grow(t);
+    while (seat->subject != 0 && !demand_is_pair(seat, &p) && demand_grow(t)) {
         seat = demand_seat(t, &p);
     }
+    if (seat->subject != 0 && !demand_is_pair(seat, &p) &&
+        (rd->reg->cache == NULL || seat->unreported > 0)) {
+        demand_note_loss(rd->reg->demand, seat->last_s);
+    }
     *seat = p;
-    demand_add(seat, now_s);
+    demand_add(seat, r);
     pthread_mutex_unlock(&t->lock);
+    atomic_store(&rd->reg->demand->has_new_pair, true);
 }

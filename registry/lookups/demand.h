@@ -1,7 +1,7 @@
 /* Demand: who reads which service, which keys, and the routes; how often, and when last.
  *
- * Each reading thread counts by itself, in a table that belongs to its reader, and waits for
- * nobody: what it could not note at once is not counted. The tables are joined when somebody asks.
+ * Each reading thread counts by itself, in a table that belongs to its reader, and waits only
+ * while that table is copied. The tables are joined when somebody asks.
  * All is in memory, since the start of this server. demand_merge() adds the other servers' counts.
  *
  * A *pair* is one client, by address and token, and one *subject*. It takes 64 bytes, and a thread
@@ -18,6 +18,7 @@
 
 enum {
     DEMAND_PAIRS_MAX = 16384, /* of one thread */
+    DEMAND_AGENT_PAIRS_MAX = 131072, /* of the thread that counts the reports of client agents */
     DEMAND_NAMES_MAX = 65535,
     DEMAND_WINDOW_S = 300, /* how often is told of the last one or two of these */
     DEMAND_ADDRESS = 16    /* bytes; an IPv4 address as ::ffff:a.b.c.d */
@@ -43,6 +44,7 @@ struct demand_read {
     const char *accessor; /* of the token; NULL, "": none */
     uint8_t way;          /* enum demand_way */
     int64_t now_s;        /* Unix time */
+    uint32_t reported;    /* the number of lookups in a client agent's report; 0: one, served here */
 };
 /* The reader's thread, outside of its bracket. */
 void demand_count(struct reg_reader *rd, const struct demand_read *read);
@@ -68,6 +70,12 @@ struct demand_row {
 /* Append it as text. */
 void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRESS]);
 
+/* Why the statistics of a server lack lookups. */
+enum lookup_gap {
+    LOOKUP_GAP_TRUNCATED = 1, /* a report or a table has reached its limit */
+    LOOKUP_GAP_OLD_AGENTS = 2 /* a connected client agent sends no reports */
+};
+
 /* Another server in a merge. */
 struct demand_server {
     char name[128];
@@ -81,7 +89,7 @@ struct demand_view {
     uint64_t made_ms;  /* monotonic */
     int64_t updated_s; /* the same in Unix time */
     bool merged;       /* created by demand_merge(); otherwise it covers only this server */
-    bool truncated;    /* a report omits its oldest rows */
+    uint8_t gaps;      /* enum lookup_gap */
     unsigned n_servers;
     struct demand_server *servers;
     size_t n;

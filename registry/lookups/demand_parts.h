@@ -13,10 +13,12 @@ struct demand_pair {
     unsigned char address[DEMAND_ADDRESS];
     uint64_t token;   /* a hash of its accessor; 0: none */
     uint16_t service; /* the subject's name; 0: it has none */
-    uint16_t name;    /* the client's */
+    uint16_t name;    /* the client's; on a client agent, the token's accessor or 0 */
     uint8_t way;      /* enum demand_way */
     uint8_t by;       /* enum demand_asker */
-    uint16_t unused[5];
+    uint16_t unused;
+    uint32_t unreported; /* on a client agent: lookups since the last report of this pair */
+    uint32_t next_round; /* ... and the first round in which it is reported again */
     uint32_t since_s; /* when it was read first; all times are Unix time */
     uint32_t last_s;
     uint32_t now;    /* reads in the window of @last_s ... */
@@ -28,7 +30,8 @@ struct demand_pair {
 enum { DEMAND_SET = 4 };
 struct demand_table {
     struct list link;     /* demand.tables */
-    pthread_mutex_t lock; /* its thread only tries it; who joins the tables holds it for a copy */
+    pthread_mutex_t lock; /* other threads hold it only for a copy or a report */
+    size_t pairs_max;
     size_t n_sets;        /* a power of two */
     struct demand_pair *pairs;
 };
@@ -39,6 +42,11 @@ struct demand_name {
 };
 
 struct demand {
+    _Atomic int64_t dropped_s; /* the latest lookup that was lost because of a limit; 0: none */
+    atomic_int old_agents;     /* see agent_lookups_add_old_agents() */
+    atomic_bool has_new_pair;  /* since the last report of this client agent */
+    uint32_t round;            /* only the agent's connection thread uses this and the next */
+    bool is_round_unfinished;
     pthread_mutex_t view_lock; /* of @view; comes before the next */
     struct demand_view *view;
     pthread_mutex_t lock; /* of all below; comes before that of a table */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "registry/feature.h"
 #include "registry/lookups/demand_parts.h"
 #include "registry/lookups/lookup_report.h"
 #include "registry/state.h"
@@ -152,6 +153,14 @@ static void view_take_all(struct demand *d, int64_t now_s, struct buf *rows)
     pthread_mutex_unlock(&d->lock);
 }
 
+/* Returns the gaps of this server. A lost lookup matters for as long as rates would include it. */
+static uint8_t view_own_gaps(struct demand *d, int64_t now_s)
+{
+    const bool has_dropped = now_s < atomic_load(&d->dropped_s) + 2 * DEMAND_WINDOW_S;
+    return (uint8_t)((has_dropped ? LOOKUP_GAP_TRUNCATED : 0) |
+                     (atomic_load(&d->old_agents) > 0 ? LOOKUP_GAP_OLD_AGENTS : 0));
+}
+
 /* Moves the reports of @servers into @v, and appends their rows. */
 static void view_take_reports(struct demand_view *v,
                               struct demand_server *servers,
@@ -162,11 +171,11 @@ static void view_take_reports(struct demand_view *v,
     rows->failed = rows->failed || v->servers == NULL;
     for (; v->servers != NULL && v->n_servers < n; v->n_servers++) {
         struct demand_server *server = &v->servers[v->n_servers];
-        bool truncated = false;
+        uint8_t gaps = 0;
         *server = servers[v->n_servers];
         servers[v->n_servers].report = (struct buf)BUF_INIT;
-        server->included = lookup_report_decode(buf_slice(&server->report), rows, &truncated) == 0;
-        v->truncated = v->truncated || truncated;
+        server->included = lookup_report_decode(buf_slice(&server->report), rows, &gaps) == 0;
+        v->gaps |= gaps;
     }
 }
 
@@ -181,6 +190,7 @@ static struct demand_view *view_make(struct demand *d, struct demand_server *ser
     atomic_init(&v->refs, 1);
     v->made_ms = clock_mono_ms();
     v->updated_s = clock_wall_ns() / 1000000000;
+    v->gaps = view_own_gaps(d, v->updated_s);
     view_take_all(d, v->updated_s, &rows);
     view_take_reports(v, servers, n, &rows);
     v->rows = (struct demand_row *)(void *)rows.p; /* now the view's */
@@ -198,9 +208,14 @@ static struct demand_view *view_make(struct demand *d, struct demand_server *ser
 void demand_report(struct reg *r, struct buf *out)
 {
     struct buf list = BUF_INIT;
-    view_take_all(r->demand, clock_wall_ns() / 1000000000, &list);
+    const int64_t now_s = clock_wall_ns() / 1000000000;
+    uint8_t gaps = view_own_gaps(r->demand, now_s);
+    if (reg_rules(r) < FEATURE_AGENT_LOOKUPS) {
+        gaps &= LOOKUP_GAP_TRUNCATED; /* older servers reject other flags */
+    }
+    view_take_all(r->demand, now_s, &list);
     struct demand_row *rows = (struct demand_row *)(void *)list.p;
-    lookup_report_encode(rows, view_join(rows, list.len / sizeof *rows), out);
+    lookup_report_encode(rows, view_join(rows, list.len / sizeof *rows), gaps, out);
     out->failed = out->failed || !buf_ok(&list);
     buf_fini(&list);
 }

@@ -26,12 +26,12 @@ static void encode_text(struct buf *out, const char *text, size_t max)
     buf_add_char(out, '\0');
 }
 
-void lookup_report_encode(struct demand_row *rows, size_t n, struct buf *out)
+void lookup_report_encode(struct demand_row *rows, size_t n, uint8_t gaps, struct buf *out)
 {
     if (n > 1) {
         qsort(rows, n, sizeof *rows, compare_newest_first);
     }
-    buf_put_u8(out, 0);
+    buf_put_u8(out, gaps);
     for (size_t i = 0; i < n && buf_ok(out); i++) {
         const struct demand_row *row = &rows[i];
         const size_t start = out->len;
@@ -48,7 +48,7 @@ void lookup_report_encode(struct demand_row *rows, size_t n, struct buf *out)
         encode_text(out, row->service, LOOKUP_REPORT_MAX);
         if (out->len > LOOKUP_REPORT_MAX) {
             out->len = start;
-            out->p[0] = 1;
+            out->p[0] = (char)(gaps | LOOKUP_GAP_TRUNCATED);
             return;
         }
     }
@@ -79,12 +79,13 @@ static bool decode_row(struct rd *in, struct demand_row *row)
            row->way < DEMAND_WAYS && row->per_minute <= UINT32_MAX;
 }
 
-int lookup_report_decode(struct slice report, struct buf *rows, bool *truncated)
+int lookup_report_decode(struct slice report, struct buf *rows, uint8_t *gaps)
 {
     const size_t start = rows->len;
     struct rd in = rd_of(report);
     const uint8_t flag = rd_u8(&in);
-    bool valid = rd_ok(&in) && flag <= 1 && report.len <= LOOKUP_REPORT_MAX;
+    bool valid = rd_ok(&in) && flag <= (LOOKUP_GAP_TRUNCATED | LOOKUP_GAP_OLD_AGENTS) &&
+                 report.len <= LOOKUP_REPORT_MAX;
     while (valid && rd_left(&in) > 0) {
         struct demand_row row = {.subject = 0};
         valid = decode_row(&in, &row);
@@ -94,6 +95,6 @@ int lookup_report_decode(struct slice report, struct buf *rows, bool *truncated)
         rows->len = start;
         return E_PROTO;
     }
-    *truncated = flag != 0;
+    *gaps = flag;
     return 0;
 }

@@ -14,7 +14,7 @@ void read_count(struct request *r)
     const enum demand_kind kind = r->pub.endpoint->demand;
     const struct acl_who *who = r->pub.who;
     unsigned char client[ACCESS_ADDRESS];
-    if (kind == DEMAND_NOTHING || r->pub.server->client != NULL || !api_peer(&r->pub, client)) {
+    if (kind == DEMAND_NOTHING || !api_peer(&r->pub, client)) {
         return;
     }
     demand_count(r->loop->reader,

@@ -31,19 +31,19 @@ static void test_only_a_complete_row_is_accepted(void **state)
     struct demand_row row = cart_row();
     struct buf report = BUF_INIT;
     struct buf rows = BUF_INIT;
-    bool truncated = false;
-    lookup_report_encode(&row, 1, &report);
+    uint8_t gaps = 0;
+    lookup_report_encode(&row, 1, 0, &report);
     for (size_t len = 0; len < report.len; len++) {
-        const int rc = lookup_report_decode(slice_of(report.p, len), &rows, &truncated);
+        const int rc = lookup_report_decode(slice_of(report.p, len), &rows, &gaps);
         assert_int_equal(rc, len == 1 ? 0 : E_PROTO); /* one byte is a report without rows */
         assert_int_equal(rows.len, 0);
     }
-    assert_int_equal(lookup_report_decode(buf_slice(&report), &rows, &truncated), 0);
+    assert_int_equal(lookup_report_decode(buf_slice(&report), &rows, &gaps), 0);
     const struct demand_row *decoded = (const void *)rows.p;
     assert_string_equal(decoded->name, "cart");
     assert_string_equal(decoded->service, "web");
     assert_memory_equal(decoded->address, row.address, sizeof row.address);
-    assert_true(decoded->per_minute == 2.5 && decoded->last_s == row.last_s && !truncated);
+    assert_true(decoded->per_minute == 2.5 && decoded->last_s == row.last_s && gaps == 0);
     buf_fini(&report);
     buf_fini(&rows);
 }
@@ -55,18 +55,18 @@ static void test_a_full_report_keeps_the_newest_rows(void **state)
     struct demand_row *all = calloc(ROWS, sizeof *all);
     struct buf report = BUF_INIT;
     struct buf rows = BUF_INIT;
-    bool truncated = false;
+    uint8_t gaps = 0;
     assert_non_null(all);
     for (unsigned i = 0; i < ROWS; i++) {
         all[i] = cart_row();
         all[i].last_s = i;
     }
-    lookup_report_encode(all, ROWS, &report);
+    lookup_report_encode(all, ROWS, 0, &report);
     assert_in_range(report.len, LOOKUP_REPORT_MAX - 100, LOOKUP_REPORT_MAX);
-    assert_int_equal(lookup_report_decode(buf_slice(&report), &rows, &truncated), 0);
+    assert_int_equal(lookup_report_decode(buf_slice(&report), &rows, &gaps), 0);
     const struct demand_row *decoded = (const void *)rows.p;
     const size_t n = rows.len / sizeof *decoded;
-    assert_true(truncated);
+    assert_int_equal(gaps, LOOKUP_GAP_TRUNCATED);
     assert_int_equal(decoded[n - 1].last_s, ROWS - n);
     free(all);
     buf_fini(&report);
@@ -89,10 +89,10 @@ static void test_a_merge_adds_rates_and_marks_unusable_reports(void **state)
                                                  .address = row.address,
                                                  .way = DEMAND_DNS,
                                                  .now_s = clock_wall_ns() / 1000000000});
-    lookup_report_encode(&row, 1, &servers[0].report);
-    lookup_report_encode(&row, 1, &servers[2].report);
+    lookup_report_encode(&row, 1, 0, &servers[0].report);
+    lookup_report_encode(&row, 1, 0, &servers[2].report);
     buf_add_str(&servers[2].report, "trailing");
-    lookup_report_encode(&row, 1, &servers[3].report);
+    lookup_report_encode(&row, 1, 0, &servers[3].report);
     assert_false(demand_is_merged(store.reg));
     demand_merge(store.reg, servers, 4);
 
@@ -106,9 +106,9 @@ static void test_a_merge_adds_rates_and_marks_unusable_reports(void **state)
     /* A report has only this server's lookups, so that no lookup is counted twice. */
     struct buf own = BUF_INIT;
     struct buf rows = BUF_INIT;
-    bool truncated;
+    uint8_t gaps = 0;
     demand_report(store.reg, &own);
-    assert_int_equal(lookup_report_decode(buf_slice(&own), &rows, &truncated), 0);
+    assert_int_equal(lookup_report_decode(buf_slice(&own), &rows, &gaps), 0);
     assert_true(((const struct demand_row *)(void *)rows.p)->per_minute == 1);
     buf_fini(&own);
     buf_fini(&rows);
