@@ -61,3 +61,13 @@ def test_list_is_incomplete_while_an_agent_is_unreachable(cluster, client_agent)
     until("incomplete lists", lambda: all_report(False))
     agent.start()
     until("complete lists", lambda: all_report(True))
+
+
+def test_forwarded_lookups_are_counted_once(server, client_agent):
+    node = server()
+    node.put("/v1/agent/service/register", {"Name": "web", "Address": "10.0.0.9"})
+    node.call("POST", "/v1/query", {"Name": "near", "Service": {"Service": "web"}})
+    agent = client_agent(node)
+    assert agent.get(WEB + "?near=_agent") and agent.query("near.query.consul").answer
+    agent.stop()  # sends the last report
+    until("both lookups", lambda: list(consumers(node).values()) == [1, 1])

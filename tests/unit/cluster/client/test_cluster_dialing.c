@@ -132,6 +132,39 @@ static void saved_servers_apply_only_to_the_same_join_addresses(void **state)
     server_list_fini(&loaded);
 }
 
+static void the_other_addresses_decide_about_a_change_of_cluster(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t tried_ms; /* the other cluster appeared at 10 */
+        enum dial_result result;
+        enum join_outcome outcome;
+        bool may_change;
+    } rows[] = {
+        {0, DIAL_UNTRIED, JOIN_UNDECIDED, false},
+        {11, DIAL_DELAYED, JOIN_UNDECIDED, false},
+        {9, DIAL_UNAVAILABLE, JOIN_UNAVAILABLE, false},
+        {11, DIAL_UNAVAILABLE, JOIN_UNAVAILABLE, true},
+        {11, DIAL_CONFLICT, JOIN_REJECTED, false},
+        {9, DIAL_OTHER_CLUSTER, JOIN_REJECTED, true},
+    };
+    struct server_list list = {.node_id = "node", .cluster = {1}};
+    assert_non_null(server_list_add(&list, SLICE_LIT("10.0.0.1:8300"), SERVER_FROM_CONFIG));
+    assert_non_null(server_list_add(&list, SLICE_LIT("10.0.0.2:8300"), SERVER_FROM_HEARTBEAT));
+    struct known_server *configured = &list.all.items[0];
+    struct known_server *learned = &list.all.items[1];
+    configured->result = DIAL_OTHER_CLUSTER;
+    configured->result_since_ms = 10;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        learned->result = rows[i].result;
+        learned->tried_ms = rows[i].tried_ms;
+        assert_int_equal(server_list_may_change_cluster(&list, configured), rows[i].may_change);
+        assert_false(server_list_may_change_cluster(&list, learned));
+        assert_int_equal(server_list_outcome(&list), rows[i].outcome);
+    }
+    server_list_fini(&list);
+}
+
 static void the_serf_port_of_a_join_address_means_the_server_port(void **state)
 {
     (void)state;
@@ -165,6 +198,7 @@ int main(void)
         cmocka_unit_test(a_late_server_is_suspected_before_it_is_given_up),
         cmocka_unit_test(heartbeats_replace_servers_but_keep_join_addresses),
         cmocka_unit_test(saved_servers_apply_only_to_the_same_join_addresses),
+        cmocka_unit_test(the_other_addresses_decide_about_a_change_of_cluster),
         cmocka_unit_test(the_serf_port_of_a_join_address_means_the_server_port),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
