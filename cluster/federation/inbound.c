@@ -221,6 +221,14 @@ static void inbound_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
+static void inbound_on_progress(void *owner)
+{
+    struct inbound *inbound = owner;
+    if (inbound->welcomed) {
+        inbound->silent_ticks = 0;
+    }
+}
+
 static void inbound_on_failed(void *owner, const struct cluster_conn_error *error)
 {
     (void)error; /* the link to that server reports its own failure */
@@ -231,8 +239,10 @@ void federation_accept(struct federation *federation,
                        struct cluster_conn *conn,
                        enum cluster_purpose purpose)
 {
-    static const struct cluster_conn_events events = {
-        .frame = inbound_on_frame, .drained = inbound_on_drained, .failed = inbound_on_failed};
+    static const struct cluster_conn_events events = {.frame = inbound_on_frame,
+                                                      .drained = inbound_on_drained,
+                                                      .progress = inbound_on_progress,
+                                                      .failed = inbound_on_failed};
     struct inbound *inbound = federation->n_inbound < INBOUND_MAX ? malloc(sizeof *inbound) : NULL;
     if (inbound == NULL) {
         cluster_conn_close(conn);

@@ -146,6 +146,15 @@ static void link_on_response(struct wan_link *link, struct slice payload)
     fallback_on_response(federation, member->server.datacenter, &response);
 }
 
+/* The response to a heartbeat can wait behind other data. */
+static void link_on_progress(void *owner)
+{
+    struct wan_link *link = owner;
+    if (link->welcomed) {
+        link->waited_ticks = 0;
+    }
+}
+
 static void link_on_frame(void *owner, uint8_t type, struct slice payload)
 {
     struct wan_link *link = owner;
@@ -156,6 +165,7 @@ static void link_on_frame(void *owner, uint8_t type, struct slice payload)
     } else if (type == AGENT_HEARTBEAT && link->welcomed) {
         link_on_heartbeat(link, payload);
     } else if (type == AGENT_RESPONSE && link->welcomed) {
+        link_on_progress(link);
         link_on_response(link, payload);
     } else if (type == AGENT_REFUSED && agent_refusal_decode(payload, &refusal) == 0) {
         refusal.text.len = MIN(refusal.text.len, (size_t)REFUSAL_SHOWN_MAX);
@@ -181,8 +191,10 @@ static void link_on_failed(void *owner, const struct cluster_conn_error *error)
 
 static struct wan_link *link_dial(struct federation *federation, const char *address)
 {
-    static const struct cluster_conn_events events = {
-        .open = link_on_open, .frame = link_on_frame, .failed = link_on_failed};
+    static const struct cluster_conn_events events = {.open = link_on_open,
+                                                      .frame = link_on_frame,
+                                                      .progress = link_on_progress,
+                                                      .failed = link_on_failed};
     struct sockaddr_storage server;
     struct wan_link *link = server_list_sockaddr(address, &server) ? calloc(1, sizeof *link) : NULL;
     if (link == NULL) {

@@ -8,6 +8,7 @@ import pytest
 from tests.support.harness import until
 from tests.support.slow_link import SlowLink
 from tests.system.client_agents.members import health
+from tests.system.datacenters.federation import secondary, settings
 
 pytestmark = [pytest.mark.long, pytest.mark.parallel(3)]
 
@@ -59,3 +60,15 @@ def test_frame_can_take_longer_than_every_timeout(server, client_agent, directio
         until("the registration", lambda: node.get(SHOP))
         assert health(node, agent.name) == before
         assert not agent.logged("Lost the connection")
+
+
+def test_large_policy_reaches_another_datacenter(server):
+    config = settings("dc1", primary_datacenter="dc1", advertise_addr="127.0.0.2", **KEYED)
+    first = server(acl=True, config=config)
+    with SlowLink(first) as link:
+        second = server(**secondary("dc2", first, **KEYED))
+        link.bytes_per_s["download"] = 1500
+        first.put("/v1/acl/policy", {"Name": "large", "Rules": "#" * 30000})
+        path = "/v1/acl/policy/name/large"
+        until("the policy", lambda: second.request("GET", path).status == 200)
+        assert not second.logged("A server is unreachable")
