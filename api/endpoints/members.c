@@ -238,6 +238,32 @@ static void members_add_clients(struct member_list *list)
     r->server->members->each_left(r->server->members, members_add_left_client, list);
 }
 
+/* A client agent without a server knows only itself, and the servers that it cannot reach. */
+static void members_add_known(struct member_list *list)
+{
+    struct api_req *r = list->r;
+    const struct api_server *own = r->server;
+    for (unsigned i = 0; i < list->view->n; i++) {
+        struct reg_server s = list->view->servers[i];
+        s.status = REG_SERVER_FAILED;
+        (void)snprintf(s.datacenter, sizeof s.datacenter, "%s", own->datacenter); /* it fits */
+        if (acl_may(r->acl, ACL_NODE, slice_str(s.name), ACL_READ)) {
+            const struct filter_member m = member(r, &s, s.name, own->serf_lan_port, false);
+            members_add(list, &m);
+        }
+    }
+    struct reg_node node;
+    if (reg_node_find(r->reader, slice_str(own->node), &node)) {
+        const struct reg_member_settings settings = {.port = own->serf_lan_port,
+                                                     .version = slice_str(own->version)};
+        members_add_client(list, &(struct reg_member){.name = node.name,
+                                                      .id = node.id,
+                                                      .address = node.address,
+                                                      .settings = settings,
+                                                      .status = REG_SERVER_ALIVE});
+    }
+}
+
 static void members_render(struct api_req *r, struct buf *out)
 {
     struct member_list *list = r->user;
@@ -245,7 +271,11 @@ static void members_render(struct api_req *r, struct buf *out)
     struct json json = json_to(out);
     list->json = &json;
     json_arr(&json);
-    (list->wan ? members_add_wan_servers : members_add_servers)(list);
+    if (r->server->client != NULL) {
+        members_add_known(list);
+    } else {
+        (list->wan ? members_add_wan_servers : members_add_servers)(list);
+    }
     if (!list->wan && members != NULL &&
         (members->in_use(members) || reg_restored_index(r->reader) != 0)) {
         members_add_clients(list);

@@ -34,6 +34,14 @@ static bool client_route_may_be_newer(const struct request *r)
            !read_client_is_disconnected(r->loop);
 }
 
+/* As in Consul, the list of members works without a server. Health checks of agents use it. */
+static bool client_route_lists_known_members(const struct api_req *r)
+{
+    struct reg_client *client = r->server->client;
+    return slice_is(r->path, "/v1/agent/members") && api_value(r, "wan").len == 0 &&
+           client->status(client).generation == 0;
+}
+
 bool client_route_needs_server(const struct request *r)
 {
     const struct api_endpoint *endpoint = r->pub.endpoint;
@@ -42,7 +50,8 @@ bool client_route_needs_server(const struct request *r)
         return (ui != NULL && slice_starts(r->pub.path, slice_str(ui))) ||
                client_route_may_be_newer(r);
     }
-    return endpoint->on_client == ON_CLIENT_FORWARDED ||
+    return (endpoint->on_client == ON_CLIENT_FORWARDED &&
+            !client_route_lists_known_members(&r->pub)) ||
            (endpoint->on_client == ON_CLIENT_CACHED && client_route_exceeds_cache(&r->pub));
 }
 

@@ -171,6 +171,9 @@ def test_own_tokens_work_without_servers_at_their_first_use(server, client_agent
     agent.wait_logged("Lost the connection")
     assert agent.query("web.service.consul").answer
     assert agent.get(WEB, token=None) and agent.get(WEB, token=tokens["agent"])
+    members = {line.split()[0]: line.split()[2] for line in agent.output("members").splitlines()}
+    assert members == {"Node": "Status", node.name: "failed", agent.name: "alive"}
+    assert agent.get("/v1/agent/members", token="anonymous") == []
 
 
 @pytest.mark.ci
