@@ -129,6 +129,7 @@ def freeze_a_host(dc):
         assert agent.get("/v1/agent/checks")["worker"]["Status"] == "passing"
         dc.wait_passing(dc.names)
     agent.put("/v1/agent/service/deregister/worker")
+    until("the deregistration", lambda: instances(server, "worker", "consistent") == set())
 
 
 def fail_one_server(dc):
