@@ -1,0 +1,42 @@
+/* Sets of replicated rows in T_META with a limited number and age. For registry/ only.
+ *
+ * A row expires by the log clock, counted from its last write. A full set evicts its oldest row.
+ * Older versions ignore the rows, snapshots do not contain them, and a restore keeps them. */
+#ifndef REGISTRY_GC_EXPIRING_ROWS_H_
+#define REGISTRY_GC_EXPIRING_ROWS_H_
+
+#include "registry/state.h"
+
+struct expiring_set {
+    const char *name;
+    uint64_t rows_max;
+    int64_t retention_ns;
+};
+
+struct expiring_row {
+    uint64_t sequence; /* orders the writes of a set */
+    int64_t expires_ns;
+    struct slice value; /* valid until the next write */
+};
+
+/* Builds the key of a row in @key. With an empty @id, it is the prefix of all rows of @group. */
+struct slice expiring_key(struct key *key,
+                          const struct expiring_set *set,
+                          struct slice group,
+                          struct slice id);
+struct expiring_row expiring_decode(struct slice stored);
+/* Returns false and zeroes @out if there is no such row. Any thread, in its own transaction. */
+bool expiring_find(struct tx *tx, struct slice key, struct expiring_row *out);
+
+/* The following functions run on the writer thread. No argument may point into the store. */
+
+void expiring_put(struct reg *r,
+                  const struct expiring_set *set,
+                  struct slice key,
+                  struct slice value);
+/* Deletes the row if it exists. */
+void expiring_delete(struct reg *r, const struct expiring_set *set, struct slice key);
+/* Deletes up to @max expired rows. */
+void expiring_collect(struct reg *r, const struct expiring_set *set, unsigned max);
+
+#endif
