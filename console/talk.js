@@ -203,7 +203,7 @@ export function accessNote(data) {
 
 // ---- the scope of consumer data ----
 
-/** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean }} Lookups */
+/** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean, AgentsMissing: boolean }} Lookups */
 
 /** Lists the servers without lookup data. `Missing` has the address of a server that has never connected. @param {Lookups} lookups */
 const missingServers = (lookups) => names(lookups.Missing.map((id) => cluster?.Servers.find((s) => s.Address === id)?.Name || id).sort());
@@ -212,6 +212,7 @@ export function noConsumers(lookups) {
   if (!lookups) return 'No lookups seen on this server';
   if (!lookups.Available) return 'Lookup data is not available for past times';
   if (lookups.Complete) return 'No lookups seen on any server';
+  if (lookups.AgentsMissing && !lookups.Missing.length) return 'No lookups seen (no data from some client agents)';
   const seenOn = lookups.Servers.length ? names(lookups.Servers) : 'the servers that responded';
   return `No lookups seen on ${seenOn}${lookups.Missing.length ? ` (no data from ${missingServers(lookups)})` : ''}`;
 }
@@ -223,7 +224,9 @@ export function lookupScope(lookups) {
     ? `there is no lookup data from ${missingServers(lookups)}`
     : lookups.Truncated
       ? 'a server sent only its most recent lookups'
-      : 'not every server sent its lookup data';
+      : lookups.AgentsMissing
+        ? 'a client agent is unreachable, or does not report all of its lookups'
+        : 'not every server sent its lookup data';
   return html`<p class="hint scope">Consumers may be missing: ${cause}.</p>`;
 }
 
