@@ -1,4 +1,5 @@
-/* The settings are a map with one key, whose value is u64 timeout, u16 port and the version. */
+/* The settings are a map with one key, whose value is u64 timeout, u16 port, the version and an
+ * optional u8 feature version. */
 #include "registry/members.h"
 
 #define SETTINGS_KEY "member"
@@ -45,6 +46,7 @@ bool reg_member_read(struct reg_reader *rd, const struct reg_node *node, struct 
     out->settings.reconnect_timeout_ms = rd_u64(&settings);
     out->settings.port = rd_u16(&settings);
     out->settings.version = rd_bytes(&settings);
+    out->settings.feature_version = rd_u8(&settings);
     return true;
 }
 
@@ -57,6 +59,7 @@ struct reg_check reg_member_health(struct slice node,
     buf_put_u64(&value, settings->reconnect_timeout_ms);
     buf_put_u16(&value, settings->port);
     buf_put_bytes(&value, settings->version);
+    buf_put_u8(&value, settings->feature_version);
     storage->failed = storage->failed || !buf_ok(&value);
     reg_list_begin(&map, storage);
     reg_list_add(&map, SLICE_LIT(SETTINGS_KEY));

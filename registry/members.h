@@ -13,6 +13,9 @@
 
 #define REG_SERF_HEALTH "serfHealth"
 #define REG_SERF_FAILED_OUTPUT "Agent not live or unreachable"
+/* A critical node check that a failed agent gets when it returns, because the statuses in the
+ * catalog are old. The agent deregisters it after it has sent the current ones. */
+#define REG_AGENT_SYNC "_agent_sync"
 
 /* The longest texts, in bytes. */
 enum { REG_MEMBER_NAME_MAX = 128, REG_MEMBER_ADDRESS_MAX = 63, REG_MEMBER_VERSION_MAX = 31 };
@@ -22,6 +25,7 @@ struct reg_member_settings {
     uint64_t reconnect_timeout_ms; /* 0: the servers' setting applies */
     uint16_t port;
     struct slice version;
+    uint8_t feature_version; /* 0: unknown */
 };
 
 /* A view of a client agent. */

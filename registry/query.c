@@ -9,6 +9,7 @@
 
 #include "base/log/log.h"
 #include "registry/acl/visibility.h"
+#include "registry/cache/rejected.h"
 #include "registry/catalog/addresses.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
@@ -295,6 +296,10 @@ bool reg_instances_next(struct reg_iter *it, struct reg_service *out)
     struct slice v;
     while (step_record(it, T_SERVICES, &v)) {
         stored_must(reg_service_decode(v, out), "service");
+        if (it->rd->reg->cache != NULL && it->table != T_SERVICES &&
+            !cache_lookup_instance(it->rd, out)) {
+            continue;
+        }
         if (passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
             return true;
         }
@@ -400,6 +405,10 @@ bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
         stored_must(reg_check_decode(v, out), "check");
         if ((it->only_host && !slice_is(out->check_id, "serfHealth")) ||
             (it->only_status.p != NULL && !slice_ieq(it->only_status, out->status))) {
+            continue;
+        }
+        if (it->table == T_BY_SERVICE && it->rd->reg->cache != NULL &&
+            !cache_lookup_check(it->rd, out)) {
             continue;
         }
         if (passes_filter(it->rd, reg_check_is_visible(it->rd->as, out))) {

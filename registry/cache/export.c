@@ -10,6 +10,7 @@
 #include "registry/acl/acl_object.h"
 #include "registry/cache/record_key.h"
 #include "registry/catalog/warmup.h"
+#include "registry/gc/agent_marks.h"
 #include "registry/snapshot/snapshot.h"
 
 struct reading {
@@ -197,11 +198,30 @@ static void export_service(struct reading *reading, struct slice name)
     reading->next.hash += export_combine(reading->next.index, 0);
 }
 
+/* A new mark comes with a change of the node, so the marks need not be part of the hash. */
+static void export_marks(struct reading *reading, struct slice name)
+{
+    struct reg_node node;
+    if (!reg_node_find(reading->rd, name, &node)) {
+        return;
+    }
+    buf_reset(&reading->scratch);
+    reg_marks_read(reading->rd, node.id, &reading->scratch);
+    reading->failed = reading->failed || !buf_ok(&reading->scratch);
+    const struct reg_update_item item = {.type = REG_ITEM_OTHER,
+                                         .extra = {REG_EXTRA_MARKS, buf_slice(&reading->scratch)}};
+    if (item.extra.body.len > 0) {
+        (void)export_emit(reading, &item, hash64_mix(REG_EXTRA_MARKS),
+                          hash64(node.modify_index, item.extra.body));
+    }
+}
+
 static void export_node(struct reading *reading, struct slice name)
 {
     struct reg_iter it;
     struct reg_service service;
     export_host(reading, name, 0);
+    export_marks(reading, name);
     reg_node_services(reading->rd, &it, name);
     while (!export_is_full(reading) && reg_node_services_next(&it, &service)) {
         export_instance(reading, &service);

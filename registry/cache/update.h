@@ -61,13 +61,14 @@ enum reg_update_item_type {
     REG_ITEM_NODE = 1,
     REG_ITEM_SERVICE,
     REG_ITEM_CHECK,
-    REG_ITEM_OTHER /* concerns only the cache */
+    REG_ITEM_OTHER /* no record of the catalog */
 };
 
 /* The body of a REG_ITEM_OTHER. Agents ignore types that they do not know. */
 enum reg_update_extra_type {
-    REG_EXTRA_ACL = 1,  /* a record of registry/acl/acl_object.h */
-    REG_EXTRA_INVENTORY /* struct reg_inventory */
+    REG_EXTRA_ACL = 1,   /* a record of registry/acl/acl_object.h */
+    REG_EXTRA_INVENTORY, /* struct reg_inventory */
+    REG_EXTRA_MARKS      /* all marks of a node (registry/gc/agent_marks.h) */
 };
 
 /* Services have no token, and checks have no probe. A removed record has only its key fields. */

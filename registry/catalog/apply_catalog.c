@@ -16,8 +16,10 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
+#include "registry/gc/agent_marks.h"
 #include "registry/gc/collector.h"
 #include "registry/gc/deferred_index.h"
+#include "registry/gc/rejoin.h"
 #include "registry/gc/resume_cursor.h"
 #include "registry/kv/session_parts.h"
 #include "registry/snapshot/restore_pending.h"
@@ -55,6 +57,8 @@ void catalog_settle(struct reg *r)
 {
     names_each(&r->catalog->nodes, bump_services_of, r);
     departed_expire(r);
+    agent_marks_expire(r);
+    rejoin_expire(r);
 }
 
 /* The catalog takes any text for one: the index of a text that no check has any more must not stay.
@@ -176,6 +180,7 @@ static void delete_node(struct reg *r, struct slice name)
     struct buf keep = BUF_INIT;
     struct reg_node n;
     if (rows_keep_node(r, name, &keep, &n)) {
+        rejoin_save(r, &n);
         sessions_evacuate(r, n.name);
         if (r->rules >= FEATURE_RENAME_NOTICE) { /* older servers announce in the other order */
             sessions_end_of_node(r, n.name);
@@ -367,12 +372,13 @@ static void register_service(struct reg *r, struct slice node, const struct reg_
     struct reg_service s = *asked;
     struct reg_service was;
     s.node = node;
-    s.create_index = r->state.index;
     bool had = rows_keep_service(r, node, s.id, &keep, &was);
     if (had) {
         s.create_index = was.create_index;
         s.node = was.node; /* the spelling of the node's name does not matter */
         owner_keep_service(r, &was, &s);
+    } else {
+        s.create_index = rejoin_take_index(r, &s);
     }
     if (!had || !reg_service_same(&s, &was)) {
         s.modify_index = r->state.index;
@@ -504,6 +510,9 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
     }
     for (unsigned i = 0; i < c->n_checks; i++) {
         register_check(r, c, &c->checks[i]);
+    }
+    if (r->decoded.type == REG_CMD_REGISTER) {
+        rejoin_restore_maintenance(r, c);
     }
 }
 

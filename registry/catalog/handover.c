@@ -10,6 +10,8 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
+#include "registry/gc/agent_marks.h"
+#include "registry/members.h"
 
 enum { NODES_AT_ADDRESS_MAX = 256 }; /* that one registration examines */
 
@@ -160,6 +162,43 @@ static bool handover_is_same_instance(const struct handover *h, const struct reg
            handover_same_address(node.address, h->address);
 }
 
+/* Returns true if the instance's address is that of the client agent @name. Any other address can
+ * be a virtual one, which instances on several hosts share. */
+static bool handover_is_host(const struct handover *h, struct slice name)
+{
+    struct reg_node node;
+    return h->r->rules < FEATURE_AGENT_REMOVALS ||
+           (rows_find_node(h->r, name, &node) && handover_same_address(node.address, h->address));
+}
+
+/* Returns true if @old, on the node @from, is the registered instance and can move. */
+static bool handover_matches(const struct handover *h,
+                             struct slice from,
+                             const struct reg_service *old)
+{
+    return (h->to_client ? old->origin == REG_ORIGIN_CLUSTER : reg_origin_is_agent(old->origin)) &&
+           handover_is_same_instance(h, old) &&
+           handover_is_host(h, h->to_client ? h->command->node.name : from);
+}
+
+/* Returns true if the instance matches on several of the @nodes, as it can behind a NAT. */
+static bool handover_is_ambiguous(const struct handover *h, struct slice nodes)
+{
+    struct slice previous = {NULL, 0};
+    struct reg_service old;
+    for (struct rd it = rd_of(nodes); rd_left(&it) > 0;) {
+        const struct slice node = rd_bytes(&it);
+        if (!slice_ieq(node, previous) && handover_is_client_node(h->r, node) &&
+            rows_find_service(h->r, node, h->id, &old) && handover_matches(h, node, &old)) {
+            if (previous.len > 0) {
+                return h->r->rules >= FEATURE_AGENT_REMOVALS;
+            }
+            previous = node;
+        }
+    }
+    return false;
+}
+
 /* Moves the instance @id of the node @from, if it is the registered instance. */
 static void handover_try(const struct handover *h, struct slice from, struct slice id)
 {
@@ -167,11 +206,12 @@ static void handover_try(const struct handover *h, struct slice from, struct sli
     struct reg_service old;
     struct reg_service existing;
     if (id.len > 0 && rows_keep_service(h->r, from, id, &storage, &old) &&
-        (h->to_client ? old.origin == REG_ORIGIN_CLUSTER : reg_origin_is_agent(old.origin)) &&
-        handover_is_same_instance(h, &old)) {
+        handover_matches(h, from, &old)) {
         if (!rows_find_service(h->r, h->command->node.name, h->command->service.id, &existing)) {
             handover_copy_instance(h, &old);
         }
+        agent_marks_add(h->r, &(struct reg_deregister){.node = from, .service_id = id},
+                        REG_MARK_DEREGISTERED);
         catalog_drop_service(h->r, from, id);
     }
     buf_fini(&storage);
@@ -210,7 +250,8 @@ static void handover_to_server(struct reg *r, const struct reg_register *c)
                                .id = reg_owned_said(c->service.id, c->service.address)};
     addresses_nodes_using(r->tx, h.address, NODES_AT_ADDRESS_MAX, &nodes);
     stored_must(buf_ok(&nodes) ? 0 : E_NOMEM, "list of nodes");
-    for (struct rd it = rd_of(buf_slice(&nodes)); rd_left(&it) > 0;) {
+    const bool ambiguous = handover_is_ambiguous(&h, buf_slice(&nodes));
+    for (struct rd it = rd_of(buf_slice(&nodes)); !ambiguous && rd_left(&it) > 0;) {
         const struct slice node = rd_bytes(&it);
         if (!slice_ieq(node, c->node.name) && handover_is_client_node(r, node)) {
             handover_try(&h, node, h.id);
@@ -231,4 +272,30 @@ void handover_take(struct reg *r, const struct reg_register *c)
         c->service.origin == REG_ORIGIN_CLUSTER) {
         handover_to_server(r, c);
     }
+}
+
+bool reg_handover_find(struct reg_reader *rd, const struct reg_service *s, struct reg_service *out)
+{
+    struct reg_node node;
+    if (s->origin != REG_ORIGIN_CLUSTER) {
+        return reg_origin_is_agent(s->origin) && reg_node_is_client_agent(rd, s->node) &&
+               reg_node_find(rd, s->node, &node) &&
+               reg_owned_find_of(rd, node.address, s->id, NULL, out) &&
+               out->create_index == s->create_index;
+    }
+    uint8_t ip[IP_MAX];
+    const size_t size = ip_parse(s->address, ip);
+    if (size == 0) {
+        return false;
+    }
+    struct reg_iter it;
+    bool found = false;
+    reg_nodes_at(rd, &it, ip, size);
+    for (unsigned n = 0; !found && n < NODES_AT_ADDRESS_MAX && reg_nodes_next(&it, &node); n++) {
+        found = reg_node_is_client_agent(rd, node.name) &&
+                reg_service_find(rd, node.name, reg_owned_said(s->id, s->address), out) &&
+                out->create_index == s->create_index;
+    }
+    reg_iter_end(&it);
+    return found;
 }

@@ -1,10 +1,11 @@
-/* The move of an instance between a server and a client agent. For registry/ only.
+/* The move of an instance between a server and a client agent.
  *
  * An application may register through a server and later on its host's agent, or the reverse. The
  * last registration wins, so the instance is listed once, with its CreateIndex and the status of
  * its checks. Two registrations are the same instance if their IDs without an address suffix, their
  * ports and their effective addresses are equal. An instance without an address has that of its
- * node.
+ * node. From FEATURE_AGENT_REMOVALS on, the address must be that of the agent's node, and an
+ * instance that several agents have at that address stays with them.
  *
  * Only a cluster-owned instance moves from or to a server, and no instance moves between two client
  * agents. A move to a server needs an IP address, because host names have no index. With ACLs the
@@ -15,6 +16,12 @@
 #include "registry/command.h"
 
 struct reg;
+struct reg_reader;
+
+/* Finds the record that @s has on the other side of a move. Call it in a read transaction. */
+bool reg_handover_find(struct reg_reader *rd, const struct reg_service *s, struct reg_service *out);
+
+/* ---- for the state machine only ---- */
 
 /* Returns true if @node belongs to a client agent. It is false before FEATURE_CLIENT_AGENTS. */
 bool handover_is_client_node(struct reg *r, struct slice node);

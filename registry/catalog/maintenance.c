@@ -5,6 +5,7 @@
 
 #include "base/date.h"
 #include "registry/command.h"
+#include "registry/members.h"
 #include "registry/routes/route_json.h"
 
 bool reg_is_maintenance(const struct reg_check *c)
@@ -87,7 +88,8 @@ bool reg_maintenance_over(struct reg_reader *rd,
     struct reg_txn_op *ops =
         maintenance_is_due(rd, m, now_ns) ? calloc(REG_TXN_OPS_MAX, sizeof *ops) : NULL;
     const unsigned n = ops == NULL ? 0 : maintenance_find(rd, now_ns, ops, &m->next_ns);
-    if (n > 0 && ops[0].check.origin != REG_ORIGIN_CATALOG) {
+    if (n > 0 && ops[0].check.origin != REG_ORIGIN_CATALOG &&
+        !reg_node_is_client_agent(rd, ops[0].check.node)) {
         reg_command_deregister(cmd, &(struct reg_deregister){.node = ops[0].check.node,
                                                              .check_id = ops[0].check.check_id});
     } else if (n > 0) {

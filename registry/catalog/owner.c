@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "registry/catalog/rows.h"
+#include "registry/gc/agent_marks.h"
 #include "registry/gc/resume_cursor.h"
 
 enum { PART_MAX = 128, PART_LOOKS = 4096 };
@@ -260,6 +261,7 @@ void owner_delete(struct reg *r, const struct reg_deregister *c, bool parts, str
     struct reg_service s;
     struct reg_check k;
     if (!owner_keeps_node(r, c->node)) {
+        agent_marks_add(r, c, REG_MARK_DEREGISTERED);
         apply_deregister(r, c, out);
     } else if (c->service_id.len == 0 && c->check_id.len == 0 && parts) {
         delete_parts(r, c->node);

@@ -8,6 +8,7 @@
 
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
+#include "registry/gc/agent_marks.h"
 #include "registry/kv/apply_txn.h"
 
 #define ARGS(s) (int)(s).len, (s).p == NULL ? "" : (s).p
@@ -144,6 +145,22 @@ static void set(struct reg *r, const struct reg_txn_op *op, struct reg_result *o
     unwrap(out);
 }
 
+/* Only an undo creates a record that has an owner with a check-and-set. */
+static void txn_note_undo(struct reg *r, const struct reg_txn_op *op)
+{
+    struct reg_deregister entry;
+    if (op->kind == REG_TXN_SERVICE && reg_origin_is_agent(op->service.origin)) {
+        entry = (struct reg_deregister){.node = op->service.node, .service_id = op->service.id};
+        agent_marks_add(r, &entry, REG_MARK_RESTORED);
+    } else if (op->kind == REG_TXN_CHECK && reg_origin_is_agent(op->check.origin)) {
+        entry = (struct reg_deregister){.node = op->check.node, .check_id = op->check.check_id};
+        agent_marks_add(r, &entry, REG_MARK_RESTORED);
+    } else if (op->kind == REG_TXN_CHECK && op->check.origin == REG_ORIGIN_SYSTEM &&
+               r->rules >= FEATURE_AGENT_REMOVALS) {
+        index_touch(r, REG_W_NODE, SLICE_LIT("")); /* the leader reads the client agents again */
+    }
+}
+
 static void drop(struct reg *r, const struct reg_txn_op *op)
 {
     struct reg_result unused = {.ok = true};
@@ -183,6 +200,7 @@ static void txn_catalog_run(struct txn *t, const struct reg_txn_op *op, struct r
                 return;
             }
             set(t->r, op, out);
+            txn_note_undo(t->r, op);
             break;
         case REG_TXN_SET:
             set(t->r, op, out);

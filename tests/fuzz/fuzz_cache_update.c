@@ -6,6 +6,7 @@
 
 #include "registry/cache/cache.h"
 #include "registry/cache/export.h"
+#include "registry/gc/agent_marks.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 
@@ -73,6 +74,10 @@ static void act(struct test_store *store, enum action action, struct slice paylo
 {
     struct reg_update update;
     struct reg_subscribe subscribe;
+    struct reg_mark mark;
+    for (struct rd in = rd_of(payload); reg_marks_next(&in, &mark);) {
+        assert(mark.action < REG_MARK_ACTIONS);
+    }
     if (action == ACTION_CONNECTION) {
         reg_cache_set_connected(store->reg, payload.len > 0);
     } else if (action == ACTION_UPDATE) {

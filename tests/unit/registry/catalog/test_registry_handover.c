@@ -173,13 +173,32 @@ static void an_id_with_an_address_suffix_moves(void **state)
     assert_moves_back_and_forth(with_suffix, on_agent);
 }
 
-static void an_instance_with_another_address_than_its_host_moves(void **state)
+static void an_instance_with_another_address_than_its_host_stays(void **state)
 {
     (void)state;
     struct instance first = on_server;
     struct instance second = on_agent;
     first.address = second.address = "172.16.0.5";
-    assert_moves_back_and_forth(first, second);
+    add(first, "passing");
+    add(second, "passing");
+    assert_int_not_equal(created(first), 0);
+    add(first, "passing");
+    assert_int_not_equal(created(second), 0);
+    add_with_version(first, "passing", FEATURE_AGENT_REMOVALS - 1);
+    assert_int_equal(created(second), 0);
+}
+
+static void agents_with_one_node_address_keep_their_instances(void **state)
+{
+    (void)state;
+    struct instance second = on_agent;
+    second.node = "twin";
+    add_node(second.node, HOST, false);
+    add(on_agent, "passing");
+    add(second, "passing");
+    add(on_server, "passing");
+    assert_int_not_equal(created(on_agent), 0);
+    assert_int_not_equal(created(second), 0);
 }
 
 static void different_instances_stay(void **state)
@@ -256,7 +275,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_instance_moves_with_its_index_and_status),
         TEST(an_id_with_an_address_suffix_moves),
-        TEST(an_instance_with_another_address_than_its_host_moves),
+        TEST(an_instance_with_another_address_than_its_host_stays),
+        TEST(agents_with_one_node_address_keep_their_instances),
         TEST(different_instances_stay),
         TEST(two_agents_keep_their_instances_at_one_address),
         TEST(maintenance_moves_but_a_check_that_is_no_longer_defined_does_not),

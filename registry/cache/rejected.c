@@ -1,0 +1,79 @@
+/* Each rejected instance has a row in T_META: "rejected", ID -> the servers' record. */
+#include "registry/cache/rejected.h"
+
+#include "registry/cache/cache_private.h"
+#include "registry/catalog/rows.h"
+#include "registry/instance_log.h"
+#include "registry/reader.h"
+
+static struct slice rejected_key(struct key *key, struct slice id)
+{
+    key_set_name(key, SLICE_LIT("rejected"));
+    key_id(key, id);
+    return key_slice(key);
+}
+
+void reg_cache_set_rejected(struct reg *r, struct slice id, const struct slice *accepted)
+{
+    struct key key;
+    struct buf copy = BUF_INIT;
+    struct reg_service service;
+    cache_begin(r);
+    if (accepted == NULL) {
+        (void)tx_del(r->tx, T_META, rejected_key(&key, id)); /* there may be none */
+    } else if (cache_space_reserve(r, accepted->len, CACHE_SPACE_LOCAL)) {
+        tx_put(r->tx, T_META, rejected_key(&key, id),
+               accepted->len > 0 ? *accepted : SLICE_LIT(""));
+    }
+    if (rows_keep_service(r, buf_slice(&r->cache->node), id, &copy, &service)) {
+        instance_log_record(r, &service);
+        index_touch(r, REG_W_INSTANCES, slice_of(NULL, 0));
+        cache_on_local_change(r, REG_W_SERVICE, service.name);
+        cache_on_local_change(r, REG_W_SERVICE_CHECKS, service.name);
+    }
+    buf_fini(&copy);
+}
+
+void reg_cache_clear_rejected(struct reg *r)
+{
+    struct key room;
+    const struct slice prefix = rejected_key(&room, SLICE_LIT(""));
+    cache_begin(r);
+    for (bool found = true; found;) {
+        char copy[KEY_SIZE];
+        struct slice key;
+        struct slice record;
+        void *cursor = tx_cursor(r->tx, T_META);
+        found = tx_seek(cursor, prefix, &key, &record) && slice_starts(key, prefix);
+        tx_cursor_free(cursor);
+        found = found && tx_del(r->tx, T_META, slice_of(memcpy(copy, key.p, key.len), key.len));
+    }
+}
+
+bool cache_lookup_instance(struct reg_reader *rd, struct reg_service *service)
+{
+    struct slice record;
+    struct reg_service accepted;
+    struct key key;
+    if (!reg_origin_is_agent(service->origin) || !cache_is_local_node(rd->reg, service->node) ||
+        !tx_get(rd->tx, T_META, rejected_key(&key, service->id), &record)) {
+        return true;
+    }
+    if (reg_service_decode(record, &accepted) != 0 || !slice_ieq(accepted.name, service->name)) {
+        return false;
+    }
+    accepted.node = service->node;
+    accepted.create_index = service->create_index;
+    accepted.modify_index = service->modify_index;
+    *service = accepted;
+    return true;
+}
+
+bool cache_lookup_check(struct reg_reader *rd, const struct reg_check *check)
+{
+    struct reg_service service = {.node = check->node,
+                                  .id = check->service_id,
+                                  .name = check->service_name,
+                                  .origin = check->origin};
+    return cache_lookup_instance(rd, &service);
+}
