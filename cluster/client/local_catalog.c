@@ -35,6 +35,7 @@ void local_node_disconnect(struct local_node *node)
     node->connected = false;
     node->has_view = false;
     node->ready = false;
+    node->results_sent = false;
     node->late_until_ms = 0;
 }
 
@@ -99,8 +100,21 @@ static void catalog_apply_record(struct local_node *node, const struct reg_updat
         catalog_note_binding(node, entry, item->check.service_id);
     }
     local_bytes_set(&entry->remote, local_buf_content(&record));
+    entry->seen_removed = item->removed;
     buf_fini(&record);
     local_mark_queued(node, entry);
+}
+
+static void catalog_set_marks(struct local_node *node, struct slice encoded)
+{
+    struct reg_mark mark;
+    struct rd in = rd_of(encoded);
+    hash_map_clear(&node->view.marks[REG_MARK_DEREGISTERED]);
+    hash_map_clear(&node->view.marks[REG_MARK_RESTORED]);
+    for (size_t n = 0; n < ENTRIES_MAX && reg_marks_next(&in, &mark); n++) {
+        (void)hash_map_put(&node->view.marks[mark.action], mark.entry, mark.index); /* it is new */
+    }
+    node->has_new_marks = true;
 }
 
 static void catalog_apply_item(struct local_node *node, const struct reg_update_item *item)
@@ -110,14 +124,19 @@ static void catalog_apply_item(struct local_node *node, const struct reg_update_
         node->view.epoch.node_index = item->removed ? 0 : item->node.create_index;
     } else if (item->type == REG_ITEM_SERVICE || item->type == REG_ITEM_CHECK) {
         catalog_apply_record(node, item);
+    } else if (item->extra.type == REG_EXTRA_MARKS && node->has_node) {
+        catalog_set_marks(node, item->extra.body);
     }
 }
 
 static void catalog_clear(struct local_node *node)
 {
     for (struct list *at = node->table.entries.next; at != &node->table.entries; at = at->next) {
-        local_bytes_set(&container_of(at, struct local_entry, link)->remote, slice_of(NULL, 0));
+        struct local_entry *entry = container_of(at, struct local_entry, link);
+        local_bytes_set(&entry->remote, slice_of(NULL, 0));
+        entry->seen_removed = false;
     }
+    catalog_set_marks(node, slice_of(NULL, 0));
     node->has_node = false;
 }
 

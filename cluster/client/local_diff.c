@@ -2,6 +2,8 @@
  * every doubtful case the local record wins, so an instance is never lost. */
 #include "cluster/client/local_diff.h"
 
+#include "registry/catalog/maintenance.h"
+
 /* The servers truncate an output to 64 KiB, at the start of a character. */
 enum { OUTPUT_TRUNCATED_FROM = 64 * 1024 - 4 };
 
@@ -9,6 +11,24 @@ bool local_epoch_same(const struct local_epoch *a, const struct local_epoch *b)
 {
     return memcmp(a->cluster, b->cluster, sizeof a->cluster) == 0 &&
            a->node_index == b->node_index && a->restored_index == b->restored_index;
+}
+
+uint64_t local_diff_mark(const struct local_entry *entry,
+                         const struct local_view *view,
+                         enum reg_mark_action action)
+{
+    const uint64_t *index = hash_map_find(
+        &view->marks[action], reg_mark_entry(entry->key.kind == LOCAL_SERVICE, entry->key.id));
+    return index != NULL ? *index : 0;
+}
+
+bool local_diff_is_marked(const struct local_entry *entry,
+                          const struct local_view *view,
+                          enum reg_mark_action action)
+{
+    return entry->synced_index != 0 && !entry->pending &&
+           memcmp(entry->synced_epoch.cluster, view->epoch.cluster, AGENT_CLUSTER_ID) == 0 &&
+           local_diff_mark(entry, view, action) > entry->synced_index;
 }
 
 /* Returns true if a late command can change the definition of @entry. The deregistration of a
@@ -25,8 +45,10 @@ static enum local_action diff_missing_entry(const struct local_entry *entry,
     /* After a crash the agent can reach a server that has not applied the registration yet. */
     const bool node_lost =
         !local_epoch_same(&entry->synced_epoch, &view->epoch) || view->index < entry->synced_index;
-    return synced && !node_lost && !diff_expects_late_definition(entry) ? LOCAL_FORGET
-                                                                        : LOCAL_REGISTER;
+    const bool observed =
+        entry->seen_removed && synced && !node_lost && !diff_expects_late_definition(entry);
+    return observed || local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED) ? LOCAL_FORGET
+                                                                                : LOCAL_REGISTER;
 }
 
 static enum local_action diff_service(const struct local_entry *entry)
@@ -59,6 +81,11 @@ static enum local_action diff_check(const struct local_entry *entry)
     if (!same_status && status_is_ours && local_origin_is_ours(remote.origin)) {
         return LOCAL_SEND_STATUS;
     }
+    if (reg_is_maintenance(&local) && !entry->pending && !entry->late_definition &&
+        (!slice_eq(local.notes, remote.notes) ||
+         reg_maintenance_until(&local) != reg_maintenance_until(&remote))) {
+        return LOCAL_ADOPT_MAINTENANCE;
+    }
     local.status = remote.status;
     local.output = remote.output;
     local.probe = remote.probe;
@@ -71,12 +98,16 @@ static enum local_action diff_check(const struct local_entry *entry)
 enum local_action local_diff_entry(const struct local_entry *entry, const struct local_view *view)
 {
     if (entry->record.len == 0) {
-        const bool ours =
-            entry->remote.len > 0 && local_origin_is_ours(local_entry_origin(entry, entry->remote));
-        return ours ? LOCAL_DEREGISTER : LOCAL_NONE;
+        const bool unwanted = entry->remote.len > 0 &&
+                              (entry->foreign_removals > 0 ||
+                               local_origin_is_ours(local_entry_origin(entry, entry->remote)));
+        return unwanted ? LOCAL_DEREGISTER : LOCAL_NONE;
     }
     if (entry->remote.len == 0) {
         return diff_missing_entry(entry, view);
     }
-    return entry->key.kind == LOCAL_SERVICE ? diff_service(entry) : diff_check(entry);
+    const enum local_action action =
+        entry->key.kind == LOCAL_SERVICE ? diff_service(entry) : diff_check(entry);
+    /* After a recovery, new marks would look older than the entry. A registration corrects that. */
+    return action == LOCAL_NONE && view->index < entry->synced_index ? LOCAL_REGISTER : action;
 }

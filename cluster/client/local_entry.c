@@ -54,6 +54,7 @@ static void local_entry_free(void *arg)
     struct local_entry *entry = arg;
     free(entry->record.p);
     free(entry->token.p);
+    free(entry->retained.p);
     free(entry->remote.p);
     free(entry->author.p);
     free(entry);
@@ -63,6 +64,8 @@ void local_table_init(struct local_table *table)
 {
     *table = (struct local_table){0};
     list_init(&table->entries);
+    list_init(&table->node_checks);
+    list_init(&table->retained);
 }
 
 void local_table_fini(struct local_table *table)
@@ -99,6 +102,7 @@ struct local_entry *local_table_get(struct local_table *table,
     list_init(&entry->queued);
     list_init(&entry->unsaved);
     list_init(&entry->changes);
+    list_init(&entry->in_retained);
     local_require_memory(tsearch(entry, &table->tree, local_key_order) != NULL);
     list_push(&table->entries, &entry->link);
     table->count++;
@@ -108,8 +112,8 @@ struct local_entry *local_table_get(struct local_table *table,
 void local_table_release(struct local_table *table, struct local_entry *entry)
 {
     if (entry->record.len > 0 || entry->remote.len > 0 || entry->pending ||
-        entry->late_definition || entry->in_call || entry->unsynced ||
-        !list_empty(&entry->checks) || !list_empty(&entry->blocked) ||
+        entry->retained.len > 0 || entry->rejected || entry->late_definition || entry->in_call ||
+        entry->unsynced || !list_empty(&entry->checks) || !list_empty(&entry->blocked) ||
         !list_empty(&entry->unsaved) || !list_empty(&entry->changes)) {
         return;
     }
@@ -129,11 +133,13 @@ static bool local_entry_link(struct local_table *table, struct local_entry *chec
     if (service != NULL && service->record.len == 0) {
         service = NULL;
     }
-    if (service != check->service) {
+    if (service == NULL || service != check->service) {
         list_remove(&check->sibling);
         check->service = service;
         if (service != NULL) {
             list_push(&service->checks, &check->sibling);
+        } else if (check->key.kind == LOCAL_CHECK && check->record.len > 0) {
+            list_push(&table->node_checks, &check->sibling);
         }
     }
     return service != NULL || id.len == 0;
@@ -158,6 +164,29 @@ bool local_entry_set(struct local_table *table,
     }
     table->size += entry->size;
     return local_entry_link(table, entry, check.service_id);
+}
+
+void local_entry_set_retained(struct local_table *table,
+                              struct local_entry *entry,
+                              struct slice encoded)
+{
+    if (entry->retained.len > 0) {
+        table->retained_size -= sizeof *entry + entry->retained.len;
+        list_remove(&entry->in_retained);
+    }
+    local_bytes_set(&entry->retained, encoded);
+    entry->retained_until_ms = 0;
+    if (encoded.len > 0) {
+        table->retained_size += sizeof *entry + encoded.len;
+        list_push(&table->retained, &entry->in_retained);
+    }
+}
+
+struct local_retained local_retained_of(struct slice encoded)
+{
+    struct rd in = rd_of(encoded);
+    const struct slice record = rd_bytes(&in);
+    return (struct local_retained){record, rd_bytes(&in)};
 }
 
 void local_service_encode(struct buf *out, const struct reg_service *service)

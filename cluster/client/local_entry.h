@@ -42,12 +42,15 @@ struct local_entry {
     /* The local state stores these fields. */
     struct local_bytes record; /* the encoded local record; empty: it is not registered here */
     struct local_bytes token;
-    bool pending;          /* the servers have not acknowledged the last (de)registration */
-    bool status_pending;   /* they have not acknowledged the last status */
-    bool late_definition;  /* a (de)registration with an unknown outcome may still be committed */
-    bool late_status;      /* the same for a status */
-    uint64_t synced_index; /* a catalog index at which the entry existed; 0: it was never synced */
+    bool pending;         /* the servers have not acknowledged the last (de)registration */
+    bool status_pending;  /* they have not acknowledged the last status */
+    bool late_definition; /* a (de)registration with an unknown outcome may still be committed */
+    bool late_status;     /* the same for a status */
+    /* A catalog index at which the entry existed, or at which the agent had deregistered it. Only
+     * later marks apply to the entry. 0: it was never synced. */
+    uint64_t synced_index;
     struct local_epoch synced_epoch;
+    struct local_bytes retained; /* the last deregistered record and its token, for an undo */
 
     struct local_bytes remote; /* the encoded record of the catalog; empty: absent */
     struct local_bytes author; /* the encoded author of the change that is pending */
@@ -56,24 +59,32 @@ struct local_entry {
     uint64_t removal_sequence; /* of the decision to deregister a record that is not local */
     struct local_retry retry;
     struct local_retry status_retry;
-    bool in_call;  /* a command for this entry is in flight */
-    bool unsynced; /* the gauge counts it */
-    bool logged;   /* a rejection has been logged */
-    size_t size;   /* bytes that count for the limit of the local state */
+    uint64_t retained_until_ms; /* 0: an earlier process has retained the record */
+    unsigned foreign_removals;  /* requests that wait for the removal of the catalog's own record */
+    bool seen_removed;          /* an update on this connection has removed the remote record */
+    bool rejected;              /* lookups show the remote record in place of the local one */
+    bool in_call;               /* a command for this entry is in flight */
+    bool unsynced;              /* the gauge counts it */
+    bool logged;                /* a rejection has been logged */
+    size_t size;                /* bytes that count for the limit of the local state */
 
     struct local_entry *service; /* of a local check; NULL for a check of the node */
     struct list checks;          /* the local checks of a service, by `sibling` */
     struct list sibling;
-    struct list blocked; /* the checks that wait for this service's command, by `queued` */
-    struct list queued;  /* in a list of entries that wait for a comparison */
-    struct list unsaved; /* in the list of entries that the next write stores */
-    struct list changes; /* struct local_change, oldest first */
-    struct list link;    /* in local_table.entries */
+    struct list blocked;     /* the entries that wait for this entry's command, by `queued` */
+    struct list queued;      /* in a list of entries that wait for a comparison */
+    struct list unsaved;     /* in the list of entries that the next write stores */
+    struct list changes;     /* struct local_change, oldest first */
+    struct list in_retained; /* in local_table.retained */
+    struct list link;        /* in local_table.entries */
     char id_text[];
 };
 
 struct local_table {
     struct list entries;
+    struct list node_checks; /* the local checks without a service, by `sibling` */
+    struct list retained;    /* the entries with a retained record, oldest first */
+    size_t retained_size;    /* their bytes in memory */
     size_t count;
     size_t size; /* the sum of local_entry.size */
     void *tree;  /* private */
@@ -108,6 +119,18 @@ bool local_entry_set(struct local_table *table,
                      struct local_entry *entry,
                      struct slice record,
                      struct slice token);
+
+struct local_retained {
+    struct slice record;
+    struct slice token;
+};
+/* Sets local_entry.retained. @encoded is empty, or has both fields as buf_put_bytes() writes them.
+ */
+void local_entry_set_retained(struct local_table *table,
+                              struct local_entry *entry,
+                              struct slice encoded);
+/* Decodes local_entry.retained. A field that is missing is empty. */
+struct local_retained local_retained_of(struct slice encoded);
 
 /* Append the form of a record that entries keep, which has no node name and no indexes. */
 void local_service_encode(struct buf *out, const struct reg_service *service);

@@ -7,6 +7,7 @@
 #include "cluster/client/local_parts.h"
 
 #include "base/log/log.h"
+#include "registry/members.h"
 
 enum {
     CALL_SIZE_MAX = 256 * 1024, /* bytes; no further command is added to a larger call */
@@ -20,12 +21,26 @@ static struct local_retry *exchange_retry_of(struct local_entry *entry, enum loc
     return action == LOCAL_SEND_STATUS ? &entry->status_retry : &entry->retry;
 }
 
-/* Records that the catalog has the entry, so that its later absence is a remote deregistration. */
+static bool exchange_needs_confirmation(const struct local_node *node,
+                                        const struct local_entry *entry)
+{
+    if (entry->record.len == 0) { /* an undo from before the deregistration must not restore it */
+        return entry->retained.len > 0 &&
+               (entry->synced_index == 0 ||
+                (entry->pending &&
+                 local_diff_mark(entry, &node->view, REG_MARK_RESTORED) > entry->synced_index));
+    }
+    return !entry->pending && entry->remote.len > 0 &&
+           local_origin_is_ours(local_entry_origin(entry, entry->remote)) &&
+           (entry->synced_index == 0 ||
+            !local_epoch_same(&entry->synced_epoch, &node->view.epoch) ||
+            local_diff_is_marked(entry, &node->view, REG_MARK_DEREGISTERED));
+}
+
+/* Records the index after which a remote deregistration or an undo applies to the entry. */
 static void exchange_confirm(struct local_node *node, struct local_entry *entry)
 {
-    if (entry->record.len == 0 || entry->pending || entry->remote.len == 0 ||
-        !local_origin_is_ours(local_entry_origin(entry, entry->remote)) ||
-        (entry->synced_index != 0 && local_epoch_same(&entry->synced_epoch, &node->view.epoch))) {
+    if (!exchange_needs_confirmation(node, entry)) {
         return;
     }
     entry->synced_index = node->view.index;
@@ -55,6 +70,9 @@ static void exchange_on_success(struct local_node *node, const struct local_sent
     }
     entry->status_pending &= !is_status;
     entry->pending &= is_status;
+    if (sent->action == LOCAL_REGISTER) {
+        entry->synced_index = 0; /* it can be the index of a write that a recovery has lost */
+    }
     local_mark_unsaved(node, entry);
     exchange_confirm(node, entry);
     /* A command that succeeds without removing the difference must not be repeated in a loop. */
@@ -163,7 +181,7 @@ static struct slice exchange_own_token(const struct local_node *node,
 }
 
 /* Returns the token for a command, as Consul chooses it. The servers require one only for a
- * registration. For a deregistration it names the author in history. */
+ * registration, and to remove a record of the catalog. Otherwise it names the author in history. */
 static struct slice exchange_token(const struct local_node *node,
                                    const struct local_entry *entry,
                                    enum local_action action,
@@ -173,10 +191,11 @@ static struct slice exchange_token(const struct local_node *node,
     if (action == LOCAL_SEND_STATUS) {
         return slice_of(NULL, 0);
     }
-    if (action == LOCAL_DEREGISTER) {
+    if (action == LOCAL_DEREGISTER && entry->foreign_removals == 0) {
         return token;
     }
-    if (token.len == 0 && local_entry_origin(entry, entry->record) == REG_ORIGIN_FILE) {
+    if (token.len == 0 && action == LOCAL_REGISTER &&
+        local_entry_origin(entry, entry->record) == REG_ORIGIN_FILE) {
         token = exchange_own_token(node, ACL_OWN_REGISTRATION, room);
     }
     return token.len > 0 ? token : exchange_own_token(node, ACL_OWN_DEFAULT, room);
@@ -213,7 +232,9 @@ static bool exchange_includes_check(const struct local_node *node,
                                     const struct local_entry *service,
                                     const struct local_entry *check)
 {
-    return service->remote.len == 0 || local_diff_entry(check, &node->view) != LOCAL_FORGET;
+    return local_diff_entry(check, &node->view) != LOCAL_FORGET ||
+           (service->remote.len == 0 &&
+            !local_diff_is_marked(check, &node->view, REG_MARK_DEREGISTERED));
 }
 
 static void exchange_encode_service(struct local_node *node,
@@ -337,6 +358,32 @@ static struct local_entry *exchange_blocking_service(const struct local_node *no
     return busy && !rejected ? service : NULL;
 }
 
+/* Returns a failing node check that the catalog must get before a new instance, or NULL. A check
+ * that the servers have rejected delays nothing. */
+static struct local_entry *exchange_blocking_node_check(const struct local_node *node)
+{
+    const struct list *checks = &node->table.node_checks;
+    for (struct list *at = checks->next; at != checks; at = at->next) {
+        struct local_entry *check = container_of(at, struct local_entry, sibling);
+        if (check->logged || (check->remote.len > 0 && !check->status_pending)) {
+            continue;
+        }
+        const enum reg_status published = check->remote.len > 0
+                                              ? reg_status_of(local_check_of(check->remote).status)
+                                              : REG_PASSING;
+        if (reg_status_of(local_check_of(check->record).status) > published) {
+            return check;
+        }
+    }
+    return NULL;
+}
+
+static bool exchange_is_sync_check(const struct local_entry *entry)
+{
+    return entry->key.kind == LOCAL_CHECK && entry->record.len == 0 &&
+           slice_is(entry->key.id, REG_AGENT_SYNC);
+}
+
 static bool exchange_awaits_write(const struct local_node *node,
                                   const struct local_entry *entry,
                                   enum local_action action)
@@ -359,7 +406,7 @@ static void exchange_send(struct local_node *node,
                           enum local_action action)
 {
     /* After a crash, the local state must show that a deregistration may still be committed. */
-    if (action == LOCAL_DEREGISTER && !entry->pending) {
+    if (action == LOCAL_DEREGISTER && !entry->pending && !exchange_is_sync_check(entry)) {
         entry->pending = true;
         entry->removal_sequence = ++node->sequence;
         local_mark_unsaved(node, entry);
@@ -375,7 +422,9 @@ static void exchange_send(struct local_node *node,
     }
 }
 
-static void exchange_adopt(struct local_node *node, struct local_entry *entry)
+static void exchange_adopt(struct local_node *node,
+                           struct local_entry *entry,
+                           enum local_action action)
 {
     struct buf record = BUF_INIT;
     if (entry->key.kind == LOCAL_SERVICE) {
@@ -387,6 +436,10 @@ static void exchange_adopt(struct local_node *node, struct local_entry *entry)
         struct reg_check check = local_check_of(entry->record);
         check.status = remote.status;
         check.output = remote.output;
+        if (action == LOCAL_ADOPT_MAINTENANCE) {
+            check.notes = remote.notes;
+            check.definition = remote.definition;
+        }
         local_check_encode(&record, &check);
     }
     local_records_replace(node, entry, local_buf_content(&record));
@@ -398,6 +451,13 @@ static void exchange_forget(struct local_node *node, struct local_entry *entry)
     log_info(LOCAL_LOG,
              "Removed a %s that was deregistered from the catalog or registered elsewhere: %s=%.*s",
              local_entry_noun(entry), local_entry_noun(entry), SLICE_ARGS(entry->key.id));
+    /* If a recovery brings back the mark of an earlier undo, it must not restore the entry. */
+    const uint64_t mark = local_diff_mark(entry, &node->view, REG_MARK_DEREGISTERED);
+    entry->synced_index = MAX(entry->synced_index, mark);
+    local_undo_retain(node, entry);
+    for (struct list *at = entry->checks.next; at != &entry->checks; at = at->next) {
+        local_undo_retain(node, container_of(at, struct local_entry, sibling));
+    }
     local_records_replace(node, entry, slice_of(NULL, 0));
     node->journal.needs_sync = true; /* a power failure must not bring the entry back */
 }
@@ -406,6 +466,10 @@ static void exchange_forget(struct local_node *node, struct local_entry *entry)
 static void exchange_settle(struct local_node *node, struct local_entry *entry)
 {
     if (entry->pending || entry->status_pending) {
+        local_mark_unsaved(node, entry);
+    }
+    if (entry->record.len > 0 && entry->retained.len > 0) {
+        local_entry_set_retained(&node->table, entry, slice_of(NULL, 0));
         local_mark_unsaved(node, entry);
     }
     entry->pending = false;
@@ -425,17 +489,26 @@ static void exchange_compare(struct local_node *node, struct local_entry *entry)
     exchange_confirm(node, entry);
     const enum local_action action = local_diff_entry(entry, &node->view);
     local_mark_unsynced(node, entry, action != LOCAL_NONE);
+    local_records_set_rejected(node, entry,
+                               action == LOCAL_REGISTER && (entry->logged || entry->rejected));
     if (action == LOCAL_NONE) {
         exchange_settle(node, entry);
         return;
     }
-    if (action == LOCAL_ADOPT_TAGS || action == LOCAL_ADOPT_STATUS) {
-        exchange_adopt(node, entry);
+    if (action == LOCAL_ADOPT_TAGS || action == LOCAL_ADOPT_STATUS ||
+        action == LOCAL_ADOPT_MAINTENANCE) {
+        exchange_adopt(node, entry, action);
         return;
     }
-    struct local_entry *service = exchange_blocking_service(node, entry, action);
-    if (service != NULL) {
-        list_push(&service->blocked, &entry->queued);
+    if (exchange_is_sync_check(entry) && !node->results_sent) {
+        return; /* local_exchange_step() queues it again */
+    }
+    const bool adds_instance =
+        entry->key.kind == LOCAL_SERVICE && action == LOCAL_REGISTER && entry->remote.len == 0;
+    struct local_entry *first = adds_instance ? exchange_blocking_node_check(node)
+                                              : exchange_blocking_service(node, entry, action);
+    if (first != NULL) {
+        list_push(&first->blocked, &entry->queued);
     } else if (action == LOCAL_FORGET) {
         exchange_forget(node, entry);
     } else {
@@ -470,6 +543,20 @@ static void exchange_fill_call(struct local_node *node)
     reg_commit(node->options.store);
 }
 
+/* Starts the next call. Returns true if the differences from the start of the connection are sent.
+ */
+static bool exchange_send_queue(struct local_node *node)
+{
+    while (!node->call.active && !list_empty(&node->queue)) { /* a failed call delays its entries */
+        exchange_fill_call(node);
+        if (node->call.commands > 0) {
+            exchange_start_call(node);
+        }
+    }
+    const bool idle = !node->call.active && (list_empty(&node->unwritten) || node->journal.failing);
+    return idle || node->calls_until_ready == 0;
+}
+
 uint64_t local_exchange_step(struct local_node *node)
 {
     if (!local_catalog_is_usable(node) || node->call.active) {
@@ -478,13 +565,16 @@ uint64_t local_exchange_step(struct local_node *node)
     if (node->now_ms >= node->delayed_until_ms) {
         exchange_resume_delayed(node);
     }
-    while (!node->call.active && !list_empty(&node->queue)) { /* a failed call delays its entries */
-        exchange_fill_call(node);
-        if (node->call.commands > 0) {
-            exchange_start_call(node);
+    bool sent = exchange_send_queue(node);
+    if (sent && !node->results_sent) {
+        node->results_sent = true;
+        struct local_entry *check =
+            local_table_find(&node->table, LOCAL_CHECK, SLICE_LIT(REG_AGENT_SYNC));
+        if (check != NULL) {
+            local_mark_queued(node, check);
+            sent = exchange_send_queue(node);
         }
     }
-    const bool idle = !node->call.active && (list_empty(&node->unwritten) || node->journal.failing);
-    node->ready |= idle || node->calls_until_ready == 0;
+    node->ready |= sent;
     return node->call.active ? UINT64_MAX : node->delayed_until_ms;
 }

@@ -28,6 +28,11 @@ int local_file_append(struct local_file *file, struct slice bytes, struct errmsg
 /* Makes the appended bytes durable. */
 int local_file_sync(struct local_file *file, struct errmsg *e);
 
+/* Sets the modification time to now, which shows the next process how long the agent was down. */
+void local_file_touch(const struct local_file *file);
+/* Returns the time since the last write or touch, or UINT64_MAX if it is unknown. */
+uint64_t local_file_age_ms(const struct local_file *file);
+
 /* Returns the kernel's boot ID in @room, or an empty slice if it cannot be read. */
 struct slice local_file_boot_id(char room[LOCAL_BOOT_ID_MAX]);
 

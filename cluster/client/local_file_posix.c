@@ -4,12 +4,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/durable.h"
 #include "cluster/client/local_state.h"
 
-enum { READ_SIZE = 16 * 1024 };
+enum {
+    READ_SIZE = 16 * 1024,
+    CLOCK_STEP_MAX_MS = 60000 /* after a larger step backward, the age of the file is unknown */
+};
 
 static int local_file_error(const struct local_file *file, const char *verb, struct errmsg *e)
 {
@@ -95,6 +100,25 @@ int local_file_append(struct local_file *file, struct slice bytes, struct errmsg
 int local_file_sync(struct local_file *file, struct errmsg *e)
 {
     return fdatasync(file->fd) == 0 ? 0 : local_file_error(file, "sync", e);
+}
+
+void local_file_touch(const struct local_file *file)
+{
+    (void)utimensat(AT_FDCWD, file->path, NULL, 0); /* at worst, a restart discards the statuses */
+}
+
+uint64_t local_file_age_ms(const struct local_file *file)
+{
+    struct stat status;
+    if (stat(file->path, &status) != 0) {
+        return UINT64_MAX;
+    }
+    const int64_t age_ms =
+        (clock_wall_ns() - status.st_mtim.tv_nsec) / 1000000 - status.st_mtim.tv_sec * 1000;
+    if (age_ms < -CLOCK_STEP_MAX_MS) {
+        return UINT64_MAX;
+    }
+    return age_ms > 0 ? (uint64_t)age_ms : 0;
 }
 
 struct slice local_file_boot_id(char room[LOCAL_BOOT_ID_MAX])

@@ -43,6 +43,13 @@ void local_mark_changed(struct local_node *node, struct local_entry *entry)
 
 /* ---- start and stop ---- */
 
+static bool node_result_is_old(const struct local_node *node, const struct local_entry *entry)
+{
+    const struct reg_probe probe = local_check_of(entry->record).probe;
+    const int64_t ttl_ms = probe.kind == REG_PROBE_TTL ? probe.ttl_ns / 1000000 : 0;
+    return node->options.downtime_ms > (uint64_t)MAX(ttl_ms, (int64_t)LOCAL_RESTART_MS);
+}
+
 static void node_reset_check(struct local_node *node, struct local_entry *entry)
 {
     struct reg_check check = local_check_of(entry->record);
@@ -78,7 +85,8 @@ static void node_resume_entry(struct local_node *node,
     if (!same_node || (present && local_entry_origin(entry, entry->record) == REG_ORIGIN_FILE)) {
         entry->synced_index = 0;
     }
-    if (rebooted && present && entry->key.kind == LOCAL_CHECK) {
+    if (present && entry->key.kind == LOCAL_CHECK &&
+        (rebooted || node_result_is_old(node, entry))) {
         node_reset_check(node, entry);
     }
     local_mark_unsynced(node, entry, entry->pending || entry->status_pending);
@@ -156,6 +164,8 @@ void local_node_free(struct local_node *node)
     local_requests_cancel(node);
     local_table_fini(&node->table);
     vector_fini(&node->call.sent);
+    hash_map_fini(&node->view.marks[REG_MARK_DEREGISTERED]);
+    hash_map_fini(&node->view.marks[REG_MARK_RESTORED]);
     reg_decoded_free(node->decoded);
     if (node->reader != NULL) {
         reg_reader_close(node->reader);
@@ -274,18 +284,27 @@ static uint64_t journal_deadline(const struct local_node *node)
 uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
 {
     node->now_ms = now_ms;
+    node->started_ms = node->started_ms != 0 ? node->started_ms : now_ms;
     if (journal_is_slow(node)) {
         list_splice(&node->queue, &node->unwritten);
     }
     const uint64_t late_ms = local_catalog_step(node);
+    local_undo_restore(node);
     const uint64_t retry_ms = local_exchange_step(node);
+    const uint64_t expiry_ms = local_undo_expire(node);
     const uint64_t reply_ms = local_requests_step(node);
     const uint64_t write_ms = journal_deadline(node);
     reg_reader_sync(node->reader); /* discards the notifications of our own commits */
-    return MIN(MIN(late_ms, retry_ms), MIN(reply_ms, write_ms));
+    const uint64_t due_ms = MIN(MIN(late_ms, retry_ms), MIN(reply_ms, write_ms));
+    return MIN(due_ms, expiry_ms);
 }
 
 size_t local_node_unsynced(const struct local_node *node)
 {
     return node->unsynced;
+}
+
+bool local_node_has_saved_entries(const struct local_node *node)
+{
+    return node->table.size > 0 && !node->journal.failing;
 }

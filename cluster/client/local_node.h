@@ -19,6 +19,7 @@
 enum {
     LOCAL_RESPONSE_MS = 1000, /* how long a response waits for the servers */
     LOCAL_REQUESTS_MAX = 8192,
+    LOCAL_RESTART_MS = 5000, /* the downtime for which the result of any check stays valid */
     /* For how long the agent must be connected to a cluster with a leader until a command with an
      * unknown outcome can no longer be committed. It must exceed the servers' rpc_hold_timeout. */
     LOCAL_LATE_MS = 60000
@@ -34,6 +35,7 @@ struct local_node_options {
     struct slice node;
     struct slice node_id;
     struct slice boot_id;
+    uint64_t downtime_ms; /* since the last process ended; UINT64_MAX: unknown */
     /* Asks for local_node_step() after the response to a call. */
     void (*wake)(void *arg);
     void *arg;
@@ -65,6 +67,9 @@ void local_node_disconnect(struct local_node *node);
 
 /* Returns the number of entries that are known to differ from the catalog. */
 size_t local_node_unsynced(const struct local_node *node);
+
+/* Returns true if there are local entries, and the last write has succeeded. */
+bool local_node_has_saved_entries(const struct local_node *node);
 
 /* Disconnects for good, and makes the next write the last one. */
 void local_node_stop(struct local_node *node);

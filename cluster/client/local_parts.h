@@ -5,6 +5,7 @@
  *     local_requests.c  proposals: applies, reverts and answers them
  *     local_catalog.c   the connection and the catalog's records
  *     local_exchange.c  compares entries and sends commands
+ *     local_undo.c      retains deregistered records, and restores them after an undo
  *
  * Each local change gets the next *sequence number*. A write or a call covers all changes up to the
  * sequence number at its start. */
@@ -53,7 +54,8 @@ struct local_node {
     struct reg_decoded *decoded; /* for reg_command_vet() */
     struct local_table table;
     uint64_t sequence;
-    uint64_t now_ms; /* of the last step */
+    uint64_t started_ms; /* of the first step */
+    uint64_t now_ms;     /* of the last step or proposal */
     size_t unsynced;
     bool stopping;
 
@@ -66,6 +68,8 @@ struct local_node {
     bool has_view; /* the remote records come from this connection */
     bool has_node; /* the catalog has the node with our ID */
     struct local_view view;
+    bool has_new_marks; /* they have not been searched for undos yet */
+    bool results_sent;  /* on this connection, so REG_AGENT_SYNC may be deregistered */
     bool ready;
     size_t calls_until_ready; /* ends the wait for `ready` if new changes keep arriving */
     bool has_late;            /* an entry may have a late command */
@@ -99,6 +103,10 @@ void local_records_read(struct local_node *node, const struct local_entry *entry
 /* Makes @record the local record of @entry and writes it to the cache, without a commit. An empty
  * @record removes the entry, and the checks of a service. */
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record);
+/* Sets whether lookups show the remote record of a service in place of the local one. */
+void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected);
+/* Returns true if the cache has a record for @key that was registered through the catalog. */
+bool local_records_is_foreign(struct local_node *node, struct local_key key);
 /* Makes the cache's local records equal to the entries, and commits. */
 int local_records_rebuild(struct local_node *node, struct errmsg *e);
 
@@ -127,6 +135,15 @@ bool local_catalog_is_usable(const struct local_node *node);
 void local_catalog_expect_late(struct local_node *node, struct local_entry *entry, bool is_status);
 /* Ends the period for late commands when it is over. Returns that time, or UINT64_MAX. */
 uint64_t local_catalog_step(struct local_node *node);
+
+/* ---- local_undo.c ---- */
+
+/* Retains the local record of @entry, which is about to be deregistered. */
+void local_undo_retain(struct local_node *node, struct local_entry *entry);
+/* Restores the entries that an undo has marked. Call it before entries are compared. */
+void local_undo_restore(struct local_node *node);
+/* Discards old records. Returns the time at which the next one expires, or UINT64_MAX. */
+uint64_t local_undo_expire(struct local_node *node);
 
 /* ---- local_exchange.c ---- */
 

@@ -4,6 +4,7 @@
 
 #include "base/log/log.h"
 #include "registry/cache/cache.h"
+#include "registry/cache/rejected.h"
 #include "registry/query.h"
 
 void local_records_read(struct local_node *node, const struct local_entry *entry, struct buf *out)
@@ -21,6 +22,30 @@ void local_records_read(struct local_node *node, const struct local_entry *entry
         local_check_encode(out, &check);
     }
     reg_read_end(node->reader);
+}
+
+bool local_records_is_foreign(struct local_node *node, struct local_key key)
+{
+    struct reg_service service;
+    struct reg_check check;
+    reg_read_begin(node->reader);
+    const bool foreign =
+        key.kind == LOCAL_SERVICE
+            ? reg_service_find(node->reader, node->options.node, key.id, &service) &&
+                  service.origin == REG_ORIGIN_CATALOG
+            : reg_check_find(node->reader, node->options.node, key.id, &check) &&
+                  check.origin == REG_ORIGIN_CATALOG;
+    reg_read_end(node->reader);
+    return foreign;
+}
+
+void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected)
+{
+    const struct slice accepted = local_slice(entry->remote);
+    if (entry->key.kind == LOCAL_SERVICE && (rejected || entry->rejected)) {
+        reg_cache_set_rejected(node->options.store, entry->key.id, rejected ? &accepted : NULL);
+        entry->rejected = rejected;
+    }
 }
 
 /* Applies @command to the cache, and frees it. */
@@ -168,6 +193,7 @@ static int records_write_all(struct local_node *node, enum local_kind kind, stru
 int local_records_rebuild(struct local_node *node, struct errmsg *e)
 {
     int rc = records_remove_obsolete(node, e);
+    reg_cache_clear_rejected(node->options.store);
     if (rc == 0) {
         rc = records_write_all(node, LOCAL_SERVICE, e);
     }

@@ -9,6 +9,8 @@
 #include "cluster/client/local_state.h"
 #include "registry/cache/cache.h"
 
+enum { FOREIGN_RESPONSE_MS = 10000 };
+
 /* The state of an entry before a change. */
 struct local_previous {
     struct local_bytes record;
@@ -30,6 +32,9 @@ struct local_change {
 struct local_request {
     struct reg_proposal *proposal;
     struct slice author; /* points into the proposal */
+    /* The request deregisters a record that the catalog owns. Only the
+     * servers can do that, so the request changes nothing here and fails without them. */
+    bool is_foreign;
     bool is_status;
     bool failed;
     uint64_t sequence;
@@ -85,6 +90,7 @@ static void change_add_checks(struct local_request *request, struct local_entry 
 static void change_free(struct local_node *node, struct local_change *change)
 {
     change->request->unreleased -= !change->released;
+    change->entry->foreign_removals -= change->request->is_foreign;
     list_remove(&change->in_request);
     list_remove(&change->in_entry);
     local_table_release(&node->table, change->entry);
@@ -160,6 +166,9 @@ static void change_complete(struct local_node *node, struct local_change *change
         request->is_status ? local_slice(entry->token) : request->proposal->token;
     if (!request->is_status) {
         change_record_definition(entry, record.len > 0, request->sequence);
+    }
+    if (record.len == 0) {
+        local_undo_retain(node, entry);
     }
     (void)local_entry_set(&node->table, entry, record, token); /* the service has been verified */
     local_mark_changed(node, entry);
@@ -292,6 +301,31 @@ static int request_add_registration(struct local_node *node,
     return 0;
 }
 
+static int request_add_foreign_removal(struct local_node *node,
+                                       struct local_request *request,
+                                       struct local_key key,
+                                       struct errmsg *e)
+{
+    if (!local_catalog_is_usable(node)) {
+        return err_set(e, E_CONN,
+                       "Cannot remove \"%.*s\" while the agent is disconnected, because it was "
+                       "added through the servers; try again later",
+                       SLICE_ARGS(key.id));
+    }
+    struct local_entry *entry = local_table_get(&node->table, key.kind, key.id);
+    change_add(request, entry, true);
+    request->is_foreign = true;
+    request->sequence = ++node->sequence;
+    request->deadline_ms = node->now_ms + FOREIGN_RESPONSE_MS;
+    request->proposal->result = (struct reg_result){.ok = true, .changed = true};
+    entry->foreign_removals++;
+    change_record_definition(entry, false, request->sequence);
+    local_bytes_set(&entry->token, request->proposal->token);
+    local_bytes_set(&entry->author, request->author);
+    local_mark_changed(node, entry);
+    return 0;
+}
+
 static int request_add_deregistration(struct local_node *node,
                                       struct local_request *request,
                                       struct slice body,
@@ -302,11 +336,14 @@ static int request_add_deregistration(struct local_node *node,
     if (removal.service_id.len == 0 && removal.check_id.len == 0) {
         return err_set(e, E_INVAL, "A client agent cannot deregister a node; use `rollcall leave`");
     }
-    struct local_entry *entry = removal.service_id.len > 0
-                                    ? request_find_local(node, LOCAL_SERVICE, removal.service_id)
-                                    : request_find_local(node, LOCAL_CHECK, removal.check_id);
+    const struct local_key key = removal.service_id.len > 0
+                                     ? (struct local_key){LOCAL_SERVICE, removal.service_id}
+                                     : (struct local_key){LOCAL_CHECK, removal.check_id};
+    struct local_entry *entry = request_find_local(node, key.kind, key.id);
     if (entry == NULL) {
-        return E_EOF;
+        return local_records_is_foreign(node, key)
+                   ? request_add_foreign_removal(node, request, key, e)
+                   : E_EOF;
     }
     change_add(request, entry, true);
     change_add_checks(request, entry);
@@ -390,6 +427,7 @@ static void request_send_reply(struct reg_proposal *proposal, int status)
 void local_node_propose(struct local_node *node, struct reg_proposal *proposal, uint64_t now_ms)
 {
     struct errmsg why;
+    node->now_ms = now_ms;
     proposal->result = (struct reg_result){0};
     if (node->stopping || node->n_requests >= LOCAL_REQUESTS_MAX) {
         request_send_reply(proposal, node->stopping ? E_CANCELED : E_FULL);
@@ -403,7 +441,9 @@ void local_node_propose(struct local_node *node, struct reg_proposal *proposal, 
     node->n_requests++;
     const int rc = request_add_changes(node, request, &why);
     if (rc == 0) {
-        request_apply(node, request);
+        if (!request->is_foreign) {
+            request_apply(node, request);
+        }
         return;
     }
     change_free_all(node, request);
@@ -434,7 +474,11 @@ bool local_requests_reject(struct local_node *node,
     for (struct list *at = entry->changes.next; at != &entry->changes; at = at->next) {
         struct local_request *request = container_of(at, struct local_change, in_entry)->request;
         if (request->sequence == sequence && !request->is_status) {
-            request_revert(node, request);
+            if (request->is_foreign) {
+                change_free_all(node, request);
+            } else {
+                request_revert(node, request);
+            }
             request_fail(request, result->rejection, result->text);
             request->durable_at = ++node->sequence; /* a restart must not repeat the request */
             node->journal.needs_sync = true;
@@ -461,6 +505,10 @@ void local_requests_fail_write(struct local_node *node, const char *reason)
 static void request_finish(struct local_node *node, struct local_request *request, int status)
 {
     struct reg_proposal *proposal = request->proposal;
+    if (request->is_foreign && request->unreleased > 0) {
+        request_fail(request, E_TIMEOUT,
+                     SLICE_LIT("The servers have not confirmed the removal; try again"));
+    }
     change_free_all(node, request);
     list_remove(&request->link);
     node->n_requests--;

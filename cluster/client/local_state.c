@@ -11,7 +11,14 @@ enum {
     OUTPUTS_UNTIL = 2 * LOCAL_STATE_MAX /* check outputs are left out after so many bytes */
 };
 
-enum { ROW_PENDING = 1, ROW_STATUS_PENDING = 2, ROW_LATE_DEFINITION = 4, ROW_LATE_STATUS = 8 };
+enum {
+    ROW_PENDING = 1,
+    ROW_STATUS_PENDING = 2,
+    ROW_LATE_DEFINITION = 4,
+    ROW_LATE_STATUS = 8,
+    ROW_RETAINED = 16,    /* the extra row */
+    ROW_HAS_RETAINED = 32 /* the row after it */
+};
 
 /* ---- encoding ---- */
 
@@ -52,11 +59,26 @@ static void state_put_record(struct buf *out, const struct local_entry *entry)
     buf_fini(&record);
 }
 
+static void state_put_retained(struct buf *out, const struct local_entry *entry)
+{
+    static const char never_synced[AGENT_CLUSTER_ID + 3 * sizeof(uint64_t)];
+    buf_put_u8(out, (uint8_t)entry->key.kind);
+    buf_put_bytes(out, entry->key.id);
+    buf_put_u8(out, ROW_RETAINED);
+    buf_put_bytes(out, slice_of(NULL, 0));
+    buf_put_bytes(out, local_slice(entry->retained));
+    buf_add(out, never_synced, sizeof never_synced);
+}
+
 static void state_put_row(struct buf *out, const struct local_entry *entry)
 {
+    if (entry->retained.len > 0) {
+        state_put_retained(out, entry);
+    }
     buf_put_u8(out, (uint8_t)entry->key.kind);
     buf_put_bytes(out, entry->key.id);
     buf_put_u8(out, (uint8_t)((entry->pending ? ROW_PENDING : 0) |
+                              (entry->retained.len > 0 ? ROW_HAS_RETAINED : 0) |
                               (entry->status_pending ? ROW_STATUS_PENDING : 0) |
                               (entry->late_definition ? ROW_LATE_DEFINITION : 0) |
                               (entry->late_status ? ROW_LATE_STATUS : 0)));
@@ -81,9 +103,13 @@ void local_state_encode_snapshot(struct buf *out,
     buf_put_u8(out, header->clean);
     for (struct list *at = table->entries.next; at != &table->entries; at = at->next) {
         const struct local_entry *entry = container_of(at, struct local_entry, link);
-        if (entry->record.len > 0 || entry->pending || entry->late_definition) {
+        if (entry->retained.len == 0 &&
+            (entry->record.len > 0 || entry->pending || entry->late_definition)) {
             state_put_row(out, entry);
         }
+    }
+    for (struct list *at = table->retained.next; at != &table->retained; at = at->next) {
+        state_put_row(out, container_of(at, struct local_entry, in_retained));
     }
     state_frame_end(out, start);
 }
@@ -155,6 +181,16 @@ static int state_read_row(struct rd *in, struct local_table *table)
     }
     memcpy(epoch.cluster, cluster.p, AGENT_CLUSTER_ID);
     struct local_entry *entry = local_table_get(table, (enum local_kind)kind, id);
+    if ((flags & ROW_RETAINED) != 0) {
+        const struct slice retained = local_retained_of(token).record;
+        if (!slice_eq(token, local_slice(entry->retained))) { /* a repeated row keeps the order */
+            local_entry_set_retained(table, entry, token);
+        }
+        return retained.len > 0 && state_record_is_valid(kind, id, retained) ? 0 : E_CORRUPT;
+    }
+    if ((flags & ROW_HAS_RETAINED) == 0) {
+        local_entry_set_retained(table, entry, slice_of(NULL, 0));
+    }
     (void)local_entry_set(table, entry, record, token); /* its service may be in a later row */
     entry->pending = (flags & ROW_PENDING) != 0;
     entry->status_pending = (flags & ROW_STATUS_PENDING) != 0;

@@ -5,7 +5,9 @@
  *     payload  (only in the snapshot: boot ID | node ID | node name | u8 clean) | rows
  *     row      u8 kind | ID | u8 flags | record | token | u64 synced index | epoch
  *
- * A row replaces earlier rows of its entry. The functions are pure. */
+ * A row replaces earlier rows of its entry. A retained record is in the token field of an extra row
+ * without a record, which precedes the entry's row. Versions without undo therefore discard it.
+ * The functions are pure. */
 #ifndef CLUSTER_CLIENT_LOCAL_STATE_H_
 #define CLUSTER_CLIENT_LOCAL_STATE_H_
 

@@ -9,6 +9,9 @@
 #include "cluster/client/local_file.h"
 #include "cluster/client/local_node.h"
 
+/* After a crash, the downtime seems longer by up to this time. */
+enum { TOUCH_INTERVAL_MS = 2000 };
+
 struct local_sync {
     struct reg_proposer proposer;
     struct local_node *node;
@@ -16,7 +19,10 @@ struct local_sync {
     uv_loop_t *loop;
     uv_async_t wake;
     uv_timer_t timer;
+    uint64_t touch_due_ms;
     bool stopping;
+    uv_work_t touch; /* it reads only the path of the file */
+    bool touching;
     bool closed; /* the handles */
     unsigned unsynced_metric;
     char boot_id[LOCAL_BOOT_ID_MAX];
@@ -72,6 +78,35 @@ static void local_sync_on_written(uv_work_t *work, int status)
     local_sync_step(sync);
 }
 
+static void local_sync_touch_work(uv_work_t *work)
+{
+    local_file_touch(&container_of(work, struct local_sync, touch)->file);
+}
+
+static void local_sync_on_touched(uv_work_t *work, int status)
+{
+    struct local_sync *sync = container_of(work, struct local_sync, touch);
+    (void)status; /* the work is never canceled */
+    sync->touching = false;
+    local_sync_step(sync);
+}
+
+/* Records that the stored statuses are still current. Returns the next time to do so. */
+static uint64_t local_sync_touch(struct local_sync *sync, uint64_t now_ms)
+{
+    if (sync->writing || sync->touching || sync->stopping ||
+        !local_node_has_saved_entries(sync->node)) {
+        return UINT64_MAX;
+    }
+    if (now_ms >= sync->touch_due_ms) {
+        sync->touch_due_ms = now_ms + TOUCH_INTERVAL_MS;
+        sync->touching = true;
+        /* It fails only without a work function. */
+        (void)uv_queue_work(sync->loop, &sync->touch, local_sync_touch_work, local_sync_on_touched);
+    }
+    return sync->touch_due_ms;
+}
+
 static void local_sync_start_write(struct local_sync *sync, uint64_t now_ms)
 {
     if (!sync->writing && local_node_next_write(sync->node, now_ms, &sync->write)) {
@@ -94,8 +129,10 @@ static void local_sync_step(struct local_sync *sync)
         return;
     }
     const uint64_t now_ms = clock_mono_ms();
-    const uint64_t due_ms = local_node_step(sync->node, now_ms);
+    const uint64_t step_ms = local_node_step(sync->node, now_ms);
     local_sync_start_write(sync, now_ms);
+    const uint64_t touch_ms = local_sync_touch(sync, now_ms);
+    const uint64_t due_ms = touch_ms < step_ms ? touch_ms : step_ms;
     metrics_gauge_set(sync->unsynced_metric, (double)local_node_unsynced(sync->node));
     if (sync->stopping && !sync->writing) {
         sync->closed = true;
@@ -175,6 +212,7 @@ static int local_sync_load(struct local_sync *sync,
                                                     .node = slice_str(options->node),
                                                     .node_id = slice_str(options->node_id),
                                                     .boot_id = local_file_boot_id(sync->boot_id),
+                                                    .downtime_ms = local_file_age_ms(&sync->file),
                                                     .wake = local_sync_wake,
                                                     .arg = sync};
     struct buf content = BUF_INIT;

@@ -27,7 +27,11 @@ static enum tracker_outcome health_plan_passing(struct reg_reader *rd,
                                                 struct errmsg *why)
 {
     struct reg_node stored;
-    if (claim_is_registered(rd, claim)) {
+    struct reg_member member;
+    /* Only the leader compares the feature version, because an older leader does not store it. */
+    if (claim_is_registered(rd, claim) && reg_node_find(rd, claim->node.name, &stored) &&
+        reg_member_read(rd, &stored, &member) &&
+        member.settings.feature_version == claim->settings.feature_version) {
         return TRACKER_WRITTEN;
     }
     if (claim_check_servers(rd, NULL, claim, why) != 0) {

@@ -226,7 +226,8 @@ static int member_report_claim(struct member *member,
     struct member_claim claim = {
         .incarnation = hello->incarnation,
         .may_write_node = may_write_node,
-        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version},
+        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version,
+                     hello->feature_version},
         .node = hello->node,
     };
     struct buf encoded = BUF_INIT;

@@ -138,14 +138,41 @@ bool claim_is_registered(struct reg_reader *rd, const struct member_claim *claim
            slice_eq(member.settings.version, settings->version);
 }
 
+/* Returns true if @node has failed, and one of its agent's checks is not critical. */
+static bool claim_has_old_results(struct reg_reader *rd, struct slice node)
+{
+    struct reg_iter it;
+    struct reg_check check;
+    if (!reg_check_find(rd, node, SLICE_LIT(REG_SERF_HEALTH), &check) ||
+        reg_status_of(check.status) != REG_CRITICAL) {
+        return false;
+    }
+    bool found = false;
+    reg_node_checks(rd, &it, node);
+    while (!found && reg_checks_next(&it, &check)) {
+        found = reg_origin_is_agent(check.origin) && reg_status_of(check.status) != REG_CRITICAL;
+    }
+    reg_iter_end(&it);
+    return found;
+}
+
 void claim_encode_registration(struct reg_reader *rd,
                                const struct member_claim *claim,
                                struct buf *command)
 {
     struct buf storage = BUF_INIT;
-    const struct reg_check health = reg_member_health(claim->node.name, &claim->settings, &storage);
+    const struct reg_check checks[] = {
+        reg_member_health(claim->node.name, &claim->settings, &storage),
+        {.check_id = SLICE_LIT(REG_AGENT_SYNC),
+         .name = SLICE_LIT("Agent Synchronization"),
+         .status = SLICE_LIT("critical"),
+         .output = SLICE_LIT("The agent is back, and has not sent its check results yet"),
+         .origin = REG_ORIGIN_AGENT}};
     struct reg_register registration = {
-        .flags = REG_REG_NODE, .node = claim_record(rd, claim), .checks = &health, .n_checks = 1};
+        .flags = REG_REG_NODE,
+        .node = claim_record(rd, claim),
+        .checks = checks,
+        .n_checks = claim_has_old_results(rd, claim->node.name) ? 2 : 1};
     registration.node.create_index = 0;
     registration.node.modify_index = 0;
     reg_command_register(command, &registration);

@@ -96,7 +96,8 @@ static void on_store_replaced(struct reg_sub *sub)
 
 static int leader_create_tracker(struct membership_leader *leader, uint64_t now_ms)
 {
-    /* No node has an empty name, so only a change of everything fires this subscription. */
+    /* No node has an empty name, so only an undo or a change of everything fires this subscription.
+     */
     struct reg_watch *watch = reg_reader_watch(leader->options->reader);
     reg_watch_remove(watch, &leader->restores);
     if (reg_watch_add(watch, &leader->restores, REG_W_NODE, SLICE_LIT("")) != 0) {
@@ -223,21 +224,24 @@ static void leader_log_throttle(struct membership_leader *leader)
     leader->throttled = stats.throttled;
 }
 
-static bool leader_was_restored(struct membership_leader *leader)
+/* A restore or an undo can add client agents. A large change also fires the subscription, so only
+ * a restore is read at once. */
+static void leader_schedule_load(struct membership_leader *leader, uint64_t now_ms)
 {
     if (!leader->may_be_restored || leader->tracker == NULL) {
-        return false;
+        return;
     }
     leader->may_be_restored = false;
     reg_read_begin(leader->options->reader);
-    const uint64_t restored_index = reg_restored_index(leader->options->reader);
+    const bool restored = reg_restored_index(leader->options->reader) != leader->restored_index;
     reg_read_end(leader->options->reader);
-    return restored_index != leader->restored_index;
+    leader->load_ms = MIN(leader->load_ms, restored ? now_ms : now_ms + LOAD_RETRY_MS);
 }
 
 uint64_t membership_leader_step(struct membership_leader *leader, uint64_t now_ms)
 {
-    if (now_ms >= leader->load_ms || leader_was_restored(leader)) {
+    leader_schedule_load(leader, now_ms);
+    if (now_ms >= leader->load_ms) {
         leader_load(leader, now_ms);
     }
     if (leader->tracker == NULL) {

@@ -24,6 +24,7 @@ void member_claim_encode(struct buf *out, const struct member_claim *claim)
     buf_put_u16(out, claim->settings.port);
     buf_put_bytes(out, claim->settings.version);
     buf_put_bytes(out, buf_slice(&node));
+    buf_put_u8(out, claim->settings.feature_version); /* older servers omit and ignore it */
     buf_fini(&node);
 }
 
@@ -38,6 +39,7 @@ int member_claim_decode(struct slice in, struct member_claim *out)
     if (reg_node_decode(rd_bytes(&fields), &out->node) != 0) {
         return E_PROTO;
     }
+    out->settings.feature_version = rd_left(&fields) > 0 ? rd_u8(&fields) : 0;
     const bool valid = membership_text_is_valid(out->node.name, REG_MEMBER_NAME_MAX) &&
                        membership_text_is_valid(out->node.address, REG_MEMBER_ADDRESS_MAX) &&
                        uuid_valid(out->node.id) &&

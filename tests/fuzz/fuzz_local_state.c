@@ -41,6 +41,7 @@ static void try_file(struct slice file)
         const int rc =
             local_state_decode(buf_slice(&snapshot), header.boot_id, &header, &again, &ignored);
         assert(rc == 0 && ignored == 0 && again.size == table.size);
+        assert(again.retained_size == table.retained_size);
         local_table_fini(&again);
         buf_fini(&snapshot);
     }

@@ -11,9 +11,19 @@ import pytest
 from tests.support.harness import until
 from tests.support.mounts import enter_mount_namespace, tmpfs
 from tests.support.probe_target import HANG, Target
-
-REGISTER = "/v1/agent/service/register"
-TTL = {"TTL": "10m", "Status": "passing"}
+from tests.system.client_agents.registrations import (
+    REGISTER,
+    TTL,
+    checks,
+    local_status,
+    pretend_downtime,
+    register,
+    services,
+    unsynced,
+    wait_connected,
+    wait_status,
+    wait_synced,
+)
 
 
 @pytest.fixture(scope="module")
@@ -34,44 +44,6 @@ def target():
     created = Target()
     yield created
     created.close()
-
-
-def register(agent, name, check=None, **fields):
-    agent.put(REGISTER, {"Name": name, "Port": 80, "Check": check or TTL, **fields})
-
-
-def services(server, agent):
-    node = server.get(f"/v1/catalog/node/{agent.name}")
-    return node["Services"] if node else {}
-
-
-def checks(server, agent):
-    return {check["CheckID"]: check for check in server.get(f"/v1/health/node/{agent.name}")}
-
-
-def wait_status(server, agent, check, status):
-    until(f"{check} to be {status}", lambda: checks(server, agent)[check]["Status"] == status)
-
-
-def local_status(agent, check):
-    return agent.get("/v1/agent/checks")[check]["Status"]
-
-
-def unsynced(agent):
-    lines = agent.request("GET", "/v1/agent/metrics?format=prometheus").text.splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("rollcall_client_unsy"))
-
-
-def wait_connected(agent, connected=True):
-    def state():
-        return agent.get("/v1/agent/self")["Stats"]["rollcall"]["connected"]
-
-    until(f"connected to be {connected}", lambda: state() == str(connected).lower())
-
-
-def wait_synced(agent):
-    wait_connected(agent)
-    until("all changes to be synced", lambda: unsynced(agent) == 0)
 
 
 def crc32c(data):
@@ -205,6 +177,7 @@ def test_restart_changes_no_record(leader, agent, target, end):
 
     before = records()
     getattr(agent, end)()
+    pretend_downtime(agent, -30)
     agent.start()
     wait_synced(agent)
     assert local_status(agent, "service:ttl") == "warning"
@@ -288,6 +261,7 @@ def test_tokens_authorize_registrations(server, client_agent):
     agent.wait_logged("The servers rejected a registration", "service=db", "Permission denied")
     until("the other definitions", lambda: unsynced(agent) == 1)
     assert set(services(only, agent)) == {"own"} and "disk" in checks(only, agent)
+    assert "db" in agent.get("/v1/agent/services")
     agent.put("/v1/agent/token/config_file_service_registration", {"Token": db})
     wait_synced(agent)
     assert len(agent.logged("The servers rejected")) == 1

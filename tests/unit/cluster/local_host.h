@@ -16,7 +16,10 @@
 #include "cluster/server/vetting.h"
 #include "registry/cache/cache.h"
 #include "registry/cache/export.h"
+#include "registry/members.h"
 #include "tests/support/store.h"
+
+#define SHARED_ADDRESS "192.0.2.200" /* of all instances */
 
 struct catalog {
     struct test_store store;
@@ -26,7 +29,7 @@ struct catalog {
     uint64_t now_ms;
     bool accepts_all_tokens; /* otherwise a registration with the token "bad" is denied */
     size_t commands;         /* that agents have sent */
-    void (*on_applied)(void);
+    void (*on_applied)(struct slice command);
 };
 
 enum host_disk { DISK_IDLE, DISK_WRITING, DISK_SYNCING };
@@ -61,11 +64,15 @@ struct host {
 
 static inline struct reg_result catalog_apply(struct catalog *catalog, struct buf *command)
 {
-    const struct reg_result result = test_store_apply(&catalog->store, command, 0);
-    buf_fini(command);
+    struct buf copy = BUF_INIT;
+    buf_add_slice(&copy, buf_slice(command));
+    const struct reg_result result = test_store_apply(&catalog->store, &copy, 0);
+    free(result.payload);
     if (catalog->on_applied != NULL) {
-        catalog->on_applied();
+        catalog->on_applied(buf_slice(command));
     }
+    buf_fini(&copy);
+    buf_fini(command);
     return result;
 }
 
@@ -80,9 +87,48 @@ static inline struct reg_node host_record(const struct host *host)
 static inline void catalog_add_node(const struct host *host)
 {
     struct buf command = BUF_INIT;
-    reg_command_register(&command,
-                         &(struct reg_register){.flags = REG_REG_NODE, .node = host_record(host)});
+    const struct reg_check health = {.check_id = SLICE_LIT(REG_SERF_HEALTH),
+                                     .status = SLICE_LIT("passing"),
+                                     .origin = REG_ORIGIN_SYSTEM};
+    reg_command_register(
+        &command,
+        &(struct reg_register){
+            .flags = REG_REG_NODE, .node = host_record(host), .checks = &health, .n_checks = 1});
     assert_int_equal(catalog_apply(host->catalog, &command).status, 0);
+}
+
+/* Removes a service, or the node if @id is NULL. It leaves no mark, like an older server. */
+static inline void catalog_remove(struct catalog *catalog, const char *node, const char *id)
+{
+    struct buf command = BUF_INIT;
+    reg_command_deregister(
+        &command, &(struct reg_deregister){.node = slice_str(node), .service_id = slice_str(id)});
+    (void)catalog_apply(catalog, &command);
+}
+
+/* Deregisters a service, as the catalog API does. */
+static inline void catalog_deregister(const struct host *host, const char *id)
+{
+    struct buf command = BUF_INIT;
+    const struct reg_txn_op op = {.kind = REG_TXN_SERVICE,
+                                  .verb = REG_TXN_DELETE,
+                                  .service = {.node = slice_str(host->name), .id = slice_str(id)}};
+    reg_command_txn(&command, &(struct reg_txn){.ops = &op, .n = 1});
+    assert_true(catalog_apply(host->catalog, &command).ok);
+}
+
+/* Encodes the undo for a later deregistration of the service @id and its check of the same ID. */
+static inline void catalog_encode_undo(const struct host *host, const char *id, struct buf *out)
+{
+    struct reg_reader *rd = host->catalog->store.rd;
+    struct reg_txn_op ops[] = {{.kind = REG_TXN_SERVICE, .verb = REG_TXN_CAS},
+                               {.kind = REG_TXN_CHECK, .verb = REG_TXN_CAS}};
+    reg_read_begin(rd);
+    assert_true(reg_service_find(rd, slice_str(host->name), slice_str(id), &ops[0].service));
+    assert_true(reg_check_find(rd, slice_str(host->name), slice_str(id), &ops[1].check));
+    ops[0].service.modify_index = ops[1].check.modify_index = 0;
+    reg_command_txn(out, &(struct reg_txn){.ops = ops, .n = 2});
+    reg_read_end(rd);
 }
 
 /* Validates @command as the agent listener does, and appends the command for the log to @out. */
@@ -387,6 +433,7 @@ static inline void host_encode_service(const struct host *host,
         .node.name = slice_str(host->name),
         .service = {.id = slice_str(id),
                     .name = SLICE_LIT("web"),
+                    .address = SLICE_LIT(SHARED_ADDRESS),
                     .port = port,
                     .weight_passing = 1,
                     .weight_warning = 1,

@@ -48,6 +48,7 @@ struct late_command {
 static struct catalog catalog;
 static struct model models[HOSTS];
 static VECTOR(struct late_command) late;
+static struct buf applied; /* the commands of the log, as buf_put_bytes() writes them */
 static struct rng rng;
 static uint64_t seed;
 static uint64_t event;
@@ -114,6 +115,12 @@ static inline void assert_instances_have_checks(void)
             }
         }
     }
+}
+
+static inline void on_applied(struct slice command)
+{
+    buf_put_bytes(&applied, command);
+    assert_instances_have_checks();
 }
 
 static inline void assert_outcome(const char *what,

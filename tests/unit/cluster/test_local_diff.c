@@ -29,7 +29,10 @@ enum {
     OTHER_OUTPUT = 1 << 16,
     FROM_CATALOG = 1 << 17,
     FROM_FILE = 1 << 18,
-    FROM_SYSTEM = 1 << 19
+    FROM_SYSTEM = 1 << 19,
+    UNSEEN = 1 << 20, /* the record was missing when the agent connected */
+    MARKED = 1 << 21,
+    MARKED_EARLIER = 1 << 22
 };
 
 enum { SERVICES = LOCAL_SERVICE, CHECKS = LOCAL_CHECK, BOTH = LOCAL_SERVICE | LOCAL_CHECK };
@@ -49,6 +52,13 @@ static const struct row {
     {"the node was recreated", BOTH, NOT_REMOTE | OTHER_NODE, LOCAL_REGISTER},
     {"a snapshot was restored", BOTH, NOT_REMOTE | RESTORED, LOCAL_REGISTER},
     {"the server is behind", BOTH, NOT_REMOTE | SERVER_BEHIND, LOCAL_REGISTER},
+    {"equal after a lost write", BOTH, SERVER_BEHIND, LOCAL_REGISTER},
+    {"a lost write", BOTH, NOT_REMOTE | UNSEEN, LOCAL_REGISTER},
+    {"a lost write after a deregistration", BOTH, NOT_REMOTE | UNSEEN | MARKED_EARLIER,
+     LOCAL_REGISTER},
+    {"marked", BOTH, NOT_REMOTE | UNSEEN | MARKED | OTHER_NODE | LATE_DEFINITION, LOCAL_FORGET},
+    {"marked in another cluster", BOTH, NOT_REMOTE | MARKED | OTHER_CLUSTER, LOCAL_REGISTER},
+    {"marked and registered again", BOTH, NOT_REMOTE | MARKED | PENDING, LOCAL_REGISTER},
     {"deregistered remotely", BOTH, NOT_REMOTE, LOCAL_FORGET},
     {"deregistered remotely during a result", CHECKS, NOT_REMOTE | STATUS_PENDING | LATE_STATUS,
      LOCAL_FORGET},
@@ -132,16 +142,23 @@ static enum local_action decide(const struct row *row, enum local_kind kind)
                                       .record = {local.p, has(row, NOT_LOCAL) ? 0 : local.len},
                                       .remote = {remote.p, has(row, NOT_REMOTE) ? 0 : remote.len},
                                       .pending = has(row, PENDING),
+                                      .seen_removed = !has(row, UNSEEN),
                                       .status_pending = has(row, STATUS_PENDING),
                                       .late_definition = has(row, LATE_DEFINITION),
                                       .late_status = has(row, LATE_STATUS),
                                       .synced_index = has(row, NEVER_SYNCED) ? 0 : 50,
                                       .service = kind == LOCAL_CHECK ? &service : NULL};
-    const struct local_view view = {.epoch = {.cluster = {has(row, OTHER_CLUSTER)},
-                                              .node_index = has(row, OTHER_NODE),
-                                              .restored_index = has(row, RESTORED)},
-                                    .index = has(row, SERVER_BEHIND) ? 49 : 50};
+    struct local_view view = {.epoch = {.cluster = {has(row, OTHER_CLUSTER)},
+                                        .node_index = has(row, OTHER_NODE),
+                                        .restored_index = has(row, RESTORED)},
+                              .index = has(row, SERVER_BEHIND) ? 49 : 50};
+    if (has(row, MARKED | MARKED_EARLIER)) {
+        (void)hash_map_put(&view.marks[REG_MARK_DEREGISTERED],
+                           reg_mark_entry(kind == LOCAL_SERVICE, entry.key.id),
+                           has(row, MARKED) ? 51 : 50);
+    }
     const enum local_action action = local_diff_entry(&entry, &view);
+    hash_map_fini(&view.marks[REG_MARK_DEREGISTERED]);
     buf_fini(&local);
     buf_fini(&remote);
     return action;

@@ -1,7 +1,8 @@
 /* A model test of state synchronization. Each seed gives a random history of two hosts, with
- * partitions, lost and late commands, disk errors, crashes, reboots, clones, restores and changes
- * from the catalog's side. After the faults end, each agent and the catalog must agree, and must
- * show the last acknowledged change of each service and status.
+ * partitions, lost and late commands, disk errors, crashes, reboots, clones, restores, recoveries
+ * that lose writes, shared addresses, undos and other changes from the catalog's side. After the
+ * faults end, each agent and the catalog must agree, and must show the last acknowledged change of
+ * each service and status.
  *
  *     test_local_model [FIRST COUNT]     TRACE=1 prints the events */
 #include <fcntl.h>
@@ -272,7 +273,7 @@ static void deregister_remotely(struct model *m)
 {
     const int i = (int)pick(SERVICES);
     trace("remote", i, 0);
-    (void)test_deregister(&catalog.store, m->host.name, service_ids[i], NULL);
+    catalog_deregister(&m->host, service_ids[i]);
     expect(&m->port[i], ANY);
     expect(&m->status[i], ANY);
 }
@@ -291,7 +292,7 @@ static void write_status(struct model *m)
 
 static void remove_node(struct model *m)
 {
-    (void)test_deregister(&catalog.store, m->host.name, NULL, NULL);
+    catalog_remove(&catalog, m->host.name, NULL);
     expect_node_loss(m);
 }
 
@@ -303,7 +304,7 @@ static void restore_snapshot(struct model *unused)
     for (struct model *m = models; m < models + HOSTS; m++) {
         struct buf command = BUF_INIT;
         const int i = (int)pick(SERVICES);
-        (void)test_deregister(&catalog.store, m->host.name, service_ids[pick(SERVICES)], NULL);
+        catalog_remove(&catalog, m->host.name, service_ids[pick(SERVICES)]);
         host_encode_service(&m->host, &command, service_ids[i], 9, NULL);
         (void)catalog_apply(&catalog, &command);
         expect_node_loss(m);
@@ -319,10 +320,61 @@ static void rebuild_cluster(struct model *unused)
         host_disconnect(&m->host);
         apply_late_commands(UINT64_MAX);
         for (int i = 0; i < SERVICES; i++) { /* the node gets the same index by chance */
-            (void)test_deregister(&catalog.store, m->host.name, service_ids[i], NULL);
+            catalog_remove(&catalog, m->host.name, service_ids[i]);
         }
         expect_node_loss(m);
     }
+}
+
+/* Replaces the servers' store by one that has applied about @size bytes of the log. */
+static void replay_log(size_t size)
+{
+    struct buf log = applied;
+    applied = (struct buf)BUF_INIT;
+    test_store_close(&catalog.store);
+    catalog.store = (struct test_store){0};
+    test_store_open(&catalog.store);
+    for (struct rd in = rd_of(buf_slice(&log)); applied.len < size;) {
+        struct buf command = BUF_INIT;
+        buf_add_slice(&command, rd_bytes(&in));
+        (void)catalog_apply(&catalog, &command);
+    }
+    buf_fini(&log);
+}
+
+/* A forced recovery loses the last writes. Other clients may then use their indexes. */
+static void recover_quorum(struct model *unused)
+{
+    (void)unused;
+    for (struct model *m = models; m < models + HOSTS; m++) {
+        host_disconnect(&m->host);
+        expect_node_loss(m);
+        allow_any(m->status);
+    }
+    apply_late_commands(UINT64_MAX);
+    const uint64_t index = pick(2) * reg_published_index(catalog.store.reg);
+    replay_log(applied.len - pick((unsigned)applied.len / 2 + 1));
+    while (reg_published_index(catalog.store.reg) < index) {
+        catalog_remove(&catalog, "unrelated", NULL);
+    }
+}
+
+/* A server's host has an instance with the ID, address and port of the agents' instances. */
+static void share_address(struct model *unused)
+{
+    (void)unused;
+    struct buf command = BUF_INIT;
+    const char *id = service_ids[pick(SERVICES)];
+    reg_command_register(
+        &command, &(struct reg_register){.flags = REG_REG_NODE | REG_REG_SERVICE | REG_REG_MOVE,
+                                         .node.name = SLICE_LIT("server"),
+                                         .service = {.id = slice_str(id),
+                                                     .name = SLICE_LIT("web"),
+                                                     .address = SLICE_LIT(SHARED_ADDRESS),
+                                                     .port = 1 + (int)pick(3),
+                                                     .origin = REG_ORIGIN_CLUSTER}});
+    assert_int_equal(catalog_apply(&catalog, &command).status, 0);
+    catalog_remove(&catalog, "server", id);
 }
 
 /* ---- events after the faults have ended ---- */
@@ -344,7 +396,7 @@ static void settle(struct model *unused)
     for (struct model *m = models; m < models + HOSTS; m++) {
         host_run(&m->host);
         assert_converged(m);
-        assert_true(local_node_step(m->host.node, catalog.now_ms) == UINT64_MAX);
+        assert_true(local_node_step(m->host.node, catalog.now_ms) > catalog.now_ms + LOCAL_LATE_MS);
         m->disk_failed = false;
     }
     assert_int_equal(catalog.commands, commands);
@@ -359,9 +411,38 @@ static void deregister_for_good(struct model *m)
         host_disconnect(&m->host);
     }
     trace("remote", i, 0);
-    (void)test_deregister(&catalog.store, m->host.name, service_ids[i], NULL);
+    catalog_deregister(&m->host, service_ids[i]);
     m->port[i] = (struct expectation){.value = 0, .since = event, .revocable = true};
     expect(&m->status[i], ANY);
+}
+
+/* The agent may see both steps, one of them or neither. */
+static void deregister_and_undo(struct model *m)
+{
+    static void (*const between[])(struct model *m) = {send_update, partition, restart,
+                                                       crash,       reboot,    settle};
+    const int i = (int)pick(SERVICES);
+    struct buf undo = BUF_INIT;
+    settle(m);
+    const int port = m->port[i].value;
+    if (port == 0) {
+        return;
+    }
+    trace("undo", i, port);
+    catalog_encode_undo(&m->host, service_ids[i], &undo);
+    catalog_deregister(&m->host, service_ids[i]);
+    m->port[i] = (struct expectation){.value = 0, .since = event, .revocable = true};
+    expect(&m->status[i], ANY);
+    for (unsigned n = pick(4); n > 0; n--) {
+        between[pick(sizeof between / sizeof *between)](m);
+    }
+    (void)catalog_apply(&catalog, &undo); /* after a reboot, the instance may be back already */
+    if (pick(3) == 0) {
+        remove_node(m);
+    }
+    expect(&m->port[i], port);
+    expect(&m->status[i], ANY);
+    settle(m);
 }
 
 /* Copies the other host's disk. Both hosts must then have all of its instances. */
@@ -391,7 +472,7 @@ static const struct {
               EVENT(40, execute_call),
               EVENT(130, respond),
               EVENT(40, send_update),
-              EVENT(280, advance_disk),
+              EVENT(260, advance_disk),
               EVENT(8, fail_disk),
               EVENT(6, restart),
               EVENT(12, crash),
@@ -403,6 +484,9 @@ static const struct {
               EVENT(6, remove_node),
               EVENT(3, restore_snapshot),
               EVENT(2, rebuild_cluster),
+              EVENT(6, recover_quorum),
+              EVENT(8, share_address),
+              EVENT(6, deregister_and_undo),
               EVENT(14, settle),
               EVENT(6, deregister_for_good),
               EVENT(3, clone_host)};
@@ -428,8 +512,8 @@ static void run_seed(void)
     catalog.now_ms = 1;
     event = 0;
     boots = 0;
+    replay_log(0);
     for (struct model *m = models; m < models + HOSTS; m++) {
-        (void)test_deregister(&catalog.store, m->host.name, NULL, NULL);
         buf_reset(&m->host.file);
         m->host.synced_size = 0;
         m->host.boot = ++boots;
@@ -454,7 +538,7 @@ static void no_history_leaves_a_stale_or_lost_instance(void **state)
     (void)state;
     test_store_open(&catalog.store);
     catalog.decoded = reg_decoded_new();
-    catalog.on_applied = assert_instances_have_checks;
+    catalog.on_applied = on_applied;
     models[0].host = (struct host){
         .name = "one", .id = "11111111-1111-1111-1111-111111111111", .address = "192.0.2.1"};
     models[1].host = (struct host){
@@ -466,6 +550,8 @@ static void no_history_leaves_a_stale_or_lost_instance(void **state)
     for (seed = first_seed; seed < first_seed + seed_count; seed++) {
         run_seed();
     }
+    seed = 270; /* a recovery returns to the time of an undo */
+    run_seed();
     print_message("%zu commands; %zu outcomes had exactly one allowed value\n", catalog.commands,
                   exact_outcomes);
 }
@@ -477,6 +563,7 @@ static int teardown(void **state)
         host_close(&models[h].host);
     }
     vector_fini(&late);
+    buf_fini(&applied);
     reg_decoded_free(catalog.decoded);
     test_store_close(&catalog.store);
     return 0;

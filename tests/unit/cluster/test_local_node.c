@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "cluster/client/local_state.h"
+#include "registry/gc/agent_marks.h"
 #include "tests/unit/cluster/local_host.h"
 
 static struct catalog catalog;
@@ -232,6 +233,56 @@ static void a_change_costs_the_same_with_many_entries(void **state)
     assert_in_range(host.file.len - size, 1, 2000);
 }
 
+static void without_marks_only_an_observed_removal_deletes(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    register_service("b", 1);
+    catalog_remove(&catalog, host.name, "a");
+    host_run(&host);
+    host_disconnect(&host);
+    catalog_remove(&catalog, host.name, "b");
+    host_connect(&host);
+    host_run(&host);
+    assert_int_equal(host_port(&host, &host.cache, "a"), 0);
+    assert_int_equal(host_port(&host, &catalog.store, "b"), 1);
+}
+
+static void a_deregistered_definition_is_kept_for_a_day(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    for (unsigned expired = 0; expired < 2; expired++) {
+        struct buf undo = BUF_INIT;
+        catalog_encode_undo(&host, "a", &undo);
+        catalog_deregister(&host, "a");
+        host_run(&host);
+        pass_time(REG_AGENT_UNDO_MS - 1 + expired);
+        assert_true(catalog_apply(&catalog, &undo).ok);
+        host_run(&host);
+        assert_int_equal(host_port(&host, &catalog.store, "a"), !expired);
+    }
+    host_stop(&host);
+    assert_null(memmem(host.file.p, host.file.len, "secret", strlen("secret")));
+}
+
+static void retained_definitions_have_a_limit(void **state)
+{
+    (void)state;
+    static const char body[1024 * 1024];
+    for (int i = 0; i < 6; i++) {
+        char id[32];
+        (void)snprintf(id, sizeof id, "large-%d", i); /* it fits */
+        assert_int_equal(register_large_check(i, slice_of(body, sizeof body)), 0);
+        reg_command_deregister(&proposal.cmd, &(struct reg_deregister){.node = SLICE_LIT("one"),
+                                                                       .check_id = slice_str(id)});
+        propose(NULL);
+        assert_int_equal(finish(), 0);
+    }
+    host_stop(&host);
+    assert_in_range(host.file.len, 3 * sizeof body, 4 * sizeof body);
+}
+
 static int decode(struct slice file, const char *boot_id, size_t *entries)
 {
     struct local_table table;
@@ -279,6 +330,9 @@ int main(void)
         TEST(a_status_does_not_wait_for_a_disk_that_hangs),
         TEST(commands_for_other_nodes_and_tables_are_refused),
         TEST(the_local_state_has_a_limit),
+        TEST(without_marks_only_an_observed_removal_deletes),
+        TEST(a_deregistered_definition_is_kept_for_a_day),
+        TEST(retained_definitions_have_a_limit),
         TEST(a_change_costs_the_same_with_many_entries),
         TEST(damage_is_detected_and_an_interrupted_write_is_ignored)};
     return cmocka_run_group_tests(tests, NULL, NULL);
