@@ -10,6 +10,7 @@
 #include "registry/acl/visibility.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
+#include "registry/members.h"
 
 static const struct decode_field request_fields[] = {
     DECODE_FIELD("Service", STR, struct bulk_request, service),
@@ -126,20 +127,26 @@ void bulk_plan_each(struct api_req *r,
     }
 }
 
-void bulk_plan_delete(struct bulk *bulk, const struct reg_txn_op *op, bool counted)
+void bulk_plan_delete(struct api_req *r, const struct reg_txn_op *op, bool counted)
 {
+    struct bulk *bulk = bulk_of(r);
     const bool is_instance = op->kind == REG_TXN_SERVICE;
     if ((is_instance ? op->service.origin : op->check.origin) == REG_ORIGIN_CATALOG) {
         write_plan_add(&bulk->write.plan, op, 1, counted);
         return;
     }
-    /* A transaction cannot delete an entry that an agent owns (registry/catalog/owner.h). */
     struct buf command = BUF_INIT;
     const struct reg_deregister entry =
         is_instance
             ? (struct reg_deregister){.node = op->service.node, .service_id = op->service.id}
             : (struct reg_deregister){.node = op->check.node, .check_id = op->check.check_id};
-    reg_command_deregister(&command, &entry);
+    /* A transaction leaves a mark for a client agent, but cannot delete an entry that a server owns
+     * (registry/catalog/owner.h). */
+    if (reg_node_is_client_agent(r->reader, entry.node)) {
+        reg_command_txn(&command, &(struct reg_txn){.ops = op, .n = 1});
+    } else {
+        reg_command_deregister(&command, &entry);
+    }
     write_plan_add_command(&bulk->write.plan, &command, counted);
     buf_fini(&command);
 }

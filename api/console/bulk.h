@@ -61,7 +61,7 @@ bool bulk_selects(const struct bulk *bulk, const struct reg_service *s);
 void bulk_plan_each(struct api_req *r,
                     bool (*plan)(struct api_req *r, const struct reg_service *s, bool visible));
 /* Plans the deletion of an instance or a check. @counted adds it to the number of changes. */
-void bulk_plan_delete(struct bulk *bulk, const struct reg_txn_op *op, bool counted);
+void bulk_plan_delete(struct api_req *r, const struct reg_txn_op *op, bool counted);
 /* Returns the ModifyIndex of the check that @check would replace, or 0. Refuses the write if that
  * check belongs to a service or node that the token cannot write. @rd must be unfiltered. */
 uint64_t bulk_replaced_check(struct bulk *bulk,

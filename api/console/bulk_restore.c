@@ -108,8 +108,8 @@ static void plan_missing_node(struct restore *p, struct slice name, uint64_t ind
     struct reg_change change;
     const bool exists = reg_node_find(p->now, name, &node);
     /* A restored node check is critical, and would make the node's current instances unhealthy. */
-    if (exists &&
-        (!acl_may(p->bulk->write.acl, ACL_NODE, name, ACL_WRITE) || has_instances(p->now, name))) {
+    if (exists && (!acl_may(p->bulk->write.acl, ACL_NODE, name, ACL_WRITE) ||
+                   has_instances(p->now, name) || reg_node_is_client_agent(p->now, name))) {
         return;
     }
     struct reg_changelog *log = reg_changelog_of(p->history, REG_KIND_NODE, name, SLICE_LIT(""));
@@ -213,6 +213,16 @@ static bool is_registered(struct restore *p, const struct reg_service *s)
             reg_owned_find_of(p->now, s->address, s->id, NULL, &other));
 }
 
+/* Returns whether the client agent that @s has in the view of the history reader was replaced. */
+static bool has_other_agent(struct restore *p, const struct reg_service *s)
+{
+    struct reg_node then;
+    struct reg_node now;
+    return reg_origin_is_agent(s->origin) && reg_node_is_client_agent(p->history, s->node) &&
+           reg_node_find(p->history, s->node, &then) && reg_node_find(p->now, s->node, &now) &&
+           !slice_ieq(then.id, now.id);
+}
+
 static void plan_deletion(struct restore *p, struct reg_changelog *log, struct reg_change *change)
 {
     struct bulk *bulk = p->bulk;
@@ -220,6 +230,11 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     struct reg_node node;
     const bool is_owned = s.origin == REG_ORIGIN_CLUSTER;
     p->change_ms = change->ms;
+    if (!is_owned && reg_origin_is_agent(s.origin) &&
+        deregistered_cause(p->history, log, &change->by, &s) == DEREGISTERED_WITH_AGENT) {
+        (void)find_fact(p, INSTANCE_SEEN, s.node, s.id, true);
+        return; /* the agent registers it again when it returns */
+    }
     const uint64_t *latest_ms = find_fact(p, ID_FOUND, SLICE_LIT(""), s.id, true);
     if (latest_ms != NULL && bulk->in.since.len == 0 &&
         (int64_t)*latest_ms - change->ms > INCIDENT_MS) {
@@ -240,12 +255,13 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     if (is_registered(p, &s)) {
         return;
     }
-    reg_changelog_read_before(log);
-    if (reg_origin_is_agent(s.origin) && reg_node_is_client_agent(p->history, s.node)) {
+    if (deregistered_is_final(bulk->server->store, p->history, log, change) ||
+        has_other_agent(p, &s)) {
         /* The servers never had the definitions of its checks. */
         stepped_write_refuse(&bulk->write, 409,
                              "The instance %.*s cannot be restored here: register it again with "
-                             "the client agent on the node %.*s",
+                             "the client agent on the node %.*s. An undo works for 24 hours, if "
+                             "that agent and all servers support it",
                              SLICE_ARGS(s.id), SLICE_ARGS(s.node));
         return;
     }

@@ -11,7 +11,7 @@ static bool plan_deregistration(struct api_req *r, const struct reg_service *s, 
     const struct reg_txn_op op = {.kind = REG_TXN_SERVICE,
                                   .verb = REG_TXN_DELETE,
                                   .service = {.origin = s->origin, .node = s->node, .id = s->id}};
-    bulk_plan_delete(bulk, &op, visible);
+    bulk_plan_delete(r, &op, visible);
     if (visible) {
         json_str(&bulk->listed, s->id);
     }

@@ -2,7 +2,7 @@
  *
  * It writes the same check as /v1/agent/service/maintenance, also for instances without an agent.
  * Either endpoint, and `rollcall maint`, can therefore disable it. On the node of a client agent
- * the check belongs to the catalog, because that agent removes agent checks that it does not know.
+ * a new check belongs to the catalog, because the agent removes agent checks that it does not know.
  */
 #include "registry/catalog/maintenance.h"
 
@@ -43,11 +43,15 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     if (bulk->until_ns != 0) {
         reg_maintenance_define(definition, bulk->until_ns);
     }
+    const struct slice id = maintenance_check_id(r, s);
+    struct reg_check old;
     const bool by_agent =
-        reg_origin_is_agent(s->origin) && !reg_node_is_client_agent(r->reader, s->node);
+        reg_node_is_client_agent(r->reader, s->node)
+            ? reg_check_find(r->reader, s->node, id, &old) && reg_origin_is_agent(old.origin)
+            : reg_origin_is_agent(s->origin);
     const struct reg_check check = {
         .node = s->node,
-        .check_id = maintenance_check_id(r, s),
+        .check_id = id,
         .name = SLICE_LIT("Service Maintenance Mode"),
         .status = SLICE_LIT("critical"),
         .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON),
@@ -101,7 +105,7 @@ static bool plan_disable(struct api_req *r, const struct reg_service *s, bool vi
     while (reg_checks_next(&it, &op.check)) {
         if (is_disabled_by_request(r, &op.check)) {
             op.check.notes = slice_of(NULL, 0); /* it can be long, and a deletion ignores it */
-            bulk_plan_delete(bulk_of(r), &op, visible);
+            bulk_plan_delete(r, &op, visible);
         }
     }
     reg_iter_end(&it);

@@ -8,6 +8,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
 #include "registry/catalog/maintenance.h"
+#include "registry/client_agent.h"
 
 /* ?enable= as a boolean. False: the request was answered. */
 static bool wanted(struct api_req *r, bool *enable)
@@ -141,9 +142,22 @@ static void set_maintenance(struct api_req *r)
     }
 }
 
+/* Returns true if @then runs after the store has caught up. A client agent must know of maintenance
+ * that the console has just changed, but it also works without servers. */
+static bool maintenance_awaits_store(struct api_req *r, api_call_fn then)
+{
+    struct reg_client *client = r->server->client;
+    if (client == NULL || r->looks > 0 || !client->status(client).connected) {
+        return owned_behind(r, then);
+    }
+    r->looks++;
+    api_try_fresh(r, then);
+    return true;
+}
+
 void agent_node_maintenance(struct api_req *r)
 {
-    if (handler_refuse_duplicate_name(r) || owned_behind(r, agent_node_maintenance)) {
+    if (handler_refuse_duplicate_name(r) || maintenance_awaits_store(r, agent_node_maintenance)) {
         return;
     }
     struct wish *w = api_alloc(r, sizeof *w);
@@ -183,7 +197,7 @@ void agent_service_maintenance(struct api_req *r)
     r->user = w;
     if (r->tail.len == 0) {
         api_reply_error(r, 400, "Missing service ID");
-    } else if (wanted(r, &w->enable) && !owned_behind(r, set_maintenance)) {
+    } else if (wanted(r, &w->enable) && !maintenance_awaits_store(r, set_maintenance)) {
         set_maintenance(r);
     }
 }

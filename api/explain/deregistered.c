@@ -6,9 +6,13 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "api/history/author_name.h"
+#include "base/clock.h"
 #include "base/date.h"
+#include "registry/catalog/handover.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
+#include "registry/gc/agent_marks.h"
+#include "registry/members.h"
 
 enum {
     WINDOW_MS = 3600 * 1000, /* an older deregistration is unlikely to be a mistake */
@@ -24,20 +28,39 @@ struct instance {
     uint64_t index;
     int64_t ms;
     enum deregistered_cause cause;
+    bool suggests_undo;
 };
 
 const char *const deregistered_cause_texts[] = {
     [DEREGISTERED_BY_OPERATOR] = "deregistered",
     [DEREGISTERED_BY_ITSELF] = "deregistered by the instance itself",
     [DEREGISTERED_AS_CRITICAL] = "deregistered because its check was critical for too long",
+    [DEREGISTERED_WITH_AGENT] = "deregistered with the node of its client agent",
     [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
 
 bool deregistered_has_moved(struct reg_reader *rd,
                             const struct reg_service *s,
                             struct reg_service *other)
 {
-    return s->origin == REG_ORIGIN_CLUSTER && reg_owned_find(rd, s->id, NULL, other) &&
-           !slice_ieq(other->node, s->node) && reg_service_same_place(other, s);
+    return (s->origin == REG_ORIGIN_CLUSTER && reg_owned_find(rd, s->id, NULL, other) &&
+            !slice_ieq(other->node, s->node) && reg_service_same_place(other, s)) ||
+           reg_handover_find(rd, s, other);
+}
+
+bool deregistered_is_final(struct reg *store,
+                           struct reg_reader *rd,
+                           struct reg_changelog *log,
+                           const struct reg_change *change)
+{
+    const struct reg_service *s = &change->before.service;
+    struct reg_node node;
+    struct reg_member agent;
+    reg_changelog_read_before(log);
+    return reg_origin_is_agent(s->origin) && reg_node_find(rd, s->node, &node) &&
+           reg_member_read(rd, &node, &agent) &&
+           (reg_rules(store) < FEATURE_AGENT_REMOVALS ||
+            agent.settings.feature_version < FEATURE_AGENT_REMOVALS ||
+            clock_wall_ns() / 1000000 - change->ms >= REG_AGENT_UNDO_MS);
 }
 
 enum deregistered_cause deregistered_cause(struct reg_reader *rd,
@@ -46,7 +69,13 @@ enum deregistered_cause deregistered_cause(struct reg_reader *rd,
                                            const struct reg_service *s)
 {
     struct reg_condition c;
+    reg_changelog_read_after(log);
+    const bool lacks_agent =
+        reg_origin_is_agent(s->origin) && !reg_node_is_client_agent(rd, s->node);
     reg_changelog_read_before(log);
+    if (lacks_agent && reg_node_is_client_agent(rd, s->node)) {
+        return DEREGISTERED_WITH_AGENT;
+    }
     reg_condition(rd, s, &c);
     if (by->address.len + by->accessor.len == 0) {
         if (slice_starts(by->note, SLICE_LIT(REG_SUPERSEDED_NOTE))) {
@@ -108,6 +137,8 @@ static unsigned find_instances(struct api_req *r,
             found.server = api_copy(r, author_visible_server(r, &c.by));
         }
         found.cause = deregistered_cause(r->reader, log, &c.by, s);
+        found.suggests_undo = found.cause == DEREGISTERED_BY_OPERATOR &&
+                              !deregistered_is_final(r->server->store, r->reader, log, &c);
         buf_add(list, &found, sizeof found);
         n = (unsigned)(list->len / sizeof found);
     }
@@ -127,13 +158,12 @@ static const char *undo_command(struct api_req *r,
     unsigned n_ids = 0;
     uint64_t oldest = 0;
     for (unsigned i = 0; i < n; i++) {
-        if (found[i].cause != DEREGISTERED_BY_OPERATOR) {
+        if (!found[i].suggests_undo) {
             continue;
         }
         oldest = found[i].index;
         unsigned first = 0;
-        while (found[first].cause != DEREGISTERED_BY_OPERATOR ||
-               !slice_eq(found[first].id, found[i].id)) {
+        while (!found[first].suggests_undo || !slice_eq(found[first].id, found[i].id)) {
             first++;
         }
         if (first == i && ++n_ids <= COMMAND_IDS_MAX) {

@@ -57,13 +57,3 @@ def test_maintenance_from_the_console_outlasts_a_comparison(hosts):
     assert not is_passing(agent)
     node.put("/v1/x/maintenance", {"Service": "web", "IDs": ["web"], "Enable": False})
     assert is_passing(agent)
-
-
-def test_deregistration_from_the_console_is_final(hosts):
-    node, agent = hosts
-    request = {"Service": "web", "IDs": ["web"]}
-    node.put("/v1/x/deregister", request)
-    until("the agent to forget the instance", lambda: agent.get("/v1/agent/services") == {})
-    response = node.request("PUT", "/v1/x/deregister", {**request, "Undo": True})
-    assert response.status == 409
-    assert f"the client agent on the node {agent.name}" in response.text
