@@ -110,7 +110,7 @@ static void node_health_read(struct lookup *lookup, struct slice name)
         const struct reg_service any = {
             .node = name, .origin = owned == 1 ? REG_ORIGIN_CLUSTER : REG_ORIGIN_CATALOG};
         lookup->node_health[owned] = (struct dns_health){.critical = false};
-        reg_host_checks(lookup->rd, &it, &any);
+        reg_lookup_checks(lookup->rd, &it, &any, true);
         dns_health_add(&lookup->node_health[owned], &it);
     }
 }
@@ -178,7 +178,7 @@ static bool instances_next_in_any_zone(struct instances *is, struct instance *ou
         }
         struct dns_health health = lookup->node_health[out->service.origin == REG_ORIGIN_CLUSTER];
         struct reg_iter checks;
-        reg_instance_checks(lookup->rd, &checks, out->service.node, out->service.id);
+        reg_lookup_checks(lookup->rd, &checks, &out->service, false);
         dns_health_add(&health, &checks);
         out->weight =
             is->prepared != NULL

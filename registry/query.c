@@ -377,6 +377,19 @@ void reg_host_checks(struct reg_reader *rd, struct reg_iter *it, const struct re
     it->only_host = s->origin == REG_ORIGIN_CLUSTER;
 }
 
+void reg_lookup_checks(struct reg_reader *rd,
+                       struct reg_iter *it,
+                       const struct reg_service *s,
+                       bool of_host)
+{
+    if (of_host) {
+        reg_host_checks(rd, it, s);
+    } else {
+        reg_instance_checks(rd, it, s->node, s->id);
+    }
+    it->is_lookup = true;
+}
+
 void reg_service_checks(struct reg_reader *rd, struct reg_iter *it, struct slice service)
 {
     range_name(rd, it, T_BY_SERVICE, service);
@@ -407,7 +420,7 @@ bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
             (it->only_status.p != NULL && !slice_ieq(it->only_status, out->status))) {
             continue;
         }
-        if (it->table == T_BY_SERVICE && it->rd->reg->cache != NULL &&
+        if ((it->is_lookup || it->table == T_BY_SERVICE) && it->rd->reg->cache != NULL &&
             !cache_lookup_check(it->rd, out)) {
             continue;
         }

@@ -49,6 +49,7 @@ struct reg_iter {
     struct slice from;        /* reg_instances_from(); borrowed */
     bool only_prefix;         /* reg_instance_with_key(): only the row whose key is the prefix */
     bool only_host;           /* reg_host_checks(): of the cluster's */
+    bool is_lookup;           /* reg_lookup_checks() */
     struct slice only_status; /* reg_state_checks(), in the past; borrowed */
 };
 void reg_iter_end(struct reg_iter *it);
@@ -98,6 +99,12 @@ void reg_instance_checks(struct reg_reader *rd,
  * another address than its host (registry/catalog/owned.h): of that only whether it lives (serfHealth)
  * counts, no maintenance and no full disk. */
 void reg_host_checks(struct reg_reader *rd, struct reg_iter *it, const struct reg_service *s);
+/* The checks of @s, or with @of_host those of reg_host_checks(), as a service lookup shows them. A
+ * client agent omits the checks that the servers have rejected. */
+void reg_lookup_checks(struct reg_reader *rd,
+                       struct reg_iter *it,
+                       const struct reg_service *s,
+                       bool of_host);
 /* Checks bound to a service name; checks in one status; all checks. */
 void reg_service_checks(struct reg_reader *rd, struct reg_iter *it, struct slice service);
 void reg_state_checks(struct reg_reader *rd, struct reg_iter *it, struct slice status);

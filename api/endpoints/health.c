@@ -162,7 +162,7 @@ static void row_node(struct api_req *r, struct row_node *row, const struct reg_s
     struct json checks = json_to(&row->checks);
     struct reg_iter it;
     struct reg_check c;
-    reg_host_checks(r->reader, &it, s);
+    reg_lookup_checks(r->reader, &it, s, true);
     while (reg_checks_next(&it, &c)) {
         row->passing = row->passing && !reg_status_bars(reg_status_of(c.status), true);
         render_check(&checks, &c, false);
@@ -173,7 +173,7 @@ static void row_node(struct api_req *r, struct row_node *row, const struct reg_s
 static bool instance_passing(struct api_req *r, const struct reg_service *s)
 {
     struct reg_iter it;
-    reg_instance_checks(r->reader, &it, s->node, s->id);
+    reg_lookup_checks(r->reader, &it, s, false);
     return !reg_checks_bar(&it, true);
 }
 
@@ -188,11 +188,7 @@ static bool instance_matches(struct api_req *r,
     for (int own = 0; own < 2; own++) {
         struct reg_iter it;
         struct reg_check c;
-        if (own == 1) {
-            reg_instance_checks(r->reader, &it, s->node, s->id);
-        } else {
-            reg_host_checks(r->reader, &it, s);
-        }
+        reg_lookup_checks(r->reader, &it, s, own == 0);
         while (reg_checks_next(&it, &c)) {
             buf_add(&checks, &c, sizeof c);
             view.checks.n++;
@@ -222,7 +218,7 @@ static void render_instance(struct api_req *r,
     }
     struct reg_iter it;
     struct reg_check c;
-    reg_instance_checks(r->reader, &it, s->node, s->id);
+    reg_lookup_checks(r->reader, &it, s, false);
     while (reg_checks_next(&it, &c)) {
         render_check(j, &c, false);
     }

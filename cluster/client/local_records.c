@@ -42,8 +42,9 @@ bool local_records_is_foreign(struct local_node *node, struct local_key key)
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected)
 {
     const struct slice accepted = local_slice(entry->remote);
-    if (entry->key.kind == LOCAL_SERVICE && (rejected || entry->rejected)) {
-        reg_cache_set_rejected(node->options.store, entry->key.id, rejected ? &accepted : NULL);
+    if (rejected || entry->rejected) {
+        reg_cache_set_rejected(node->options.store, entry->key.kind == LOCAL_SERVICE, entry->key.id,
+                               rejected ? &accepted : NULL);
         entry->rejected = rejected;
     }
 }

@@ -1,4 +1,4 @@
-/* Each rejected instance has a row in T_META: "rejected", ID -> the servers' record. */
+/* Each rejected entry has a row in T_META: "rejected", kind, ID -> the servers' record. */
 #include "registry/cache/rejected.h"
 
 #include "registry/cache/cache_private.h"
@@ -6,25 +6,19 @@
 #include "registry/instance_log.h"
 #include "registry/reader.h"
 
-static struct slice rejected_key(struct key *key, struct slice id)
+static struct slice rejected_key(struct key *key, bool is_service, struct slice id)
 {
     key_set_name(key, SLICE_LIT("rejected"));
+    key_id(key, slice_str(is_service ? "s" : "c"));
     key_id(key, id);
     return key_slice(key);
 }
 
-void reg_cache_set_rejected(struct reg *r, struct slice id, const struct slice *accepted)
+/* Announces that the lookups of the local instance @id have changed. */
+static void rejected_announce(struct reg *r, struct slice id)
 {
-    struct key key;
     struct buf copy = BUF_INIT;
     struct reg_service service;
-    cache_begin(r);
-    if (accepted == NULL) {
-        (void)tx_del(r->tx, T_META, rejected_key(&key, id)); /* there may be none */
-    } else if (cache_space_reserve(r, accepted->len, CACHE_SPACE_LOCAL)) {
-        tx_put(r->tx, T_META, rejected_key(&key, id),
-               accepted->len > 0 ? *accepted : SLICE_LIT(""));
-    }
     if (rows_keep_service(r, buf_slice(&r->cache->node), id, &copy, &service)) {
         instance_log_record(r, &service);
         index_touch(r, REG_W_INSTANCES, slice_of(NULL, 0));
@@ -34,10 +28,49 @@ void reg_cache_set_rejected(struct reg *r, struct slice id, const struct slice *
     buf_fini(&copy);
 }
 
+static bool rejected_list_id(void *ids, const struct reg_service *service)
+{
+    buf_put_bytes(ids, service->id);
+    return true;
+}
+
+void reg_cache_set_rejected(struct reg *r,
+                            bool is_service,
+                            struct slice id,
+                            const struct slice *accepted)
+{
+    const struct slice node = buf_slice(&r->cache->node);
+    struct key key;
+    struct buf ids = BUF_INIT; /* of the affected instances */
+    struct reg_check check;
+    cache_begin(r);
+    if (accepted == NULL) {
+        (void)tx_del(r->tx, T_META, rejected_key(&key, is_service, id)); /* there may be none */
+    } else if (cache_space_reserve(r, accepted->len, CACHE_SPACE_LOCAL)) {
+        tx_put(r->tx, T_META, rejected_key(&key, is_service, id),
+               accepted->len > 0 ? *accepted : SLICE_LIT(""));
+    }
+    if (is_service) {
+        buf_put_bytes(&ids, id);
+    } else if (!rows_find_check(r, node, id, &check)) {
+        return;
+    } else if (check.service_id.len > 0) {
+        buf_put_bytes(&ids, check.service_id);
+    } else {
+        rows_each_service(r, node, SLICE_LIT(""), rejected_list_id, &ids);
+    }
+    stored_must(buf_ok(&ids) ? 0 : E_NOMEM, "IDs of local instances");
+    for (struct rd in = rd_of(buf_slice(&ids)); rd_left(&in) > 0;) {
+        rejected_announce(r, rd_bytes(&in));
+    }
+    buf_fini(&ids);
+}
+
 void reg_cache_clear_rejected(struct reg *r)
 {
     struct key room;
-    const struct slice prefix = rejected_key(&room, SLICE_LIT(""));
+    key_set_name(&room, SLICE_LIT("rejected"));
+    const struct slice prefix = key_slice(&room);
     cache_begin(r);
     for (bool found = true; found;) {
         char copy[KEY_SIZE];
@@ -56,7 +89,7 @@ bool cache_lookup_instance(struct reg_reader *rd, struct reg_service *service)
     struct reg_service accepted;
     struct key key;
     if (!reg_origin_is_agent(service->origin) || !cache_is_local_node(rd->reg, service->node) ||
-        !tx_get(rd->tx, T_META, rejected_key(&key, service->id), &record)) {
+        !tx_get(rd->tx, T_META, rejected_key(&key, true, service->id), &record)) {
         return true;
     }
     if (reg_service_decode(record, &accepted) != 0 || !slice_ieq(accepted.name, service->name)) {
@@ -75,5 +108,13 @@ bool cache_lookup_check(struct reg_reader *rd, const struct reg_check *check)
                                   .id = check->service_id,
                                   .name = check->service_name,
                                   .origin = check->origin};
-    return cache_lookup_instance(rd, &service);
+    struct slice record;
+    struct key key;
+    if (!reg_origin_is_agent(check->origin) || !cache_is_local_node(rd->reg, check->node)) {
+        return true;
+    }
+    const bool is_unpublished =
+        tx_get(rd->tx, T_META, rejected_key(&key, false, check->check_id), &record) &&
+        record.len == 0;
+    return !is_unpublished && cache_lookup_instance(rd, &service);
 }

@@ -1,4 +1,4 @@
-/* Local instances whose registration the servers have rejected.
+/* Local instances and checks whose registration the servers have rejected.
  *
  * The agent keeps such an instance, lists it on its node and runs its checks. Lookups by service or
  * address must agree with the servers, so they return the servers' version of it, or nothing. */
@@ -7,9 +7,12 @@
 
 #include "registry/store.h"
 
-/* Sets the encoded record that the servers have for the local instance @id. It is empty if they
+/* Sets the encoded record that the servers have for the local entry @id. It is empty if they
  * have none. NULL ends the rejection. Readers see the change after reg_commit(). */
-void reg_cache_set_rejected(struct reg *r, struct slice id, const struct slice *accepted);
+void reg_cache_set_rejected(struct reg *r,
+                            bool is_service,
+                            struct slice id,
+                            const struct slice *accepted);
 /* Ends all rejections. Call it at the start, before any lookup. */
 void reg_cache_clear_rejected(struct reg *r);
 

@@ -252,6 +252,22 @@ def test_lookups_agree_with_the_servers_after_a_rejection(leader, agent):
         assert [record.port for records in answers for record in records] == accepted
 
 
+@pytest.mark.parametrize("service_id", ["", "web"])
+def test_lookups_omit_a_rejected_check(leader, agent, service_id):
+    def passing(member):
+        return len(member.get("/v1/health/service/web?passing&consistent"))
+
+    register(agent, "web")
+    agent.put("/v1/agent/check/pass/service:web")
+    for token, expected in [("", 1), (leader.token, 0)]:
+        check = {"name": "disk", "ttl": "1h", "service_id": service_id, "token": token}
+        agent.config["checks"] = [check]
+        agent.reload()
+        assert agent.get("/v1/agent/checks")["disk"]["Status"] == "critical"
+        until("equal results", lambda e=expected: passing(agent) == passing(leader) == e)
+        assert len(agent.query("web.service.consul").answer) == expected
+
+
 @pytest.mark.ci
 def test_agent_of_a_previous_server(server, client_agent, previous_binary):
     old = server(start=False)
