@@ -58,8 +58,9 @@ struct cluster_conn_events {
     /* All queued frames were passed to the kernel. It may be NULL. */
     void (*drained)(void *owner);
     /* A large frame is advancing in either direction, so the peer is alive although its responses
-     * are late. It may be NULL. */
-    void (*progress)(void *owner);
+     * are late. It may be NULL. It must not close the connection. Returns true if the cluster has
+     * FEATURE_FRAME_PROGRESS. */
+    bool (*progress)(void *owner);
     /* The connection failed, also before `open`. The owner must still close it. */
     void (*failed)(void *owner, const struct cluster_conn_error *error);
 };

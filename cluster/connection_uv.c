@@ -134,15 +134,12 @@ static void cluster_conn_on_partial(struct link *link)
 {
     struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
     const uint64_t now_ms = uv_now(conn->timer.loop);
-    if (!cluster_conn_reports_progress(conn)) {
-        return;
-    }
-    if (now_ms >= conn->next_receiving_ms) {
+    if (cluster_conn_reports_progress(conn) && conn->events->progress(conn->owner) &&
+        now_ms >= conn->next_receiving_ms) {
         struct buf empty = BUF_INIT;
         conn->next_receiving_ms = now_ms + RECEIVING_INTERVAL_MS;
         (void)cluster_conn_send_buf(conn, HANDSHAKE_RECEIVING, &empty); /* it is repeated */
     }
-    conn->events->progress(conn->owner);
 }
 
 static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice payload)
@@ -151,7 +148,7 @@ static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice 
     if (conn->state == CLUSTER_CONN_OPEN && type >= AGENT_HELLO) {
         conn->events->frame(conn->owner, type, payload);
     } else if (type == HANDSHAKE_RECEIVING && cluster_conn_reports_progress(conn)) {
-        conn->events->progress(conn->owner);
+        (void)conn->events->progress(conn->owner); /* this frame gets no response */
     } else if (conn->state <= CLUSTER_CONN_OPEN) {
         struct errmsg why = {""};
         cluster_conn_check(conn, conn->role->frame(conn, type, payload, &why), &why);

@@ -51,7 +51,9 @@ void agent_hello_encode(struct buf *out, const struct agent_hello *hello)
     buf_put_bytes(out, hello->tokens.agent);
     buf_put_bytes(out, hello->tokens.fallback);
     buf_put_bytes(out, hello->tokens.dns);
-    buf_put_u8(out, hello->flags);
+    if (hello->flags != 0) {
+        buf_put_u8(out, hello->flags);
+    }
     buf_fini(&node);
 }
 
@@ -101,6 +103,9 @@ void agent_status_encode(struct buf *out, const struct agent_status *status)
         buf_put_u8(out, server->status);
         buf_put_u8(out, server->leader);
     }
+    if (status->feature_version >= FEATURE_AGENT_VERSION) {
+        buf_put_u8(out, status->feature_version);
+    }
 }
 
 int agent_status_decode(struct slice payload, struct agent_status *out)
@@ -122,6 +127,7 @@ int agent_status_decode(struct slice payload, struct agent_status *out)
         server->status = rd_u8(&in);
         server->leader = rd_u8(&in) != 0;
     }
+    out->feature_version = rd_left(&in) > 0 ? rd_u8(&in) : 0;
     return protocol_outcome(&in);
 }
 

@@ -31,8 +31,8 @@ enum agent_frame {
     AGENT_HELLO = 32, /* an agent sends it again when its node record or its tokens change */
     AGENT_WELCOME,
     AGENT_REFUSED,
-    /* From a server: struct agent_status. From an agent: empty, or a report that older servers
-     * ignore (registry/lookups/agent_lookups.h). */
+    /* From a server: struct agent_status. From an agent: empty, or a report of lookups
+     * (registry/lookups/agent_lookups.h). */
     AGENT_HEARTBEAT,
     AGENT_SUBSCRIBE,
     AGENT_UNSUBSCRIBE,
@@ -50,8 +50,7 @@ struct agent_tokens {
 };
 
 enum agent_hello_flag {
-    AGENT_HELLO_SAME_CLUSTER = 1, /* a server of another cluster must refuse the agent */
-    AGENT_HELLO_LOOKUPS = 2       /* the agent reports its lookups */
+    AGENT_HELLO_SAME_CLUSTER = 1 /* a server of another cluster must refuse the agent */
 };
 
 /* The first message of a control connection. */
@@ -66,7 +65,7 @@ struct agent_hello {
     struct slice version; /* the Consul version that agent/members shows */
     struct reg_node node;
     struct agent_tokens tokens;
-    uint8_t flags; /* enum agent_hello_flag; older agents omit it, and older servers ignore it */
+    uint8_t flags; /* enum agent_hello_flag; omitted if it is 0 */
 };
 void agent_hello_encode(struct buf *out, const struct agent_hello *hello);
 int agent_hello_decode(struct slice payload, struct agent_hello *out);
@@ -96,6 +95,7 @@ struct agent_status {
     uint32_t agents;        /* client agents in the datacenter, or 0 if that is unknown */
     unsigned n_servers;     /* 0: the list has not changed */
     struct agent_server servers[REG_SERVERS_MAX];
+    uint8_t feature_version; /* of the cluster; it arrives as 0 below FEATURE_AGENT_VERSION */
 };
 void agent_status_encode(struct buf *out, const struct agent_status *status);
 int agent_status_decode(struct slice payload, struct agent_status *out);

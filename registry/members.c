@@ -59,7 +59,9 @@ struct reg_check reg_member_health(struct slice node,
     buf_put_u64(&value, settings->reconnect_timeout_ms);
     buf_put_u16(&value, settings->port);
     buf_put_bytes(&value, settings->version);
-    buf_put_u8(&value, settings->feature_version);
+    if (settings->feature_version != 0) {
+        buf_put_u8(&value, settings->feature_version);
+    }
     storage->failed = storage->failed || !buf_ok(&value);
     reg_list_begin(&map, storage);
     reg_list_add(&map, SLICE_LIT(SETTINGS_KEY));

@@ -228,6 +228,23 @@ static void client_consider_return(struct cluster_client *client, uint64_t now_m
     }
 }
 
+/* A connection keeps the feature version of its WELCOME, so the agent replaces it after an upgrade
+ * of the cluster. If that fails, the next heartbeat schedules another attempt. */
+static void client_consider_upgrade(struct cluster_client *client, uint64_t now_ms)
+{
+    struct control *control = &client->control;
+    if (control->phase != CONTROL_READY || control->upgrade_ms == 0 ||
+        now_ms < control->upgrade_ms) {
+        return;
+    }
+    control->upgrade_ms = 0;
+    struct known_server *server = server_list_find(&client->servers, control->address);
+    server = server != NULL ? server : server_list_preferred(&client->servers);
+    if (server != NULL) {
+        server->dial_once = true;
+    }
+}
+
 static void client_update_dialer(struct cluster_client *client)
 {
     const struct control *control = &client->control;
@@ -280,6 +297,7 @@ static uint64_t client_update(struct cluster_client *client, uint64_t now_ms)
     }
     const uint64_t join_ms = join_requests_update(&client->joins, open ? control->address : NULL);
     client_consider_return(client, now_ms);
+    client_consider_upgrade(client, now_ms);
     client_update_dialer(client);
     client_update_settled(client);
     return MIN(next_ms, join_ms);

@@ -15,6 +15,7 @@ enum {
     HEARTBEAT_WAIT_MS = 500, /* for the server's heartbeat, before the agent sends its own */
     REPORT_MIN_MS = 400,     /* between two reports of new consumers */
     MOVE_MAX_MS = 1000,      /* for which reads wait while the agent moves to another server */
+    UPGRADE_SPREAD_MS = 10,  /* for each agent of the datacenter */
     SHORT_LIVED_MS = 2000    /* a connection that ends this soon counts as a rejection */
 };
 
@@ -31,6 +32,9 @@ static void control_send_heartbeat(struct control *control, bool is_periodic)
 {
     struct buf report = BUF_INIT;
     agent_lookups_take(control->parts.store, is_periodic, clock_wall_ns() / 1000000000, &report);
+    if (control->feature_version < FEATURE_AGENT_LOOKUPS) {
+        buf_reset(&report);
+    }
     (void)control_send_frame(control, AGENT_HEARTBEAT, buf_slice(&report)); /* see send_error */
     buf_fini(&report);
 }
@@ -140,6 +144,10 @@ static int control_on_heartbeat(struct control *control, struct slice payload)
         return E_PROTO;
     }
     control_apply_status(control, &status);
+    if (status.feature_version > control->feature_version && control->upgrade_ms == 0) {
+        const uint64_t spread_ms = (uint64_t)control->times.agents * UPGRADE_SPREAD_MS + 1;
+        control->upgrade_ms = control->times.heard_ms + rng_below(control->parts.rng, spread_ms);
+    }
     /* Responding at once saves a wake-up, and one of the server's keepalive probes. */
     if (control->times.heard_ms + control->times.heartbeat_ms / 2 >= control->next_heartbeat_ms) {
         control->next_heartbeat_ms = control->times.heard_ms;
@@ -180,10 +188,11 @@ static void control_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
-static void control_on_progress(void *owner)
+static bool control_on_progress(void *owner)
 {
     struct control *control = owner;
     control->times.heard_ms = clock_mono_ms();
+    return control->feature_version >= FEATURE_FRAME_PROGRESS;
 }
 
 static void control_on_failed(void *owner, const struct cluster_conn_error *error)
@@ -202,9 +211,10 @@ static void control_set_cluster(struct control *control, const struct agent_welc
                  control->address);
     }
     memcpy(servers->cluster, welcome->cluster, AGENT_CLUSTER_ID);
-    /* At the first connection, the file may be one of an older release, without the ID. */
+    const bool was_pinned = servers->is_pinned;
+    servers->is_pinned = welcome->status.feature_version >= FEATURE_AGENT_VERSION;
     if (server_list_update(servers, &welcome->status) || changed ||
-        control->target.generation == 1) {
+        servers->is_pinned != was_pinned) {
         server_file_save(control->parts.file, servers);
     }
 }
@@ -233,6 +243,8 @@ void control_adopt(struct control *control,
     (void)snprintf(control->server, sizeof control->server, "%.*s",
                    (int)MIN(welcome->server.len, sizeof control->server),
                    welcome->server.len == 0 ? "" : welcome->server.p);
+    control->feature_version = welcome->status.feature_version;
+    control->upgrade_ms = 0;
     control_set_cluster(control, welcome);
     control_apply_status(control, &welcome->status);
     control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms + HEARTBEAT_WAIT_MS;

@@ -42,7 +42,7 @@ struct control_parts {
 struct control {
     struct control_parts parts;
     struct server_link link;
-    /* The owner may read these. */
+    /* The owner may read these, and may clear upgrade_ms. */
     enum control_phase phase;
     bool connected;
     struct link_health health;
@@ -51,8 +51,10 @@ struct control {
     struct agent_tunnel_hello tunnel_hello;
     char address[SERVER_ADDRESS_SIZE];
     char server[SERVER_NAME_SIZE];
-    uint64_t redial_ms; /* after a loss, when the first attempt may begin */
+    uint64_t redial_ms;  /* after a loss, when the first attempt may begin */
+    uint64_t upgrade_ms; /* when to reconnect for a new feature version; 0: it has not changed */
     /* Private. */
+    uint8_t feature_version; /* of the WELCOME */
     struct cluster_conn *conn;
     struct call_table calls;
     int send_error; /* a frame was lost, so the connection must be closed */

@@ -56,7 +56,7 @@ void client_hello_encode(struct client_hello *hello,
     const struct cluster_client_options *options = hello->options;
     char secrets[3][ACL_SECRET_MAX + 1];
     struct agent_hello message = {.feature_version = FEATURE_VERSION,
-                                  .flags = flags | AGENT_HELLO_LOOKUPS,
+                                  .flags = flags,
                                   .incarnation = hello->incarnation,
                                   .reconnect_timeout_ms = options->reconnect_timeout_ms,
                                   .serf_port = options->serf_port,

@@ -221,12 +221,13 @@ static void inbound_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
-static void inbound_on_progress(void *owner)
+static bool inbound_on_progress(void *owner)
 {
     struct inbound *inbound = owner;
     if (inbound->welcomed) {
         inbound->silent_ticks = 0;
     }
+    return reg_rules(inbound->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
 }
 
 static void inbound_on_failed(void *owner, const struct cluster_conn_error *error)

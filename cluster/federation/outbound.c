@@ -147,12 +147,13 @@ static void link_on_response(struct wan_link *link, struct slice payload)
 }
 
 /* The response to a heartbeat can wait behind other data. */
-static void link_on_progress(void *owner)
+static bool link_on_progress(void *owner)
 {
     struct wan_link *link = owner;
     if (link->welcomed) {
         link->waited_ticks = 0;
     }
+    return reg_rules(link->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
 }
 
 static void link_on_frame(void *owner, uint8_t type, struct slice payload)
@@ -165,7 +166,7 @@ static void link_on_frame(void *owner, uint8_t type, struct slice payload)
     } else if (type == AGENT_HEARTBEAT && link->welcomed) {
         link_on_heartbeat(link, payload);
     } else if (type == AGENT_RESPONSE && link->welcomed) {
-        link_on_progress(link);
+        link->waited_ticks = 0;
         link_on_response(link, payload);
     } else if (type == AGENT_REFUSED && agent_refusal_decode(payload, &refusal) == 0) {
         refusal.text.len = MIN(refusal.text.len, (size_t)REFUSAL_SHOWN_MAX);

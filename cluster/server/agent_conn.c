@@ -132,8 +132,11 @@ static void agent_conn_send_welcome(struct agent_conn *agent)
     const struct agent_listener *listener = agent->listener;
     struct buf payload = BUF_INIT;
     struct agent_welcome welcome = {.server = slice_str(listener->options.node),
-                                    .status = listener->status,
-                                    .zone_subnets = listener->options.zone_subnets};
+                                    .status = listener->status};
+    welcome.status.feature_version = agent->feature_version;
+    if (agent->feature_version >= FEATURE_AGENT_VERSION) {
+        welcome.zone_subnets = listener->options.zone_subnets;
+    }
     memcpy(welcome.cluster, listener->view.cluster_id, sizeof welcome.cluster);
     memcpy(welcome.ticket, agent->ticket, sizeof welcome.ticket);
     agent_welcome_encode(&payload, &welcome);
@@ -158,7 +161,8 @@ static void agent_conn_on_admitted(void *owner)
     heartbeats_refresh(listener);
     agent_conn_enter(agent, CONN_ADMITTED);
     listener->n_admitted++;
-    agent->omits_lookups = (agent->hello.flags & AGENT_HELLO_LOOKUPS) == 0;
+    agent->omits_lookups =
+        MIN(agent->hello.feature_version, agent->feature_version) < FEATURE_AGENT_LOOKUPS;
     agent_lookups_add_old_agents(listener->options.store, agent->omits_lookups);
     heartbeats_add(agent);
     cluster_conn_admit(agent->conn);
@@ -232,6 +236,7 @@ static void agent_conn_poll_sync(struct agent_conn *agent)
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER_CLUSTER,
                           "the agent belongs to another cluster");
     } else if (ready && version >= FEATURE_CLIENT_AGENTS && (!at_barrier || expired)) {
+        agent->feature_version = version;
         agent_conn_join(agent);
     } else if (expired && ready && version > 0) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER,
@@ -369,12 +374,13 @@ static void agent_conn_on_frame(void *owner, uint8_t type, struct slice payload)
     }
 }
 
-static void agent_conn_on_progress(void *owner)
+static bool agent_conn_on_progress(void *owner)
 {
     struct agent_conn *agent = owner;
     if (agent->state == CONN_ADMITTED) {
         heartbeats_on_frame(agent);
     }
+    return agent->feature_version >= FEATURE_FRAME_PROGRESS;
 }
 
 static void agent_conn_on_drained(void *owner)

@@ -31,6 +31,7 @@ static uint32_t heartbeats_interval_ms(const struct agent_listener *listener)
 static uint64_t heartbeats_digest(const struct agent_status *status)
 {
     uint64_t digest = hash64_mix(HASH64_INIT + status->heartbeat_ms + status->has_leader);
+    digest = hash64_step(digest, status->feature_version);
     for (unsigned i = 0; i < status->n_servers; i++) {
         const struct agent_server *server = &status->servers[i];
         digest = hash64(hash64(hash64(digest, server->name), server->node_id), server->address);
@@ -49,6 +50,7 @@ static void heartbeats_read_status(struct agent_listener *listener)
     status->leader_age_ms = (uint32_t)MIN(freshness.age_ms, UINT32_MAX);
     status->heartbeat_ms = heartbeats_interval_ms(listener);
     status->agents = membership_count(listener->membership);
+    status->feature_version = reg_rules(listener->options.store);
     status->n_servers = 0;
     for (unsigned i = 0; i < listener->view.n; i++) {
         const struct reg_server *server = &listener->view.servers[i];

@@ -62,7 +62,8 @@ struct agent_conn {
     struct barrier_waiter sync; /* precedes the authorization of a HELLO */
     bool store_is_current;      /* the read barrier has passed since the last HELLO */
     bool has_ticket;
-    bool omits_lookups; /* it was admitted without AGENT_HELLO_LOOKUPS */
+    bool omits_lookups;      /* it was admitted below FEATURE_AGENT_LOOKUPS */
+    uint8_t feature_version; /* of the cluster when the agent joined */
     struct member *member;
     struct subscriber *subscriber;
     struct agent_calls calls;

@@ -226,10 +226,12 @@ static int member_report_claim(struct member *member,
     struct member_claim claim = {
         .incarnation = hello->incarnation,
         .may_write_node = may_write_node,
-        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version,
-                     hello->feature_version},
+        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version, 0},
         .node = hello->node,
     };
+    if (reg_rules(member->membership->options.store) >= FEATURE_AGENT_REMOVALS) {
+        claim.settings.feature_version = hello->feature_version;
+    }
     struct buf encoded = BUF_INIT;
     member_claim_encode(&encoded, &claim);
     int rc = buf_ok(&encoded) ? member_claim_decode(buf_slice(&encoded), &claim) : E_NOMEM;

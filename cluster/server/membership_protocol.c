@@ -24,7 +24,9 @@ void member_claim_encode(struct buf *out, const struct member_claim *claim)
     buf_put_u16(out, claim->settings.port);
     buf_put_bytes(out, claim->settings.version);
     buf_put_bytes(out, buf_slice(&node));
-    buf_put_u8(out, claim->settings.feature_version); /* older servers omit and ignore it */
+    if (claim->settings.feature_version != 0) {
+        buf_put_u8(out, claim->settings.feature_version);
+    }
     buf_fini(&node);
 }
 

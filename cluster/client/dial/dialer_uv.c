@@ -139,8 +139,8 @@ static void attempt_greet(struct attempt *attempt)
 {
     const struct dialer_options *options = &attempt->dialer->options;
     struct buf hello = BUF_INIT;
-    options->events->hello(options->arg, attempt->may_change_cluster ? 0 : AGENT_HELLO_SAME_CLUSTER,
-                           &hello);
+    const bool demands_cluster = options->servers->is_pinned && !attempt->may_change_cluster;
+    options->events->hello(options->arg, demands_cluster ? AGENT_HELLO_SAME_CLUSTER : 0, &hello);
     const int rc =
         buf_ok(&hello) ? cluster_conn_send(attempt->conn, AGENT_HELLO, buf_slice(&hello)) : E_NOMEM;
     OPENSSL_cleanse(hello.p, hello.len); /* it holds tokens */
@@ -193,7 +193,7 @@ static void attempt_welcomed(struct attempt *attempt, const struct agent_welcome
     const struct dialer_options *options = &dialer->options;
     if (!attempt->may_change_cluster &&
         memcmp(welcome->cluster, options->servers->cluster, AGENT_CLUSTER_ID) != 0) {
-        attempt_fail_other_cluster(attempt); /* an older server has ignored the flag */
+        attempt_fail_other_cluster(attempt); /* one of the clusters lacks the flag */
         return;
     }
     if (!options->events->welcomed(options->arg, attempt->conn, attempt->address, welcome)) {

@@ -208,8 +208,10 @@ void server_list_encode(const struct server_list *list, uint64_t join_hash, stru
 {
     buf_put_u32(out, SAVED_MAGIC);
     buf_put_u64(out, join_hash);
-    buf_put_bytes(out, slice_of((const char *)list->cluster, sizeof list->cluster));
-    buf_put_bytes(out, SLICE_LIT(""));
+    if (list->is_pinned) {
+        buf_put_bytes(out, slice_of((const char *)list->cluster, sizeof list->cluster));
+        buf_put_bytes(out, SLICE_LIT(""));
+    }
     for (size_t i = 0; i < list->all.len; i++) {
         const struct known_server *server = &list->all.items[i];
         if ((server->sources & SERVER_FROM_HEARTBEAT) != 0) {
@@ -241,6 +243,7 @@ int server_list_decode(struct server_list *list, uint64_t join_hash, struct slic
     }
     if (cluster != NULL) {
         memcpy(list->cluster, cluster, sizeof list->cluster);
+        list->is_pinned = true;
     }
     if (saved_hash != join_hash) {
         return E_INVAL;

@@ -51,6 +51,8 @@ struct known_server {
 struct server_list {
     const char *node_id;               /* of the agent; borrowed */
     uint8_t cluster[AGENT_CLUSTER_ID]; /* that the agent belongs to; zeros: none yet */
+    bool
+        is_pinned; /* @cluster has FEATURE_AGENT_VERSION, so its ID is saved and HELLO demands it */
     VECTOR(struct known_server) all;
 };
 

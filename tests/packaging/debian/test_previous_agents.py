@@ -1,8 +1,9 @@
-"""Cluster identity and consumers, with agents and servers of the previous release."""
+"""Client agents in a cluster that also runs the previous release."""
 
 import pytest
 
 from tests.support.harness import until
+from tests.system.client_agents.watches import Requests, assert_woken, watch_paths
 
 pytestmark = pytest.mark.ci
 
@@ -31,7 +32,7 @@ def test_agent_refuses_an_old_server_of_another_cluster(server, client_agent, pr
     agent.output("join", node.server_address)
     agent.wait_logged("Synced node info")
     assert agent.get("/v1/health/service/consul")
-    agent.stop()  # sends a report of lookups
+    agent.stop()
     assert not node.logged("Rejected a client agent")
     node.kill()
     node.wipe()
@@ -39,3 +40,29 @@ def test_agent_refuses_an_old_server_of_another_cluster(server, client_agent, pr
     agent.start(wait=False)
     agent.wait_logged("belongs to another cluster")
     assert agent.request("GET", "/v1/status/ready").status == 503
+
+
+def test_connected_agent_gets_the_new_features_after_the_upgrade(
+    cluster, client_agent, binary, previous_binary
+):
+    servers = cluster(start=False)
+    old, new = servers[0], servers[1]
+    old.binary = str(previous_binary)
+    servers.start()
+    agent = client_agent(new)
+    agent.put("/v1/agent/service/register", {"Name": "web"})
+    until("the instance", lambda: new.get("/v1/catalog/service/web"))
+    session = agent.put("/v1/session/create", {})["ID"]
+    assert not new.get("/v1/x/list/readers")["Lookups"]["Complete"]
+
+    old.binary = str(binary)
+    old.restart()
+    until("the new version", lambda: new.get("/v1/x/list/readers")["Lookups"]["Complete"])
+    until("the new connection", lambda: len(agent.logged("Connected to a server")) > 1)
+    with Requests(agent, watch_paths(agent, 300)) as watches:
+        assert_woken(agent, watches)
+    new.put("/v1/x/deregister", {"Service": "web"})
+    until("the removal", lambda: not agent.get("/v1/agent/services"))
+    new.put("/v1/x/deregister", {"Service": "web", "IDs": ["web"], "Undo": True})
+    until("the undo", lambda: agent.get("/v1/agent/services"))
+    assert agent.get(f"/v1/session/info/{session}")
