@@ -8,7 +8,9 @@
  * (restore_pending.h). It is left out if clients could confuse it with a live instance. */
 #include <string.h>
 
+#include "registry/catalog/addresses.h"
 #include "registry/catalog/catalog_state.h"
+#include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/owner.h"
@@ -208,14 +210,36 @@ static bool has_successor_on(struct reg *r, struct slice server, const struct re
            reg_same_ip(live.address, s->address);
 }
 
+/* Returns true if the previous state has the cluster-owned instance @s on the client agent of its
+ * host (handover.h). */
+static bool has_successor_on_agent(struct reg *r, const struct reg_service *s)
+{
+    enum { NODES_MAX = 256 };
+    struct buf nodes = BUF_INIT;
+    struct reg_node node;
+    struct reg_service live;
+    bool found = false;
+    addresses_nodes_using(r->tx, s->address, NODES_MAX, &nodes);
+    stored_must(buf_ok(&nodes) ? 0 : E_NOMEM, "list of nodes");
+    for (struct rd it = rd_of(buf_slice(&nodes)); !found && rd_left(&it) > 0;) {
+        found = rows_find_node(r, rd_bytes(&it), &node) && reg_same_ip(node.address, s->address) &&
+                handover_is_client_node(r, node.name) &&
+                rows_find_service(r, node.name, reg_owned_said(s->id, s->address), &live) &&
+                slice_ieq(live.name, s->name);
+    }
+    buf_fini(&nodes);
+    return found;
+}
+
 static bool may_return(const struct merge *m, const struct reg_service *s)
 {
     if (s->origin == REG_ORIGIN_SYSTEM || s->origin == REG_ORIGIN_FILE) {
         /* A live server defines these itself. */
         return !is_live(m, s->node, none) || inherits(m, s->node, s->origin);
     }
-    bool replaced = false;
     merge_use_previous(m, true);
+    bool replaced = m->r->rules >= FEATURE_RESTORE_HANDOVER && s->origin == REG_ORIGIN_CLUSTER &&
+                    has_successor_on_agent(m->r, s);
     for (struct rd it = rd_of(buf_slice(&m->servers));
          !replaced && s->origin != REG_ORIGIN_CATALOG && rd_left(&it) > 0;) {
         replaced = has_successor_on(m->r, rd_bytes(&it), s);
