@@ -21,6 +21,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "registry/snapshot/restore_pending.h"
 
 /* Beyond options.outputs_max each further output is cut to so many bytes. */
 enum { CUT_TO = 256 };
@@ -86,7 +87,9 @@ static void output_keep(struct hc_check *check, struct slice output)
 /* The check fails, and the store has no output that says why. */
 static bool store_lacks_reason(const struct hc_check *check)
 {
-    return check->status != REG_PASSING && check->stored_output == hash64(0, slice_of(NULL, 0));
+    return check->status != REG_PASSING &&
+           (check->stored_output == hash64(0, slice_of(NULL, 0)) ||
+            check->stored_output == hash64(0, SLICE_LIT(REG_PENDING_OUTPUT)));
 }
 
 /* Must the newest result be written now? */

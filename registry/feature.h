@@ -63,6 +63,7 @@ enum {
     FEATURE_LOGIN_INDEX = 13,      /* a login or logout fails if its object was replaced */
     FEATURE_LIVE_EVENTS = 13,      /* a restore leaves the user events unchanged */
     FEATURE_RESTORE_HANDOVER = 13, /* a restore omits an instance that moved to a client agent */
+    FEATURE_RESTORE_REGISTER = 13, /* a registration replaces the status of a restored check */
     FEATURE_RESERVED_KEYS = 13,    /* deleting a parent prefix keeps the leader's keys */
     FEATURE_QUERY_TOKEN_HASH = 13, /* a prepared query stores the hash of its token's secret */
     FEATURE_RESTORE_RECOVERY =

@@ -3,6 +3,7 @@
 #include "cluster/client/local_diff.h"
 
 #include "registry/catalog/maintenance.h"
+#include "registry/snapshot/restore_pending.h"
 
 /* The servers truncate an output to 64 KiB, at the start of a character. */
 enum { OUTPUT_TRUNCATED_FROM = 64 * 1024 - 4 };
@@ -75,8 +76,8 @@ static enum local_action diff_check(const struct local_entry *entry)
                                  ? slice_starts(local.output, remote.output)
                                  : slice_eq(local.output, remote.output);
     const bool same_status = same_output && slice_eq(local.status, remote.status);
-    const bool status_is_ours =
-        entry->status_pending || entry->late_status || entry->late_definition;
+    const bool status_is_ours = entry->status_pending || entry->late_status ||
+                                entry->late_definition || reg_check_is_pending(&remote);
     /* The status comes first, because the servers may keep rejecting a new definition. */
     if (!same_status && status_is_ours && local_origin_is_ours(remote.origin)) {
         return LOCAL_SEND_STATUS;

@@ -448,7 +448,7 @@ static void register_check(struct reg *r, const struct reg_register *c, const st
     if (had) {
         check.create_index = was.create_index;
         check.node = was.node;
-        if ((c->flags & REG_REG_KEEP_STATUS) != 0) {
+        if ((c->flags & REG_REG_KEEP_STATUS) != 0 && !pending_is_replaced(r, &was)) {
             check.status = was.status;
             check.output = was.output;
         }

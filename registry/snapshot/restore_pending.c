@@ -7,7 +7,6 @@
 #include "registry/catalog/rows.h"
 
 #define PLACEHOLDER_PREFIX "_restored:"
-#define PENDING_OUTPUT "Restored from a snapshot; waiting for a fresh result"
 #define PLACEHOLDER_NOTES                                                                       \
     "This instance was restored from a snapshot and has no health check. Register it again to " \
     "remove this check."
@@ -16,7 +15,7 @@
 
 bool reg_check_is_pending(const struct reg_check *c)
 {
-    return slice_is(c->output, PENDING_OUTPUT) && reg_status_of(c->status) == REG_CRITICAL;
+    return slice_is(c->output, REG_PENDING_OUTPUT) && reg_status_of(c->status) == REG_CRITICAL;
 }
 
 bool reg_check_is_placeholder(const struct reg_check *c)
@@ -30,7 +29,7 @@ void pending_mark(const struct reg *r,
                   char since[REG_SINCE_SIZE])
 {
     c->status = SLICE_LIT("critical");
-    c->output = SLICE_LIT(PENDING_OUTPUT);
+    c->output = SLICE_LIT(REG_PENDING_OUTPUT);
     c->modify_index = index;
     reg_since_set(c, (struct reg_since){index, r->wall_ns / 1000000}, since);
 }
@@ -87,6 +86,12 @@ static void remove_check(struct reg *r, struct slice node, struct slice check_id
 {
     struct reg_result unused = {.ok = true};
     apply_deregister(r, &(struct reg_deregister){.node = node, .check_id = check_id}, &unused);
+}
+
+bool pending_is_replaced(const struct reg *r, const struct reg_check *c)
+{
+    return r->rules >= FEATURE_RESTORE_REGISTER && r->decoded.type == REG_CMD_REGISTER &&
+           reg_check_is_pending(c);
 }
 
 void pending_on_register(struct reg *r, struct slice node, struct slice service_id)

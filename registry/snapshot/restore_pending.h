@@ -8,6 +8,8 @@
 
 #include "registry/model.h"
 
+#define REG_PENDING_OUTPUT "Restored from a snapshot; waiting for a fresh result"
+
 /* Returns true if @c was restored and has had no result since. Pure. */
 bool reg_check_is_pending(const struct reg_check *c);
 /* Returns true if @c is the placeholder check of an instance. Pure. */
@@ -28,5 +30,7 @@ void pending_put_placeholder(struct reg *r, const struct reg_service *s);
 void pending_on_register(struct reg *r, struct slice node, struct slice service_id);
 /* Removes @c, which was just stored, if it is a placeholder that passes. */
 void pending_on_result(struct reg *r, const struct reg_check *c);
+/* Returns true if the current command is a registration that ends the pending state of @c. */
+bool pending_is_replaced(const struct reg *r, const struct reg_check *c);
 
 #endif

@@ -198,6 +198,49 @@ def test_repeating_with_trust_health_releases_the_instances(server):
     assert passing(node) == ["beating", "external", "unprobed"]
 
 
+@pytest.mark.parametrize("refresh", ["registration", "failed heartbeat"])
+def test_refreshed_instance_survives_the_next_restore(server, refresh):
+    node = server()
+    empty = save(node)
+    register(node, "a", Check=ttl("a"))
+    archive = save(node)
+    node.put("/v1/agent/service/deregister/a")
+    restore(node, archive)
+    if refresh == "registration":
+        register(node, "a", Check=ttl("a"))
+    else:
+        node.put("/v1/agent/check/fail/a")
+    until(
+        "a new output", lambda: "snapshot" not in node.request("GET", "/v1/health/state/any").text
+    )
+    restore(node, empty)
+    assert list(instances(node)) == ["a"]
+
+
+def test_instance_that_moved_to_an_agent_is_not_duplicated(server, client_agent):
+    node = server()
+    agent = client_agent(node, config={"advertise_addr": "127.0.0.7"})
+    register(node, "a", "127.0.0.7", Check=ttl("a"))
+    archive = save(node)
+    register(agent, "a", "127.0.0.7", Check=ttl("a"))
+    until("the move", lambda: not node.get("/v1/agent/services"))
+    restore(node, archive)
+    assert not node.get("/v1/agent/services")
+
+
+def test_returning_agent_keeps_its_status(server, client_agent):
+    node = server()
+    agent = client_agent(node)
+    register(agent, "a", Check=ttl("a"))
+    until("the instance", lambda: passing(node))
+    archive = save(node)
+    agent.stop()
+    until("the removal of the node", lambda: not instances(node))
+    restore(node, archive)
+    agent.start()
+    until("the agent's status", lambda: passing(node))
+
+
 def test_shared_ids_are_not_duplicated(server):
     node = server()
     for address in ("10.0.0.1", "10.0.0.2"):
