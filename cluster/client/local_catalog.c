@@ -95,8 +95,13 @@ static void catalog_apply_record(struct local_node *node, const struct reg_updat
     struct buf record = BUF_INIT;
     if (!item->removed && is_service) {
         local_service_encode(&record, &item->service);
+        entry->remote_create_index = item->service.create_index;
+        entry->remote_modify_index = item->service.modify_index;
     } else if (!item->removed) {
         local_check_encode(&record, &item->check);
+        entry->remote_create_index = item->check.create_index;
+        entry->remote_modify_index = item->check.modify_index;
+        entry->remote_since = reg_since_of(&item->check);
         catalog_note_binding(node, entry, item->check.service_id);
     }
     local_bytes_set(&entry->remote, local_buf_content(&record));

@@ -52,7 +52,10 @@ struct local_entry {
     struct local_epoch synced_epoch;
     struct local_bytes retained; /* the last deregistered record and its token, for an undo */
 
-    struct local_bytes remote; /* the encoded record of the catalog; empty: absent */
+    struct local_bytes remote;    /* the encoded record of the catalog; empty: absent */
+    uint64_t remote_create_index; /* these three fields are not part of @remote */
+    uint64_t remote_modify_index;
+    struct reg_since remote_since;
     struct local_bytes author; /* the encoded author of the change that is pending */
     uint64_t sequence;         /* of the last change of the definition */
     uint64_t status_sequence;  /* of the last change of the status */

@@ -4,6 +4,7 @@
 
 #include "base/log/log.h"
 #include "cluster/client/local_state.h"
+#include "registry/cache/cache.h"
 #include "registry/cache/rebooted_check.h"
 
 enum {
@@ -294,6 +295,10 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     const uint64_t expiry_ms = local_undo_expire(node);
     const uint64_t reply_ms = local_requests_step(node);
     const uint64_t write_ms = journal_deadline(node);
+    if (node->has_replaced) {
+        node->has_replaced = false;
+        reg_cache_announce_local(node->options.store);
+    }
     reg_reader_sync(node->reader); /* discards the notifications of our own commits */
     const uint64_t due_ms = MIN(MIN(late_ms, retry_ms), MIN(reply_ms, write_ms));
     return MIN(due_ms, expiry_ms);

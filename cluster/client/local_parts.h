@@ -58,6 +58,7 @@ struct local_node {
     uint64_t now_ms;     /* of the last step or proposal */
     size_t unsynced;
     bool stopping;
+    bool has_replaced; /* local_records_replace() has changed the cache since the last step */
 
     struct local_journal journal;
     struct list requests; /* oldest first */

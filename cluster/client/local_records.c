@@ -104,6 +104,27 @@ static void records_drop_checks(struct local_node *node, struct local_entry *ser
     }
 }
 
+/* Repeats the last update of @entry, which the cache received before it had the local record. */
+static void records_adopt_indexes(struct local_node *node, const struct local_entry *entry)
+{
+    char since[REG_SINCE_SIZE];
+    struct reg_update_item item = {.type = REG_ITEM_SERVICE};
+    if (entry->key.kind == LOCAL_SERVICE) {
+        item.service = local_service_of(entry->remote);
+        item.service.node = node->options.node;
+        item.service.create_index = entry->remote_create_index;
+        item.service.modify_index = entry->remote_modify_index;
+    } else {
+        item.type = REG_ITEM_CHECK;
+        item.check = local_check_of(entry->remote);
+        item.check.node = node->options.node;
+        item.check.create_index = entry->remote_create_index;
+        item.check.modify_index = entry->remote_modify_index;
+        reg_since_set(&item.check, entry->remote_since, since);
+    }
+    reg_cache_adopt_indexes(node->options.store, &item);
+}
+
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)
 {
     struct errmsg why;
@@ -122,7 +143,10 @@ void local_records_replace(struct local_node *node, struct local_entry *entry, s
                   "Cannot update the cache; fix the cause and restart the agent: %s=%.*s "
                   "error=\"%s\"",
                   local_entry_noun(entry), SLICE_ARGS(entry->key.id), why.text);
+    } else if (present && entry->remote.len > 0) {
+        records_adopt_indexes(node, entry);
     }
+    node->has_replaced = true;
 }
 
 /* ---- the start ---- */

@@ -317,7 +317,7 @@ void local_sync_connect(struct local_sync *sync, const struct agent_welcome *wel
 void local_sync_on_update(struct local_sync *sync, const struct reg_update *update)
 {
     local_node_on_update(sync->node, update);
-    local_sync_wake(sync);
+    local_sync_step(sync); /* at once, because the next frame may release a consistent read */
 }
 
 void local_sync_set_leader(struct local_sync *sync, bool has_leader)

@@ -220,3 +220,13 @@ void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_resul
         index_touch(r, REG_W_AGENT, buf_slice(&r->cache->node));
     }
 }
+
+void reg_cache_adopt_indexes(struct reg *r, const struct reg_update_item *item)
+{
+    cache_begin(r);
+    if (item->type == REG_ITEM_SERVICE) {
+        cache_put_service(r, &item->service);
+    } else {
+        cache_put_check(r, &item->check);
+    }
+}

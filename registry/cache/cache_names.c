@@ -6,7 +6,7 @@
  *                                 u8 unconfirmed
  *
  * The row keeps the servers' indexes of a service. The index tables hold the indexes that readers
- * see, which differ only after a local command in disconnected mode. */
+ * see, which differ only after a local command that no update follows. */
 #include "registry/acl/acl_object.h"
 #include "registry/cache/cache_private.h"
 #include "registry/reader.h"
@@ -146,8 +146,14 @@ static void cache_adopt_index(struct reg *r,
                               uint64_t previous,
                               uint64_t index)
 {
+    const uint64_t shown = index_stored(r->tx, kind, service);
+    if (r->cache->connected && previous <= index && index < shown) {
+        /* reg_cache_announce_local() is ahead of the servers. The index must not repeat a value. */
+        cache_show_index(r, kind, service, index == previous ? shown : shown + 1);
+        return;
+    }
     /* A local index can equal the new one by chance. Blocking queries must still see a change. */
-    const bool collides = index != previous && index == index_stored(r->tx, kind, service);
+    const bool collides = index != previous && index == shown;
     cache_show_index(r, kind, service, collides ? index + 1 : index);
 }
 
@@ -210,6 +216,26 @@ static void cache_name_switch_indexes(struct reg *r, struct cache_name *name)
 void cache_names_switch_indexes(struct reg *r)
 {
     cache_names_visit(r, cache_name_switch_indexes);
+}
+
+static void cache_name_announce(struct reg *r, struct cache_name *name)
+{
+    static const enum reg_watch_kind kinds[] = {REG_W_SERVICE, REG_W_SERVICE_CHECKS};
+    if (!name->unconfirmed) {
+        return;
+    }
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        cache_show_index(r, kinds[i], name->name, index_stored(r->tx, kinds[i], name->name) + 1);
+    }
+    name->unconfirmed = false;
+    cache_name_store(r, name);
+}
+
+void reg_cache_announce_local(struct reg *r)
+{
+    cache_begin(r);
+    cache_names_visit(r, cache_name_announce);
+    reg_commit(r);
 }
 
 /* ---- names ---- */

@@ -338,3 +338,25 @@ def test_a_full_disk_does_not_end_the_agent(network, server, client_agent):
         register_many(leader, "web", 2000)
         assert_same_lookups(agent, leader)
         agent.stop()
+
+
+def test_blocking_query_sees_an_adopted_change(server, client_agent):
+    """The servers' update precedes the change of the agent's own record."""
+    node = server()
+    agent = client_agent(node)
+    agent.put("/v1/agent/service/register", {"Name": "own"})
+    url = "/v1/health/service/own"
+    until("the instance", lambda: node.get(url))
+
+    def watch(count):
+        response = agent.request("GET", url)
+        while len(response.json()) != count:
+            response = agent.request("GET", f"{url}?index={response.headers['X-Consul-Index']}")
+
+    with ThreadPoolExecutor(1) as pool:
+        for undo in [False, True] * 20:
+            watcher = pool.submit(watch, int(undo))
+            agent.get(url)
+            node.put("/v1/x/deregister", {"Service": "own", "IDs": ["own"], "Undo": undo})
+            watcher.result()
+            until("equal responses", lambda: agent.get(url) == node.get(url))
