@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     for (size_t at = 0; at < size; at += READ_SIZE) {
         const size_t length = size - at < READ_SIZE ? size - at : READ_SIZE;
-        tunnel_h2_receive(h2, slice_of((const char *)data + at, length));
+        tunnel_h2_receive(h2, slice_of((const char *)data + at, length), at);
         finish_calls(h2);
         assert(h2->n_streams <= CALLS);
     }

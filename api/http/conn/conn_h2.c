@@ -238,9 +238,9 @@ static int submit_settings(nghttp2_session *session, const struct api_loop *a)
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
     };
     int rc = nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, all, sizeof all / sizeof all[0]);
-    return rc != 0
-               ? rc
-               : nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, H2_WINDOW);
+    const int32_t window = a->opts.tunnels ? (int32_t)H2_TUNNEL_WINDOW_MIN : (int32_t)H2_WINDOW;
+    return rc != 0 ? rc
+                   : nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, window);
 }
 
 struct h2 *h2_new(struct conn *c)
@@ -429,6 +429,9 @@ void h2_sent(struct h2 *h)
 void h2_receive(struct h2 *h, struct slice in)
 {
     struct conn *c = h->conn;
+    if (c->loop->opts.tunnels) {
+        h2_window_adapt(&h->window, h->session, in.len, uv_now(c->loop->uv));
+    }
     h->inside = true;
     ssize_t n = nghttp2_session_mem_recv(h->session, (const uint8_t *)in.p, in.len);
     h->inside = false;

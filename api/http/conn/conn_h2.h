@@ -16,6 +16,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "api/http/conn/conn_uv.h"
+#include "api/http/conn/window_h2.h"
 
 enum {
     H2_STREAMS_MAX = 2048,
@@ -57,6 +58,7 @@ struct h2 {
     unsigned n_parked;
     struct buf head; /* the fields of a head that is not complete yet: h2_stream_field() */
     size_t head_len; /* their size by RFC 9113, 6.5.2, with those that were not kept */
+    struct h2_window window; /* of a tunnel */
     struct h2_allowance resets;
     struct h2_allowance settings;
     int32_t head_id;    /* whose head that is; 0: none comes */

@@ -444,7 +444,7 @@ void h2_stream_owe(struct h2_stream *s)
 static bool may_send(const struct h2_stream *s)
 {
     return nghttp2_session_get_stream_remote_window_size(s->h2->session, s->id) > 0 &&
-           nghttp2_session_get_remote_window_size(s->h2->session) > 0;
+           (s->x.loop->opts.tunnels || nghttp2_session_get_remote_window_size(s->h2->session) > 0);
 }
 
 void h2_stream_stop(struct h2_stream *s)

@@ -25,8 +25,9 @@ enum {
     FORWARD_BUFFER_SIZE = 64 * 1024, /* a longer response is streamed */
     FORWARD_ATTEMPTS_MAX = 4,        /* in a row that each failed within FORWARD_ATTEMPT_MS */
     FORWARD_ATTEMPT_MS = 1000,
-    FORWARD_SHARED_SIZE = 64 * 1024, /* a request with a longer head or body is a transfer */
-    FORWARD_UNPARKED_MAX = 128,      /* with more requests, short reads are parked too */
+    FORWARD_LARGE_BODY_SIZE = 8 * 1024,
+    FORWARD_LARGE_HEAD_SIZE = 64 * 1024, /* for such a head, a server may close the tunnel */
+    FORWARD_UNPARKED_MAX = 128,          /* with more requests, short reads are parked too */
     FORWARD_POLL_MS = 5,
     FORWARD_STOP_MS = 2000
 };
@@ -544,10 +545,13 @@ static enum tunnel_call_kind forward_classify(struct request *r, bool is_read)
         }
     }
     if ((endpoint != NULL && (endpoint->flags & API_SPOOL) != 0) ||
-        r->head_bytes + r->body.len > FORWARD_SHARED_SIZE) {
+        r->head_bytes > FORWARD_LARGE_HEAD_SIZE) {
         return TUNNEL_TRANSFER;
     }
-    return is_read ? TUNNEL_READ : TUNNEL_WRITE;
+    if (is_read) {
+        return TUNNEL_READ;
+    }
+    return r->body.len > FORWARD_LARGE_BODY_SIZE ? TUNNEL_LARGE_WRITE : TUNNEL_WRITE;
 }
 
 static bool forward_admit(const struct forwarder *forwarder,

@@ -12,7 +12,8 @@ struct tunnel_call;
 enum tunnel_call_kind {
     TUNNEL_WRITE,
     TUNNEL_READ,
-    TUNNEL_TRANSFER, /* a snapshot or a large request, which never shares its tunnel */
+    TUNNEL_LARGE_WRITE,
+    TUNNEL_TRANSFER, /* a snapshot or a request with a large head, which never shares its tunnel */
     TUNNEL_WATCH,    /* a blocking query or a feed */
     TUNNEL_KINDS
 };

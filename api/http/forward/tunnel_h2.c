@@ -1,8 +1,7 @@
 /* The callbacks of nghttp2 only record what arrives, so the session is never entered twice. Frames
  * are encoded at once, because nghttp2 needs linear time to cancel a request in its queue.
  *
- * Only the windows of the streams limit the server. A caller that stops reading therefore delays no
- * other call. */
+ * A caller that stops reading occupies only the window of its stream, and delays no other call. */
 #include "api/http/forward/tunnel_h2.h"
 
 #include <stdlib.h>
@@ -163,7 +162,7 @@ struct tunnel_h2 *tunnel_h2_new(void)
         nghttp2_submit_settings(h2->session, NGHTTP2_FLAG_NONE, settings,
                                 sizeof settings / sizeof settings[0]) != 0 ||
         nghttp2_session_set_local_window_size(h2->session, NGHTTP2_FLAG_NONE, 0,
-                                              NGHTTP2_MAX_WINDOW_SIZE) != 0) {
+                                              H2_TUNNEL_WINDOW_MIN) != 0) {
         tunnel_h2_free(h2);
         return NULL;
     }
@@ -189,8 +188,9 @@ bool tunnel_h2_accepts(const struct tunnel_h2 *h2)
                                h2->session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
 }
 
-void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes)
+void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes, uint64_t now_ms)
 {
+    h2_window_adapt(&h2->window, h2->session, bytes.len, now_ms);
     h2->is_broken = h2->is_broken ||
                     nghttp2_session_mem_recv(h2->session, (const uint8_t *)bytes.p, bytes.len) < 0;
     tunnel_h2_encode(h2);
@@ -236,7 +236,8 @@ void tunnel_h2_pause(struct tunnel_h2 *h2, struct tunnel_call *call, bool pause)
 void tunnel_h2_remove(struct tunnel_h2 *h2, struct tunnel_call *call)
 {
     const int32_t id = call->stream_id;
-    const bool resets = call->kind != TUNNEL_WRITE || call->response.has_head;
+    const bool resets =
+        call->kind == TUNNEL_READ || call->kind == TUNNEL_WATCH || call->response.has_head;
     list_remove(&call->ready_link);
     call->stream_id = 0;
     if (id == 0) {

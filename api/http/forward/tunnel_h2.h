@@ -4,8 +4,7 @@
 #ifndef API_HTTP_FORWARD_TUNNEL_H2_H_
 #define API_HTTP_FORWARD_TUNNEL_H2_H_
 
-#include <nghttp2/nghttp2.h>
-
+#include "api/http/conn/window_h2.h"
 #include "api/http/forward/tunnel_call.h"
 
 struct tunnel_h2 {
@@ -15,6 +14,7 @@ struct tunnel_h2 {
     bool is_broken;     /* the connection must be closed */
     /* Private. */
     nghttp2_session *session;
+    struct h2_window window;
     struct buf fields;
 };
 
@@ -32,7 +32,7 @@ void tunnel_h2_submit(struct tunnel_h2 *h2,
                       struct buf *head,
                       struct slice body);
 /* Processes @bytes from the server. */
-void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes);
+void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes, uint64_t now_ms);
 /* Stops or resumes the response of @call. The server still sends the rest of its window. */
 void tunnel_h2_pause(struct tunnel_h2 *h2, struct tunnel_call *call, bool pause);
 /* Removes a submitted call. An unfinished read is canceled, and an unfinished write continues. */

@@ -8,7 +8,7 @@
 
 enum {
     POOL_READS_MAX = 65536,  /* and as many watches */
-    POOL_WRITES_MAX = 16384, /* and as many transfers */
+    POOL_WRITES_MAX = 16384, /* and as many large writes and transfers */
     POOL_EXCLUSIVE_WATCHES_MAX = 256,
     POOL_EXTERNAL_WATCHES_MAX = 8192, /* the same with a tunnel_source */
     POOL_OTHER_TUNNELS_MAX = 64,      /* beyond those of the watches */
@@ -23,6 +23,7 @@ enum {
 
 static const enum tunnel_role roles[TUNNEL_KINDS] = {[TUNNEL_WRITE] = TUNNEL_FOR_WRITES,
                                                      [TUNNEL_READ] = TUNNEL_FOR_READS,
+                                                     [TUNNEL_LARGE_WRITE] = TUNNEL_FOR_LARGE_WRITES,
                                                      [TUNNEL_TRANSFER] = TUNNEL_EXCLUSIVE,
                                                      [TUNNEL_WATCH] = TUNNEL_FOR_READS};
 
@@ -146,8 +147,8 @@ static struct tunnel *tunnel_pool_take(struct tunnel_pool *pool, enum tunnel_cal
     return NULL;
 }
 
-/* A handshake takes several round trips. A pool therefore keeps both shared tunnels open while it
- * is in use, and to another datacenter at all times. */
+/* A handshake takes several round trips. A pool therefore keeps the tunnels for reads and writes
+ * open while it is in use, and to another datacenter at all times. */
 static bool tunnel_pool_keeps_shared(const struct tunnel_pool *pool)
 {
     return tunnel_pool_is_wan(pool) ||
@@ -198,6 +199,7 @@ static unsigned tunnel_pool_demand(const struct tunnel_pool *pool)
     if (pool->can_share) {
         return (unsigned)tunnel_pool_lacks(pool, TUNNEL_FOR_WRITES) +
                (unsigned)tunnel_pool_lacks(pool, TUNNEL_FOR_READS) +
+               (pool->n_waiting[TUNNEL_LARGE_WRITE] > 0 ? 1U : 0U) +
                tunnel_pool_startable(pool, TUNNEL_TRANSFER);
     }
     unsigned demand = tunnel_pool_is_wan(pool) && list_empty(&pool->idle) ? 1 : 0;

@@ -1,6 +1,6 @@
 /* The HTTP tunnels of one serving loop: it opens them on demand and reuses them.
  *
- * All reads share one tunnel, and all writes share another, so that no read delays a session
+ * Reads, writes and large writes each share one tunnel, so that no bulk data delays a session
  * renewal. Consul and older servers need an exclusive tunnel for each call.
  *
  * The pool has no deadlines: a call waits until it gets a tunnel or its owner releases it. */

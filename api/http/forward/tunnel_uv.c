@@ -72,7 +72,7 @@ static void on_tunnel_data(struct stream *stream, struct slice bytes)
     struct tunnel_call *call = tunnel_first_call(t);
     t->active_ms = uv_now(t->loop->uv);
     if (t->h2 != NULL) {
-        tunnel_h2_receive(t->h2, bytes);
+        tunnel_h2_receive(t->h2, bytes, t->active_ms);
         tunnel_schedule_flush(t);
         tunnel_run_events(t);
         tunnel_notify_pool(t);

@@ -14,7 +14,7 @@
  * time therefore sends nothing more, so that later bytes cannot hide their age. */
 enum { TUNNEL_SILENCE_MS = 1000 };
 
-enum tunnel_role { TUNNEL_FOR_WRITES, TUNNEL_FOR_READS, TUNNEL_EXCLUSIVE };
+enum tunnel_role { TUNNEL_FOR_WRITES, TUNNEL_FOR_READS, TUNNEL_FOR_LARGE_WRITES, TUNNEL_EXCLUSIVE };
 
 struct tunnel {
     /* For the pool. */

@@ -53,7 +53,7 @@ def test_header_names_keep_their_spelling(leader, agent, path):
     assert sorted(forwarded.headers.keys()) == sorted(direct.headers.keys())
 
 
-@pytest.mark.parametrize("size", [0, 1, 65_535, 65_537, 400_000])
+@pytest.mark.parametrize("size", [0, 1, 8192, 8193, 400_000])
 def test_concurrent_writes_and_reads_keep_their_bodies(agent, size):
     def write_and_read(number, value):
         assert agent.put(f"/v1/kv/sized/{number}", value) is True

@@ -1,11 +1,16 @@
 """A slow link or a paused process is not a failure."""
 
 import signal
+import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 
+from tests.support.delayed_link import DelayedLink
 from tests.support.harness import until
+from tests.support.network import ip
 from tests.support.slow_link import SlowLink
 from tests.system.client_agents.members import health
 from tests.system.datacenters.federation import secondary, settings
@@ -59,6 +64,28 @@ def test_frame_can_take_longer_than_every_timeout(server, client_agent, directio
         assert agent.get(SHOP + "?consistent")
         until("the registration", lambda: node.get(SHOP))
         assert health(node, agent.name) == before
+        assert not agent.logged("Lost the connection")
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT"])
+def test_forwarded_values_do_not_fill_the_queue_of_a_router(network, method):
+    """The queue holds 9 s of data. The relay keeps the sender's kernel from seeing it."""
+    node = network.server()
+    agent = network.client_agent(node)
+    value = bytes(100_000)
+    node.put("/v1/kv/large", value)
+    for host in (node, agent):
+        ip(["link set eth0 gso_max_segs 1"], network.inside(host))
+
+    def transfer(_):
+        body = value if method == "PUT" else None
+        return agent.request(method, "/v1/kv/large?raw", body, timeout_s=120).status
+
+    with closing(DelayedLink(node, 0.001)), ThreadPoolExecutor(8) as pool:
+        for device in ("veth1", "relay1"):
+            command = f"tc qdisc add dev {device} root tbf rate 256kbit burst 4000 limit 300000"
+            subprocess.run(command.split(), check=True)
+        assert set(pool.map(transfer, range(8))) == {200}
         assert not agent.logged("Lost the connection")
 
 
