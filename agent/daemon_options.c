@@ -267,6 +267,7 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
         .node_ttl = (uint32_t)(c->dns_node_ttl_ns / 1000000000),
         .service_ttl = d->ttls,
         .n_service_ttl = (unsigned)c->dns_service_ttl.n,
+        .use_cache = c->dns_use_cache,
         .only_passing = c->dns_only_passing,
         .truncate = c->dns_enable_truncate == CONFIG_UNSET ? DNS_TRUNCATE_SRV
                     : c->dns_enable_truncate == CONFIG_ON  ? DNS_TRUNCATE_ALWAYS

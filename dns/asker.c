@@ -11,6 +11,7 @@
 #include <assert.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
 
 static void on_reply(struct dns_relay_req *req, const uint8_t *reply, size_t n);
 static void on_confirmed(struct dns_confirm_wait *wait, bool confirmed);
@@ -117,11 +118,54 @@ static bool asker_has_recursors_for_address(const struct dns_asker *asker)
     return asker->up.reverse && asker->responder->zone.options.n_recursors != 0;
 }
 
+/* Hashes the question, its options, the caller's zone and the agent's token. It omits the ID,
+ * cookies and the case of letters, which resolvers choose at random. Also parses the @query. */
+static uint64_t asker_response_key(struct dns_asker *asker, struct dns_query *query)
+{
+    const struct slice message = asker_forwarded_query(asker);
+    char room[ACL_SECRET_MAX + 1];
+    *query = (struct dns_query){0};
+    (void)dns_query_parse((const uint8_t *)message.p, message.len, query); /* it was valid */
+    const unsigned fields[] = {query->flags, query->type,   query->class,     query->edns,
+                               query->nsid,  query->dnssec, query->edns_size, query->ecs_len};
+    uint64_t key = hash64(asker->responder->seed + asker->request.transport,
+                          slice_of((const char *)fields, sizeof fields));
+    for (size_t i = 0; i < query->name_len; i++) {
+        key = hash64_step(key, (uint8_t)slice_lower((char)query->name[i]));
+    }
+    key = hash64(key, slice_of((const char *)query->ecs, query->ecs_len));
+    key = hash64(key, slice_from(message, query->len));
+    return hash64(key, dns_forwarder_token(asker->responder->zone.options.acl, room));
+}
+
+/* Writes the last response of a server to this query. Returns its length, or 0 if there is none. */
+static size_t asker_repeat_last_response(struct dns_asker *asker, uint8_t *out)
+{
+    struct dns_responder *responder = asker->responder;
+    if (asker->up.gap == DNS_GAP_NONE || !responder->zone.options.use_cache ||
+        responder->zone.options.acl_down_deny) {
+        return 0;
+    }
+    struct dns_query query;
+    const struct slice last = dns_last_responses_find(
+        &responder->last_responses, asker_response_key(asker, &query), clock_mono_ms() / 1000);
+    if (last.len < DNS_HEADER_SIZE + query.name_len) {
+        return 0;
+    }
+    const size_t len =
+        dns_respond_relayed(responder, &asker->request, (const uint8_t *)last.p, last.len, out);
+    memcpy(out + DNS_HEADER_SIZE, query.name, query.name_len); /* in the caller's spelling */
+    return len;
+}
+
 /* No recursor can be asked, for the reason @rc: write the answer without it. A CNAME then goes
  * without the records that it leads to. Returns 0 if a reverse lookup has begun another round. */
 static size_t asker_give_up(struct dns_asker *asker, int rc, uint8_t *out)
 {
-    size_t len = 0;
+    size_t len = asker_repeat_last_response(asker, out);
+    if (len > 0) {
+        return len;
+    }
     if (asker_has_recursors_for_address(asker)) {
         asker->responder->upstream = (struct dns_upstream){.host = false};
         rc = asker_ask(asker);
@@ -210,8 +254,16 @@ static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct
     struct dns_asker *asker = container_of(wait, struct dns_asker, forward);
     const uint8_t *message = (const uint8_t *)response.p;
     uint8_t *out = asker->responder->late;
-    const bool usable = status == 0 && (dns_reply_rcode(message) == DNS_RCODE_NOERROR ||
-                                        !asker_has_recursors_for_address(asker));
+    const bool use_cache = asker->responder->zone.options.use_cache;
+    const bool has_result =
+        status == 0 && (!use_cache || dns_reply_rcode(message) != DNS_RCODE_SERVFAIL);
+    const bool usable = has_result && (dns_reply_rcode(message) == DNS_RCODE_NOERROR ||
+                                       !asker_has_recursors_for_address(asker));
+    if (has_result && use_cache) {
+        struct dns_query query;
+        dns_last_responses_put(&asker->responder->last_responses, asker_response_key(asker, &query),
+                               usable ? response : SLICE_LIT(""), clock_mono_ms() / 1000);
+    }
     const size_t len =
         usable ? dns_respond_relayed(asker->responder, &asker->request, message, response.len, out)
                : asker_give_up(asker, E_CONN, out);

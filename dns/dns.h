@@ -55,6 +55,7 @@ struct dns_options {
     const struct dns_ttl *service_ttl;
     unsigned n_service_ttl;
     bool only_passing;
+    bool use_cache; /* on a client agent: dns/forward/last_responses.h */
     enum dns_truncate truncate;
     unsigned udp_answer_limit; /* set 3 for the default */
     unsigned a_record_limit;

@@ -107,6 +107,7 @@ void dns_zone_change(struct dns_zone *zone, const struct dns_options *options)
     o->soa_expire = options->soa_expire;
     o->soa_min_ttl = options->soa_min_ttl;
     o->limits_stale = options->limits_stale;
+    o->use_cache = options->use_cache;
     o->max_stale_ms = options->max_stale_ms;
     o->recursors = options->recursors;
     o->n_recursors = options->n_recursors;

@@ -56,7 +56,7 @@ int dns_responder_init(struct dns_responder *responder,
                        uint64_t seed,
                        struct errmsg *e)
 {
-    *responder = (struct dns_responder){.rd = rd};
+    *responder = (struct dns_responder){.rd = rd, .seed = seed};
     int rc = dns_zone_init(&responder->zone, options, e);
     if (rc != 0) {
         return rc;
@@ -90,6 +90,7 @@ void dns_responder_change(struct dns_responder *responder, const struct dns_opti
 
 void dns_responder_fini(struct dns_responder *responder)
 {
+    dns_last_responses_fini(&responder->last_responses);
     assert(owner_is_here(&responder->owner));
     dns_plan_builder_fini(&responder->builder);
     dns_cache_free(responder->cache);

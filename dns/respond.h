@@ -11,6 +11,7 @@
 #include "base/owner.h"
 #include "dns/answer.h"
 #include "dns/cache.h"
+#include "dns/forward/last_responses.h"
 #include "dns/rights.h"
 #include "dns/shed.h"
 
@@ -34,6 +35,8 @@ struct dns_responder {
     struct dns_confirm *confirm; /* set by the instance; NULL without a read barrier */
     struct dns_forwarder *forwarder; /* set by the instance; NULL on a server */
     struct dns_datacenters *datacenters; /* set by the instance */
+    struct dns_last_responses last_responses;
+    uint64_t seed;
     /* After DNS_RELAYED: what a recursor is to be asked. */
     struct dns_upstream {
         bool leader; /* no recursor: the query waits for a leader to confirm the store */

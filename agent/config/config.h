@@ -209,6 +209,7 @@ struct config {
     int64_t dns_node_ttl_ns;
     struct config_ttls dns_service_ttl;
     bool dns_only_passing;
+    bool dns_use_cache;
     enum config_switch dns_enable_truncate; /* CONFIG_UNSET: for SRV over UDP */
     int64_t dns_udp_answer_limit;
     int64_t dns_a_record_limit;

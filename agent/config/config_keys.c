@@ -199,7 +199,7 @@ const struct config_key config_keys[] = {
     LIVE("dns_config.soa.retry", SECONDS, dns_soa_retry),
     LIVE("dns_config.soa.expire", SECONDS, dns_soa_expire),
     LIVE("dns_config.soa.min_ttl", SECONDS, dns_soa_min_ttl),
-    QUIET("dns_config.use_cache", BOOL),
+    LIVE("dns_config.use_cache", BOOL, dns_use_cache),
     QUIET("dns_config.cache_max_age", DURATION),
     QUIET("dns_config.prefer_namespace", BOOL),
     LIVE("dns_config.enable_additional_node_meta_txt", BOOL, dns_node_meta_txt),

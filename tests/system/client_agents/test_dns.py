@@ -80,6 +80,23 @@ def test_cached_names_resolve_without_servers_and_others_fail(server, client_age
     until("a new tunnel", lambda: lookup(agent, "empty.node.consul")[0] == "NOERROR")
 
 
+def test_use_cache_repeats_the_last_response_without_servers(server, client_agent):
+    node = server()
+    populate(node)
+    agent = client_agent(node, config={"dns_config": {"use_cache": True}})
+    names = ("nearby.query.consul", "empty.node.consul", "new.node.consul")
+    assert [lookup(agent, name)[0] for name in names] == ["NOERROR", "NOERROR", "NXDOMAIN"]
+    node.put("/v1/catalog/deregister", {"Node": "empty"})
+    node.put("/v1/catalog/register", {"Node": "new", "Address": "10.0.0.7"})
+    last = [lookup(agent, name) for name in names]
+    assert [code for code, _ in last] == ["NOERROR", "NXDOMAIN", "NOERROR"]
+    node.kill()
+    assert [lookup(agent, name) for name in names] == last
+    mixed = agent.query("NeW.node.consul", tcp=True)
+    assert mixed.answer and str(mixed.question[0].name) == "NeW.node.consul."
+    assert lookup(agent, "nearby.query.consul", "SRV") == ("SERVFAIL", [])
+
+
 def test_token_of_the_agent_applies_and_not_that_of_the_server(server, client_agent):
     node = server(acl=True)
     populate(node)
