@@ -15,6 +15,7 @@
 #include "healthcheck/core.h"
 #include "healthcheck/probes/result.h"
 #include "registry/catalog/imported_check.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 
 #include <assert.h>
@@ -36,7 +37,7 @@ static bool alias_count_checks(struct verdict *verdict, struct reg_iter *it)
     while (!critical && reg_checks_next(it, &rec)) {
         bool itself =
             slice_eq(rec.check_id, verdict->self->id) && slice_ieq(rec.node, verdict->self->node);
-        if (itself || (verdict->local && !reg_origin_is_agent(rec.origin))) {
+        if (itself || (verdict->local && !reg_check_is_local(verdict->hc->reader, &rec))) {
             continue; /* an alias that saw itself would stay critical for ever */
         }
         if (verdict->local && slice_is(rec.output, REG_IMPORTED_OUTPUT)) {

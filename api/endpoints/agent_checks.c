@@ -9,6 +9,7 @@
 #include "api/json/render.h"
 #include "registry/acl/visibility.h"
 #include "registry/catalog/imported_check.h"
+#include "registry/catalog/maintenance.h"
 
 /* ---- reading ---- */
 
@@ -28,7 +29,7 @@ static bool render_checks(struct api_req *r,
     struct reg_check c;
     bool all = true;
     while (reg_checks_next(it, &c)) {
-        if (!reg_origin_is_agent(c.origin) || reg_check_lacks_definition(&c)) {
+        if (!reg_check_is_local(r->reader, &c) || reg_check_lacks_definition(&c)) {
             continue;
         }
         if (!reg_check_is_visible_on_any_node(r->acl, &c)) {
@@ -80,7 +81,7 @@ static bool has_checks(struct api_req *r)
     reg_read_begin(r->reader);
     reg_node_checks(r->reader, &it, handler_node(r));
     while (!found && reg_checks_next(&it, &c)) {
-        found = reg_origin_is_agent(c.origin);
+        found = reg_check_is_local(r->reader, &c);
     }
     reg_iter_end(&it);
     reg_read_end(r->reader);

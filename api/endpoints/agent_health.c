@@ -57,7 +57,7 @@ static enum verdict judge(struct api_req *r,
             reg_host_checks(r->reader, &it, s);
         }
         while (reg_checks_next(&it, &c)) {
-            if (!reg_origin_is_agent(c.origin)) {
+            if (!reg_check_is_local(r->reader, &c)) {
                 continue;
             }
             live_apply(r, live, &c);

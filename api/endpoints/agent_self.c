@@ -7,6 +7,7 @@
 #include "api/json/render.h"
 #include "base/text/json.h"
 #include "registry/acl/acl_config.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/members.h"
 
 static void str(struct json *j, const char *key, const char *value)
@@ -200,7 +201,7 @@ static void agent_counts(struct api_req *r, struct counts *n)
     reg_iter_end(&it);
     reg_node_checks(r->reader, &it, handler_node(r));
     while (reg_checks_next(&it, &c)) {
-        const bool own = reg_origin_is_agent(c.origin);
+        const bool own = reg_check_is_local(r->reader, &c);
         n->checks += own ? 1 : 0;
         n->scripts += own && c.probe.kind == REG_PROBE_SCRIPT ? 1 : 0;
         n->ttls += own && c.probe.kind == REG_PROBE_TTL ? 1 : 0;

@@ -18,6 +18,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/identity.h"
 #include "base/net/url.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 
 enum {
@@ -55,7 +56,8 @@ static bool listed_service(struct api_req *r, struct slice id, struct reg_servic
 static bool listed_check(struct api_req *r, struct slice id, struct reg_check *c)
 {
     struct reg_check other;
-    bool here = reg_check_find(r->reader, handler_node(r), id, c) && reg_origin_is_agent(c->origin);
+    bool here =
+        reg_check_find(r->reader, handler_node(r), id, c) && reg_check_is_local(r->reader, c);
     bool own =
         here && (c->service_name.len > 0 ? acl_may(r->acl, ACL_SERVICE, c->service_name, ACL_WRITE)
                                          : acl_may(r->acl, ACL_NODE, c->node, ACL_WRITE));

@@ -15,6 +15,20 @@ bool reg_is_maintenance(const struct reg_check *c)
            slice_starts(c->check_id, SLICE_LIT("_service_maintenance:"));
 }
 
+bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)
+{
+    if (check->origin != REG_ORIGIN_CATALOG || !reg_is_maintenance(check)) {
+        return reg_origin_is_agent(check->origin);
+    }
+    struct reg_service service;
+    const struct acl *caller = reg_read_as(rd, NULL); /* the agent endpoints need no node:read */
+    const bool local = reg_node_is_client_agent(rd, check->node) &&
+                       reg_service_find(rd, check->node, check->service_id, &service) &&
+                       reg_origin_is_agent(service.origin);
+    (void)reg_read_as(rd, caller); /* it returns NULL */
+    return local;
+}
+
 void reg_maintenance_define(struct buf *b, int64_t until_ns)
 {
     buf_add_str(b, "{\"Until\":\"");

@@ -17,6 +17,7 @@ from tests.system.client_agents.registrations import (
 
 MAINTENANCE = "_service_maintenance:web"
 LATER = "2099-01-01T00:00:00Z"
+NODE = {"Node": "host", "Address": "127.0.0.1", "SkipNodeUpdate": True}
 ACL = {"enabled": True, "default_policy": "deny"}
 
 
@@ -193,6 +194,28 @@ def test_maintenance_ends_from_either_side(leader, agent):
     wait_connected(agent, False)
     response = agent.request("PUT", path + "false")
     assert response.status == 500 and "disconnected" in response.text
+
+
+def test_agent_endpoints_show_maintenance_from_the_console(leader, agent):
+    token = leader.create_token('service "web" { policy = "write" }')
+    external = {"ID": "external", "Service": "web"}
+    leader.put("/v1/catalog/register", {**NODE, "Service": external})
+    for member in (agent, leader):
+        register(member, "web")
+        register(member, "proxy", {"AliasService": "web"})
+        wait_status(leader, member, "service:proxy", "passing")
+    maintain(leader)
+    for member in (leader, agent):
+        wait_status(leader, member, "service:proxy", "critical")
+        for path in ("id/web", "name/web"):
+            url = f"/v1/agent/health/service/{path}?format=text"
+            response = member.request("GET", url, token=token)
+            assert (response.status, response.text) == (503, "maintenance")
+        assert set(member.get("/v1/agent/checks", token=token)) == {"service:web", MAINTENANCE}
+        assert member.get("/v1/agent/self")["Stats"]["agent"]["checks"] == "3"
+        assert "web" in member.output("maint")
+        member.put(f"/v1/agent/check/deregister/{MAINTENANCE}", token=token)
+        wait_status(leader, member, "service:proxy", "passing")
 
 
 def test_returning_instance_does_not_replace_newer_routes(leader, agent):
