@@ -288,6 +288,7 @@ static void on_expired(struct hc_timer *timer, uint64_t now_ns)
     const uint64_t extension_ns =
         hc_stall_extension(&check->stalled_ns, hc_stalled_ns(check->hc), check->ttl.ttl_ns);
     owed = extension_ns > owed ? extension_ns : owed;
+    owed = owed < check->ttl.ttl_ns ? owed : check->ttl.ttl_ns;
     if (owed == 0) {
         const struct reg_proposer_status status = reg_proposer_status(check->hc->options.proposer);
         owed = hc_ttl_postponement(&check->ttl, status.contact, now_ns);

@@ -44,19 +44,20 @@ void local_mark_changed(struct local_node *node, struct local_entry *entry)
 
 /* ---- start and stop ---- */
 
-static bool node_result_is_old(const struct local_node *node, const struct local_entry *entry)
+static bool node_result_is_old(const struct local_entry *entry, uint64_t downtime_ms)
 {
+    if (entry->key.kind != LOCAL_CHECK || entry->record.len == 0) {
+        return false;
+    }
     const struct reg_probe probe = local_check_of(entry->record).probe;
     const int64_t ttl_ms = probe.kind == REG_PROBE_TTL ? probe.ttl_ns / 1000000 : 0;
-    return node->options.downtime_ms > (uint64_t)MAX(ttl_ms, (int64_t)LOCAL_RESTART_MS);
+    return probe.kind != REG_PROBE_NONE && /* maintenance is a setting, not a result */
+           downtime_ms > (uint64_t)MAX(ttl_ms, (int64_t)LOCAL_RESTART_MS);
 }
 
 static void node_reset_check(struct local_node *node, struct local_entry *entry)
 {
     struct reg_check check = local_check_of(entry->record);
-    if (check.probe.kind == REG_PROBE_NONE) {
-        return; /* maintenance is a setting, not a result */
-    }
     struct buf record = BUF_INIT;
     check.status = SLICE_LIT("critical");
     check.output = SLICE_LIT(REG_REBOOTED_OUTPUT);
@@ -86,8 +87,7 @@ static void node_resume_entry(struct local_node *node,
     if (!same_node || (present && local_entry_origin(entry, entry->record) == REG_ORIGIN_FILE)) {
         entry->synced_index = 0;
     }
-    if (present && entry->key.kind == LOCAL_CHECK &&
-        (rebooted || node_result_is_old(node, entry))) {
+    if (node_result_is_old(entry, rebooted ? UINT64_MAX : options->downtime_ms)) {
         node_reset_check(node, entry);
     }
     local_mark_unsynced(node, entry, entry->pending || entry->status_pending);
@@ -147,6 +147,23 @@ int local_node_new(struct local_node **out,
     }
     *out = node;
     return 0;
+}
+
+void local_node_resume(struct local_node *node, uint64_t paused_ms)
+{
+    log_warn(LOCAL_LOG,
+             "The agent was paused; outdated checks are critical until their next result: "
+             "paused_ms=%llu",
+             (unsigned long long)paused_ms);
+    for (struct list *at = node->table.entries.next; at != &node->table.entries; at = at->next) {
+        struct local_entry *entry = container_of(at, struct local_entry, link);
+        if (node_result_is_old(entry, paused_ms)) {
+            node_reset_check(node, entry);
+            entry->status_sequence = ++node->sequence;
+            local_records_recreate(node, entry);
+        }
+    }
+    reg_commit(node->options.store);
 }
 
 void local_node_stop(struct local_node *node)

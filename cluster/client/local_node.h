@@ -20,6 +20,7 @@ enum {
     LOCAL_RESPONSE_MS = 1000, /* how long a response waits for the servers */
     LOCAL_REQUESTS_MAX = 8192,
     LOCAL_RESTART_MS = 5000, /* the downtime for which the result of any check stays valid */
+    LOCAL_PAUSE_MS = 15000,  /* the same for a pause, which the servers tolerate for this long */
     /* For how long the agent must be connected to a cluster with a leader until a command with an
      * unknown outcome can no longer be committed. It must exceed the servers' rpc_hold_timeout. */
     LOCAL_LATE_MS = 60000
@@ -70,6 +71,10 @@ size_t local_node_unsynced(const struct local_node *node);
 
 /* Returns true if there are local entries, and the last write has succeeded. */
 bool local_node_has_saved_entries(const struct local_node *node);
+
+/* Resets the checks as a restart with the downtime @paused_ms does. After a pause of more than
+ * LOCAL_PAUSE_MS, call it before the next proposal or step. */
+void local_node_resume(struct local_node *node, uint64_t paused_ms);
 
 /* Disconnects for good, and makes the next write the last one. */
 void local_node_stop(struct local_node *node);

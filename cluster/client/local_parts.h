@@ -104,6 +104,9 @@ void local_records_read(struct local_node *node, const struct local_entry *entry
 /* Makes @record the local record of @entry and writes it to the cache, without a commit. An empty
  * @record removes the entry, and the checks of a service. */
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record);
+/* Writes the check @entry to the cache as a new record, without a commit. The probe thread then
+ * starts the check again, and the cache rejects the results of earlier probes. */
+void local_records_recreate(struct local_node *node, struct local_entry *entry);
 /* Sets whether lookups show the remote record of a service in place of the local one. */
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected);
 /* Returns true if the cache has a record for @key that was registered through the catalog. */

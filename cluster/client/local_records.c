@@ -125,13 +125,9 @@ static void records_adopt_indexes(struct local_node *node, const struct local_en
     reg_cache_adopt_indexes(node->options.store, &item);
 }
 
-void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)
+static void records_update_cache(struct local_node *node, struct local_entry *entry)
 {
     struct errmsg why;
-    if (!local_entry_set(&node->table, entry, record, local_slice(entry->token))) {
-        /* The service of this check has been removed in the meantime. */
-        (void)local_entry_set(&node->table, entry, slice_of(NULL, 0), local_slice(entry->token));
-    }
     const bool present = entry->record.len > 0;
     if (!present) {
         records_drop_checks(node, entry);
@@ -147,6 +143,21 @@ void local_records_replace(struct local_node *node, struct local_entry *entry, s
         records_adopt_indexes(node, entry);
     }
     node->has_replaced = true;
+}
+
+void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)
+{
+    if (!local_entry_set(&node->table, entry, record, local_slice(entry->token))) {
+        /* The service of this check has been removed in the meantime. */
+        (void)local_entry_set(&node->table, entry, slice_of(NULL, 0), local_slice(entry->token));
+    }
+    records_update_cache(node, entry);
+}
+
+void local_records_recreate(struct local_node *node, struct local_entry *entry)
+{
+    (void)records_remove(node, entry->key, NULL); /* the write reports a broken cache */
+    records_update_cache(node, entry);
 }
 
 /* ---- the start ---- */

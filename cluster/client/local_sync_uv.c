@@ -5,11 +5,12 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/clock_boot.h"
 #include "base/log/metrics.h"
 #include "cluster/client/local_file.h"
 #include "cluster/client/local_node.h"
 
-/* After a crash, the downtime seems longer by up to this time. */
+/* After a crash, the downtime seems longer by up to this time. A pause seems shorter by as much. */
 enum { TOUCH_INTERVAL_MS = 2000 };
 
 struct local_sync {
@@ -19,6 +20,7 @@ struct local_sync {
     uv_loop_t *loop;
     uv_async_t wake;
     uv_timer_t timer;
+    uint64_t timer_due_ms; /* by clock_boot_ms(), which includes a suspension; 0: not set */
     uint64_t touch_due_ms;
     bool stopping;
     uv_work_t touch; /* it reads only the path of the file */
@@ -94,9 +96,11 @@ static void local_sync_on_touched(uv_work_t *work, int status)
 /* Records that the stored statuses are still current. Returns the next time to do so. */
 static uint64_t local_sync_touch(struct local_sync *sync, uint64_t now_ms)
 {
-    if (sync->writing || sync->touching || sync->stopping ||
-        !local_node_has_saved_entries(sync->node)) {
+    if (sync->stopping || !local_node_has_saved_entries(sync->node)) {
         return UINT64_MAX;
+    }
+    if (sync->writing || sync->touching) {
+        return now_ms + TOUCH_INTERVAL_MS; /* the timer also detects a pause */
     }
     if (now_ms >= sync->touch_due_ms) {
         sync->touch_due_ms = now_ms + TOUCH_INTERVAL_MS;
@@ -118,6 +122,17 @@ static void local_sync_start_write(struct local_sync *sync, uint64_t now_ms)
 
 /* ---- the loop ---- */
 
+/* Resets outdated checks if the timer is long overdue. Returns clock_boot_ms(). */
+static uint64_t local_sync_detect_pause(struct local_sync *sync)
+{
+    const uint64_t boot_ms = clock_boot_ms();
+    if (sync->timer_due_ms != 0 && boot_ms > sync->timer_due_ms + LOCAL_PAUSE_MS) {
+        local_node_resume(sync->node, boot_ms - sync->timer_due_ms);
+        sync->timer_due_ms = 0;
+    }
+    return boot_ms;
+}
+
 static void local_sync_on_timer(uv_timer_t *timer)
 {
     local_sync_step(container_of(timer, struct local_sync, timer));
@@ -128,6 +143,7 @@ static void local_sync_step(struct local_sync *sync)
     if (sync->closed) {
         return;
     }
+    const uint64_t boot_ms = local_sync_detect_pause(sync);
     const uint64_t now_ms = clock_mono_ms();
     const uint64_t step_ms = local_node_step(sync->node, now_ms);
     local_sync_start_write(sync, now_ms);
@@ -139,10 +155,12 @@ static void local_sync_step(struct local_sync *sync)
         uv_close((uv_handle_t *)&sync->wake, NULL);
         uv_close((uv_handle_t *)&sync->timer, NULL);
     } else if (due_ms == UINT64_MAX) {
+        sync->timer_due_ms = 0;
         (void)uv_timer_stop(&sync->timer); /* it cannot fail */
     } else {
-        (void)uv_timer_start(&sync->timer, local_sync_on_timer,
-                             due_ms > now_ms ? due_ms - now_ms : 0, 0); /* the handle is open */
+        const uint64_t delay_ms = due_ms > now_ms ? due_ms - now_ms : 0;
+        sync->timer_due_ms = boot_ms + delay_ms;
+        (void)uv_timer_start(&sync->timer, local_sync_on_timer, delay_ms, 0); /* it is open */
     }
 }
 
@@ -152,6 +170,7 @@ static void local_sync_take_proposals(struct local_sync *sync)
     struct list *link;
     list_init(&taken);
     (void)queue_take(&sync->proposals, &taken); /* the list shows the number */
+    (void)local_sync_detect_pause(sync);        /* the time is not needed */
     const uint64_t now_ms = clock_mono_ms();
     while ((link = list_pop(&taken)) != NULL) {
         local_node_propose(sync->node, container_of(link, struct reg_proposal, reply.link), now_ms);

@@ -1,7 +1,10 @@
 """Undo, maintenance, routes and statuses of a client agent's instances, across its restarts."""
 
+import signal
+
 import pytest
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.system.client_agents.registrations import (
     TTL,
@@ -246,6 +249,38 @@ def test_old_status_is_never_published(leader, agent, end):
     start(agent)
     assert leader.get("/v1/health/service/daily?passing")
     assert len(services(leader, agent)) == 3 and not was_passing(leader, since)
+
+
+@pytest.mark.parametrize("node", ["alive", pytest.param("failed", marks=pytest.mark.long)])
+def test_long_pause_resets_old_statuses(leader, agent, tmp_path, node):
+    clocks = Clocks(tmp_path)
+    agent.stop()
+    agent.env = clocks.env
+    start(agent)
+    url = f"http://{leader.http_address}/v1/"
+    probe = {"Interval": "9999h", "Status": "passing"}
+    register(agent, "web")
+    register(agent, "web", {**probe, "HTTP": url + "missing"}, ID="http")
+    register(agent, "healthy", {**probe, "HTTP": url + "status/leader"})
+    register(agent, "daily", {**TTL, "TTL": "24h"})
+    agent.put("/v1/agent/check/pass/service:web")
+    clocks.shift(suspended_s=8)
+    register(agent, "other")  # the agent looks for a pause before each change
+    wait_synced(agent)
+    assert len(leader.get("/v1/health/service/web?passing")) == 2
+
+    agent.signal(signal.SIGSTOP)
+    if node == "failed":
+        until("the failure", lambda: not leader.get("/v1/health/service/web?passing"), 60)
+    since = index(leader)
+    clocks.shift(suspended_s=3600)
+    agent.signal(signal.SIGCONT)
+    until("a new result", lambda: "200 OK" in str(leader.get("/v1/health/service/healthy?passing")))
+    assert leader.get("/v1/health/service/daily?passing")
+    assert not leader.get("/v1/health/service/web?passing")
+    assert node == "alive" or not was_passing(leader, since)
+    agent.put("/v1/agent/check/pass/service:web")
+    wait_status(leader, agent, "service:web", "passing")
 
 
 @pytest.mark.ci

@@ -961,6 +961,19 @@ static void ttl_checks_exclude_stalls_and_mark_outdated_results(void **state)
     close_world();
 }
 
+static void stall_extends_a_ttl_by_at_most_one_ttl(void **state)
+{
+    (void)state;
+    open_leader();
+    const struct reg_probe ttl = {.kind = REG_PROBE_TTL, .ttl_ns = (int64_t)(10 * SECOND)};
+    own("ttl", 200, &ttl, 0);
+    assert_null(next_decision(9 * SECOND));
+    hc_schedule_woke(&w.servers[0].hc->loop.schedule, 0, 40 * SECOND);
+    assert_null(run_leader(10 * SECOND));
+    assert_non_null(run_leader(2 * SECOND));
+    close_world();
+}
+
 static void probe_result_from_before_a_stall_is_discarded(void **state)
 {
     (void)state;
@@ -1111,6 +1124,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(targets_that_hang_together_are_all_noticed),
         cmocka_unit_test(session_leases_belong_to_a_term_and_exclude_stalls),
         cmocka_unit_test(ttl_checks_exclude_stalls_and_mark_outdated_results),
+        cmocka_unit_test(stall_extends_a_ttl_by_at_most_one_ttl),
         cmocka_unit_test(probe_result_from_before_a_stall_is_discarded),
         cmocka_unit_test(a_throttled_server_reports_a_target_that_hangs),
         cmocka_unit_test(critical_service_is_deregistered_only_on_current_knowledge),
