@@ -221,6 +221,24 @@ def test_agent_endpoints_show_maintenance_from_the_console(leader, agent):
         wait_status(leader, member, "service:proxy", "passing")
 
 
+@pytest.mark.ci
+def test_catalog_entries_last_as_long_as_the_node(leader, client_agent):
+    agent = client_agent(leader, name="host", acl=True, config={"leave_on_terminate": False})
+    token = leader.create_token('service "web" { policy = "write" }')
+    agent.put("/v1/agent/service/register", {"Name": "web"}, token=token)
+    wait_synced(agent)
+    delete_token(leader, token)
+    leader.put("/v1/catalog/register", {**NODE, "Check": {"Name": "external"}})
+    agent.stop()
+    wait_status(leader, agent, "serfHealth", "critical")
+    start(agent)
+    assert "external" in checks(leader, agent) and services(leader, agent)
+    leave(leader, agent)
+    agent.start()
+    until("the rejection", lambda: agent.logged("rejected a registration"))
+    assert "external" not in checks(leader, agent) and not services(leader, agent)
+
+
 def test_returning_instance_does_not_replace_newer_routes(leader, agent):
     register(agent, "web", Meta={"route-api": "GET /a"})
     wait_synced(agent)
