@@ -18,6 +18,7 @@
 #include "dns/text.h"
 #include "registry/cache/zone_subnets.h"
 #include "registry/catalog/zone.h"
+#include "registry/feature.h"
 #include "registry/federation.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
@@ -233,7 +234,7 @@ size_t dns_respond_forwarded(struct dns_responder *responder,
                              size_t max)
 {
     struct dns_query query;
-    if (request->tunnel != NULL ||
+    if (request->tunnel != NULL || reg_reader_rules(responder->rd) < FEATURE_FORWARDED_ZONE ||
         dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
         return 0;
     }

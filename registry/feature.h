@@ -72,6 +72,7 @@ enum {
     FEATURE_SHARED_TUNNELS = 13, /* forwarded requests share HTTP/2 tunnels */
     FEATURE_AGENT_VERSION = 13,  /* agents get this version and zones, and store more state */
     FEATURE_FRAME_PROGRESS = 13, /* the receiver of a large frame reports its progress */
+    FEATURE_FORWARDED_ZONE = 13, /* a forwarded DNS query carries the caller's zone */
     FEATURE_AGENT_LOOKUPS = 13,  /* client agents report their lookups */
     FEATURE_AGENT_REMOVALS = 13, /* the catalog records what was removed from an agent's node */
 

@@ -176,6 +176,11 @@ void reg_reader_sync(struct reg_reader *rd)
     }
 }
 
+uint8_t reg_reader_rules(const struct reg_reader *rd)
+{
+    return reg_rules(rd->reg);
+}
+
 uint64_t reg_reader_seen(const struct reg_reader *rd)
 {
     return rd->seen;

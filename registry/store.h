@@ -127,6 +127,7 @@ bool reg_tidy(struct reg *r, uint64_t budget_ns);
 /* Any thread: the feature version of the newest entry; 0: nothing was applied. All servers of its
  * time knew them, also one that cannot be asked now. */
 uint8_t reg_rules(const struct reg *r);
+uint8_t reg_reader_rules(const struct reg_reader *rd); /* of the store of @rd */
 /* Writer thread, between commits: put the copy @path (in the store's directory; checked and synced)
  * in the place of all there is, durably: it becomes the newest checkpoint and the live file.
  * Readers move over at their next reg_read_begin(); everything is announced as changed. The
