@@ -122,6 +122,16 @@ static bool rejoin_is_from_agent(const struct reg_service *service)
     return service->origin == REG_ORIGIN_AGENT || service->origin == REG_ORIGIN_FILE;
 }
 
+bool rejoin_awaits(struct reg *r, const struct reg_service *service)
+{
+    struct reg_node node;
+    struct key key;
+    struct expiring_row row;
+    return r->rules >= FEATURE_AGENT_REMOVALS && rejoin_is_from_agent(service) &&
+           rows_find_node(r, service->node, &node) &&
+           expiring_find(r->tx, expiring_key(&key, &rejoin_indexes, node.id, service->id), &row);
+}
+
 uint64_t rejoin_take_index(struct reg *r, const struct reg_service *service)
 {
     struct buf value = BUF_INIT;

@@ -10,6 +10,8 @@
 
 /* Saves the state of @node if it is a client agent. Call it before the node is removed. */
 void rejoin_save(struct reg *r, const struct reg_node *node);
+/* Returns true if @service was removed with its node, and its saved state awaits the agent. */
+bool rejoin_awaits(struct reg *r, const struct reg_service *service);
 /* Returns the CreateIndex for the new instance @service, and deletes the saved one. That applies
  * only if the instance still has the same routes and metadata. */
 uint64_t rejoin_take_index(struct reg *r, const struct reg_service *service);

@@ -16,6 +16,7 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/live.h"
+#include "registry/gc/rejoin.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/restore_pending.h"
@@ -210,36 +211,50 @@ static bool has_successor_on(struct reg *r, struct slice server, const struct re
            reg_same_ip(live.address, s->address);
 }
 
-/* Returns true if the previous state has the cluster-owned instance @s on the client agent of its
- * host (handover.h). */
-static bool has_successor_on_agent(struct reg *r, const struct reg_service *s)
+/* Returns true if the cluster-owned instance @s has moved to the client agent of its host
+ * (handover.h). A live agent is in the @previous state, and one that has left is in the archive. */
+static bool has_successor_on_agent(const struct merge *m,
+                                   const struct reg_service *s,
+                                   bool previous)
 {
     enum { NODES_MAX = 256 };
+    struct reg *r = m->r;
     struct buf nodes = BUF_INIT;
     struct reg_node node;
+    struct reg_service moved = {.id = reg_owned_said(s->id, s->address),
+                                .origin = REG_ORIGIN_AGENT};
     struct reg_service live;
     bool found = false;
+    merge_use_previous(m, previous);
     addresses_nodes_using(r->tx, s->address, NODES_MAX, &nodes);
     stored_must(buf_ok(&nodes) ? 0 : E_NOMEM, "list of nodes");
     for (struct rd it = rd_of(buf_slice(&nodes)); !found && rd_left(&it) > 0;) {
-        found = rows_find_node(r, rd_bytes(&it), &node) && reg_same_ip(node.address, s->address) &&
-                handover_is_client_node(r, node.name) &&
-                rows_find_service(r, node.name, reg_owned_said(s->id, s->address), &live) &&
-                slice_ieq(live.name, s->name);
+        moved.node = rd_bytes(&it);
+        if (!rows_find_node(r, moved.node, &node) || !reg_same_ip(node.address, s->address)) {
+            continue;
+        }
+        found = previous ? handover_is_client_node(r, moved.node) &&
+                               rows_find_service(r, moved.node, moved.id, &live) &&
+                               slice_ieq(live.name, s->name)
+                         : !trusts_health(m) && rejoin_awaits(r, &moved);
     }
+    merge_use_previous(m, false);
     buf_fini(&nodes);
     return found;
 }
 
 static bool may_return(const struct merge *m, const struct reg_service *s)
 {
+    if (!trusts_health(m) && rejoin_awaits(m->r, s)) {
+        return false; /* its agent returns with the current route order and maintenance */
+    }
     if (s->origin == REG_ORIGIN_SYSTEM || s->origin == REG_ORIGIN_FILE) {
         /* A live server defines these itself. */
         return !is_live(m, s->node, none) || inherits(m, s->node, s->origin);
     }
-    merge_use_previous(m, true);
     bool replaced = m->r->rules >= FEATURE_RESTORE_HANDOVER && s->origin == REG_ORIGIN_CLUSTER &&
-                    has_successor_on_agent(m->r, s);
+                    (has_successor_on_agent(m, s, true) || has_successor_on_agent(m, s, false));
+    merge_use_previous(m, true);
     for (struct rd it = rd_of(buf_slice(&m->servers));
          !replaced && s->origin != REG_ORIGIN_CATALOG && rd_left(&it) > 0;) {
         replaced = has_successor_on(m->r, rd_bytes(&it), s);

@@ -162,7 +162,6 @@ class Run:
         address = f"{site.subnet}{10 * list(INSTANCES).index(name) + self.choose(1, 2)}"
         if name == "moving":  # only an instance at the agent's address moves
             address = model.node_addresses["agent"]
-            origin = old.origin if old and old.address != address else origin
         elif name in ("server", "agent-file"):
             address = ""
         new = Instance(origin, address, self.choose(*CALLERS), f"/{name}/{self.choose(1, 2)}")
@@ -292,6 +291,10 @@ class Run:
     def reboot_agent(self):
         """Stop the agent until the servers react. It can return with another address."""
         site, how = self.site, self.choose("stop", "kill")
+        address = f"{site.subnet}{self.choose(200, 201)}"
+        if address != self.model.node_addresses["agent"]:
+            self.step("deregister", "moving")  # its ID at the old address would be another instance
+            self.save()
         getattr(site.agent, how)()
         wait_health(site.leader, "host", "critical" if how == "kill" else None)
         meanwhile = self.choose("nothing", "restore", "maintain", "deregister")
@@ -299,7 +302,6 @@ class Run:
             self.restore()
         elif meanwhile != "nothing" and how == "kill" and "agent" in self.model.instances:
             getattr(self, meanwhile)("agent")
-        address = f"{site.subnet}{self.choose(200, 201)}"
         self.model.node_addresses["agent"] = site.agent.config["advertise_addr"] = address
         site.start(site.agent)
         self.load_files(site.agent)

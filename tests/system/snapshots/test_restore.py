@@ -226,15 +226,26 @@ def test_instance_that_moved_to_an_agent_is_not_duplicated(server, client_agent)
     until("the move", lambda: not node.get("/v1/agent/services"))
     restore(node, archive)
     assert not node.get("/v1/agent/services")
+    agent.stop()
+    until("the removal of the node", lambda: not instances(node))
+    restore(node, archive)
+    assert not instances(node)
 
 
-def test_returning_agent_keeps_its_status(server, client_agent):
+@pytest.mark.parametrize("new_cluster", [False, True])
+def test_returning_agent_keeps_its_state(server, client_agent, new_cluster):
     node = server()
     agent = client_agent(node)
     register(agent, "a", Check=ttl("a"))
     until("the instance", lambda: passing(node))
+    node.put("/v1/x/maintenance", {"Service": "web", "Enable": not new_cluster})
     archive = save(node)
+    node.put("/v1/x/maintenance", {"Service": "web", "Enable": False})
     agent.stop()
+    if new_cluster:
+        node.kill()
+        node.wipe()
+        node.start()
     until("the removal of the node", lambda: not instances(node))
     restore(node, archive)
     agent.start()
