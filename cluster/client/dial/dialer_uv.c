@@ -204,6 +204,7 @@ static void attempt_welcomed(struct attempt *attempt, const struct agent_welcome
     }
     attempt->conn = NULL;
     dialer_cancel(dialer);
+    options->servers->retry_join_changed = false;
     for (size_t i = 0; i < options->servers->all.len; i++) {
         struct known_server *server = &options->servers->all.items[i];
         retry_succeeded(&server->retry); /* after the next loss, no server waits for old failures */

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-enum { JOIN_REQUESTS_MAX = 64, JOIN_TIMEOUT_MS = 20000 };
+enum { JOIN_REQUESTS_MAX = 64, JOIN_TIMEOUT_MS = 20000, JOIN_RETRY_MS = 1000 };
 
 static void join_reply(struct reg_cluster_req *req, int code, const char *why)
 {
@@ -45,6 +45,7 @@ static void join_begin(struct join_requests *joins, struct reg_cluster_req *req)
     joins->active = req;
     joins->deadline_ms = uv_now(joins->loop) + JOIN_TIMEOUT_MS;
     joins->tried = 0;
+    joins->retry_ms = 0;
     joins->lookup =
         join_lookup_start(joins->loop, text, joins->ports, &joins->result, join_on_resolved, joins);
 }
@@ -77,8 +78,15 @@ static void join_advance(struct join_requests *joins, const char *connected)
         return;
     }
     if (joins->tried == joins->result.count) {
-        join_finish(joins, E_CONN, joins->result.why.text);
-        return;
+        if (joins->retry_ms == 0) {
+            join_finish(joins, E_CONN, joins->result.why.text);
+            return;
+        }
+        if (uv_now(joins->loop) < joins->retry_ms) {
+            return;
+        }
+        joins->tried = 0;
+        joins->retry_ms = 0;
     }
     const struct slice address = slice_str(joins->result.addresses[joins->tried]);
     struct known_server *server = server_list_add(joins->servers, address, SERVER_FROM_JOIN);
@@ -101,7 +109,7 @@ uint64_t join_requests_update(struct join_requests *joins, const char *address)
         }
         join_advance(joins, address);
         if (joins->active != NULL) {
-            return joins->deadline_ms;
+            return joins->retry_ms > uv_now(joins->loop) ? joins->retry_ms : joins->deadline_ms;
         }
     }
     return UINT64_MAX;
@@ -114,8 +122,15 @@ void join_requests_on_failure(struct join_requests *joins, const struct dial_fai
     }
     if (failure->refusal == AGENT_REFUSED_BUSY || failure->status == E_BUSY ||
         failure->status == E_NOTLEADER) {
-        join_finish(joins, 0, ""); /* it is a server, and the agent keeps trying */
-        return;
+        static const uint8_t no_cluster[AGENT_CLUSTER_ID];
+        if (memcmp(joins->servers->cluster, no_cluster, sizeof no_cluster) == 0) {
+            /* As in Consul, a new agent can join before the first election. It keeps trying. */
+            join_finish(joins, 0, "");
+            return;
+        }
+        /* The retries end early, so that the request fails with the server's reason. */
+        const uint64_t retry_ms = uv_now(joins->loop) + JOIN_RETRY_MS;
+        joins->retry_ms = retry_ms + JOIN_TIMEOUT_MS / 2 < joins->deadline_ms ? retry_ms : 0;
     }
     (void)err_set(&joins->result.why, E_CONN, "%s", failure->why);
     join_give_up_address(joins);

@@ -18,6 +18,7 @@ struct join_requests {
     struct list waiting;
     struct reg_cluster_req *active; /* NULL: none */
     uint64_t deadline_ms;
+    uint64_t retry_ms; /* when to try all addresses again; 0: no server was busy */
     struct join_lookup *lookup;
     struct join_result result; /* of the lookup; `why` then has the last failure */
     unsigned tried;            /* addresses of @result that have failed */

@@ -178,11 +178,13 @@ bool server_list_may_change_cluster(const struct server_list *list,
     }
     for (size_t i = 0; i < list->all.len; i++) {
         const struct known_server *other = &list->all.items[i];
+        const bool has_waited = list->retry_join_changed ||
+                                other->tried_ms >= other->result_since_ms + CLUSTER_CHANGE_WAIT_MS;
         /* An earlier failure may have been an outage of the agent's own network. */
         const bool has_failed =
             (other->result == DIAL_UNAVAILABLE || other->result == DIAL_REJECTED) &&
             server->result == DIAL_OTHER_CLUSTER && other->tried_ms >= server->result_since_ms;
-        if (other != server && other->result != DIAL_OTHER_CLUSTER && !has_failed) {
+        if (other != server && other->result != DIAL_OTHER_CLUSTER && !(has_failed && has_waited)) {
             return false;
         }
     }
@@ -246,6 +248,7 @@ int server_list_decode(struct server_list *list, uint64_t join_hash, struct slic
         list->is_pinned = true;
     }
     if (saved_hash != join_hash) {
+        list->retry_join_changed = true;
         return E_INVAL;
     }
     (void)server_list_update(list, &status); /* the file needs no rewrite */

@@ -10,7 +10,7 @@
 #include "cluster/protocol.h"
 #include "transport/address.h"
 
-enum { SERVER_LIST_MAX = 256, SERVER_NAME_SIZE = 129 };
+enum { SERVER_LIST_MAX = 256, SERVER_NAME_SIZE = 129, CLUSTER_CHANGE_WAIT_MS = 30000 };
 
 /* Why a server is in the list. It is removed when no source is left. */
 enum server_source {
@@ -53,6 +53,7 @@ struct server_list {
     uint8_t cluster[AGENT_CLUSTER_ID]; /* that the agent belongs to; zeros: none yet */
     bool
         is_pinned; /* @cluster has FEATURE_AGENT_VERSION, so its ID is saved and HELLO demands it */
+    bool retry_join_changed; /* since the agent was last welcomed */
     VECTOR(struct known_server) all;
 };
 
@@ -76,7 +77,8 @@ void server_list_remove(struct server_list *list, const char *address, enum serv
 bool server_list_update(struct server_list *list, const struct agent_status *status);
 
 /* Returns true if the agent may join another cluster at @server. The operator must have given that
- * address, and every other address must have failed since the other cluster appeared there. */
+ * address. Every other address must lead to another cluster, or must have failed since the other
+ * cluster appeared. A failure must last CLUSTER_CHANGE_WAIT_MS, unless retry_join has changed. */
 bool server_list_may_change_cluster(const struct server_list *list,
                                     const struct known_server *server);
 

@@ -1,5 +1,7 @@
 """An agent stays in its cluster, and is not ready while the servers reject it."""
 
+import time
+
 import pytest
 
 from tests.support.harness import until
@@ -55,7 +57,30 @@ def test_join_address_leads_to_another_cluster_only_without_the_own(server, clie
     agent.start()
     assert until("the connection", lambda: connected_server(agent)) == own.name
     own.kill()
+    time.sleep(2)  # the agent must not change its cluster during this time
+    own.start()
+    assert until("the connection", lambda: connected_server(agent)) == own.name
+    own.kill()
+    agent.config["retry_join"].pop()  # a change ends the waiting period
+    agent.restart()
     until("the other cluster", lambda: connected_server(agent) == other.name)
+
+
+@pytest.mark.long
+def test_agent_joins_a_rebuilt_cluster_although_an_address_stays_down(server, client_agent):
+    node = server()
+    agent = client_agent(node, config={"retry_join": [node.server_address, unused_address()]})
+    rebuild(node)
+    until("the node", lambda: node_record(node, agent.name), timeout_s=120)
+
+
+@pytest.mark.long
+def test_join_fails_if_the_server_does_not_admit_the_agent(server, client_agent):
+    agent = client_agent(server())
+    waiting = server(start=False, config={"bootstrap_expect": 3})
+    waiting.start(wait=False)
+    waiting.wait_logged("Rollcall is running")
+    assert "has not joined one" in agent.output("join", waiting.server_address, status=1)
 
 
 def test_rejected_agent_is_never_ready(server, client_agent, binary, tmp_path):

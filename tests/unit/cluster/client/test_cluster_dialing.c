@@ -155,6 +155,7 @@ static void the_other_addresses_decide_about_a_change_of_cluster(void **state)
     struct known_server *learned = &list.all.items[1];
     configured->result = DIAL_OTHER_CLUSTER;
     configured->result_since_ms = 10;
+    list.retry_join_changed = true;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         learned->result = rows[i].result;
         learned->tried_ms = rows[i].tried_ms;
@@ -162,6 +163,14 @@ static void the_other_addresses_decide_about_a_change_of_cluster(void **state)
         assert_false(server_list_may_change_cluster(&list, learned));
         assert_int_equal(server_list_outcome(&list), rows[i].outcome);
     }
+    list.retry_join_changed = false;
+    assert_true(server_list_may_change_cluster(&list, configured));
+    learned->result = DIAL_UNAVAILABLE;
+    learned->result_since_ms = 5;
+    learned->tried_ms = 4 + CLUSTER_CHANGE_WAIT_MS;
+    assert_false(server_list_may_change_cluster(&list, configured));
+    learned->tried_ms++;
+    assert_true(server_list_may_change_cluster(&list, configured));
     server_list_fini(&list);
 }
 
