@@ -83,6 +83,20 @@ static void catalog_note_binding(struct local_node *node,
     }
 }
 
+/* A record whose index has decreased between two connections has lost writes, so the agent must
+ * not adopt it. After a start the last index is unknown, and the agent keeps its own status. */
+static void catalog_note_index(struct local_node *node, struct local_entry *entry, uint64_t index)
+{
+    const bool decreased = index < entry->remote_modify_index;
+    if (!node->has_view && entry->record.len > 0 &&
+        (decreased || entry->remote_modify_index == 0)) {
+        entry->pending |= decreased;
+        entry->status_pending |= entry->key.kind == LOCAL_CHECK;
+        local_mark_unsaved(node, entry);
+    }
+    entry->remote_modify_index = index;
+}
+
 static void catalog_apply_record(struct local_node *node, const struct reg_update_item *item)
 {
     const bool is_service = item->type == REG_ITEM_SERVICE;
@@ -96,11 +110,11 @@ static void catalog_apply_record(struct local_node *node, const struct reg_updat
     if (!item->removed && is_service) {
         local_service_encode(&record, &item->service);
         entry->remote_create_index = item->service.create_index;
-        entry->remote_modify_index = item->service.modify_index;
+        catalog_note_index(node, entry, item->service.modify_index);
     } else if (!item->removed) {
         local_check_encode(&record, &item->check);
         entry->remote_create_index = item->check.create_index;
-        entry->remote_modify_index = item->check.modify_index;
+        catalog_note_index(node, entry, item->check.modify_index);
         entry->remote_since = reg_since_of(&item->check);
         catalog_note_binding(node, entry, item->check.service_id);
     }

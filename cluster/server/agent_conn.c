@@ -1,7 +1,7 @@
 /* One connection of a client agent, from its authentication to its end.
  *
- * A HELLO first passes the read barrier, if there is a leader. The store then has the agent's
- * highest index, and knows whether its token still exists. Without a leader the agent is admitted
+ * A HELLO first passes the read barrier, if there is a leader. The store then has every
+ * committed write, and knows whether its token still exists. Without a leader the agent is admitted
  * all the same, so that it can serve stale reads, but its token grants nothing. */
 #include "cluster/server/listener_private.h"
 
@@ -210,7 +210,8 @@ static void agent_conn_join(struct agent_conn *agent)
     listener->n_members++;
 }
 
-/* Returns true if the store is not older than the data that the agent has already served. */
+/* Returns true if the store is not older than the data that the agent has already served. A
+ * current store can have a lower index, because a recovery can lose writes. */
 static bool agent_conn_store_is_ready(const struct agent_conn *agent)
 {
     static const uint8_t no_cluster[AGENT_CLUSTER_ID];
@@ -220,7 +221,8 @@ static bool agent_conn_store_is_ready(const struct agent_conn *agent)
     if (memcmp(cluster, no_cluster, sizeof no_cluster) == 0 || !barrier->filled(barrier)) {
         return false;
     }
-    return memcmp(cluster, agent->hello.cluster, AGENT_CLUSTER_ID) != 0 ||
+    return agent->store_is_current ||
+           memcmp(cluster, agent->hello.cluster, AGENT_CLUSTER_ID) != 0 ||
            reg_published_index(listener->options.store) >= agent->hello.highest_index;
 }
 

@@ -233,6 +233,21 @@ static void subscriber_send_header(struct subscriber *subscriber, struct reg_upd
     buf_fini(&payload);
 }
 
+/* Some lookups report the higher of a service's index and a table-wide one. The latter may be sent
+ * only after all changes below it, or blocking queries would miss them. */
+static void subscriber_send_wide_indexes(struct subscriber *subscriber,
+                                         const struct reg_wide_indexes *wide)
+{
+    if (subscriber->system_hash == 0 || memcmp(&subscriber->wide, wide, sizeof *wide) == 0) {
+        return;
+    }
+    subscriber->wide = *wide;
+    subscriber_send_header(subscriber, (struct reg_update){.kind = REG_CACHE_SYSTEM,
+                                                           .status = REG_UPDATE_UNCHANGED,
+                                                           .hash = subscriber->system_hash,
+                                                           .wide = *wide});
+}
+
 static void subscriber_deny(struct subscriber *subscriber,
                             const struct reg_export *records,
                             uint8_t denial)
@@ -372,6 +387,10 @@ int subscriber_on_frame(struct subscriber *subscriber, uint8_t type, struct slic
     list_remove(&subscription->in_pending);
     list_push(&subscriber->pending, &subscription->in_pending);
     subscriber_resume(subscriber);
+    if (subscriber->saw_lost_writes && request.kind == REG_CACHE_SYSTEM) {
+        /* The agent's table-wide indexes would hide the next changes. It ignores zeros. */
+        subscriber_send_wide_indexes(subscriber, &(struct reg_wide_indexes){1, 1, 1});
+    }
     return 0;
 }
 
@@ -389,6 +408,8 @@ struct subscriber *subscriber_new(struct publisher *publisher,
     subscriber->publisher = publisher;
     subscriber->output = *output;
     subscriber->owner = owner;
+    subscriber->saw_lost_writes =
+        hello->highest_index > reg_published_index(publisher->options.store);
     list_init(&subscriber->subscriptions);
     list_init(&subscriber->pending);
     list_push(&publisher->authorized, &subscriber->link);
@@ -462,21 +483,6 @@ static void publisher_read_wide_indexes(struct publisher *publisher)
     reg_read_end(reader);
 }
 
-/* Some lookups report the higher of a service's index and a table-wide one. The latter may be sent
- * only after all changes below it, or blocking queries would miss them. */
-static void subscriber_send_wide_indexes(struct subscriber *subscriber)
-{
-    const struct reg_wide_indexes *wide = &subscriber->publisher->wide;
-    if (subscriber->system_hash == 0 || memcmp(&subscriber->wide, wide, sizeof *wide) == 0) {
-        return;
-    }
-    subscriber->wide = *wide;
-    subscriber_send_header(subscriber, (struct reg_update){.kind = REG_CACHE_SYSTEM,
-                                                           .status = REG_UPDATE_UNCHANGED,
-                                                           .hash = subscriber->system_hash,
-                                                           .wide = *wide});
-}
-
 static void subscriber_publish_changed(struct subscriber *subscriber)
 {
     struct list *next;
@@ -503,6 +509,6 @@ bool subscriber_flush(struct subscriber *subscriber)
     if (!list_empty(&subscriber->pending)) {
         return false;
     }
-    subscriber_send_wide_indexes(subscriber);
+    subscriber_send_wide_indexes(subscriber, &publisher->wide);
     return true;
 }

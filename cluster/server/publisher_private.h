@@ -76,6 +76,7 @@ struct subscriber {
     struct publisher_rights rights;
     uint64_t acl_generation; /* at which @rights were resolved */
     bool rights_changed;     /* since all subscriptions were last authorized */
+    bool saw_lost_writes;    /* the agent's index was above the store's when it connected */
     struct list subscriptions;
     struct list pending;
     size_t n_subscriptions;

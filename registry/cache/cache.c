@@ -245,7 +245,11 @@ int reg_cache_apply_update(struct reg *r,
     }
     r->rules = MIN(update->rules, (uint8_t)FEATURE_VERSION);
     (void)rules_note(r); /* the previous version does not matter */
-    if (update->store_index > r->cache->position.index) {
+    /* Each connection starts with the local node. Its index is lower if writes were lost. */
+    const bool starts_connection = update->status == REG_UPDATE_COMPLETE &&
+                                   update->kind == REG_CACHE_NODE &&
+                                   cache_is_local_node(r, update->name);
+    if (starts_connection || update->store_index > r->cache->position.index) {
         r->cache->position.index = update->store_index;
         cache_store_meta(r);
     }

@@ -76,7 +76,12 @@ static void export_record(struct reading *reading,
     const uint64_t key_hash = record_key_hash(key);
     if (export_emit(reading, item, key_hash, version)) {
         record_key_append(&reading->next.keys, key);
-        reading->next.hash += export_combine(key_hash, version);
+        /* After a recovery that lost writes, a record can have its old index with other content. */
+        buf_reset(&reading->scratch);
+        reg_update_put_item(&reading->scratch, item);
+        reading->failed = reading->failed || !buf_ok(&reading->scratch);
+        const uint32_t content = crc32c(0, reading->scratch.p, reading->scratch.len);
+        reading->next.hash += export_combine(key_hash + content, version);
     }
 }
 
@@ -259,7 +264,8 @@ static void export_acl(struct reading *reading, const struct reg_acl *acl)
                                          .extra = {REG_EXTRA_ACL, buf_slice(&reading->scratch)}};
     const uint64_t key = hash64(hash64_mix(acl->kind), acl->id);
     if (export_emit(reading, &item, key, acl->modify_index)) {
-        reading->next.hash += export_combine(key, acl->modify_index);
+        reading->next.hash += export_combine(
+            key, crc32c(0, item.extra.body.p, item.extra.body.len) + acl->modify_index);
     }
 }
 

@@ -172,15 +172,18 @@ static void test_a_server_index_that_equals_a_local_one_is_still_a_change(void *
     assert_int_not_equal(web_index(&F.agent), local);
 }
 
-static void test_a_new_cluster_replaces_records_with_the_same_indexes(void **state)
+static void replace_record_with_the_same_index(bool same_cluster)
 {
-    (void)state;
     add_instance("n1", "w1", "web");
+    add_instance("n2", "lost", "db");
     connect_agent();
     assert_int_equal(fetch(REG_CACHE_SERVICE, "web"), 0);
     disconnect_agent();
     stop_server();
     start_server();
+    if (same_cluster) {
+        F.welcome.cluster[0]--;
+    }
     (void)test_node(&F.server, "n1", "10.0.0.1");
     (void)test_service(&F.server, "n1", "w1", "web", "", 81, NULL, "passing");
     connect_agent();
@@ -189,6 +192,19 @@ static void test_a_new_cluster_replaces_records_with_the_same_indexes(void **sta
     assert_true(reg_service_find(F.agent.rd, SLICE_LIT("n1"), SLICE_LIT("w1"), &service));
     reg_read_end(F.agent.rd);
     assert_int_equal(service.port, 81);
+    assert_int_equal(reg_cache_position(F.agent.reg).index, F.store_index);
+}
+
+static void test_a_new_cluster_replaces_records_with_the_same_indexes(void **state)
+{
+    (void)state;
+    replace_record_with_the_same_index(false);
+}
+
+static void test_a_recovered_cluster_replaces_records_with_the_same_indexes(void **state)
+{
+    (void)state;
+    replace_record_with_the_same_index(true);
 }
 
 static void test_only_differences_are_sent(void **state)
@@ -561,6 +577,7 @@ int main(void)
         TEST(test_local_indexes_exist_only_while_disconnected),
         TEST(test_a_server_index_that_equals_a_local_one_is_still_a_change),
         TEST(test_a_new_cluster_replaces_records_with_the_same_indexes),
+        TEST(test_a_recovered_cluster_replaces_records_with_the_same_indexes),
         TEST(test_only_differences_are_sent),
         TEST(test_a_deleted_check_of_a_renamed_instance_leaves_the_cache),
         TEST(test_a_backlog_holds_back_updates_and_the_barrier),
