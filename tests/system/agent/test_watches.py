@@ -183,6 +183,15 @@ def test_new_agent_and_rebuilt_cluster_deliver_only_new_events(server, client_ag
     expect_events(agent, "a b")
 
 
+@pytest.mark.ci
+def test_follower_lists_every_acknowledged_event(cluster):
+    servers = cluster()
+    leader, follower = servers.leader(), servers.followers()[0]
+    for count in range(1, 201):
+        leader.put("/v1/event/fire/deploy")
+        assert len(follower.get("/v1/event/list")) == count
+
+
 def test_watch_command_delivers_only_new_events(server):
     node = server()
     node.put("/v1/event/fire/deploy", "x")
