@@ -312,9 +312,9 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     const uint64_t expiry_ms = local_undo_expire(node);
     const uint64_t reply_ms = local_requests_step(node);
     const uint64_t write_ms = journal_deadline(node);
-    if (node->has_replaced) {
-        node->has_replaced = false;
-        reg_cache_announce_local(node->options.store);
+    if (node->adopted_index != 0) {
+        reg_cache_announce_local(node->options.store, node->adopted_index);
+        node->adopted_index = 0;
     }
     reg_reader_sync(node->reader); /* discards the notifications of our own commits */
     const uint64_t due_ms = MIN(MIN(late_ms, retry_ms), MIN(reply_ms, write_ms));

@@ -58,7 +58,8 @@ struct local_node {
     uint64_t now_ms;     /* of the last step or proposal */
     size_t unsynced;
     bool stopping;
-    bool has_replaced; /* local_records_replace() has changed the cache since the last step */
+    /* The oldest change of the catalog that the cache has adopted since the last step, or 0. */
+    uint64_t adopted_index;
 
     struct local_journal journal;
     struct list requests; /* oldest first */

@@ -142,7 +142,11 @@ static void records_update_cache(struct local_node *node, struct local_entry *en
     } else if (present && entry->remote.len > 0) {
         records_adopt_indexes(node, entry);
     }
-    node->has_replaced = true;
+    const uint64_t known = entry->remote.len > 0
+                               ? entry->remote_modify_index
+                               : local_diff_mark(entry, &node->view, REG_MARK_DEREGISTERED);
+    const uint64_t index = MAX(known, 1);
+    node->adopted_index = node->adopted_index == 0 ? index : MIN(node->adopted_index, index);
 }
 
 void local_records_replace(struct local_node *node, struct local_entry *entry, struct slice record)

@@ -28,7 +28,10 @@ static void publisher_group_on_change(struct reg_sub *sub)
 {
     struct publisher_group *group = container_of(sub, struct publisher_watch, sub)->group;
     if (list_empty(&group->link)) {
-        list_push(&group->publisher->changed, &group->link);
+        /* Nodes come first, so that an agent adopts a change of its own instance before the
+         * service's index announces that change. */
+        struct list *changed = &group->publisher->changed;
+        list_push(group->records.kind == REG_CACHE_NODE ? changed->next : changed, &group->link);
         publisher_schedule(group->publisher);
     }
 }

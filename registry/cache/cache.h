@@ -27,9 +27,9 @@ void reg_cache_set_node(struct reg *r, const struct reg_node *local_node);
 void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_result *out);
 /* Gives a local service or check the indexes of the servers' record @item, as an update does. */
 void reg_cache_adopt_indexes(struct reg *r, const struct reg_update_item *item);
-/* Advances the indexes of the services that local commands have changed since their last update,
- * and commits. Call it after commands that no update will follow. */
-void reg_cache_announce_local(struct reg *r);
+/* Call it after local commands have adopted the catalog's changes from @index on. It advances the
+ * index of each changed service whose update has already arrived, and commits. */
+void reg_cache_announce_local(struct reg *r, uint64_t index);
 /* Replaces the servers' indexes in a local check by local ones, which only local commands change.
  * REG_CMD_CHECK_STATUS identifies a check by its local create_index. Other checks are unchanged. */
 void reg_cache_use_local_indexes(struct reg_check *check);

@@ -221,9 +221,6 @@ void cache_names_switch_indexes(struct reg *r)
 static void cache_name_announce(struct reg *r, struct cache_name *name)
 {
     static const enum reg_watch_kind kinds[] = {REG_W_SERVICE, REG_W_SERVICE_CHECKS};
-    if (!name->unconfirmed) {
-        return;
-    }
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         cache_show_index(r, kinds[i], name->name, index_stored(r->tx, kinds[i], name->name) + 1);
     }
@@ -231,10 +228,18 @@ static void cache_name_announce(struct reg *r, struct cache_name *name)
     cache_name_store(r, name);
 }
 
-void reg_cache_announce_local(struct reg *r)
+void reg_cache_announce_local(struct reg *r, uint64_t index)
 {
+    struct buf rows = BUF_INIT;
     cache_begin(r);
-    cache_names_visit(r, cache_name_announce);
+    cache_names_copy(r->tx, &rows);
+    for (struct rd in = rd_of(buf_slice(&rows)); rd_left(&in) > 0;) {
+        struct cache_name name = cache_name_decode(rd_bytes(&in));
+        if (name.unconfirmed && name.index >= index) {
+            cache_name_announce(r, &name);
+        }
+    }
+    buf_fini(&rows);
     reg_commit(r);
 }
 

@@ -341,12 +341,12 @@ def test_a_full_disk_does_not_end_the_agent(network, server, client_agent):
 
 
 def test_blocking_query_sees_an_adopted_change(server, client_agent):
-    """The servers' update precedes the change of the agent's own record."""
+    """The agent's own record and the service's index change in separate steps."""
     node = server()
     agent = client_agent(node)
     agent.put("/v1/agent/service/register", {"Name": "own"})
     url = "/v1/health/service/own"
-    until("the instance", lambda: node.get(url))
+    until("the instance", lambda: node.get(url) and agent.get(url))
 
     def watch(count):
         response = agent.request("GET", url)
@@ -360,3 +360,5 @@ def test_blocking_query_sees_an_adopted_change(server, client_agent):
             node.put("/v1/x/deregister", {"Service": "own", "IDs": ["own"], "Undo": undo})
             watcher.result()
             until("equal responses", lambda: agent.get(url) == node.get(url))
+            indexes = {each.request("GET", url).headers["X-Consul-Index"] for each in (agent, node)}
+            assert len(indexes) == 1
