@@ -124,7 +124,9 @@ def assert_restore_is_equal(node, fresh, paths, context):
     assert archive.status == 200, archive.text
     fresh.put("/v1/snapshot?trust-health", archive.body)
     for path in paths:
-        assert read_normalized(node, path) == read_normalized(fresh, path), f"{path}; {context}"
+        # Restored events would run their handlers again.
+        expected = (200, b"[]") if path.startswith("/v1/event/") else read_normalized(node, path)
+        assert read_normalized(fresh, path) == expected, f"{path}; {context}"
     for question in dns_questions():
         assert resolve(node, *question) == resolve(fresh, *question), f"{question}; {context}"
 
