@@ -109,7 +109,7 @@ static bool stream_deliver(struct stream *stream, struct slice bytes)
 static void stream_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 {
     (void)handle, (void)suggested;
-    *out = uv_buf_init(malloc(STREAM_READ_SIZE), STREAM_READ_SIZE);
+    *out = (uv_buf_t){.base = malloc(STREAM_READ_SIZE), .len = STREAM_READ_SIZE};
 }
 
 static void stream_on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)

@@ -79,7 +79,7 @@ int exchange_park(struct exchange *x, struct group *g, uint64_t index, uint64_t 
 /* Marks a request that waits for a change elsewhere. Like a blocking query, it is not counted as
  * load, and it ends when its client closes the connection. */
 void exchange_set_waiting(struct exchange *x, bool waiting);
-/* The client is gone: ends the wait of a parked query, a follower or a holder. */
+/* The client is gone: ends the wait of a blocking query, a follower or a holder. */
 void exchange_cancel_wait(struct exchange *x);
 /* Its query was parked and goes on as @r. */
 void exchange_resume(struct exchange *x, struct request *r);
