@@ -265,8 +265,7 @@ int daemon_create_listener(struct daemon *d, struct errmsg *e)
 {
     zone_subnets_encode(&d->encoded_zones, &d->config->zones);
     if (!buf_ok(&d->encoded_zones) || d->encoded_zones.len > ZONE_SUBNETS_SIZE_MAX) {
-        log_warn("agent",
-                 "zone_subnets is too large for client agents; set it on each agent");
+        log_warn("agent", "zone_subnets is too large for client agents; set it on each agent");
         buf_fini(&d->encoded_zones);
     }
     const struct agent_listener_options options = {

@@ -451,7 +451,7 @@ static void exchange_forget(struct local_node *node, struct local_entry *entry)
     log_info(LOCAL_LOG,
              "Removed a %s that was deregistered from the catalog or registered elsewhere: %s=%.*s",
              local_entry_noun(entry), local_entry_noun(entry), SLICE_ARGS(entry->key.id));
-    /* If a recovery restores the mark of an earlier undo, it must not restore the entry. */
+    /* If the mark of an earlier undo returns with a recovery, it must not restore the entry. */
     const uint64_t mark = local_diff_mark(entry, &node->view, REG_MARK_DEREGISTERED);
     entry->synced_index = MAX(entry->synced_index, mark);
     local_undo_retain(node, entry);
