@@ -16,7 +16,7 @@ CONFIG = {
     "ports": PORTS,
     "encrypt": "YWFhYWFhYWFhYWFhYWFhYQ==",
     "disable_update_check": True,
-    "limits": {"http_max_conns_per_client": 2 * WATCHES},
+    "limits": {"http_max_conns_per_client": WATCHES + 1000},
 }
 
 
