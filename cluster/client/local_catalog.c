@@ -84,12 +84,13 @@ static void catalog_note_binding(struct local_node *node,
 }
 
 /* A record whose index has decreased between two connections has lost writes, so the agent must
- * not adopt it. After a start the last index is unknown, and the agent keeps its own status. */
+ * not adopt it. After a start the last index is unknown, and the agent keeps its own status.
+ * A check that was never synchronized, such as an imported one, may have no result of its own. */
 static void catalog_note_index(struct local_node *node, struct local_entry *entry, uint64_t index)
 {
     const bool decreased = index < entry->remote_modify_index;
-    if (!node->has_view && entry->record.len > 0 &&
-        (decreased || entry->remote_modify_index == 0)) {
+    const bool restarted = entry->remote_modify_index == 0 && entry->synced_epoch.node_index != 0;
+    if (!node->has_view && entry->record.len > 0 && (decreased || restarted)) {
         entry->pending |= decreased;
         entry->status_pending |= entry->key.kind == LOCAL_CHECK;
         local_mark_unsaved(node, entry);
