@@ -174,6 +174,7 @@ struct api_server {
     bool acl_down_deny;          /* acl.down_policy is "deny" */
     struct api_authority authority;
     struct acl_sealer migration_sealer; /* of a server: seals the token for Consul */
+    atomic_uint consul_server; /* the position of the address of Consul that requests use */
     /* Where replication stands; any thread. */
     void (*leadership)(void *arg, bool *known, char address[128], uint64_t *last_contact_ms);
     void (*raft)(void *arg, struct api_raft *out); /* any thread */

@@ -529,6 +529,9 @@ static int on_socket_idle(void *arg, uint64_t since_ms, struct errmsg *e)
     const struct http_client *c = x->attempt.client;
     const struct http_transfer *t = x->answer->transfer;
     const bool is_stream = t != NULL && t->idle != NULL;
+    if (c->is_canceled != NULL && c->is_canceled(c->cancel_arg)) {
+        return err_set(e, E_CANCELED, "the request was canceled");
+    }
     if (is_stream && x->receiving) {
         t->idle(t->arg);
     }

@@ -65,6 +65,10 @@ struct http_client {
     /* Prints a line about a failed server. NULL disables the probes of http_failover.h. */
     int (*warn)(const char *format, ...) __attribute__((format(printf, 1, 2)));
     bool long_running; /* a request to a silent server always fails, and the caller repeats it */
+    /* Called after each second without progress. If it returns true, the request fails with
+     * E_CANCELED. May be NULL. */
+    bool (*is_canceled)(void *arg);
+    void *cancel_arg;
 };
 
 /* What a list leaves out: for want of rights, and of history. */

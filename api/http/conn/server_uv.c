@@ -258,6 +258,7 @@ static void on_tick(uv_timer_t *timer)
     metrics_roll(clock_mono_ms(), clock_wall_ns());
     request_tick(a);
     channels_tick(a);
+    consul_gate_tick(a->consul_gate);
     forwarder_tick(a->forwarder);
     datacenter_pools_tick(a);
     if (a->accept_paused && !a->stopping) {

@@ -97,6 +97,22 @@ void consul_connection_unref(struct consul_connection *connection)
     }
 }
 
+int consul_connection_call(const struct consul_connection *connection,
+                           unsigned position,
+                           int timeout_s,
+                           const char *method,
+                           const char *path,
+                           struct slice body,
+                           struct http_answer *response,
+                           struct errmsg *e)
+{
+    struct http_client client = connection->client;
+    struct http_addresses one = {.n = 1, .items[0] = client.to->items[position]};
+    client.to = &one;
+    client.progress_s = timeout_s;
+    return http_call(&client, method, path, body, response, e);
+}
+
 /* A TLS 1.3 server sends session tickets, or rejects the client's certificate, after the handshake.
  * One request consumes those messages, so that the connection is idle when a loop receives it. */
 static int connection_settle_tls(struct http_socket *socket, struct errmsg *e)
@@ -144,17 +160,15 @@ static int connection_dial_address(const struct consul_connection *connection,
     return rc;
 }
 
-void consul_connection_dial(struct consul_connection *connection, struct reg_tunnel_req *request)
+void consul_connection_dial(const struct consul_connection *connection,
+                            unsigned first,
+                            struct reg_tunnel_req *request)
 {
     const struct http_addresses *addresses = connection->client.to;
-    const unsigned first = atomic_load(&connection->preferred);
     request->status = E_CONN;
     for (unsigned i = 0; request->status != 0 && i < addresses->n; i++) {
-        const unsigned number = (first + i) % addresses->n;
-        request->status = connection_dial_address(connection, &addresses->items[number], request);
-        if (request->status == 0) {
-            atomic_store(&connection->preferred, number);
-        }
+        request->status = connection_dial_address(
+            connection, &addresses->items[(first + i) % addresses->n], request);
     }
     if (request->status != 0) {
         err_prefix(&request->why, "Consul");

@@ -15,7 +15,6 @@ struct consul_connection {
     struct http_client client;
     /* Private. */
     atomic_uint refs;
-    atomic_uint preferred; /* the address that was dialed last */
     struct tls_identity *tls;
     char *tls_name;
 };
@@ -30,7 +29,20 @@ struct consul_connection *consul_connection_ref(struct consul_connection *connec
 /* NULL is allowed. */
 void consul_connection_unref(struct consul_connection *connection);
 
-/* Connects to the first address that responds, and sets the result in @request. It blocks. */
-void consul_connection_dial(struct consul_connection *connection, struct reg_tunnel_req *request);
+/* Sends a request with `client` to the address at @position, and to no other. */
+int consul_connection_call(const struct consul_connection *connection,
+                           unsigned position,
+                           int timeout_s,
+                           const char *method,
+                           const char *path,
+                           struct slice body,
+                           struct http_answer *response,
+                           struct errmsg *e);
+
+/* Connects to the address at position @first, or else to the next one that responds, and sets the
+ * result in @request. It blocks. */
+void consul_connection_dial(const struct consul_connection *connection,
+                            unsigned first,
+                            struct reg_tunnel_req *request);
 
 #endif

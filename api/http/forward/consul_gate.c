@@ -36,7 +36,8 @@ struct consul_gate {
     struct buf storage;
     struct consul_connection *connection; /* NULL until it is needed */
     uint64_t settings_hash;
-    uint64_t generation;
+    unsigned server;     /* api_server.consul_server, as last seen */
+    uint64_t generation; /* changes with the settings and with `server` */
     bool blocks_locally; /* blocking queries on Consul's kinds of data may wait in this cluster */
     uint64_t second_wake_ms; /* 0: none is due */
     uv_timer_t timer;
@@ -57,6 +58,7 @@ struct gated {
     enum gated_state state;
     uint64_t arrived_ms;
     uint64_t sent_version; /* of the migration's state */
+    uint64_t sent_generation;
     bool is_exported_session;
     struct slice accessor; /* of the token that it awaits */
     uint64_t awaits_until_ms;
@@ -93,6 +95,12 @@ static void on_gate_touched(struct reg_sub *sub)
 
 static void gate_refresh(struct consul_gate *gate)
 {
+    const unsigned server = atomic_load(&gate->loop->server->consul_server);
+    if (server != gate->server) {
+        gate->server = server;
+        forwarder_reset(gate->loop->forwarder, ++gate->generation);
+        gate_schedule(gate, 0);
+    }
     if (!gate->outdated) {
         return;
     }
@@ -113,13 +121,14 @@ static void gate_refresh(struct consul_gate *gate)
 struct gate_dial {
     struct work work;
     struct consul_connection *connection;
+    unsigned server;
     struct reg_tunnel_req *request;
 };
 
 static void gate_dial(void *arg)
 {
     const struct gate_dial *dial = arg;
-    consul_connection_dial(dial->connection, dial->request);
+    consul_connection_dial(dial->connection, dial->server, dial->request);
 }
 
 static void on_gate_dialed(struct reg_reply *reply)
@@ -153,6 +162,7 @@ static int gate_open_tunnel(struct tunnel_source *source, struct reg_tunnel_req 
                                     .run = gate_dial,
                                     .arg = dial},
                            .connection = consul_connection_ref(gate->connection),
+                           .server = gate->server,
                            .request = request};
     if (!work_begin(&dial->work)) {
         consul_connection_unref(dial->connection);
@@ -203,6 +213,11 @@ static bool gated_is_blocking(const struct gated *g)
     return g->route == CONSUL_ROUTE_READ && index.len > 0 && !slice_is(index, "0");
 }
 
+static bool gated_is_renewal(const struct gated *g)
+{
+    return slice_starts(g->request->pub.path, SLICE_LIT("/v1/session/renew/"));
+}
+
 /* A query that has already waited elsewhere must not outlast its client's timeout. */
 static void gated_stop_blocking(struct gated *g)
 {
@@ -219,8 +234,7 @@ static void gated_stop_blocking(struct gated *g)
 static void gated_hold(struct gated *g)
 {
     const struct consul_gate *gate = g->gate;
-    const bool is_renewal = slice_starts(g->request->pub.path, SLICE_LIT("/v1/session/renew/"));
-    const uint64_t limit_ms = is_renewal ? CONSUL_RENEWAL_HOLD_MS : CONSUL_HOLD_MS;
+    const uint64_t limit_ms = gated_is_renewal(g) ? CONSUL_RENEWAL_HOLD_MS : CONSUL_HOLD_MS;
     if (!gate->loop->stopping && gated_age_ms(g) < limit_ms && gate->n_held < CONSUL_HELD_MAX) {
         gated_enter(g, GATED_HELD);
     } else if (g->route == CONSUL_ROUTE_READ) {
@@ -239,7 +253,7 @@ static bool gate_response_contains(const struct forward_response *response, cons
            memmem(response->body.p, response->body.len, text, strlen(text)) != NULL;
 }
 
-/* Returns true if Consul has not applied the write, and a later attempt can succeed. */
+/* Returns true if Consul has not applied the request, and a later attempt can succeed. */
 static bool gated_can_repeat(const struct gated *g, const struct forward_response *response)
 {
     const struct reg_migration *state = &g->gate->state;
@@ -247,6 +261,10 @@ static bool gated_can_repeat(const struct gated *g, const struct forward_respons
         return g->route == CONSUL_ROUTE_WRITE &&
                gate_response_contains(response, MIGRATION_FENCE_TEXT) &&
                (state->phase != MIGRATION_FOLLOWING || state->version != g->sent_version);
+    }
+    if (response->status == 500 && g->sent_generation != g->gate->generation &&
+        gated_age_ms(g) < CONSUL_HOLD_MS && gate_response_contains(response, "No cluster leader")) {
+        return true;
     }
     return response->status == 500 && g->is_exported_session &&
            gated_age_ms(g) < GATE_MIRROR_WAIT_MS &&
@@ -288,7 +306,13 @@ static void gated_forward(struct gated *g)
         .on_response = on_gated_response};
     g->is_exported_session =
         consul_session_translate_request(r, &g->external.path, &g->external.body);
+    if (r->pub.is_from_wan) { /* a secondary's write to the primary still has its own ?dc= */
+        struct buf *param = api_buf(&r->pub);
+        buf_printf(param, "datacenter=%s", r->pub.server->datacenter);
+        g->external.param = buf_slice(param);
+    }
     g->sent_version = g->gate->state.version;
+    g->sent_generation = g->gate->generation;
     gated_enter(g, GATED_FORWARDED);
     (void)forward_start_with(r->loop->forwarder, r, &g->external); /* it responds in either case */
 }
@@ -346,6 +370,9 @@ static void gated_examine(struct gated *g)
                !r->answered) {
         forward_cancel(r);
         gated_stop_blocking(g);
+        gated_decide(g);
+    } else if (g->sent_generation != gate->generation && gated_is_renewal(g) && !r->answered) {
+        forward_cancel(r);
         gated_decide(g);
     }
 }
@@ -465,6 +492,13 @@ void consul_gate_start(struct consul_gate *gate)
 {
     gate->has_timer = uv_timer_init(gate->loop->uv, &gate->timer) == 0; /* it cannot fail */
     gate_refresh(gate);
+}
+
+void consul_gate_tick(struct consul_gate *gate)
+{
+    if (gate != NULL) {
+        gate_refresh(gate);
+    }
 }
 
 static void on_gate_timer_closed(uv_handle_t *handle)

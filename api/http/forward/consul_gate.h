@@ -1,7 +1,9 @@
 /* Serves, holds or forwards a server's requests according to the phase of a live migration.
  *
  * A write that Consul's write fence has rejected was not applied, so it is held and decided again.
- * No other write is sent twice. Each serving loop of a server has one gate. */
+ * So is a write that a server without a leader has rejected, if another server has been selected.
+ * No other write is sent twice, except the renewal of a session. Each serving loop of a server has
+ * one gate. */
 #ifndef API_HTTP_FORWARD_CONSUL_GATE_H_
 #define API_HTTP_FORWARD_CONSUL_GATE_H_
 
@@ -17,6 +19,9 @@ enum {
 struct consul_gate *consul_gate_new(struct api_loop *a);
 /* Opens the gate's timer. */
 void consul_gate_start(struct consul_gate *gate);
+/* Moves the forwarded requests if another Consul server has been selected. Call it once a second.
+ * NULL is allowed. */
+void consul_gate_tick(struct consul_gate *gate);
 /* Fails the held requests, and closes the timer. */
 void consul_gate_stop(struct consul_gate *gate);
 /* Frees the gate of a loop that has stopped or never started. NULL is allowed. */

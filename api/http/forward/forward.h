@@ -40,8 +40,8 @@ void forward_upload(struct request *r);
 struct forward_external {
     struct slice path;   /* for Consul: in place of the request's */
     struct slice body;   /* likewise */
-    struct slice param;  /* for another datacenter: "name=value" to add to the query */
-    bool is_for_primary; /* likewise: see ORIGIN_HEADER_PRIMARY */
+    struct slice param;  /* "name=value" to add to the query */
+    bool is_for_primary; /* for another datacenter: see ORIGIN_HEADER_PRIMARY */
     bool collects;       /* the response is neither compressed nor streamed */
     unsigned timeout_ms; /* 0: none */
     /* Receives a complete response that was not streamed. It must call forward_finish() or

@@ -201,8 +201,10 @@ void forward_request_external(struct request *r,
                               uint64_t wait_ms,
                               struct buf *out)
 {
-    const struct forward_changes changes = {
-        .path = external->path, .wait_ms = wait_ms, .uncompressed = external->collects};
+    const struct forward_changes changes = {.path = external->path,
+                                            .param = external->param,
+                                            .wait_ms = wait_ms,
+                                            .uncompressed = external->collects};
     forward_request_add_line(r, &changes, out);
     forward_request_copy_headers(r, &changes, out);
     if (r->pub.token.len == 0 && r->loop->acl_mode.on && !slice_is(r->pub.path, "/v1/acl/login")) {
