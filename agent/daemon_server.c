@@ -202,11 +202,14 @@ int daemon_start_migrator(struct daemon *d, struct errmsg *e)
     const struct migrator_options options = {
         .node = d->config->node_name,
         .datacenter = d->config->datacenter,
+        .primary_datacenter = d->config->primary_datacenter,
+        .federation = d->server.federation,
         .store = d->store,
         .proposer = d->proposer,
         .acl = d->server.acl,
         .sealer = d->server.migration_sealer,
         .state_max = d->server.state_max,
+        .consul_server = &d->server.consul_server,
     };
     return migrator_start(&d->migrator, &options, e);
 }

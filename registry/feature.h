@@ -76,6 +76,9 @@ enum {
     FEATURE_AGENT_LOOKUPS = 13,  /* client agents report their lookups */
     FEATURE_AGENT_REMOVALS = 13, /* the catalog records what was removed from an agent's node */
 
+    FEATURE_CONSUL_TOPOLOGY = 13,   /* the report of a migration has a migration_topology */
+    FEATURE_FOLLOWING_REPLICA = 13, /* ACL replication continues while Rollcall follows Consul */
+
     FEATURE_VERSION = 13 /* of this program: the highest value above */
 };
 

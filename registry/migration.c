@@ -187,6 +187,9 @@ static void migration_report_encode(struct buf *out, const struct reg_migration_
     buf_put_u32(out, report->differences);
     buf_put_u8(out, report->consul_index_ahead);
     buf_put_bytes(out, report->error);
+    if (report->topology.len > 0) {
+        buf_put_bytes(out, report->topology);
+    }
 }
 
 static int migration_report_decode(struct rd in, struct reg_migration_report *report)
@@ -198,7 +201,27 @@ static int migration_report_decode(struct rd in, struct reg_migration_report *re
     report->differences = rd_u32(&in);
     report->consul_index_ahead = rd_u8(&in) != 0;
     report->error = rd_bytes(&in);
+    report->topology = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
     return format == MIGRATION_FORMAT && report->synced_ms >= 0 && rd_done(&in) ? 0 : E_CORRUPT;
+}
+
+void migration_topology_encode(struct buf *out, const struct migration_topology *topology)
+{
+    buf_put_bytes(out, topology->primary);
+    buf_put_bytes(out, topology->datacenters.raw);
+    buf_put_bytes(out, topology->servers.raw);
+}
+
+struct migration_topology migration_topology_of(const struct reg_migration_report *report)
+{
+    struct rd in = rd_of(report->topology);
+    struct migration_topology topology;
+    topology.primary = rd_bytes(&in);
+    topology.datacenters.raw = rd_bytes(&in);
+    topology.servers.raw = rd_bytes(&in);
+    const bool is_valid =
+        rd_ok(&in) && reg_list_valid(topology.datacenters) && reg_list_valid(topology.servers);
+    return is_valid ? topology : (struct migration_topology){.primary = {NULL, 0}};
 }
 
 void reg_command_migration(struct buf *out, const struct reg_migration_op *op)

@@ -94,7 +94,21 @@ struct reg_migration_report {
     uint32_t differences;    /* nodes and objects that it could not make equal */
     bool consul_index_ahead;
     struct slice error;
+    struct slice topology; /* see migration_topology_of(); empty before FEATURE_CONSUL_TOPOLOGY */
 };
+
+/* The servers and datacenters of the followed Consul. */
+struct migration_topology {
+    struct slice primary;        /* its primary datacenter; empty without ACLs */
+    struct reg_list datacenters; /* the other ones */
+    struct reg_list servers;     /* their node names */
+};
+void migration_topology_encode(struct buf *out, const struct migration_topology *topology);
+/* Returns a topology that points into @report. It is empty if the report has no valid one. */
+struct migration_topology migration_topology_of(const struct reg_migration_report *report);
+
+/* The status reports an error if the clusters have differed for longer. */
+enum { MIGRATION_LAG_MAX_MS = 10000 };
 
 /* Returns true if the mirror is running, and has completed a comparison. */
 bool migration_has_mirror(const struct reg_migration *state,

@@ -2,6 +2,7 @@
  *
  * The commands inside a MIRROR command are applied by the usual functions, so indexes, history and
  * routes follow as for any other write. They share one registry index, like a transaction. */
+#include "registry/acl/acl_rows.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/members.h"
@@ -171,6 +172,26 @@ static bool migration_registration_is_consuls(struct reg *r, const struct reg_re
            ((c->flags & REG_REG_NODE) != 0 || rows_find_node(r, c->node.name, &node));
 }
 
+/* A secondary datacenter sends its users' changes of global objects to the primary, so only ACL
+ * replication proposes these commands there. */
+static bool migration_is_replication(struct reg *r, const struct reg_acl_op *op)
+{
+    struct reg_acl stored;
+    if (r->rules < FEATURE_FOLLOWING_REPLICA) {
+        return false;
+    }
+    if (op->verb != REG_ACL_DELETE) {
+        return op->verb == REG_ACL_REPLICATE;
+    }
+    if (!acl_get(r->tx, REG_ACL_SYSTEM, SLICE_LIT("system"), &stored) || stored.name.len == 0) {
+        return false;
+    }
+    if (op->object.kind == REG_ACL_TOKEN) {
+        return acl_get(r->tx, REG_ACL_TOKEN, op->object.id, &stored) && !stored.local;
+    }
+    return op->object.kind == REG_ACL_POLICY || op->object.kind == REG_ACL_ROLE;
+}
+
 static bool migration_command_is_consuls(struct reg *r, const struct reg_decoded *command)
 {
     switch (command->type) {
@@ -180,7 +201,8 @@ static bool migration_command_is_consuls(struct reg *r, const struct reg_decoded
         case REG_CMD_PREPARED:
             return true;
         case REG_CMD_ACL:
-            return command->acl.object.kind != REG_ACL_SYSTEM;
+            return command->acl.object.kind != REG_ACL_SYSTEM &&
+                   !migration_is_replication(r, &command->acl);
         case REG_CMD_REGISTER:
             return migration_registration_is_consuls(r, &command->reg);
         case REG_CMD_TXN:

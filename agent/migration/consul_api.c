@@ -1,6 +1,5 @@
 /* The leader's requests to Consul. Each uses a connection of its own, and blocks. */
 #include <inttypes.h>
-#include <jansson.h>
 #include <time.h>
 
 #include "agent/migration/migrator_private.h"
@@ -12,86 +11,181 @@
 
 enum {
     SNAPSHOT_TIMEOUT_S = 60,
+    INSPECT_TIMEOUT_S = 3,
     ERROR_SHOWN_MAX = 200,
-    FENCE_DELAY_MS = 3000, /* Consul applies a new rate up to two seconds after the reload */
-    FENCE_POLL_NS = 50000000
+    READ_ATTEMPTS_MAX = 200, /* under a rate limit */
+    READ_RETRY_NS = 50000000,
+    SERVER_CHANGES_MAX = 3 /* during one request */
 };
 
 /* ---- the connection ---- */
 
-void consul_api_disconnect(struct migrator *m)
+static uint64_t consul_settings_hash(const struct migration_consul *settings)
 {
-    consul_connection_unref(m->connection);
-    m->connection = NULL;
-    text_file_wipe(&m->token);
-    m->verified = m->consul_is_fenced = m->has_base = false;
-    m->consul_index = 0;
-    mirror_fini(&m->mirror);
-    consul_base_fini(&m->base);
+    return hash64(hash64_pair(settings->addresses, settings->sealed_token) ^
+                      hash64_pair(settings->client_cert, settings->client_key),
+                  settings->ca_file) ^
+           hash64(HASH64_INIT, settings->tls_server_name);
 }
 
-int consul_api_connect(struct migrator *m, struct errmsg *e)
+bool consul_access_is_current(const struct consul_access *access, const struct migrator *m)
+{
+    return access->connection != NULL &&
+           access->settings_hash == consul_settings_hash(&m->state.consul);
+}
+
+int consul_access_open(struct consul_access *access, const struct migrator *m, struct errmsg *e)
 {
     const struct migration_consul *settings = &m->state.consul;
     const struct acl_sealer *sealer = &m->options.sealer;
-    const uint64_t hash = hash64(hash64_pair(settings->addresses, settings->sealed_token) ^
-                                     hash64_pair(settings->client_cert, settings->client_key),
-                                 settings->ca_file) ^
-                          hash64(HASH64_INIT, settings->tls_server_name);
-    if (m->connection != NULL && hash == m->settings_hash) {
-        return 0;
-    }
-    consul_api_disconnect(m);
-    m->settings_hash = hash;
+    access->settings_hash = consul_settings_hash(settings);
     if (settings->sealed_token.len > 0 &&
         !sealer->open(sealer->arg, SLICE_LIT(MIGRATION_WATCH_NAME), settings->sealed_token,
-                      &m->token)) {
+                      &access->token)) {
         return err_set(
             e, E_DENIED,
             "cannot decrypt the token for Consul, because the encryption key has changed. "
             "Run `rollcall follow URL` again");
     }
-    const int rc = consul_connection_new(&m->connection, settings, buf_slice(&m->token), e);
+    const int rc =
+        consul_connection_new(&access->connection, settings, buf_slice(&access->token), e);
     if (rc != 0) {
         err_prefix(e, "server %s", m->options.node);
     }
     return rc;
 }
 
+void consul_access_close(struct consul_access *access)
+{
+    consul_connection_unref(access->connection);
+    access->connection = NULL;
+    text_file_wipe(&access->token);
+}
+
+void consul_api_disconnect(struct migrator *m)
+{
+    consul_access_close(&m->access);
+    m->verified = m->consul_is_fenced = m->has_base = false;
+    m->consul_index = m->throttled_ms = m->fence_tested_ms = m->topology_ms = 0;
+    mirror_fini(&m->mirror);
+    consul_base_fini(&m->base);
+}
+
+int consul_api_connect(struct migrator *m, struct errmsg *e)
+{
+    if (consul_access_is_current(&m->access, m)) {
+        return 0;
+    }
+    consul_api_disconnect(m);
+    return consul_access_open(&m->access, m, e);
+}
+
 /* ---- requests ---- */
 
+static bool consul_api_has_text(const struct http_answer *response, const char *text)
+{
+    return response->body.len > 0 &&
+           memmem(response->body.p, response->body.len, text, strlen(text)) != NULL;
+}
+
+/* Returns E_CONN for an error that any other request would get too. */
 static int consul_api_reject(const char *path, struct http_answer *response, struct errmsg *e)
 {
     const struct slice text = slice_of(response->body.p, MIN(response->body.len, ERROR_SHOWN_MAX));
-    const int rc =
-        err_set(e, response->status == 403 ? E_DENIED : E_INVAL,
-                "Consul has returned %d for %s: %.*s", response->status, path, SLICE_ARGS(text));
+    int rc = response->status == 403 ? E_DENIED : E_INVAL;
+    if (response->status == 429 || response->status > 500 ||
+        consul_api_has_text(response, "No cluster leader") ||
+        consul_api_has_text(response, "rpc error getting client")) {
+        rc = E_CONN;
+    }
+    (void)err_set(e, rc, "Consul has returned %d for %s: %.*s", response->status, path,
+                  SLICE_ARGS(text));
     buf_fini(&response->body);
     return rc;
 }
 
+static bool consul_api_has_other_server(void *arg)
+{
+    const struct migrator *m = arg;
+    return atomic_load(m->options.consul_server) != m->server;
+}
+
+/* Every request of the leader is safe to repeat, so it moves with the monitor's selection. */
+static int consul_api_call_selected(struct migrator *m,
+                                    const char *method,
+                                    const char *path,
+                                    struct slice body,
+                                    struct http_answer *response,
+                                    struct errmsg *e)
+{
+    struct http_client client = m->access.connection->client;
+    client.is_canceled = consul_api_has_other_server;
+    client.cancel_arg = m;
+    for (unsigned changes = 0;; changes++) {
+        m->server = atomic_load(m->options.consul_server);
+        client.to->at = m->server % client.to->n;
+        const int rc = http_call(&client, method, path, body, response, e);
+        if ((rc == 0 && response->status < 500) || !consul_api_has_other_server(m) ||
+            changes == SERVER_CHANGES_MAX) {
+            return rc;
+        }
+        buf_fini(&response->body);
+    }
+}
+
+/* A read waits while Consul's rate limit rejects it. */
 static int consul_api_call(struct migrator *m,
+                           unsigned position,
                            const char *method,
                            const char *path,
                            struct slice body,
                            struct http_answer *response,
                            struct errmsg *e)
 {
+    const uint64_t began_ms = clock_mono_ms();
     *response = (struct http_answer){.body = BUF_INIT};
-    if (worker_is_stopping(&m->worker)) {
-        return err_set(e, E_CANCELED, "the server is stopping");
-    }
-    if (m->connection == NULL) {
+    if (m->access.connection == NULL) {
         return err_set(e, E_CONN, "there is no connection to Consul");
     }
-    const uint64_t began_ms = clock_mono_ms();
-    if (http_call(&m->connection->client, method, path, body, response, e) != 0) {
-        err_prefix(e, "cannot reach Consul");
-        return E_CONN;
+    for (unsigned attempt = 1;; attempt++) {
+        if (worker_is_stopping(&m->worker)) {
+            return err_set(e, E_CANCELED, "the server is stopping");
+        }
+        const int rc =
+            position == CONSUL_ANY_SERVER
+                ? consul_api_call_selected(m, method, path, body, response, e)
+                : consul_connection_call(m->access.connection, position, INSPECT_TIMEOUT_S, method,
+                                         path, body, response, e);
+        if (rc != 0) {
+            err_prefix(e, "cannot reach Consul");
+            return E_CONN;
+        }
+        if (response->status != 429 || strcmp(method, "GET") != 0 || attempt == READ_ATTEMPTS_MAX) {
+            break;
+        }
+        buf_fini(&response->body);
+        (void)nanosleep(&(struct timespec){.tv_nsec = READ_RETRY_NS}, NULL); /* less does no harm */
     }
     log_debug(MIGRATION_LOG, "Request to Consul: method=%s path=%s status=%d bytes=%zu ms=%" PRIu64,
               method, path, response->status, response->body.len, clock_mono_ms() - began_ms);
     return 0;
+}
+
+int consul_api_inspect(struct migrator *m,
+                       unsigned position,
+                       const char *path,
+                       int *status,
+                       json_t **body,
+                       struct errmsg *e)
+{
+    struct http_answer response;
+    const int rc = consul_api_call(m, position, "GET", path, slice_of(NULL, 0), &response, e);
+    *status = response.status;
+    *body = rc == 0 && response.status == 200 && response.body.len > 0
+                ? json_loadb(response.body.p, response.body.len, JSON_DECODE_INT_AS_REAL, NULL)
+                : NULL;
+    buf_fini(&response.body);
+    return rc;
 }
 
 int consul_api_get(struct migrator *m,
@@ -106,9 +200,9 @@ int consul_api_get(struct migrator *m,
         buf_printf(&target, "%cconsistent", strchr(path, '?') == NULL ? '?' : '&');
     }
     buf_add_char(&target, '\0');
-    const int rc = buf_ok(&target)
-                       ? consul_api_call(m, "GET", target.p, slice_of(NULL, 0), response, e)
-                       : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    const int rc = buf_ok(&target) ? consul_api_call(m, CONSUL_ANY_SERVER, "GET", target.p,
+                                                     slice_of(NULL, 0), response, e)
+                                   : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     buf_fini(&target);
     if (rc != 0) {
         return rc;
@@ -143,23 +237,22 @@ int consul_api_index(struct migrator *m, const char *path, uint64_t *index, stru
 
 /* On success, the caller frees response->body. */
 static int consul_api_write(struct migrator *m,
+                            unsigned position,
                             const char *path,
                             const struct buf *body,
                             struct http_answer *response,
                             struct errmsg *e)
 {
-    const struct slice fence = SLICE_LIT(MIGRATION_FENCE_TEXT);
     if (!buf_ok(body)) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    const int rc = consul_api_call(m, "PUT", path, buf_slice(body), response, e);
+    const int rc = consul_api_call(m, position, "PUT", path, buf_slice(body), response, e);
     if (rc != 0) {
         return rc;
     }
-    m->consul_is_fenced = (response->status == 429 || response->status == 503) &&
-                          response->body.len > 0 &&
-                          memmem(response->body.p, response->body.len, fence.p, fence.len) != NULL;
-    if (m->consul_is_fenced) {
+    if ((response->status == 429 || response->status == 503) &&
+        consul_api_has_text(response, MIGRATION_FENCE_TEXT)) {
+        m->throttled_ms = clock_mono_ms();
         buf_fini(&response->body);
         return err_set(e, E_BUSY, "Consul rejects writes");
     }
@@ -169,7 +262,7 @@ static int consul_api_write(struct migrator *m,
 int consul_api_put(struct migrator *m, const char *path, const struct buf *body, struct errmsg *e)
 {
     struct http_answer response;
-    const int rc = consul_api_write(m, path, body, &response, e);
+    const int rc = consul_api_write(m, CONSUL_ANY_SERVER, path, body, &response, e);
     if (rc == 0) {
         buf_fini(&response.body);
     }
@@ -179,7 +272,7 @@ int consul_api_put(struct migrator *m, const char *path, const struct buf *body,
 /* ---- the test key ---- */
 
 /* A transaction returns the index of the write. The flags change, so that the key does. */
-static int consul_api_test_write(struct migrator *m, int *status, struct errmsg *e)
+int consul_api_write_test_key(struct migrator *m, unsigned position, struct errmsg *e)
 {
     struct buf body = BUF_INIT;
     struct http_answer response = {.status = 0};
@@ -187,9 +280,8 @@ static int consul_api_test_write(struct migrator *m, int *status, struct errmsg 
                "[{\"KV\":{\"Verb\":\"set\",\"Key\":\"" MIGRATION_TEST_KEY "\",\"Flags\":%" PRIu64
                "}}]",
                clock_mono_ns() % INT32_MAX);
-    const int rc = consul_api_write(m, "/v1/txn", &body, &response, e);
+    const int rc = consul_api_write(m, position, "/v1/txn", &body, &response, e);
     buf_fini(&body);
-    *status = response.status;
     if (rc != 0) {
         return rc;
     }
@@ -205,62 +297,13 @@ static int consul_api_test_write(struct migrator *m, int *status, struct errmsg 
     return 0;
 }
 
-int consul_api_write_test_key(struct migrator *m, struct errmsg *e)
-{
-    int status;
-    return consul_api_test_write(m, &status, e);
-}
-
 int consul_api_delete_test_key(struct migrator *m, struct errmsg *e)
 {
     struct http_answer response;
-    const int rc =
-        consul_api_call(m, "DELETE", "/v1/kv/" MIGRATION_TEST_KEY, slice_of(NULL, 0), &response, e);
+    const int rc = consul_api_call(m, CONSUL_ANY_SERVER, "DELETE", "/v1/kv/" MIGRATION_TEST_KEY,
+                                   slice_of(NULL, 0), &response, e);
     buf_fini(&response.body);
     return rc;
-}
-
-/* A follower rejects a write with 429, and the leader with 503. */
-enum consul_fence consul_api_test_fence(struct migrator *m, struct errmsg *e)
-{
-    bool accepted = false;
-    bool rejected = false;
-    bool rejected_by_leader = false;
-    if (consul_api_connect(m, e) != 0) {
-        return FENCE_UNKNOWN;
-    }
-    struct http_addresses *addresses = m->connection->client.to;
-    for (unsigned next = 0; next < addresses->n;) {
-        int status;
-        addresses->at = next;
-        const int rc = consul_api_test_write(m, &status, e);
-        accepted = accepted || rc == 0;
-        rejected = rejected || rc == E_BUSY;
-        rejected_by_leader = rejected_by_leader || (rc == E_BUSY && status == 503);
-        /* The client skips the addresses that refuse a connection. */
-        next = addresses->at >= next ? addresses->at + 1 : addresses->n;
-    }
-    m->consul_is_fenced = rejected;
-    if (accepted) {
-        return rejected ? FENCE_PARTIAL : FENCE_ABSENT;
-    }
-    if (!rejected) {
-        return FENCE_UNKNOWN;
-    }
-    return rejected_by_leader ? FENCE_ON_LEADER : FENCE_ON_FOLLOWERS;
-}
-
-enum consul_fence consul_api_await_fence(struct migrator *m, bool wanted, struct errmsg *e)
-{
-    const uint64_t until_ms = clock_mono_ms() + FENCE_DELAY_MS;
-    for (;;) {
-        const enum consul_fence fence = consul_api_test_fence(m, e);
-        const bool is_reached = wanted ? consul_fence_is_complete(fence) : fence == FENCE_ABSENT;
-        if (is_reached || clock_mono_ms() >= until_ms || worker_is_stopping(&m->worker)) {
-            return fence;
-        }
-        (void)nanosleep(&(struct timespec){.tv_nsec = FENCE_POLL_NS}, NULL); /* less does no harm */
-    }
 }
 
 /* ---- snapshots ---- */
@@ -288,7 +331,7 @@ int consul_api_read_snapshot(struct migrator *m,
     if (download.reader == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    struct http_client client = m->connection->client;
+    struct http_client client = m->access.connection->client;
     struct http_answer response;
     struct archive_meta meta;
     uint64_t rows = 0;

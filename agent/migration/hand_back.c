@@ -37,7 +37,7 @@ static bool hand_back_keeps_own_token(const struct migrator *m)
         !reg_acl_find(m->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &object)) {
         return true;
     }
-    acl_secret_hash(object.secret, buf_slice(&m->token), hash);
+    acl_secret_hash(object.secret, buf_slice(&m->access.token), hash);
     return reg_acl_find_secret(m->reader, hash, &object);
 }
 
@@ -113,7 +113,7 @@ static int hand_back_upload(struct migrator *m, struct slice archive, struct err
     struct upload upload = {m, archive};
     const struct http_transfer transfer = {
         .next = on_upload_next, .size = archive.len, .arg = &upload};
-    struct http_client client = m->connection->client;
+    struct http_client client = m->access.connection->client;
     struct http_answer response;
     client.progress_s = RESTORE_TIMEOUT_S;
     const int rc = http_transfer(&client, "PUT", "/v1/snapshot", &transfer, &response, e);
@@ -136,13 +136,13 @@ static void hand_back_end(struct migrator *m, enum migration_phase phase, const 
 
 static int hand_back_require_fence(struct migrator *m, struct errmsg *e)
 {
-    const enum consul_fence fence = consul_api_test_fence(m, e);
-    if (fence == FENCE_ABSENT || fence == FENCE_PARTIAL) {
-        return err_set(e, E_INVAL,
-                       "Consul accepts writes, and the hand-back would overwrite them. Enable "
-                       "the write fence on every Consul server first");
+    const enum consul_fence fence = consul_fence_test(m, e);
+    if (fence == FENCE_OPEN) {
+        err_prefix(e,
+                   "Consul accepts writes, and the hand-back would overwrite them. Enable "
+                   "the write fence on every Consul server first");
     }
-    return fence == FENCE_UNKNOWN ? E_CONN : 0;
+    return fence == FENCE_COMPLETE ? 0 : E_INVAL;
 }
 
 /* The rehearsal finds most errors before the pause begins. */
@@ -183,7 +183,7 @@ void hand_back_await_unfence(struct migrator *m)
     if (!migrator_command_is_over(m)) {
         return;
     }
-    if (consul_api_await_fence(m, false, &e) == FENCE_ON_LEADER) {
+    if (consul_fence_await_removal(m, &e) == FENCE_COMPLETE) {
         hand_back_end(
             m, MIGRATION_TAKEN_OVER,
             "Consul still rejects writes. The -exec command must remove the write fence from "

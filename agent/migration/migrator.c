@@ -7,6 +7,8 @@
 #include "agent/reconciler/propose.h"
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "registry/acl/acl_mode.h"
+#include "registry/acl/acl_replica.h"
 #include "registry/members.h"
 
 enum {
@@ -16,6 +18,7 @@ enum {
     REPORT_MS = 900,
     DRAIN_MS = 100,
     INDEX_RAISE_MS = 100,     /* of each pass */
+    THROTTLED_MS = 10000,     /* after a rejected write, the index is not raised for this time */
     COMMAND_MARGIN_MS = 5000, /* the command line ends its command before the leader decides */
     IDLE_MS = 1000 /* without a migration, the reader still has to discard its announcements */
 };
@@ -39,6 +42,9 @@ int migrator_confirm_leadership(struct migrator *m, struct errmsg *e)
     struct reg_migration_op op = {.verb = MIGRATION_REPORT, .report = m->report};
     struct buf command = BUF_INIT;
     op.report.error = slice_str(m->error.text);
+    op.report.topology = reg_rules(m->options.store) >= FEATURE_CONSUL_TOPOLOGY
+                             ? buf_slice(&m->topology)
+                             : slice_of(NULL, 0);
     reg_command_migration(&command, &op);
     m->reported_ms = clock_mono_ms();
     return migrator_propose(m, &command, e);
@@ -89,6 +95,19 @@ bool migrator_command_is_over(const struct migrator *m)
            clock_wall_ns() / 1000000 >= m->state.since_ms + limit_ms;
 }
 
+bool migrator_is_replica(const struct migrator *m)
+{
+    if (m->options.primary_datacenter == NULL || m->options.acl == NULL ||
+        reg_rules(m->options.store) < FEATURE_FOLLOWING_REPLICA) {
+        return false;
+    }
+    reg_read_begin(m->reader);
+    const bool is_replica =
+        acl_mode(m->reader, m->options.acl).on && acl_origin(m->reader) != ACL_ORIGIN_OWN;
+    reg_read_end(m->reader);
+    return is_replica;
+}
+
 /* ---- the report ---- */
 
 /* Publishes the report if @error is new, or if it is time to. */
@@ -129,8 +148,10 @@ static void migrator_raise_consul_index(struct migrator *m)
     const uint64_t index = migrator_catalog_index(m);
     const uint64_t until_ms = clock_mono_ms() + INDEX_RAISE_MS;
     struct errmsg ignored;
-    while (m->consul_index < index && !m->consul_is_fenced && clock_mono_ms() < until_ms &&
-           consul_api_write_test_key(m, &ignored) == 0) {
+    const bool is_throttled =
+        m->throttled_ms != 0 && clock_mono_ms() < m->throttled_ms + THROTTLED_MS;
+    while (m->consul_index < index && !is_throttled && clock_mono_ms() < until_ms &&
+           consul_api_write_test_key(m, CONSUL_ANY_SERVER, &ignored) == 0) {
     }
     m->report.consul_index_ahead = m->consul_index >= index;
 }
@@ -169,18 +190,27 @@ static void migrator_follow(struct migrator *m)
     const uint64_t began_ms = clock_mono_ms();
     struct mirror_pass pass;
     struct errmsg e = {""};
-    if (preconditions_check_consul(m, &e) != 0 || mirror_run(m, MIRROR_BOTH_WAYS, &pass, &e) != 0) {
+    int rc = preconditions_check_consul(m, &e);
+    rc = rc == 0 ? mirror_run(m, MIRROR_BOTH_WAYS, &pass, &e) : rc;
+    if (rc != 0) {
+        if (rc == E_DENIED) {
+            mirror_revoke_own_token(m);
+        }
         migrator_report(m, e.text, false);
         return;
     }
     const uint64_t lag_ms = clock_mono_ms() - (m->last_pass_ms != 0 ? m->last_pass_ms : began_ms);
-    const bool is_news =
-        m->report.synced_version != m->state.version || m->report.differences != pass.differences;
+    const bool is_news = topology_update(m) || m->report.synced_version != m->state.version ||
+                         m->report.differences != pass.differences;
+    /* A failed take-over may have left the fence, and a rejected write may have met it. */
     if (m->consul_is_fenced ||
+        (m->throttled_ms >= began_ms && began_ms >= m->fence_tested_ms + FENCE_TEST_MS) ||
         (m->report.synced_version != m->state.version && m->state.failure.len > 0)) {
-        (void)consul_api_test_fence(m, &e); /* a failed take-over may have left the fence */
+        (void)consul_fence_test(m, &e); /* it sets consul_is_fenced */
     }
-    m->last_pass_ms = began_ms;
+    if (pass.differences == 0 || m->last_pass_ms == 0) {
+        m->last_pass_ms = began_ms;
+    }
     m->report.synced_ms = clock_wall_ns() / 1000000;
     m->report.synced_version = m->state.version;
     m->report.lag_ms = (uint32_t)MIN(MAX(m->report.lag_ms, lag_ms), UINT32_MAX);
@@ -233,16 +263,16 @@ static void migrator_end(struct migrator *m)
 static void migrator_watch_fence(struct migrator *m)
 {
     struct errmsg e = {""};
-    const enum consul_fence fence = consul_api_test_fence(m, &e);
+    const enum consul_fence fence = consul_fence_test(m, &e);
     mirror_fini(&m->mirror);
     m->last_pass_ms = 0;
     m->report = (struct reg_migration_report){.synced_ms = 0};
-    if (fence == FENCE_ABSENT || fence == FENCE_PARTIAL) {
-        (void)err_set(&e, 0,
-                      "Consul accepts writes, which Rollcall does not see. Enable the write fence "
-                      "on every Consul server");
+    if (fence == FENCE_OPEN) {
+        err_prefix(&e,
+                   "Consul accepts writes, which Rollcall does not see. Enable the write fence "
+                   "on every Consul server");
     }
-    migrator_report(m, consul_fence_is_complete(fence) ? "" : e.text, false);
+    migrator_report(m, fence == FENCE_COMPLETE ? "" : e.text, false);
 }
 
 static void migrator_drain(struct migrator *m)
@@ -281,6 +311,8 @@ static void migrator_take_office(struct migrator *m, uint64_t term)
     reg_read_begin(m->reader);
     reg_migration_get_report(m->reader, &m->report);
     (void)err_set(&m->error, 0, "%.*s", SLICE_ARGS(m->report.error));
+    buf_reset(&m->topology);
+    buf_add_slice(&m->topology, m->report.topology);
     reg_read_end(m->reader);
     if (migrator_confirm_leadership(m, NULL) != 0) {
         m->term = 0;
@@ -293,6 +325,7 @@ static uint64_t migrator_step(struct migrator *m)
     if (reg_migration_copy(m->reader, &m->storage, &m->state) != 0) {
         return POLL_MS;
     }
+    consul_monitor_update(m);
     const struct reg_proposer_status status = reg_proposer_status(m->options.proposer);
     if (m->state.phase == MIGRATION_OFF || !status.leads) {
         consul_api_disconnect(m);
@@ -361,11 +394,13 @@ void migrator_stop(struct migrator *migrator)
         return;
     }
     worker_stop(&migrator->worker);
+    consul_monitor_stop(&migrator->monitor);
     consul_api_disconnect(migrator);
     if (migrator->reader != NULL) {
         reg_watch_remove(reg_reader_watch(migrator->reader), &migrator->sub);
         reg_reader_close(migrator->reader);
     }
     buf_fini(&migrator->storage);
+    buf_fini(&migrator->topology);
     free(migrator);
 }

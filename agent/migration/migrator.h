@@ -2,7 +2,10 @@
 #ifndef AGENT_MIGRATION_MIGRATOR_H_
 #define AGENT_MIGRATION_MIGRATOR_H_
 
+#include <stdatomic.h>
+
 #include "registry/acl/acl_config.h"
+#include "registry/federation.h"
 #include "registry/port.h"
 #include "registry/store.h"
 
@@ -10,11 +13,14 @@
 struct migrator_options {
     const char *node;
     const char *datacenter;
+    const char *primary_datacenter;    /* NULL: this one */
+    struct reg_federation *federation; /* may be NULL */
     struct reg *store;
     struct reg_proposer *proposer;
     const struct acl_config *acl; /* NULL: ACLs are disabled */
     struct acl_sealer sealer;     /* opens the token for Consul */
     uint64_t state_max;           /* limits.state_max_size */
+    atomic_uint *consul_server;   /* receives the position of a Consul server that works */
 };
 
 struct migrator;

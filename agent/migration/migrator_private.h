@@ -2,6 +2,9 @@
 #ifndef AGENT_MIGRATION_MIGRATOR_PRIVATE_H_
 #define AGENT_MIGRATION_MIGRATOR_PRIVATE_H_
 
+#include <jansson.h>
+#include <limits.h>
+
 #include "agent/migration/migrator.h"
 #include "agent/migration/mirror.h"
 #include "api/http/forward/consul_connection.h"
@@ -9,6 +12,24 @@
 #include "base/worker.h"
 
 #define MIGRATION_LOG "agent.migration"
+#define CONSUL_ANY_SERVER UINT_MAX
+/* Consul's leader responds to this request, and no rate limit applies to it. */
+#define CONSUL_RAFT_PATH "/v1/operator/raft/configuration"
+
+/* A connection to Consul, with the token and the settings from which it was created. */
+struct consul_access {
+    struct consul_connection *connection; /* NULL: there is none */
+    uint64_t settings_hash;
+    struct buf token;
+};
+
+/* It runs on every server, on a thread of its own. */
+struct consul_monitor {
+    struct consul_access access;
+    atomic_uint *selected;
+    uint64_t retry_ms; /* when to try again to create the connection */
+    struct worker worker;
+};
 
 struct migrator {
     struct migrator_options options;
@@ -18,21 +39,27 @@ struct migrator {
     uint64_t term; /* 0: this server does not lead a migration */
 
     /* These fields are reset when the term or the settings change. */
-    struct consul_connection *connection;
-    uint64_t settings_hash;
-    struct buf token;
-    bool verified;         /* preconditions_check_consul() has passed */
-    uint64_t consul_index; /* the highest one in a response */
-    bool consul_is_fenced; /* it has rejected the last write */
+    struct consul_access access;
+    bool verified;                            /* preconditions_check_consul() has passed */
+    uint64_t consul_index;                    /* the highest one in a response */
+    char consul_primary[REG_DATACENTER_SIZE]; /* as it has found it; empty without ACLs */
+    unsigned server;       /* the position of the address that the current request uses */
+    uint64_t throttled_ms; /* when a rate limit last rejected a write; 0: never */
+    bool consul_is_fenced; /* a server had the write fence at the last test */
+    uint64_t fence_tested_ms;
     struct mirror mirror;
     struct consul_base base;
     bool has_base;
 
     struct reg_migration_report report;
-    struct errmsg error;   /* the text of report.error */
-    uint64_t reported_ms;  /* steady time */
-    uint64_t last_pass_ms; /* when the last complete comparison began; 0: there was none */
+    struct errmsg error;  /* the text of report.error */
+    struct buf topology;  /* report.topology */
+    uint64_t topology_ms; /* when it was read; 0: it is outdated */
+    uint64_t reported_ms; /* steady time */
+    uint64_t
+        last_pass_ms; /* when the last comparison without a difference began; 0: there was none */
 
+    struct consul_monitor monitor;
     struct reg_sub sub;
     uint64_t due_ms; /* of the next step; 0 after a change of the state */
     struct worker worker;
@@ -49,8 +76,21 @@ int migrator_confirm_leadership(struct migrator *m, struct errmsg *e);
 void migrator_enter(struct migrator *m, enum migration_phase phase, const char *failure);
 /* Returns true when the operator's command must have ended. */
 bool migrator_command_is_over(const struct migrator *m);
+/* Returns true if this cluster replicates its global ACL objects from another Rollcall cluster. */
+bool migrator_is_replica(const struct migrator *m);
+
+/* ---- topology.c ---- */
+
+/* Updates m->topology every few seconds, after a comparison. Returns true if it has changed. */
+bool topology_update(struct migrator *m);
 
 /* ---- consul_api.c ---- */
+
+/* Returns true if @access has a connection with the settings in m->state. */
+bool consul_access_is_current(const struct consul_access *access, const struct migrator *m);
+/* Creates the connection of the closed @access. */
+int consul_access_open(struct consul_access *access, const struct migrator *m, struct errmsg *e);
+void consul_access_close(struct consul_access *access);
 
 /* Creates the connection if the settings are new. */
 int consul_api_connect(struct migrator *m, struct errmsg *e);
@@ -64,37 +104,53 @@ int consul_api_get(struct migrator *m,
                    struct errmsg *e);
 /* Sets *@index to the X-Consul-Index of @path. */
 int consul_api_index(struct migrator *m, const char *path, uint64_t *index, struct errmsg *e);
-/* Sends a write. Returns E_BUSY if the write fence has rejected it. */
+/* Sends a read to the server at @position only. Sets *@status, and sets *@body to the JSON body of
+ * a 200 response or to NULL. Returns E_CONN if the server does not respond within a few seconds. */
+int consul_api_inspect(struct migrator *m,
+                       unsigned position,
+                       const char *path,
+                       int *status,
+                       json_t **body,
+                       struct errmsg *e);
+/* Sends a write. Returns E_BUSY if a rate limit or the write fence has rejected it. */
 int consul_api_put(struct migrator *m, const char *path, const struct buf *body, struct errmsg *e);
-/* Writes the test key through one server. Returns E_BUSY if the write fence has rejected that. */
-int consul_api_write_test_key(struct migrator *m, struct errmsg *e);
+/* Likewise for the test key. @position is that of a server, or CONSUL_ANY_SERVER. */
+int consul_api_write_test_key(struct migrator *m, unsigned position, struct errmsg *e);
 int consul_api_delete_test_key(struct migrator *m, struct errmsg *e);
 /* Streams a snapshot into @state. */
 int consul_api_read_snapshot(struct migrator *m,
                              const struct archive_consul_state *state,
                              struct errmsg *e);
 
-enum consul_fence {
-    FENCE_UNKNOWN,      /* no server has responded; the error says why */
-    FENCE_ABSENT,       /* all servers that responded have accepted a write */
-    FENCE_PARTIAL,      /* some have */
-    FENCE_ON_FOLLOWERS, /* all servers that responded have rejected it, but none is the leader */
-    FENCE_ON_LEADER     /* Consul's leader has rejected it too, so no write can succeed */
-};
-/* Writes the test key through each address. */
-enum consul_fence consul_api_test_fence(struct migrator *m, struct errmsg *e);
-/* Repeats that for a few seconds until the fence is complete, or absent if it is not @wanted. */
-enum consul_fence consul_api_await_fence(struct migrator *m, bool wanted, struct errmsg *e);
+/* ---- consul_monitor.c ---- */
 
-static inline bool consul_fence_is_complete(enum consul_fence fence)
-{
-    return fence == FENCE_ON_FOLLOWERS || fence == FENCE_ON_LEADER;
-}
+/* Starts, restarts or stops the monitor according to m->state. */
+void consul_monitor_update(struct migrator *m);
+void consul_monitor_stop(struct consul_monitor *monitor);
+
+/* ---- consul_fence.c ---- */
+
+enum consul_fence {
+    FENCE_OPEN,     /* a server lacks the fence */
+    FENCE_UNPROVEN, /* a server does not respond, or is missing from the addresses */
+    FENCE_COMPLETE  /* no write can succeed, whichever server leads */
+};
+/* Tests the fence on every server. Unless it is complete, @e names a server and the reason. */
+enum consul_fence consul_fence_test(struct migrator *m, struct errmsg *e);
+/* Repeats the test for a few seconds until the fence is complete. */
+enum consul_fence consul_fence_await(struct migrator *m, struct errmsg *e);
+/* Waits a few seconds until Consul accepts a write, and otherwise returns the state of the fence.
+ */
+enum consul_fence consul_fence_await_removal(struct migrator *m, struct errmsg *e);
+/* Verifies that every server responds at one of the addresses, without a write. */
+int consul_fence_check_servers(struct migrator *m, struct errmsg *e);
 
 /* ---- preconditions.c ---- */
 
 /* Verifies the token and the kind, datacenter and ACL mode of the Consul servers. */
 int preconditions_check_consul(struct migrator *m, struct errmsg *e);
+/* Verifies that a replica gets the current tokens of Consul's primary datacenter. */
+int preconditions_check_replica(const struct migrator *m, struct errmsg *e);
 /* Verifies that following destroys no data of this cluster, and that no node names conflict. */
 int preconditions_check_start(struct migrator *m, struct errmsg *e);
 

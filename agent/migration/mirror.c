@@ -1,5 +1,5 @@
 /* Tokens are mirrored before the catalog, because registrations with them may already be waiting.
- */
+ * The caches record only completed work, so they stay valid after an error. */
 #include "agent/migration/migrator_private.h"
 #include "registry/history/author.h"
 
@@ -33,6 +33,7 @@ int mirror_flush(struct mirror_pass *pass, struct errmsg *e)
     if (rc == E_INVAL || rc == E_EXISTS || rc == E_NOTFOUND || rc == E_TOOBIG) {
         err_prefix(e, "Rollcall has rejected a record from Consul");
         mirror_note_difference(pass, e);
+        pass->rejections++;
         return 0;
     }
     return rc;
@@ -60,21 +61,50 @@ int mirror_open_list(struct slice body, struct rj_iter *items, struct errmsg *e)
     return 0;
 }
 
-struct slice mirror_member_text(const struct rj_value *object, const char *name, struct buf *out)
+struct rj_value mirror_member(const struct rj_value *object, const char *name)
 {
     struct slice key;
     struct rj_value value;
-    buf_reset(out);
-    if (object->type != RJ_OBJECT) {
-        return buf_slice(out);
-    }
-    for (struct rj_iter members = rj_iter(object); rj_next(&members, &key, &value);) {
-        if (slice_is(key, name) && value.type != RJ_NULL) {
-            rj_text(&value, out);
-            break;
+    if (object->type == RJ_OBJECT) {
+        for (struct rj_iter members = rj_iter(object); rj_next(&members, &key, &value);) {
+            if (slice_is(key, name)) {
+                return value;
+            }
         }
     }
+    return (struct rj_value){.type = RJ_NULL};
+}
+
+struct slice mirror_member_text(const struct rj_value *object, const char *name, struct buf *out)
+{
+    const struct rj_value value = mirror_member(object, name);
+    buf_reset(out);
+    if (value.type != RJ_NULL) {
+        rj_text(&value, out);
+    }
     return buf_slice(out);
+}
+
+struct rj_iter mirror_member_items(const struct rj_value *object, const char *name)
+{
+    const struct rj_value list = mirror_member(object, name);
+    return rj_iter(list.type == RJ_ARRAY ? &list : &(struct rj_value){RJ_ARRAY, SLICE_LIT("[]")});
+}
+
+bool mirror_member_lists(const struct rj_value *object,
+                         const char *list,
+                         const char *name,
+                         const char *value)
+{
+    struct buf text = BUF_INIT;
+    struct rj_value item;
+    bool found = false;
+    for (struct rj_iter items = mirror_member_items(object, list);
+         !found && rj_next(&items, NULL, &item);) {
+        found = slice_is(mirror_member_text(&item, name, &text), value);
+    }
+    buf_fini(&text);
+    return found;
 }
 
 /* One unusable part must not stop the others, least of all the health of instances. */
@@ -83,7 +113,7 @@ static int mirror_run_part(struct mirror_pass *pass,
                            struct errmsg *e)
 {
     const int rc = part(pass, e);
-    if (rc == E_PROTO) {
+    if (rc == E_PROTO || rc == E_INVAL) {
         mirror_note_difference(pass, e);
         return 0;
     }
@@ -104,8 +134,7 @@ int mirror_run(struct migrator *m,
         rc = mirror_catalog(pass, e);
     }
     buf_fini(&pass->commands);
-    buf_fini(&pass->operations);
-    if (rc != 0 || mode == MIRROR_REMOVE) {
+    if (mode == MIRROR_REMOVE) {
         mirror_fini(&m->mirror);
     }
     return rc;
@@ -117,7 +146,9 @@ void mirror_fini(struct mirror *mirror)
     vector_fini(&mirror->nodes);
     hash_map_fini(&mirror->settled_nodes);
     for (size_t i = 0; i < MIRROR_OBJECT_KINDS; i++) {
-        hash_map_fini(&mirror->settled_objects[i]);
+        hash_map_fini(&mirror->kinds[i].settled);
+        hash_map_fini(&mirror->kinds[i].unusable);
     }
+    hash_map_fini(&mirror->export.attempts);
     *mirror = (struct mirror){.catalog_index = 0};
 }

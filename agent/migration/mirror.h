@@ -18,7 +18,27 @@ enum mirror_mode {
 
 enum {
     MIRROR_OBJECT_KINDS = 6,
-    MIRROR_EXPORT_MS = 300 /* of each pass, so that a large export does not delay the mirror */
+    /* Of each pass, so that a large export or many policies do not delay other changes: */
+    MIRROR_EXPORT_MS = 300,
+    MIRROR_POLICIES_MS = 500
+};
+
+/* The cache for one kind of ACL object, or for the prepared queries. */
+struct mirror_kind {
+    uint64_t index;           /* of Consul's list when all of it was last mirrored */
+    uint64_t seen_index;      /* of the last list */
+    struct hash_map settled;  /* the hashes of the texts that need no change */
+    struct hash_map unusable; /* the IDs of policies that Rollcall cannot read, or of their roles */
+};
+
+/* The state of the export between passes. */
+struct export_state {
+    /* For each node that differs: how often it was written since it last changed in Rollcall. */
+    struct hash_map attempts;
+    struct errmsg error; /* why Consul has rejected a write of those nodes */
+    unsigned passes;
+    bool has_written;   /* since the catalog was last read */
+    bool was_throttled; /* a rate limit has rejected a registration in the last pass */
 };
 
 /* The caches that let a comparison skip unchanged data. Zeroed at first. */
@@ -29,9 +49,9 @@ struct mirror {
     uint64_t leader_index;         /* of the catalog on Consul's leader, at the last pass */
     uint64_t catalog_signature;    /* of both catalogs when they were last equal */
     struct hash_map settled_nodes; /* the signatures of the nodes that need no change */
-    uint64_t object_indexes[MIRROR_OBJECT_KINDS];
-    struct hash_map settled_objects[MIRROR_OBJECT_KINDS]; /* the hashes of their texts */
+    struct mirror_kind kinds[MIRROR_OBJECT_KINDS];
     uint64_t routes_index;
+    struct export_state export;
 };
 
 /* One comparison. */
@@ -43,10 +63,7 @@ struct mirror_pass {
     /* The commands that were not proposed yet. */
     struct buf commands;
     unsigned n_commands;
-    /* The operations for Consul that were not sent yet. */
-    struct buf operations;
-    unsigned n_operations;
-    uint64_t export_until_ms;
+    unsigned rejections; /* batches in which the state machine has rejected a command */
 };
 
 /* Compares the clusters once. An error means that the comparison is incomplete. Otherwise @pass has
@@ -69,22 +86,63 @@ int mirror_add_command(struct mirror_pass *pass, struct errmsg *e);
 int mirror_flush(struct mirror_pass *pass, struct errmsg *e);
 /* Starts to iterate over the JSON array in @body. An empty body and null are empty arrays. */
 int mirror_open_list(struct slice body, struct rj_iter *items, struct errmsg *e);
+/* Returns the member @name of @object, or null. @object may be of any type. */
+struct rj_value mirror_member(const struct rj_value *object, const char *name);
 /* Replaces the content of @out with the string member @name of @object. */
 struct slice mirror_member_text(const struct rj_value *object, const char *name, struct buf *out);
+/* Starts to iterate over the array @name of @object. Any other value has no elements. */
+struct rj_iter mirror_member_items(const struct rj_value *object, const char *name);
+/* Returns true if the array @list of @object has an element whose member @name is @value. */
+bool mirror_member_lists(const struct rj_value *object,
+                         const char *list,
+                         const char *name,
+                         const char *value);
 
 int mirror_objects(struct mirror_pass *pass, struct errmsg *e);
+/* Deletes the mirrored copy of the token for Consul, if Consul no longer has that token. */
+void mirror_revoke_own_token(struct migrator *m);
 int mirror_routes(struct mirror_pass *pass, struct errmsg *e);
 int mirror_catalog(struct mirror_pass *pass, struct errmsg *e);
 /* Returns true if @node, from /v1/internal/ui/nodes, is a member that Rollcall has exported, and
  * then removes the suffix from *@name. */
 bool mirror_is_exported(const struct rj_value *node, struct slice *name);
 
-/* These write to Consul. They return E_AGAIN if the pass has no time left for the rest. */
-int export_node(struct mirror_pass *pass,
-                const struct node_content *want,
-                const struct node_content *have,
-                struct errmsg *e);
-int export_remove_node(struct mirror_pass *pass, struct slice name, struct errmsg *e);
-int export_flush(struct mirror_pass *pass, struct errmsg *e);
+/* ---- mirror_record.c ---- */
+
+/* Converts the ACL object or prepared query in @text, and appends the commands that store it, if
+ * it differs. */
+int mirror_record_put(struct mirror_pass *pass,
+                      enum consul_record_type type,
+                      const struct rj_value *text,
+                      struct errmsg *e);
+/* Appends the command that deletes an object. @kind is that of an ACL object, or 0 for a query. */
+void mirror_record_remove(struct mirror_pass *pass, uint8_t kind, struct slice id);
+
+/* ---- export.c ---- */
+
+/* The writes to Consul in one pass. Their errors become differences of the pass. */
+struct export_pass {
+    struct mirror_pass *pass;
+    /* Private. */
+    struct buf operations; /* not sent yet, each as buf_put_bytes() writes it */
+    unsigned n_operations;
+    uint64_t register_until_ms;
+    bool is_stopped; /* Consul accepts no more writes in this pass */
+    bool has_skipped;
+    struct errmsg error; /* of the first write that has failed */
+    struct errmsg stuck; /* about the first node whose writes have no effect */
+    struct hash_map attempts;
+};
+
+void export_pass_begin(struct export_pass *x, struct mirror_pass *pass);
+/* Writes the changes that make @have equal to @want. @version changes whenever @want does. Returns
+ * true if there are none. */
+bool export_node(struct export_pass *x,
+                 const struct node_content *want,
+                 const struct node_content *have,
+                 uint64_t version);
+void export_remove_node(struct export_pass *x, struct slice name);
+/* Sends the remaining operations, and frees the members of @x. */
+void export_pass_end(struct export_pass *x);
 
 #endif

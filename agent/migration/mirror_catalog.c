@@ -3,8 +3,7 @@
  *
  * Consul has no change feed, so its whole catalog is read after each change. Only a node whose
  * signature has changed is converted: that is a hash of its text and, for an export, of its indexes
- * in Rollcall. A signature is also kept after a write, so a write that has no effect is not
- * repeated. */
+ * in Rollcall. An exported node is settled only when Consul lists it without a difference. */
 #include "agent/migration/migrator_private.h"
 #include "base/clock.h"
 #include "base/hash.h"
@@ -23,6 +22,7 @@ struct catalog_pass {
     struct hash_map settled; /* the signatures for the next pass */
     struct node_content want;
     struct node_content have;
+    struct export_pass export;
 };
 
 static uint64_t catalog_key(enum direction direction, struct slice name)
@@ -40,24 +40,20 @@ struct local_node {
     bool is_member;
     bool is_moving;
     bool exists;
-    uint64_t text_hash;
-    uint64_t signature;
+    uint64_t version; /* of the node in Rollcall */
 };
 
-static struct local_node catalog_examine(const struct catalog_pass *c,
-                                         struct slice name,
-                                         struct slice text)
+static struct local_node catalog_examine(const struct catalog_pass *c, struct slice name)
 {
     struct reg_reader *reader = c->m->reader;
     struct reg_node node;
     reg_read_begin(reader);
-    struct local_node local = {.is_member = migration_is_member(reader, name),
-                               .is_moving = migration_is_moving(&c->m->state, name),
-                               .exists = reg_node_find(reader, name, &node),
-                               .text_hash = hash64(HASH64_INIT, text)};
-    local.signature = catalog_hash_number(local.text_hash, reg_index(reader, REG_W_NODE, name));
-    local.signature =
-        catalog_hash_number(local.signature, reg_index(reader, REG_W_NODE_CHECKS, name));
+    const struct local_node local = {
+        .is_member = migration_is_member(reader, name),
+        .is_moving = migration_is_moving(&c->m->state, name),
+        .exists = reg_node_find(reader, name, &node),
+        .version = catalog_hash_number(hash64_mix(reg_index(reader, REG_W_NODE, name)),
+                                       reg_index(reader, REG_W_NODE_CHECKS, name))};
     reg_read_end(reader);
     return local;
 }
@@ -114,25 +110,40 @@ static int catalog_apply(struct catalog_pass *c)
                    : node_content_compare(&c->want, is_replaced ? &nothing : &c->have, &changes);
 }
 
-static bool catalog_has_definitions(struct slice text)
+static bool catalog_has_definitions(const struct rj_value *node)
 {
-    const struct slice field = SLICE_LIT("\"Definition\":{\"");
-    return memmem(text.p, text.len, field.p, field.len) != NULL;
+    struct rj_value check;
+    struct rj_value field;
+    for (struct rj_iter checks = mirror_member_items(node, "Checks");
+         rj_next(&checks, NULL, &check);) {
+        const struct rj_value definition = mirror_member(&check, "Definition");
+        if (definition.type == RJ_OBJECT) {
+            struct rj_iter fields = rj_iter(&definition);
+            if (rj_next(&fields, NULL, &field)) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
-static int catalog_mirror_node(struct catalog_pass *c, struct slice name, struct slice text)
+static int catalog_mirror_node(struct catalog_pass *c,
+                               struct slice name,
+                               const struct rj_value *node)
 {
     const bool is_final = c->pass->mode == MIRROR_FINAL;
     const uint64_t key = catalog_key(FROM_CONSUL, name);
-    struct local_node local = catalog_examine(c, name, text);
+    const struct slice text = node->raw;
+    const struct local_node local = catalog_examine(c, name);
     /* Only the mirror writes this node, so Rollcall's indexes do not matter. */
-    local.signature =
-        local.text_hash + (is_final && catalog_has_definitions(text)) + (local.is_moving ? 2 : 0);
+    const uint64_t signature = hash64(HASH64_INIT, text) +
+                               (is_final && catalog_has_definitions(node)) +
+                               (local.is_moving ? 2 : 0);
     if (local.is_member || c->pass->mode == MIRROR_REMOVE) {
         return 0;
     }
     (void)hash_map_put(&c->seen, key, 0); /* `failed` is sticky */
-    if (local.exists && catalog_is_settled(c, key, local.signature)) {
+    if (local.exists && catalog_is_settled(c, key, signature)) {
         return 0;
     }
     if (node_content_parse(&c->want, is_final ? NODE_VIEW_STORED : NODE_VIEW_MIRRORED, text,
@@ -150,40 +161,27 @@ static int catalog_mirror_node(struct catalog_pass *c, struct slice name, struct
         }
     }
     /* Without memory, the next pass compares the node again. */
-    (void)hash_map_put(&c->settled, key, local.signature);
+    (void)hash_map_put(&c->settled, key, signature);
     return 0;
 }
 
 /* ---- to Consul ---- */
-
-/* Takes note of the result @rc of an export. It does not stop the mirror. */
-static bool catalog_note_export(struct catalog_pass *c, int rc, struct slice name)
-{
-    if (rc == E_AGAIN) {
-        c->pass->differences++;
-    } else if (rc != 0) {
-        err_prefix(c->e, "cannot export %s%.*s", name.len > 0 ? "the node " : "changes",
-                   SLICE_ARGS(name));
-        mirror_note_difference(c->pass, c->e);
-        c->pass->export_until_ms = rc == E_INVAL ? c->pass->export_until_ms : 0;
-    }
-    return rc == 0;
-}
 
 /* @text is empty if Consul lacks the node. */
 static void catalog_export_node(struct catalog_pass *c, struct slice name, struct slice text)
 {
     static const struct node_content nothing;
     const uint64_t key = catalog_key(TO_CONSUL, name);
-    const struct local_node local = catalog_examine(c, name, text);
+    const struct local_node local = catalog_examine(c, name);
+    const uint64_t signature = hash64(local.version, text);
     const bool is_shared = slice_is(name, MIGRATION_SHARED_NODE);
     (void)hash_map_put(&c->seen, key, 0); /* `failed` is sticky */
     if (c->pass->mode == MIRROR_REMOVE ||
         !(is_shared || local.is_member || (local.is_moving && local.exists))) {
-        (void)catalog_note_export(c, export_remove_node(c->pass, name, c->e), name);
+        export_remove_node(&c->export, name);
         return;
     }
-    if (text.len > 0 && catalog_is_settled(c, key, local.signature)) {
+    if (text.len > 0 && catalog_is_settled(c, key, signature)) {
         return;
     }
     int rc = is_shared ? node_content_shared(&c->want)
@@ -191,11 +189,12 @@ static void catalog_export_node(struct catalog_pass *c, struct slice name, struc
     if (rc == 0 && text.len > 0) {
         rc = node_content_parse(&c->have, NODE_VIEW_EXPORTED, text, c->e);
     }
-    if (rc == 0 && c->want.exists) {
-        rc = export_node(c->pass, &c->want, text.len > 0 ? &c->have : &nothing, c->e);
-    }
-    if (catalog_note_export(c, rc, name)) {
-        (void)hash_map_put(&c->settled, key, local.signature); /* as above */
+    if (rc != 0) {
+        err_prefix(c->e, "cannot export the node %.*s", SLICE_ARGS(name));
+        mirror_note_difference(c->pass, c->e);
+    } else if (c->want.exists && export_node(&c->export, &c->want,
+                                             text.len > 0 ? &c->have : &nothing, local.version)) {
+        (void)hash_map_put(&c->settled, key, signature); /* as above */
     }
 }
 
@@ -203,10 +202,9 @@ static void catalog_export_node(struct catalog_pass *c, struct slice name, struc
 
 bool mirror_is_exported(const struct rj_value *node, struct slice *name)
 {
-    const struct slice check = SLICE_LIT("\"CheckID\":\"" MIGRATION_HEALTH_CHECK "\"");
     struct slice original = *name;
     if (!migration_strip_suffix(&original) ||
-        memmem(node->raw.p, node->raw.len, check.p, check.len) == NULL) {
+        !mirror_member_lists(node, "Checks", "CheckID", MIGRATION_HEALTH_CHECK)) {
         return false;
     }
     *name = original;
@@ -224,7 +222,7 @@ static int catalog_compare_consul_nodes(struct catalog_pass *c, enum direction d
         if (name.len == 0) {
             rc = err_set(c->e, E_PROTO, "Consul has listed a node without a name");
         } else if (!mirror_is_exported(node, &name)) {
-            rc = direction == FROM_CONSUL ? catalog_mirror_node(c, name, node->raw) : 0;
+            rc = direction == FROM_CONSUL ? catalog_mirror_node(c, name, node) : 0;
         } else if (direction == TO_CONSUL) {
             catalog_export_node(c, name, node->raw);
         }
@@ -262,7 +260,6 @@ static int catalog_list_missing(struct catalog_pass *c, enum direction direction
 static int catalog_compare(struct catalog_pass *c, enum direction direction)
 {
     struct buf missing = BUF_INIT;
-    const unsigned differences = c->pass->differences;
     int rc = catalog_compare_consul_nodes(c, direction);
     if (rc == 0) {
         rc = catalog_list_missing(c, direction, &missing);
@@ -276,15 +273,7 @@ static int catalog_compare(struct catalog_pass *c, enum direction direction)
         }
     }
     buf_fini(&missing);
-    if (rc == 0 && direction == FROM_CONSUL) {
-        rc = mirror_flush(c->pass, c->e);
-    } else if (rc == 0) {
-        (void)catalog_note_export(c, export_flush(c->pass, c->e), slice_of(NULL, 0));
-    }
-    if (c->pass->differences > differences && c->pass->error.text[0] != '\0') {
-        hash_map_clear(&c->settled); /* a batch may have failed after its nodes were noted */
-    }
-    return rc;
+    return rc != 0 ? rc : mirror_flush(c->pass, c->e);
 }
 
 /* Takes ownership of @response. Consul has at least its servers, so an empty list means that the
@@ -295,20 +284,21 @@ static int catalog_keep(struct mirror *mirror, const struct http_answer *respons
     struct rj_value node;
     buf_fini(&mirror->catalog);
     mirror->catalog = response->body;
-    mirror->catalog_index = response->index;
     mirror->nodes.len = 0;
     int rc = mirror_open_list(buf_slice(&mirror->catalog), &nodes, e);
     while (rc == 0 && rj_next(&nodes, NULL, &node)) {
         rc = vector_push(&mirror->nodes, &node) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     if (rc == 0 && mirror->nodes.len == 0) {
-        return err_set(e, E_DENIED, "Consul has listed no nodes; check its ACLs and the token");
+        rc = err_set(e, E_DENIED, "Consul has listed no nodes; check its ACLs and the token");
     }
+    mirror->catalog_index = rc == 0 ? response->index : 0;
+    mirror->export.has_written = false;
     return rc;
 }
 
 /* A follower that reads its own state spares Consul's leader from encoding the whole catalog. It
- * may lag by one pass, except before a take-over. */
+ * may lag by one pass, except after an export and before a take-over. */
 static int catalog_fetch(const struct mirror_pass *pass, struct errmsg *e)
 {
     struct migrator *m = pass->migrator;
@@ -316,10 +306,15 @@ static int catalog_fetch(const struct mirror_pass *pass, struct errmsg *e)
     struct http_answer response;
     const uint64_t previous = MAX(mirror->leader_index, mirror->catalog_index);
     int rc = consul_api_index(m, CATALOG_INDEX_PATH, &mirror->leader_index, e);
-    if (rc != 0 || (mirror->leader_index != 0 && mirror->leader_index == mirror->catalog_index)) {
+    if (rc != 0) {
         return rc;
     }
-    const bool may_lag = pass->mode == MIRROR_BOTH_WAYS && previous != 0;
+    if (mirror->leader_index != 0 && mirror->leader_index == mirror->catalog_index) {
+        mirror->export.has_written = false;
+        return 0;
+    }
+    const bool may_lag =
+        pass->mode == MIRROR_BOTH_WAYS && previous != 0 && !mirror->export.has_written;
     const uint64_t needed = may_lag ? previous : mirror->leader_index;
     rc = consul_api_get(m, CATALOG_PATH "?stale", &response, e);
     if (rc == 0 && (needed == 0 || response.index < needed)) {
@@ -358,13 +353,20 @@ int mirror_catalog(struct mirror_pass *pass, struct errmsg *e)
         return 0;
     }
     const unsigned differences = pass->differences;
+    const unsigned rejections = pass->rejections;
     rc = catalog_compare(&c, FROM_CONSUL);
-    if (rc == 0 && (pass->mode == MIRROR_BOTH_WAYS || pass->mode == MIRROR_REMOVE)) {
-        pass->export_until_ms =
-            pass->mode == MIRROR_REMOVE ? UINT64_MAX : clock_mono_ms() + MIRROR_EXPORT_MS;
-        rc = catalog_compare(&c, TO_CONSUL);
+    if (rc != 0 || pass->rejections > rejections) {
+        hash_map_clear(&c.settled); /* a batch has failed after its nodes were noted */
     }
-    mirror->catalog_signature = pass->differences == differences ? signature : 0;
+    if (rc == 0 && (pass->mode == MIRROR_BOTH_WAYS || pass->mode == MIRROR_REMOVE)) {
+        export_pass_begin(&c.export, pass);
+        rc = catalog_compare(&c, TO_CONSUL);
+        export_pass_end(&c.export);
+    }
+    const bool is_equal =
+        rc == 0 && pass->differences == differences && !mirror->export.has_written;
+    mirror->catalog_signature = is_equal ? signature : 0;
+    mirror->catalog_index = rc == E_PROTO ? 0 : mirror->catalog_index;
     hash_map_fini(&mirror->settled_nodes);
     mirror->settled_nodes = c.settled;
     hash_map_fini(&c.seen);

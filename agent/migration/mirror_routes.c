@@ -97,6 +97,7 @@ int mirror_routes(struct mirror_pass *pass, struct errmsg *e)
     if (rc != 0 || (index != 0 && index == m->mirror.routes_index)) {
         return rc;
     }
+    m->mirror.routes_index = 0;
     rc = consul_api_get(m, ROUTES_PATH, &list, e);
     if (rc != 0) {
         return rc;

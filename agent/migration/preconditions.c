@@ -1,34 +1,11 @@
 /* The conditions for following a Consul cluster. Each error says how to meet its condition. */
-#include <jansson.h>
-
 #include "agent/migration/migrator_private.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_mode.h"
+#include "registry/acl/acl_replica.h"
 #include "registry/members.h"
 #include "registry/prepared/prepared.h"
 #include "registry/routes/route.h"
-
-/* Sets *@out to the JSON body of a 200 response, or to NULL. */
-static int preconditions_get(struct migrator *m,
-                             const char *path,
-                             int *status,
-                             json_t **out,
-                             struct errmsg *e)
-{
-    struct http_answer response;
-    const int rc = http_call(&m->connection->client, "GET", path, slice_of(NULL, 0), &response, e);
-    *out = NULL;
-    if (rc != 0) {
-        err_prefix(e, "cannot reach Consul");
-        return rc;
-    }
-    *status = response.status;
-    if (response.status == 200 && response.body.len > 0) {
-        *out = json_loadb(response.body.p, response.body.len, JSON_DECODE_INT_AS_REAL, NULL);
-    }
-    buf_fini(&response.body);
-    return 0;
-}
 
 static bool preconditions_is_management(const json_t *token)
 {
@@ -43,11 +20,11 @@ static bool preconditions_is_management(const json_t *token)
 }
 
 /* With different ACL modes, one cluster would expose the data that the other protects. */
-static int preconditions_check_token(struct migrator *m, struct errmsg *e)
+static int preconditions_check_token(struct migrator *m, unsigned position, struct errmsg *e)
 {
     json_t *token;
     int status = 0;
-    const int rc = preconditions_get(m, "/v1/acl/token/self", &status, &token, e);
+    const int rc = consul_api_inspect(m, position, "/v1/acl/token/self", &status, &token, e);
     const bool is_management = preconditions_is_management(token);
     json_decref(token);
     if (rc != 0) {
@@ -74,7 +51,7 @@ static int preconditions_check_token(struct migrator *m, struct errmsg *e)
     return 0;
 }
 
-static int preconditions_check_agent(const struct migrator *m, const json_t *self, struct errmsg *e)
+static int preconditions_check_agent(struct migrator *m, const json_t *self, struct errmsg *e)
 {
     const json_t *config = json_object_get(self, "Config");
     const char *datacenter = json_string_value(json_object_get(config, "Datacenter"));
@@ -106,25 +83,76 @@ static int preconditions_check_agent(const struct migrator *m, const json_t *sel
                        "acl.default_policy differs between the clusters. Set it to Consul's "
                        "value on the Rollcall servers");
     }
+    const char *primary = json_string_value(json_object_get(config, "PrimaryDatacenter"));
+    (void)snprintf(m->consul_primary, sizeof m->consul_primary, "%s",
+                   mode.on && primary != NULL ? primary : ""); /* a valid name fits */
     return 0;
 }
 
+/* Without token replication, a secondary datacenter of Consul stores no tokens. */
+static int preconditions_check_replication(struct migrator *m, struct errmsg *e)
+{
+    json_t *replication;
+    int status = 0;
+    if (m->consul_primary[0] == '\0' || strcasecmp(m->consul_primary, m->options.datacenter) == 0) {
+        return 0;
+    }
+    int rc =
+        consul_api_inspect(m, CONSUL_ANY_SERVER, "/v1/acl/replication", &status, &replication, e);
+    const char *type = json_string_value(json_object_get(replication, "ReplicationType"));
+    if (type != NULL && strcmp(type, "tokens") != 0) {
+        rc = err_set(e, E_INVAL,
+                     "this Consul datacenter does not replicate tokens. Set "
+                     "acl.enable_token_replication and acl.tokens.replication on its servers, and "
+                     "restart them");
+    }
+    json_decref(replication);
+    return rc;
+}
+
+int preconditions_check_replica(const struct migrator *m, struct errmsg *e)
+{
+    struct reg_federation *federation = m->options.federation;
+    struct reg_acl token;
+    if (!migrator_is_replica(m)) {
+        return 0;
+    }
+    const struct reg_acl_replication state = federation != NULL
+                                                 ? federation->acl_replication(federation)
+                                                 : (struct reg_acl_replication){0};
+    if (state.last_error_ns > state.last_success_ns) {
+        return err_set(e, E_BUSY,
+                       "global tokens come from the Rollcall cluster in %s, but ACL replication "
+                       "fails: %s",
+                       m->options.primary_datacenter, state.last_error);
+    }
+    reg_read_begin(m->reader);
+    const bool has_token = acl_find_by_secret(m->reader, buf_slice(&m->access.token), &token);
+    reg_read_end(m->reader);
+    return has_token
+               ? 0
+               : err_set(e, E_BUSY,
+                         "the token for Consul has not been replicated from the Rollcall "
+                         "cluster in %s. Run `rollcall follow` there first, and use a global token",
+                         m->options.primary_datacenter);
+}
+
 /* Only Rollcall has /v1/status/cluster. */
-static int preconditions_check_server(struct migrator *m, struct errmsg *e)
+static int preconditions_check_server(struct migrator *m, unsigned position, struct errmsg *e)
 {
     json_t *body;
     int status = 0;
-    int rc = preconditions_get(m, "/v1/status/cluster", &status, &body, e);
+    int rc = consul_api_inspect(m, position, "/v1/status/cluster", &status, &body, e);
     json_decref(body);
     if (rc == 0 && status == 200) {
         return err_set(e, E_INVAL,
                        "the address belongs to Rollcall. Give the addresses of Consul's servers");
     }
-    rc = rc == 0 ? preconditions_check_token(m, e) : rc;
+    rc = rc == 0 ? preconditions_check_token(m, position, e) : rc;
     if (rc != 0) {
         return rc;
     }
-    rc = preconditions_get(m, "/v1/agent/self", &status, &body, e);
+    rc = consul_api_inspect(m, position, "/v1/agent/self", &status, &body, e);
     if (rc == 0) {
         rc = preconditions_check_agent(m, body, e);
     }
@@ -138,15 +166,16 @@ int preconditions_check_consul(struct migrator *m, struct errmsg *e)
     if (rc != 0 || m->verified) {
         return rc;
     }
-    struct http_addresses *addresses = m->connection->client.to;
-    for (unsigned next = 0; rc == 0 && next < addresses->n;) {
-        addresses->at = next;
-        rc = preconditions_check_server(m, e);
-        /* The client skips the addresses that refuse a connection. */
-        next = addresses->at >= next ? addresses->at + 1 : addresses->n;
+    /* A server that is down or has no leader must not stop the mirror. */
+    for (unsigned i = 0; i < m->access.connection->client.to->n; i++) {
+        rc = preconditions_check_server(m, i, e);
+        if (rc != 0 && rc != E_CONN) {
+            m->verified = false;
+            return rc;
+        }
+        m->verified = m->verified || rc == 0;
     }
-    m->verified = rc == 0;
-    return rc;
+    return m->verified ? 0 : rc;
 }
 
 /* ---- before the first comparison ---- */
@@ -216,6 +245,8 @@ int preconditions_check_start(struct migrator *m, struct errmsg *e)
     }
     struct http_answer catalog;
     int rc = preconditions_check_consul(m, e);
+    rc = rc == 0 ? preconditions_check_replication(m, e) : rc;
+    rc = rc == 0 ? preconditions_check_replica(m, e) : rc;
     rc = rc == 0 ? consul_api_get(m, "/v1/internal/ui/nodes", &catalog, e) : rc;
     if (rc != 0) {
         return rc;

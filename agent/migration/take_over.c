@@ -200,13 +200,17 @@ static int take_over_check_hosts(const struct migrator *m, struct errmsg *e)
     struct consul_hosts hosts;
     reg_read_begin(m->reader);
     consul_hosts_count(m->reader, &hosts);
-    const int rc = hosts.remaining == 0
-                       ? 0
-                       : err_set(e, E_BUSY,
-                                 "Consul agents still have services on %u %s, such as %.*s. Move "
-                                 "each with `rollcall follow move-host`",
-                                 hosts.remaining, hosts.remaining == 1 ? "host" : "hosts",
-                                 SLICE_ARGS(hosts.examples[0]));
+    int rc = 0;
+    if (hosts.server.len > 0) {
+        rc = err_set(e, E_BUSY, "the Consul server %.*s still has services. " CONSUL_SERVER_ADVICE,
+                     SLICE_ARGS(hosts.server));
+    } else if (hosts.remaining > 0) {
+        rc = err_set(e, E_BUSY,
+                     "Consul agents still have services on %u %s, such as %.*s. Move "
+                     "each with `rollcall follow move-host`",
+                     hosts.remaining, hosts.remaining == 1 ? "host" : "hosts",
+                     SLICE_ARGS(hosts.examples[0]));
+    }
     reg_read_end(m->reader);
     return rc;
 }
@@ -220,7 +224,9 @@ static int take_over_mirror(struct migrator *m, enum mirror_mode mode, struct er
         return rc;
     }
     if (pass.differences > 0) {
-        return err_set(e, E_INVAL, "the mirror is incomplete: %s", pass.error.text);
+        return err_set(
+            e, E_INVAL, "the mirror is incomplete: %s",
+            pass.error.text[0] != '\0' ? pass.error.text : "ACL objects have just changed");
     }
     return take_over_check_hosts(m, e);
 }
@@ -246,12 +252,12 @@ static int take_over_read_indexes(struct migrator *m, uint64_t *sum, struct errm
 
 static int take_over_require_fence(enum consul_fence fence, struct errmsg *e)
 {
-    if (fence == FENCE_ABSENT || fence == FENCE_PARTIAL) {
-        return err_set(e, E_INVAL,
-                       "Consul still accepts writes. The -exec command must enable the write fence "
-                       "on every Consul server");
+    if (fence == FENCE_OPEN) {
+        err_prefix(e,
+                   "Consul still accepts writes. The -exec command must enable the write fence "
+                   "on every Consul server");
     }
-    return fence == FENCE_UNKNOWN ? E_CONN : 0;
+    return fence == FENCE_COMPLETE ? 0 : E_INVAL;
 }
 
 /* Sessions still expire behind the fence, so the data can change a few times. */
@@ -268,7 +274,7 @@ static int take_over_read_stable(struct migrator *m, struct copy *copy, struct e
             return rc;
         }
         if (before == after) {
-            return take_over_require_fence(consul_api_test_fence(m, e), e);
+            return take_over_require_fence(consul_fence_test(m, e), e);
         }
     }
     return err_set(e, E_BUSY,
@@ -283,7 +289,8 @@ void take_over_check(struct migrator *m)
 {
     struct copy copy = {.m = m};
     struct errmsg e = {""};
-    if (take_over_mirror(m, MIRROR_FROM_CONSUL, &e) == 0 && copy_read(m, &copy, &e) == 0) {
+    if (take_over_mirror(m, MIRROR_FROM_CONSUL, &e) == 0 &&
+        consul_fence_check_servers(m, &e) == 0 && copy_read(m, &copy, &e) == 0) {
         migrator_enter(m, MIGRATION_TAKE_OVER_FENCE, "");
     } else {
         migrator_enter(m, MIGRATION_FOLLOWING, e.text);
@@ -291,14 +298,13 @@ void take_over_check(struct migrator *m)
     copy_fini(&copy);
 }
 
-/* Without the result of the command, only a fence on Consul's leader is certain to be complete. */
 void take_over_await_fence(struct migrator *m)
 {
     struct errmsg e = {""};
     if (!migrator_command_is_over(m)) {
         return;
     }
-    if (consul_api_test_fence(m, &e) == FENCE_ON_LEADER) {
+    if (consul_fence_test(m, &e) == FENCE_COMPLETE) {
         migrator_enter(m, MIGRATION_TAKE_OVER_COPY, "");
         return;
     }
@@ -311,7 +317,7 @@ void take_over_copy(struct migrator *m)
 {
     struct copy copy = {.m = m};
     struct errmsg e = {""};
-    if (take_over_require_fence(consul_api_await_fence(m, true, &e), &e) == 0 &&
+    if (take_over_require_fence(consul_fence_await(m, &e), &e) == 0 &&
         take_over_read_stable(m, &copy, &e) == 0 && copy_restore(m, &copy, &e) == 0) {
         log_info(MIGRATION_LOG, "Took over from Consul: rows=%" PRIu64, copy.rows);
     } else {

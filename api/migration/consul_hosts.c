@@ -1,12 +1,20 @@
 #include "api/migration/consul_hosts.h"
 
 #include "registry/members.h"
+#include "registry/migration.h"
 
 bool consul_hosts_has_agent(struct reg_reader *reader, struct slice node)
 {
     struct reg_check health;
     return reg_check_find(reader, node, SLICE_LIT(REG_SERF_HEALTH), &health) &&
            health.origin != REG_ORIGIN_SYSTEM && reg_status_of(health.status) == REG_PASSING;
+}
+
+bool consul_hosts_is_server(struct reg_reader *reader, struct slice node)
+{
+    struct reg_migration_report report;
+    reg_migration_get_report(reader, &report);
+    return reg_list_has(migration_topology_of(&report).servers, node, true);
 }
 
 static bool hosts_has_services(struct reg_reader *reader, struct slice node)
@@ -34,6 +42,7 @@ void consul_hosts_count(struct reg_reader *reader, struct consul_hosts *out)
                 out->examples[out->remaining] = node.name;
             }
             out->remaining++;
+            out->server = consul_hosts_is_server(reader, node.name) ? node.name : out->server;
         }
     }
     reg_iter_end(&all);

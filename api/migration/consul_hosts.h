@@ -10,11 +10,19 @@ struct consul_hosts {
     unsigned moved;                             /* Rollcall client agents */
     unsigned remaining;                         /* running Consul agents that have services */
     struct slice examples[CONSUL_HOSTS_LISTED]; /* the first of those; they point into the store */
+    struct slice server;                        /* one of those that is a Consul server, or empty */
 };
+
+/* The advice for a Consul server that has services. */
+#define CONSUL_SERVER_ADVICE                                                                      \
+    "Keep it running, and move only its services: register them with Rollcall, for example with " \
+    "`rollcall services import DIR`, and then deregister them from that server"
 
 /* Call it inside a read transaction. */
 void consul_hosts_count(struct reg_reader *reader, struct consul_hosts *out);
 /* Returns true if the mirrored @node has a Consul agent that is running. Likewise. */
 bool consul_hosts_has_agent(struct reg_reader *reader, struct slice node);
+/* Returns true if the mirrored @node is a Consul server. Likewise. */
+bool consul_hosts_is_server(struct reg_reader *reader, struct slice node);
 
 #endif

@@ -2,14 +2,17 @@
 #include "api/migration/consul_survey.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/acl/acl_object.h"
+#include "registry/acl/acl_rules.h"
 #include "registry/members.h"
+#include "registry/migration.h"
 
-enum { EXAMPLES_MAX = 5, NAME_SHOWN_MAX = 48 };
+enum { EXAMPLES_MAX = 5, NAME_SHOWN_MAX = 48, DEFAULT_VALUE_SIZE_MAX = 512 * 1024 };
 
 static const struct {
     const char *subject;
@@ -29,6 +32,15 @@ static const struct {
                              "the snapshot before you stop the agents"},
     [SURVEY_FAILED_NODES] = {"Nodes whose agent has failed",
                              "They stay critical until a Rollcall agent claims them"},
+    [SURVEY_SERVER_SERVICES] = {"Instances on Consul's servers",
+                                "These hosts cannot be moved. Register the instances with Rollcall "
+                                "before the take-over"},
+    [SURVEY_LARGE_VALUES] = {"Keys above Rollcall's limits.kv_max_value_size",
+                             "Writes of such values fail with 413. Raise the limit on Rollcall's "
+                             "servers and agents"},
+    [SURVEY_SESSION_RULES] = {"Policies with a session rule for one node",
+                              "During a live migration, a moved host is NODE-rollcall in Consul. "
+                              "Add a rule for that name, or use session_prefix"},
 };
 
 /* Notes a finding on @node. @name identifies an instance or a check, or is empty. */
@@ -65,6 +77,9 @@ static int survey_service(struct consul_survey *survey, struct slice row)
     survey->counts[SURVEY_INSTANCES]++;
     if (rc == 0 && (service.kind.len > 0 || service.connect.len > 0)) {
         survey_note(survey, SURVEY_MESH_SERVICES, service.node, service.id);
+    }
+    if (rc == 0 && reg_list_has(survey->consul_servers, service.node, true)) {
+        survey_note(survey, SURVEY_SERVER_SERVICES, service.node, service.id);
     }
     return rc;
 }
@@ -107,6 +122,10 @@ static int survey_kv(struct consul_survey *survey, struct slice row)
     struct reg_kv entry;
     const int rc = reg_kv_decode(row, &entry);
     survey->counts[SURVEY_KEYS]++;
+    if (rc == 0 && entry.value.len > (survey->value_size_max != 0 ? survey->value_size_max
+                                                                  : DEFAULT_VALUE_SIZE_MAX)) {
+        survey_note(survey, SURVEY_LARGE_VALUES, entry.key, slice_of(NULL, 0));
+    }
     if (rc != 0 || entry.session.len == 0) {
         return rc;
     }
@@ -130,6 +149,34 @@ static int survey_query(struct consul_survey *survey, struct slice row)
     return 0;
 }
 
+/* Returns true if @text grants sessions on a node, but not on its exported name. */
+static bool survey_has_session_rule(struct slice text)
+{
+    struct acl_rules rules = ACL_RULES_INIT;
+    struct errmsg ignored;
+    struct acl *acl = acl_rules_parse(text, &rules, &ignored) == 0 ? acl_new(&rules, false) : NULL;
+    struct acl_rule *all = acl != NULL && rules.n > 0 ? calloc(rules.n, sizeof *all) : NULL;
+    struct buf name = BUF_INIT;
+    bool found = false;
+    if (all != NULL) {
+        acl_rules_sorted(&rules, all);
+    }
+    for (unsigned i = 0; all != NULL && !found && i < rules.n; i++) {
+        struct slice node = all[i].name;
+        if (all[i].resource == ACL_SESSION && !all[i].prefix && all[i].access == ACL_WRITE &&
+            !migration_strip_suffix(&node)) {
+            buf_reset(&name);
+            buf_printf(&name, "%.*s" MIGRATION_NODE_SUFFIX, SLICE_ARGS(node));
+            found = !acl_check(acl, ACL_SESSION, buf_slice(&name), ACL_WRITE);
+        }
+    }
+    buf_fini(&name);
+    free(all);
+    acl_free(acl);
+    acl_rules_fini(&rules);
+    return found;
+}
+
 static int survey_acl(struct consul_survey *survey, struct slice row)
 {
     static const enum survey_count counts[] = {[REG_ACL_TOKEN] = SURVEY_TOKENS,
@@ -141,6 +188,9 @@ static int survey_acl(struct consul_survey *survey, struct slice row)
     const int rc = reg_acl_decode(row, &object);
     if (rc == 0 && object.kind >= REG_ACL_TOKEN && object.kind <= REG_ACL_BINDING) {
         survey->counts[counts[object.kind]]++;
+    }
+    if (rc == 0 && object.kind == REG_ACL_POLICY && survey_has_session_rule(object.rules)) {
+        survey_note(survey, SURVEY_SESSION_RULES, object.name, slice_of(NULL, 0));
     }
     return rc;
 }

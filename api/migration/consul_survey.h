@@ -31,6 +31,9 @@ enum survey_topic {
     SURVEY_SCRIPT_CHECKS,
     SURVEY_LOCK_HOLDERS,
     SURVEY_FAILED_NODES,
+    SURVEY_SERVER_SERVICES,
+    SURVEY_LARGE_VALUES,
+    SURVEY_SESSION_RULES,
     SURVEY_TOPICS
 };
 
@@ -39,9 +42,11 @@ struct survey_finding {
     struct buf examples;
 };
 
-/* The caller zeroes it, and may set `servers`. */
+/* The caller zeroes it, and may set the first three fields. */
 struct consul_survey {
-    struct reg_list servers; /* the node names of Rollcall's servers; borrowed */
+    struct reg_list servers;        /* the node names of Rollcall's servers; borrowed */
+    struct reg_list consul_servers; /* likewise of Consul's */
+    uint64_t value_size_max;        /* Rollcall's limits.kv_max_value_size; 0: its default */
     uint64_t counts[SURVEY_COUNTS];
     /* Private. */
     struct state_header header;

@@ -113,6 +113,10 @@ static int action_move_host(struct action *a, struct reg_migration *state)
     if (migration_is_member(a->r->reader, node)) {
         return err_set(&a->e, E_BUSY, "The host %.*s already runs Rollcall", SLICE_ARGS(node));
     }
+    if (consul_hosts_is_server(a->r->reader, node)) {
+        return err_set(&a->e, E_BUSY, "The host %.*s is a Consul server. " CONSUL_SERVER_ADVICE,
+                       SLICE_ARGS(node));
+    }
     if (!consul_hosts_has_agent(a->r->reader, node)) {
         return err_set(&a->e, E_INVAL, "Consul has no running agent with the node name \"%.*s\"",
                        SLICE_ARGS(node));

@@ -1,9 +1,12 @@
 /* GET /v1/operator/migration: the phase, the leader's last report and the progress of the hosts. */
+#include <inttypes.h>
+
 #include "api/migration/consul_hosts.h"
 #include "api/migration/handlers.h"
 #include "base/clock.h"
 #include "base/text/json.h"
 #include "base/vector.h"
+#include "registry/acl/acl_mode.h"
 #include "registry/migration.h"
 
 static void status_render_hosts(struct api_req *r,
@@ -19,6 +22,7 @@ static void status_render_hosts(struct api_req *r,
     json_put_u64(j, "Moved", hosts.moved);
     json_put_u64(j, "Remaining", hosts.remaining);
     json_put_strs(j, "RemainingNames", hosts.examples, MIN(hosts.remaining, CONSUL_HOSTS_LISTED));
+    json_put_str(j, "RemainingServer", hosts.server);
     json_arr_member(j, "Moving");
     for (struct rd all = rd_of(state->moving); migration_moving_next(&all, &moving);) {
         json_str(j, moving.node);
@@ -43,6 +47,51 @@ static void status_render_mirror(const struct reg_migration *state,
     json_put_u64(j, "Differences", report->differences);
     json_put_bool(j, "ConsulIndexAhead", report->consul_index_ahead);
     json_obj_end(j);
+}
+
+/* Without ACLs, no datacenter is the primary. */
+static void status_render_federation(const struct api_req *r,
+                                     const struct reg_migration_report *report,
+                                     struct json *j)
+{
+    const struct api_server *server = r->server;
+    const struct migration_topology consul = migration_topology_of(report);
+    const bool has_acls = server->acl != NULL && acl_mode(r->reader, server->acl).on;
+    const char *primary =
+        server->primary_datacenter != NULL ? server->primary_datacenter : server->datacenter;
+    struct slice name;
+    json_obj_member(j, "Federation");
+    json_put_cstr(j, "Datacenter", server->datacenter);
+    json_put_cstr(j, "Primary", has_acls ? primary : "");
+    json_put_str(j, "ConsulPrimary", consul.primary);
+    json_arr_member(j, "OtherConsulDatacenters");
+    for (struct rd all = reg_list_iter(consul.datacenters); reg_list_next(&all, &name);) {
+        json_str(j, name);
+    }
+    json_arr_end(j);
+    json_obj_end(j);
+}
+
+/* A leader that is stuck or absent reports no error, so the lag is an error by itself. */
+static void status_render_error(const struct reg_migration *state,
+                                const struct reg_migration_report *report,
+                                struct json *j)
+{
+    const int64_t now_ms = clock_wall_ns() / 1000000;
+    const uint64_t lag_ms = migration_has_mirror(state, report)
+                                ? migration_lag_ms(report, now_ms)
+                                : (uint64_t)MAX(now_ms - state->since_ms, 0);
+    struct errmsg late = {""};
+    if (migration_rules_of(state->phase)->reads_from_consul && lag_ms > MIGRATION_LAG_MAX_MS) {
+        (void)err_set(&late, 0,
+                      "The clusters were last equal %" PRIu64
+                      " s ago. Check the load and the "
+                      "rate limits of Consul's servers, and the log of Rollcall's leader",
+                      lag_ms / 1000);
+    }
+    json_put_str(j, "Error",
+                 state->phase != MIGRATION_OFF && report->error.len > 0 ? report->error
+                                                                        : slice_str(late.text));
 }
 
 static const char *status_writer(uint8_t phase)
@@ -70,10 +119,14 @@ static void status_render(struct api_req *r, struct buf *out)
     json_put_cstr(&j, "Writer", status_writer(state.phase));
     json_put_str(&j, "Consul", state.consul.addresses);
     json_put_str(&j, "Failure", state.failure);
-    json_put_str(&j, "Error", state.phase == MIGRATION_OFF ? slice_of(NULL, 0) : report.error);
+    status_render_error(&state, &report, &j);
     json_put_u64(&j, "PauseMs", state.pause_ms);
     status_render_mirror(&state, &report, &j);
     status_render_hosts(r, &state, &j);
+    if (state.phase == MIGRATION_OFF) {
+        report.topology.len = 0;
+    }
+    status_render_federation(r, &report, &j);
     json_obj_end(&j);
     (void)reg_read_as(r->reader, filter);
 }

@@ -274,8 +274,8 @@ struct comparison {
     VECTOR(struct reg_check) changed;
 };
 
-static const struct reg_service *content_find_service(const struct node_content *content,
-                                                      struct slice id)
+const struct reg_service *node_content_find_service(const struct node_content *content,
+                                                    struct slice id)
 {
     const struct reg_service key = {.id = id};
     return content->services.len == 0
@@ -330,7 +330,7 @@ static int compare_puts(struct comparison *c)
     int rc = compare_group(c, change, NO_TEXT);
     for (size_t i = 0; rc == 0 && i < c->want->services.len; i++) {
         change.service = c->want->services.items[i];
-        const struct reg_service *had = content_find_service(c->have, change.service.id);
+        const struct reg_service *had = node_content_find_service(c->have, change.service.id);
         change.flags = had != NULL && reg_service_same(had, &change.service) ? 0 : REG_REG_SERVICE;
         rc = compare_group(c, change, change.service.id);
     }
@@ -348,14 +348,14 @@ static int compare_removals(const struct comparison *c)
     for (size_t i = 0; rc == 0 && i < c->have->services.len; i++) {
         const struct reg_deregister change = {.node = c->want->node.name,
                                               .service_id = c->have->services.items[i].id};
-        if (content_find_service(c->want, change.service_id) == NULL) {
+        if (node_content_find_service(c->want, change.service_id) == NULL) {
             rc = c->changes->remove(c->changes->arg, &change);
         }
     }
     for (size_t i = 0; rc == 0 && i < c->have->checks.len; i++) {
         const struct reg_check *check = &c->have->checks.items[i];
-        const bool owner_stays =
-            check->service_id.len == 0 || content_find_service(c->want, check->service_id) != NULL;
+        const bool owner_stays = check->service_id.len == 0 ||
+                                 node_content_find_service(c->want, check->service_id) != NULL;
         if (owner_stays && hash_map_find(&wanted, hash64(HASH64_INIT, check->check_id)) == NULL) {
             rc = c->changes->remove(
                 c->changes->arg,

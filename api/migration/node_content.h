@@ -45,6 +45,9 @@ int node_content_parse(struct node_content *content,
 /* Loads the node for cluster-owned sessions in the exported view. Returns 0 or E_NOMEM. */
 int node_content_shared(struct node_content *content);
 void node_content_fini(struct node_content *content);
+/* Returns the instance @id of @content, or NULL. */
+const struct reg_service *node_content_find_service(const struct node_content *content,
+                                                    struct slice id);
 
 /* Receives changes. An error ends the comparison. */
 struct node_changes {

@@ -1,0 +1,75 @@
+/* Selects the Consul server that this Rollcall server uses.
+ *
+ * A partitioned or frozen server accepts connections, and a request to it can wait for half a
+ * minute. The monitor therefore sends a request that needs Consul's leader to the selected server
+ * once a second. If that fails, it selects the next server at which the request succeeds. */
+#include "agent/migration/migrator_private.h"
+#include "base/clock.h"
+#include "base/log/log.h"
+
+enum { PROBE_INTERVAL_MS = 1000, PROBE_TIMEOUT_S = 2, CONNECT_RETRY_MS = 5000 };
+
+static bool monitor_probe(const struct consul_monitor *monitor, unsigned position, struct errmsg *e)
+{
+    struct http_answer response;
+    if (consul_connection_call(monitor->access.connection, position, PROBE_TIMEOUT_S, "GET",
+                               CONSUL_RAFT_PATH, slice_of(NULL, 0), &response, e) != 0) {
+        return false;
+    }
+    buf_fini(&response.body);
+    (void)err_set(e, 0, "it has returned %d", response.status);
+    return response.status < 500;
+}
+
+static uint64_t monitor_step(struct worker *worker)
+{
+    struct consul_monitor *monitor = container_of(worker, struct consul_monitor, worker);
+    const struct http_addresses *addresses = monitor->access.connection->client.to;
+    const unsigned current = atomic_load(monitor->selected) % addresses->n;
+    struct errmsg e = {""};
+    struct errmsg ignored;
+    const bool works = monitor_probe(monitor, current, &e);
+    for (unsigned i = 1; !works && i < addresses->n && !worker_is_stopping(worker); i++) {
+        const unsigned next = (current + i) % addresses->n;
+        if (monitor_probe(monitor, next, &ignored)) {
+            log_warn(MIGRATION_LOG,
+                     "A Consul server has failed, so requests go to another: from=%s:%s to=%s:%s "
+                     "error=\"%s\"",
+                     addresses->items[current].host, addresses->items[current].port,
+                     addresses->items[next].host, addresses->items[next].port, e.text);
+            atomic_store(monitor->selected, next);
+            break;
+        }
+    }
+    return clock_mono_ms() + PROBE_INTERVAL_MS;
+}
+
+void consul_monitor_stop(struct consul_monitor *monitor)
+{
+    if (monitor->access.connection != NULL) {
+        worker_stop(&monitor->worker);
+    }
+    consul_access_close(&monitor->access);
+}
+
+/* The leader's steps and the forwarded requests report settings that do not work. */
+void consul_monitor_update(struct migrator *m)
+{
+    struct consul_monitor *monitor = &m->monitor;
+    struct errmsg ignored;
+    if (consul_access_is_current(&monitor->access, m)) {
+        return;
+    }
+    consul_monitor_stop(monitor);
+    if (m->state.phase == MIGRATION_OFF || clock_mono_ms() < monitor->retry_ms) {
+        return;
+    }
+    monitor->selected = m->options.consul_server;
+    worker_init(&monitor->worker, monitor_step);
+    if (consul_access_open(&monitor->access, m, &ignored) != 0 ||
+        (monitor->access.connection->client.to->n > 1 &&
+         worker_start(&monitor->worker, "consul-monitor") != 0)) {
+        consul_access_close(&monitor->access);
+        monitor->retry_ms = clock_mono_ms() + CONNECT_RETRY_MS;
+    }
+}
