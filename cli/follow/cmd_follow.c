@@ -18,6 +18,23 @@ static int follow_await_step(struct follow_watch *watch, const char *phase, stru
     return rc == 0 && failure[0] != '\0' ? err_set(e, E_INVAL, "%s", failure) : rc;
 }
 
+/* Returns true if it has warned of datacenters that Rollcall cannot serve yet. */
+static bool follow_warn_of_datacenters(const struct follow_watch *watch)
+{
+    struct buf missing = BUF_INIT;
+    follow_list_datacenters(watch->client, watch->status, true, &missing);
+    const bool has_missing = missing.len > 0;
+    if (has_missing) {
+        (void)cli_error(
+            "Warning: through Rollcall, lookups in these datacenters of Consul fail: %.*s. Connect "
+            "a Rollcall cluster in each, and run `rollcall follow` there, before you point "
+            "resolvers and gateways at Rollcall or replace an agent.",
+            SLICE_ARGS(buf_slice(&missing))); /* the command has succeeded */
+    }
+    buf_fini(&missing);
+    return has_missing;
+}
+
 /* ---- follow ---- */
 
 static int follow_start(struct follow_watch *watch, json_t *settings)
@@ -37,6 +54,10 @@ static int follow_start(struct follow_watch *watch, json_t *settings)
             "Rollcall follows Consul, but the mirror is incomplete: %s\n"
             "The leader keeps trying. See `rollcall follow status`.",
             e.text);
+    }
+    if (follow_warn_of_datacenters(watch)) {
+        return follow_say("Rollcall follows Consul. Hosts to move: %lld",
+                          answer_int(json_object_get(watch->status, "Hosts"), "Remaining"));
     }
     return follow_say(
         "Rollcall follows Consul. Next, point resolvers and gateways at Rollcall, and move each\n"
@@ -93,9 +114,10 @@ const struct cli_command cli_follow = {
         "command again to replace the URLs, the token or the paths.\n"
         "\n"
         "With -check-only, the command reads a snapshot from Consul, and changes nothing in either "
-        "cluster. It reports the data that Rollcall would import and drop, and warns of other "
-        "datacenters, mesh services, Docker and script checks, unsupported auth methods, nodes "
-        "that hold locks, and conflicts of names. It exits with 0 if all data of users carries "
+        "cluster. It reports the data that Rollcall would import and drop, and warns of settings "
+        "that must change first, other datacenters, mesh services, Docker and script checks, "
+        "unsupported auth methods, large keys, nodes that hold locks, and conflicts of names. It "
+        "exits with 0 if all data of users carries "
         "over, with 2 if the report needs attention, and with 1 after an error.",
     .example =
         "rollcall follow -check-only -consul-token-file=consul.token http://10.0.0.10:8500\n"
@@ -128,9 +150,13 @@ static int follow_move_hosts(struct follow_watch *watch,
         return cli_error("Do not stop the Consul agent yet, because the export is incomplete: %s",
                          e.text);
     }
+    (void)follow_warn_of_datacenters(watch); /* the hosts may not need them */
     return follow_say(
         "Both clusters now keep the instances of %s for %u s. On %s, stop\n"
-        "Consul's agent, and start `rollcall agent -from-consul=DIR`.",
+        "Consul's agent, and start `rollcall agent -from-consul=DIR`.\n"
+        "Consul then lists the host only as NODE-rollcall. There, NODE.node.consul stops "
+        "resolving,\n"
+        "and a token needs a `node` rule for the new name to see its instances.",
         call->n_args == 1 ? call->args[0] : "these hosts", timeout_s,
         call->n_args == 1 ? "that host" : "each");
 }
@@ -168,7 +194,9 @@ const struct cli_command cli_follow_move_host = {
         "claims the node. It returns when the Consul agent can be stopped.\n"
         "\n"
         "Until the agent stops, Consul lists each instance twice. The sessions of that agent are "
-        "invalidated when it stops, as in any restart.",
+        "invalidated when it stops, as in any restart. Afterwards, NODE.node.consul resolves only "
+        "in "
+        "Rollcall. A Consul server cannot be moved, only its services.",
     .example = "rollcall follow move-host web-1",
     .flags = move_host_flags,
     .values_size = sizeof(struct follow_values),

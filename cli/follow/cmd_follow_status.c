@@ -79,13 +79,19 @@ static const char *status_next_step(const json_t *status)
     if (strcmp(phase, "following") != 0) {
         return "";
     }
-    return answer_int(json_object_get(status, "Hosts"), "Remaining") > 0
-               ? "rollcall follow move-host NODE"
-               : "rollcall follow take-over -exec=COMMAND";
+    const json_t *hosts = json_object_get(status, "Hosts");
+    if (answer_str(hosts, "RemainingServer")[0] != '\0') {
+        return "move the services of Consul's servers to Rollcall, and keep the servers running";
+    }
+    return answer_int(hosts, "Remaining") > 0 ? "rollcall follow move-host NODE"
+                                              : "rollcall follow take-over -exec=COMMAND";
 }
 
-static void status_write_text(struct buf *out, const json_t *status)
+static void status_write_text(struct buf *out,
+                              const struct http_client *client,
+                              const json_t *status)
 {
+    struct buf datacenters = BUF_INIT;
     struct table table;
     table_init(&table, 2, 2);
     status_add_text(&table, "Phase:", answer_str(status, "Phase"));
@@ -94,12 +100,15 @@ static void status_write_text(struct buf *out, const json_t *status)
         status_add_text(&table, "Consul:", answer_str(status, "Consul"));
         status_add_text(&table, "Writes:", status_writer(status));
         status_add_progress(&table, status);
+        follow_list_datacenters(client, status, false, &datacenters);
+        status_add_row(&table, "Other datacenters:", &datacenters);
     }
     status_add_text(&table, "Last failure:", answer_str(status, "Failure"));
     status_add_text(&table, "Error:", answer_str(status, "Error"));
     status_add_text(&table, "Next step:", status_next_step(status));
     table_print(&table, out);
     table_fini(&table);
+    buf_fini(&datacenters);
 }
 
 static int follow_status_run(struct cli_call *call)
@@ -125,7 +134,7 @@ static int follow_status_run(struct cli_call *call)
         buf_printf(&out, "%s\n", text != NULL ? text : "");
         free(text);
     } else {
-        status_write_text(&out, status);
+        status_write_text(&out, &call->client, status);
     }
     const bool needs_attention = answer_str(status, "Error")[0] != '\0';
     const int exit_status = cli_print(&out);
@@ -146,10 +155,11 @@ const struct cli_command cli_follow_status = {
     .synopsis = "Show the phase, lag and progress of the migration",
     .help =
         "Shows which cluster accepts writes, and which hosts have moved. Lag is the longest time "
-        "that a recent change in Consul can have waited for the mirror. Differences counts the "
+        "that a recent change can have waited before both clusters had it. Differences counts the "
         "nodes and objects that the last comparison could not make equal.\n"
         "\n"
-        "Exits with 2 if the leader reports an error, for example that it cannot reach Consul, or "
+        "Exits with 2 if the lag exceeds 10 s or the leader reports an error, for example that it "
+        "cannot reach Consul, or "
         "that Consul accepts writes after the take-over.",
     .example = "rollcall follow status",
     .flags = status_flags,

@@ -151,6 +151,14 @@ static int switch_perform(struct cli_call *call, const struct switch_plan *plan,
         json_decref(body);
         return 1;
     }
+    const int rc =
+        run.values->force ? 0 : follow_check_order(&call->client, plan == &TAKE_OVER, &e);
+    if (rc != 0) {
+        json_decref(body);
+        return cli_error(
+            "Cannot start the %s: %s%s", plan->action, e.text,
+            rc == E_BUSY ? ". If the datacenters no longer share tokens, use -force" : "");
+    }
     const int status = switch_await_end(&run, body, &e) == 0
                            ? switch_report(&run)
                            : cli_error("Error in the %s: %s", plan->action, e.text);
@@ -162,6 +170,10 @@ static int switch_perform(struct cli_call *call, const struct switch_plan *plan,
     {"timeout", FLAG_STRING, FOLLOW_AT(timeout), "duration", \
      "Time after which a command is stopped and counts as failed. The default is 10s."}
 
+#define FORCE_FLAG                               \
+    {"force", FLAG_BOOL, FOLLOW_AT(force), NULL, \
+     "Do not check that federated datacenters move in the right order."}
+
 /* ---- follow take-over ---- */
 
 static int follow_take_over_run(struct cli_call *call)
@@ -172,6 +184,7 @@ static int follow_take_over_run(struct cli_call *call)
 static const struct flag take_over_flags[] = {
     {"exec", FLAG_STRING, FOLLOW_AT(exec), "command",
      "Shell command that enables the write fence on every Consul server. This flag is required."},
+    FORCE_FLAG,
     TIMEOUT_FLAG,
     {"undo-exec", FLAG_STRING, FOLLOW_AT(undo_exec), "command",
      "Shell command that removes the write fence again. It runs if the take-over fails after "
@@ -186,7 +199,8 @@ const struct cli_command cli_follow_take_over = {
     .help =
         "Pauses writes, runs the command that makes Consul read-only, and copies Consul's keys and "
         "sessions. Then Rollcall applies the paused writes itself. Reads continue, and locks keep "
-        "their holders. No Consul agent may have services.\n"
+        "their holders. No Consul agent may have services, and every Consul server must respond. "
+        "In a federation with ACLs, the primary datacenter takes over last.\n"
         "\n"
         "The write fence is this setting on every Consul server, followed by `consul reload`: "
         "limits { request_limits { mode = \"enforcing\", write_rate = 0 } }. The pause includes "
@@ -220,6 +234,7 @@ static const struct flag hand_back_flags[] = {
     FOLLOW_CONSUL_FLAGS,
     {"exec", FLAG_STRING, FOLLOW_AT(exec), "command",
      "Shell command that removes the write fence from every Consul server. This flag is required."},
+    FORCE_FLAG,
     TIMEOUT_FLAG,
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -231,7 +246,8 @@ const struct cli_command cli_follow_hand_back = {
     .help =
         "Pauses writes, replaces the data in the read-only Consul with Rollcall's, and runs the "
         "command that removes the write fence. Rollcall then follows Consul, as before the "
-        "take-over. Reads continue, and locks keep their holders.\n"
+        "take-over. Reads continue, and locks keep their holders. In a federation with ACLs, the "
+        "primary datacenter hands back first.\n"
         "\n"
         "After a failure, Rollcall keeps all data and accepts writes again.\n"
         "\n"

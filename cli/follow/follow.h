@@ -43,6 +43,29 @@ struct follow_values {
 /* Runs `follow -check-only`, and returns its exit status. */
 int follow_check_run(struct cli_call *call);
 
+/* ---- follow_check_settings.c ---- */
+
+struct consul_report;
+
+/* Warns of the settings of the clusters that must change before a move. @rollcall_client is NULL
+ * if no Rollcall cluster responds. */
+int follow_check_settings(const struct http_client *consul_client,
+                          const struct http_client *rollcall_client,
+                          struct consul_report *report,
+                          struct errmsg *e);
+
+/* ---- follow_federation.c ---- */
+
+/* Appends the other datacenters of the Consul in @status, each with the phase of its Rollcall
+ * cluster. With @only_missing, it omits those whose lookups work through Rollcall. */
+void follow_list_datacenters(const struct http_client *client,
+                             const json_t *status,
+                             bool only_missing,
+                             struct buf *out);
+/* Returns E_BUSY if another datacenter must take over or hand back first, so that no cluster keeps
+ * outdated global tokens. */
+int follow_check_order(const struct http_client *client, bool is_take_over, struct errmsg *e);
+
 /* ---- follow_request.c ---- */
 
 /* Creates a client for Consul at @url. It never gets Rollcall's token from the environment. */

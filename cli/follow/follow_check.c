@@ -33,6 +33,7 @@ struct follow_check {
     struct http_client consul;
     json_t *rollcall_servers; /* catalog entries; NULL if no Rollcall cluster responded */
     struct buf server_names;
+    struct buf consul_server_names;
     struct consul_survey survey;
     struct consul_import *import;
     struct archive_reader *reader;
@@ -41,6 +42,25 @@ struct follow_check {
 };
 
 /* ---- requests ---- */
+
+/* Returns the node names of the servers that @client belongs to, which point into @storage. Sets
+ * *@entries to their catalog entries, or to NULL if the token cannot read them. */
+static struct reg_list follow_read_servers(const struct http_client *client,
+                                           struct buf *storage,
+                                           json_t **entries)
+{
+    struct reg_list_builder names;
+    if (answer_get(client, "/v1/catalog/service/consul", entries, NULL) != 0 ||
+        json_array_size(*entries) == 0) {
+        json_decref(*entries);
+        *entries = NULL;
+    }
+    reg_list_begin(&names, storage);
+    for (size_t i = 0; i < json_array_size(*entries); i++) {
+        reg_list_add(&names, slice_str(answer_str(json_array_get(*entries, i), "Node")));
+    }
+    return reg_list_end(&names);
+}
 
 /* The default address may belong to a Consul agent, which lacks /v1/status/cluster. */
 static void follow_read_rollcall(struct follow_check *check, struct http_client *rollcall)
@@ -51,21 +71,14 @@ static void follow_read_rollcall(struct follow_check *check, struct http_client 
         return;
     }
     json_decref(status);
-    json_t *servers = NULL;
-    if (answer_get(rollcall, "/v1/catalog/service/consul", &servers, NULL) != 0) {
-        return;
+    check->survey.servers =
+        follow_read_servers(rollcall, &check->server_names, &check->rollcall_servers);
+    json_t *self = NULL;
+    if (answer_get(rollcall, "/v1/agent/self", &self, NULL) == 0) {
+        check->survey.value_size_max =
+            (uint64_t)answer_int(json_object_get(self, "DebugConfig"), "KVMaxValueSize");
     }
-    if (json_array_size(servers) == 0) { /* the token may not read them */
-        json_decref(servers);
-        return;
-    }
-    struct reg_list_builder names;
-    reg_list_begin(&names, &check->server_names);
-    for (size_t i = 0; i < json_array_size(servers); i++) {
-        reg_list_add(&names, slice_str(answer_str(json_array_get(servers, i), "Node")));
-    }
-    check->survey.servers = reg_list_end(&names);
-    check->rollcall_servers = servers;
+    json_decref(self);
 }
 
 static int follow_on_piece(void *arg, struct slice piece)
@@ -105,25 +118,15 @@ static int follow_read_snapshot(struct follow_check *check, bool quiet, struct e
     return rc;
 }
 
-static int follow_check_datacenters(struct follow_check *check, struct errmsg *e)
-{
-    json_t *datacenters = NULL;
-    const int rc = answer_get(&check->consul, "/v1/catalog/datacenters", &datacenters, e);
-    if (json_array_size(datacenters) > 1) {
-        consul_report_warn(consul_import_report(check->import),
-                           "This datacenter is one of %zu federated datacenters. Rollcall cannot "
-                           "federate with Consul, so ?dc=, failover of prepared queries and ACL "
-                           "replication would stop working until all of them have moved",
-                           json_array_size(datacenters));
-    }
-    json_decref(datacenters);
-    return rc;
-}
-
 static int follow_examine(struct follow_check *check,
+                          const struct http_client *rollcall,
                           const struct follow_values *values,
                           struct errmsg *e)
 {
+    json_t *consul_servers = NULL;
+    check->survey.consul_servers =
+        follow_read_servers(&check->consul, &check->consul_server_names, &consul_servers);
+    json_decref(consul_servers);
     const json_t *server = json_array_get(check->rollcall_servers, 0);
     check->import = consul_import_new(&(struct consul_import_options){
         .skip_unknown = values->skip_unknown,
@@ -137,7 +140,8 @@ static int follow_examine(struct follow_check *check,
         return rc;
     }
     consul_survey_report(&check->survey, consul_import_report(check->import));
-    return follow_check_datacenters(check, e);
+    return follow_check_settings(&check->consul, server != NULL ? rollcall : NULL,
+                                 consul_import_report(check->import), e);
 }
 
 /* ---- output ---- */
@@ -205,13 +209,14 @@ int follow_check_run(struct cli_call *call)
         return cli_error("Error connecting to Consul: %s", e.text);
     }
     follow_read_rollcall(&check, &call->client);
-    const int status = follow_examine(&check, values, &e) == 0
+    const int status = follow_examine(&check, &call->client, values, &e) == 0
                            ? follow_print(&check, as_json)
                            : cli_error("Error reading from Consul: %s", e.text);
     archive_reader_free(check.reader);
     consul_import_free(check.import);
     consul_survey_fini(&check.survey);
     buf_fini(&check.server_names);
+    buf_fini(&check.consul_server_names);
     json_decref(check.rollcall_servers);
     http_client_fini(&check.consul);
     return status;

@@ -1,0 +1,144 @@
+/* follow -check-only: the settings of both clusters that must change before a move. A response that
+ * the token may not read causes no warning. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/migration/consul_report.h"
+#include "cli/follow/follow.h"
+
+enum { FENCE_MINOR_VERSION = 15 }; /* of Consul 1 */
+
+struct cluster_settings {
+    json_t *self;
+    json_t *datacenters;
+    const json_t *config; /* DebugConfig */
+    const char *datacenter;
+    const char *primary;
+    const json_t *acls_enabled;
+};
+
+/* Returns the error of the list of datacenters. */
+static int settings_read(const struct http_client *client,
+                         struct cluster_settings *out,
+                         struct errmsg *e)
+{
+    (void)answer_get(client, "/v1/agent/self", &out->self, NULL); /* it stays NULL */
+    out->config = json_object_get(out->self, "DebugConfig");
+    out->datacenter = answer_str(json_object_get(out->self, "Config"), "Datacenter");
+    out->primary = answer_str(out->config, "PrimaryDatacenter");
+    out->primary = out->primary[0] != '\0' ? out->primary : out->datacenter;
+    out->acls_enabled = json_object_get(out->config, "ACLsEnabled");
+    return answer_get(client, "/v1/catalog/datacenters", &out->datacenters, e);
+}
+
+static void settings_check_version(const struct cluster_settings *consul,
+                                   struct consul_report *report)
+{
+    const char *version = answer_str(json_object_get(consul->self, "Config"), "Version");
+    if (strncmp(version, "1.", 2) == 0 && strtol(version + 2, NULL, 10) < FENCE_MINOR_VERSION) {
+        consul_report_warn(report,
+                           "Consul %s has no write fence. Upgrade it to 1.15 or later before a "
+                           "take-over, or move with a snapshot while no program writes",
+                           version);
+    }
+}
+
+static void settings_check_replication(const struct http_client *client,
+                                       struct consul_report *report)
+{
+    json_t *state = NULL;
+    if (answer_get(client, "/v1/acl/replication", &state, NULL) != 0) {
+        return;
+    }
+    const char *type = answer_str(state, "ReplicationType");
+    if (type[0] != '\0' && strcmp(type, "tokens") != 0) {
+        consul_report_warn(report,
+                           "This secondary datacenter does not replicate tokens, so it stores "
+                           "none. Set acl.enable_token_replication and acl.tokens.replication on "
+                           "its Consul servers, and restart them");
+    } else if (strcmp(answer_str(state, "LastError"), answer_str(state, "LastSuccess")) > 0) {
+        consul_report_warn(report,
+                           "Consul's ACL replication fails, so this datacenter may have outdated "
+                           "tokens. See /v1/acl/replication, and check acl.tokens.replication");
+    }
+    json_decref(state);
+}
+
+static bool settings_has_datacenter(const struct cluster_settings *cluster, const char *name)
+{
+    for (size_t i = 0; i < json_array_size(cluster->datacenters); i++) {
+        const char *known = json_string_value(json_array_get(cluster->datacenters, i));
+        if (known != NULL && strcasecmp(known, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void settings_check_federation(const struct cluster_settings *consul,
+                                      const struct cluster_settings *rollcall,
+                                      struct consul_report *report)
+{
+    const size_t count = json_array_size(consul->datacenters);
+    struct buf missing = BUF_INIT;
+    for (size_t i = 0; count > 1 && i < count; i++) {
+        const char *name = json_string_value(json_array_get(consul->datacenters, i));
+        if (name != NULL && !settings_has_datacenter(rollcall, name)) {
+            buf_printf(&missing, "%s%s", missing.len > 0 ? ", " : "", name);
+        }
+    }
+    if (missing.len > 0) {
+        consul_report_warn(report,
+                           "This datacenter is one of %zu federated datacenters. Rollcall cannot "
+                           "federate with Consul, so start a Rollcall cluster in each, and connect "
+                           "them with retry_join_wan and one encryption key. Not connected: %.*s",
+                           count, SLICE_ARGS(buf_slice(&missing)));
+    }
+    buf_fini(&missing);
+}
+
+static void settings_compare_acls(const struct cluster_settings *consul,
+                                  const struct cluster_settings *rollcall,
+                                  struct consul_report *report)
+{
+    const bool has_acls = json_is_true(consul->acls_enabled);
+    if (!json_is_boolean(consul->acls_enabled) || !json_is_boolean(rollcall->acls_enabled)) {
+        return;
+    }
+    if (has_acls != json_is_true(rollcall->acls_enabled)) {
+        consul_report_warn(report,
+                           "ACLs are enabled only in %s. Give both clusters the same acl settings",
+                           has_acls ? "Consul" : "Rollcall");
+    } else if (has_acls && strcasecmp(consul->primary, rollcall->primary) != 0 &&
+               strcasecmp(consul->datacenter, rollcall->datacenter) == 0) {
+        consul_report_warn(report,
+                           "Consul's primary datacenter is %s, but Rollcall's is %s. Set "
+                           "primary_datacenter and Consul's acl.tokens.replication on Rollcall's "
+                           "servers, so that changes of global tokens arrive",
+                           consul->primary, rollcall->primary);
+    }
+}
+
+int follow_check_settings(const struct http_client *consul_client,
+                          const struct http_client *rollcall_client,
+                          struct consul_report *report,
+                          struct errmsg *e)
+{
+    struct cluster_settings consul = {.self = NULL};
+    struct cluster_settings rollcall = {.self = NULL};
+    const int rc = settings_read(consul_client, &consul, e);
+    if (rollcall_client != NULL) {
+        (void)settings_read(rollcall_client, &rollcall, NULL); /* it is then not connected */
+    }
+    settings_check_version(&consul, report);
+    settings_check_federation(&consul, &rollcall, report);
+    if (json_array_size(consul.datacenters) > 1) {
+        settings_check_replication(consul_client, report);
+    }
+    settings_compare_acls(&consul, &rollcall, report);
+    json_decref(rollcall.datacenters);
+    json_decref(rollcall.self);
+    json_decref(consul.datacenters);
+    json_decref(consul.self);
+    return rc;
+}
