@@ -52,7 +52,63 @@ class Response:
         return json.loads(self.body)
 
 
-class Server:
+class HttpClient:
+    """Requests to a server. A subclass provides connect()."""
+
+    def __init__(self, token):
+        self.token = token
+        self.tls = None  # an ssl.SSLContext makes request() use the HTTPS port
+        self._connections = {}
+
+    def disconnect(self):
+        """Close the keep-alive connections of request(). The next request opens a new one."""
+        while self._connections:
+            self._connections.popitem()[1].close()
+
+    def request(
+        self, method, path, body=None, token=..., headers=None, timeout_s=TIMEOUT_S, source=None
+    ):
+        """Send one request on the calling thread's keep-alive connection. It is never repeated.
+
+        A body that is not bytes or str is sent as JSON. token=None sends no token.
+        source is the local address from which the request is sent.
+        """
+        if body is not None and not isinstance(body, bytes):
+            body = (body if isinstance(body, str) else json.dumps(body)).encode()
+        token = self.token if token is ... else token
+        headers = {**({"X-Consul-Token": token} if token else {}), **(headers or {})}
+        key = (threading.get_ident(), source, self.tls)
+        if key not in self._connections:
+            self._connections[key] = self.connect(source)
+        connection = self._connections[key]
+        connection.timeout = timeout_s
+        if connection.sock:
+            connection.sock.settimeout(timeout_s)
+        try:
+            connection.request(method, path, body, headers)
+            response = connection.getresponse()
+            return Response(response.status, response.read(), response.headers)
+        except (OSError, http.client.HTTPException):
+            connection.close()
+            raise
+
+    def call(self, method, path, body=None, **options):
+        """Send a request that must return 200. Return its JSON, or None for an empty body."""
+        response = self.request(method, path, body, **options)
+        assert response.status == 200, f"{method} {path}: {response.status} {response.text[:500]}"
+        return response.json() if response.body else None
+
+    def get(self, path, **options):
+        return self.call("GET", path, **options)
+
+    def put(self, path, body=None, **options):
+        return self.call("PUT", path, body, **options)
+
+    def delete(self, path, **options):
+        return self.call("DELETE", path, **options)
+
+
+class Server(HttpClient):
     """One server process on loopback ports of its own. Its data directory survives restarts.
 
     config is merged into the configuration file; change self.config before a restart to alter it.
@@ -74,6 +130,7 @@ class Server:
         host="127.0.0.1",
         args=(),
     ):
+        super().__init__(MANAGEMENT_TOKEN if acl else None)
         self.host, self.args = host, list(args)
         self.binary, self.name, self.env, self.prefix = str(binary), name, env or {}, prefix
         self.directory = directory / name
@@ -83,7 +140,6 @@ class Server:
         self.log_path.touch()
         self.config_path = self.directory / "agent.json"
         http_port, dns_port, server_port = free_ports(3)
-        self.token = MANAGEMENT_TOKEN if acl else None
         self.config = {
             "server": True,
             "bootstrap_expect": 1,
@@ -103,8 +159,6 @@ class Server:
             nested = isinstance(value, dict) and isinstance(self.config.get(key), dict)
             self.config[key] = {**self.config[key], **value} if nested else value
         self.process = None
-        self.tls = None  # an ssl.SSLContext makes request() use the HTTPS port
-        self._connections = {}
 
     @property
     def http_port(self):
@@ -186,11 +240,6 @@ class Server:
         self.disconnect()
         return status
 
-    def disconnect(self):
-        """Close the keep-alive connections of request(). The next request opens a new one."""
-        while self._connections:
-            self._connections.popitem()[1].close()
-
     def stop(self):
         """Shut down with SIGTERM. The server must exit with status 0."""
         self.process.send_signal(signal.SIGCONT)
@@ -249,48 +298,6 @@ class Server:
             port = self.config["ports"]["https"]
             return http.client.HTTPSConnection(self.host, port, context=self.tls, **options)
         return http.client.HTTPConnection(self.host, self.http_port, **options)
-
-    def request(
-        self, method, path, body=None, token=..., headers=None, timeout_s=TIMEOUT_S, source=None
-    ):
-        """Send one request on the calling thread's keep-alive connection. It is never repeated.
-
-        A body that is not bytes or str is sent as JSON. token=None sends no token.
-        source is the local address from which the request is sent.
-        """
-        if body is not None and not isinstance(body, bytes):
-            body = (body if isinstance(body, str) else json.dumps(body)).encode()
-        token = self.token if token is ... else token
-        headers = {**({"X-Consul-Token": token} if token else {}), **(headers or {})}
-        key = (threading.get_ident(), source, self.tls)
-        if key not in self._connections:
-            self._connections[key] = self.connect(source)
-        connection = self._connections[key]
-        connection.timeout = timeout_s
-        if connection.sock:
-            connection.sock.settimeout(timeout_s)
-        try:
-            connection.request(method, path, body, headers)
-            response = connection.getresponse()
-            return Response(response.status, response.read(), response.headers)
-        except (OSError, http.client.HTTPException):
-            connection.close()
-            raise
-
-    def call(self, method, path, body=None, **options):
-        """Send a request that must return 200. Return its JSON, or None for an empty body."""
-        response = self.request(method, path, body, **options)
-        assert response.status == 200, f"{method} {path}: {response.status} {response.text[:500]}"
-        return response.json() if response.body else None
-
-    def get(self, path, **options):
-        return self.call("GET", path, **options)
-
-    def put(self, path, body=None, **options):
-        return self.call("PUT", path, body, **options)
-
-    def delete(self, path, **options):
-        return self.call("DELETE", path, **options)
 
     def query(self, name, kind="A", tcp=False, timeout_s=TIMEOUT_S, **options):
         """Send a DNS query, and return the dns.message.Message. options go to make_query()."""

@@ -73,8 +73,8 @@ class Network:
         self.hosts.append(address)
         return address
 
-    def server(self, config=None, prefix=(), **options):
-        """Create a Server in a namespace of its own. It accepts the options of the fixture."""
+    def add_namespace(self):
+        """Create a network namespace on the bridge, and return its address."""
         number = len(self.holders) + 1
         address = f"{SUBNET}{number}"
         holder = subprocess.Popen(["unshare", "--net", "cat"], stdin=subprocess.PIPE)
@@ -95,6 +95,11 @@ class Network:
             ],
             self.inside(address),
         )
+        return address
+
+    def server(self, config=None, prefix=(), host=None, **options):
+        """Create a Server in the namespace of host, or in a new one, with the fixture's options."""
+        address = host or self.add_namespace()
         return self.create_server(
             host=address,
             config={"client_addr": f"127.0.0.1 {address}", **(config or {})},

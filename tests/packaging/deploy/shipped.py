@@ -16,7 +16,12 @@ BARE_CONFIG = {
     **dict.fromkeys(["server", "bootstrap_expect", "data_dir", "client_addr"]),
     "ports": {**DEFAULT_PORTS, "grpc": -1},
 }
-CONDA_PACKAGES = {"helm": "kubernetes-helm", "coredns": "coredns", "prometheus": "prometheus"}
+CONDA_PACKAGES = {
+    "helm": "kubernetes-helm",
+    "coredns": "coredns",
+    "prometheus": "prometheus",
+    "consul_1_7": "consul=1.7.3",
+}
 
 
 def load_yaml(text):
@@ -60,7 +65,7 @@ def conda_program(name):
     if named := os.environ.get(name.upper()):
         return require(named)
     prefix = ROOT / "build/programs" / name
-    installed = prefix / "bin" / name
+    installed = prefix / "bin" / name.partition("_")[0]  # without the version
     if shutil.which("micromamba"):
         prefix.parent.mkdir(parents=True, exist_ok=True)
         with prefix.with_suffix(".lock").open("w") as lock:

@@ -49,6 +49,7 @@ CONDITIONS = {
     # A container or sandbox may hold the only seccomp listener that a process can have.
     "seccomp": lambda: "Seccomp:\t0" not in Path("/proc/self/status").read_text(),
     "no-go": lambda: not shutil.which("go"),
+    "no-consul": lambda: not os.environ.get("CONSUL"),
     "no-micromamba": lambda: not shutil.which("micromamba"),
     "one-core": lambda: len(os.sched_getaffinity(0)) < 2,
 }
