@@ -48,7 +48,7 @@ class ConsulAgent(Server):
             "client_addr": f"127.0.0.1 {host}",
             "ports": {"http": 8500, "dns": 8600, "server": 8300},
         }
-        self.url = f"http://{self.http_address}"
+        self.url = f"http://{host}:8500"
         if pki := datacenter.pki:
             role = "-server" if config["server"] else "-client"
             pair = pki.issue(role, f"-dc={datacenter.name}", f"-additional-ipaddress={host}")
