@@ -26,6 +26,7 @@ PARTS = {
     "console": "console-*",
     "clients": "clients-* e2e-* gateways-* conformance-* client-*",
     "agents": "client_agents-* datacenters-*",
+    "migration": "migration-*",
     "limits": "abuse-* thresholds-* dns-* bench-*",
     "deploy": "deploy-* docs-*",
     "debian-ci": "debian-ci_level",
@@ -207,7 +208,9 @@ def pytest_levels(text):
     module_marks = re.search(r"^pytestmark = (\[.*?\]$|[^\n]*)", text, re.MULTILINE | re.DOTALL)
     lowest = level_of(markers_in(module_marks[1] if module_marks else ""))
     higher = LEVELS[LEVELS.index(lowest) + 1 :]
-    return [lowest, *(level for level in higher if level in markers_in(text))]
+    markers = markers_in(text)
+    markers |= {LONG} if "consuls" in markers else set()  # the runs against a real Consul
+    return [lowest, *(level for level in higher if level in markers)]
 
 
 def pytest_suites():

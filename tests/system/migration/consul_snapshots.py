@@ -10,6 +10,7 @@ import msgpack
 
 SAMPLES = Path(__file__).with_name("samples")
 REGISTER, KV, SESSION, QUERY, TOKEN, POLICY, AUTH_METHOD = 0, 2, 3, 7, 17, 19, 27
+CONFIG_ENTRY = 22
 
 
 def snapshot_of(sample):
@@ -24,6 +25,9 @@ def answers_of(sample, name="answers.json"):
 def secrets_by_description():
     tokens = answers_of("acl")["/v1/acl/tokens"]["body"]
     return {token["Description"]: token["SecretID"] for token in tokens}
+
+
+CONSUL_TOKEN = secrets_by_description()["Initial Management Token"]
 
 
 def state_of(sample):

@@ -1,39 +1,61 @@
 """A stand-in for one Consul 1.16 server, with the requests that a live migration sends.
 
-It starts with a sample's recorded responses and snapshot. Its catalog, keys and sessions can
-change. It does not enforce ACLs: it only requires a token that the sample has.
+It starts with a sample's recorded responses and snapshot. Its catalog, keys, sessions and tokens
+can change, and consul_state.py has the rules. It does not evaluate policies: a token without the
+policy global-management can read the catalog, use sessions, and use the keys in KEY_RULES.
 
 As a program, it has the arguments ADDRESS PORT FENCE_PATH.
 """
 
-import base64
+import http.client
 import http.server
 import json
 import sys
 import threading
+import time
 import uuid
 from pathlib import Path
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import msgpack
 
+from tests.support.harness import TIMEOUT_S, HttpClient
 from tests.system.migration.consul_snapshots import (
+    CONFIG_ENTRY,
+    CONSUL_TOKEN,
     KV,
     REGISTER,
+    SAMPLES,
     SESSION,
     answers_of,
     archive_of,
     record,
     records_of,
-    secrets_by_description,
     snapshot_of,
 )
+from tests.system.migration.consul_state import (
+    ConsulState,
+    Rejected,
+    find,
+    nanoseconds,
+    replace,
+    require,
+    without_lists,
+)
 
-CONSUL_TOKEN = secrets_by_description()["Initial Management Token"]
-# Consul's leader returns this text with 503 while the write fence is enabled.
+# Consul's leader returns this text with 503 for a write above its limit, which is 0 in a fence.
 FENCED = (
     "rate limit exceeded for operation that can only be performed by the leader, try again later"
 )
+# Consul returns this text with 429 for a read above its limit. A follower also does for a write.
+RATE_LIMITED = "rate limit exceeded, try again later or against a different server"
+BURST_S = 10
+# The policies of the sample "acl" for keys, by the description of a token.
+KEY_RULES = {
+    "app": {"orders/": "write", "orders/secret/": "deny"},
+    "Anonymous Token": {"public/": "read"},
+}
+DURATIONS = ("Interval", "Timeout", "DeregisterCriticalServiceAfter", "TTL")
 
 
 def recorded_nodes(answers):
@@ -47,47 +69,83 @@ def recorded_nodes(answers):
     return nodes
 
 
-def replace(items, field, value, item=None):
-    """Remove the item whose field has this value, and append the new item, if any."""
-    items[:] = [old for old in items if old[field] != value] + ([item] if item else [])
+def with_durations(check, convert):
+    """Convert the durations of a check's definition: the API has text, and a snapshot numbers."""
+    fields = (check.get("Definition") or {}).items()
+    return {**check, "Definition": {k: convert(v) if k in DURATIONS else v for k, v in fields if v}}
 
 
-class ConsulStandIn(http.server.ThreadingHTTPServer):
-    """Tests change its attributes inside `with consul.change():`.
+def records_of_node(node):
+    base = {field: node.get(field) for field in ("ID", "Node", "Address", "TaggedAddresses")}
+    base["NodeMeta"] = node.get("Meta")
+    yield REGISTER, base
+    for service in node["Services"]:
+        yield REGISTER, {**base, "Service": service}
+    for check in node["Checks"]:
+        yield REGISTER, {**base, "Check": with_durations(check, nanoseconds)}
 
-    The write fence is enabled while the file fence_path exists. before_request(method, path) runs
-    before each request, and may return a response as (status, body).
+
+def authorize(token, method, path):
+    if find(token.get("Policies") or [], "Name", "global-management"):
+        return
+    if path.startswith("/v1/kv/"):
+        rules = KEY_RULES.get(token.get("Description"), {})
+        prefixes = [prefix for prefix in rules if path.startswith(f"/v1/kv/{prefix}")]
+        policy = rules.get(max(prefixes, key=len, default=None))
+        is_allowed = policy == "write" or (policy, method) == ("read", "GET")
+    else:
+        is_allowed = path.startswith("/v1/session/") or (method == "GET" and path != "/v1/snapshot")
+    require(is_allowed, "Permission denied", 403)
+
+
+class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
+    """Tests send requests with get(), put() and delete(), as they do to a ConsulDatacenter.
+
+    To inject a fault, they change its attributes inside `with consul.change():`. The write fence is
+    enabled while the file fence_path exists. before_request(method, path) runs before each request,
+    and may return a response as (status, body).
     """
 
     request_queue_size = 128
 
     def __init__(self, fence_path, sample="acl", tls=None, address=("127.0.0.1", 0)):
-        super().__init__(address, Handler)
-        if tls:
-            self.socket = tls.wrap_socket(self.socket, True, do_handshake_on_connect=False)
-        self.url = f"http{'s' if tls else ''}://{address[0]}:{self.server_port}"
-        self.fence_path = fence_path
-        self.before_request = lambda method, path: None
-        self.requests, self.restored, self.is_filtered = [], None, False
-        self.changed = threading.Condition()
-        self.index = self.catalog_index = 1000
         answers = answers_of(sample)
         self.answers = {path: answer["body"] for path, answer in answers.items()}
         self.has_acls = "/v1/acl/tokens" in answers
+        ConsulState.__init__(self)
+        HttpClient.__init__(self, CONSUL_TOKEN if self.has_acls else None)
+        http.server.ThreadingHTTPServer.__init__(self, address, Handler)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, True, do_handshake_on_connect=False)
+        self.url = f"http{'s' if tls else ''}://{address[0]}:{self.server_port}"
+        self.fence_path, self.default_token = fence_path, "anonymous"
+        self.before_request = lambda method, path: None
+        self.requests, self.restored, self.is_filtered = [], None, False
+        self.changed = threading.Condition()
+        self.set_limits()
         self.agent = {
             "Config": {"Server": True, "Datacenter": "dc1"},
             "DebugConfig": {"ACLResolverSettings": {"ACLDefaultPolicy": "deny"}},
         }
-        self.nodes = recorded_nodes(answers)
         self.load(snapshot_of(sample).read_bytes())
+        self.nodes = recorded_nodes(answers)
 
     def __enter__(self):
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
         return self
 
     def __exit__(self, *_):
+        self.stop()
+
+    def stop(self):
+        self.disconnect()
         self.shutdown()
         self.server_close()
+
+    def connect(self, _source=None):
+        if self.tls:
+            return http.client.HTTPSConnection(*self.server_address, context=self.tls)
+        return http.client.HTTPConnection(*self.server_address)
 
     def handle_error(self, request, client_address):
         """Killed servers break their connections. Handler reports all other errors."""
@@ -99,22 +157,44 @@ class ConsulStandIn(http.server.ThreadingHTTPServer):
         return self.changed
 
     def advance(self):
-        self.index += 1
-        self.changed.notify_all()
-        return self.index
+        with self.changed:
+            self.changed.notify_all()
+            return super().advance()
 
     def instances(self, service):
         """Return the sorted names of the nodes that have the service."""
         with self.changed:
-            nodes = self.nodes.values()
-            return sorted(
-                n["Node"] for n in nodes for s in n["Services"] if s["Service"] == service
-            )
+            return sorted(row["Node"]["Node"] for row in self.health_of(service))
 
     def check(self, node, check_id):
         with self.changed:
-            checks = self.nodes.get(node, {"Checks": []})["Checks"]
-            return next((check for check in checks if check["CheckID"] == check_id), None)
+            return super().check(node, check_id)
+
+    # ---- the methods that a ConsulDatacenter also has ----
+
+    def client_agent(self, _name):
+        """Respond as a client agent from now on."""
+        self.agent["Config"]["Server"] = False
+        return self
+
+    def stop_agent(self, name):
+        """Make a client agent leave, and return its data directory."""
+        with self.changed:
+            self.delete_node(name)
+        return SAMPLES / "acl" / name / "data"
+
+    def fence_command(self, enabled):
+        return f"{'touch' if enabled else 'rm -f'} {self.fence_path}"
+
+    def set_fence(self, enabled):
+        if enabled:
+            self.fence_path.touch()
+        else:
+            self.fence_path.unlink(missing_ok=True)
+
+    def set_limits(self, **rates):
+        """Enforce read_rate and write_rate, in requests per second. Omitted rates are unlimited."""
+        self.buckets = {name: (r, r * BURST_S, time.monotonic()) for name, r in rates.items()}
 
     # ---- snapshots ----
 
@@ -122,14 +202,21 @@ class ConsulStandIn(http.server.ThreadingHTTPServer):
         self.header, records = records_of(archive)
         self.keys = {body["Key"]: body for kind, body in records if kind == KV}
         self.sessions = {body["ID"]: body for kind, body in records if kind == SESSION}
-        self.other_records = [(kind, body) for kind, body in records if kind not in (KV, SESSION)]
+        self.other_records = [pair for pair in records if pair[0] not in (REGISTER, KV, SESSION)]
         self.index = max(self.index, self.header["LastIndex"])
+        self.nodes = {}
+        for body in (body for kind, body in records if kind == REGISTER):
+            self.set_node({**body, "Meta": body.get("NodeMeta")})
+            node = self.nodes[body["Node"]]
+            if body.get("Service"):
+                node["Services"].append(body["Service"])
+            if body.get("Check"):
+                node["Checks"].append(with_durations(body["Check"], "{}ns".format))
 
     def save(self):
-        nodes = [{"Node": name, "Address": node["Address"]} for name, node in self.nodes.items()]
         records = [
+            *(pair for node in self.nodes.values() for pair in records_of_node(node)),
             *self.other_records,
-            *((REGISTER, node) for node in nodes if node["Node"].endswith("-rollcall")),
             *((SESSION, session) for session in self.sessions.values()),
             *((KV, entry) for entry in self.keys.values()),
         ]
@@ -138,130 +225,103 @@ class ConsulStandIn(http.server.ThreadingHTTPServer):
             msgpack.packb({"LastIndex": self.index}) + b"".join(encoded), index=self.index
         )
 
-    # ---- the catalog ----
+    # ---- requests ----
 
-    def register(self, body):
-        name = body["Node"]
-        node = self.nodes.setdefault(name, {"Node": name, "Services": [], "Checks": []})
-        node.update(
-            Address=body["Address"],
-            TaggedAddresses=body.get("TaggedAddresses"),
-            Meta=body.get("NodeMeta"),
-        )
-        if service := body.get("Service"):
-            replace(node["Services"], "ID", service["ID"], service)
-        for check in body.get("Checks", []):
-            replace(node["Checks"], "CheckID", check["CheckID"], {**check, "Node": name})
-        self.catalog_index = self.advance()
-
-    def apply_operation(self, kind, operation):
-        if kind == "KV":
-            self.put_key(operation["Key"], b"", {})
-            return {"KV": {"ModifyIndex": self.index}}
-        self.catalog_index = self.advance()
-        item = operation[kind]
-        if kind == "Node":
-            self.nodes.pop(item["Node"], None)
-        elif kind == "Service":
-            node = self.nodes[operation["Node"]]
-            replace(node["Services"], "ID", item["ID"])
-            node["Checks"] = [c for c in node["Checks"] if c.get("ServiceID") != item["ID"]]
-        else:
-            checks = self.nodes[item["Node"]]["Checks"]
-            replace(checks, "CheckID", item["CheckID"], operation["Verb"] == "set" and item)
-        return {}
-
-    # ---- keys and sessions ----
-
-    def put_key(self, key, value, query):
-        old = self.keys.get(key, {"CreateIndex": self.index + 1, "LockIndex": 0, "Session": ""})
-        entry = {**old, "Key": key, "Flags": 0, "Value": value.decode(errors="surrogateescape")}
-        if session := query.get("acquire"):
-            if session not in self.sessions or old["Session"] not in ("", session):
-                return False
-            entry.update(Session=session, LockIndex=old["LockIndex"] + 1)
-        self.keys[key] = {**entry, "ModifyIndex": self.advance()}
-        return True
-
-    def get_keys(self, key, query):
-        if "index" in query:
-            self.changed.wait_for(lambda: self.index > int(query["index"]), 60)
-        is_prefix = "recurse" in query or "keys" in query
-        names = sorted(n for n in self.keys if n == key or (is_prefix and n.startswith(key)))
-        if not names or "keys" in query:
-            return (200, names) if names else (404, "")
-        values = ((self.keys[n].get("Value") or "").encode(errors="surrogateescape") for n in names)
-        encoded = (base64.b64encode(value).decode() for value in values)
-        return 200, [{**self.keys[n], "Value": v} for n, v in zip(names, encoded, strict=True)]
-
-    def create_session(self, body):
-        if body["Node"] not in self.nodes:
-            return 500, "Missing node registration"
-        for check in body["NodeChecks"]:
-            if not self.check(body["Node"], check):
-                return 500, f"Missing check '{check}' registration"
-        name, index = str(uuid.uuid4()), self.advance()
-        fields = {field: body[field] for field in ("Node", "NodeChecks", "TTL") if field in body}
-        indexes = {"CreateIndex": index, "ModifyIndex": index}
-        self.sessions[name] = {"ID": name, "Behavior": "release", **fields, **indexes}
-        return 200, {"ID": name}
-
-    def create_token(self, body):
+    def add_token(self, body):
         token = {"AccessorID": str(uuid.uuid4()), "SecretID": str(uuid.uuid4()), **body}
         self.answers["/v1/acl/tokens"].append({**token, "CreateIndex": self.advance()})
         return token
 
-    # ---- requests ----
+    def index_of(self, key):
+        return self.keys[key]["ModifyIndex"] if key in self.keys else self.index
 
     def read(self, path, query, token):
+        folder, _, name = path.rpartition("/")
         if path.startswith("/v1/kv/"):
-            return self.get_keys(path.removeprefix("/v1/kv/"), query)
-        if path.startswith("/v1/session/info/"):
-            session = self.sessions.get(path.rpartition("/")[2])
-            return 200, [session] if session else []
+            key = path.removeprefix("/v1/kv/")
+            if "index" in query:
+                self.changed.wait_for(lambda: self.index_of(key) > int(query["index"]), TIMEOUT_S)
+            return self.get_keys(key, query)
+        if folder == "/v1/session/info":
+            return [self.sessions[name]] if name in self.sessions else []
+        if folder == "/v1/health/service":
+            return self.health_of(name)
+        if folder == "/v1/health/node":
+            return (self.node(name) or {}).get("Checks", [])
         if path == "/v1/acl/token/self":
-            return (200, token) if self.has_acls else (401, "ACL support disabled")
+            require(self.has_acls, "ACL support disabled", 401)
+            return token
         if path == "/v1/snapshot":
-            return 200, self.save()
+            return self.save()
         bodies = {
+            "/v1/catalog/datacenters": ["dc1"],
             **self.answers,
             "/v1/agent/self": self.agent,
-            "/v1/catalog/datacenters": ["dc1"],
+            "/v1/catalog/nodes": [without_lists(node) for node in self.nodes.values()],
             "/v1/internal/ui/nodes": list(self.nodes.values()),
             "/v1/session/list": list(self.sessions.values()),
         }
-        return (200, [] if "policy" in query else bodies[path]) if path in bodies else (404, "")
+        require(path in bodies, "", 404)
+        return [] if "policy" in query else bodies[path]
 
     def write(self, method, path, query, body):
-        if path == "/v1/snapshot":  # the fence does not apply to a restore
+        folder, _, name = path.rpartition("/")
+        if path == "/v1/snapshot":
             self.restored = body
             self.load(body)
-            self.catalog_index = self.advance()
-            return 200, ""
-        if self.fence_path.exists():
-            return 503, FENCED
-        if path.startswith("/v1/kv/") and method == "DELETE":
-            self.keys.pop(path.removeprefix("/v1/kv/"), None)
-            return 200, bool(self.advance())
+            return ""
         if path.startswith("/v1/kv/"):
-            return 200, self.put_key(path.removeprefix("/v1/kv/"), body, query)
-        if path.startswith("/v1/session/renew/"):
-            session = self.sessions.get(path.rpartition("/")[2])
-            return (200, [session]) if session else (404, "Session not found")
-        if path == "/v1/txn":
-            operations = [item for operation in json.loads(body) for item in operation.items()]
-            return 200, {"Results": [self.apply_operation(*item) for item in operations]}
-        if path == "/v1/catalog/register":
-            self.register(json.loads(body))
-            return 200, True
-        if path == "/v1/catalog/deregister":
-            self.apply_operation("Node", {"Node": json.loads(body)})
-            return 200, True
-        if path == "/v1/session/create":
-            return self.create_session(json.loads(body))
-        if path == "/v1/acl/token":
-            return 200, self.create_token(json.loads(body))
-        return 404, ""
+            key = path.removeprefix("/v1/kv/")
+            is_delete = method == "DELETE"
+            return self.delete_keys(key, query) if is_delete else self.put_key(key, body, query)
+        if folder == "/v1/session/renew":
+            require(name in self.sessions, f"Session id '{name}' not found", 404)
+            return [self.sessions[name]]
+        if folder == "/v1/session/destroy":
+            return self.destroy_session(name)
+        if (method, folder) == ("DELETE", "/v1/acl/token"):
+            tokens = self.answers["/v1/acl/tokens"]
+            require(find(tokens, "AccessorID", name), "Cannot find token to delete", 404)
+            replace(tokens, "AccessorID", name)
+            return bool(self.advance())
+        handlers = {
+            "/v1/txn": self.transact,
+            "/v1/catalog/register": self.register,
+            "/v1/catalog/deregister": self.deregister,
+            "/v1/session/create": self.create_session,
+            "/v1/acl/token": self.add_token,
+            "/v1/agent/token/default": lambda body: setattr(self, "default_token", body["Token"]),
+            "/v1/config": lambda entry: self.other_records.append((CONFIG_ENTRY, entry)) or True,
+        }
+        require(path in handlers, "", 404)
+        try:
+            decoded = json.loads(body or b"{}")
+        except ValueError:
+            raise Rejected(400, "Request decode failed") from None
+        return handlers[path](decoded)
+
+    def limit(self, method, path):
+        """Apply the fence and the rate limits. They do not apply to snapshots or to the agent."""
+        if path.startswith(("/v1/snapshot", "/v1/agent/", "/v1/status/")):
+            return
+        is_read = method == "GET"
+        require(is_read or not self.fence_path.exists(), FENCED, 503)
+        if (name := "read_rate" if is_read else "write_rate") in self.buckets:
+            (rate, left, since), now = self.buckets[name], time.monotonic()
+            left = min(left + rate * (now - since), rate * BURST_S)
+            require(left >= 1, *((RATE_LIMITED, 429) if is_read else (FENCED, 503)))
+            self.buckets[name] = rate, left - 1, now
+
+    def dispatch(self, method, path, query, secret, body):
+        self.limit(method, path)
+        tokens = self.answers.get("/v1/acl/tokens", [])
+        token = find(tokens, "SecretID", secret or self.default_token)
+        if self.has_acls and not path.startswith("/v1/status/"):
+            require(token, "ACL not found", 403)
+            authorize(token, method, path)
+        if method == "GET":
+            return self.read(path, query, token)
+        return self.write(method, path, query, body)
 
     def respond(self, method, target, secret, body):
         """Return the status, the encoded body and the index."""
@@ -271,16 +331,10 @@ class ConsulStandIn(http.server.ThreadingHTTPServer):
         self.requests.append((method, path, secret))
         response = self.before_request(method, path)
         with self.changed:
-            tokens = self.answers.get("/v1/acl/tokens", [])
-            token = next((token for token in tokens if token["SecretID"] == secret), None)
-            if response:
-                status, result = response
-            elif self.has_acls and not token and not path.startswith("/v1/status/"):
-                status, result = 403, "ACL not found"
-            elif method == "GET":
-                status, result = self.read(path, query, token)
-            else:
-                status, result = self.write(method, path, query, body)
+            try:
+                status, result = response or (200, self.dispatch(method, path, query, secret, body))
+            except Rejected as error:
+                status, result = error.args
             if not isinstance(result, str | bytes):
                 result = json.dumps(result, separators=(",", ":"))
             index = self.catalog_index if path.startswith("/v1/internal/") else self.index

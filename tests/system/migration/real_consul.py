@@ -4,15 +4,18 @@ Each agent has a network namespace of its own in the test's Network, and uses Co
 ports. The configuration has the names of Consul 1.7, which later versions still accept.
 """
 
+import base64
 import json
 import shlex
 import subprocess
 
 from tests.support.harness import TIMEOUT_S, Cluster, Server, until
-from tests.system.migration.consul_snapshots import secrets_by_description
+from tests.system.migration.consul_snapshots import CONSUL_TOKEN, answers_of
 
-CONSUL_TOKEN = secrets_by_description()["Initial Management Token"]
 RECOVERY_TOKEN = "0c0ffee0-2222-3333-4444-555555555555"
+SAMPLE = {path: answer["body"] for path, answer in answers_of("acl").items()}
+BUILTIN = "00000000-"
+LINKS = ("Policies", "Roles")
 REPLICATION_RULES = """
 acl = "write"
 operator = "write"
@@ -25,6 +28,12 @@ def merged(base, extra):
     if not (isinstance(base, dict) and isinstance(extra, dict)):
         return extra
     return base | {key: merged(base.get(key), value) for key, value in extra.items()}
+
+
+def copy_of(item, *fields):
+    """Return these fields of a recorded object, and its links by name."""
+    links = {f: [{"Name": link["Name"]} for link in item[f]] for f in LINKS if f in item}
+    return {field: item[field] for field in fields if field in item} | links
 
 
 class ConsulAgent(Server):
@@ -131,6 +140,8 @@ class ConsulDatacenter(Cluster):
             server.start(wait=False)
         for server in self:
             server.wait_ready()
+        if self.primary:
+            until("the join", lambda: self.name in self.primary.get("/v1/catalog/datacenters"))
 
     def client_agent(self, name, config=None):
         """Start a client agent. Its stop() makes it leave the cluster."""
@@ -158,18 +169,64 @@ class ConsulDatacenter(Cluster):
         files["client-key"] = self.pki.client[1]
         return [f"-consul-{flag}={path}" for flag, path in files.items()]
 
+    def stop_agent(self, name):
+        """Make a client agent leave, and return its data directory."""
+        [agent] = [agent for agent in self.agents if agent.name == name and agent.running]
+        agent.stop()
+        until(f"the removal of {name}", lambda: not self.get(f"/v1/catalog/node/{name}"))
+        return agent.data_dir
+
+    def limits_command(self, rates):
+        limits = {"mode": "enforcing" if rates else "disabled", **rates}
+        settings = {"limits": {"request_limits": limits}}
+        return " && ".join(server.reload_command("zz-limits.json", settings) for server in self)
+
     def fence_command(self, enabled):
         """Return a shell command that turns the write fence on or off on every server."""
-        limits = {"mode": "enforcing" if enabled else "disabled", "write_rate": 0}
-        settings = {"limits": {"request_limits": limits}}
-        return " && ".join(server.reload_command("zz-fence.json", settings) for server in self)
+        return self.limits_command({"write_rate": 0} if enabled else {})
 
     def set_fence(self, enabled):
-        """Change the write fence. Consul can need two more seconds to apply it."""
-        subprocess.run(self.fence_command(enabled), shell=True, check=True, timeout=TIMEOUT_S)
+        self.set_limits(**{"write_rate": 0} if enabled else {})
+
+    def set_limits(self, **rates):
+        """Enforce read_rate and write_rate. Consul can need two more seconds to apply them."""
+        subprocess.run(self.limits_command(rates), shell=True, check=True, timeout=TIMEOUT_S)
 
     def stop(self):
         """Kill all agents."""
         for agent in self.agents:
             if agent.process:
                 agent.kill()
+
+    # ---- the data of the sample "acl", which the stand-in starts with ----
+
+    def add_sample_acls(self):
+        for policy in SAMPLE["/v1/acl/policies"]:
+            if not policy["ID"].startswith(BUILTIN):
+                complete = SAMPLE[f"/v1/acl/policy/{policy['ID']}"]
+                self.put("/v1/acl/policy", copy_of(complete, "Name", "Rules", "Datacenters"))
+        for role in SAMPLE["/v1/acl/roles"]:
+            self.put("/v1/acl/role", copy_of(role, "Name", "ServiceIdentities"))
+        for token in SAMPLE["/v1/acl/tokens"]:
+            body = copy_of(token, "AccessorID", "SecretID", "Description")
+            if token["AccessorID"].startswith(BUILTIN):
+                self.put(f"/v1/acl/token/{token['AccessorID']}", body)
+            elif token["Description"] in ("app", "gateway", "other-site"):
+                self.put("/v1/acl/token", body)
+
+    def add_sample_data(self):
+        for entry in SAMPLE["/v1/kv/?recurse"]:
+            self.put(f"/v1/kv/{entry['Key']}", base64.b64decode(entry["Value"]))
+        for query in SAMPLE["/v1/query"]:
+            body = copy_of(query, "Name", "Token") | {"Service": {"Service": query["Name"]}}
+            self.call("POST", "/v1/query", body)
+
+    def add_sample_host(self):
+        """Start the client agent host-a, with the healthy instances of the sample "acl"."""
+        agent = self.client_agent("host-a")
+        orders = {"Tags": ["v2"], "Meta": {"zone": "north"}, "Address": "192.0.2.11", "Port": 8080}
+        orders["Weights"] = {"Passing": 5, "Warning": 1}
+        for name, fields in [("orders", orders), ("batch", {"ID": "batch-1", "Port": 8081})]:
+            check = {"CheckID": f"{name}-ttl", "TTL": "1h", "Status": "passing"}
+            agent.put("/v1/agent/service/register", {"Name": name, **fields, "Check": check})
+        until("the instances", lambda: self.get("/v1/health/service/batch?passing"))

@@ -7,19 +7,32 @@ import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.ports import free_ports
-from tests.system.migration.consul_snapshots import SAMPLES, secrets_by_description
-from tests.system.migration.consul_stand_in import CONSUL_TOKEN, ConsulStandIn, replace
-from tests.system.migration.following import STATUS, follow, nodes_with, wait_status
+from tests.system.migration.consul_snapshots import CONSUL_TOKEN, secrets_by_description
+from tests.system.migration.following import (
+    ALL_CONSULS,
+    OLD,
+    RECENT,
+    STAND_IN,
+    STATUS,
+    agent_acls,
+    follow,
+    node_names,
+    nodes_with,
+    register,
+    statuses,
+    value_of,
+    wait_status,
+)
 from tests.system.migration.test_snapshots import comparable
 
-pytestmark = pytest.mark.ci
+pytestmark = [pytest.mark.ci, pytest.mark.consuls(*ALL_CONSULS)]
 
 SECRETS = secrets_by_description()
 
 
 @pytest.fixture
 def node(server, consul):
-    started = server(acl=True)
+    started = server(acl=bool(consul.token))
     assert "Hosts to move: 1" in follow([started], consul)
     return started
 
@@ -37,12 +50,17 @@ def metric(node, name):
     return next(float(line.split()[1]) for line in lines if line.startswith(f"{name} "))
 
 
-def test_lookups_equal_the_recorded_responses(node, consul):
-    for path in ["/v1/health/service/orders", "/v1/health/service/batch?passing"]:
-        expected = without_indexes(comparable(consul.answers[path], ""))
+def index_of(side):
+    return int(side.request("GET", "/v1/health/service/orders").headers["X-Consul-Index"])
+
+
+def test_lookups_equal_those_of_consul(node, consul):
+    for path in ["/v1/health/service/orders", "/v1/health/service/batch"]:
+        expected = without_indexes(comparable(consul.get(path), ""))
         assert without_indexes(comparable(node.get(path), "")) == expected
     assert node.get("/v1/query/orders/execute", token=None)["Nodes"]
-    assert int(node.request("GET", "/v1/catalog/nodes").headers["X-Consul-Index"]) > 1000
+    index = index_of(consul)
+    until("the index", lambda: index_of(node) >= index)
     output = node.output("follow", "status")
     assert "go to Consul" in output and "0 of 1" in output and "move-host NODE" in output
     assert node.get("/v1/status/cluster", token=None)["Migration"] == "following"
@@ -50,25 +68,25 @@ def test_lookups_equal_the_recorded_responses(node, consul):
 
 
 def test_changes_of_the_catalog_arrive(node, consul):
-    with consul.change():
-        consul.check("host-a", "batch-ttl")["Status"] = "critical"
-        consul.register(
-            {"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}}
-        )
-    until("the new node", lambda: nodes_with(node, "p") == ["db"])
-    assert nodes_with(node, "batch", "?passing") == []
-    with consul.change():
-        del consul.nodes["db"]
-        consul.apply_operation("Service", {"Node": "host-a", "Service": {"ID": "batch-1"}})
-    until("the removals", lambda: nodes_with(node, "p") == nodes_with(node, "batch") == [])
+    register(consul, "db", "p")
+    register(consul, "db", "q")
+    until("the new node", lambda: nodes_with(node, "q", "?passing") == ["db"])
+    register(consul, "db", "q", Check={"CheckID": "c", "ServiceID": "q", "Status": "critical"})
+    until("the failure", lambda: nodes_with(node, "q", "?passing") == [])
+    consul.put("/v1/catalog/deregister", {"Node": "db", "ServiceID": "q"})
+    until("the removal of the instance", lambda: nodes_with(node, "q") == [])
+    assert nodes_with(node, "p") == ["db"]
+    consul.put("/v1/catalog/deregister", {"Node": "db"})
+    until("the removal of the node", lambda: nodes_with(node, "p") == [])
     assert nodes_with(node, "orders") == ["host-a"]
 
 
+@pytest.mark.consuls(*RECENT)
 def test_tokens_work_until_consul_deletes_them(node, consul):
     assert node.get("/v1/health/service/orders", token=SECRETS["gateway"])
     assert node.get("/v1/health/service/orders", token=SECRETS["other-site"]) == []
-    with consul.change():
-        replace(consul.answers["/v1/acl/tokens"], "Description", "gateway")
+    accessor = consul.get("/v1/acl/token/self", token=SECRETS["gateway"])["AccessorID"]
+    consul.delete(f"/v1/acl/token/{accessor}")
     path = "/v1/health/service/orders"
     until(
         "the revocation", lambda: node.request("GET", path, token=SECRETS["gateway"]).status == 403
@@ -85,20 +103,22 @@ def test_keys_below_routes_are_mirrored_for_gateways(node):
 
 def test_own_instances_are_exported_and_not_mirrored_back(node, consul):
     exported = f"{node.name}-rollcall"
-    node.put("/v1/agent/service/register", {"Name": "pay", "Port": 1, "Check": {"TTL": "1h"}})
-    until("the export", lambda: consul.instances("pay") == [exported])
-    assert consul.check(exported, "service:pay")["Status"] == "critical"
-    assert consul.check(exported, "rollcallHealth") and not consul.check(exported, "serfHealth")
+    for name in ["pay", "ship"]:
+        node.put("/v1/agent/service/register", {"Name": name, "Port": 1, "Check": {"TTL": "1h"}})
+    checks = {"rollcallHealth": "passing", "service:pay": "critical", "service:ship": "critical"}
+    until("the export", lambda: statuses(consul, exported) == checks)
     node.put("/v1/agent/check/pass/service:pay")
-    until("the status", lambda: consul.check(exported, "service:pay")["Status"] == "passing")
+    until("the status", lambda: statuses(consul, exported)["service:pay"] == "passing")
     assert nodes_with(node, "pay") == [node.name]
-    with consul.change():
-        del consul.nodes[exported]
-    until("the repair", lambda: consul.instances("pay") == [exported])
+    consul.put("/v1/catalog/deregister", {"Node": exported})
+    until("the repair", lambda: nodes_with(consul, "pay") == [exported])
     node.put("/v1/agent/service/deregister/pay")
-    until("the removal", lambda: consul.instances("pay") == [])
+    node.put("/v1/agent/check/pass/service:ship")
+    until("the removal", lambda: nodes_with(consul, "pay") == [])
+    until("the later status", lambda: statuses(consul, exported).get("service:ship") == "passing")
 
 
+@pytest.mark.consuls(STAND_IN)
 @pytest.mark.parametrize(
     ("response", "error"),
     [
@@ -122,10 +142,8 @@ def test_a_bad_response_is_reported_and_removes_nothing(node, consul, response, 
     assert metric(node, "rollcall_migration_failing") == 0
 
 
-def test_without_consul_lookups_continue_and_the_lag_grows(server, tmp_path):
-    node = server(acl=True)
-    with ConsulStandIn(tmp_path / "fence") as consul:
-        follow([node], consul)
+def test_without_consul_lookups_continue_and_the_lag_grows(node, consul):
+    consul.stop()
     wait_status(node, Error="cannot reach Consul")
     until("the lag", lambda: metric(node, "rollcall_migration_lag_seconds") > 2)
     node.restart()
@@ -139,75 +157,86 @@ def test_without_consul_lookups_continue_and_the_lag_grows(server, tmp_path):
 def test_a_host_moves_without_a_gap(node, consul, client_agent, tmp_path):
     assert "no running agent" in node.output("follow", "move-host", "host-z", status=1)
     node.output("follow", "move-host", "host-a")
-    assert consul.instances("batch") == ["host-a", "host-a-rollcall"]
-    with consul.change():  # the agent leaves
-        del consul.nodes["host-a"]
-        consul.register(
-            {"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}}
-        )
+    assert nodes_with(consul, "batch") == ["host-a", "host-a-rollcall"]
+    old = shutil.copytree(consul.stop_agent("host-a"), tmp_path / "consul")
+    register(consul, "db", "p")
     until("the next comparison", lambda: nodes_with(node, "p"))
     assert nodes_with(node, "batch", "?passing") == ["host-a"]
     assert node.get(STATUS)["Hosts"]["Moving"] == ["host-a"]
 
-    old = shutil.copytree(SAMPLES / "acl/host-a/data", tmp_path / "consul")
-    acl = {"acl": {"tokens": {"agent": CONSUL_TOKEN}}}
-    agent = client_agent(node, name="host-a", acl=True, config=acl, args=[f"-from-consul={old}"])
+    agent = client_agent(node, name="host-a", args=[f"-from-consul={old}"], **agent_acls(consul))
     until("the claim", lambda: node.get(STATUS)["Hosts"]["Moving"] == [])
     assert node.get(STATUS)["Hosts"]["Moved"] == 1
     assert nodes_with(node, "batch") == ["host-a"]
     agent.put("/v1/agent/check/fail/batch-ttl", token=CONSUL_TOKEN)
-    until(
-        "the export", lambda: consul.check("host-a-rollcall", "batch-ttl")["Status"] == "critical"
-    )
+    until("the export", lambda: statuses(consul, "host-a-rollcall")["batch-ttl"] == "critical")
 
     assert "would lose the services of 1 host" in node.output("follow", "stop", status=1)
     node.output("follow", "stop", "-force")
-    assert sorted(consul.nodes) == ["db", "server-1"] and "rollcall/migration" not in consul.keys
+    assert node_names(consul) == ["db", "server-1"]
+    assert value_of(consul, "rollcall/migration") is None
     assert sorted(n["Node"] for n in node.get("/v1/catalog/nodes")) == sorted(["host-a", node.name])
 
 
 def test_a_move_without_a_new_agent_expires(node, consul):
     node.output("follow", "move-host", "-timeout=3s", "host-a")
     node.wait_logged("No Rollcall agent has claimed")
-    until("the removal of the copy", lambda: consul.instances("batch") == ["host-a"])
+    until("the removal of the copy", lambda: nodes_with(consul, "batch") == ["host-a"])
     assert nodes_with(node, "batch") == ["host-a"]
 
 
-def test_each_unmet_condition_is_named_and_changes_nothing(server, consul):
+def refusal(node, url, token=CONSUL_TOKEN):
+    output = node.output("follow", f"-consul-token={token}", url, status=1)
+    assert node.get(STATUS)["Phase"] == "off" and nodes_with(node, "orders") == []
+    return output
+
+
+@pytest.mark.consuls(*RECENT)
+def test_each_unmet_condition_is_named_and_changes_nothing(consul, server):
     node = server(acl=True)
-
-    def refusal(url=consul.url, token=CONSUL_TOKEN):
-        output = node.output("follow", f"-consul-token={token}", url, status=1)
-        assert node.get(STATUS)["Phase"] == "off" and nodes_with(node, "orders") == []
-        return output
-
-    assert "cannot reach Consul" in refusal(f"http://127.0.0.1:{free_ports(1)[0]}")
-    assert "belongs to Rollcall" in refusal(f"http://{node.http_address}")
-    assert "only a scheme, a host and a port" in refusal(f"{consul.url}/v1")
-    assert "global-management" in refusal(token=SECRETS["gateway"])
-    for settings, field, value, error in [
-        (consul.agent["Config"], "Server", False, "belongs to a client agent"),
-        (consul.agent["Config"], "Datacenter", "dc2", 'datacenter is "dc2"'),
-        (
-            consul.agent["DebugConfig"]["ACLResolverSettings"],
-            "ACLDefaultPolicy",
-            "allow",
-            "differs",
-        ),
-        (consul.nodes["server-1"], "Node", node.name, "are both named"),
-        (consul.nodes["server-1"], "Node", "x-rollcall", "name that the migration needs"),
-        (vars(consul), "has_acls", False, "enabled only in Rollcall"),
-    ]:
-        before, settings[field] = settings[field], value
-        assert error in refusal()
-        settings[field] = before
+    assert "cannot reach Consul" in refusal(node, f"http://127.0.0.1:{free_ports(1)[0]}")
+    assert "belongs to Rollcall" in refusal(node, f"http://{node.http_address}")
+    assert "only a scheme, a host and a port" in refusal(node, f"{consul.url}/v1")
+    assert "global-management" in refusal(node, consul.url, SECRETS["gateway"])
+    for name, error in [(node.name, "are both named"), ("x-rollcall", "that the migration needs")]:
+        register(consul, name, "p")
+        assert error in refusal(node, consul.url)
+        consul.put("/v1/catalog/deregister", {"Node": name})
     node.put("/v1/kv/own", "1")
-    assert "this Rollcall cluster has keys" in refusal()
-    assert node.get("/v1/kv/own") and {request[0] for request in consul.requests} == {"GET"}
+    assert "this Rollcall cluster has keys" in refusal(node, consul.url)
+    assert node.get("/v1/kv/own") and value_of(consul, "rollcall/migration") is None
+    assert node_names(consul) == ["host-a", "server-1"]
 
 
-def test_clusters_without_acls(server, tmp_path):
-    node = server()
-    with ConsulStandIn(tmp_path / "fence", "agents") as consul:
-        assert "Hosts to move: 2" in node.output("follow", consul.url)
-        assert nodes_with(node, "search") == consul.instances("search")
+@pytest.mark.consuls(*RECENT)
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        ({"name": "dc2"}, 'datacenter is "dc2"'),
+        ({"default_policy": "allow"}, "default_policy differs"),
+        ({"acl": False}, "enabled only in Rollcall"),
+    ],
+    ids=["datacenter", "default_policy", "acl"],
+)
+def test_other_settings_are_refused(start_consul, server, options, error):
+    consul = start_consul(host=False, **options)
+    assert error in refusal(server(acl=True), consul.url)
+
+
+@pytest.mark.consuls(OLD)
+def test_a_consul_that_does_not_list_secrets_is_refused(start_consul, server):
+    consul = start_consul(host=False)
+    assert "1.15" in refusal(server(acl=True), consul.url)
+
+
+@pytest.mark.consuls(*RECENT)
+def test_the_address_of_a_client_agent_is_refused(start_consul, server):
+    agent = start_consul(host=False).client_agent("host-z")
+    assert "belongs to a client agent" in refusal(server(acl=True), agent.url)
+
+
+@pytest.mark.consuls(*RECENT)
+def test_clusters_without_acls(start_consul, server):
+    consul, node = start_consul(acl=False), server()
+    assert "Hosts to move: 1" in node.output("follow", consul.url)
+    assert nodes_with(node, "orders") == ["host-a"]

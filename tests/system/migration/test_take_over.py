@@ -2,32 +2,38 @@
 
 import http.client
 import threading
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.support.harness import until
-from tests.system.migration.consul_snapshots import REGISTER, records_of, secrets_by_description
-from tests.system.migration.consul_stand_in import CONSUL_TOKEN
+from tests.system.migration.consul_snapshots import CONSUL_TOKEN, secrets_by_description
 from tests.system.migration.following import (
+    RECENT,
+    STAND_IN,
     STATUS,
+    blocking_query,
     fence_off,
     fence_on,
     follow,
     hand_back,
     nodes_with,
+    register,
+    set_fence,
     take_over,
+    value_of,
+    wait_fence,
     wait_status,
 )
 
-pytestmark = pytest.mark.ci
+pytestmark = [pytest.mark.ci, pytest.mark.consuls(*RECENT)]
 
 
 @pytest.fixture
-def consul(consul):
+def consul(start_consul):
     """All hosts have moved."""
-    del consul.nodes["host-a"]
-    return consul
+    return start_consul(host=False)
 
 
 @pytest.fixture
@@ -55,9 +61,10 @@ def assert_held(node, holders):
 
 def assert_writer(node, consul, writer):
     assert node.get(STATUS)["Writer"] == writer
-    consul.keys.pop("probe", None)
-    node.put("/v1/kv/probe", "1")
-    assert ("probe" in consul.keys) == (writer == "consul") != consul.fence_path.exists()
+    wait_fence(consul, writer == "rollcall")
+    value = uuid.uuid4().bytes
+    node.put("/v1/kv/probe", value)
+    assert (value_of(consul, "probe") == value) == (writer == "consul")
 
 
 class Writer(threading.Thread):
@@ -109,10 +116,10 @@ def test_there_and_back_twice_with_concurrent_writes(node, consul):
             assert_writer(node, consul, "consul")
             assert_held(node, holders)
             writer.wait_progress()
-    assert writer.failures == [] and writer.keys <= consul.keys.keys()
+    assert writer.failures == [] and writer.keys <= set(consul.get("/v1/kv/load/?keys"))
 
 
-def test_the_archive_for_consul_has_the_changes_since_the_take_over(node, consul, server, tmp_path):
+def test_consul_gets_the_changes_since_the_take_over(node, consul, server, tmp_path):
     take_over(node, consul)
     token = node.create_token('key_prefix "new" { policy = "read" }')
     node.put("/v1/kv/new?flags=18446744073709551615", b"\0\xff")
@@ -123,29 +130,25 @@ def test_the_archive_for_consul_has_the_changes_since_the_take_over(node, consul
     expected = [node.get(path) for path in paths]
     hand_back(node, consul)
 
-    header, records = records_of(consul.restored)
-    assert header["LastIndex"] > index
-    services = [
-        (b["Node"], b["Service"]["Service"])
-        for k, b in records
-        if k == REGISTER and b.get("Service")
-    ]
-    assert sorted(services) == sorted([(f"{node.name}-rollcall", "pay"), ("server-1", "consul")])
-    (tmp_path / "consul.snap").write_bytes(consul.restored)
+    assert consul.put("/v1/kv/later") and consul.get("/v1/kv/later")[0]["ModifyIndex"] > index
+    consul.delete("/v1/kv/later")
+    assert consul.get("/v1/kv/new")[0]["Flags"] == 2**64 - 1
+    assert (value_of(consul, "new"), value_of(consul, "public/motd")) == (b"\0\xff", None)
+    assert nodes_with(consul, "pay") == [f"{node.name}-rollcall"]
+    assert nodes_with(consul, "consul") == ["server-1"]
+    (tmp_path / "consul.snap").write_bytes(consul.request("GET", "/v1/snapshot").body)
     reader = server(acl=True)
     reader.output("snapshot", "restore", tmp_path / "consul.snap")
+    reader.delete("/v1/kv/rollcall/migration", token=CONSUL_TOKEN)
     assert [reader.get(path, token=CONSUL_TOKEN) for path in paths] == expected
     assert reader.get("/v1/kv/new", token=token)
     assert reader.get("/v1/kv/orders/limit", token=secrets_by_description()["app"])
 
 
 def test_blocking_queries_return_when_the_writer_changes(node, consul):
-    path = f"/v1/kv/orders/limit?index={2**50}"
-    with ThreadPoolExecutor() as pool:
-        waiting = pool.submit(node.get, path)
-        until("the query", lambda: ("GET", "/v1/kv/orders/limit", CONSUL_TOKEN) in consul.requests)
+    with blocking_query(node, f"/v1/kv/orders/limit?index={2**50}") as result:
         take_over(node, consul)
-        assert waiting.result()[0]["Key"] == "orders/limit"
+        assert result()[0]["Key"] == "orders/limit"
 
 
 def test_a_long_pause_fails_only_ordinary_writes(node, consul):
@@ -159,26 +162,16 @@ def test_a_long_pause_fails_only_ordinary_writes(node, consul):
         write = node.request("PUT", "/v1/kv/late", "1")
         assert (write.status, write.headers["Retry-After"]) == (503, "1")
         assert watch.result()[0]["Session"] == session
-        consul.fence_path.unlink()
+        set_fence(consul, False)
         node.put(f"{STATUS}/continue")
         assert renewal.result()[0]["ID"] == session
     assert node.request("GET", "/v1/kv/late").status == 404
 
 
-def test_remaining_hosts_prevent_the_take_over(server, tmp_path, consul):
-    alive = {"CheckID": "serfHealth", "Status": "passing"}
-    with consul.change():
-        consul.register(
-            {
-                "Node": "web-1",
-                "Address": "192.0.2.9",
-                "Service": {"ID": "w", "Service": "w"},
-                "Checks": [alive],
-            }
-        )
-    node = server(acl=True)
+def test_remaining_hosts_prevent_the_take_over(start_consul, server):
+    consul, node = start_consul(), server(acl=True)
     follow([node], consul)
-    assert "such as web-1" in take_over(node, consul, status=1)
+    assert "such as host-a" in take_over(node, consul, status=1)
     assert_writer(node, consul, "consul")
 
 
@@ -193,13 +186,19 @@ def test_a_failed_take_over_leaves_consul_writable(node, consul):
         output = node.output("follow", "take-over", *flags, status=1)
         assert error in output and "Consul still has all data" in output
         assert_writer(node, consul, "consul")
+    assert_held(node, holders)
+
+
+@pytest.mark.consuls(STAND_IN)
+def test_a_damaged_snapshot_fails_the_take_over(node, consul):
+    holders = acquire_locks(node)
 
     def damaged(_, path):
         return path == "/v1/snapshot" and consul.fence_path.exists() and (200, consul.save()[:-99])
 
     consul.before_request = damaged
     assert "Remove the write fence" in take_over(node, consul, status=1)
-    consul.fence_path.unlink()
+    set_fence(consul, False)
     wait_status(node, Error="", Failure="cannot save a snapshot")
     assert_writer(node, consul, "consul")
     assert_held(node, holders)
@@ -209,10 +208,10 @@ def test_the_leader_decides_if_the_command_line_disappears(node, consul):
     node.put(f"{STATUS}/take-over", {"Timeout": "1s"})
     wait_status(node, Phase="take-over-fence")
     node.put("/v1/kv/held", "1")
-    assert "held" in consul.keys and "did not report" in node.get(STATUS)["Failure"]
-    node.put(f"{STATUS}/take-over", {"Timeout": "1s"})
+    assert value_of(consul, "held") and "did not report" in node.get(STATUS)["Failure"]
+    node.put(f"{STATUS}/take-over", {"Timeout": "3s"})
     wait_status(node, Phase="take-over-fence")
-    consul.fence_path.touch()
+    consul.set_fence(True)
     wait_status(node, Phase="taken-over")
     assert_writer(node, consul, "rollcall")
 
@@ -224,6 +223,15 @@ def test_a_failed_hand_back_leaves_rollcall_writable(node, consul):
         "follow", "hand-back", "-exec=true", status=1
     )
     assert_writer(node, consul, "rollcall")
+    set_fence(consul, False)
+    wait_status(node, Error="Consul accepts writes, which Rollcall does not see")
+    assert "the hand-back would overwrite them" in hand_back(node, consul, status=1)
+    assert_held(node, holders)
+
+
+@pytest.mark.consuls(STAND_IN)
+def test_a_failed_restore_leaves_rollcall_writable(node, consul):
+    take_over(node, consul)
     consul.before_request = lambda *request: (
         request == ("PUT", "/v1/snapshot") and (500, "disk full")
     )
@@ -231,17 +239,9 @@ def test_a_failed_hand_back_leaves_rollcall_writable(node, consul):
     assert "disk full" in output and "Rollcall still has all data" in output
     assert_writer(node, consul, "rollcall")
 
-    consul.fence_path.unlink()
-    wait_status(node, Error="Consul accepts writes, which Rollcall does not see")
-    assert "the hand-back would overwrite them" in hand_back(node, consul, status=1)
-    assert_held(node, holders)
-
 
 def test_stop_keeps_the_data_and_a_later_hand_back_works(node, consul):
-    with consul.change():
-        consul.register(
-            {"Node": "db", "Address": "192.0.2.9", "Service": {"ID": "p", "Service": "p"}}
-        )
+    register(consul, "db", "p")
     take_over(node, consul)
     node.output("follow", "stop")
     assert node.get(STATUS)["Consul"] == "" and "Migration" not in node.get("/v1/status/cluster")
@@ -249,45 +249,58 @@ def test_stop_keeps_the_data_and_a_later_hand_back_works(node, consul):
     assert 'in the phase "off"' in hand_back(node, consul, status=1)
     flags = f"-exec={fence_off(consul)}", f"-consul-token={CONSUL_TOKEN}"
     node.output("follow", "hand-back", *flags, consul.url)
-    assert "after-stop" in consul.keys
+    assert value_of(consul, "after-stop") == b"1"
 
 
-# The request to Consul during which the leader dies, and whether the fence is enabled by then.
-STEPS = {
-    "take-over-check": (take_over, "GET", False),
-    "take-over-copy": (take_over, "GET", True),
-    "hand-back-check": (hand_back, "GET", True),
-    "hand-back-copy": (hand_back, "PUT", True),
-    "take-over-fence": (take_over, None, False),
-    "hand-back-unfence": (hand_back, None, True),
-}
-
-
-@pytest.mark.parametrize("phase", STEPS)
-def test_the_next_leader_completes_the_step(cluster, consul, phase):
-    action, method, is_fenced = STEPS[phase]
+def lose_the_leader(cluster, consul, action, run):
+    """run(node, leader) must perform the action, and kill the leader on the way."""
     servers = cluster(acl=True)
     leader, node = servers.leader(), servers.followers()[0]
     follow([node, *servers], consul)
     holders = acquire_locks(node)
     if action is hand_back:
         take_over(node, consul)
-
-    def kill_leader(*request):
-        if request == (method, "/v1/snapshot") and consul.fence_path.exists() == is_fenced:
-            leader.process.kill()
-
-    consul.before_request = kill_leader
     with Writer(node) as writer:
-        if method:
-            action(node, consul)
-        else:
-            name, fence = (
-                ("take-over", fence_on) if action is take_over else ("hand-back", fence_off)
-            )
-            node.output("follow", name, f"-exec=kill -9 {leader.process.pid}; {fence(consul)}")
+        run(node, leader)
         writer.wait_progress()
     assert leader.wait_exit() == -9
     assert_writer(node, consul, "rollcall" if action is take_over else "consul")
     assert writer.keys <= set(node.get("/v1/kv/load/?keys"))
     assert_held(node, holders)
+
+
+@pytest.mark.parametrize(
+    ("name", "action", "fence"),
+    [("take-over", take_over, fence_on), ("hand-back", hand_back, fence_off)],
+    ids=["take-over-fence", "hand-back-unfence"],
+)
+def test_the_next_leader_completes_the_change_of_the_fence(cluster, consul, name, action, fence):
+    def run(node, leader):
+        node.output("follow", name, f"-exec=kill -9 {leader.process.pid}; {fence(consul)}")
+
+    lose_the_leader(cluster, consul, action, run)
+
+
+# The snapshot request during which the leader dies, and whether the fence is enabled by then.
+STEPS = {
+    "take-over-check": (take_over, "GET", False),
+    "take-over-copy": (take_over, "GET", True),
+    "hand-back-check": (hand_back, "GET", True),
+    "hand-back-copy": (hand_back, "PUT", True),
+}
+
+
+@pytest.mark.consuls(STAND_IN)
+@pytest.mark.parametrize("phase", STEPS)
+def test_the_next_leader_completes_the_step(cluster, consul, phase):
+    action, method, is_fenced = STEPS[phase]
+
+    def run(node, leader):
+        def kill_leader(*request):
+            if request == (method, "/v1/snapshot") and consul.fence_path.exists() == is_fenced:
+                leader.process.kill()
+
+        consul.before_request = kill_leader
+        action(node, consul)
+
+    lose_the_leader(cluster, consul, action, run)

@@ -182,6 +182,7 @@ def test_documented_parts_cover_the_long_level(monkeypatch):
         ("pytestmark = M.release\n@M.long\n@M.ci", [QUICK, CI, LONG]),
         ("pytestmark = [\n    M.release,\n    M.ci,\n]\n@M.extra", [CI, EXTRA]),
         ("pytestmark = M.long\n@M.ci", [LONG]),
+        ("pytestmark = [M.ci, M.consuls(*ALL)]", [CI, LONG]),
     ],
 )
 def test_file_has_a_suite_for_each_of_its_levels(text, levels):
