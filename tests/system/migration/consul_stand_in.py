@@ -49,7 +49,7 @@ FENCED = (
 )
 # Consul returns this text with 429 for a read above its limit. A follower also does for a write.
 RATE_LIMITED = "rate limit exceeded, try again later or against a different server"
-BURST_S = 10
+BURST_S, MODE_ENFORCING = 10, 2
 # The policies of the sample "acl" for keys, by the description of a token.
 KEY_RULES = {
     "app": {"orders/": "write", "orders/secret/": "deny"},
@@ -124,7 +124,7 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
         self.changed = threading.Condition()
         self.set_limits()
         self.agent = {
-            "Config": {"Server": True, "Datacenter": "dc1"},
+            "Config": {"Server": True, "Datacenter": "dc1", "NodeName": "server-1"},
             "DebugConfig": {"ACLResolverSettings": {"ACLDefaultPolicy": "deny"}},
         }
         self.load(snapshot_of(sample).read_bytes())
@@ -232,6 +232,15 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
         self.answers["/v1/acl/tokens"].append({**token, "CreateIndex": self.advance()})
         return token
 
+    def debug_config(self):
+        rates = {name: bucket[0] for name, bucket in self.buckets.items()}
+        rates |= {"write_rate": 0} if self.fence_path.exists() else {}
+        return {
+            "RequestLimitsMode": MODE_ENFORCING if rates else 0,
+            "RequestLimitsWriteRate": rates.get("write_rate", sys.float_info.max),
+            **self.agent["DebugConfig"],
+        }
+
     def index_of(self, key):
         return self.keys[key]["ModifyIndex"] if key in self.keys else self.index
 
@@ -255,8 +264,9 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
             return self.save()
         bodies = {
             "/v1/catalog/datacenters": ["dc1"],
+            "/v1/operator/raft/configuration": {"Servers": [{"Node": "server-1", "Voter": True}]},
             **self.answers,
-            "/v1/agent/self": self.agent,
+            "/v1/agent/self": {**self.agent, "DebugConfig": self.debug_config()},
             "/v1/catalog/nodes": [without_lists(node) for node in self.nodes.values()],
             "/v1/internal/ui/nodes": list(self.nodes.values()),
             "/v1/session/list": list(self.sessions.values()),
@@ -301,8 +311,8 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
         return handlers[path](decoded)
 
     def limit(self, method, path):
-        """Apply the fence and the rate limits. They do not apply to snapshots or to the agent."""
-        if path.startswith(("/v1/snapshot", "/v1/agent/", "/v1/status/")):
+        """Apply the fence and the rate limits. Consul exempts the requests of an operator."""
+        if path.startswith(("/v1/snapshot", "/v1/agent/", "/v1/status/", "/v1/operator/")):
             return
         is_read = method == "GET"
         require(is_read or not self.fence_path.exists(), FENCED, 503)

@@ -50,6 +50,13 @@ class Recorder:
         response = self.send(f"session {name}", "PUT", "/v1/session/create", body)
         return response.json()["ID"] if response.status == 200 else None
 
+    def note_limits(self):
+        """Note the settings from which Rollcall proves the fence."""
+        agent = self.consul.get("/v1/agent/self")
+        limits = [agent["DebugConfig"][f"RequestLimits{name}"] for name in ("Mode", "WriteRate")]
+        servers = [s["Node"] for s in self.consul.get("/v1/operator/raft/configuration")["Servers"]]
+        self.lines.append(f"    limits of {agent['Config']['NodeName']} in {servers}: {limits}")
+
     def note_state(self):
         """Note the external nodes with their instances and checks, and the test's keys."""
         nodes = {
@@ -203,7 +210,9 @@ def tokens(r):
 
 def limits(r):
     session = r.consul.put("/v1/session/create")["ID"]
+    r.note_limits()
     set_fence(r.consul, True)
+    r.note_limits()
     r.register("with the fence")
     r.deregister("with the fence", Node="n1")
     r.txn("with the fence", operation("KV", "set", Key="a"))
@@ -216,7 +225,8 @@ def limits(r):
     r.note_state()
     r.consul.set_limits(read_rate=0)
     until("the limit", lambda: r.consul.request("GET", "/v1/kv/a").status != 200)
-    for path in ["kv/a", "internal/ui/nodes", "acl/tokens", "agent/self", "snapshot"]:
+    paths = "kv/a internal/ui/nodes acl/tokens agent/self snapshot operator/raft/configuration"
+    for path in paths.split():
         r.send(f"read {path} above the limit", "GET", f"/v1/{path}")
 
 

@@ -66,6 +66,7 @@ def test_each_obstacle_is_reported(node, consul):
     ]
 
 
+@pytest.mark.ci
 def test_other_datacenters_are_reported(start_consul, consul, stopped):
     start_consul(acl=False, host=False, name="dc2", primary=consul)
     report = json.loads(check(stopped, consul, "-format=json", status=2))
@@ -101,6 +102,7 @@ def test_errors_name_their_cause(stopped, consul):
     assert {method for method, _, _ in consul.requests} == {"GET"}
 
 
+@pytest.mark.ci
 def test_snapshot_save_accepts_the_snapshot_of_consul(stopped, consul, tmp_path):
     consul.put("/v1/kv/saved", "1")
     save = "snapshot", "save", f"-http-addr={consul.url}"
