@@ -89,6 +89,22 @@ static int preconditions_check_agent(struct migrator *m, const json_t *self, str
     return 0;
 }
 
+static int preconditions_check_secrets(struct migrator *m, struct errmsg *e)
+{
+    json_t *tokens = NULL;
+    int status = 0;
+    int rc = consul_api_inspect(m, CONSUL_ANY_SERVER, "/v1/acl/tokens?policy=" ACL_MANAGEMENT_ID,
+                                &status, &tokens, e);
+    const json_t *first = json_array_get(tokens, 0);
+    if (first != NULL && json_object_get(first, "SecretID") == NULL) {
+        rc = err_set(e, E_INVAL,
+                     "this version of Consul does not list the secrets of its tokens. Upgrade it "
+                     "to 1.15 or later, or move with `rollcall snapshot restore`");
+    }
+    json_decref(tokens);
+    return rc;
+}
+
 /* Without token replication, a secondary datacenter of Consul stores no tokens. */
 static int preconditions_check_replication(struct migrator *m, struct errmsg *e)
 {
@@ -245,6 +261,7 @@ int preconditions_check_start(struct migrator *m, struct errmsg *e)
     }
     struct http_answer catalog;
     int rc = preconditions_check_consul(m, e);
+    rc = rc == 0 ? preconditions_check_secrets(m, e) : rc;
     rc = rc == 0 ? preconditions_check_replication(m, e) : rc;
     rc = rc == 0 ? preconditions_check_replica(m, e) : rc;
     rc = rc == 0 ? consul_api_get(m, "/v1/internal/ui/nodes", &catalog, e) : rc;
