@@ -31,7 +31,8 @@ static const struct {
 
 struct follow_check {
     struct http_client consul;
-    json_t *rollcall_servers; /* catalog entries; NULL if no Rollcall cluster responded */
+    const struct http_client *rollcall; /* NULL if no Rollcall cluster responded */
+    json_t *rollcall_servers; /* catalog entries; NULL if the token cannot read them */
     struct buf server_names;
     struct buf consul_server_names;
     struct consul_survey survey;
@@ -71,6 +72,7 @@ static void follow_read_rollcall(struct follow_check *check, struct http_client 
         return;
     }
     json_decref(status);
+    check->rollcall = rollcall;
     check->survey.servers =
         follow_read_servers(rollcall, &check->server_names, &check->rollcall_servers);
     json_t *self = NULL;
@@ -119,7 +121,6 @@ static int follow_read_snapshot(struct follow_check *check, bool quiet, struct e
 }
 
 static int follow_examine(struct follow_check *check,
-                          const struct http_client *rollcall,
                           const struct follow_values *values,
                           struct errmsg *e)
 {
@@ -140,7 +141,7 @@ static int follow_examine(struct follow_check *check,
         return rc;
     }
     consul_survey_report(&check->survey, consul_import_report(check->import));
-    return follow_check_settings(&check->consul, server != NULL ? rollcall : NULL,
+    return follow_check_settings(&check->consul, check->rollcall,
                                  consul_import_report(check->import), e);
 }
 
@@ -209,7 +210,7 @@ int follow_check_run(struct cli_call *call)
         return cli_error("Error connecting to Consul: %s", e.text);
     }
     follow_read_rollcall(&check, &call->client);
-    const int status = follow_examine(&check, &call->client, values, &e) == 0
+    const int status = follow_examine(&check, values, &e) == 0
                            ? follow_print(&check, as_json)
                            : cli_error("Error reading from Consul: %s", e.text);
     archive_reader_free(check.reader);

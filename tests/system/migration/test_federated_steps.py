@@ -9,7 +9,7 @@ import json
 import pytest
 
 from tests.support.harness import until
-from tests.system.datacenters.federation import KEY, secondary, wait_federated
+from tests.system.datacenters.federation import KEY, secondary
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN, KV, POLICY, extended, record
 from tests.system.migration.consul_stand_in import ConsulStandIn
 from tests.system.migration.following import (
@@ -41,8 +41,9 @@ def consuls(tmp_path):
 @pytest.fixture
 def nodes(server):
     first = server(acl=True, config={"datacenter": "dc1", "encrypt": KEY})
-    second = server(**secondary("dc2", first, CONSUL_TOKEN, encrypt=KEY))
-    wait_federated(first, second)
+    second = server(start=False, **secondary("dc2", first, CONSUL_TOKEN, encrypt=KEY))
+    second.start(wait=False)  # it has no token until the primary follows Consul
+    until("the join", lambda: "dc2" in first.get("/v1/catalog/datacenters"))
     return first, second
 
 

@@ -14,8 +14,8 @@ from tests.system.migration.consul_snapshots import CONSUL_TOKEN
 from tests.system.migration.consul_stand_in import FENCED, ConsulStandIn, Handler
 from tests.system.migration.following import (
     CURRENT,
+    RECENT,
     STATUS,
-    WITH_FENCE,
     blocking_query,
     fence_off,
     fence_on,
@@ -147,7 +147,7 @@ def test_requests_leave_a_failed_real_server(real_consul, network, server, fault
     assert_failover(node, consul[1], faults[fault])
 
 
-@pytest.mark.consuls(*WITH_FENCE)
+@pytest.mark.consuls(*RECENT)
 def test_a_server_with_services_is_not_moved(start_consul, server):
     consul = start_consul(host=False)
     if isinstance(consul, ConsulStandIn):
@@ -195,7 +195,7 @@ def test_a_rejected_record_affects_only_itself(node, consul, monkeypatch):
     assert exported_ids(consul) == ["b", "c", "e"]
 
 
-@pytest.mark.consuls(*WITH_FENCE)
+@pytest.mark.consuls(*RECENT)
 def test_a_write_without_effect_is_reported(node, consul):
     add_instance(node, "Job")
     add_instance(node, "job")
@@ -263,7 +263,7 @@ def test_a_failing_list_does_not_delay_revocations_or_grant_access(node, consul)
     until("the token with both policies", lambda: access_of(node, denied) == "nothing")
 
 
-@pytest.mark.consuls(*WITH_FENCE)
+@pytest.mark.consuls(*RECENT)
 def test_the_deleted_token_of_the_mirror_is_refused(node, consul):
     token = consul.put("/v1/acl/token", {"Policies": MANAGEMENT})
     until("the token", lambda: access_of(node, token) == "reads")
@@ -277,7 +277,7 @@ def test_the_deleted_token_of_the_mirror_is_refused(node, consul):
 # ---- rate limits ----
 
 
-@pytest.mark.consuls(*WITH_FENCE)
+@pytest.mark.consuls(*RECENT)
 def test_revocations_arrive_while_a_read_limit_delays_policies(node, consul):
     old = add_token(consul, add_policy(consul, READ_ALL))
     until("the token", lambda: access_of(node, old) == "reads")
@@ -293,7 +293,7 @@ def test_revocations_arrive_while_a_read_limit_delays_policies(node, consul):
     wait_status(node, Error="")
 
 
-@pytest.mark.consuls(*WITH_FENCE)
+@pytest.mark.consuls(*RECENT)
 def test_a_write_limit_is_neither_an_error_nor_a_fence(start_consul, server):
     consul = start_consul(host=False)
     node = server(acl=True)
