@@ -2,7 +2,10 @@
  *
  * A partitioned or frozen server accepts connections, and a request to it can wait for half a
  * minute. The monitor therefore sends a request that needs Consul's leader to the selected server
- * once a second. If that fails, it selects the next server at which the request succeeds. */
+ * once a second. If that fails, it selects the next server at which the request succeeds.
+ *
+ * A follower holds the requests that it has passed to a failed leader, also after an election. The
+ * monitor therefore selects a server anew when it recovers, so that those requests are repeated. */
 #include "agent/migration/migrator_private.h"
 #include "base/clock.h"
 #include "base/log/log.h"
@@ -25,19 +28,22 @@ static uint64_t monitor_step(struct worker *worker)
 {
     struct consul_monitor *monitor = container_of(worker, struct consul_monitor, worker);
     const struct http_addresses *addresses = monitor->access.connection->client.to;
-    const unsigned current = atomic_load(monitor->selected) % addresses->n;
+    const unsigned selected = atomic_load(monitor->selected);
     struct errmsg e = {""};
-    struct errmsg ignored;
-    const bool works = monitor_probe(monitor, current, &e);
-    for (unsigned i = 1; !works && i < addresses->n && !worker_is_stopping(worker); i++) {
-        const unsigned next = (current + i) % addresses->n;
-        if (monitor_probe(monitor, next, &ignored)) {
+    if (monitor->failure.text[0] == '\0' && monitor_probe(monitor, selected % addresses->n, &e)) {
+        return clock_mono_ms() + PROBE_INTERVAL_MS;
+    }
+    monitor->failure = monitor->failure.text[0] == '\0' ? e : monitor->failure;
+    for (unsigned i = 1; i <= addresses->n && !worker_is_stopping(worker); i++) {
+        const struct http_address *from = &addresses->items[selected % addresses->n];
+        const struct http_address *to = &addresses->items[(selected + i) % addresses->n];
+        if (monitor_probe(monitor, (selected + i) % addresses->n, &e)) {
             log_warn(MIGRATION_LOG,
-                     "A Consul server has failed, so requests go to another: from=%s:%s to=%s:%s "
-                     "error=\"%s\"",
-                     addresses->items[current].host, addresses->items[current].port,
-                     addresses->items[next].host, addresses->items[next].port, e.text);
-            atomic_store(monitor->selected, next);
+                     "A Consul server has failed, so its requests are repeated: from=%s:%s "
+                     "to=%s:%s error=\"%s\"",
+                     from->host, from->port, to->host, to->port, monitor->failure.text);
+            atomic_store(monitor->selected, selected + i);
+            monitor->failure.text[0] = '\0';
             break;
         }
     }
@@ -50,6 +56,7 @@ void consul_monitor_stop(struct consul_monitor *monitor)
         worker_stop(&monitor->worker);
     }
     consul_access_close(&monitor->access);
+    monitor->failure.text[0] = '\0';
 }
 
 /* The leader's steps and the forwarded requests report settings that do not work. */

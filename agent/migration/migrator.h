@@ -20,7 +20,7 @@ struct migrator_options {
     const struct acl_config *acl; /* NULL: ACLs are disabled */
     struct acl_sealer sealer;     /* opens the token for Consul */
     uint64_t state_max;           /* limits.state_max_size */
-    atomic_uint *consul_server;   /* receives the position of a Consul server that works */
+    atomic_uint *consul_server;   /* see api_server.consul_server */
 };
 
 struct migrator;

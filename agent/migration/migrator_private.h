@@ -27,6 +27,7 @@ struct consul_access {
 struct consul_monitor {
     struct consul_access access;
     atomic_uint *selected;
+    struct errmsg failure; /* of the selected server; empty while it works */
     uint64_t retry_ms; /* when to try again to create the connection */
     struct worker worker;
 };
@@ -43,7 +44,7 @@ struct migrator {
     bool verified;                            /* preconditions_check_consul() has passed */
     uint64_t consul_index;                    /* the highest one in a response */
     char consul_primary[REG_DATACENTER_SIZE]; /* as it has found it; empty without ACLs */
-    unsigned server;       /* the position of the address that the current request uses */
+    unsigned server;       /* options.consul_server at the start of the request */
     uint64_t throttled_ms; /* when a rate limit last rejected a write; 0: never */
     bool consul_is_fenced; /* a server had the write fence at the last test */
     uint64_t fence_tested_ms;

@@ -174,7 +174,9 @@ struct api_server {
     bool acl_down_deny;          /* acl.down_policy is "deny" */
     struct api_authority authority;
     struct acl_sealer migration_sealer; /* of a server: seals the token for Consul */
-    atomic_uint consul_server; /* the position of the address of Consul that requests use */
+    /* Modulo the number of Consul's addresses, the position of the one that requests use. After a
+     * change, the requests in flight are repeated. */
+    atomic_uint consul_server;
     /* Where replication stands; any thread. */
     void (*leadership)(void *arg, bool *known, char address[128], uint64_t *last_contact_ms);
     void (*raft)(void *arg, struct api_raft *out); /* any thread */

@@ -133,16 +133,17 @@ def test_requests_leave_a_failed_server(consul, server, fault):
 
 @pytest.mark.consuls(CURRENT)
 @pytest.mark.parametrize("fault", ["frozen", "partitioned"])
-@pytest.mark.parametrize("role", ["leader", "follower"])
-def test_requests_leave_a_failed_real_server(real_consul, network, server, fault, role):
+@pytest.mark.parametrize(("leader_at", "failed_at"), [(0, 0), (2, 0), (2, 2)])
+def test_requests_leave_a_failed_real_server(real_consul, network, server, fault, leader_at, failed_at):
+    """Rollcall uses the first server, which can also fail because its leader does."""
     consul = real_consul(3, acl=True)
     leader = consul.get("/v1/status/leader").partition(":")[0]
-    consul.sort(key=lambda each: (each.host == leader) != (role == "leader"))
+    consul.sort(key=lambda each: (each.host == leader) != (leader_at == 0))
     node = server(acl=True)
     follow([node], consul)
     faults = {
-        "frozen": lambda: consul[0].signal(signal.SIGSTOP),
-        "partitioned": lambda: network.isolate(consul[0]),
+        "frozen": lambda: consul[failed_at].signal(signal.SIGSTOP),
+        "partitioned": lambda: network.isolate(consul[failed_at]),
     }
     assert_failover(node, consul[1], faults[fault])
 
@@ -283,9 +284,10 @@ def test_revocations_arrive_while_a_read_limit_delays_policies(node, consul):
     until("the token", lambda: access_of(node, old) == "reads")
     node.signal(signal.SIGSTOP)
     new = add_token(consul, add_policy(consul, READ_ALL))
-    for _ in range(450):
+    for _ in range(150):
         add_policy(consul, "")
     consul.set_limits(read_rate=25)
+    until("the limit", lambda: consul.request("GET", "/v1/query").status == 429, interval_s=0)
     consul.delete(f"/v1/acl/token/{old['AccessorID']}")
     node.signal(signal.SIGCONT)
     until("the revocation", lambda: access_of(node, old) == "refused")
