@@ -494,10 +494,11 @@ void consul_gate_start(struct consul_gate *gate)
     gate_refresh(gate);
 }
 
+/* A renewal must move before the forwarder fails it as a write whose server was lost. */
 void consul_gate_tick(struct consul_gate *gate)
 {
-    if (gate != NULL) {
-        gate_refresh(gate);
+    if (gate != NULL && gate->server != atomic_load(&gate->loop->server->consul_server)) {
+        on_gate_timer(&gate->timer);
     }
 }
 

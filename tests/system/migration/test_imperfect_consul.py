@@ -101,6 +101,12 @@ class OtherServer(http.server.ThreadingHTTPServer):
         return (500, b"No cluster leader", 0) if self.fault else response
 
 
+def renewal_succeeds(response):
+    """Only Consul itself may fail a renewal."""
+    assert "connection to the server was lost" not in response.text
+    return response.status == 200
+
+
 def assert_failover(node, healthy, start_fault):
     """The server that node uses fails. Requests that wait there must move, and so must the mirror."""
     session = node.put("/v1/session/create", {"TTL": "10m"})["ID"]
@@ -109,7 +115,7 @@ def assert_failover(node, healthy, start_fault):
     with blocking_query(node, f"/v1/kv/watched?index={index}") as result:
         start_fault()
         renew = f"/v1/session/renew/{session}"
-        until("a renewal", lambda: node.request("PUT", renew).status == 200)
+        until("a renewal", lambda: renewal_succeeds(node.request("PUT", renew)))
         node.wait_logged("A Consul server has failed")
         node.put("/v1/kv/watched", "2")
         assert result()[0]["ModifyIndex"] > index
