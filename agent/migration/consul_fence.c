@@ -47,7 +47,8 @@ static enum consul_fence fence_test_writes(struct migrator *m,
     const json_t *mode = json_object_get(config, "RequestLimitsMode");
     const json_t *rate = json_object_get(config, "RequestLimitsWriteRate");
     const bool has_limits = json_is_number(mode) && json_is_number(rate);
-    if (has_limits && (json_number_value(mode) != MODE_ENFORCING || json_number_value(rate) != 0)) {
+    if (has_limits &&
+        (json_number_value(mode) != (double)MODE_ENFORCING || json_number_value(rate) != 0)) {
         (void)err_set(e, 0, "request_limits lacks mode = \"enforcing\" or write_rate = 0");
         return FENCE_OPEN;
     }

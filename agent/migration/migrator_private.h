@@ -28,7 +28,7 @@ struct consul_monitor {
     struct consul_access access;
     atomic_uint *selected;
     struct errmsg failure; /* of the selected server; empty while it works */
-    uint64_t retry_ms; /* when to try again to create the connection */
+    uint64_t retry_ms;     /* when to try again to create the connection */
     struct worker worker;
 };
 

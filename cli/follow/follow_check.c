@@ -32,7 +32,7 @@ static const struct {
 struct follow_check {
     struct http_client consul;
     const struct http_client *rollcall; /* NULL if no Rollcall cluster responded */
-    json_t *rollcall_servers; /* catalog entries; NULL if the token cannot read them */
+    json_t *rollcall_servers;           /* catalog entries; NULL if the token cannot read them */
     struct buf server_names;
     struct buf consul_server_names;
     struct consul_survey survey;

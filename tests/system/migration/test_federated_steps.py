@@ -27,7 +27,10 @@ pytestmark = pytest.mark.ci
 
 @pytest.fixture
 def consuls(tmp_path):
-    with ConsulStandIn(tmp_path / "fence-1") as first, ConsulStandIn(tmp_path / "fence-2") as second:
+    with (
+        ConsulStandIn(tmp_path / "fence-1") as first,
+        ConsulStandIn(tmp_path / "fence-2") as second,
+    ):
         for consul, name in [(first, "dc1"), (second, "dc2")]:
             consul.stop_agent("host-a")
             for part in ("Config", "DebugConfig"):

@@ -108,7 +108,7 @@ def renewal_succeeds(response):
 
 
 def assert_failover(node, healthy, start_fault):
-    """The server that node uses fails. Requests that wait there must move, and so must the mirror."""
+    """The server that node uses fails. The waiting requests and the mirror must leave it."""
     session = node.put("/v1/session/create", {"TTL": "10m"})["ID"]
     node.put("/v1/kv/watched", "1")
     index = node.get("/v1/kv/watched")[0]["ModifyIndex"]
@@ -140,7 +140,9 @@ def test_requests_leave_a_failed_server(consul, server, fault):
 @pytest.mark.consuls(CURRENT)
 @pytest.mark.parametrize("fault", ["frozen", "partitioned"])
 @pytest.mark.parametrize(("leader_at", "failed_at"), [(0, 0), (2, 0), (2, 2)])
-def test_requests_leave_a_failed_real_server(real_consul, network, server, fault, leader_at, failed_at):
+def test_requests_leave_a_failed_real_server(
+    real_consul, network, server, fault, leader_at, failed_at
+):
     """Rollcall uses the first server, which can also fail because its leader does."""
     consul = real_consul(3, acl=True)
     leader = consul.get("/v1/status/leader").partition(":")[0]
@@ -249,7 +251,9 @@ def test_an_unusable_policy_affects_only_its_tokens(node, consul):
         listed = consul.answers["/v1/acl/tokens"]
         next(t for t in listed if t["SecretID"] == other["SecretID"])["Policies"] = []
     new = add_token(consul, readers)
-    until("other tokens", lambda: [access_of(node, t) for t in (other, new)] == ["nothing", "reads"])
+    until(
+        "other tokens", lambda: [access_of(node, t) for t in (other, new)] == ["nothing", "reads"]
+    )
 
     add_policy(consul, "", changing)
     until("their return", lambda: {access_of(node, token) for token in own} == {"reads"})

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/acl/acl_object.h"
 #include "registry/migration.h"
 #include "registry/routes/route.h"
 #include "tests/support/store.h"
@@ -124,6 +125,62 @@ static void test_the_pause_covers_all_phases_that_hold_writes(void **state)
     assert_int_equal(current().pause_ms, 1500);
 }
 
+static int apply_acl_op(enum reg_acl_verb verb, struct reg_acl object)
+{
+    struct buf command = BUF_INIT;
+    reg_command_acl(&command, &(struct reg_acl_op){.verb = (uint8_t)verb, .object = object});
+    const int status = test_store_apply(&store, &command, 0).status;
+    buf_fini(&command);
+    return status;
+}
+
+static void test_a_following_secondary_accepts_only_replicated_acl_changes(void **state)
+{
+    (void)state;
+    static const char zeros[REG_ACL_HASH];
+    static const char other[REG_ACL_HASH] = {1};
+    const struct reg_acl system = {.kind = REG_ACL_SYSTEM,
+                                   .id = SLICE_LIT("system"),
+                                   .name = SLICE_LIT("dc1"),
+                                   .secret = {zeros, REG_ACL_SALT}};
+    const struct reg_acl global = {
+        .kind = REG_ACL_TOKEN, .id = SLICE_LIT("global"), .secret = {zeros, REG_ACL_HASH}};
+    const struct reg_acl local = {.kind = REG_ACL_TOKEN,
+                                  .id = SLICE_LIT("local"),
+                                  .secret = {other, REG_ACL_HASH},
+                                  .local = true};
+    assert_int_equal(apply_acl_op(REG_ACL_CREATE, local), 0);
+    assert_int_equal(apply_acl_op(REG_ACL_CREATE, global), 0);
+    enter(MIGRATION_FOLLOWING, 0);
+    assert_int_equal(apply_acl_op(REG_ACL_DELETE, global), E_BUSY);
+    assert_int_equal(apply_acl_op(REG_ACL_REPLICATE, system), 0);
+    assert_int_equal(apply_acl_op(REG_ACL_UPDATE, global), E_BUSY);
+    assert_int_equal(apply_acl_op(REG_ACL_DELETE, local), E_BUSY);
+    assert_int_equal(apply_acl_op(REG_ACL_DELETE, global), 0);
+    assert_int_equal(apply_acl_op(REG_ACL_REPLICATE, global), 0);
+}
+
+static void test_a_truncated_topology_is_empty(void **state)
+{
+    (void)state;
+    struct buf names = BUF_INIT;
+    struct buf encoded = BUF_INIT;
+    struct reg_list_builder list;
+    reg_list_begin(&list, &names);
+    reg_list_add(&list, SLICE_LIT("server-1"));
+    migration_topology_encode(
+        &encoded,
+        &(struct migration_topology){.primary = SLICE_LIT("dc1"), .servers = reg_list_end(&list)});
+    for (size_t size = 0; size <= encoded.len; size++) {
+        const struct migration_topology topology =
+            migration_topology_of(&(struct reg_migration_report){.topology = {encoded.p, size}});
+        assert_int_equal(reg_list_has(topology.servers, SLICE_LIT("server-1"), false),
+                         size == encoded.len);
+    }
+    buf_fini(&encoded);
+    buf_fini(&names);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -135,6 +192,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_the_pause_covers_all_phases_that_hold_writes, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(
+            test_a_following_secondary_accepts_only_replicated_acl_changes, setup, teardown),
+        cmocka_unit_test(test_a_truncated_topology_is_empty),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
