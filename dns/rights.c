@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "dns/forward/forwarder_uv.h"
+#include "registry/acl/acl_salts.h"
 #include "registry/cache/cache.h"
 
 bool dns_rights_init(struct dns_rights *rights, struct reg_reader *rd, struct acl_config *config)
@@ -80,13 +81,20 @@ struct slice dns_rights_uncached_token(struct dns_rights *rights, char room[ACL_
         return none;
     }
     const struct slice secret = dns_forwarder_token(rights->config, room);
-    unsigned char hash[REG_ACL_HASH];
-    if (secret.len == 0 || !acl_book_hash(rights->book, secret, hash)) {
-        return secret;
-    }
+    struct acl_salts salts;
     reg_read_begin(rights->cache);
-    const bool cached = reg_cache_contains(rights->cache, REG_CACHE_TOKEN,
-                                           slice_of((const char *)hash, sizeof hash));
+    acl_salts_read(rights->cache, &salts);
+    bool cached = secret.len > 0 && salts.count > 0;
+    for (unsigned i = 0; cached && i < salts.count; i++) {
+        unsigned char hash[REG_ACL_HASH];
+        struct reg_acl token;
+        acl_secret_hash(acl_salts_get(&salts, i), secret, hash);
+        cached = reg_cache_contains(rights->cache, REG_CACHE_TOKEN,
+                                    slice_of((const char *)hash, sizeof hash));
+        if (reg_acl_find_secret(rights->cache, hash, &token)) {
+            break; /* the agent does not fetch the remaining hashes */
+        }
+    }
     reg_read_end(rights->cache);
     return cached ? none : secret;
 }

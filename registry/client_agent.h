@@ -20,6 +20,7 @@ struct reg_fetch_req {
      * cannot be cached, so the caller forwards its request. E_CONN: the agent is disconnected.
      * E_CANCELED: the agent stops. */
     int status;
+    unsigned salt_position; /* private: the salt with which a token's secret is hashed next */
 };
 
 struct reg_cache_port {

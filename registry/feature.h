@@ -69,6 +69,10 @@ enum {
     FEATURE_RESTORE_RECOVERY =
         13, /* REG_RESTORE_RECOVERY; a repeated restore releases all checks */
 
+    FEATURE_EARLIER_SALTS = 13,     /* a secondary keeps the salts that it replaces (acl_salts.h) */
+    FEATURE_SECONDARY_RESTORE = 13, /* REG_RESTORE_SECONDARY */
+    FEATURE_ACL_ANCESTRY = 13,      /* the primary describes the origin of its ACLs (acl_diff.h) */
+
     FEATURE_SHARED_TUNNELS = 13, /* forwarded requests share HTTP/2 tunnels */
     FEATURE_AGENT_VERSION = 13,  /* agents get this version and zones, and store more state */
     FEATURE_FRAME_PROGRESS = 13, /* the receiver of a large frame reports its progress */

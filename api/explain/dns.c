@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
+#include "registry/acl/acl_replica.h"
 #include "registry/history/history.h"
 
 #define DNS_TOKEN_ADVICE                                                                        \
@@ -39,15 +40,12 @@ bool explain_dns_token(struct api_req *r, struct reg_acl *token, const char **pr
         *problem = "This server has no DNS token" DNS_TOKEN_ADVICE;
         secret = acl_own_get(r->server->acl, ACL_OWN_DEFAULT, copy);
     }
-    struct reg_acl system;
     bool found = false;
     if (secret.len == 0) {
         found = reg_acl_find(r->reader, REG_ACL_TOKEN, SLICE_LIT(ACL_ANONYMOUS_ID), token);
-    } else if (reg_acl_find(r->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
-        unsigned char hash[REG_ACL_HASH];
-        acl_secret_hash(system.secret, secret, hash);
+    } else {
         found =
-            reg_acl_find_secret(r->reader, hash, token) && !acl_is_expired(token, clock_wall_ns());
+            acl_find_by_secret(r->reader, secret, token) && !acl_is_expired(token, clock_wall_ns());
     }
     explicit_bzero(copy, sizeof copy);
     if (!found && *problem == NULL) {

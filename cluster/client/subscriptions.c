@@ -165,14 +165,30 @@ static struct cache_entry *subscriptions_start(struct subscriptions *subscriptio
     return entry;
 }
 
+/* Returns the hash of the secret in @req. It skips each salt, except the last, for which the server
+ * has reported that no token has the hash. */
+static struct slice subscriptions_token_name(struct subscriptions *subscriptions,
+                                             struct reg_fetch_req *req,
+                                             unsigned char hash[REG_ACL_HASH])
+{
+    const struct acl_salts *salts = &subscriptions->salts;
+    const struct slice name = slice_of((const char *)hash, REG_ACL_HASH);
+    for (;; req->salt_position++) {
+        acl_secret_hash(acl_salts_get(salts, req->salt_position), req->name, hash);
+        const struct cache_entry *entry = cache_entry_find(subscriptions, REG_CACHE_TOKEN, name);
+        if (entry == NULL || !entry->cached || !entry->empty ||
+            req->salt_position + 1 >= salts->count) {
+            return name;
+        }
+    }
+}
+
 static void subscriptions_serve(struct subscriptions *subscriptions, struct reg_fetch_req *req)
 {
     unsigned char hash[REG_ACL_HASH];
-    struct slice name = req->name;
-    if (req->kind == REG_CACHE_TOKEN) {
-        acl_secret_hash(slice_of((const char *)subscriptions->salt, REG_ACL_SALT), req->name, hash);
-        name = slice_of((const char *)hash, sizeof hash);
-    }
+    const struct slice name = req->kind == REG_CACHE_TOKEN
+                                  ? subscriptions_token_name(subscriptions, req, hash)
+                                  : req->name;
     struct cache_entry *entry = cache_entry_find(subscriptions, req->kind, name);
     if (!subscriptions->connected && (entry == NULL || !entry->cached)) {
         subscriptions_reply(req, E_CONN);
@@ -218,6 +234,7 @@ static int subscriptions_fetch(struct reg_cache_port *port, struct reg_fetch_req
     if (key != 0 && atomic_load(&subscriptions->denials[key % DENIAL_SLOTS]) == key) {
         return E_DENIED;
     }
+    req->salt_position = 0;
     return queue_push(&subscriptions->requests, &req->reply.link);
 }
 
@@ -236,10 +253,12 @@ struct reg_cache_port *subscriptions_port(struct subscriptions *subscriptions)
 
 /* ---- the agent's own tokens ---- */
 
-static void subscriptions_pin_token(struct subscriptions *subscriptions, struct slice secret)
+static void subscriptions_pin_token(struct subscriptions *subscriptions,
+                                    struct slice salt,
+                                    struct slice secret)
 {
     unsigned char hash[REG_ACL_HASH];
-    acl_secret_hash(slice_of((const char *)subscriptions->salt, REG_ACL_SALT), secret, hash);
+    acl_secret_hash(salt, secret, hash);
     const struct slice name = slice_of((const char *)hash, sizeof hash);
     struct cache_entry *entry = cache_entry_find(subscriptions, REG_CACHE_TOKEN, name);
     if (entry == NULL) {
@@ -260,10 +279,9 @@ static void subscriptions_pin_own_tokens(struct subscriptions *subscriptions)
 {
     static const enum acl_own_token kinds[] = {ACL_OWN_DEFAULT, ACL_OWN_DNS, ACL_OWN_AGENT,
                                                ACL_OWN_REGISTRATION};
-    static const unsigned char no_salt[REG_ACL_SALT];
     char room[ACL_SECRET_MAX + 1];
     if (!subscriptions->connected || subscriptions->options.acl == NULL ||
-        memcmp(subscriptions->salt, no_salt, sizeof no_salt) == 0) {
+        subscriptions->salts.count == 0) {
         return;
     }
     for (struct list *link = subscriptions->entries.next; link != &subscriptions->entries;
@@ -275,8 +293,8 @@ static void subscriptions_pin_own_tokens(struct subscriptions *subscriptions)
     }
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         const struct slice secret = acl_own_get(subscriptions->options.acl, kinds[i], room);
-        if (secret.len > 0) {
-            subscriptions_pin_token(subscriptions, secret);
+        for (unsigned k = 0; secret.len > 0 && k < subscriptions->salts.count; k++) {
+            subscriptions_pin_token(subscriptions, acl_salts_get(&subscriptions->salts, k), secret);
         }
     }
     explicit_bzero(room, sizeof room);
@@ -284,19 +302,15 @@ static void subscriptions_pin_own_tokens(struct subscriptions *subscriptions)
 
 /* ---- updates ---- */
 
-/* Reads the salt of the token hashes. Returns true if it has changed. */
+/* Reads the salts of the token hashes. Returns true if they have changed. */
 static bool subscriptions_load_salt(struct subscriptions *subscriptions)
 {
-    unsigned char salt[REG_ACL_SALT] = {0};
-    struct reg_acl system;
+    struct acl_salts salts;
     reg_read_begin(subscriptions->reader);
-    if (reg_acl_find(subscriptions->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) &&
-        system.secret.len == sizeof salt) {
-        memcpy(salt, system.secret.p, sizeof salt);
-    }
+    acl_salts_read(subscriptions->reader, &salts);
     reg_read_end(subscriptions->reader);
-    const bool changed = memcmp(salt, subscriptions->salt, sizeof salt) != 0;
-    memcpy(subscriptions->salt, salt, sizeof salt);
+    const bool changed = memcmp(&salts, &subscriptions->salts, sizeof salts) != 0;
+    subscriptions->salts = salts;
     return changed;
 }
 
@@ -337,7 +351,9 @@ static int subscriptions_apply_essential(struct subscriptions *subscriptions,
     }
     (void)cache_entry_load(subscriptions, entry); /* the hash is not needed */
     if (entry->kind == REG_CACHE_SYSTEM && subscriptions_load_salt(subscriptions)) {
-        subscriptions_drop_tokens(subscriptions);
+        if (subscriptions->salts.count < 2) { /* otherwise the cached hashes can still be valid */
+            subscriptions_drop_tokens(subscriptions);
+        }
         subscriptions_pin_own_tokens(subscriptions);
     }
     cache_entry_settle(subscriptions, entry, 0);
@@ -347,6 +363,22 @@ static int subscriptions_apply_essential(struct subscriptions *subscriptions,
         subscriptions_forget_denials(subscriptions); /* the anonymous token may read more */
     }
     return 0;
+}
+
+/* Settles @entry, whose hash no token has. Its waiters continue with the next salt. */
+static void subscriptions_try_next_salt(struct subscriptions *subscriptions,
+                                        struct cache_entry *entry)
+{
+    struct list waiters;
+    struct list *link;
+    list_init(&waiters);
+    while ((link = list_pop(&entry->waiters)) != NULL) {
+        list_push(&waiters, link);
+    }
+    cache_entry_settle(subscriptions, entry, 0);
+    while ((link = list_pop(&waiters)) != NULL) {
+        subscriptions_serve(subscriptions, container_of(link, struct reg_fetch_req, reply.link));
+    }
 }
 
 static void subscriptions_apply(struct subscriptions *subscriptions,
@@ -373,7 +405,11 @@ static void subscriptions_apply(struct subscriptions *subscriptions,
         subscriptions_forget_denials(subscriptions);
         subscriptions->options.on_own_token(subscriptions->options.arg);
     }
-    cache_entry_settle(subscriptions, entry, 0);
+    if (entry->kind == REG_CACHE_TOKEN && entry->empty) {
+        subscriptions_try_next_salt(subscriptions, entry);
+    } else {
+        cache_entry_settle(subscriptions, entry, 0);
+    }
 }
 
 int subscriptions_on_update(struct subscriptions *subscriptions, struct slice payload)

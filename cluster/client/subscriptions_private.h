@@ -6,7 +6,7 @@
 #define CLUSTER_CLIENT_SUBSCRIPTIONS_PRIVATE_H_
 
 #include "cluster/client/subscriptions.h"
-#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_salts.h"
 #include "registry/cache/cache.h"
 
 enum { USAGE_SLOTS = 16384, DENIAL_SLOTS = 512 };
@@ -46,7 +46,7 @@ struct subscriptions {
     bool has_outdated;
     bool connected;
     uint64_t store_index; /* of the last update on this connection */
-    unsigned char salt[REG_ACL_SALT];
+    struct acl_salts salts;
     bool logged_permission;
     uint64_t next_warning_ms;
     unsigned names_metric;

@@ -16,6 +16,8 @@
 #include "base/log/log.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
+#include "registry/acl/acl_replica.h"
+#include "registry/acl/acl_salts.h"
 
 enum { BUCKETS = 1024, VIEW_BUCKETS = 256 };
 
@@ -37,9 +39,8 @@ struct acl_book {
     unsigned generation;
     bool moved;
     struct acl_mode mode;
-    bool has_salt;
     unsigned salted; /* the generation that the salt and the mode are of */
-    unsigned char salt[REG_ACL_SALT];
+    struct acl_salts salts;
     unsigned own_version;
     char *own; /* this server's default token, in ACL_SECRET_MAX + 1 bytes */
     uint64_t serials;
@@ -84,18 +85,13 @@ void acl_secret_hash(struct slice salt, struct slice secret, unsigned char hash[
 
 static void load_system(struct acl_book *b)
 {
-    struct reg_acl system;
     if (b->salted == b->generation) {
         return;
     }
     b->salted = b->generation;
     reg_read_begin(b->rd);
     b->mode = acl_mode(b->rd, b->config);
-    b->has_salt = reg_acl_find(b->rd, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) &&
-                  system.secret.len == REG_ACL_SALT;
-    if (b->has_salt) {
-        memcpy(b->salt, system.secret.p, REG_ACL_SALT);
-    }
+    acl_salts_read(b->rd, &b->salts);
     reg_read_end(b->rd);
 }
 
@@ -105,7 +101,9 @@ struct acl_mode acl_book_mode(struct acl_book *b)
     return b->mode;
 }
 
-bool acl_book_hash(struct acl_book *b, struct slice secret, unsigned char hash[REG_ACL_HASH])
+static void book_hash_current(struct acl_book *b,
+                              struct slice secret,
+                              unsigned char hash[REG_ACL_HASH])
 {
     load_system(b);
     if (b->md == NULL) { /* where nobody has a token, 2 MiB of the library are never touched */
@@ -115,8 +113,30 @@ bool acl_book_hash(struct acl_book *b, struct slice secret, unsigned char hash[R
             log_fatal("registry", "Cannot hash: the cryptographic library failed");
         }
     }
-    digest(b->md, b->sha256, slice_of((const char *)b->salt, REG_ACL_SALT), secret, hash);
-    return b->has_salt;
+    digest(b->md, b->sha256, acl_salts_get(&b->salts, 0), secret, hash);
+}
+
+/* Replaces @hash if the token of @secret was hashed with an earlier salt. */
+static void book_hash_earlier(struct acl_book *b,
+                              struct slice secret,
+                              unsigned char hash[REG_ACL_HASH])
+{
+    struct reg_acl token;
+    if (b->salts.count < 2) {
+        return;
+    }
+    reg_read_begin(b->rd);
+    if (acl_find_by_secret(b->rd, secret, &token) && token.secret.len == REG_ACL_HASH) {
+        memcpy(hash, token.secret.p, REG_ACL_HASH);
+    }
+    reg_read_end(b->rd);
+}
+
+bool acl_book_hash(struct acl_book *b, struct slice secret, unsigned char hash[REG_ACL_HASH])
+{
+    book_hash_current(b, secret, hash);
+    book_hash_earlier(b, secret, hash);
+    return b->salts.count > 0;
 }
 
 /* ---- shared rules ---- */
@@ -414,7 +434,11 @@ int acl_book_find(struct acl_book *b, struct slice secret, int64_t now_ns, struc
     if (secret.len == 0) {
         secret = b->own[0] != '\0' ? slice_str(b->own) : SLICE_LIT("anonymous");
     }
-    (void)acl_book_hash(b, secret, hash); /* without a salt nothing is found */
+    book_hash_current(b, secret, hash); /* without a salt nothing is found */
+    const struct acl_who *cached = look_up(b, hash);
+    if (cached == NULL || !is_fresh(b, cached)) {
+        book_hash_earlier(b, secret, hash);
+    }
     const int rc = unless_expired(find(b, hash, secret, out), now_ns, out);
     if (rc == 0) {
         note_use(b, *out, now_ns / 1000000000);

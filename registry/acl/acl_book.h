@@ -56,7 +56,8 @@ bool acl_book_holds(struct acl_book *b, struct acl_who *w, int64_t now_ns);
 /* @w as it is now: as acl_book_find(). */
 int acl_book_again(struct acl_book *b, struct acl_who *w, int64_t now_ns, struct acl_who **out);
 
-/* What is stored of @secret. False: there is no salt yet, since nobody has led this cluster. */
+/* Writes the hash of the token that has @secret, or else the hash that a new token would get.
+ * Returns false if there is no salt yet, because the cluster has never had a leader. */
 bool acl_book_hash(struct acl_book *b, struct slice secret, unsigned char hash[REG_ACL_HASH]);
 /* The same with a salt that is at hand. */
 void acl_secret_hash(struct slice salt, struct slice secret, unsigned char hash[REG_ACL_HASH]);

@@ -43,6 +43,9 @@ struct acl_config {
     bool key_list;          /* acl.enable_key_list_policy: listing keys needs "list" */
     const char *datacenter; /* policies may be for some only */
     const char *node;       /* what the recovery token is for */
+    /* In a secondary datacenter, acl.tokens.initial_management; otherwise NULL. It authorizes a
+     * restore or a migration while the primary supplies no tokens (api/http/authorize.c). */
+    const char *setup_secret;
     /* Where the tokens are kept when they change; NULL: nowhere. Called with the lock held. */
     int (*keep)(void *arg, const struct acl_config *c, struct errmsg *e);
     /* The bootstrap that the operator gives up by a file (Consul's acl-bootstrap-reset), 0 without

@@ -17,7 +17,8 @@ enum reg_acl_kind {
     REG_ACL_METHOD,
     REG_ACL_BINDING,
     REG_ACL_SYSTEM, /* "system": @secret is the salt, @create_index that of the bootstrap or 0,
-                     * @name the primary datacenter of a replica (acl_replica.h);
+                     * @name the primary datacenter of a replica (acl_replica.h),
+                     * @rules the earlier salts (acl_salts.h);
                      * "settings": @type is the default policy, @local: all servers had ACLs on
                      * (acl_mode.h) */
     REG_ACL_KINDS

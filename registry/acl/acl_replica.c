@@ -1,27 +1,76 @@
-/* A secondary datacenter has the primary's salt, so a secret has the same hash in both. */
+/* A secondary datacenter has the primary's salt, so a global token has the same hash in both. */
 #include "registry/acl/acl_replica.h"
 
 #include "registry/acl/acl_book.h"
+#include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_salts.h"
+#include "registry/migration.h"
+#include "registry/snapshot/snapshot.h"
+
+enum acl_origin acl_origin_of(const struct reg_acl *system)
+{
+    if (system->create_index == 0) {
+        return ACL_ORIGIN_NONE;
+    }
+    return system->name.len > 0 ? ACL_ORIGIN_PRIMARY : ACL_ORIGIN_OWN;
+}
 
 enum acl_origin acl_origin(struct reg_reader *reader)
 {
     struct reg_acl system;
-    if (!reg_acl_find(reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) ||
-        system.create_index == 0) {
-        return ACL_ORIGIN_NONE;
-    }
-    return system.name.len > 0 ? ACL_ORIGIN_PRIMARY : ACL_ORIGIN_OWN;
+    return reg_acl_find(reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)
+               ? acl_origin_of(&system)
+               : ACL_ORIGIN_NONE;
+}
+
+bool acl_is_global(const struct reg_acl *object)
+{
+    return object->kind == REG_ACL_POLICY || object->kind == REG_ACL_ROLE ||
+           (object->kind == REG_ACL_TOKEN && !object->local);
+}
+
+bool acl_is_new(struct reg_reader *reader)
+{
+    struct reg_acl system;
+    return reg_acl_find(reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) &&
+           acl_origin_of(&system) == ACL_ORIGIN_OWN && reg_restored_index(reader) == 0 &&
+           reg_index(reader, REG_W_ACL_TOKENS, slice_of(NULL, 0)) <= system.create_index;
+}
+
+int64_t acl_ancestry(struct reg_reader *reader)
+{
+    struct reg_acl anonymous;
+    return reg_acl_find(reader, REG_ACL_TOKEN, SLICE_LIT(ACL_ANONYMOUS_ID), &anonymous)
+               ? anonymous.created_ns
+               : 0;
+}
+
+bool acl_has_followed(struct reg_reader *reader)
+{
+    struct reg_migration migration;
+    reg_migration_get(reader, &migration);
+    return migration.own_acl_index != 0;
+}
+
+bool acl_belongs_to_consul(struct reg_reader *reader)
+{
+    struct reg_migration migration;
+    reg_migration_get(reader, &migration);
+    return migration_rules_of(migration.phase)->rejects_writes;
 }
 
 bool acl_find_by_secret(struct reg_reader *reader, struct slice secret, struct reg_acl *out)
 {
-    struct reg_acl system;
+    struct acl_salts salts;
     unsigned char hash[REG_ACL_HASH];
-    if (secret.len == 0 || !reg_acl_find(reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
-        return false;
+    acl_salts_read(reader, &salts);
+    for (unsigned i = 0; secret.len > 0 && i < salts.count; i++) {
+        acl_secret_hash(acl_salts_get(&salts, i), secret, hash);
+        if (reg_acl_find_secret(reader, hash, out)) {
+            return true;
+        }
     }
-    acl_secret_hash(system.secret, secret, hash);
-    return reg_acl_find_secret(reader, hash, out);
+    return false;
 }
 
 bool acl_secret_is_local(struct reg_reader *reader, struct slice secret)

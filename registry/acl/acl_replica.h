@@ -14,9 +14,23 @@ enum acl_origin {
 
 /* The record "system" holds the origin: its name is that of the primary datacenter. */
 enum acl_origin acl_origin(struct reg_reader *reader);
+/* Likewise for the record @system. */
+enum acl_origin acl_origin_of(const struct reg_acl *system);
+/* Returns true if @object is a policy, a role or a global token. The primary owns these. */
+bool acl_is_global(const struct reg_acl *object);
+/* Returns true if no token has changed since the bootstrap, and nothing was restored. Such a
+ * cluster may be a rebuilt one that waits for its restore. */
+bool acl_is_new(struct reg_reader *reader);
+/* Returns the creation time of the anonymous token, or 0. Replication, restores and the migration
+ * from Consul preserve it, so it is equal in all copies of one set of ACLs. */
+int64_t acl_ancestry(struct reg_reader *reader);
+/* Returns true if the cluster has ever followed Consul. */
+bool acl_has_followed(struct reg_reader *reader);
+/* Returns true if Consul writes the ACLs, because the cluster follows it or hands back to it. */
+bool acl_belongs_to_consul(struct reg_reader *reader);
 /* Returns true if @secret belongs to a token that is valid only in this datacenter. */
 bool acl_secret_is_local(struct reg_reader *reader, struct slice secret);
-/* Finds the token of @secret. */
+/* Finds the token of @secret, with whichever salt it was hashed. */
 bool acl_find_by_secret(struct reg_reader *reader, struct slice secret, struct reg_acl *out);
 
 #endif

@@ -17,6 +17,9 @@ bool acl_get(struct tx *tx, enum reg_acl_kind kind, struct slice id, struct reg_
 bool acl_get_name(struct tx *tx, enum reg_acl_kind kind, struct slice name, struct reg_acl *out);
 /* Store @a, which is not in the map, with the rows that lead to it (apply_acl.c). */
 void acl_put(struct reg *r, const struct reg_acl *a);
+/* Stores the policy, role or token @a, which is not in the map, in place of the objects that have
+ * its ID, name or secret. */
+void acl_replace(struct reg *r, const struct reg_acl *a);
 
 /* Remove the rows of the object, found or not (orphans.h); announce nothing. */
 void acl_take(struct reg *r, enum reg_acl_kind kind, struct slice id);

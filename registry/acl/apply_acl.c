@@ -1,6 +1,7 @@
 /* Changes of the ACLs. What must be unique is looked at here, where nobody can come in between;
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
 #include "registry/acl/acl_rows.h"
+#include "registry/acl/acl_salts.h"
 #include "registry/gc/collector.h"
 #include "registry/gc/live.h"
 #include "registry/gc/orphans.h"
@@ -288,14 +289,13 @@ static void destroy(struct reg *r, const struct reg_acl *a, struct reg_result *o
     }
 }
 
-/* @salt is not in the map. */
-static void put_system(struct reg *r, struct slice salt, uint64_t bootstrapped)
+static void put_system(struct reg *r, const struct acl_salts *salts, uint64_t bootstrapped)
 {
-    const struct reg_acl system = {.kind = REG_ACL_SYSTEM,
-                                   .id = SLICE_LIT("system"),
-                                   .secret = salt,
-                                   .create_index = bootstrapped,
-                                   .modify_index = r->state.index};
+    struct reg_acl system = {.kind = REG_ACL_SYSTEM,
+                             .id = SLICE_LIT("system"),
+                             .create_index = bootstrapped,
+                             .modify_index = r->state.index};
+    acl_salts_assign(salts, &system);
     put(r, &system);
 }
 
@@ -307,7 +307,9 @@ static void init(struct reg *r, const struct reg_acl *a, struct reg_result *out)
     if (!out->ok) {
         return;
     }
-    put_system(r, a->secret, 0);
+    struct acl_salts salts = {.count = 1};
+    memcpy(salts.salt[0], a->secret.p, REG_ACL_SALT);
+    put_system(r, &salts, 0);
 }
 
 static void bootstrap(struct reg *r, const struct reg_acl_op *c, struct reg_result *out)
@@ -323,11 +325,14 @@ static void bootstrap(struct reg *r, const struct reg_acl_op *c, struct reg_resu
                     (unsigned long long)system.create_index);
         return;
     }
-    char copy[REG_ACL_SALT];
-    memcpy(copy, system.secret.p, sizeof copy); /* creating moves what is in the map */
+    struct acl_salts salts = {.count = 0};
+    acl_salts_add(&salts, &system); /* creating moves what is in the map */
+    if (r->rules < FEATURE_EARLIER_SALTS || salts.count == 0) {
+        salts.count = 1;
+    }
     create(r, &c->object, out);
     if (out->status == 0) {
-        put_system(r, slice_of(copy, sizeof copy), r->state.index);
+        put_system(r, &salts, r->state.index);
     }
 }
 
@@ -348,10 +353,35 @@ static void drop_conflict(struct reg *r, const struct reg_acl *a)
     buf_fini(&id);
 }
 
+void acl_replace(struct reg *r, const struct reg_acl *a)
+{
+    if (has_name(a->kind) || a->secret.len == REG_ACL_HASH) {
+        drop_conflict(r, a);
+    }
+    acl_take(r, (enum reg_acl_kind)a->kind, a->id);
+    acl_put(r, a);
+}
+
+/* Adds the salts of @stored to the record @system, which then points into @salts. */
+static void keep_salts(struct reg *r,
+                       const struct reg_acl *stored,
+                       struct acl_salts *salts,
+                       struct reg_acl *system)
+{
+    struct key tokens;
+    acl_id_key(&tokens, REG_ACL_TOKEN, none);
+    if (r->rules >= FEATURE_EARLIER_SALTS && tx_any(r->tx, T_ACL, key_slice(&tokens))) {
+        acl_salts_add(salts, system);
+        acl_salts_add(salts, stored);
+        acl_salts_assign(salts, system);
+    }
+}
+
 static void replicate(struct reg *r, const struct reg_acl *given, struct reg_result *out)
 {
     struct reg_acl a = *given;
     struct reg_acl was;
+    struct acl_salts salts = {.count = 0};
     const size_t secret_size = a.kind == REG_ACL_SYSTEM ? REG_ACL_SALT : REG_ACL_HASH;
     const bool has_secret = a.kind == REG_ACL_SYSTEM || a.kind == REG_ACL_TOKEN;
     if (r->rules < FEATURE_ACL_REPLICATION ||
@@ -364,6 +394,8 @@ static void replicate(struct reg *r, const struct reg_acl *given, struct reg_res
     a.modify_index = r->state.index;
     if (a.kind != REG_ACL_SYSTEM) {
         drop_conflict(r, &a);
+    } else if (existed) {
+        keep_salts(r, &was, &salts, &a);
     }
     if (existed) {
         acl_take(r, (enum reg_acl_kind)a.kind, a.id);

@@ -3,8 +3,7 @@
 
 #include <openssl/crypto.h>
 
-#include "registry/acl/acl_book.h"
-#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_replica.h"
 
 static const struct slice mark = {"sealed:", 7};
 static const struct slice hash_mark = {"hash:", 5};
@@ -47,20 +46,19 @@ struct slice prepared_token_accessor(struct reg_reader *rd,
 {
     struct slice accessor = slice_of(NULL, 0);
     struct buf secret = BUF_INIT;
-    struct reg_acl system;
+    struct reg_prepared sealed = *q;
     struct reg_acl token;
-    unsigned char hash[REG_ACL_HASH];
-    if (slice_starts(q->token, hash_mark) && q->token.len == hash_mark.len + sizeof hash) {
-        memcpy(hash, q->token.p + hash_mark.len, sizeof hash);
-        return reg_acl_find_secret(rd, hash, &token) ? token.id : accessor;
-    }
-    if (!slice_starts(q->token, mark)) {
+    if (slice_starts(q->token, hash_mark) && q->token.len >= hash_mark.len + REG_ACL_HASH) {
+        if (reg_acl_find_secret(rd, (const unsigned char *)q->token.p + hash_mark.len, &token)) {
+            return token.id;
+        }
+        sealed.token = slice_from(q->token, hash_mark.len + REG_ACL_HASH);
+    } else if (!slice_starts(q->token, mark)) {
         return q->token;
     }
-    if (prepared_token_open(c, q, &secret) &&
-        reg_acl_find(rd, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
-        acl_secret_hash(system.secret, buf_slice(&secret), hash);
-        accessor = reg_acl_find_secret(rd, hash, &token) ? token.id : accessor;
+    if (prepared_token_open(c, &sealed, &secret) &&
+        acl_find_by_secret(rd, buf_slice(&secret), &token)) {
+        accessor = token.id;
     }
     if (secret.len > 0) {
         OPENSSL_cleanse(secret.p, secret.len);

@@ -1,9 +1,11 @@
 /* Whose rights a prepared query runs with.
  *
  * A query stores the salted hash of its token's secret, because another token can reuse an
- * accessor. Queries from before FEATURE_QUERY_TOKEN_HASH, and those in a failover request, have the
- * accessor. As in Consul the token may be created later: an unknown secret is stored sealed (struct
- * acl_sealer). An older server finds no token for a form that it does not know. */
+ * accessor. The sealed secret follows, because a global token gets another hash when the salt of
+ * the primary datacenter changes. Queries from before FEATURE_QUERY_TOKEN_HASH, and those in a
+ * failover request, have the accessor. As in Consul the token may be created later: an unknown
+ * secret is stored sealed (struct acl_sealer). An older server finds no token for a form that it
+ * does not know. */
 #ifndef REGISTRY_PREPARED_TOKEN_H_
 #define REGISTRY_PREPARED_TOKEN_H_
 
@@ -17,7 +19,8 @@ bool prepared_token_seal(const struct acl_config *c,
                          struct slice secret,
                          struct buf *out);
 
-/* Appends the stored form of the existing token whose secret has the salted @hash. */
+/* Appends the stored form of the existing token whose secret has the salted @hash.
+ * prepared_token_seal() may follow. */
 void prepared_token_from_hash(struct slice hash, struct buf *out);
 
 /* Append the secret that is sealed in @q. False: there is none, or it cannot be told. */
