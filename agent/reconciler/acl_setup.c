@@ -109,6 +109,14 @@ int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg 
     return rc;
 }
 
+/* Returns acl.tokens.initial_management, or NULL. */
+static const char *acl_setup_management_secret(const struct config *c)
+{
+    const bool has_old_name = c->acl_master != NULL && c->acl_master[0] != '\0';
+    const char *secret = has_old_name ? c->acl_master : c->acl_management;
+    return c->acl_enabled == CONFIG_ON && secret != NULL && secret[0] != '\0' ? secret : NULL;
+}
+
 int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir, struct errmsg *e)
 {
     const char *policy = c->acl_default_policy;
@@ -119,6 +127,9 @@ int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir,
                    .key_list = c->acl_key_list,
                    .datacenter = c->datacenter,
                    .node = c->node_name}};
+    if (c->server && c->primary_datacenter != NULL) {
+        s->config.setup_secret = acl_setup_management_secret(c);
+    }
     acl_config_init(&s->config);
     s->config.arg = s;
     if (dir != NULL) {
@@ -265,7 +276,7 @@ static int acl_setup_ensure_token(struct reg_reader *rd,
     struct reg_acl other;
     acl_secret_hash(slice_of(salt, REG_ACL_SALT), slice_str(secret), hash);
     reg_read_begin(rd);
-    bool found = reg_acl_find_secret(rd, hash, &other);
+    bool found = acl_find_by_secret(rd, slice_str(secret), &other);
     reg_read_end(rd);
     if (found) {
         return 0;
@@ -322,10 +333,8 @@ int acl_setup_cluster(const struct config *c,
         return 0;
     }
     rc = acl_setup_ensure_token(rd, proposer, REG_ACL_CREATE, salt, "anonymous", &anonymous, e);
-    bool old = c->acl_master != NULL && c->acl_master[0] != '\0';
-    const char *secret = old ? c->acl_master : c->acl_management;
-    if (rc != 0 || !management || c->acl_enabled != CONFIG_ON || secret == NULL ||
-        secret[0] == '\0') {
+    const char *secret = acl_setup_management_secret(c);
+    if (rc != 0 || !management || secret == NULL) {
         return rc;
     }
     struct buf b = BUF_INIT;

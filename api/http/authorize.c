@@ -8,7 +8,10 @@
 
 #include <stdio.h>
 
+#include <openssl/crypto.h>
+
 #include "registry/acl/acl_denial.h"
+#include "registry/acl/acl_replica.h"
 
 struct slice authorize_token(const struct http_field *fields, unsigned n)
 {
@@ -224,12 +227,34 @@ static const char *unknown_text(struct request *r)
     reg_read_end(r->pub.reader);
     if (!begun && r->pub.server->primary_datacenter != NULL) {
         return "ACL not found: this datacenter has not replicated the ACLs of the primary "
-               "datacenter "
-               "yet; see /v1/acl/replication";
+               "datacenter yet; see /v1/acl/replication. To restore a snapshot or follow Consul "
+               "while primary_datacenter is unreachable, set acl.tokens.initial_management on "
+               "the servers and use that token";
     }
     return begun ? "ACL not found"
                  : "ACL system must be bootstrapped before making any requests that require "
                    "authorization: ACL not found";
+}
+
+/* Returns true if @r sets up a secondary datacenter with the configured management secret. Such a
+ * datacenter has no tokens before its first replication, and only Consul's while it follows Consul.
+ */
+static bool authorize_is_setup(const struct request *r)
+{
+    const char *secret = r->pub.server->acl->setup_secret;
+    const bool is_migration =
+        slice_starts(slice_str(r->pub.endpoint->pattern), SLICE_LIT("/v1/operator/migration"));
+    const bool is_restore =
+        r->pub.method == API_PUT && strcmp(r->pub.endpoint->pattern, "/v1/snapshot") == 0;
+    if (secret == NULL || (!is_migration && !is_restore) || r->pub.token.len != strlen(secret) ||
+        CRYPTO_memcmp(secret, r->pub.token.p, r->pub.token.len) != 0) {
+        return false;
+    }
+    reg_read_begin(r->pub.reader);
+    const bool is_setup = acl_origin(r->pub.reader) == ACL_ORIGIN_NONE ||
+                          (is_migration && acl_belongs_to_consul(r->pub.reader));
+    reg_read_end(r->pub.reader);
+    return is_setup;
 }
 
 /* False: nobody has this token. */
@@ -239,6 +264,10 @@ static bool find_who(struct request *r, int *rc)
     loop_sync(a);
     *rc = acl_book_find(a->book, r->pub.token, authorize_now_ns(a), &r->pub.who);
     r->pub.acl = *rc == 0 ? r->pub.who->acl : a->nobody;
+    if (*rc == E_NOTFOUND && authorize_is_setup(r)) {
+        r->pub.acl = NULL;
+        *rc = 0;
+    }
     return *rc != E_NOTFOUND;
 }
 
@@ -368,7 +397,8 @@ static void enter_open(struct request *r)
 static void on_read_barrier(struct request *r, int status)
 {
     int rc;
-    if (status != 0 && r->pub.who != NULL && !manages_servers(r)) {
+    const bool is_known = r->pub.who != NULL || r->pub.acl == NULL; /* see authorize_is_setup() */
+    if (status != 0 && is_known && !manages_servers(r)) {
         read_barrier_refuse(r, status);
         return;
     }

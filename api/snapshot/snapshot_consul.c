@@ -9,13 +9,19 @@
 #define GRACE_DEFAULT_NS (15 * MINUTE_NS)
 #define GRACE_MAX_NS (24 * 60 * MINUTE_NS)
 
-bool snapshot_consul_options(struct api_req *r, struct consul_import_options *options)
+bool snapshot_consul_options(struct api_req *r,
+                             struct acl_salts *salts,
+                             struct consul_import_options *options)
 {
+    reg_read_begin(r->reader);
+    acl_salts_read(r->reader, salts);
+    reg_read_end(r->reader);
     *options = (struct consul_import_options){.skip_unknown = api_flag(r, "skip-unknown"),
                                               .now_ns = clock_wall_ns(),
                                               .grace_ns = GRACE_DEFAULT_NS,
                                               .datacenter = r->server->datacenter,
-                                              .acl = r->server->acl};
+                                              .acl = r->server->acl,
+                                              .salt = salts->count > 0 ? salts->salt[0] : NULL};
     struct slice grace;
     if (api_param(r, "health-grace", &grace) &&
         (duration_parse(grace, &options->grace_ns) != 0 || options->grace_ns < 0 ||
@@ -26,10 +32,11 @@ bool snapshot_consul_options(struct api_req *r, struct consul_import_options *op
     return true;
 }
 
-void snapshot_consul_check_cluster(struct consul_import *import, struct reg *store)
+void snapshot_consul_check_cluster(struct consul_import *import, const struct api_server *server)
 {
     struct reg_reader *reader = NULL;
-    if (!consul_import_is_active(import) || reg_reader_open(store, NULL, NULL, &reader) != 0) {
+    if (!consul_import_is_active(import) ||
+        reg_reader_open(server->store, NULL, NULL, &reader) != 0) {
         return;
     }
     struct acl_agreed acls;
@@ -38,7 +45,8 @@ void snapshot_consul_check_cluster(struct consul_import *import, struct reg *sto
     const bool restored_before = reg_restored_index(reader) != 0;
     reg_read_end(reader);
     reg_reader_close(reader);
-    if (acls.on && !consul_import_is_bootstrapped(import)) {
+    /* Only the primary datacenter bootstraps. */
+    if (acls.on && server->primary_datacenter == NULL && !consul_import_is_bootstrapped(import)) {
         consul_report_warn(consul_import_report(import),
                            "This cluster uses ACLs, but they were never bootstrapped in Consul. "
                            "Unless acl.tokens.initial_management is set, any client can now "

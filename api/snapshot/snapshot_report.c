@@ -5,12 +5,18 @@
 
 #include "base/hash.h"
 #include "registry/acl/acl_builtin.h"
-#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_replica.h"
 #include "registry/catalog/owned.h"
 
-int report_begin(struct restore_report *report, struct reg *store)
+int report_begin(struct restore_report *report, struct reg *store, bool is_secondary)
 {
-    return reg_reader_open(store, NULL, NULL, &report->reader);
+    const int rc = reg_reader_open(store, NULL, NULL, &report->reader);
+    if (rc == 0 && is_secondary) {
+        reg_read_begin(report->reader);
+        report->keeps_global = acl_origin(report->reader) == ACL_ORIGIN_PRIMARY;
+        reg_read_end(report->reader);
+    }
+    return rc;
 }
 
 static void add_token(struct report_tokens *tokens, const struct reg_acl *token)
@@ -35,7 +41,8 @@ void report_add_acl(struct restore_report *report, struct slice row)
 {
     struct reg_acl saved;
     struct reg_acl current;
-    if (reg_acl_decode(row, &saved) != 0 || saved.kind != REG_ACL_TOKEN) {
+    if (reg_acl_decode(row, &saved) != 0 || saved.kind != REG_ACL_TOKEN ||
+        (report->keeps_global && !saved.local)) {
         return;
     }
     reg_read_begin(report->reader);
@@ -84,6 +91,9 @@ static void list_removed(struct restore_report *report)
     reg_acls(report->reader, &it, REG_ACL_TOKEN);
     while (reg_acls_next(&it, &token)) {
         const uint64_t hash = hash64(HASH64_INIT, token.id);
+        if (report->keeps_global && !token.local) {
+            continue;
+        }
         if (kept == 0 ||
             bsearch(&hash, report->kept.p, kept, sizeof hash, compare_hashes) == NULL) {
             add_token(&report->removed, &token);

@@ -22,14 +22,16 @@ struct report_tokens {
 /* Zeroed at first. */
 struct restore_report {
     struct reg_reader *reader;
-    struct buf kept; /* u64 hash of the accessor ID of each token that both states have */
+    bool keeps_global; /* the restore leaves the global tokens unchanged */
+    struct buf kept;   /* u64 hash of the accessor ID of each token that both states have */
     struct report_tokens restored;
     struct report_tokens removed;
     uint64_t deregistered; /* instances that stay deregistered */
 };
 
-/* Starts the comparison. Returns 0, E_FULL or E_NOMEM. */
-int report_begin(struct restore_report *report, struct reg *store);
+/* Starts the comparison. @is_secondary: the restore has REG_RESTORE_SECONDARY. Returns 0, E_FULL or
+ * E_NOMEM. */
+int report_begin(struct restore_report *report, struct reg *store, bool is_secondary);
 /* Compares one valid row of the archive's table "acl". */
 void report_add_acl(struct restore_report *report, struct slice row);
 /* Returns true, and counts the instance, if this cluster has recorded the deregistration of the

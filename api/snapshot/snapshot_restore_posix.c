@@ -2,8 +2,8 @@
  *
  * The body is in a file by now. A thread reads it to its end, and only when all of it is good reads
  * it again and proposes it, piece by piece, each after the one before is committed. Other commands
- * go between. The new state grows beside the old one (registry/snapshot/restore.h), so whatever ends this
- * early has changed nothing.
+ * go between. The new state grows beside the old one (registry/snapshot/restore.h), so whatever
+ * ends this early has changed nothing.
  *
  * A piece may be sent again, so a leader that changes only costs time. While servers are older that
  * ends the restore.
@@ -66,16 +66,18 @@ struct restoring {
     uint64_t copy_index; /* the registry index at which the copy was saved */
     bool copy_is_exact;  /* it has every write up to the end of the restore */
     struct restore_report report;
-    bool recovery; /* a plain restore gets REG_RESTORE_RECOVERY */
+    bool recovery;     /* a plain restore gets REG_RESTORE_RECOVERY */
+    bool is_secondary; /* the restore gets REG_RESTORE_SECONDARY */
     uint64_t left_critical;
     struct consul_import_options consul_options;
+    struct acl_salts salts;       /* consul_options points to the current one */
     struct consul_import *consul; /* exists from the first reading on */
     struct buf omitted; /* u64 position of each deregistered instance among the archive's rows */
     struct rd next_omitted;
     uint64_t position; /* of the current row in the archive, from 1 */
     int fd;            /* borrowed, except that of an undo copy; -1: an empty body */
-    uint64_t bytes; /* of rows */
-    uint64_t past;  /* ... of the past, which is in the tables from this one on; 0: there is none */
+    uint64_t bytes;    /* of rows */
+    uint64_t past; /* ... of the past, which is in the tables from this one on; 0: there is none */
     unsigned past_from;
     struct state_header header;
     struct buf header_body;
@@ -240,8 +242,10 @@ static int on_header(void *arg, const struct state_header *h, struct slice body)
     w->past_from = reg_snapshot_past(h);
     buf_reset(&w->header_body);
     buf_add_slice(&w->header_body, body);
-    if (w->options != 0 || w->recovery) {
-        buf_put_u8(&w->header_body, w->options != 0 ? w->options : REG_RESTORE_RECOVERY);
+    const unsigned options = (w->options == 0 && w->recovery ? REG_RESTORE_RECOVERY : w->options) |
+                             (w->is_secondary ? REG_RESTORE_SECONDARY : 0U);
+    if (options != 0) {
+        buf_put_u8(&w->header_body, (uint8_t)options);
     }
     return !buf_ok(&w->header_body) ? E_NOMEM : reg_snapshot_check_header(h, NULL);
 }
@@ -391,7 +395,8 @@ static int check_fits(struct restoring *w)
 static int examine_archive(struct restoring *w)
 {
     w->consul = consul_import_new(&w->consul_options);
-    int rc = w->consul == NULL ? E_NOMEM : report_begin(&w->report, w->server->store);
+    int rc =
+        w->consul == NULL ? E_NOMEM : report_begin(&w->report, w->server->store, w->is_secondary);
     if (rc != 0) {
         return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
     }
@@ -484,7 +489,7 @@ static int propose_all(struct restoring *w)
         rc = read_archive(w, &ignored);
     }
     if (rc == 0 && !is_kv_only(w)) {
-        snapshot_consul_check_cluster(w->consul, w->server->store);
+        snapshot_consul_check_cluster(w->consul, w->server);
     }
     if (rc == 0) {
         rc = propose_piece(w);
@@ -645,6 +650,8 @@ static void start_restore(struct api_req *r, uint8_t options)
     w->fd = r->body_fd;
     w->skip_save = api_flag(r, "skip-save");
     w->options = options;
+    w->is_secondary = r->server->primary_datacenter != NULL && !is_kv_only(w) &&
+                      reg_rules(r->server->store) >= FEATURE_SECONDARY_RESTORE;
     w->by = api_author(r);
     if (w->by.note.len == 0 && (options & REG_RESTORE_KV_ONLY) != 0) {
         w->by.note = SLICE_LIT("KV store only");
@@ -653,7 +660,7 @@ static void start_restore(struct api_req *r, uint8_t options)
         api_reply_error(r, 400,
                         "a restore of only the KV store, or with ?trust-health, needs this version "
                         "on all servers; finish the upgrade first");
-    } else if (read_undo(r, w) && snapshot_consul_options(r, &w->consul_options)) {
+    } else if (read_undo(r, w) && snapshot_consul_options(r, &w->salts, &w->consul_options)) {
         api_work(r, restore, w, on_restored);
     }
 }

@@ -60,6 +60,7 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
         (r->rules < FEATURE_MIGRATION && (options & REG_RESTORE_TAKE_OVER) != 0) ||
         (r->rules < FEATURE_RESTORE_RECOVERY && (options & REG_RESTORE_RECOVERY) != 0) ||
+        (r->rules < FEATURE_SECONDARY_RESTORE && (options & REG_RESTORE_SECONDARY) != 0) ||
         (r->rules < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
@@ -393,6 +394,9 @@ void restore_switch(struct reg *r,
         merge_locks(&m);
     } else {
         take_wide_indexes(r, h);
+        if (r->rules >= FEATURE_SECONDARY_RESTORE && (options & REG_RESTORE_SECONDARY) != 0) {
+            merge_replicated_acls(&m);
+        }
         merge_catalog(&m);
         merge_locks(&m);
         restore_drop_lag(r);

@@ -199,7 +199,7 @@ static bool aside_put_row(struct reg *r,
         reg_snapshot_check_row(h->tables[pos - 1], k, v) != 0) {
         return false;
     }
-    if (t == T_CHECKS && aside_put_pending(r, h, options, v)) {
+    if (t == T_CHECKS && aside_put_pending(r, h, options & (uint8_t)~REG_RESTORE_SECONDARY, v)) {
         return true;
     }
     if (!table_is_past(t)) {

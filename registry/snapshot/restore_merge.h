@@ -40,6 +40,8 @@ bool merge_copy_row(const struct merge *m, enum table t, struct slice key, struc
 /* Copies the previous rows of @t whose keys start with @prefix into the restored state. */
 void merge_keep_rows(const struct merge *m, enum table t, struct slice prefix);
 
+/* restore_acl.c: keeps the live policies, roles and global tokens if they were replicated. */
+void merge_replicated_acls(const struct merge *m);
 /* restore_catalog.c: keeps the live nodes, instances and checks, and makes the checks of all other
  * instances pending. It fills @m->servers. */
 void merge_catalog(struct merge *m);

@@ -19,7 +19,10 @@ enum {
     /* Instances that nothing probes or renews keep their saved health. The proposer sets it if the
      * cluster has no instances, as after the loss of all servers. */
     REG_RESTORE_RECOVERY = 8,
-    REG_RESTORE_OPTIONS = 15 /* all known options */
+    /* Keep the ACL objects that were replicated from the primary datacenter. The proposer sets it
+     * in a secondary datacenter. It has no effect before the first replication. */
+    REG_RESTORE_SECONDARY = 16,
+    REG_RESTORE_OPTIONS = 31 /* all known options */
 };
 
 /* Returns true if a restore with REG_RESTORE_KV_ONLY uses the archive's table named @table. */

@@ -1,0 +1,70 @@
+/* A restore in a secondary datacenter. Policies, roles and global tokens belong to the primary, so
+ * their live copies stay. Local tokens, auth methods and binding rules come from the archive, and
+ * the archive's salts are kept for those tokens. */
+#include "registry/acl/acl_replica.h"
+#include "registry/acl/acl_rows.h"
+#include "registry/acl/acl_salts.h"
+#include "registry/snapshot/restore_merge.h"
+
+/* Removes the restored object with @key if the primary owns it. */
+static void merge_remove_global(const struct merge *m, struct slice key, struct buf *copy)
+{
+    struct reg_acl object;
+    if (merge_copy_row(m, T_ACL, key, copy) && reg_acl_decode(buf_slice(copy), &object) == 0 &&
+        acl_is_global(&object)) {
+        acl_take(m->r, (enum reg_acl_kind)object.kind, object.id);
+    }
+}
+
+/* Stores the live record @system with its own salts and those of the archive. */
+static void merge_salts(const struct merge *m, struct reg_acl system)
+{
+    struct acl_salts salts = {.count = 0};
+    struct reg_acl restored;
+    acl_salts_add(&salts, &(struct reg_acl){.secret = system.secret});
+    if (acl_get(m->r->tx, REG_ACL_SYSTEM, system.id, &restored)) {
+        acl_salts_add(&salts, &restored);
+    }
+    acl_salts_add(&salts, &system);
+    acl_salts_assign(&salts, &system);
+    acl_put(m->r, &system);
+}
+
+static bool merge_is_replica(const struct merge *m)
+{
+    struct reg_acl system;
+    merge_use_previous(m, true);
+    const bool is_replica = acl_get(m->r->tx, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) &&
+                            acl_origin_of(&system) == ACL_ORIGIN_PRIMARY;
+    merge_use_previous(m, false);
+    return is_replica;
+}
+
+void merge_replicated_acls(const struct merge *m)
+{
+    const struct slice none = {NULL, 0};
+    struct merge_diff diff;
+    struct buf copy = BUF_INIT;
+    if (!merge_is_replica(m)) {
+        return;
+    }
+    merge_diff_init(&diff, m, T_ACL, none);
+    for (struct rd keys = rd_of(buf_slice(&diff.restored)); rd_left(&keys) > 0;) {
+        merge_remove_global(m, rd_bytes(&keys), &copy);
+    }
+    for (struct rd rows = rd_of(buf_slice(&diff.live)); rd_left(&rows) > 0;) {
+        struct reg_acl live;
+        merge_remove_global(m, rd_bytes(&rows), &copy);
+        stored_must(reg_acl_decode(rd_bytes(&rows), &live), "ACL object");
+        if (acl_is_global(&live)) {
+            acl_replace(m->r, &live);
+        } else if (live.kind == REG_ACL_SYSTEM && slice_is(live.id, "system")) {
+            merge_salts(m, live);
+        }
+    }
+    buf_fini(&copy);
+    merge_diff_fini(&diff);
+    index_bump(m->r, REG_W_ACL_POLICIES, none);
+    index_bump(m->r, REG_W_ACL_ROLES, none);
+    index_bump(m->r, REG_W_ACL_TOKENS, none);
+}
