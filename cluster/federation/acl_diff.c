@@ -3,13 +3,16 @@
  * record without its indexes, which differ between the datacenters.
  *
  * A response is: salt, u64 index, u8 flags, the listed buckets, pairs of u64 key and u64 version,
- * and the objects. */
+ * and the objects. The u64 ancestry, and one u8 each for a new primary and for one that has
+ * imported data, may follow. */
 #include "cluster/federation/acl_diff.h"
 
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/rand.h"
 #include "base/vector.h"
+#include "registry/acl/acl_replica.h"
+#include "registry/snapshot/snapshot.h"
 
 enum {
     POLICY_BUCKETS = 16, /* and as many for roles */
@@ -136,6 +139,9 @@ struct acl_response {
     uint64_t index;
     unsigned flags;
     bool is_listed[ACL_BUCKETS];
+    int64_t ancestry;
+    bool is_new;
+    bool has_imported;
 };
 
 /* Returns true if a bucket differs. */
@@ -222,6 +228,13 @@ bool acl_diff_respond(struct reg_reader *reader,
     buf_fini(&pairs);
     buf_fini(&objects);
     return differs;
+}
+
+void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out)
+{
+    buf_put_u64(out, (uint64_t)acl_ancestry(reader));
+    buf_put_u8(out, acl_is_new(reader));
+    buf_put_u8(out, reg_restored_index(reader) != 0 || acl_has_followed(reader));
 }
 
 /* ---- on the secondary ---- */
@@ -320,6 +333,10 @@ static int acl_response_decode(struct slice body,
     }
     *pairs = rd_bytes(&in);
     *objects = rd_bytes(&in);
+    const bool has_ancestry = rd_left(&in) > 0;
+    out->ancestry = has_ancestry ? (int64_t)rd_u64(&in) : 0;
+    out->is_new = has_ancestry && rd_u8(&in) != 0;
+    out->has_imported = has_ancestry && rd_u8(&in) != 0;
     return rd_ok(&in) && out->salt.len == REG_ACL_SALT && pairs->len % (2 * sizeof(uint64_t)) == 0
                ? 0
                : E_PROTO;
@@ -339,6 +356,9 @@ int acl_diff_plan(struct reg_reader *reader,
         return E_PROTO;
     }
     out->salt = decoded.salt;
+    out->ancestry = decoded.ancestry;
+    out->primary_is_new = decoded.is_new;
+    out->primary_has_imported = decoded.has_imported;
     out->index = decoded.index;
     out->is_complete = (decoded.flags & HAS_ALL_BUCKETS) != 0;
     out->since = (decoded.flags & HAS_ALL_CHANGES) != 0 ? decoded.index : ACL_SINCE_UNKNOWN;
@@ -349,7 +369,13 @@ int acl_diff_plan(struct reg_reader *reader,
     int rc = versions.failed ? E_NOMEM : 0;
     if (rc == 0 && memchr(decoded.is_listed, true, sizeof decoded.is_listed) != NULL) {
         acl_plan_deletions(reader, now_ns, &decoded, &versions, out);
+        struct buf deletions = out->commands;
+        out->commands = (struct buf)BUF_INIT;
         rc = acl_plan_objects(objects, &versions, out);
+        buf_add_slice(&out->commands, buf_slice(&deletions));
+        out->commands.failed = out->commands.failed || !buf_ok(&deletions);
+        out->deletions_size = deletions.len;
+        buf_fini(&deletions);
         acl_plan_wanted(pairs, &versions, out);
     }
     hash_map_fini(&versions);

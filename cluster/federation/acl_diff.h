@@ -34,15 +34,21 @@ void acl_diff_digest(struct reg_reader *reader, int64_t now_ns, uint64_t out[ACL
 bool acl_diff_respond(struct reg_reader *reader,
                       const struct acl_diff_request *request,
                       struct buf *out);
+/* Appends the optional end of a response (FEATURE_ACL_ANCESTRY). */
+void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out);
 
 /* The work that follows from a response. */
 struct acl_diff_plan {
-    struct slice salt;   /* the primary's; it points into the response */
-    uint64_t index;      /* of the primary's last ACL change */
-    uint64_t since;      /* for the next request */
-    bool is_complete;    /* no difference remains after the commands */
-    struct buf commands; /* each by buf_put_bytes() */
-    struct buf wanted;   /* for the next request */
+    struct slice salt;         /* the primary's; it points into the response */
+    int64_t ancestry;          /* the primary's acl_ancestry(); 0: it is unknown */
+    bool primary_is_new;       /* its acl_is_new() */
+    bool primary_has_imported; /* it has restored a snapshot or followed Consul */
+    uint64_t index;            /* of the primary's last ACL change */
+    uint64_t since;            /* for the next request */
+    bool is_complete;          /* no difference remains after the commands */
+    struct buf commands;       /* each by buf_put_bytes() */
+    size_t deletions_size; /* in bytes; they come last, as a secret can move to another accessor */
+    struct buf wanted;     /* for the next request */
 };
 /* On the secondary, compares @response with the local objects. @now_ns is that of the request.
  * Returns 0, E_PROTO or E_NOMEM. Call acl_diff_plan_fini() in any case. */

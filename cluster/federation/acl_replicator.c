@@ -2,18 +2,20 @@
  *
  *     PAUSED ─ request ─► WAITING ─ response ─► APPLYING ─ all proposals have ended ─► PAUSED
  *
- * Each round compares the stores anew, so a failed round needs no repair. The primary's salt is
- * stored with the round that leaves no difference. Until then none of its tokens works here. */
+ * Each round compares the stores anew, so a failed round needs no repair. A restore starts a round
+ * at once. The replicator is SUSPENDED while Consul writes the ACLs. */
 #include "cluster/federation/federation_private.h"
 
 #include <stdio.h>
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "cluster/federation/acl_adoption.h"
 #include "cluster/federation/acl_source.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/migration.h"
 
 enum {
     PAUSE_FACTOR = 4, /* times the duration of the comparison, which limits its share of a core */
@@ -112,34 +114,6 @@ static void replicator_apply(struct federation *federation)
     }
 }
 
-/* Adds the primary's salt to a complete plan. Returns an error if the plan would replace ACLs that
- * were created in this datacenter. Call it inside a read transaction. */
-static int replicator_plan_salt(struct federation *federation, struct errmsg *e)
-{
-    const struct federation_state *state = &federation->options.state;
-    struct acl_diff_plan *plan = &federation->replicator.plan;
-    const enum acl_origin origin = acl_origin(state->reader);
-    struct reg_acl system;
-    const bool has_salt =
-        reg_acl_find(state->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) &&
-        slice_eq(system.secret, plan->salt);
-    if (origin == ACL_ORIGIN_OWN && !has_salt && !federation->options.settings.replaces_own_acls) {
-        return err_set(e, E_EXISTS,
-                       "this datacenter has its own tokens, which replication would invalidate. To "
-                       "replace all its policies, roles and tokens, set "
-                       "acl.replace_with_primary = true");
-    }
-    if (plan->is_complete && (!has_salt || origin != ACL_ORIGIN_PRIMARY)) {
-        acl_diff_plan_add(
-            plan, REG_ACL_REPLICATE,
-            (struct reg_acl){.kind = REG_ACL_SYSTEM,
-                             .id = SLICE_LIT("system"),
-                             .name = slice_str(federation->options.settings.primary_datacenter),
-                             .secret = plan->salt});
-    }
-    return 0;
-}
-
 /* Returns true if the local copy @token contradicts the primary's @denial. */
 static bool replicator_token_is_outdated(const struct federation *federation,
                                          const struct reg_acl *token,
@@ -190,6 +164,10 @@ void replicator_on_response(struct federation *federation, const struct agent_re
     if (replicator->state != REPLICATOR_WAITING || response->id != replicator->call_id) {
         return;
     }
+    reg_reader_sync(reader);
+    if (replicator->is_touched) {
+        return; /* the response is outdated, and replicator_update() starts again */
+    }
     if (response->status != 0) {
         const struct slice text =
             slice_of(response->body.p, MIN(response->body.len, (size_t)ERROR_SHOWN_MAX));
@@ -205,7 +183,8 @@ void replicator_on_response(struct federation *federation, const struct agent_re
     reg_read_begin(reader);
     int rc = acl_diff_plan(reader, response->body, replicator->now_ns, &replicator->plan);
     if (rc == 0) {
-        rc = replicator_plan_salt(federation, &e);
+        rc = acl_adoption_plan(reader, &federation->options.settings,
+                               reg_rules(federation->options.state.store), &replicator->plan, &e);
     }
     reg_read_end(reader);
     if (rc != 0) {
@@ -284,10 +263,59 @@ static void replicator_begin_round(struct federation *federation, const struct w
 
 /* ---- the schedule ---- */
 
+static void replicator_on_touched(struct reg_sub *sub)
+{
+    container_of(sub, struct acl_replicator, watch)->is_touched = true;
+}
+
+int replicator_start(struct federation *federation)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    replicator->watch.touched = replicator_on_touched;
+    list_init(&replicator->watch.link);
+    /* A restore touches every key. */
+    if (replicator_is_configured(federation) &&
+        reg_watch_add(reg_reader_watch(federation->options.state.reader), &replicator->watch,
+                      REG_W_AGENT, SLICE_LIT(MIGRATION_WATCH_NAME)) != 0) {
+        return E_NOMEM;
+    }
+    (void)uv_timer_init(federation->options.loop, &replicator->timer); /* it cannot fail */
+    return 0;
+}
+
+void replicator_stop(struct federation *federation)
+{
+    reg_watch_remove(reg_reader_watch(federation->options.state.reader),
+                     &federation->replicator.watch);
+    uv_close((uv_handle_t *)&federation->replicator.timer, NULL);
+}
+
 bool replicator_is_configured(const struct federation *federation)
 {
     return federation->options.settings.primary_datacenter != NULL &&
            federation->options.state.tokens != NULL;
+}
+
+/* Abandons the current request, and compares all objects unless Consul writes them. */
+static void replicator_restart(struct federation *federation)
+{
+    struct acl_replicator *replicator = &federation->replicator;
+    struct reg_reader *reader = federation->options.state.reader;
+    reg_read_begin(reader);
+    const bool is_suspended = acl_belongs_to_consul(reader);
+    reg_read_end(reader);
+    if (is_suspended && replicator->term != 0 && replicator->state != REPLICATOR_SUSPENDED) {
+        log_info(WAN_LOG, "ACL replication is suspended while Consul writes the ACLs");
+    }
+    if (is_suspended) { /* an earlier error no longer needs attention */
+        federation->acl_replication = (struct reg_acl_replication){.running = false};
+    }
+    replicator->is_touched = false;
+    replicator->may_wait = false;
+    replicator->plan.since = ACL_SINCE_UNKNOWN;
+    replicator_enter(replicator, is_suspended ? REPLICATOR_SUSPENDED : REPLICATOR_PAUSED, 0);
+    federation->acl_replication.running = replicator->term != 0 && !is_suspended;
+    federation->dirty = true;
 }
 
 /* Returns true if this server replicates. */
@@ -301,13 +329,11 @@ static bool replicator_follow_leadership(struct federation *federation)
     if (term != replicator->term) {
         replicator->term = term;
         replicator->elected_ms = clock_mono_ms();
-        replicator->may_wait = false;
-        replicator->plan.since = ACL_SINCE_UNKNOWN;
-        replicator_enter(replicator, REPLICATOR_PAUSED, 0);
-        federation->acl_replication.running = term != 0;
-        federation->dirty = true;
+        replicator_restart(federation);
+    } else if (term != 0 && replicator->is_touched) {
+        replicator_restart(federation);
     }
-    return term != 0;
+    return term != 0 && replicator->state != REPLICATOR_SUSPENDED;
 }
 
 void replicator_update(struct federation *federation)

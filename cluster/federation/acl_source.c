@@ -7,6 +7,7 @@
 #include "cluster/federation/acl_diff.h"
 #include "cluster/federation/wan_protocol.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/migration.h"
 
 enum { WATCHES = 3, WAIT_TICKS = 30 };
 
@@ -46,6 +47,36 @@ static void source_send(struct acl_source *source, int status, struct slice body
     source_drop_request(source);
 }
 
+/* Returns true if the cluster follows Consul, and may have only a part of its ACL objects. */
+static bool source_is_incomplete(struct reg_reader *reader)
+{
+    struct reg_migration migration;
+    struct reg_migration_report report;
+    reg_read_begin(reader);
+    reg_migration_get(reader, &migration);
+    reg_migration_get_report(reader, &report);
+    const bool is_incomplete =
+        migration.phase == MIGRATION_FOLLOWING && !migration_has_mirror(&migration, &report);
+    reg_read_end(reader);
+    return is_incomplete;
+}
+
+/* An empty primary, which waits for a restore, has not revoked the token. */
+static const char *source_explain_unknown_token(struct reg_reader *reader)
+{
+    const char *why = ACL_SOURCE_UNKNOWN_TOKEN;
+    reg_read_begin(reader);
+    if (acl_origin(reader) == ACL_ORIGIN_NONE) {
+        why = "the ACLs of the primary datacenter have not been bootstrapped";
+    } else if (acl_is_new(reader)) {
+        why =
+            "the primary datacenter is new and does not know the replication token; restore its "
+            "snapshot, or correct acl.tokens.replication";
+    }
+    reg_read_end(reader);
+    return why;
+}
+
 /* Returns why the request is rejected, or NULL. */
 static const char *source_denial(const struct acl_source *source)
 {
@@ -58,16 +89,14 @@ static const char *source_denial(const struct acl_source *source)
         return "the datacenters disagree about the primary datacenter; set the same "
                "primary_datacenter on all servers";
     }
+    if (source_is_incomplete(state->reader)) {
+        return "the primary datacenter has not copied Consul's ACLs yet";
+    }
     const struct slice secret = source->request.token;
     const int rc =
         secret.len == 0 ? E_NOTFOUND : acl_book_find(state->tokens, secret, clock_wall_ns(), &who);
     if (rc == E_NOTFOUND) {
-        /* An empty primary, which waits for a restore, has not revoked the token. */
-        reg_read_begin(state->reader);
-        const bool is_empty = acl_origin(state->reader) == ACL_ORIGIN_NONE;
-        reg_read_end(state->reader);
-        return is_empty ? "the ACLs of the primary datacenter have not been bootstrapped"
-                        : ACL_SOURCE_UNKNOWN_TOKEN;
+        return source_explain_unknown_token(state->reader);
     }
     if (rc != 0) {
         return "the primary datacenter cannot evaluate the rules of the replication token";
@@ -90,6 +119,9 @@ static void source_compare(struct acl_source *source)
     }
     reg_read_begin(reader);
     const bool differs = acl_diff_respond(reader, &source->request, &body);
+    if (reg_rules(source->state->store) >= FEATURE_ACL_ANCESTRY) {
+        acl_diff_put_ancestry(reader, &body);
+    }
     reg_read_end(reader);
     if (!buf_ok(&body)) {
         source_send(source, E_NOMEM, slice_str(err_text(E_NOMEM)));

@@ -23,15 +23,22 @@ struct federation_snapshot {
     struct reg_acl_replication acl_replication;
 };
 
-enum replicator_state { REPLICATOR_PAUSED, REPLICATOR_WAITING, REPLICATOR_APPLYING };
+enum replicator_state {
+    REPLICATOR_PAUSED,
+    REPLICATOR_WAITING,
+    REPLICATOR_APPLYING,
+    REPLICATOR_SUSPENDED /* Consul writes the ACLs */
+};
 
 struct acl_replicator {
     enum replicator_state state;
     uv_timer_t timer;
-    bool is_due;         /* the pause or the wait has ended */
-    uint64_t term;       /* in which this server is the leader and replicates, or 0 */
-    uint64_t elected_ms; /* when that term began */
-    uint64_t generation; /* of the primary's server that has the request */
+    struct reg_sub watch; /* for a restore, and for the phase of the migration */
+    bool is_touched;      /* by that watch */
+    bool is_due;          /* the pause or the wait has ended */
+    uint64_t term;        /* in which this server is the leader and replicates, or 0 */
+    uint64_t elected_ms;  /* when that term began */
+    uint64_t generation;  /* of the primary's server that has the request */
     uint64_t call_id;
     int64_t now_ns; /* of the request */
     bool may_wait;  /* the last round left no difference */
@@ -165,6 +172,9 @@ void seeds_close_all(struct federation *federation);
 
 /* ---- acl_replicator.c ---- */
 
+/* Returns 0 or E_NOMEM. Call replicator_stop() after 0. */
+int replicator_start(struct federation *federation);
+void replicator_stop(struct federation *federation);
 /* Returns true in a secondary datacenter whose ACLs are not disabled. */
 bool replicator_is_configured(const struct federation *federation);
 /* Starts the round that is due. */

@@ -246,6 +246,10 @@ struct federation *federation_new(const struct federation_options *options)
         return NULL;
     }
     federation->options = *options;
+    if (replicator_start(federation) != 0) {
+        free(federation);
+        return NULL;
+    }
     federation->directory.self.server = options->settings.self;
     federation->port.open_tunnel = federation_open_tunnel;
     federation->port.submit = federation_submit;
@@ -263,8 +267,7 @@ struct federation *federation_new(const struct federation_options *options)
     list_init(&federation->inbound);
     list_init(&federation->acl_sources);
     list_init(&federation->seeds);
-    (void)uv_timer_init(options->loop, &federation->replicator.timer);
-    (void)uv_timer_init(options->loop, &federation->timer); /* neither call can fail */
+    (void)uv_timer_init(options->loop, &federation->timer); /* it cannot fail */
     for (size_t i = 0; i < options->settings.n_join; i++) {
         seeds_add(federation, slice_str(options->settings.join[i]), NULL);
     }
@@ -286,7 +289,7 @@ void federation_stop(struct federation *federation)
         wan_link_close(federation->directory.members.items[i]->link);
     }
     uv_close((uv_handle_t *)&federation->timer, NULL);
-    uv_close((uv_handle_t *)&federation->replicator.timer, NULL);
+    replicator_stop(federation);
 }
 
 bool federation_is_idle(const struct federation *federation)

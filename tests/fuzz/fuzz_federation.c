@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "cluster/federation/acl_diff.h"
+#include "cluster/federation/acl_adoption.h"
 #include "cluster/federation/directory.h"
 #include "cluster/federation/fallback_protocol.h"
 #include "dns/forward/wan_query.h"
@@ -55,7 +55,11 @@ static void read_acl_response(struct test_store *store, struct slice bytes)
     struct acl_diff_plan plan;
     struct buf command = BUF_INIT;
     reg_read_begin(store->rd);
-    const int rc = acl_diff_plan(store->rd, bytes, 0, &plan);
+    int rc = acl_diff_plan(store->rd, bytes, 0, &plan);
+    if (rc == 0) {
+        const struct federation_settings settings = {.primary_datacenter = "dc1"};
+        rc = acl_adoption_plan(store->rd, &settings, FEATURE_VERSION, &plan, NULL);
+    }
     reg_read_end(store->rd);
     for (struct rd in = rd_of(buf_slice(&plan.commands)); rc == 0 && rd_left(&in) > 0;) {
         buf_add_slice(&command, rd_bytes(&in));

@@ -1,14 +1,24 @@
 """After random changes of tokens, policies and roles, every decision equals that of a model.
 
 The model has no caches. The pools of secrets, accessors and names are small, so they are reused.
+Restores, rebuilds and promotions change only the objects that a datacenter owns.
 """
 
+import copy
 import random
 
 import pytest
 
 from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
-from tests.system.datacenters.federation import lookup, register, secondary, settings
+from tests.system.datacenters.federation import (
+    KEY,
+    is_known,
+    lookup,
+    objects,
+    register,
+    secondary,
+    settings,
+)
 
 pytestmark = pytest.mark.ci
 
@@ -91,6 +101,13 @@ class Model:
         else:
             self.write(kind, key)
 
+    def fill(self):
+        """Create new objects in an empty primary."""
+        self.objects = {kind: {} for kind in self.objects}
+        for kind in ("policy", "role", "token"):
+            for _ in NAMES:
+                self.write(kind, None)
+
     def token(self, secret):
         return next((t for t in self.objects["token"].values() if t["SecretID"] == secret), {})
 
@@ -138,21 +155,23 @@ def differences(model, node):
     return [each for each in decisions(model, node) if each[1] != each[2]]
 
 
+def add_services(node):
+    for name in SERVICES:
+        register(node, name, "10.1.0.1")
+    query = {"Name": "db", "Service": {"Service": "db"}, "Token": QUERY_SECRET}
+    node.call("POST", "/v1/query", query)
+
+
 @pytest.mark.parametrize("rounds", [80, pytest.param(500, marks=pytest.mark.long)])
 def test_every_decision_equals_the_model(cluster, server, seed, rounds):
     servers = cluster(acl=True, config=settings("dc1"))
     config = {"datacenter": "dc1", "acl": {"tokens": {"agent": MANAGEMENT_TOKEN}}}
     agent = server(**client_options(servers, config, acl=True))
     model = Model(random.Random(seed), [*servers, agent])
-    for kind in ("policy", "role", "token"):
-        for _ in NAMES:
-            model.write(kind, None)
+    model.fill()
     replica = server(**secondary("dc2", servers[0]))
     for node in (servers[0], replica):
-        for name in SERVICES:
-            register(node, name, "10.1.0.1")
-        query = {"Name": "db", "Service": {"Service": "db"}, "Token": QUERY_SECRET}
-        node.call("POST", "/v1/query", query)
+        add_services(node)
     for node in (*servers, agent, replica):
         node.put("/v1/agent/token/dns", {"Token": DNS_SECRET})
 
@@ -163,3 +182,118 @@ def test_every_decision_equals_the_model(cluster, server, seed, rounds):
             until(f"{node.name} to equal the model", lambda n=node: not differences(model, n))
         for _ in range(model.rng.randint(1, 3)):
             model.change()
+
+
+class Federation:
+    """Two datacenters, of which dc2 has a client agent. Each of the EVENTS is a method."""
+
+    EVENTS = (
+        "rebuild_primary",
+        "restore_secondary",
+        "promote",
+        "rebuild_secondary",
+        "restore_primary",
+    )
+
+    def __init__(self, server, rng):
+        tokens = {"replication": MANAGEMENT_TOKEN, "agent": MANAGEMENT_TOKEN, "dns": DNS_SECRET}
+        acl = {"tokens": {"initial_management": MANAGEMENT_TOKEN, **tokens}}
+        self.primary = server(acl=True, config=settings("dc1", acl=acl, encrypt=KEY))
+        self.model = Model(rng, [self.primary])
+        self.model.fill()
+        self.secondary = server(**secondary("dc2", self.primary, acl=acl, encrypt=KEY))
+        self.primary.config.update(settings("dc1", self.secondary))
+        config = {"datacenter": "dc2", "acl": {"tokens": tokens}, "encrypt": KEY}
+        self.agent = server(**client_options(self.secondary, config, acl=True))
+        self.servers = {"dc1": self.primary, "dc2": self.secondary}
+        self.local = {node: {} for node in self.servers.values()}  # accessors, by secret
+        self.local_secrets, self.snapshots = [], {}
+        for node in self.servers.values():
+            add_services(node)
+
+    def change_local_tokens(self):
+        for node, tokens in self.local.items():
+            created = node.put("/v1/acl/token", {"Local": True})
+            tokens[created["SecretID"]] = created["AccessorID"]
+            self.local_secrets.append(created["SecretID"])
+            if self.model.rng.random() < 0.5:
+                node.delete(f"/v1/acl/token/{tokens.pop(self.model.rng.choice([*tokens]))}")
+
+    def differences(self, node):
+        local = self.local[self.servers[node.config["datacenter"]]]
+        wrong = [each for each in self.local_secrets if is_known(node, each) != (each in local)]
+        return wrong + differences(self.model, node)
+
+    def settle(self):
+        until("the replication", lambda: objects(self.secondary) == objects(self.primary))
+        for node in (self.primary, self.secondary):
+            assert not self.differences(node), node.name
+        until("the agent to equal the model", lambda: not self.differences(self.agent))
+
+    def save(self):
+        for node, local in self.local.items():
+            state = copy.deepcopy((local, self.model.objects, self.model.rules))
+            self.snapshots[node] = (node.request("GET", "/v1/snapshot").body, *state)
+
+    def restore(self, node):
+        """Return the global objects and their rules at the time of the snapshot."""
+        snapshot, *state = self.snapshots[node]
+        node.put("/v1/snapshot", snapshot)
+        self.local[node], *saved = copy.deepcopy(state)
+        return saved
+
+    def rebuild(self, node):
+        nodes = [node, self.agent] if node is self.servers["dc2"] else [node]
+        for each in reversed(nodes):
+            each.stop()
+            each.wipe()
+        for each in nodes:
+            each.start()
+        self.local[node] = {}
+
+    def restore_secondary(self):
+        self.restore(self.secondary)
+        assert not self.differences(self.secondary)  # at once
+
+    def restore_primary(self):
+        self.model.objects, self.model.rules = self.restore(self.primary)
+
+    def rebuild_secondary(self):
+        self.rebuild(self.secondary)
+        self.restore_secondary()
+
+    def rebuild_primary(self):
+        """The primary gets a new salt, and new objects with the same secrets."""
+        self.rebuild(self.primary)
+        self.model.fill()
+        add_services(self.primary)
+
+    def promote(self):
+        """The former primary returns as a secondary, after it has missed a change."""
+        self.primary, self.secondary = self.secondary, self.primary
+        self.model.writers = [self.primary]
+        for node in self.servers.values():
+            node.stop()
+            node.config["primary_datacenter"] = self.primary.config["datacenter"]
+        self.primary.start()
+        self.model.change()
+        self.secondary.start()
+
+
+@pytest.mark.parametrize("repeats", [1, pytest.param(5, marks=pytest.mark.long)])
+def test_restores_rebuilds_and_promotions_keep_every_decision(server, seed, repeats):
+    rng = random.Random(seed)
+    federation = Federation(server, rng)
+    events = [*Federation.EVENTS]
+    for _ in range(repeats - 1):
+        events += rng.sample(Federation.EVENTS, len(Federation.EVENTS))
+    for number, event in enumerate(events):
+        for step in range(2):
+            federation.model.change()
+            federation.change_local_tokens()
+            federation.settle()
+            if step == 0 and number % 3 == 0:
+                federation.save()
+        print(event)
+        getattr(federation, event)()
+        federation.settle()

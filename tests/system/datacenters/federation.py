@@ -63,3 +63,37 @@ def gauges(node):
 
 def gauge(node, suffix):
     return next(value for name, value in gauges(node).items() if name.endswith(suffix))
+
+
+def is_known(node, secret):
+    return node.request("GET", "/v1/acl/token/self", token=secret).status == 200
+
+
+def wait_known(node, secret, known=True):
+    until("the replication of a token", lambda: is_known(node, secret) == known)
+
+
+def replication(node):
+    return node.get("/v1/acl/replication", token=None)
+
+
+def wait_error(node, text):
+    until(f"the error {text!r}", lambda: text in replication(node)["LastErrorMessage"])
+
+
+def start_unready(server, **options):
+    """Start a server in which the management token does not work yet."""
+    node = server(start=False, **options)
+    node.start(wait=False)
+    return node
+
+
+def objects(node):
+    """Return the global ACL objects without their indexes and secrets."""
+    lists = [node.get(f"/v1/acl/{kind}") for kind in ("policies", "roles", "tokens")]
+    return [
+        {key: value for key, value in each.items() if not key.endswith(("Index", "SecretID"))}
+        for listed in lists
+        for each in listed
+        if not each.get("Local")
+    ]

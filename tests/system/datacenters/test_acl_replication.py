@@ -11,11 +11,17 @@ from tests.system.datacenters.federation import (
     KEY,
     UNREACHABLE,
     gauge,
+    is_known,
     lookup,
+    objects,
     register,
+    replication,
     secondary,
     settings,
+    start_unready,
+    wait_error,
     wait_federated,
+    wait_known,
     wait_unreachable,
 )
 
@@ -24,40 +30,6 @@ pytestmark = pytest.mark.ci
 READ_KEYS = 'key_prefix "" { policy = "read" }'
 READ_CATALOG = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
 RECOVERY_TOKEN = "22222222-3333-4444-5555-666666666666"
-
-
-def is_known(node, secret):
-    return node.request("GET", "/v1/acl/token/self", token=secret).status == 200
-
-
-def wait_known(node, secret, known=True):
-    until("the replication of a token", lambda: is_known(node, secret) == known)
-
-
-def replication(node):
-    return node.get("/v1/acl/replication", token=None)
-
-
-def wait_error(node, text):
-    until(f"the error {text!r}", lambda: text in replication(node)["LastErrorMessage"])
-
-
-def start_unready(server, **options):
-    """Start a server in which the management token does not work yet."""
-    node = server(start=False, **options)
-    node.start(wait=False)
-    return node
-
-
-def objects(node):
-    """Return the global ACL objects without their indexes and secrets."""
-    lists = [node.get(f"/v1/acl/{kind}") for kind in ("policies", "roles", "tokens")]
-    return [
-        {key: value for key, value in each.items() if not key.endswith(("Index", "SecretID"))}
-        for listed in lists
-        for each in listed
-        if not each.get("Local")
-    ]
 
 
 @pytest.fixture(scope="module")
@@ -253,6 +225,7 @@ def test_existing_acls_are_replaced_only_on_request(server):
     shared = primary.create_token(READ_KEYS)
     node = server(acl=True, config=settings("dc2"))
     own = node.create_token(READ_KEYS)
+    local = node.put("/v1/acl/token", {"Local": True})["SecretID"]
     node.config.update(settings("dc2", primary, primary_datacenter="dc1"))
     node.config["acl"]["tokens"]["replication"] = MANAGEMENT_TOKEN
     node.restart()
@@ -263,8 +236,8 @@ def test_existing_acls_are_replaced_only_on_request(server):
     node.config["acl"]["replace_with_primary"] = True
     node.restart()
     wait_known(node, shared)
-    assert not is_known(node, own)
-    assert objects(node) == objects(primary)
+    until("the replication", lambda: objects(node) == objects(primary))
+    assert not is_known(node, own) and is_known(node, local)
 
 
 def test_a_secondary_replaces_a_lost_primary_which_then_returns(server):

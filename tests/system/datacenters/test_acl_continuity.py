@@ -1,0 +1,197 @@
+"""Tokens survive when datacenters move from Consul, are restored, or are rebuilt.
+
+tests/system/acl/test_token_model.py tests random sequences of such events.
+"""
+
+import uuid
+
+import msgpack
+import pytest
+
+from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
+from tests.system.datacenters.federation import (
+    KEY,
+    gauge,
+    is_known,
+    lookup,
+    objects,
+    register,
+    secondary,
+    settings,
+    start_unready,
+    wait_error,
+    wait_known,
+)
+from tests.system.migration.consul_snapshots import (
+    archive_of,
+    record,
+    records_of,
+    secrets_by_description,
+    snapshot_of,
+)
+from tests.system.migration.consul_stand_in import CONSUL_TOKEN, ConsulStandIn
+from tests.system.migration.following import follow, take_over
+
+pytestmark = pytest.mark.ci
+
+SECRETS = secrets_by_description()
+GLOBAL, LOCAL = SECRETS["app"], SECRETS["identity"]
+PRIMARY_SNAPSHOT = snapshot_of("acl").read_bytes()
+READER = {"Local": True, "ServiceIdentities": [{"ServiceName": "web"}]}
+
+
+def secondary_snapshot():
+    """Return the sample without its bootstrap index, which only Consul's primary has."""
+    header, records = records_of(PRIMARY_SNAPSHOT)
+    kept = (each for each in records if "acl-token-bootstrap" not in str(each))
+    encoded = (record(*each, unicode_errors="surrogateescape") for each in kept)
+    return archive_of(msgpack.packb(header) + b"".join(encoded), index=header["LastIndex"])
+
+
+def start_primary(server, management=CONSUL_TOKEN):
+    acl = {"tokens": {"initial_management": management}}
+    node = server(acl=True, start=False, config=settings("dc1", acl=acl, encrypt=KEY))
+    node.token = management
+    node.start()
+    return node
+
+
+def start_secondary(server, primary):
+    """Start a secondary whose primary is not running."""
+    tokens = {"initial_management": CONSUL_TOKEN, "replication": CONSUL_TOKEN}
+    node = start_unready(server, **secondary("dc2", primary, acl={"tokens": tokens}, encrypt=KEY))
+    node.token = CONSUL_TOKEN
+    wait_error(node, "is unreachable")
+    return node
+
+
+def test_datacenters_that_moved_separately_keep_all_tokens_when_they_connect(server):
+    primary = start_primary(server)
+    primary.stop()
+    node = start_secondary(server, primary)
+    node.put("/v1/snapshot", secondary_snapshot())
+    register(node, "web", "10.2.0.1")
+    query = {"Name": "all", "Service": {"Service": "web"}, "Token": CONSUL_TOKEN}
+    node.call("POST", "/v1/query", query)
+    dns, unused = (node.put("/v1/acl/token", READER) for _ in range(2))
+    tokens = {"agent": CONSUL_TOKEN, "dns": dns["SecretID"]}
+    config = {"datacenter": "dc2", "encrypt": KEY, "acl": {"tokens": tokens}}
+    agent = server(start=False, **client_options(node, config, acl=True))
+    agent.token = CONSUL_TOKEN
+    agent.start()
+
+    primary.start()
+    wait_error(node, "move the primary too")
+    assert is_known(node, GLOBAL)
+    primary.put("/v1/snapshot", PRIMARY_SNAPSHOT)
+    wait_known(agent, primary.put("/v1/acl/token", {})["SecretID"])
+    until("the replication", lambda: objects(node) == objects(primary))
+
+    # An endpoint of the agent itself needs the token in the agent's cache.
+    assert agent.request("GET", "/v1/agent/services", token=unused["SecretID"]).status == 200
+    assert agent.request("GET", "/v1/agent/services", token=str(uuid.uuid4())).status == 403
+    for each in (node, agent):
+        assert is_known(each, GLOBAL) and is_known(each, LOCAL)
+        assert each.get("/v1/query/all/execute", token=None)["Nodes"]
+    assert "10.2.0.1" in lookup(agent, "web.service.consul")[1]
+    assert {GLOBAL, LOCAL} <= {token["SecretID"] for token in node.get("/v1/acl/tokens")}
+    path = f"/v1/acl/token/{unused['AccessorID']}"
+    assert node.put(path, {**unused, "Description": "changed"})["Description"] == "changed"
+    duplicate = node.request("PUT", "/v1/acl/token", {"Local": True, "SecretID": LOCAL})
+    assert "already in use" in duplicate.text
+    node.delete(path)
+    secret = unused["SecretID"]
+    until("403", lambda: agent.request("GET", "/v1/agent/services", token=secret).status == 403)
+
+
+def test_a_join_does_not_delete_global_tokens_that_were_created_after_the_move(server):
+    primary, node = start_primary(server), server(acl=True, config=settings("dc2", encrypt=KEY))
+    primary.put("/v1/snapshot", PRIMARY_SNAPSHOT)
+    node.config["acl"]["tokens"] = {"replication": CONSUL_TOKEN}
+    node.restart()
+    node.put("/v1/snapshot", secondary_snapshot())
+    node.token = CONSUL_TOKEN
+    own = node.put("/v1/acl/token", {})["SecretID"]
+    node.config.update(settings("dc2", primary, primary_datacenter="dc1"))
+    node.restart()
+    wait_error(node, "has its own tokens")
+    assert is_known(node, own)
+
+
+def test_the_configured_management_token_only_sets_up_a_new_secondary(server):
+    primary = server(acl=True, config=settings("dc1"))
+    token = primary.create_token('acl = "write"')
+    setup = str(uuid.uuid4())
+    tokens = {"initial_management": setup, "replication": token}
+    node = server(**secondary("dc2", primary, acl={"tokens": tokens}))
+    local = node.put("/v1/acl/token", {"Local": True})["SecretID"]
+    revoked = node.put("/v1/acl/token", {})
+    snapshot = node.request("GET", "/v1/snapshot").body
+    node.delete(f"/v1/acl/token/{revoked['AccessorID']}")
+    assert node.request("PUT", "/v1/snapshot", snapshot, token=setup).status == 403
+    report = node.put("/v1/snapshot?report", snapshot)
+    assert report["TokensRestored"]["Count"] == report["TokensRemoved"]["Count"] == 0
+
+    for each in (primary, node):
+        each.stop()
+    node.wipe()
+    node.start(wait=False)
+    wait_error(node, "is unreachable")
+    assert "initial_management" in node.request("PUT", "/v1/snapshot", snapshot).text
+    for method, path in [("GET", "/v1/snapshot"), ("PUT", "/v1/kv/a"), ("GET", "/v1/acl/tokens")]:
+        assert node.request(method, path, token=setup).status == 403
+    node.put("/v1/snapshot", snapshot, token=setup)
+    assert is_known(node, local) and is_known(node, MANAGEMENT_TOKEN)
+    primary.start()
+    wait_known(node, revoked["SecretID"], False)
+    assert is_known(node, local)
+
+
+@pytest.mark.parametrize("is_dedicated", [False, True])
+def test_a_rebuilt_primary_revokes_nothing_before_its_restore(server, is_dedicated):
+    primary = server(acl=True, config=settings("dc1"))
+    token = primary.create_token('acl = "write"')
+    node = server(**secondary("dc2", primary, token if is_dedicated else MANAGEMENT_TOKEN))
+    snapshot = primary.request("GET", "/v1/snapshot").body
+    primary.stop()
+    primary.wipe()
+    primary.start()
+    wait_error(node, "is new and")
+    assert is_known(node, token)
+    primary.put("/v1/snapshot", snapshot)
+    wait_known(node, primary.put("/v1/acl/token", {})["SecretID"])
+
+
+def test_replication_pauses_while_the_secondary_follows_consul(server, tmp_path):
+    primary = start_primary(server)
+    primary.stop()
+    node = start_secondary(server, primary)
+    with ConsulStandIn(tmp_path / "fence") as consul:
+        del consul.nodes["host-a"]
+        consul.agent["Config"]["Datacenter"] = "dc2"
+        follow([node], consul)
+        assert is_known(node, GLOBAL) and is_known(node, LOCAL)
+        node.wait_logged("ACL replication is suspended")
+        until("the end of the error", lambda: gauge(node, "acl_replication.failing") == 0)
+        primary.start()
+        primary.put("/v1/snapshot", PRIMARY_SNAPSHOT)
+        later = primary.put("/v1/acl/token", {})["SecretID"]
+        until("the link", lambda: node.request("GET", "/v1/status/leader?dc=dc1").status == 200)
+        assert not is_known(node, later)
+        take_over(node, consul)
+    wait_known(node, later)
+    assert is_known(node, GLOBAL) and is_known(node, LOCAL)
+    assert {GLOBAL, LOCAL, later} <= {token["SecretID"] for token in node.get("/v1/acl/tokens")}
+
+
+def test_a_secondary_keeps_consuls_tokens_until_the_primary_has_moved(server, tmp_path):
+    primary = start_primary(server, MANAGEMENT_TOKEN)
+    primary.put("/v1/acl/token", {})
+    node = server(**secondary("dc2", primary, encrypt=KEY))
+    with ConsulStandIn(tmp_path / "fence") as consul:
+        del consul.nodes["host-a"]
+        consul.agent["Config"]["Datacenter"] = "dc2"
+        follow([node], consul)
+        take_over(node, consul)
+    wait_error(node, "move the primary too")
+    assert is_known(node, GLOBAL)
