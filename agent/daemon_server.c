@@ -247,6 +247,7 @@ static struct federation_settings daemon_federation_settings(const struct daemon
         .n_join = c->join_wan.n,
         .data_dir = c->dev ? NULL : c->data_dir,
         .primary_datacenter = c->primary_datacenter,
+        .has_server_key = c->encrypt_servers != NULL && c->encrypt_servers[0] != '\0',
         .replaces_own_acls = c->acl_replace_with_primary,
         .fallback_datacenters = c->fallback_datacenters.items,
         .n_fallback_datacenters = c->fallback_datacenters.n,

@@ -139,7 +139,9 @@ enum agent_call_kind {
     /* Only between servers (federation/acl_diff.h). The body of an error is its text. */
     AGENT_CALL_ACL_DIFF,
     /* Likewise (federation/fallback_protocol.h). */
-    AGENT_CALL_FALLBACK
+    AGENT_CALL_FALLBACK,
+    /* Likewise (federation/keyring_protocol.h). */
+    AGENT_CALL_KEYRING
 };
 
 enum agent_leave {

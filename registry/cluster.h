@@ -68,12 +68,12 @@ struct reg_cluster_view {
     uint64_t term;
     unsigned n;
     struct reg_server servers[REG_SERVERS_MAX]; /* sorted by name; ourselves among them */
-    /* May clients be sent to this server? May another one be stopped now? raft/membership/ready.h has the
-     * rules. Without a `not_...` text it is so. */
+    /* May clients be sent to this server? May another one be stopped now? raft/membership/ready.h
+     * has the rules. Without a `not_...` text it is so. */
     char not_ready[REG_WHY];
     char not_settled[REG_WHY];
-    bool leader_elsewhere; /* a server that this one reaches is ready and has a leader */
-    bool quorum_elsewhere; /* the same, or the servers that it cannot reach may have a quorum */
+    bool leader_elsewhere;  /* a server that this one reaches is ready and has a leader */
+    bool quorum_elsewhere;  /* the same, or the servers that it cannot reach may have a quorum */
     uint8_t cluster_id[16]; /* zeros until this server is a member of a cluster */
 };
 
@@ -112,6 +112,9 @@ struct reg_keyring {
     enum reg_keyring_op op;
     struct slice key; /* in base64; none to list */
     bool local;       /* ask this server alone */
+    /* For another datacenter (registry/federation.h): */
+    struct slice token;
+    bool only_verifies; /* change nothing, but fail if the change would break a link */
     /* The answer: */
     unsigned n_servers; /* this one, and those that are alive */
     unsigned n_failed;
@@ -127,7 +130,7 @@ struct reg_cluster_req {
     enum reg_cluster_op op;
     struct slice target;
     bool prune;
-    bool wan; /* JOIN and FORCE_LEAVE: the request is for registry/federation.h */
+    bool wan; /* JOIN, FORCE_LEAVE and KEYRING: the request is for registry/federation.h */
     uint64_t index;
     struct reg_keyring *keyring;
     /* Answer. 0; E_NOTFOUND: no such server; E_NOTLEADER: no leader in time; E_CONN: JOIN reached

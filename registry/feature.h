@@ -72,6 +72,7 @@ enum {
     FEATURE_EARLIER_SALTS = 13,     /* a secondary keeps the salts that it replaces (acl_salts.h) */
     FEATURE_SECONDARY_RESTORE = 13, /* REG_RESTORE_SECONDARY */
     FEATURE_ACL_ANCESTRY = 13,      /* the primary describes the origin of its ACLs (acl_diff.h) */
+    FEATURE_WAN_KEYRING = 13,       /* keyring operations reach the other datacenters */
 
     FEATURE_SHARED_TUNNELS = 13, /* forwarded requests share HTTP/2 tunnels */
     FEATURE_AGENT_VERSION = 13,  /* agents get this version and zones, and store more state */

@@ -51,6 +51,7 @@ struct reg_acl_replication {
 
 struct reg_federation {
     atomic_bool is_used; /* another datacenter is known */
+    bool shares_keyring; /* the links use the keys of `encrypt`, and not encrypt_servers */
     /* Returns false if no other datacenter has this name. */
     bool (*find)(struct reg_federation *self, struct slice name, struct reg_datacenter *out);
     /* Lists the other datacenters, the nearest first. Returns their number. */
@@ -64,8 +65,9 @@ struct reg_federation {
     struct reg_acl_replication (*acl_replication)(struct reg_federation *self);
     /* Opens a tunnel to req->datacenter. Returns 0, E_FULL or E_CANCELED. */
     int (*open_tunnel)(struct reg_federation *self, struct reg_tunnel_req *req);
-    /* Takes REG_CLUSTER_JOIN with an address, or REG_CLUSTER_FORCE_LEAVE with "node.datacenter".
-     * Returns 0, E_FULL or E_CANCELED. */
+    /* Takes REG_CLUSTER_JOIN with an address, REG_CLUSTER_FORCE_LEAVE with "node.datacenter", or
+     * REG_CLUSTER_KEYRING with a datacenter. The last reports every failure in req->code. Returns
+     * 0, E_FULL or E_CANCELED. */
     int (*submit)(struct reg_federation *self, struct reg_cluster_req *req);
 };
 

@@ -1,7 +1,15 @@
-/* operator/keyring: the join secrets of all servers, which Consul uses for its gossip. */
+/* operator/keyring: the join secrets of all servers, which Consul uses for its gossip.
+ *
+ * In a federation, a request passes through these phases, one datacenter at a time:
+ *
+ *     VERIFY the other datacenters ─► LOCAL ─► REMOTE: the other datacenters
+ *
+ * A list skips the first. After it, each datacenter can apply the change without breaking a link.
+ */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"
+#include "registry/federation.h"
 
 struct keyring_body {
     struct slice key;
@@ -76,11 +84,11 @@ static void refuse_keyring(struct api_req *r,
         failed, asked, node, dc, why, dc, failed, asked, node, why);
 }
 
-static void add_pool(struct json *j, const struct api_req *r, const struct reg_keyring *k, bool wan)
+static void add_pool(struct json *j, const char *datacenter, const struct reg_keyring *k, bool wan)
 {
     json_obj(j);
     json_put_bool(j, "WAN", wan);
-    json_put_cstr(j, "Datacenter", r->server->datacenter);
+    json_put_cstr(j, "Datacenter", datacenter);
     json_put_cstr(j, "Segment", "");
     for (int primary = 0; primary < 2; primary++) {
         json_key(j, primary ? "PrimaryKeys" : "Keys");
@@ -97,8 +105,107 @@ static void add_pool(struct json *j, const struct api_req *r, const struct reg_k
     json_obj_end(j);
 }
 
+/* ---- all datacenters ---- */
+
+enum keyring_phase { KEYRING_VERIFY, KEYRING_LOCAL, KEYRING_REMOTE };
+
+struct keyring_round {
+    enum keyring_phase phase;
+    struct reg_keyring request;
+    struct reg_keyring own; /* the result of this datacenter */
+    unsigned n_others;
+    unsigned position; /* among the other datacenters */
+    struct reg_datacenter *others;
+    struct reg_keyring *results; /* of the others; n_servers is 0 after a failure */
+    struct buf *failures;
+};
+
+static void keyring_add_counts(struct reg_keyring *total, const struct reg_keyring *part)
+{
+    total->n_servers += part->n_servers;
+    for (unsigned i = 0; i < part->n_keys; i++) {
+        unsigned k = 0;
+        while (k < total->n_keys && strcmp(total->keys[k].text, part->keys[i].text) != 0) {
+            k++;
+        }
+        if (k < total->n_keys) {
+            total->keys[k].servers += part->keys[i].servers;
+            total->keys[k].primaries += part->keys[i].primaries;
+        } else if (k < REG_KEYS_MAX) {
+            total->keys[total->n_keys++] = part->keys[i];
+        }
+    }
+}
+
+static void keyring_reply_list(struct api_req *r, const struct keyring_round *round)
+{
+    struct reg_keyring total = round->own;
+    struct json j = json_to(api_buf(r));
+    for (unsigned i = 0; i < round->n_others; i++) {
+        keyring_add_counts(&total, &round->results[i]);
+    }
+    json_arr(&j);
+    if (!round->request.local) {
+        add_pool(&j, r->server->datacenter, &total, true);
+    }
+    add_pool(&j, r->server->datacenter, &round->own, false);
+    for (unsigned i = 0; i < round->n_others; i++) {
+        if (round->results[i].n_servers > 0) {
+            add_pool(&j, round->others[i].name, &round->results[i], false);
+        }
+    }
+    json_arr_end(&j);
+    api_reply_json(r, buf_slice(j.b));
+}
+
+static void keyring_reply_round(struct api_req *r, const struct keyring_round *round)
+{
+    const struct slice failures = buf_slice(round->failures);
+    if (failures.len > 0 && round->request.op == REG_KEYRING_LIST) {
+        api_reply_error(
+            r, 500,
+            "Cannot list the keys of all datacenters.%.*s Use -local-only for those of this server",
+            SLICE_ARGS(failures));
+    } else if (failures.len > 0) {
+        api_reply_error(
+            r, 500,
+            "The keys were changed in %s, but not in all datacenters.%.*s Repeat the command there",
+            r->server->datacenter, SLICE_ARGS(failures));
+    } else if (round->request.op == REG_KEYRING_LIST) {
+        keyring_reply_list(r, round);
+    } else {
+        api_reply_empty(r);
+    }
+}
+
+static void keyring_continue(struct api_req *r);
+
+static void keyring_on_remote(struct api_req *r, const struct reg_cluster_req *q)
+{
+    struct keyring_round *round = r->user;
+    const char *datacenter = round->others[round->position++].name;
+    if (q->code != 0 && round->phase == KEYRING_VERIFY) {
+        api_reply_error(
+            r, 500,
+            "No key was changed, because that could break the link to the datacenter %s: %s",
+            datacenter, q->why.text);
+        return;
+    }
+    if (q->code != 0) {
+        *q->keyring = round->request;
+    }
+    /* A list omits the datacenters that deny the token or have an older release. */
+    const bool is_omitted =
+        round->request.op == REG_KEYRING_LIST && (q->code == E_DENIED || q->code == E_UNSUPPORTED);
+    if (q->code != 0 && !is_omitted) {
+        buf_printf(round->failures, " %s: %s.", datacenter, q->why.text);
+    }
+    keyring_continue(r);
+}
+
 static void on_keys(struct api_req *r, const struct reg_cluster_req *q)
 {
+    struct keyring_round *round = r->user;
     const struct reg_keyring *k = q->keyring;
     if (q->code == E_UNSUPPORTED) {
         refuse_keyring(r, 1, 1, r->server->node,
@@ -108,30 +215,55 @@ static void on_keys(struct api_req *r, const struct reg_cluster_req *q)
         handler_cluster_failed(r, q);
     } else if (k->n_failed > 0) {
         refuse_keyring(r, k->n_failed, k->n_servers, k->failed, k->why.text);
-    } else if (k->op != REG_KEYRING_LIST) {
-        api_reply_empty(r);
     } else {
-        struct json j = json_to(api_buf(r));
-        json_arr(&j);
-        if (!k->local) {
-            add_pool(&j, r, k, true);
-        }
-        add_pool(&j, r, k, false);
-        json_arr_end(&j);
-        api_reply_json(r, buf_slice(j.b));
+        round->phase = KEYRING_REMOTE;
+        round->position = 0;
+        keyring_continue(r);
+    }
+}
+
+static void keyring_continue(struct api_req *r)
+{
+    struct keyring_round *round = r->user;
+    struct reg_cluster_req q = {.op = REG_CLUSTER_KEYRING, .keyring = &round->own};
+    if (round->phase != KEYRING_LOCAL && round->position < round->n_others) {
+        q.wan = true;
+        q.target = slice_str(round->others[round->position].name);
+        q.keyring = &round->results[round->position];
+        *q.keyring = round->request;
+        q.keyring->only_verifies = round->phase == KEYRING_VERIFY;
+        api_cluster(r, &q, keyring_on_remote);
+    } else if (round->phase != KEYRING_REMOTE) {
+        round->own = round->request;
+        api_cluster(r, &q, on_keys);
+    } else {
+        keyring_reply_round(r, round);
     }
 }
 
 static void ask(struct api_req *r, enum reg_keyring_op op, struct slice key, bool local)
 {
-    struct reg_keyring *k = api_alloc(r, sizeof *k);
-    *k = (struct reg_keyring){.op = op, .key = key, .local = local};
-    const struct reg_cluster_req q = {.op = REG_CLUSTER_KEYRING, .keyring = k};
-    if (r->server->cluster != NULL) {
-        api_cluster(r, &q, on_keys);
-    } else {
+    struct reg_federation *federation = r->server->federation;
+    if (r->server->cluster == NULL) {
         refuse_keyring(r, 1, 1, r->server->node, "this server is not running in cluster mode");
+        return;
     }
+    struct keyring_round *round = api_alloc(r, sizeof *round);
+    *round =
+        (struct keyring_round){.phase = op == REG_KEYRING_LIST ? KEYRING_LOCAL : KEYRING_VERIFY,
+                               .request = {.op = op, .key = key, .local = local, .token = r->token},
+                               .failures = api_buf(r)};
+    if (!local && reg_federation_is_used(federation) && federation->shares_keyring) {
+        round->others = api_alloc(r, REG_DATACENTERS_MAX * sizeof *round->others);
+        round->n_others = federation->datacenters(federation, round->others);
+        round->results = api_alloc(r, (round->n_others + 1) * sizeof *round->results);
+    }
+    if (r->token.len == 0 && r->acl != NULL) {
+        round->request.token =
+            acl_own_get(r->server->acl, ACL_OWN_DEFAULT, api_alloc(r, ACL_SECRET_MAX + 1));
+    }
+    r->user = round;
+    keyring_continue(r);
 }
 
 void operator_keyring_get(struct api_req *r)

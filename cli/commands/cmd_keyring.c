@@ -126,7 +126,8 @@ const struct cli_command cli_keyring = {
     .help =
         "Lists and changes the cluster encryption keys (the setting `encrypt`) on all servers. "
         "Servers use these keys to authenticate each other and to encrypt their traffic. To rotate "
-        "a key, run -install and then -use with the new key, and -remove with the old key.",
+        "a key, run -install and then -use with the new key, and -remove with the old key. "
+        "Each step also applies to the other datacenters, unless `encrypt_servers` is set.",
     .example =
         "key=$(rollcall keygen)\n"
         "rollcall keyring -install=\"$key\"\n"

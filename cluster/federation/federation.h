@@ -25,6 +25,7 @@ struct federation_settings {
     size_t n_fallback_datacenters;
     const char *const *fallback_services; /* route_fallback.services; none: all */
     size_t n_fallback_services;
+    bool has_server_key; /* encrypt_servers */
     bool imports_routes; /* route_imports */
     bool translates;     /* translate_wan_addrs */
 };
@@ -65,7 +66,7 @@ void federation_accept(struct federation *federation,
 void federation_update(struct federation *federation);
 /* Closes all connections, and cancels all requests. */
 void federation_stop(struct federation *federation);
-/* Returns true if no proposal is in flight. */
+/* Returns true if no proposal or keyring operation is in flight. */
 bool federation_is_idle(const struct federation *federation);
 /* Frees a stopped federation after its loop has ended. NULL is allowed. */
 void federation_free(struct federation *federation);

@@ -78,6 +78,9 @@ struct federation {
     struct list acl_sources; /* those of them that replicate ACLs from this server */
     struct acl_replicator replicator;
     struct fallback_watcher fallback;
+    struct list keyring_calls; /* to other datacenters */
+    struct list keyring_tasks; /* from them */
+    unsigned n_keyring_tasks;
     uint64_t last_call_id;
     struct list seeds; /* join addresses */
     unsigned n_seeds;
@@ -191,6 +194,22 @@ void fallback_on_response(struct federation *federation,
                           const struct agent_response *response);
 /* Abandons the current round. */
 void fallback_reset(struct federation *federation);
+
+/* ---- keyring_calls.c ---- */
+
+/* Sends the REG_CLUSTER_KEYRING @request to its datacenter, and replies to it in any case. */
+void keyring_calls_add(struct federation *federation, struct reg_cluster_req *request);
+/* Takes a RESPONSE. It ignores those to other calls. */
+void keyring_calls_on_response(struct federation *federation,
+                               const struct agent_response *response);
+/* Fails the calls that have timed out, or all of them if the federation has stopped. */
+void keyring_calls_tick(struct federation *federation);
+/* Serves an AGENT_CALL_KEYRING. Returns an error if @conn must be closed. */
+int keyring_tasks_add(struct federation *federation,
+                      struct cluster_conn *conn,
+                      const struct agent_call *call);
+/* Discards the responses for @conn, which is closing. */
+void keyring_tasks_detach(struct federation *federation, const struct cluster_conn *conn);
 
 /* ---- known_servers_uv.c ---- */
 

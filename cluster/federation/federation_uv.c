@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "cluster/client/dial/server_list.h"
+#include "transport/keyring.h"
 
 enum { REQUESTS_MAX = 64, TUNNELS_OPENING_MAX = 256 };
 
@@ -183,6 +184,9 @@ static void federation_take_requests(struct federation *federation)
         } else if (req->op == REG_CLUSTER_JOIN) {
             seeds_add(federation, req->target, req);
             continue;
+        } else if (req->op == REG_CLUSTER_KEYRING) {
+            keyring_calls_add(federation, req);
+            continue;
         } else {
             federation_force_leave(federation, req);
         }
@@ -199,15 +203,16 @@ static void federation_on_tick(uv_timer_t *timer)
     inbound_tick(federation);
     seeds_tick(federation);
     fallback_tick(federation);
+    keyring_calls_tick(federation);
     federation->dirty = true;
 }
 
 static void federation_update_timer(struct federation *federation)
 {
-    const bool is_needed = federation->directory.members.len > 0 ||
-                           federation->n_seeds + federation->n_inbound > 0 ||
-                           replicator_is_configured(federation) ||
-                           federation->options.settings.n_fallback_datacenters > 0;
+    const bool is_needed =
+        federation->directory.members.len > 0 || federation->n_seeds + federation->n_inbound > 0 ||
+        !list_empty(&federation->keyring_calls) || replicator_is_configured(federation) ||
+        federation->options.settings.n_fallback_datacenters > 0;
     if (!is_needed) {
         (void)uv_timer_stop(&federation->timer); /* neither call can fail */
     } else if (!uv_is_active((uv_handle_t *)&federation->timer)) {
@@ -253,6 +258,8 @@ struct federation *federation_new(const struct federation_options *options)
     federation->directory.self.server = options->settings.self;
     federation->port.open_tunnel = federation_open_tunnel;
     federation->port.submit = federation_submit;
+    federation->port.shares_keyring =
+        !options->settings.has_server_key && !keyring_is_empty(options->trust->keys);
     snapshot_init(federation);
     tunnel_opener_init(&federation->tunnels,
                        &(struct tunnel_opener_options){.loop = options->loop,
@@ -267,6 +274,8 @@ struct federation *federation_new(const struct federation_options *options)
     list_init(&federation->inbound);
     list_init(&federation->acl_sources);
     list_init(&federation->seeds);
+    list_init(&federation->keyring_calls);
+    list_init(&federation->keyring_tasks);
     (void)uv_timer_init(options->loop, &federation->timer); /* it cannot fail */
     for (size_t i = 0; i < options->settings.n_join; i++) {
         seeds_add(federation, slice_str(options->settings.join[i]), NULL);
@@ -284,6 +293,7 @@ void federation_stop(struct federation *federation)
     federation_take_requests(federation);
     tunnel_opener_stop(&federation->tunnels);
     seeds_close_all(federation);
+    keyring_calls_tick(federation);
     inbound_close_all(federation);
     for (size_t i = 0; i < federation->directory.members.len; i++) {
         wan_link_close(federation->directory.members.items[i]->link);
@@ -294,7 +304,9 @@ void federation_stop(struct federation *federation)
 
 bool federation_is_idle(const struct federation *federation)
 {
-    return federation->replicator.n_proposals + federation->fallback.n_proposals == 0;
+    return federation->replicator.n_proposals + federation->fallback.n_proposals +
+               federation->n_keyring_tasks ==
+           0;
 }
 
 void federation_free(struct federation *federation)

@@ -27,6 +27,7 @@ static void inbound_close(struct inbound *inbound)
     list_remove(&inbound->link);
     list_remove(&inbound->source_link);
     acl_source_free(inbound->acl_source);
+    keyring_tasks_detach(inbound->federation, inbound->conn);
     inbound->federation->n_inbound--;
     cluster_conn_close(inbound->conn);
     free(inbound);
@@ -194,6 +195,10 @@ static int inbound_take_call(struct inbound *inbound, struct slice payload)
     }
     if (call.kind == AGENT_CALL_FALLBACK) {
         return inbound_respond_fallback(inbound, &call);
+    }
+    if (call.kind == AGENT_CALL_KEYRING &&
+        reg_rules(inbound->federation->options.state.store) >= FEATURE_WAN_KEYRING) {
+        return keyring_tasks_add(inbound->federation, inbound->conn, &call);
     }
     return wan_respond(
         inbound->conn,

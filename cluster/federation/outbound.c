@@ -145,6 +145,7 @@ static void link_on_response(struct wan_link *link, struct slice payload)
         replicator_on_response(federation, &response);
     }
     fallback_on_response(federation, member->server.datacenter, &response);
+    keyring_calls_on_response(federation, &response);
 }
 
 /* The response to a heartbeat can wait behind other data. */

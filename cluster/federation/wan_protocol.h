@@ -6,7 +6,7 @@
  *     HEARTBEAT (empty) ─────────────────────►
  *           ◄───────────────────────────────── HEARTBEAT with a struct wan_status
  *     CALL ──────────────────────────────────►
- *           ◄───────────────────────────────── RESPONSE (acl_diff.h, fallback_protocol.h)
+ *           ◄───────────────────────────────── RESPONSE (acl_diff.h, *_protocol.h)
  *     FORGET "node.datacenter" ──────────────►
  *
  * HELLO and WELCOME both have a struct wan_hello. A tunnel sends the same HELLO, and receives an

@@ -6,6 +6,7 @@
 #include "cluster/federation/acl_adoption.h"
 #include "cluster/federation/directory.h"
 #include "cluster/federation/fallback_protocol.h"
+#include "cluster/federation/keyring_protocol.h"
 #include "dns/forward/wan_query.h"
 #include "registry/prepared/prepared_run.h"
 #include "registry/routes/route_fallback.h"
@@ -38,7 +39,12 @@ static void read_requests(struct test_store *store, struct slice bytes)
 {
     struct acl_diff_request acls;
     struct fallback_request fallback;
+    struct reg_keyring change;
+    struct reg_keyring keys;
     struct buf response = BUF_INIT;
+    if (keyring_result_decode(bytes, &keys) == 0 && keyring_request_decode(bytes, &change) == 0) {
+        (void)keyring_judge_step(&change, &keys);
+    }
     if (acl_diff_request_decode(bytes, &acls) == 0) {
         reg_read_begin(store->rd);
         (void)acl_diff_respond(store->rd, &acls, &response);
