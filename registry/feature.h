@@ -73,6 +73,7 @@ enum {
     FEATURE_SECONDARY_RESTORE = 13, /* REG_RESTORE_SECONDARY */
     FEATURE_ACL_ANCESTRY = 13,      /* the primary describes the origin of its ACLs (acl_diff.h) */
     FEATURE_WAN_KEYRING = 13,       /* keyring operations reach the other datacenters */
+    FEATURE_WAN_IDENTITY = 13, /* servers store cluster IDs, and exchange removed WAN members */
 
     FEATURE_SHARED_TUNNELS = 13, /* forwarded requests share HTTP/2 tunnels */
     FEATURE_AGENT_VERSION = 13,  /* agents get this version and zones, and store more state */

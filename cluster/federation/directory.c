@@ -76,6 +76,14 @@ static int member_order(const void *a, const void *b)
     return order != 0 ? order : strcmp(left->name, right->name);
 }
 
+/* Makes @member newer than its known removal, even if the clocks of the servers differ. */
+static void directory_renew(struct directory *directory, struct wan_member *member)
+{
+    const uint64_t removed_ms =
+        wan_removals_take(&directory->removals, wan_server_key(&member->server));
+    member->since_ms = MAX(member->since_ms, MAX(directory->now_ms, removed_ms));
+}
+
 /* Returns the member with the name of @server, which is added if necessary, or NULL at a limit. */
 static struct wan_member *directory_add(struct directory *directory,
                                         const struct reg_wan_server *server)
@@ -96,6 +104,7 @@ static struct wan_member *directory_add(struct directory *directory,
         return NULL;
     }
     member->server = *server;
+    directory_renew(directory, member);
     qsort((void *)directory->members.items, directory->members.len, sizeof(struct wan_member *),
           member_order);
     return member;
@@ -106,16 +115,31 @@ static void member_set_address(struct wan_member *member, const char *host, uint
     (void)server_address_format(host, port, member->address); /* an IP address fits */
 }
 
-/* Returns true if another cluster than that of @hello has the name of its datacenter. */
+/* Returns true if @member is known to belong to another cluster of the datacenter in @hello. */
+static bool member_conflicts(const struct wan_member *member, const struct wan_hello *hello)
+{
+    static const uint8_t unknown[AGENT_CLUSTER_ID];
+    return !member->removed && member_is_in(member, hello->server.datacenter) &&
+           memcmp(member->cluster, unknown, AGENT_CLUSTER_ID) != 0 &&
+           memcmp(member->cluster, hello->cluster, AGENT_CLUSTER_ID) != 0;
+}
+
+/* Returns true if another cluster than that of @hello has the name of its datacenter. A failed
+ * cluster keeps its name, unless @hello has the name and the address of one of its servers: then it
+ * was rebuilt in place. */
 static bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello)
 {
-    if (strcmp(hello->server.datacenter, directory->self.server.datacenter) == 0) {
+    const struct reg_wan_server *server = &hello->server;
+    if (strcmp(server->datacenter, directory->self.server.datacenter) == 0) {
         return memcmp(hello->cluster, directory->self.cluster, AGENT_CLUSTER_ID) != 0;
     }
+    const struct wan_member *known = directory_find(directory, server->datacenter, server->name);
+    const bool is_rebuilt = known != NULL && member_conflicts(known, hello) &&
+                            known->server.port == server->port &&
+                            strcmp(known->server.host, server->host) == 0;
     for (size_t i = 0; i < directory->members.len; i++) {
         const struct wan_member *member = directory->members.items[i];
-        if (member->alive && member_is_in(member, hello->server.datacenter) &&
-            memcmp(member->cluster, hello->cluster, AGENT_CLUSTER_ID) != 0) {
+        if (member_conflicts(member, hello) && (member->alive || !is_rebuilt)) {
             return true;
         }
     }
@@ -128,7 +152,8 @@ struct wan_member *directory_admit(struct directory *directory,
 {
     if (directory_has_namesake(directory, hello)) {
         (void)err_set(e, E_EXISTS,
-                      "two clusters have the datacenter name \"%s\"; give each cluster its own",
+                      "two clusters have the datacenter name \"%s\"; give each cluster its own, or "
+                      "remove the servers of a lost one with `rollcall force-leave -wan`",
                       hello->server.datacenter);
         return NULL;
     }
@@ -142,7 +167,12 @@ struct wan_member *directory_admit(struct directory *directory,
     }
     member->server = hello->server;
     member->removed = false;
-    memcpy(member->cluster, hello->cluster, sizeof member->cluster);
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *each = directory->members.items[i];
+        if (each == member || member_conflicts(each, hello)) {
+            memcpy(each->cluster, hello->cluster, sizeof each->cluster);
+        }
+    }
     if (!directory_is_local(directory, member) || member->address[0] == '\0') {
         member_set_address(member, hello->server.host, hello->server.port);
     }
@@ -176,11 +206,42 @@ static bool directory_lists(struct slice names, const char *name)
     return false;
 }
 
+static struct wan_member *directory_find_key(const struct directory *directory, uint64_t key)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        if (wan_server_key(&directory->members.items[i]->server) == key) {
+            return directory->members.items[i];
+        }
+    }
+    return NULL;
+}
+
+/* Applies and records the encoded @removals, except those of servers that have returned. */
+static void directory_learn_removals(struct directory *directory, struct slice removals)
+{
+    struct wan_removal removal;
+    struct rd in = rd_of(removals);
+    for (unsigned i = 0; i < WAN_REMOVALS_MAX && wan_removal_next(&in, &removal); i++) {
+        struct wan_member *member = directory_find_key(directory, removal.server);
+        if (member != NULL && (member->alive || member->since_ms >= removal.at_ms ||
+                               directory_is_local(directory, member))) {
+            continue;
+        }
+        if (member != NULL) {
+            member->removed = true;
+        }
+        wan_removals_add(&directory->removals, removal);
+    }
+}
+
 void directory_hear(struct directory *directory,
                     struct wan_member *member,
                     const struct wan_status *status,
                     uint64_t rtt_ns)
 {
+    if (!member->alive) {
+        directory_renew(directory, member);
+    }
     member->alive = true;
     member->has_leader = status->has_leader;
     member->is_leader = status->is_leader;
@@ -189,6 +250,7 @@ void directory_hear(struct directory *directory,
         return;
     }
     directory_learn(directory, status->servers);
+    directory_learn_removals(directory, status->removals);
     /* A server without a leader may not know all servers of its cluster. */
     if (!status->has_leader || directory_is_local(directory, member)) {
         return;
@@ -210,6 +272,11 @@ int directory_forget(struct directory *directory, struct slice wan_name)
         (void)snprintf(name, sizeof name, "%s.%s", member->server.name, member->server.datacenter);
         if (slice_ieq(wan_name, slice_str(name))) {
             member->removed = !member->alive;
+            if (member->removed) {
+                const uint64_t at_ms = MAX(directory->now_ms, member->since_ms + 1);
+                wan_removals_add(&directory->removals,
+                                 (struct wan_removal){wan_server_key(&member->server), at_ms});
+            }
             return member->alive ? E_BUSY : 0;
         }
     }
@@ -259,6 +326,55 @@ void directory_sweep(struct directory *directory)
         }
     }
     directory->members.len = n_kept;
+}
+
+/* ---- the stored form ---- */
+
+/* An empty datacenter name ends the servers. The key, `since_ms` and cluster ID of each follow as
+ * one text, and then the removals. */
+void directory_encode(const struct directory *directory, bool has_identities, struct buf *out)
+{
+    struct buf identities = BUF_INIT;
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (!directory_is_local(directory, member)) {
+            wan_server_encode(out, &member->server);
+            buf_put_u64(&identities, wan_server_key(&member->server));
+            buf_put_u64(&identities, member->since_ms);
+            buf_add(&identities, member->cluster, sizeof member->cluster);
+        }
+    }
+    if (has_identities && identities.len + directory->removals.count > 0) {
+        buf_put_bytes(out, SLICE_LIT(""));
+        buf_put_bytes(out, buf_slice(&identities));
+        wan_removals_encode(out, &directory->removals);
+    }
+    out->failed = out->failed || !buf_ok(&identities);
+    buf_fini(&identities);
+}
+
+bool directory_decode(struct directory *directory, struct slice encoded)
+{
+    struct reg_wan_server server;
+    struct rd rest = rd_of(encoded);
+    directory_learn(directory, encoded);
+    for (struct rd in = rest; wan_server_next(&in, &server);) {
+        rest = in;
+    }
+    if (rd_bytes(&rest).len > 0 || !rd_ok(&rest)) {
+        return false;
+    }
+    for (struct rd in = rd_of(rd_bytes(&rest)); rd_ok(&in) && rd_left(&in) > 0;) {
+        struct wan_member *member = directory_find_key(directory, rd_u64(&in));
+        const uint64_t since_ms = rd_u64(&in) & INT64_MAX;
+        const struct slice cluster = rd_raw(&in, AGENT_CLUSTER_ID);
+        if (member != NULL && rd_ok(&in)) {
+            member->since_ms = since_ms;
+            memcpy(member->cluster, cluster.p, cluster.len);
+        }
+    }
+    directory_learn_removals(directory, rd_raw(&rest, rd_left(&rest)));
+    return true;
 }
 
 /* ---- targets ---- */

@@ -2,11 +2,13 @@
  *
  * A server is added when it announces itself, or when another server reports that it reaches it.
  * It is removed when its own cluster no longer lists it, or by an operator, but never while it is
- * alive and never by a timeout. The directory makes no system calls. */
+ * alive and never by a timeout. A datacenter's name belongs to one cluster while any of its
+ * servers is listed. The directory makes no system calls. */
 #ifndef CLUSTER_FEDERATION_DIRECTORY_H_
 #define CLUSTER_FEDERATION_DIRECTORY_H_
 
 #include "base/vector.h"
+#include "cluster/federation/removals.h"
 #include "cluster/federation/wan_protocol.h"
 #include "transport/address.h"
 
@@ -17,7 +19,8 @@ struct wan_link;
 struct wan_member {
     struct reg_wan_server server;
     char address[SERVER_ADDRESS_SIZE]; /* to dial: the LAN address of a local server */
-    uint8_t cluster[AGENT_CLUSTER_ID]; /* valid while it is alive */
+    uint8_t cluster[AGENT_CLUSTER_ID]; /* zeros until it has announced itself */
+    uint64_t since_ms;                 /* Unix time at which it was added or last became alive */
     bool alive;
     bool has_leader;
     bool is_leader;
@@ -36,6 +39,8 @@ struct directory {
     struct wan_hello self;
     VECTOR(struct wan_member *) members; /* by datacenter and name; without this server */
     uint64_t last_generation;
+    struct wan_removals removals; /* a removal applies to a member that is older */
+    uint64_t now_ms;              /* Unix time; the owner sets it */
 };
 
 void directory_fini(struct directory *directory);
@@ -61,6 +66,12 @@ void directory_hear(struct directory *directory,
                     uint64_t rtt_ns);
 /* Removes the server "node.datacenter". Returns 0, E_NOTFOUND, or E_BUSY if it is alive. */
 int directory_forget(struct directory *directory, struct slice wan_name);
+/* Appends the servers of the other datacenters, as for directory_learn(). With @has_identities,
+ * their cluster IDs and the removals follow, in a form that older releases ignore. */
+void directory_encode(const struct directory *directory, bool has_identities, struct buf *out);
+/* Adds the output of directory_encode(), up to the first damage. Returns true if it has identities.
+ */
+bool directory_decode(struct directory *directory, struct slice encoded);
 /* Makes the local members match @view. There are none unless the directory is federated. */
 void directory_follow_cluster(struct directory *directory, const struct reg_cluster_view *view);
 /* Frees the removed members. */

@@ -93,7 +93,9 @@ struct federation {
     bool is_leader;
     struct buf cluster_names;                   /* as in struct wan_status */
     struct buf servers;                         /* likewise */
-    uint64_t lists_hash;                        /* of these two and has_leader */
+    struct buf removals;                        /* likewise */
+    bool has_identities;                        /* the cluster has reached FEATURE_WAN_IDENTITY */
+    uint64_t lists_hash;                        /* of the three lists and has_leader */
     struct reg_acl_replication acl_replication; /* a follower copies it from the leader */
     /* known_servers_uv.c */
     uint64_t saved_hash;

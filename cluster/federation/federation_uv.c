@@ -1,6 +1,7 @@
 /* The schedule of the federation, and the requests of other threads. */
 #include "cluster/federation/federation_private.h"
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "cluster/client/dial/server_list.h"
@@ -62,9 +63,14 @@ static void federation_list_servers(struct federation *federation,
             wan_server_encode(&federation->servers, &member->server);
         }
     }
+    buf_reset(&federation->removals);
+    if (federation->has_identities) {
+        wan_removals_encode(&federation->removals, &federation->directory.removals);
+    }
     const uint64_t names = hash64(HASH64_INIT, buf_slice(&federation->cluster_names));
-    federation->lists_hash =
-        hash64(names + federation->has_leader, buf_slice(&federation->servers)) | 1;
+    const uint64_t servers =
+        hash64(names + federation->has_leader, buf_slice(&federation->servers));
+    federation->lists_hash = hash64(servers, buf_slice(&federation->removals)) | 1;
 }
 
 void federation_refresh(struct federation *federation)
@@ -74,6 +80,9 @@ void federation_refresh(struct federation *federation)
     federation->options.cluster->view(federation->options.cluster, &view);
     federation->has_cluster = memcmp(view.cluster_id, no_cluster, sizeof no_cluster) != 0;
     federation->has_leader = view.leader_id != 0;
+    federation->has_identities |=
+        reg_rules(federation->options.state.store) >= FEATURE_WAN_IDENTITY;
+    federation->directory.now_ms = (uint64_t)(clock_wall_ns() / 1000000);
     for (unsigned i = 0; i < view.n; i++) {
         if (view.servers[i].self) {
             /* The other datacenters then move their tunnels before this server stops. */
@@ -162,6 +171,7 @@ static int federation_submit(struct reg_federation *port, struct reg_cluster_req
 
 static void federation_force_leave(struct federation *federation, struct reg_cluster_req *req)
 {
+    federation_refresh(federation); /* for the time of the removal */
     req->code = directory_forget(&federation->directory, req->target);
     if (req->code == 0) {
         outbound_forget(federation, req->target);
@@ -322,6 +332,7 @@ void federation_free(struct federation *federation)
     queue_fini(&federation->requests);
     buf_fini(&federation->cluster_names);
     buf_fini(&federation->servers);
+    buf_fini(&federation->removals);
     free(federation);
 }
 

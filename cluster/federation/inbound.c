@@ -143,6 +143,7 @@ static void inbound_on_heartbeat(struct inbound *inbound)
     if (status.has_lists) {
         status.cluster_names = buf_slice(&federation->cluster_names);
         status.servers = buf_slice(&federation->servers);
+        status.removals = buf_slice(&federation->removals);
     }
     wan_status_encode(&payload, &status);
     if (!buf_ok(&payload) ||

@@ -1,5 +1,5 @@
 /* The file wan-servers.bin, with which a server finds the other datacenters after a restart. It is
- * a list of wan_server_encode(). A server works without it, so errors are only logged. */
+ * the output of directory_encode(). A server works without it, so errors are only logged. */
 #include "cluster/federation/federation_private.h"
 
 #include <limits.h>
@@ -9,7 +9,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 
-enum { FILE_SIZE_MAX = REG_WAN_MEMBERS_MAX * (sizeof(struct reg_wan_server) + 32) };
+enum { FILE_SIZE_MAX = REG_WAN_MEMBERS_MAX * (sizeof(struct reg_wan_server) + 128) };
 
 struct saving {
     uv_work_t work;
@@ -23,14 +23,9 @@ static void known_servers_path(const struct federation *federation, char path[PA
     (void)snprintf(path, PATH_MAX, "%s/wan-servers.bin", federation->options.settings.data_dir);
 }
 
-static uint64_t known_servers_encode(const struct directory *directory, struct buf *out)
+static uint64_t known_servers_hash(struct slice content)
 {
-    for (size_t i = 0; i < directory->members.len; i++) {
-        if (!directory_is_local(directory, directory->members.items[i])) {
-            wan_server_encode(out, &directory->members.items[i]->server);
-        }
-    }
-    return out->len == 0 ? 0 : hash64(HASH64_INIT, buf_slice(out));
+    return content.len == 0 ? 0 : hash64(HASH64_INIT, content);
 }
 
 void known_servers_load(struct federation *federation)
@@ -47,9 +42,9 @@ void known_servers_load(struct federation *federation)
     char *bytes = malloc(FILE_SIZE_MAX);
     const struct slice content =
         slice_of(bytes, bytes == NULL ? 0 : fread(bytes, 1, FILE_SIZE_MAX, in));
-    (void)fclose(in);                                 /* only read from */
-    directory_learn(&federation->directory, content); /* it stops at a damaged entry */
-    federation->saved_hash = content.len == 0 ? 0 : hash64(HASH64_INIT, content);
+    (void)fclose(in); /* only read from */
+    federation->has_identities = directory_decode(&federation->directory, content);
+    federation->saved_hash = known_servers_hash(content);
     free(bytes);
 }
 
@@ -81,7 +76,8 @@ void known_servers_save(struct federation *federation)
     if (federation->options.settings.data_dir == NULL || federation->saving) {
         return;
     }
-    const uint64_t hash = known_servers_encode(&federation->directory, &content);
+    directory_encode(&federation->directory, federation->has_identities, &content);
+    const uint64_t hash = known_servers_hash(buf_slice(&content));
     struct saving *saving =
         buf_ok(&content) && hash != federation->saved_hash ? malloc(sizeof *saving) : NULL;
     if (saving == NULL) {

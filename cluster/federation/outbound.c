@@ -265,7 +265,7 @@ void outbound_forget(struct federation *federation, struct slice wan_name)
     for (size_t i = 0; i < federation->directory.members.len; i++) {
         const struct wan_member *member = federation->directory.members.items[i];
         if (member->alive) {
-            /* A server that misses it keeps the failed member until the command is repeated. */
+            /* A server that misses it learns of the removal from a later heartbeat. */
             (void)cluster_conn_send(member->link->conn, AGENT_FORGET, wan_name);
         }
     }

@@ -86,6 +86,9 @@ void wan_status_encode(struct buf *out, const struct wan_status *status)
         buf_put_bytes(out, slice_str(replication->last_error));
     }
     buf_put_u8(out, status->is_leader);
+    if (status->removals.len > 0) {
+        buf_put_bytes(out, status->removals);
+    }
 }
 
 static bool wan_status_has_valid_lists(const struct wan_status *status)
@@ -123,6 +126,7 @@ int wan_status_decode(struct slice payload, struct wan_status *out)
                        SLICE_ARGS(error));
     }
     out->is_leader = rd_left(&in) > 0 && rd_u8(&in) != 0;
+    out->removals = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
     return rd_ok(&in) && wan_status_has_valid_lists(out) ? 0 : E_PROTO;
 }
 

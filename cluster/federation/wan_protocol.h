@@ -25,13 +25,14 @@ struct wan_hello {
 void wan_hello_encode(struct buf *out, const struct wan_hello *hello);
 int wan_hello_decode(struct slice payload, struct wan_hello *out);
 
-/* Both lists are omitted if they have not changed on this connection. */
+/* The lists are omitted if they have not changed on this connection. */
 struct wan_status {
     bool has_leader;
-    bool is_leader; /* the last byte, which an older server omits */
+    bool is_leader; /* an older server omits it */
     bool has_lists;
     struct slice cluster_names; /* the servers of the sender's datacenter, by buf_put_bytes() */
     struct slice servers;       /* those that the sender reaches, by wan_server_encode() */
+    struct slice removals; /* by wan_removals_encode(); the last field, omitted if it is empty */
     struct reg_acl_replication acl_replication; /* `running` only if the sender replicates */
 };
 void wan_status_encode(struct buf *out, const struct wan_status *status);

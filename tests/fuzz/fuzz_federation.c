@@ -29,6 +29,7 @@ static void read_membership(struct slice bytes)
         directory_hear(&directory, member, &status, 1);
         (void)directory_forget(&directory, rd_bytes(&in));
     }
+    (void)directory_decode(&directory, bytes);
     directory_sweep(&directory);
     directory_choose_targets(&directory);
     assert(directory_datacenters(&directory, datacenters) <= directory.members.len);

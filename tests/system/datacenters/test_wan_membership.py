@@ -101,6 +101,35 @@ def test_a_datacenter_name_belongs_to_one_cluster(server):
     assert 'two clusters have the datacenter name "dc1"' in join_error(namesake, second)
 
 
+def test_a_failed_datacenter_keeps_its_name_until_it_is_removed(server):
+    first = server(config=settings("dc1"))
+    second, namesake = server(config=settings("dc2", first)), server(config=settings("dc2"))
+    wait_federated(first, second)
+    second.stop()
+    wait_unreachable(first, "dc2")
+    assert "force-leave -wan" in join_error(namesake, first)
+    first.restart()
+    assert "force-leave -wan" in join_error(namesake, first)
+    first.output("force-leave", "-wan", f"{second.name}.dc2")
+    namesake.output("join", "-wan", first.server_address)
+    wait_federated(first, namesake)
+
+
+def test_a_removal_reaches_a_server_that_was_down(server):
+    first = server(config=settings("dc1"))
+    second, third = (server(config=settings(name, first)) for name in ("dc2", "dc3"))
+    wait_federated(first, second, third)
+    for each in (third, second):
+        each.stop()
+        wait_unreachable(first, each.config["datacenter"])
+    first.output("force-leave", "-wan", f"{second.name}.dc2")
+    first.restart()
+    third.start()
+    wait_federated(first, third)
+    second.start()
+    wait_federated(first, second, third)
+
+
 def test_join_errors_name_the_cause(server, client_agent):
     first = server(config=settings("dc1"))
     closed = server(config=settings("dc2", ports={"serf_wan": -1}))

@@ -163,15 +163,76 @@ static void test_a_report_does_not_change_the_address_of_a_live_server(void **st
     buf_fini(&servers);
 }
 
-static void test_a_rebuilt_cluster_is_accepted_after_the_old_one_has_failed(void **state)
+static void restart(void)
+{
+    struct buf stored = BUF_INIT;
+    directory_encode(&directory, true, &stored);
+    directory_fini(&directory);
+    directory = (struct directory){.self = hello_of("dc1", "self")};
+    assert_true(directory_decode(&directory, buf_slice(&stored)));
+    buf_fini(&stored);
+}
+
+static void test_a_failed_cluster_keeps_its_name_unless_it_is_rebuilt_in_place(void **state)
 {
     (void)state;
-    struct wan_hello rebuilt = hello_of("dc2", "new");
-    rebuilt.cluster[1] = 1;
-    struct wan_member *old = connect_to("dc2", "old", 1);
-    assert_null(directory_admit(&directory, &rebuilt, NULL));
-    old->alive = false;
-    assert_non_null(directory_admit(&directory, &rebuilt, NULL));
+    struct wan_hello others[] = {hello_of("dc2", "new"), hello_of("dc2", "a"),
+                                 hello_of("dc2", "a")};
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        others[i].cluster[1] = 1;
+    }
+    others[1].server.port = 9000;
+    (void)admit("dc2", "a");
+    (void)connect_to("dc2", "b", 1);
+    assert_null(directory_admit(&directory, &others[2], NULL));
+    restart();
+    assert_null(directory_admit(&directory, &others[0], NULL));
+    assert_null(directory_admit(&directory, &others[1], NULL));
+    assert_non_null(directory_admit(&directory, &others[2], NULL));
+    assert_non_null(directory_admit(&directory, &others[0], NULL));
+}
+
+static void hear_removal(const char *name, uint64_t at_ms)
+{
+    const struct wan_hello removed = hello_of("dc2", name);
+    struct buf list = BUF_INIT;
+    buf_put_u64(&list, wan_server_key(&removed.server));
+    buf_put_u64(&list, at_ms);
+    directory_hear(&directory, admit("dc3", "reporter"),
+                   &(struct wan_status){.has_lists = true, .removals = buf_slice(&list)}, 1);
+    directory_sweep(&directory);
+    buf_fini(&list);
+}
+
+static void test_a_removal_does_not_apply_to_a_server_that_has_returned(void **state)
+{
+    (void)state;
+    directory.now_ms = 100;
+    struct wan_member *member = connect_to("dc2", "a", 1);
+    hear_removal("a", 200);
+    member->alive = false;
+    assert_int_equal(directory.removals.count, 0);
+    hear_removal("a", 200);
+    assert_null(directory_find(&directory, "dc2", "a"));
+    restart();
+    assert_int_equal(directory.removals.count, 1);
+
+    (void)connect_to("dc2", "a", 1); /* this clock is behind that of the removal */
+    restart();
+    hear_removal("a", 200);
+    assert_non_null(directory_find(&directory, "dc2", "a"));
+    assert_int_equal(directory.removals.count, 0);
+}
+
+static void test_a_full_list_of_removals_keeps_the_latest(void **state)
+{
+    (void)state;
+    for (uint64_t i = 1; i <= WAN_REMOVALS_MAX + 1; i++) {
+        wan_removals_add(&directory.removals, (struct wan_removal){i, i});
+    }
+    wan_removals_add(&directory.removals, (struct wan_removal){1, 1});
+    assert_int_equal(wan_removals_take(&directory.removals, 1), 0);
+    assert_int_equal(wan_removals_take(&directory.removals, 2), 2);
 }
 
 static void test_datacenters_and_servers_have_limits(void **state)
@@ -212,7 +273,9 @@ int main(void)
         TEST(test_a_heartbeat_may_omit_the_leader_flag),
         TEST(test_only_a_cluster_with_a_leader_removes_its_failed_servers),
         TEST(test_a_report_does_not_change_the_address_of_a_live_server),
-        TEST(test_a_rebuilt_cluster_is_accepted_after_the_old_one_has_failed),
+        TEST(test_a_failed_cluster_keeps_its_name_unless_it_is_rebuilt_in_place),
+        TEST(test_a_removal_does_not_apply_to_a_server_that_has_returned),
+        TEST(test_a_full_list_of_removals_keeps_the_latest),
         TEST(test_datacenters_and_servers_have_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
