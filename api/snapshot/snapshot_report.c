@@ -41,8 +41,13 @@ void report_add_acl(struct restore_report *report, struct slice row)
 {
     struct reg_acl saved;
     struct reg_acl current;
-    if (reg_acl_decode(row, &saved) != 0 || saved.kind != REG_ACL_TOKEN ||
-        (report->keeps_global && !saved.local)) {
+    if (reg_acl_decode(row, &saved) != 0) {
+        return;
+    }
+    if (saved.kind == REG_ACL_SYSTEM && acl_origin_of(&saved) == ACL_ORIGIN_PRIMARY) {
+        report->has_replica = true;
+    }
+    if (saved.kind != REG_ACL_TOKEN || (report->keeps_global && !saved.local)) {
         return;
     }
     reg_read_begin(report->reader);

@@ -23,6 +23,7 @@ struct report_tokens {
 struct restore_report {
     struct reg_reader *reader;
     bool keeps_global; /* the restore leaves the global tokens unchanged */
+    bool has_replica;  /* the archive has ACLs that were replicated from a primary */
     struct buf kept;   /* u64 hash of the accessor ID of each token that both states have */
     struct report_tokens restored;
     struct report_tokens removed;

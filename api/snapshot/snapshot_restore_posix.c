@@ -27,6 +27,7 @@
 #include "api/snapshot/snapshot_consul.h"
 #include "api/snapshot/snapshot_health.h"
 #include "api/snapshot/snapshot_report.h"
+#include "api/snapshot/snapshot_secondary.h"
 #include "api/snapshot/snapshot_undo.h"
 #include "base/clock.h"
 #include "base/log/log.h"
@@ -383,6 +384,13 @@ static int check_fits(struct restoring *w)
         return err_set(&w->e, E_UNSUPPORTED,
                        "the snapshot contains history, which some servers do not support: upgrade "
                        "all servers first, or restore a snapshot that was saved without -history");
+    }
+    if (w->is_secondary && w->report.has_replica && !w->report.keeps_global &&
+        snapshot_secondary_is_behind(w->server)) {
+        return err_set(
+            &w->e, E_BUSY,
+            "the snapshot may have tokens that the primary datacenter has deleted, and ACL "
+            "replication fails: correct the error in /v1/acl/replication first");
     }
     if (w->bytes - w->past > reg_restore_max(w->server->state_max)) {
         return err_set(&w->e, E_TOOBIG,

@@ -37,6 +37,7 @@ static void replicator_enter(struct acl_replicator *replicator,
                              uint64_t timeout_ms)
 {
     replicator->state = state;
+    replicator->awaits_link = false;
     replicator->is_due = timeout_ms == 0;
     if (uv_is_closing((uv_handle_t *)&replicator->timer) == 0) {
         (void)uv_timer_start(&replicator->timer, replicator_on_timer, timeout_ms, 0);
@@ -234,6 +235,7 @@ static void replicator_fail_unreachable(struct federation *federation)
     (void)err_set(&e, E_CONN, "the primary datacenter %s is unreachable: %.150s", name,
                   primary.why);
     replicator_fail(federation, e.text);
+    federation->replicator.awaits_link = true;
 }
 
 static void replicator_begin_round(struct federation *federation, const struct wan_member *primary)
@@ -352,7 +354,7 @@ void replicator_update(struct federation *federation)
         } else if (replicator->may_wait && primary->has_leader) {
             federation->acl_replication.last_success_ns = clock_wall_ns(); /* nothing has changed */
         }
-    } else if (is_waiting || replicator->is_due) {
+    } else if (is_waiting || replicator->is_due || (replicator->awaits_link && primary != NULL)) {
         replicator_begin_round(federation, primary);
     }
 }

@@ -34,6 +34,7 @@ struct acl_replicator {
     enum replicator_state state;
     uv_timer_t timer;
     struct reg_sub watch; /* for a restore, and for the phase of the migration */
+    bool awaits_link;     /* the pause ends when the primary is reachable */
     bool is_touched;      /* by that watch */
     bool is_due;          /* the pause or the wait has ended */
     uint64_t term;        /* in which this server is the leader and replicates, or 0 */

@@ -147,6 +147,22 @@ def test_the_configured_management_token_only_sets_up_a_new_secondary(server):
     assert is_known(node, local)
 
 
+def test_a_rebuilt_secondary_replicates_before_its_restore_if_the_primary_is_reachable(server):
+    primary = server(acl=True, config=settings("dc1"))
+    revoked = primary.put("/v1/acl/token", {})
+    tokens = {"initial_management": MANAGEMENT_TOKEN, "replication": MANAGEMENT_TOKEN}
+    node = server(**secondary("dc2", primary, acl={"tokens": tokens}))
+    snapshot = node.request("GET", "/v1/snapshot").body
+    primary.delete(f"/v1/acl/token/{revoked['AccessorID']}")
+    node.stop()
+    node.wipe()
+    node.config["acl"]["tokens"]["replication"] = str(uuid.uuid4())
+    node.start(wait=False)
+    wait_error(node, "does not know the replication token")
+    assert "/v1/acl/replication first" in node.request("PUT", "/v1/snapshot", snapshot).text
+    assert not is_known(node, revoked["SecretID"])
+
+
 @pytest.mark.parametrize("is_dedicated", [False, True])
 def test_a_rebuilt_primary_revokes_nothing_before_its_restore(server, is_dedicated):
     primary = server(acl=True, config=settings("dc1"))
