@@ -227,7 +227,7 @@ static const char *unknown_text(struct request *r)
     reg_read_end(r->pub.reader);
     if (!begun && r->pub.server->primary_datacenter != NULL) {
         return "ACL not found: this datacenter has not replicated the ACLs of the primary "
-               "datacenter yet; see /v1/acl/replication. To restore a snapshot or follow Consul "
+               "datacenter yet; see /v1/acl/replication. To restore a snapshot "
                "while primary_datacenter is unreachable, set acl.tokens.initial_management on "
                "the servers and use that token";
     }
@@ -237,8 +237,7 @@ static const char *unknown_text(struct request *r)
 }
 
 /* Returns true if @r sets up a secondary datacenter with the configured management secret. Such a
- * datacenter has no tokens before its first replication, and only Consul's while it follows Consul.
- */
+ * datacenter has no tokens before its first replication. */
 static bool authorize_is_setup(const struct request *r)
 {
     const char *secret = r->pub.server->acl->setup_secret;
@@ -251,8 +250,7 @@ static bool authorize_is_setup(const struct request *r)
         return false;
     }
     reg_read_begin(r->pub.reader);
-    const bool is_setup = acl_origin(r->pub.reader) == ACL_ORIGIN_NONE ||
-                          (is_migration && acl_belongs_to_consul(r->pub.reader));
+    const bool is_setup = acl_origin(r->pub.reader) == ACL_ORIGIN_NONE;
     reg_read_end(r->pub.reader);
     return is_setup;
 }

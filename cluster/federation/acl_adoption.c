@@ -45,8 +45,7 @@ static bool adoption_is_related(struct reg_reader *reader, const struct acl_diff
 static const char *adoption_ancestry_conflict(struct reg_reader *reader,
                                               const struct acl_diff_plan *plan)
 {
-    if (acl_origin(reader) == ACL_ORIGIN_NONE ||
-        (acl_has_followed(reader) && !plan->primary_has_imported)) {
+    if (acl_origin(reader) == ACL_ORIGIN_NONE) {
         return "the primary lacks the ACLs that this datacenter has from Consul; move the primary "
                "too";
     }

@@ -3,8 +3,7 @@
  * record without its indexes, which differ between the datacenters.
  *
  * A response is: salt, u64 index, u8 flags, the listed buckets, pairs of u64 key and u64 version,
- * and the objects. The u64 ancestry, and one u8 each for a new primary and for one that has
- * imported data, may follow. */
+ * and the objects. The u64 ancestry and a u8 for a new primary may follow. */
 #include "cluster/federation/acl_diff.h"
 
 #include "base/hash.h"
@@ -12,7 +11,6 @@
 #include "base/rand.h"
 #include "base/vector.h"
 #include "registry/acl/acl_replica.h"
-#include "registry/snapshot/snapshot.h"
 
 enum {
     POLICY_BUCKETS = 16, /* and as many for roles */
@@ -141,7 +139,6 @@ struct acl_response {
     bool is_listed[ACL_BUCKETS];
     int64_t ancestry;
     bool is_new;
-    bool has_imported;
 };
 
 /* Returns true if a bucket differs. */
@@ -234,7 +231,6 @@ void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out)
 {
     buf_put_u64(out, (uint64_t)acl_ancestry(reader));
     buf_put_u8(out, acl_is_new(reader));
-    buf_put_u8(out, reg_restored_index(reader) != 0 || acl_has_followed(reader));
 }
 
 /* ---- on the secondary ---- */
@@ -336,7 +332,6 @@ static int acl_response_decode(struct slice body,
     const bool has_ancestry = rd_left(&in) > 0;
     out->ancestry = has_ancestry ? (int64_t)rd_u64(&in) : 0;
     out->is_new = has_ancestry && rd_u8(&in) != 0;
-    out->has_imported = has_ancestry && rd_u8(&in) != 0;
     return rd_ok(&in) && out->salt.len == REG_ACL_SALT && pairs->len % (2 * sizeof(uint64_t)) == 0
                ? 0
                : E_PROTO;
@@ -358,7 +353,6 @@ int acl_diff_plan(struct reg_reader *reader,
     out->salt = decoded.salt;
     out->ancestry = decoded.ancestry;
     out->primary_is_new = decoded.is_new;
-    out->primary_has_imported = decoded.has_imported;
     out->index = decoded.index;
     out->is_complete = (decoded.flags & HAS_ALL_BUCKETS) != 0;
     out->since = (decoded.flags & HAS_ALL_CHANGES) != 0 ? decoded.index : ACL_SINCE_UNKNOWN;

@@ -39,14 +39,13 @@ void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out);
 
 /* The work that follows from a response. */
 struct acl_diff_plan {
-    struct slice salt;         /* the primary's; it points into the response */
-    int64_t ancestry;          /* the primary's acl_ancestry(); 0: it is unknown */
-    bool primary_is_new;       /* its acl_is_new() */
-    bool primary_has_imported; /* it has restored a snapshot or followed Consul */
-    uint64_t index;            /* of the primary's last ACL change */
-    uint64_t since;            /* for the next request */
-    bool is_complete;          /* no difference remains after the commands */
-    struct buf commands;       /* each by buf_put_bytes() */
+    struct slice salt;     /* the primary's; it points into the response */
+    int64_t ancestry;      /* the primary's acl_ancestry(); 0: it is unknown */
+    bool primary_is_new;   /* its acl_is_new() */
+    uint64_t index;        /* of the primary's last ACL change */
+    uint64_t since;        /* for the next request */
+    bool is_complete;      /* no difference remains after the commands */
+    struct buf commands;   /* each by buf_put_bytes() */
     size_t deletions_size; /* in bytes; they come last, as a secret can move to another accessor */
     struct buf wanted;     /* for the next request */
 };

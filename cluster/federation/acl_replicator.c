@@ -3,7 +3,7 @@
  *     PAUSED ─ request ─► WAITING ─ response ─► APPLYING ─ all proposals have ended ─► PAUSED
  *
  * Each round compares the stores anew, so a failed round needs no repair. A restore starts a round
- * at once. The replicator is SUSPENDED while Consul writes the ACLs. */
+ * at once. */
 #include "cluster/federation/federation_private.h"
 
 #include <stdio.h>
@@ -275,7 +275,7 @@ int replicator_start(struct federation *federation)
     struct acl_replicator *replicator = &federation->replicator;
     replicator->watch.touched = replicator_on_touched;
     list_init(&replicator->watch.link);
-    /* A restore touches every key. */
+    /* A restore touches every key, and few other commands touch this one. */
     if (replicator_is_configured(federation) &&
         reg_watch_add(reg_reader_watch(federation->options.state.reader), &replicator->watch,
                       REG_W_AGENT, SLICE_LIT(MIGRATION_WATCH_NAME)) != 0) {
@@ -298,26 +298,13 @@ bool replicator_is_configured(const struct federation *federation)
            federation->options.state.tokens != NULL;
 }
 
-/* Abandons the current request, and compares all objects unless Consul writes them. */
-static void replicator_restart(struct federation *federation)
+/* Abandons the current request, and compares all objects at once. */
+static void replicator_restart(struct acl_replicator *replicator)
 {
-    struct acl_replicator *replicator = &federation->replicator;
-    struct reg_reader *reader = federation->options.state.reader;
-    reg_read_begin(reader);
-    const bool is_suspended = acl_belongs_to_consul(reader);
-    reg_read_end(reader);
-    if (is_suspended && replicator->term != 0 && replicator->state != REPLICATOR_SUSPENDED) {
-        log_info(WAN_LOG, "ACL replication is suspended while Consul writes the ACLs");
-    }
-    if (is_suspended) { /* an earlier error no longer needs attention */
-        federation->acl_replication = (struct reg_acl_replication){.running = false};
-    }
     replicator->is_touched = false;
     replicator->may_wait = false;
     replicator->plan.since = ACL_SINCE_UNKNOWN;
-    replicator_enter(replicator, is_suspended ? REPLICATOR_SUSPENDED : REPLICATOR_PAUSED, 0);
-    federation->acl_replication.running = replicator->term != 0 && !is_suspended;
-    federation->dirty = true;
+    replicator_enter(replicator, REPLICATOR_PAUSED, 0);
 }
 
 /* Returns true if this server replicates. */
@@ -331,11 +318,13 @@ static bool replicator_follow_leadership(struct federation *federation)
     if (term != replicator->term) {
         replicator->term = term;
         replicator->elected_ms = clock_mono_ms();
-        replicator_restart(federation);
+        replicator_restart(replicator);
+        federation->acl_replication.running = term != 0;
+        federation->dirty = true;
     } else if (term != 0 && replicator->is_touched) {
-        replicator_restart(federation);
+        replicator_restart(replicator);
     }
-    return term != 0 && replicator->state != REPLICATOR_SUSPENDED;
+    return term != 0;
 }
 
 void replicator_update(struct federation *federation)

@@ -23,17 +23,12 @@ struct federation_snapshot {
     struct reg_acl_replication acl_replication;
 };
 
-enum replicator_state {
-    REPLICATOR_PAUSED,
-    REPLICATOR_WAITING,
-    REPLICATOR_APPLYING,
-    REPLICATOR_SUSPENDED /* Consul writes the ACLs */
-};
+enum replicator_state { REPLICATOR_PAUSED, REPLICATOR_WAITING, REPLICATOR_APPLYING };
 
 struct acl_replicator {
     enum replicator_state state;
     uv_timer_t timer;
-    struct reg_sub watch; /* for a restore, and for the phase of the migration */
+    struct reg_sub watch; /* for a restore */
     bool awaits_link;     /* the pause ends when the primary is reachable */
     bool is_touched;      /* by that watch */
     bool is_due;          /* the pause or the wait has ended */

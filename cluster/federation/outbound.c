@@ -122,8 +122,7 @@ static void link_on_heartbeat(struct wan_link *link, struct slice payload)
     /* The next tick publishes a new round-trip time. */
     link->federation->dirty |= !member->alive || status.has_lists;
     directory_hear(&link->federation->directory, member, &status, clock_mono_ns() - link->sent_ns);
-    if ((status.acl_replication.running || status.is_leader) &&
-        link->federation->replicator.term == 0 &&
+    if (status.acl_replication.running && link->federation->replicator.term == 0 &&
         directory_is_local(&link->federation->directory, member)) {
         link->federation->acl_replication = status.acl_replication;
     }

@@ -4,7 +4,6 @@
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_salts.h"
-#include "registry/migration.h"
 #include "registry/snapshot/snapshot.h"
 
 enum acl_origin acl_origin_of(const struct reg_acl *system)
@@ -43,20 +42,6 @@ int64_t acl_ancestry(struct reg_reader *reader)
     return reg_acl_find(reader, REG_ACL_TOKEN, SLICE_LIT(ACL_ANONYMOUS_ID), &anonymous)
                ? anonymous.created_ns
                : 0;
-}
-
-bool acl_has_followed(struct reg_reader *reader)
-{
-    struct reg_migration migration;
-    reg_migration_get(reader, &migration);
-    return migration.own_acl_index != 0;
-}
-
-bool acl_belongs_to_consul(struct reg_reader *reader)
-{
-    struct reg_migration migration;
-    reg_migration_get(reader, &migration);
-    return migration_rules_of(migration.phase)->rejects_writes;
 }
 
 bool acl_find_by_secret(struct reg_reader *reader, struct slice secret, struct reg_acl *out)

@@ -24,10 +24,6 @@ bool acl_is_new(struct reg_reader *reader);
 /* Returns the creation time of the anonymous token, or 0. Replication, restores and the migration
  * from Consul preserve it, so it is equal in all copies of one set of ACLs. */
 int64_t acl_ancestry(struct reg_reader *reader);
-/* Returns true if the cluster has ever followed Consul. */
-bool acl_has_followed(struct reg_reader *reader);
-/* Returns true if Consul writes the ACLs, because the cluster follows it or hands back to it. */
-bool acl_belongs_to_consul(struct reg_reader *reader);
 /* Returns true if @secret belongs to a token that is valid only in this datacenter. */
 bool acl_secret_is_local(struct reg_reader *reader, struct slice secret);
 /* Finds the token of @secret, with whichever salt it was hashed. */

@@ -11,7 +11,6 @@ import pytest
 from tests.support.harness import MANAGEMENT_TOKEN, client_options, until
 from tests.system.datacenters.federation import (
     KEY,
-    gauge,
     is_known,
     lookup,
     objects,
@@ -23,14 +22,13 @@ from tests.system.datacenters.federation import (
     wait_known,
 )
 from tests.system.migration.consul_snapshots import (
+    CONSUL_TOKEN,
     archive_of,
     record,
     records_of,
     secrets_by_description,
     snapshot_of,
 )
-from tests.system.migration.consul_stand_in import CONSUL_TOKEN, ConsulStandIn
-from tests.system.migration.following import follow, take_over
 
 pytestmark = pytest.mark.ci
 
@@ -48,10 +46,10 @@ def secondary_snapshot():
     return archive_of(msgpack.packb(header) + b"".join(encoded), index=header["LastIndex"])
 
 
-def start_primary(server, management=CONSUL_TOKEN):
-    acl = {"tokens": {"initial_management": management}}
+def start_primary(server):
+    acl = {"tokens": {"initial_management": CONSUL_TOKEN}}
     node = server(acl=True, start=False, config=settings("dc1", acl=acl, encrypt=KEY))
-    node.token = management
+    node.token = CONSUL_TOKEN
     node.start()
     return node
 
@@ -140,6 +138,7 @@ def test_the_configured_management_token_only_sets_up_a_new_secondary(server):
     assert "initial_management" in node.request("PUT", "/v1/snapshot", snapshot).text
     for method, path in [("GET", "/v1/snapshot"), ("PUT", "/v1/kv/a"), ("GET", "/v1/acl/tokens")]:
         assert node.request(method, path, token=setup).status == 403
+    assert node.get("/v1/operator/migration", token=setup)["Phase"] == "off"
     node.put("/v1/snapshot", snapshot, token=setup)
     assert is_known(node, local) and is_known(node, MANAGEMENT_TOKEN)
     primary.start()
@@ -176,38 +175,3 @@ def test_a_rebuilt_primary_revokes_nothing_before_its_restore(server, is_dedicat
     assert is_known(node, token)
     primary.put("/v1/snapshot", snapshot)
     wait_known(node, primary.put("/v1/acl/token", {})["SecretID"])
-
-
-def test_replication_pauses_while_the_secondary_follows_consul(server, tmp_path):
-    primary = start_primary(server)
-    primary.stop()
-    node = start_secondary(server, primary)
-    with ConsulStandIn(tmp_path / "fence") as consul:
-        del consul.nodes["host-a"]
-        consul.agent["Config"]["Datacenter"] = "dc2"
-        follow([node], consul)
-        assert is_known(node, GLOBAL) and is_known(node, LOCAL)
-        node.wait_logged("ACL replication is suspended")
-        until("the end of the error", lambda: gauge(node, "acl_replication.failing") == 0)
-        primary.start()
-        primary.put("/v1/snapshot", PRIMARY_SNAPSHOT)
-        later = primary.put("/v1/acl/token", {})["SecretID"]
-        until("the link", lambda: node.request("GET", "/v1/status/leader?dc=dc1").status == 200)
-        assert not is_known(node, later)
-        take_over(node, consul)
-    wait_known(node, later)
-    assert is_known(node, GLOBAL) and is_known(node, LOCAL)
-    assert {GLOBAL, LOCAL, later} <= {token["SecretID"] for token in node.get("/v1/acl/tokens")}
-
-
-def test_a_secondary_keeps_consuls_tokens_until_the_primary_has_moved(server, tmp_path):
-    primary = start_primary(server, MANAGEMENT_TOKEN)
-    primary.put("/v1/acl/token", {})
-    node = server(**secondary("dc2", primary, encrypt=KEY))
-    with ConsulStandIn(tmp_path / "fence") as consul:
-        del consul.nodes["host-a"]
-        consul.agent["Config"]["Datacenter"] = "dc2"
-        follow([node], consul)
-        take_over(node, consul)
-    wait_error(node, "move the primary too")
-    assert is_known(node, GLOBAL)
