@@ -144,6 +144,7 @@ SUITES = [
 SLOWEST = [
     "debian-build",
     "chaos-partial_faults",
+    "migration-federated",
     "chaos-random_faults-long",
     "chaos-random_faults",
     "conformance-optimized",
