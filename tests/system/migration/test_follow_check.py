@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.ports import free_ports
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN, records_of
-from tests.system.migration.following import ALL_CONSULS, STAND_IN, register
+from tests.system.migration.following import ALL_CONSULS, OLD, RECENT, STAND_IN, register
 
 pytestmark = pytest.mark.consuls(*ALL_CONSULS)
 
@@ -32,10 +32,15 @@ def check(node, consul, *flags, status):
     return node.output("follow", *flags, consul.url, status=status)
 
 
-def warnings_of(report):
-    return [warning.partition(". ")[0] for warning in report["Consul"]["Warnings"]]
+def warnings_of(report, consul_kind):
+    """Return the first sentences, except the one that Consul 1.7.3 must always cause."""
+    warnings = [warning.partition(". ")[0] for warning in report["Consul"]["Warnings"]]
+    if consul_kind == OLD:
+        warnings.remove("Consul 1.7.3 has no write fence")
+    return warnings
 
 
+@pytest.mark.consuls(*RECENT)
 def test_a_cluster_that_carries_over_exits_with_0(node, consul):
     register(consul, "db", "p")
     before = [side.get("/v1/catalog/nodes") for side in (node, consul)]
@@ -47,7 +52,7 @@ def test_a_cluster_that_carries_over_exits_with_0(node, consul):
     assert "this address belongs to Rollcall" in output
 
 
-def test_each_obstacle_is_reported(node, consul):
+def test_each_obstacle_is_reported(node, consul, consul_kind):
     checks = [{"CheckID": f"box{n}", "Type": "docker"} for n in range(7)]
     register(consul, "host-b", "p", Checks=[*checks, {"CheckID": "disk", "Type": "script"}])
     proxy = {"Service": "proxy", "Kind": "connect-proxy", "Port": 1}
@@ -56,7 +61,7 @@ def test_each_obstacle_is_reported(node, consul):
     consul.put(f"/v1/kv/lock?acquire={consul.put('/v1/session/create')['ID']}")
     report = json.loads(check(node, consul, "-format=json", status=2))
     assert report["Imported"]["Sessions"] == 1 and report["ComparedWithRollcall"]
-    assert warnings_of(report) == [
+    assert warnings_of(report, consul_kind) == [
         "Nodes with the name of a Rollcall server: 1 (host-b)",
         "Service mesh instances: 1 (proxy on db)",
         "Docker checks: 7 (" + "".join(f"box{n} on host-b, " for n in range(5)) + "...)",
@@ -67,10 +72,10 @@ def test_each_obstacle_is_reported(node, consul):
 
 
 @pytest.mark.ci
-def test_other_datacenters_are_reported(start_consul, consul, stopped):
+def test_other_datacenters_are_reported(start_consul, consul, consul_kind, stopped):
     start_consul(acl=False, host=False, name="dc2", primary=consul)
     report = json.loads(check(stopped, consul, "-format=json", status=2))
-    assert warnings_of(report) == ["This datacenter is one of 2 federated datacenters"]
+    assert warnings_of(report, consul_kind) == ["This datacenter is one of 2 federated datacenters"]
 
 
 def test_dropped_configuration_entries_need_attention(stopped, consul):
@@ -78,6 +83,7 @@ def test_dropped_configuration_entries_need_attention(stopped, consul):
     assert "Configuration entries and intentions: 1 record" in check(stopped, consul, status=2)
 
 
+@pytest.mark.consuls(*RECENT)
 def test_the_check_needs_no_rollcall_cluster(stopped, consul):
     assert "not compared" in check(stopped, consul, status=0)
     assert "not compared" in check(stopped, consul, f"-http-addr={consul.url}", status=0)
