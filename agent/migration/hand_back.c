@@ -41,25 +41,42 @@ static bool hand_back_keeps_own_token(const struct migrator *m)
     return reg_acl_find_secret(m->reader, hash, &object);
 }
 
+/* Logs the fields in @report, and frees it. */
+static void hand_back_log_fields(struct consul_report *report, const char *message)
+{
+    for (struct rd all = rd_of(buf_slice(&report->warnings)); rd_left(&all) > 0;) {
+        const struct slice field = rd_bytes(&all);
+        log_warn(MIGRATION_LOG, "%s: %.*s: total=%" PRIu64, message, SLICE_ARGS(field),
+                 report->n_warnings);
+    }
+    consul_report_fini(report);
+}
+
 /* Writes Consul's state.bin, and sets *@index to its index. */
 static int hand_back_export(struct migrator *m,
                             struct buf *state,
                             uint64_t *index,
                             struct errmsg *e)
 {
+    struct consul_report lost = {.n_warnings = 0};
+    struct consul_report rollcall_only = {.n_warnings = 0};
     reg_read_begin(m->reader);
     *index = MAX(reg_published_index(m->options.store), m->base.meta.index) + INDEX_MARGIN;
     const struct consul_export_options options = {.reader = m->reader,
                                                   .base = &m->base,
                                                   .acl = m->options.acl,
                                                   .datacenter = slice_str(m->options.datacenter),
-                                                  .index = *index};
+                                                  .index = *index,
+                                                  .lost = &lost,
+                                                  .rollcall_only = &rollcall_only};
     const int rc = hand_back_keeps_own_token(m)
                        ? consul_export(&options, state, e)
                        : err_set(e, E_DENIED,
                                  "Rollcall lacks the token with which it reaches Consul, so "
                                  "the hand-back would delete it there. Create it in Rollcall");
     reg_read_end(m->reader);
+    hand_back_log_fields(&lost, "Consul cannot store a field");
+    hand_back_log_fields(&rollcall_only, "Consul does not get a setting that only Rollcall uses");
     return rc;
 }
 

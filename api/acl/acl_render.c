@@ -1,162 +1,200 @@
-/* Objects of the ACLs as answers show them (docs/internals/consul.md 9.1). Links are shown with the names
- * that they have now, which the store knows. */
-#include "api/acl/acl_body.h"
+/* The fields are those of docs/internals/consul.md 9.1. A link is stored and moved as an ID.
+ * Responses add the current name, and omit a link to a deleted object. */
+#include "api/acl/acl_render.h"
 
+#include "api/acl/acl_body.h"
 #include "api/acl/acl_method.h"
-#include "base/date.h"
 #include "registry/acl/acl_builtin.h"
 
-static void render_links(struct json *j,
-                         struct reg_reader *rd,
-                         const char *key,
-                         enum reg_acl_kind kind,
-                         struct reg_list ids)
+#define FIELD SCHEMA_FIELD
+#define OMIT_EMPTY SCHEMA_OMIT_EMPTY
+
+#define SCHEMA_RECORD struct schema_tuple
+static const struct schema_field id_schema[] = {FIELD("ID", TEXT, item[0], 0), SCHEMA_END};
+
+static const struct schema_field link_schema[] = {
+    FIELD("ID", TEXT, item[0], 0),
+    FIELD("Name", TEXT, item[1], 0),
+    SCHEMA_END,
+};
+
+static const struct schema_field service_identity_schema[] = {
+    FIELD("ServiceName", TEXT, item[0], 0),
+    FIELD("Datacenters", NAMES, item[1], OMIT_EMPTY),
+    SCHEMA_END,
+};
+
+static const struct schema_field node_identity_schema[] = {
+    FIELD("NodeName", TEXT, item[0], 0),
+    FIELD("Datacenter", TEXT, item[1], 0),
+    SCHEMA_END,
+};
+
+static const struct schema_field variables_schema[] = {FIELD("Name", TEXT, item[1], 0), SCHEMA_END};
+
+static const struct schema_field templated_policy_schema[] = {
+    FIELD("TemplateName", TEXT, item[0], 0),
+    SCHEMA_ROW("TemplateVariables", OBJECT, OMIT_EMPTY, .nested = variables_schema),
+    FIELD("Datacenters", NAMES, item[2], OMIT_EMPTY),
+    SCHEMA_END,
+};
+
+#undef SCHEMA_RECORD
+#define SCHEMA_RECORD struct acl_object
+#define LINKS(key, ids, links)                                                                   \
+    FIELD(key, TUPLES, links, OMIT_EMPTY | SCHEMA_NOT_MOVED, .nested = link_schema, .width = 2), \
+        FIELD(key, TUPLES, ids, SCHEMA_NOT_SHOWN, .nested = id_schema, .width = 1)
+#define IDENTITIES                                                                                \
+    FIELD("ServiceIdentities", TUPLES, stored.services, OMIT_EMPTY,                               \
+          .nested = service_identity_schema, .width = 2),                                         \
+        FIELD("NodeIdentities", TUPLES, stored.nodes, OMIT_EMPTY, .nested = node_identity_schema, \
+              .width = 2),                                                                        \
+        FIELD("TemplatedPolicies", TUPLES, stored.templates, OMIT_EMPTY,                          \
+              .nested = templated_policy_schema, .width = 3, .since = CONSUL_VERSION(1, 17))
+#define LAST_ROWS                                                                           \
+    SCHEMA_INDEXES(stored.create_index, stored.modify_index), SCHEMA_INTERNAL(stored.kind), \
+        SCHEMA_END
+
+static const struct schema_field token_schema[] = {
+    FIELD("AccessorID", TEXT, stored.id, 0),
+    FIELD("SecretID", TEXT, secret, OMIT_EMPTY),
+    FIELD("Name", TEXT, stored.name, OMIT_EMPTY, .since = CONSUL_VERSION(2, 0)),
+    FIELD("Description", TEXT, stored.description, 0),
+    LINKS("Policies", stored.policies, policy_links),
+    LINKS("Roles", stored.roles, role_links),
+    IDENTITIES,
+    FIELD("Local", BOOL, stored.local, 0),
+    FIELD("AuthMethod", TEXT, stored.method, OMIT_EMPTY),
+    FIELD("ExpirationTime", TIME, stored.expires_ns, OMIT_EMPTY),
+    FIELD("CreateTime", TIME, stored.created_ns, 0),
+    FIELD("Hash", BYTES, hash, SCHEMA_NOT_MOVED), /* Consul computes it for a token */
+    SCHEMA_INTERNAL(stored.secret),
+    SCHEMA_INTERNAL(stored.config),
+    LAST_ROWS,
+};
+
+static const struct schema_field policy_schema[] = {
+    FIELD("ID", TEXT, stored.id, SCHEMA_REQUIRED),
+    FIELD("Name", TEXT, stored.name, SCHEMA_REQUIRED),
+    FIELD("Description", TEXT, stored.description, 0),
+    FIELD("Rules", TEXT, stored.rules, SCHEMA_NOT_IN_LIST),
+    FIELD("Datacenters", STRINGS, stored.datacenters, SCHEMA_NOT_IN_LIST | OMIT_EMPTY),
+    FIELD("Datacenters",
+          STRINGS,
+          stored.datacenters,
+          SCHEMA_NOT_IN_DETAIL | SCHEMA_NOT_MOVED,
+          .empty = "null"),
+    FIELD("Hash", BYTES, hash, 0), /* Consul caches the parsed rules by it */
+    LAST_ROWS,
+};
+
+static const struct schema_field role_schema[] = {
+    FIELD("ID", TEXT, stored.id, SCHEMA_REQUIRED),
+    FIELD("Name", TEXT, stored.name, SCHEMA_REQUIRED),
+    FIELD("Description", TEXT, stored.description, 0),
+    LINKS("Policies", stored.policies, policy_links),
+    IDENTITIES,
+    FIELD("Hash", BYTES, hash, 0),
+    LAST_ROWS,
+};
+
+static const struct schema_field method_schema[] = {
+    FIELD("Name", TEXT, stored.id, SCHEMA_REQUIRED),
+    FIELD("Type", TEXT, stored.type, 0),
+    FIELD("DisplayName", TEXT, stored.name, OMIT_EMPTY),
+    FIELD("Description", TEXT, stored.description, OMIT_EMPTY),
+    FIELD("MaxTokenTTL", DURATION, stored.ttl_ns, OMIT_EMPTY),
+    FIELD("TokenLocality", TEXT, stored.locality, OMIT_EMPTY),
+    FIELD("TokenNameFormat", TEXT, stored.bind_name, OMIT_EMPTY, .since = CONSUL_VERSION(2, 0)),
+    FIELD("Config", JSON, stored.config, SCHEMA_NOT_IN_LIST, .empty = "{}"),
+    SCHEMA_INTERNAL(stored.local),
+    LAST_ROWS,
+};
+
+static const struct schema_field binding_rule_schema[] = {
+    FIELD("ID", TEXT, stored.id, SCHEMA_REQUIRED),
+    FIELD("Description", TEXT, stored.description, 0),
+    FIELD("AuthMethod", TEXT, stored.method, SCHEMA_REQUIRED),
+    FIELD("Selector", TEXT, stored.selector, 0),
+    FIELD("BindType", TEXT, stored.type, 0),
+    FIELD("BindName", TEXT, stored.bind_name, 0),
+    FIELD("BindVars", JSON, stored.config, OMIT_EMPTY, .since = CONSUL_VERSION(1, 17)),
+    LAST_ROWS,
+};
+
+const struct schema_field *acl_schema_of(enum reg_acl_kind kind)
 {
-    struct rd it = reg_list_iter(ids);
-    struct slice id;
-    bool any = false;
-    while (reg_list_next(&it, &id)) {
-        struct reg_acl to;
-        const struct acl_builtin_policy *builtin =
-            kind == REG_ACL_POLICY ? acl_builtin_policy(id) : NULL;
-        if (builtin == NULL && !reg_acl_find(rd, kind, id, &to)) {
-            continue;
-        }
-        if (!any) {
-            json_key(j, key);
-            json_arr(j);
-            any = true;
-        }
-        json_obj(j);
-        json_key(j, "ID");
-        json_str(j, id);
-        json_key(j, "Name");
-        json_str(j, builtin != NULL ? slice_str(builtin->name) : to.name);
-        json_obj_end(j);
-    }
-    if (any) {
-        json_arr_end(j);
-    }
+    static const struct schema_field *const tables[REG_ACL_KINDS] = {
+        [REG_ACL_TOKEN] = token_schema,
+        [REG_ACL_POLICY] = policy_schema,
+        [REG_ACL_ROLE] = role_schema,
+        [REG_ACL_METHOD] = method_schema,
+        [REG_ACL_BINDING] = binding_rule_schema};
+    return kind < REG_ACL_KINDS ? tables[kind] : NULL;
 }
 
-/* "a,b" as an array; nothing when it is empty. */
-static void render_datacenters(struct json *j, struct slice s)
-{
-    if (s.len == 0) {
-        return;
-    }
-    json_key(j, "Datacenters");
-    json_arr(j);
-    for (size_t from = 0; from <= s.len;) {
-        const char *comma = from < s.len ? memchr(s.p + from, ',', s.len - from) : NULL;
-        size_t to = comma == NULL ? s.len : (size_t)(comma - s.p);
-        json_str(j, slice_of(s.p + from, to - from));
-        from = to + 1;
-    }
-    json_arr_end(j);
-}
-
-static void render_identities(struct json *j, const struct reg_acl *a)
-{
-    struct slice name;
-    struct slice dc;
-    struct slice template;
-    struct rd it = reg_list_iter(a->services);
-    for (bool first = true; reg_list_next(&it, &name) && reg_list_next(&it, &dc); first = false) {
-        if (first) {
-            json_key(j, "ServiceIdentities");
-            json_arr(j);
-        }
-        json_obj(j);
-        json_key(j, "ServiceName");
-        json_str(j, name);
-        render_datacenters(j, dc);
-        json_obj_end(j);
-    }
-    if (reg_list_count(a->services) > 0) {
-        json_arr_end(j);
-    }
-    it = reg_list_iter(a->nodes);
-    for (bool first = true; reg_list_next(&it, &name) && reg_list_next(&it, &dc); first = false) {
-        if (first) {
-            json_key(j, "NodeIdentities");
-            json_arr(j);
-        }
-        json_obj(j);
-        json_key(j, "NodeName");
-        json_str(j, name);
-        json_key(j, "Datacenter");
-        json_str(j, dc);
-        json_obj_end(j);
-    }
-    if (reg_list_count(a->nodes) > 0) {
-        json_arr_end(j);
-    }
-    it = reg_list_iter(a->templates);
-    for (bool first = true;
-         reg_list_next(&it, &template) && reg_list_next(&it, &name) && reg_list_next(&it, &dc);
-         first = false) {
-        if (first) {
-            json_key(j, "TemplatedPolicies");
-            json_arr(j);
-        }
-        json_obj(j);
-        json_key(j, "TemplateName");
-        json_str(j, template);
-        if (name.len > 0) {
-            json_key(j, "TemplateVariables");
-            json_obj(j);
-            json_key(j, "Name");
-            json_str(j, name);
-            json_obj_end(j);
-        }
-        render_datacenters(j, dc);
-        json_obj_end(j);
-    }
-    if (reg_list_count(a->templates) > 0) {
-        json_arr_end(j);
-    }
-}
-
-static void put_slice(struct json *j, const char *key, struct slice s)
-{
-    json_key(j, key);
-    json_str(j, s);
-}
-
-static void put_slice_if(struct json *j, const char *key, struct slice s)
-{
-    if (s.len > 0) {
-        put_slice(j, key, s);
-    }
-}
-
-static void put_date(struct json *j, const char *key, int64_t ns)
-{
-    json_key(j, key);
-    json_date(j, ns);
-}
-
-/* Of what somebody wrote, not of when. */
-static void put_hash(struct json *j, const struct reg_acl *a)
+void acl_content_hash(const struct reg_acl *a, unsigned char hash[REG_ACL_HASH])
 {
     struct reg_acl content = *a;
-    struct buf b = BUF_INIT;
-    unsigned char hash[REG_ACL_HASH];
+    struct buf record = BUF_INIT;
     content.create_index = content.modify_index = 0;
     content.secret = slice_of(NULL, 0);
     content.config = a->kind == REG_ACL_TOKEN ? slice_of(NULL, 0) : a->config; /* a seal */
-    reg_acl_encode(&b, &content);
-    acl_secret_hash(slice_of(NULL, 0), buf_slice(&b), hash);
-    buf_fini(&b);
-    json_key(j, "Hash");
-    json_base64(j, slice_of((const char *)hash, sizeof hash));
+    reg_acl_encode(&record, &content);
+    acl_secret_hash(slice_of(NULL, 0), buf_slice(&record), hash);
+    buf_fini(&record);
 }
 
-static void put_indexes(struct json *j, const struct reg_acl *a)
+static struct reg_list acl_render_links(struct reg_reader *rd,
+                                        enum reg_acl_kind kind,
+                                        struct reg_list ids,
+                                        struct buf *storage)
 {
-    json_put_u64(j, "CreateIndex", a->create_index);
-    json_put_u64(j, "ModifyIndex", a->modify_index);
+    struct reg_list_builder links;
+    struct slice id;
+    reg_list_begin(&links, storage);
+    for (struct rd all = reg_list_iter(ids); reg_list_next(&all, &id);) {
+        struct reg_acl target;
+        const struct acl_builtin_policy *builtin =
+            kind == REG_ACL_POLICY ? acl_builtin_policy(id) : NULL;
+        if (builtin != NULL || reg_acl_find(rd, kind, id, &target)) {
+            reg_list_add(&links, id);
+            reg_list_add(&links, builtin != NULL ? slice_str(builtin->name) : target.name);
+        }
+    }
+    return reg_list_end(&links);
+}
+
+static void acl_render_members(struct json *j,
+                               struct reg_reader *rd,
+                               const struct reg_acl *a,
+                               struct slice secret,
+                               enum schema_purpose purpose)
+{
+    const struct schema_field *table = acl_schema_of((enum reg_acl_kind)a->kind);
+    unsigned char hash[REG_ACL_HASH];
+    struct buf policies = BUF_INIT;
+    struct buf roles = BUF_INIT;
+    struct buf config = BUF_INIT;
+    acl_content_hash(a, hash);
+    struct acl_object object = {
+        .stored = *a,
+        .secret = slice_is(a->id, ACL_ANONYMOUS_ID) ? SLICE_LIT("anonymous") : secret,
+        .hash = slice_of((const char *)hash, sizeof hash),
+        .policy_links = acl_render_links(rd, REG_ACL_POLICY, a->policies, &policies),
+        .role_links = acl_render_links(rd, REG_ACL_ROLE, a->roles, &roles)};
+    if (a->kind == REG_ACL_METHOD && purpose == SCHEMA_FOR_DETAIL) {
+        acl_method_show_config(&(struct json){.b = &config}, a);
+        object.stored.config = buf_slice(&config);
+    }
+    if (!buf_ok(&policies) || !buf_ok(&roles) || !buf_ok(&config)) {
+        j->b->failed = true;
+    } else if (table != NULL) {
+        schema_render_members(j, table, &object, purpose);
+    }
+    buf_fini(&policies);
+    buf_fini(&roles);
+    buf_fini(&config);
 }
 
 void acl_render_token(struct json *j,
@@ -164,80 +202,7 @@ void acl_render_token(struct json *j,
                       const struct reg_acl *a,
                       struct slice secret)
 {
-    put_slice(j, "AccessorID", a->id);
-    put_slice_if(j, "SecretID",
-                 slice_is(a->id, ACL_ANONYMOUS_ID) ? SLICE_LIT("anonymous") : secret);
-    put_slice_if(j, "Name", a->name);
-    put_slice(j, "Description", a->description);
-    render_links(j, rd, "Policies", REG_ACL_POLICY, a->policies);
-    render_links(j, rd, "Roles", REG_ACL_ROLE, a->roles);
-    render_identities(j, a);
-    json_put_bool(j, "Local", a->local);
-    put_slice_if(j, "AuthMethod", a->method);
-    if (a->expires_ns != 0) {
-        put_date(j, "ExpirationTime", a->expires_ns);
-    }
-    put_date(j, "CreateTime", a->created_ns);
-    put_hash(j, a);
-    put_indexes(j, a);
-}
-
-static void render_policy(struct json *j, const struct reg_acl *a, bool brief)
-{
-    put_slice(j, "ID", a->id);
-    put_slice(j, "Name", a->name);
-    put_slice(j, "Description", a->description);
-    if (!brief) {
-        put_slice(j, "Rules", a->rules);
-    }
-    if (reg_list_count(a->datacenters) > 0) {
-        struct rd it = reg_list_iter(a->datacenters);
-        struct slice dc;
-        json_key(j, "Datacenters");
-        json_arr(j);
-        while (reg_list_next(&it, &dc)) {
-            json_str(j, dc);
-        }
-        json_arr_end(j);
-    } else if (brief) {
-        json_key(j, "Datacenters");
-        json_nil(j);
-    }
-    put_hash(j, a);
-    put_indexes(j, a);
-}
-
-static void render_method(struct json *j, const struct reg_acl *a, bool brief)
-{
-    put_slice(j, "Name", a->id);
-    put_slice(j, "Type", a->type);
-    put_slice_if(j, "DisplayName", a->name);
-    put_slice_if(j, "Description", a->description);
-    if (a->ttl_ns != 0) {
-        json_put_duration(j, "MaxTokenTTL", a->ttl_ns);
-    }
-    put_slice_if(j, "TokenLocality", a->locality);
-    put_slice_if(j, "TokenNameFormat", a->bind_name);
-    if (!brief) {
-        json_key(j, "Config");
-        acl_method_show_config(j, a);
-    }
-    put_indexes(j, a);
-}
-
-static void render_binding(struct json *j, const struct reg_acl *a)
-{
-    put_slice(j, "ID", a->id);
-    put_slice(j, "Description", a->description);
-    put_slice(j, "AuthMethod", a->method);
-    put_slice(j, "Selector", a->selector);
-    put_slice(j, "BindType", a->type);
-    put_slice(j, "BindName", a->bind_name);
-    if (a->config.len > 0) {
-        json_key(j, "BindVars");
-        json_raw(j, a->config);
-    }
-    put_indexes(j, a);
+    acl_render_members(j, rd, a, secret, SCHEMA_FOR_DETAIL);
 }
 
 void acl_render(struct json *j,
@@ -247,31 +212,6 @@ void acl_render(struct json *j,
                 bool brief)
 {
     json_obj(j);
-    switch ((enum reg_acl_kind)a->kind) {
-        case REG_ACL_TOKEN:
-            acl_render_token(j, rd, a, secret);
-            break;
-        case REG_ACL_POLICY:
-            render_policy(j, a, brief);
-            break;
-        case REG_ACL_ROLE:
-            put_slice(j, "ID", a->id);
-            put_slice(j, "Name", a->name);
-            put_slice(j, "Description", a->description);
-            render_links(j, rd, "Policies", REG_ACL_POLICY, a->policies);
-            render_identities(j, a);
-            put_hash(j, a);
-            put_indexes(j, a);
-            break;
-        case REG_ACL_METHOD:
-            render_method(j, a, brief);
-            break;
-        case REG_ACL_BINDING:
-            render_binding(j, a);
-            break;
-        case REG_ACL_SYSTEM:
-        case REG_ACL_KINDS:
-            break;
-    }
+    acl_render_members(j, rd, a, secret, brief ? SCHEMA_FOR_LIST : SCHEMA_FOR_DETAIL);
     json_obj_end(j);
 }

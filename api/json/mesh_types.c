@@ -18,12 +18,23 @@ struct mesh_type {
     enum rj_type json;
     const struct mesh_member *members; /* of an object, up to a NULL name; NULL: it is free-form */
     const struct mesh_type *element;   /* of an array */
+    bool is_enterprise;                /* other editions of Consul reject the member */
 };
 
-#define STRUCT_OF(...) {RJ_OBJECT, (const struct mesh_member[]){__VA_ARGS__, {NULL, NULL}}, NULL}
-#define LIST_OF(type) (&(const struct mesh_type){RJ_ARRAY, NULL, &(type)})
+#define STRUCT_OF(...)                                             \
+    {                                                              \
+        .json = RJ_OBJECT, .members = (const struct mesh_member[]) \
+        {                                                          \
+            __VA_ARGS__,                                           \
+            {                                                      \
+                NULL, NULL                                         \
+            }                                                      \
+        }                                                          \
+    }
+#define LIST_OF(type) (&(const struct mesh_type){.json = RJ_ARRAY, .element = &(type)})
 
 static const struct mesh_type string = {.json = RJ_STRING};
+static const struct mesh_type port_name = {.json = RJ_STRING, .is_enterprise = true};
 static const struct mesh_type integer = {.json = RJ_NUMBER};
 static const struct mesh_type boolean = {.json = RJ_BOOL};
 static const struct mesh_type free_form = {.json = RJ_OBJECT};
@@ -35,7 +46,7 @@ static const struct mesh_type upstream = STRUCT_OF({"DestinationType", &string},
                                                    {"DestinationPartition", &string},
                                                    {"DestinationPeer", &string},
                                                    {"DestinationName", &string},
-                                                   {"DestinationPort", &string},
+                                                   {"DestinationPort", &port_name},
                                                    {"Datacenter", &string},
                                                    {"LocalBindAddress", &string},
                                                    {"LocalBindPort", &integer},
@@ -66,6 +77,9 @@ static const struct mesh_type extension = STRUCT_OF({"Name", &string},
                                                     {"EnvoyVersion", &string});
 static const struct mesh_type named_port =
     STRUCT_OF({"Name", &string}, {"Port", &integer}, {"Default", &boolean});
+static const struct mesh_type named_ports = {.json = RJ_ARRAY,
+                                             .element = &named_port,
+                                             .is_enterprise = true};
 static const struct mesh_type peer_meta =
     STRUCT_OF({"SNI", LIST_OF(string)}, {"SpiffeID", LIST_OF(string)}, {"Protocol", &string});
 
@@ -76,7 +90,7 @@ const struct mesh_type mesh_proxy = STRUCT_OF({"Mode", &string},
                                               {"DestinationServiceID", &string},
                                               {"LocalServiceAddress", &string},
                                               {"LocalServicePort", &integer},
-                                              {"LocalServicePorts", LIST_OF(named_port)},
+                                              {"LocalServicePorts", &named_ports},
                                               {"LocalServiceSocketPath", &string},
                                               {"Config", &free_form},
                                               {"Upstreams", LIST_OF(upstream)},
@@ -283,6 +297,40 @@ json_t *mesh_load(const struct mesh_type *type, struct slice text)
     json_t *converted = mesh_convert(type, value, MESH_FROM_RECORD, &unused);
     json_decref(value);
     return converted;
+}
+
+static void mesh_prune(const struct mesh_type *type, json_t *value, bool *is_complete)
+{
+    for (size_t i = 0; type->element != NULL && i < json_array_size(value); i++) {
+        mesh_prune(type->element, json_array_get(value, i), is_complete);
+    }
+    for (void *at = type->members != NULL ? json_object_iter(value) : NULL; at != NULL;) {
+        const char *key = json_object_iter_key(at);
+        json_t *member = json_object_iter_value(at);
+        const struct mesh_type *known = mesh_find_exact(type, slice_str(key));
+        const bool is_kept = known != NULL && !known->is_enterprise;
+        at = json_object_iter_next(value, at);
+        if (is_kept) {
+            mesh_prune(known, member, is_complete);
+        } else if (!mesh_is_zero(member)) {
+            *is_complete = false;
+        }
+        if (!is_kept || mesh_is_zero(member)) {
+            (void)json_object_del(value, key); /* it exists */
+        }
+    }
+}
+
+json_t *mesh_export(const struct mesh_type *type, struct slice text, bool *is_complete)
+{
+    json_t *value = mesh_load(type, text);
+    *is_complete = true;
+    mesh_prune(type, value, is_complete);
+    if (json_object_size(value) == 0) {
+        json_decref(value);
+        return NULL;
+    }
+    return value;
 }
 
 static bool mesh_is_small_integer(struct slice number)

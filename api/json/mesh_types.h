@@ -39,6 +39,10 @@ json_t *mesh_convert(const struct mesh_type *type,
  */
 json_t *mesh_load(const struct mesh_type *type, struct slice text);
 
+/* As mesh_load(), but without empty members, and without those that Consul could fail to decode.
+ * *@is_complete is false if one of the latter has a value. Returns NULL if no member remains. */
+json_t *mesh_export(const struct mesh_type *type, struct slice text, bool *is_complete);
+
 /* Returns the @text of a record with Consul's names and types; earlier releases store any JSON.
  * A correct text is returned without an allocation. Otherwise the result is in @storage, and is
  * empty if the text is no object. */

@@ -1,9 +1,9 @@
 /* Fields that need a mesh (SamenessGroup, Peer) are taken and dropped. */
 #include "api/json/prepared_body.h"
 
+#include "api/json/objects.h"
 #include "api/json/registration.h"
 #include "api/json/registration_parts.h"
-#include "api/json/render.h"
 #include "base/duration.h"
 #include "registry/prepared/prepared_run.h"
 
@@ -244,98 +244,8 @@ int prepared_check(const void *body, const struct reg_prepared *q, struct errmsg
 
 /* ---- showing ---- */
 
-static void str(struct json *j, const char *key, struct slice s)
-{
-    json_key(j, key);
-    json_str(j, s);
-}
-
-static void strings(struct json *j, const char *key, struct reg_list l)
-{
-    json_key(j, key);
-    if (reg_list_absent(l)) {
-        json_nil(j);
-    } else {
-        render_strings(j, l);
-    }
-}
-
-static void body_map(struct json *j, const char *key, struct reg_list l)
-{
-    json_key(j, key);
-    render_map_or_null(j, l);
-}
-
-static void render_targets(struct json *j, struct reg_list l)
-{
-    struct rd it = reg_list_iter(l);
-    struct slice peer;
-    struct slice datacenter;
-    json_arr(j);
-    while (reg_list_next(&it, &peer) && reg_list_next(&it, &datacenter)) {
-        json_obj(j);
-        str(j, "Peer", peer);
-        str(j, "Datacenter", datacenter);
-        json_obj_end(j);
-    }
-    json_arr_end(j);
-}
-
-static void render_failover(struct json *j, const struct reg_prepared *q)
-{
-    const bool targets = q->failover_nearest == REG_PREPARED_TARGETS;
-    json_obj(j);
-    json_key(j, "NearestN");
-    json_i64(j, targets ? 0 : q->failover_nearest);
-    strings(j, "Datacenters", targets ? (struct reg_list){{NULL, 0}} : q->failover_dcs);
-    json_key(j, "Targets");
-    if (targets) {
-        render_targets(j, q->failover_dcs);
-    } else {
-        json_nil(j);
-    }
-    json_obj_end(j);
-}
-
-static void render_service(struct json *j, const struct reg_prepared *q)
-{
-    json_obj(j);
-    str(j, "Service", q->service);
-    json_key(j, "Failover");
-    render_failover(j, q);
-    json_put_bool(j, "OnlyPassing", q->only_passing);
-    strings(j, "IgnoreCheckIDs", q->ignore_checks);
-    str(j, "Near", q->near);
-    strings(j, "Tags", q->tags);
-    body_map(j, "NodeMeta", q->node_meta);
-    body_map(j, "ServiceMeta", q->service_meta);
-    json_put_bool(j, "Connect", q->connect);
-    str(j, "Peer", slice_of(NULL, 0));
-    json_obj_end(j);
-}
-
 void prepared_render(struct json *j, const struct reg_prepared *q, struct slice token)
 {
-    json_obj(j);
-    str(j, "ID", q->id);
-    str(j, "Name", q->name);
-    str(j, "Session", q->session);
-    str(j, "Token", token);
-    json_key(j, "Template");
-    json_obj(j);
-    str(j, "Type", q->template_type);
-    str(j, "Regexp", q->template_regexp);
-    json_put_bool(j, "RemoveEmptyTags", q->remove_empty_tags);
-    json_obj_end(j);
-    json_key(j, "Service");
-    render_service(j, q);
-    json_key(j, "DNS");
-    json_obj(j);
-    str(j, "TTL", q->ttl);
-    json_obj_end(j);
-    json_key(j, "CreateIndex");
-    json_u64(j, q->create_index);
-    json_key(j, "ModifyIndex");
-    json_u64(j, q->modify_index);
-    json_obj_end(j);
+    const struct query_object object = query_object_of(q, token);
+    schema_render(j, query_schema, &object, SCHEMA_FOR_DETAIL);
 }

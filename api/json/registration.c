@@ -198,11 +198,14 @@ static int check_weights(const struct define_weights *w, struct define_error *e)
 
 /* Weights that cannot be used count as none, as in Consul: a weight of 0 would keep every client
  * of a gateway away. */
-static struct define_weights weights_of(const struct define_service *d)
+void define_service_complete(const struct decode_memory *m, struct reg_service *s)
 {
-    return weights_given(d->weights) && weights_fault(d->weights) == NULL
-               ? *d->weights
-               : (struct define_weights){.passing = 1, .warning = 1};
+    if (weights_fault(&(struct define_weights){s->weight_passing, s->weight_warning}) != NULL) {
+        s->weight_passing = s->weight_warning = 1;
+    }
+    s->id = s->id.len > 0 ? s->id : s->name;
+    s->proxy = define_proxy(m, s->proxy);
+    s->connect = define_connect(m, s->connect);
 }
 
 /* ---- services of agents ---- */
@@ -340,9 +343,8 @@ void define_service_fill(const struct decode_memory *m,
                          const struct define_service *d,
                          struct reg_service *s)
 {
-    struct define_weights weights = weights_of(d);
     *s = (struct reg_service){
-        .id = d->id.len > 0 ? d->id : d->name,
+        .id = d->id,
         .name = d->name,
         .kind = d->kind,
         .tags = d->tags,
@@ -351,14 +353,15 @@ void define_service_fill(const struct decode_memory *m,
         .meta = d->meta,
         .port = d->port,
         .socket_path = d->socket_path,
-        .weight_passing = weights.passing,
-        .weight_warning = weights.warning,
+        .weight_passing = d->weights != NULL ? d->weights->passing : 0,
+        .weight_warning = d->weights != NULL ? d->weights->warning : 0,
         .enable_tag_override = d->enable_tag_override,
-        .proxy = define_proxy(m, d->proxy),
-        .connect = define_connect(m, d->connect),
+        .proxy = d->proxy,
+        .connect = d->connect,
         .locality = d->locality,
         .routes = d->routes,
     };
+    define_service_complete(m, s);
 }
 
 int define_agent_service(const struct decode_memory *m,

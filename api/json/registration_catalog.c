@@ -3,8 +3,8 @@
  * servers probe if it stands on an external node (healthcheck/external.c). */
 #include <stdio.h>
 
+#include "api/json/objects.h"
 #include "api/json/registration_parts.h"
-#include "base/text/json.h"
 
 int define_peer_check(struct slice peer, const char *verb, struct define_error *e)
 {
@@ -57,111 +57,12 @@ int define_catalog_service(const struct decode_memory *m,
     return define_meta_check(d->meta, 500, prefix, e);
 }
 
-static void add_duration(struct json *j, const char *key, int64_t ns)
-{
-    if (ns != 0) {
-        json_key(j, key);
-        json_duration(j, ns);
-    }
-}
-
-static void add_str(struct json *j, const char *key, struct slice s)
-{
-    if (s.len > 0) {
-        json_key(j, key);
-        json_str(j, s);
-    }
-}
-
-static void add_bool(struct json *j, const char *key, bool v)
-{
-    if (v) {
-        json_key(j, key);
-        json_bool(j, v);
-    }
-}
-
-static void add_strs(struct json *j, const char *key, struct reg_list l)
-{
-    if (reg_list_count(l) == 0) {
-        return;
-    }
-    json_key(j, key);
-    json_arr(j);
-    struct rd it = reg_list_iter(l);
-    struct slice s;
-    while (reg_list_next(&it, &s)) {
-        json_str(j, s);
-    }
-    json_arr_end(j);
-}
-
-/* Headers are stored flat and shown grouped by name. */
-static void add_headers(struct json *j, const char *key, struct reg_list l)
-{
-    if (reg_list_count(l) == 0) {
-        return;
-    }
-    json_key(j, key);
-    json_obj(j);
-    struct rd it = reg_list_iter(l);
-    struct slice name;
-    struct slice value;
-    struct slice open = {NULL, 0};
-    while (reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
-        if (open.p == NULL || !slice_eq(open, name)) {
-            if (open.p != NULL) {
-                json_arr_end(j);
-            }
-            json_key_slice(j, name);
-            json_arr(j);
-            open = name;
-        }
-        json_str(j, value);
-    }
-    json_arr_end(j);
-    json_obj_end(j);
-}
-
 /* The Definition as Consul marshals it: every field only where it is set. */
 static struct slice probe_text(const struct decode_memory *m, const struct define_catalog_probe *d)
 {
     struct buf b = BUF_INIT;
     struct json j = json_to(&b);
-    json_obj(&j);
-    add_duration(&j, "Interval", d->interval_ns);
-    add_duration(&j, "Timeout", d->timeout_ns);
-    add_duration(&j, "DeregisterCriticalServiceAfter", d->deregister_after_ns);
-    add_str(&j, "HTTP", d->http);
-    add_str(&j, "TLSServerName", d->tls_server_name);
-    add_bool(&j, "TLSSkipVerify", d->tls_skip_verify);
-    add_headers(&j, "Header", d->header);
-    add_str(&j, "Method", d->method);
-    add_str(&j, "Body", d->body);
-    add_bool(&j, "DisableRedirects", d->disable_redirects);
-    add_str(&j, "TCP", d->tcp);
-    add_bool(&j, "TCPUseTLS", d->tcp_use_tls);
-    add_str(&j, "UDP", d->udp);
-    add_str(&j, "H2PING", d->h2ping);
-    add_bool(&j, "H2PingUseTLS", d->h2ping_use_tls > 0);
-    add_str(&j, "OSService", d->os_service);
-    if (d->output_max != 0) {
-        json_key(&j, "OutputMaxSize");
-        json_i64(&j, d->output_max);
-    }
-    add_strs(&j, "ScriptArgs", d->args);
-    add_str(&j, "DockerContainerID", d->docker_id);
-    add_str(&j, "Shell", d->shell);
-    add_str(&j, "GRPC", d->grpc);
-    add_bool(&j, "GRPCUseTLS", d->grpc_use_tls > 0);
-    add_str(&j, "AliasNode", d->alias_node);
-    add_str(&j, "AliasService", d->alias_service);
-    add_str(&j, "SessionName", d->session_name);
-    if (d->ttl_ns != 0) {
-        json_key(&j, "TTL");
-        json_i64(&j, d->ttl_ns);
-    }
-    json_obj_end(&j);
+    schema_render(&j, definition_schema, d, SCHEMA_FOR_DETAIL);
     return define_keep(m, &b);
 }
 
@@ -230,6 +131,21 @@ static struct reg_probe probe_of(const struct define_catalog_probe *d)
     return (struct reg_probe){.kind = REG_PROBE_NONE};
 }
 
+void define_check_definition(const struct decode_memory *m,
+                             const struct define_catalog_probe *d,
+                             struct reg_check *c)
+{
+    const struct slice text = probe_text(m, d);
+    c->definition = slice_is(text, "{}") ? slice_of(NULL, 0) : text;
+    c->probe = probe_of(d);
+    if (c->probe.kind == REG_PROBE_NONE) {
+        c->probe.target = d->session_name; /* registry/kv/session_check.c */
+    }
+    if (c->type.len == 0) {
+        c->type = slice_str(probe_type(d));
+    }
+}
+
 int define_catalog_check(const struct decode_memory *m,
                          const struct define_catalog_check *d,
                          struct slice node,
@@ -272,17 +188,7 @@ int define_catalog_check(const struct decode_memory *m,
         .origin = REG_ORIGIN_CATALOG,
     };
     if (d->definition != NULL) {
-        c->definition = probe_text(m, d->definition);
-        c->probe = probe_of(d->definition);
-        if (c->probe.kind == REG_PROBE_NONE) {
-            c->probe.target = d->definition->session_name; /* registry/kv/session_check.c */
-        }
-        if (c->type.len == 0) {
-            c->type = slice_str(probe_type(d->definition));
-        }
-    }
-    if (slice_is(c->definition, "{}")) {
-        c->definition = slice_of(NULL, 0);
+        define_check_definition(m, d->definition, c);
     }
     return 0;
 }

@@ -37,6 +37,13 @@ void define_service_fill(const struct decode_memory *m,
                          const struct define_service *d,
                          struct reg_service *s);
 
+/* Gives @s the ID, the weights and the mesh settings that Consul stores for its values. */
+void define_service_complete(const struct decode_memory *m, struct reg_service *s);
+/* Sets the definition and the probe of a catalog's check, and its type if it has none. */
+void define_check_definition(const struct decode_memory *m,
+                             const struct define_catalog_probe *d,
+                             struct reg_check *c);
+
 /* Consul's CheckType.Validate: the fault's text, or NULL when @d makes sense. */
 const char *define_check_fault(const struct define_check *d);
 /* Refuses a script check where this agent does not run those of remote calls. */

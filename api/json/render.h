@@ -3,15 +3,7 @@
 #ifndef API_JSON_RENDER_H_
 #define API_JSON_RENDER_H_
 
-#include "base/text/json.h"
-#include "registry/model.h"
-
-/* Lists: [] and {} also when absent; a map of addresses as {name: {Address, Port}}. */
-void render_strings(struct json *j, struct reg_list l);
-void render_map(struct json *j, struct reg_list l);
-/* null when absent. */
-void render_map_or_null(struct json *j, struct reg_list l);
-void render_addresses(struct json *j, struct reg_list l);
+#include "api/json/schema.h"
 
 /* catalog/nodes, and the Node of health/service. */
 void render_node(struct json *j, struct slice datacenter, const struct reg_node *n);

@@ -3,6 +3,7 @@
  * The import may remove permissions, and reports that. It never adds any: a policy whose rules
  * Rollcall cannot read might deny something, so it fails the import. */
 #include "api/acl/acl_method.h"
+#include "api/acl/acl_render.h"
 #include "api/acl/acl_spelling.h"
 #include "api/migration/consul_import_private.h"
 #include "base/hash.h"
@@ -11,18 +12,15 @@
 
 enum { LEGACY_SYNTAX = 1 }; /* of a policy, until Consul 1.14 */
 
-static struct reg_acl acl_import_common(struct fields *f,
-                                        const struct msgpack_value *record,
-                                        enum reg_acl_kind kind,
-                                        const char *id_field)
+static struct acl_object acl_import_read(struct consul_import *import,
+                                         const struct msgpack_value *record,
+                                         enum reg_acl_kind kind)
 {
-    return (struct reg_acl){
-        .kind = (uint8_t)kind,
-        .id = field_required(f, record, id_field),
-        .description = field_bytes(f, record, "Description"),
-        .create_index = field_u64(f, record, "CreateIndex"),
-        .modify_index = field_u64(f, record, "ModifyIndex"),
-    };
+    struct acl_object object = {.stored.kind = (uint8_t)kind};
+    fields_read(&import->fields, record, acl_schema_of(kind), &object);
+    const bool has_name = kind == REG_ACL_POLICY || kind == REG_ACL_ROLE;
+    import->pass.record_name = has_name ? object.stored.name : object.stored.id;
+    return object;
 }
 
 static int acl_import_add(struct consul_import *import, const struct reg_acl *object)
@@ -33,101 +31,51 @@ static int acl_import_add(struct consul_import *import, const struct reg_acl *ob
 
 /* ---- links ---- */
 
-/* Adds the strings of one link to @list. Returns false if Rollcall cannot use the link. */
-typedef bool add_link_fn(struct fields *f,
-                         const struct msgpack_value *link,
-                         struct reg_list_builder *list);
+/* Each of these returns false if Rollcall cannot use @link. */
 
-/* A link's Name is outdated after a rename, so only its ID counts. */
-static bool acl_import_id_link(struct fields *f,
-                               const struct msgpack_value *link,
-                               struct reg_list_builder *list)
+static bool acl_import_service_identity(struct schema_tuple *link)
 {
-    reg_list_add(list, field_bytes(f, link, "ID"));
-    return true;
+    return acl_identity_name_ok(link->item[0]);
 }
 
-static struct slice acl_import_datacenters(struct fields *f, const struct msgpack_value *link)
+static bool acl_import_node_identity(struct schema_tuple *link)
 {
-    struct buf joined = BUF_INIT;
-    struct slice name;
-    for (struct rd names = reg_list_iter(field_strings(f, link, "Datacenters"));
-         reg_list_next(&names, &name);) {
-        buf_add_str(&joined, joined.len > 0 ? "," : "");
-        buf_add_slice(&joined, name);
-    }
-    return fields_keep(f, &joined);
+    return acl_identity_name_ok(link->item[0]) && link->item[1].len > 0;
 }
 
-static bool acl_import_service_identity(struct fields *f,
-                                        const struct msgpack_value *link,
-                                        struct reg_list_builder *list)
+static bool acl_import_templated_policy(struct schema_tuple *link)
 {
-    const struct slice name = field_bytes(f, link, "ServiceName");
-    if (!acl_identity_name_ok(name)) {
-        return false;
-    }
-    reg_list_add(list, name);
-    reg_list_add(list, acl_import_datacenters(f, link));
-    return true;
+    const struct acl_template *template = acl_template(link->item[0]);
+    link->item[0] = template != NULL ? slice_str(template->name) : link->item[0];
+    return template != NULL && acl_template_takes(template, link->item[1]);
 }
 
-static bool acl_import_node_identity(struct fields *f,
-                                     const struct msgpack_value *link,
-                                     struct reg_list_builder *list)
+static void acl_import_filter(struct consul_import *import,
+                              struct reg_list *links,
+                              unsigned width,
+                              bool (*accept)(struct schema_tuple *link))
 {
-    const struct slice name = field_bytes(f, link, "NodeName");
-    const struct slice datacenter = field_bytes(f, link, "Datacenter");
-    if (!acl_identity_name_ok(name) || datacenter.len == 0) {
-        return false;
-    }
-    reg_list_add(list, name);
-    reg_list_add(list, datacenter);
-    return true;
-}
-
-static bool acl_import_templated_policy(struct fields *f,
-                                        const struct msgpack_value *link,
-                                        struct reg_list_builder *list)
-{
-    const struct acl_template *template = acl_template(field_bytes(f, link, "TemplateName"));
-    const struct slice name = field_bytes(f, field_map(f, link, "TemplateVariables"), "Name");
-    if (template == NULL || !acl_template_takes(template, name)) {
-        return false;
-    }
-    reg_list_add(list, slice_str(template->name));
-    reg_list_add(list, name);
-    reg_list_add(list, acl_import_datacenters(f, link));
-    return true;
-}
-
-static struct reg_list acl_import_list(struct consul_import *import,
-                                       const struct msgpack_value *record,
-                                       const char *name,
-                                       add_link_fn *add)
-{
-    struct fields *f = &import->fields;
-    const struct msgpack_value *links = field_array(f, record, name);
     struct buf storage = BUF_INIT;
-    struct reg_list_builder list;
-    reg_list_begin(&list, &storage);
-    for (const struct msgpack_value *link = NULL; (link = msgpack_next(links, link)) != NULL;) {
-        import->pass.report.dropped[CONSUL_DROP_ACL_LINKS] += !add(f, link, &list);
+    struct reg_list_builder kept;
+    struct schema_tuple link;
+    reg_list_begin(&kept, &storage);
+    for (struct rd all = reg_list_iter(*links); schema_next_tuple(&all, width, &link);) {
+        if (!accept(&link)) {
+            import->pass.report.dropped[CONSUL_DROP_ACL_LINKS]++;
+            continue;
+        }
+        for (unsigned i = 0; i < width; i++) {
+            reg_list_add(&kept, link.item[i]);
+        }
     }
-    return fields_keep_list(f, &list);
+    *links = fields_keep_list(&import->fields, &kept);
 }
 
-static void acl_import_links(struct consul_import *import,
-                             const struct msgpack_value *record,
-                             struct reg_acl *object)
+static void acl_import_links(struct consul_import *import, struct reg_acl *object)
 {
-    object->policies = acl_import_list(import, record, "Policies", acl_import_id_link);
-    object->roles = acl_import_list(import, record, "Roles", acl_import_id_link);
-    object->services =
-        acl_import_list(import, record, "ServiceIdentities", acl_import_service_identity);
-    object->nodes = acl_import_list(import, record, "NodeIdentities", acl_import_node_identity);
-    object->templates =
-        acl_import_list(import, record, "TemplatedPolicies", acl_import_templated_policy);
+    acl_import_filter(import, &object->services, 2, acl_import_service_identity);
+    acl_import_filter(import, &object->nodes, 2, acl_import_node_identity);
+    acl_import_filter(import, &object->templates, 3, acl_import_templated_policy);
 }
 
 /* ---- tokens ---- */
@@ -171,14 +119,17 @@ int import_token(struct consul_import *import, const struct msgpack_value *recor
 {
     struct fields *f = &import->fields;
     struct import_pass *pass = &import->pass;
-    if (field_bytes(f, record, "Rules").len > 0 || field_bytes(f, record, "AccessorID").len == 0) {
+    const struct acl_object object = acl_import_read(import, record, REG_ACL_TOKEN);
+    const struct slice secret = object.secret;
+    struct reg_acl token = object.stored;
+    unsigned char hash[REG_ACL_HASH];
+    if (field_bytes(f, record, "Rules").len > 0 || token.id.len == 0) {
         pass->report.dropped[CONSUL_DROP_LEGACY_ACL]++;
         return import_check_fields(import);
     }
-    unsigned char hash[REG_ACL_HASH];
-    const struct slice secret = field_required(f, record, "SecretID");
-    struct reg_acl token = acl_import_common(f, record, REG_ACL_TOKEN, "AccessorID");
-    pass->record_name = token.id;
+    if (secret.len == 0) {
+        fields_reject(f, "SecretID");
+    }
     (void)hash_map_put(&pass->tokens, acl_import_hash(import, secret, hash), pass->accessors.len);
     buf_put_bytes(&pass->accessors, token.id);
     if (pass->tokens.failed || !buf_ok(&pass->accessors)) {
@@ -186,12 +137,7 @@ int import_token(struct consul_import *import, const struct msgpack_value *recor
     }
     token.secret = slice_of((const char *)hash, sizeof hash);
     token.config = acl_import_seal(import, token.id, secret);
-    token.name = field_bytes(f, record, "Name");
-    token.local = field_bool(f, record, "Local");
-    token.method = field_bytes(f, record, "AuthMethod");
-    token.created_ns = field_time_ns(f, record, "CreateTime");
-    token.expires_ns = field_time_ns(f, record, "ExpirationTime");
-    acl_import_links(import, record, &token);
+    acl_import_links(import, &token);
     return acl_import_add(import, &token);
 }
 
@@ -233,11 +179,7 @@ static int acl_import_rules(struct consul_import *import, struct reg_acl *policy
 int import_policy(struct consul_import *import, const struct msgpack_value *record)
 {
     struct fields *f = &import->fields;
-    struct reg_acl policy = acl_import_common(f, record, REG_ACL_POLICY, "ID");
-    policy.name = field_required(f, record, "Name");
-    policy.rules = field_bytes(f, record, "Rules");
-    policy.datacenters = field_strings(f, record, "Datacenters");
-    import->pass.record_name = policy.name;
+    struct reg_acl policy = acl_import_read(import, record, REG_ACL_POLICY).stored;
     if (acl_builtin_policy(policy.id) != NULL) {
         return import_check_fields(import); /* Rollcall has them without a record */
     }
@@ -252,10 +194,8 @@ int import_policy(struct consul_import *import, const struct msgpack_value *reco
 
 int import_role(struct consul_import *import, const struct msgpack_value *record)
 {
-    struct reg_acl role = acl_import_common(&import->fields, record, REG_ACL_ROLE, "ID");
-    role.name = field_required(&import->fields, record, "Name");
-    import->pass.record_name = role.name;
-    acl_import_links(import, record, &role);
+    struct reg_acl role = acl_import_read(import, record, REG_ACL_ROLE).stored;
+    acl_import_links(import, &role);
     return acl_import_add(import, &role);
 }
 
@@ -266,17 +206,8 @@ int import_auth_method(struct consul_import *import, const struct msgpack_value 
 {
     struct fields *f = &import->fields;
     const struct decode_memory memory = fields_memory(f);
-    struct reg_acl method = acl_import_common(f, record, REG_ACL_METHOD, "Name");
+    struct reg_acl method = acl_import_read(import, record, REG_ACL_METHOD).stored;
     struct errmsg cause;
-    import->pass.record_name = method.id;
-    method.name = field_bytes(f, record, "DisplayName");
-    method.type = field_bytes(f, record, "Type");
-    method.ttl_ns = field_duration_ns(f, record, "MaxTokenTTL");
-    method.locality = field_bytes(f, record, "TokenLocality");
-    method.bind_name = field_bytes(f, record, "TokenNameFormat");
-    if (field_map(f, record, "Config") != NULL) {
-        method.config = field_json(f, record, "Config");
-    }
     if (method.ttl_ns < 0) {
         fields_reject(f, "MaxTokenTTL");
     }
@@ -294,14 +225,9 @@ int import_auth_method(struct consul_import *import, const struct msgpack_value 
 int import_binding_rule(struct consul_import *import, const struct msgpack_value *record)
 {
     struct fields *f = &import->fields;
-    struct reg_acl rule = acl_import_common(f, record, REG_ACL_BINDING, "ID");
-    import->pass.record_name = rule.id;
-    rule.method = field_required(f, record, "AuthMethod");
-    rule.selector = field_bytes(f, record, "Selector");
-    rule.type = field_bytes(f, record, "BindType");
-    rule.bind_name = field_bytes(f, record, "BindName");
-    if (field_bytes(f, field_map(f, record, "BindVars"), "Name").len > 0) {
-        rule.config = field_json(f, record, "BindVars");
+    struct reg_acl rule = acl_import_read(import, record, REG_ACL_BINDING).stored;
+    if (field_bytes(f, field_map(f, record, "BindVars"), "Name").len == 0) {
+        rule.config = slice_of(NULL, 0);
     }
     return acl_import_add(import, &rule);
 }

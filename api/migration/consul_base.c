@@ -1,6 +1,9 @@
 /* The state is collected first, so that each record is contiguous and its checksum is verified. */
 #include "api/migration/consul_base.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "api/migration/consul_fields.h"
 #include "api/migration/consul_record_type.h"
 #include "base/hash.h"
@@ -34,6 +37,27 @@ static void base_note_secret(struct consul_base *base,
     buf_put_bytes(&base->secrets, field_bytes(f, record, "SecretID"));
 }
 
+/* Returns true if @service is that of a Consul server. */
+static bool base_note_server(struct consul_base *base,
+                             struct fields *f,
+                             const struct msgpack_value *service)
+{
+    const struct slice text = field_bytes(f, field_map(f, service, "Meta"), "version");
+    char digits[8] = "";
+    char *end;
+    if (!slice_is(field_bytes(f, service, "ID"), "consul")) {
+        return false;
+    }
+    (void)snprintf(digits, sizeof digits, "%.*s", SLICE_ARGS(text)); /* the start is enough */
+    const unsigned long major = strtoul(digits, &end, 10);
+    const unsigned long minor = *end == '.' ? strtoul(end + 1, NULL, 10) : 100;
+    if (major < 100 && minor < 100 &&
+        (base->version == 0 || CONSUL_VERSION(major, minor) < base->version)) {
+        base->version = (unsigned)CONSUL_VERSION(major, minor);
+    }
+    return true;
+}
+
 /* Notes the facts in @record, and returns true if it is kept. The record of an instance repeats its
  * node, so it restores that too. */
 static bool base_examine(struct consul_base *base, uint8_t type, const struct msgpack_value *record)
@@ -42,7 +66,7 @@ static bool base_examine(struct consul_base *base, uint8_t type, const struct ms
     switch (type) {
         case CONSUL_REGISTER:
             return field_bytes(&f, record, "PeerName").len > 0 ||
-                   slice_is(field_bytes(&f, field_map(&f, record, "Service"), "ID"), "consul");
+                   base_note_server(base, &f, field_map(&f, record, "Service"));
         case CONSUL_POLICY:
             return acl_builtin_policy(field_bytes(&f, record, "ID")) != NULL;
         case CONSUL_INDEX:
@@ -104,6 +128,7 @@ static int base_end(void *arg, const struct archive_meta *meta, struct errmsg *e
     msgpack_reader_free(reader);
     buf_fini(&base->state);
     base->meta = *meta;
+    base->version = base->version != 0 ? base->version : CONSUL_VERSION(1, 16); /* the tested one */
     return rc == 0 ? 0 : err_set(e, rc, "cannot read the Consul snapshot: %s", err_text(rc));
 }
 

@@ -16,6 +16,7 @@ struct consul_base {
     struct buf records;       /* byte for byte */
     struct buf index_names;   /* the keys of the index records, as buf_put_bytes() writes them */
     uint64_t bootstrap_index; /* 0: ACL bootstrap was not used */
+    unsigned version;         /* the CONSUL_VERSION() of the oldest server */
     /* Private. */
     struct archive_consul_state input;
     struct buf state;

@@ -1,10 +1,9 @@
 /* Writes the tokens, policies, roles, auth methods and binding rules of an export. */
-#include <openssl/sha.h>
-
 #include "api/acl/acl_method.h"
+#include "api/acl/acl_render.h"
 #include "api/migration/consul_export_private.h"
 #include "registry/acl/acl_builtin.h"
-#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_rules_translate.h"
 
 bool export_token_secret(const struct exporter *x, struct slice accessor, struct buf *out)
 {
@@ -34,174 +33,86 @@ bool export_token_secret(const struct exporter *x, struct slice accessor, struct
     return matches;
 }
 
-/* ---- links ---- */
-
-static void export_id_links(struct msgpack_writer *w, const char *key, struct reg_list ids)
+/* Consul refuses all logins with a method of the type kubernetes if its Config has another member
+ * than these, or lacks one. The others are the keys with which Rollcall verifies a login. */
+static void export_kubernetes_config(const struct exporter *x,
+                                     const struct reg_acl *method,
+                                     struct json *out)
 {
-    struct slice id;
-    pack_array(w, key);
-    for (struct rd all = reg_list_iter(ids); reg_list_next(&all, &id);) {
-        pack_map(w, NULL);
-        pack_bytes(w, "ID", id);
-        pack_end(w);
+    static const char *const names[] = {"Host", "CACert", "ServiceAccountJWT"};
+    json_t *config = acl_method_config(method);
+    json_obj(out);
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const char *value = json_string_value(json_object_get(config, names[i]));
+        if (value == NULL || value[0] == '\0') {
+            export_note(x, x->options->lost, "a Config without Host, CACert or ServiceAccountJWT");
+            break;
+        }
+        json_put_cstr(out, names[i], value);
     }
-    pack_end(w);
-}
-
-static void export_datacenters(struct msgpack_writer *w, struct slice joined)
-{
-    if (joined.len == 0) {
-        return;
-    }
-    pack_array(w, "Datacenters");
-    while (joined.len > 0) {
-        const char *comma = memchr(joined.p, ',', joined.len);
-        const size_t len = comma == NULL ? joined.len : (size_t)(comma - joined.p);
-        pack_bytes(w, NULL, slice_of(joined.p, len));
-        joined = slice_from(joined, comma == NULL ? len : len + 1);
-    }
-    pack_end(w);
-}
-
-static void export_links(struct msgpack_writer *w, const struct reg_acl *object)
-{
-    struct slice name;
-    struct slice variable;
-    struct slice datacenters;
-    export_id_links(w, "Policies", object->policies);
-    export_pairs(w, "NodeIdentities", object->nodes, "NodeName", "Datacenter");
-    pack_array(w, "ServiceIdentities");
-    for (struct rd all = reg_list_iter(object->services);
-         reg_list_next(&all, &name) && reg_list_next(&all, &datacenters);) {
-        pack_map(w, NULL);
-        pack_bytes(w, "ServiceName", name);
-        export_datacenters(w, datacenters);
-        pack_end(w);
-    }
-    pack_end(w);
-    pack_array(w, "TemplatedPolicies"); /* since Consul 1.17 */
-    for (struct rd all = reg_list_iter(object->templates); reg_list_next(&all, &name) &&
-                                                           reg_list_next(&all, &variable) &&
-                                                           reg_list_next(&all, &datacenters);) {
-        pack_map(w, NULL);
-        pack_bytes(w, "TemplateName", name);
-        pack_map(w, "TemplateVariables");
-        pack_bytes(w, "Name", variable);
-        pack_end(w);
-        export_datacenters(w, datacenters);
-        pack_end(w);
-    }
-    pack_end(w);
-}
-
-/* ---- objects ---- */
-
-/* Consul caches parsed policies by this value, so it must differ whenever the content does. */
-static void export_hash(struct msgpack_writer *w, const struct reg_acl *object)
-{
-    struct buf record = BUF_INIT;
-    unsigned char digest[SHA256_DIGEST_LENGTH];
-    reg_acl_encode(&record, object);
-    (void)SHA256((const unsigned char *)record.p, record.len, digest); /* it returns @digest */
-    pack_bytes(w, "Hash", slice_of((const char *)digest, sizeof digest));
-    w->out->failed = w->out->failed || !buf_ok(&record);
-    buf_fini(&record);
-}
-
-static int export_token(struct exporter *x, const struct reg_acl *token, struct errmsg *e)
-{
-    struct msgpack_writer *w = &x->writer;
-    struct buf secret = BUF_INIT;
-    const bool known = export_token_secret(x, token->id, &secret) && buf_ok(&secret);
-    pack_bytes(w, "AccessorID", token->id);
-    pack_bytes(w, "SecretID", buf_slice(&secret));
-    pack_bool(w, "Local", token->local);
-    pack_bytes(w, "AuthMethod", token->method);
-    pack_time(w, "CreateTime", token->created_ns);
-    if (token->expires_ns != 0) {
-        pack_time(w, "ExpirationTime", token->expires_ns);
-    }
-    export_id_links(w, "Roles", token->roles);
-    export_links(w, token);
-    buf_fini(&secret);
-    return known ? 0
-                 : err_set(e, E_DENIED,
-                           "Consul needs the secret of the token %.*s, but Rollcall has only its "
-                           "hash. Delete the token, and create it again after the hand-back",
-                           SLICE_ARGS(token->id));
-}
-
-static void export_config(struct msgpack_writer *w, const char *key, const struct reg_acl *object)
-{
-    json_t *config = acl_method_config(object);
-    if (json_object_size(config) > 0) {
-        pack_json(w, key, config);
-    }
+    json_obj_end(out);
+    export_note(x, x->options->rollcall_only, "the keys in the Config");
     json_decref(config);
-}
-
-static void export_login_object(struct msgpack_writer *w, const struct reg_acl *object)
-{
-    if (object->kind == REG_ACL_METHOD) {
-        pack_bytes(w, "Name", object->id);
-        pack_bytes(w, "DisplayName", object->name);
-        pack_bytes(w, "Type", object->type);
-        pack_i64(w, "MaxTokenTTL", object->ttl_ns);
-        pack_bytes(w, "TokenLocality", object->locality);
-        export_config(w, "Config", object);
-        return;
-    }
-    pack_bytes(w, "ID", object->id);
-    pack_bytes(w, "AuthMethod", object->method);
-    pack_bytes(w, "Selector", object->selector);
-    pack_bytes(w, "BindType", object->type);
-    pack_bytes(w, "BindName", object->bind_name);
-    export_config(w, "BindVars", object);
 }
 
 static int export_object(struct exporter *x,
                          enum consul_record_type type,
-                         const struct reg_acl *object,
+                         const struct reg_acl *stored,
                          struct errmsg *e)
 {
-    struct msgpack_writer *w = export_begin(x, type, object->create_index, object->modify_index);
-    int rc = 0;
-    pack_bytes(w, "Description", object->description);
+    unsigned char hash[REG_ACL_HASH];
+    acl_content_hash(stored, hash);
+    struct acl_object object = {.stored = *stored,
+                                .hash = slice_of((const char *)hash, sizeof hash)};
+    struct buf text = BUF_INIT;
+    bool has_secret = true;
     if (type == CONSUL_TOKEN) {
-        rc = export_token(x, object, e);
-    } else if (type == CONSUL_POLICY || type == CONSUL_ROLE) {
-        pack_bytes(w, "ID", object->id);
-        pack_bytes(w, "Name", object->name);
-        export_hash(w, object);
-        if (type == CONSUL_POLICY) {
-            pack_bytes(w, "Rules", object->rules);
-            pack_strings(w, "Datacenters", object->datacenters);
+        has_secret = export_token_secret(x, stored->id, &text);
+        object.secret = buf_slice(&text);
+    } else if (type == CONSUL_POLICY &&
+               acl_rules_translate(stored->rules, ACL_RULES_IMPORTED, &text) != 0) {
+        export_note(x, x->options->lost, "Rules");
+    } else if (type == CONSUL_AUTH_METHOD) {
+        /* A method that refuses logins is still as Consul had it. */
+        if (slice_is(stored->type, "kubernetes") && !stored->local) {
+            export_kubernetes_config(x, stored, &(struct json){.b = &text});
         } else {
-            export_links(w, object);
+            acl_method_show_config(&(struct json){.b = &text}, stored);
         }
-    } else {
-        export_login_object(w, object);
+        object.stored.config = buf_slice(&text);
     }
-    pack_end(w);
-    return rc;
+    export_record(x, type, acl_schema_of((enum reg_acl_kind)stored->kind), &object);
+    x->writer.out->failed = x->writer.out->failed || !buf_ok(&text);
+    buf_fini(&text);
+    return has_secret
+               ? 0
+               : err_set(e, E_DENIED,
+                         "Consul needs the secret of the token %.*s, but Rollcall has only its "
+                         "hash. Delete the token, and create it again after the hand-back",
+                         SLICE_ARGS(stored->id));
 }
 
 int export_acls(struct exporter *x, struct errmsg *e)
 {
-    static const enum consul_record_type types[REG_ACL_KINDS] = {
-        [REG_ACL_TOKEN] = CONSUL_TOKEN,
-        [REG_ACL_POLICY] = CONSUL_POLICY,
-        [REG_ACL_ROLE] = CONSUL_ROLE,
-        [REG_ACL_METHOD] = CONSUL_AUTH_METHOD,
-        [REG_ACL_BINDING] = CONSUL_BINDING_RULE};
+    static const struct {
+        enum consul_record_type type;
+        const char *noun;
+    } kinds[REG_ACL_KINDS] = {[REG_ACL_TOKEN] = {CONSUL_TOKEN, "token"},
+                              [REG_ACL_POLICY] = {CONSUL_POLICY, "policy"},
+                              [REG_ACL_ROLE] = {CONSUL_ROLE, "role"},
+                              [REG_ACL_METHOD] = {CONSUL_AUTH_METHOD, "auth method"},
+                              [REG_ACL_BINDING] = {CONSUL_BINDING_RULE, "binding rule"}};
     int rc = 0;
     for (unsigned kind = REG_ACL_TOKEN; rc == 0 && kind <= REG_ACL_BINDING; kind++) {
         struct reg_iter all;
         struct reg_acl object;
         reg_acls(x->reader, &all, (enum reg_acl_kind)kind);
         while (rc == 0 && reg_acls_next(&all, &object)) {
+            const bool has_name = kind == REG_ACL_POLICY || kind == REG_ACL_ROLE;
+            x->subject = (struct export_subject){.noun = kinds[kind].noun,
+                                                 .name = has_name ? object.name : object.id};
             if (kind != REG_ACL_POLICY || acl_builtin_policy(object.id) == NULL) {
-                rc = export_object(x, types[kind], &object, e);
+                rc = export_object(x, kinds[kind].type, &object, e);
             }
         }
         reg_iter_end(&all);

@@ -4,9 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/json/mesh_types.h"
+#include "api/json/registration_parts.h"
 #include "base/date.h"
 #include "base/duration.h"
 #include "base/log/log.h"
+#include "registry/catalog/ports.h"
 
 #define SECOND_NS INT64_C(1000000000)
 #define YEAR_1_TO_1970_S INT64_C(62135596800)
@@ -109,9 +112,9 @@ const struct msgpack_value *field_map(struct fields *f,
     return fields_expect(f, msgpack_member(map, name), MSGPACK_MAP, name);
 }
 
-const struct msgpack_value *field_array(struct fields *f,
-                                        const struct msgpack_value *map,
-                                        const char *name)
+static const struct msgpack_value *field_array(struct fields *f,
+                                               const struct msgpack_value *map,
+                                               const char *name)
 {
     return fields_expect(f, msgpack_member(map, name), MSGPACK_ARRAY, name);
 }
@@ -121,16 +124,7 @@ struct slice field_bytes(struct fields *f, const struct msgpack_value *map, cons
     return fields_bytes_of(f, msgpack_member(map, name), name);
 }
 
-struct slice field_required(struct fields *f, const struct msgpack_value *map, const char *name)
-{
-    const struct slice bytes = field_bytes(f, map, name);
-    if (bytes.len == 0) {
-        fields_reject(f, name);
-    }
-    return bytes;
-}
-
-bool field_bool(struct fields *f, const struct msgpack_value *map, const char *name)
+static bool field_bool(struct fields *f, const struct msgpack_value *map, const char *name)
 {
     const struct msgpack_value *value =
         fields_expect(f, msgpack_member(map, name), MSGPACK_BOOL, name);
@@ -158,7 +152,7 @@ int64_t field_i64(struct fields *f, const struct msgpack_value *map, const char 
     return (int64_t)number;
 }
 
-int32_t field_i32(struct fields *f, const struct msgpack_value *map, const char *name)
+static int32_t field_i32(struct fields *f, const struct msgpack_value *map, const char *name)
 {
     const int64_t number = field_i64(f, map, name);
     if (number < INT32_MIN || number > INT32_MAX) {
@@ -168,7 +162,10 @@ int32_t field_i32(struct fields *f, const struct msgpack_value *map, const char 
     return (int32_t)number;
 }
 
-int64_t field_duration_ns(struct fields *f, const struct msgpack_value *map, const char *name)
+/* This and the next reader also accept the text that Consul's HTTP API has for such a value. */
+static int64_t field_duration_ns(struct fields *f,
+                                 const struct msgpack_value *map,
+                                 const char *name)
 {
     const struct msgpack_value *value = msgpack_member(map, name);
     int64_t ns = 0;
@@ -191,8 +188,9 @@ static uint64_t fields_big_endian(const char *bytes, size_t len)
 }
 
 /* Go's time.MarshalBinary(): a version byte, 8 bytes of seconds since the year 1, 4 bytes of
- * nanoseconds, and the time zone in 2 bytes (version 1) or 3 bytes (version 2). */
-int64_t field_time_ns(struct fields *f, const struct msgpack_value *map, const char *name)
+ * nanoseconds, and the time zone in 2 bytes (version 1) or 3 bytes (version 2). Go's zero time is
+ * 0. */
+static int64_t field_time_ns(struct fields *f, const struct msgpack_value *map, const char *name)
 {
     const struct slice time = field_bytes(f, map, name);
     int64_t unix_ns;
@@ -216,9 +214,9 @@ int64_t field_time_ns(struct fields *f, const struct msgpack_value *map, const c
                                            : (int64_t)(unix_s * SECOND_NS + nanoseconds);
 }
 
-struct slice field_json(struct fields *f, const struct msgpack_value *map, const char *name)
+static struct slice field_json(struct fields *f, const struct msgpack_value *map, const char *name)
 {
-    const struct msgpack_value *value = msgpack_member(map, name);
+    const struct msgpack_value *value = field_map(f, map, name);
     struct buf text = BUF_INIT;
     struct json out = json_to(&text);
     if (value != NULL) {
@@ -326,19 +324,227 @@ static void fields_add_address(struct fields *f,
     reg_list_add(list, fields_keep(f, &packed));
 }
 
-struct reg_list field_string_map(struct fields *f,
-                                 const struct msgpack_value *map,
-                                 const char *name)
+static struct slice fields_read_names(struct fields *f,
+                                      const struct msgpack_value *map,
+                                      const char *name)
 {
-    return fields_sorted_map(f, map, name, fields_add_string);
+    struct buf joined = BUF_INIT;
+    struct slice item;
+    for (struct rd all = reg_list_iter(field_strings(f, map, name)); reg_list_next(&all, &item);) {
+        buf_add_str(&joined, joined.len > 0 ? "," : "");
+        buf_add_slice(&joined, item);
+    }
+    return fields_keep(f, &joined);
 }
 
-struct reg_list field_headers(struct fields *f, const struct msgpack_value *map, const char *name)
+static struct reg_list fields_read_tuples(struct fields *f,
+                                          const struct msgpack_value *map,
+                                          const struct schema_field *field)
 {
-    return fields_sorted_map(f, map, name, fields_add_header);
+    const struct msgpack_value *array = field_array(f, map, field->name);
+    struct buf storage = BUF_INIT;
+    struct reg_list_builder list;
+    reg_list_begin(&list, &storage);
+    for (const struct msgpack_value *item = NULL; (item = msgpack_next(array, item)) != NULL;) {
+        struct schema_tuple tuple = {.item = {{NULL, 0}}};
+        fields_read(f, item, field->nested, &tuple);
+        for (unsigned i = 0; i < field->width; i++) {
+            reg_list_add(&list, tuple.item[i]);
+        }
+    }
+    return fields_keep_list(f, &list);
 }
 
-struct reg_list field_addresses(struct fields *f, const struct msgpack_value *map, const char *name)
+static struct slice fields_read_ports(struct fields *f,
+                                      const struct msgpack_value *map,
+                                      const struct schema_field *field)
 {
-    return fields_sorted_map(f, map, name, fields_add_address);
+    const struct msgpack_value *array = field_array(f, map, field->name);
+    const struct decode_memory memory = fields_memory(f);
+    struct define_port items[DEFINE_PORTS_MAX + 1]; /* the last one is only counted */
+    struct define_service given = {.ports.items = items};
+    for (const struct msgpack_value *item = NULL;
+         given.ports.n <= DEFINE_PORTS_MAX && (item = msgpack_next(array, item)) != NULL;) {
+        struct reg_port port = {.port = 0};
+        fields_read(f, item, field->nested, &port);
+        items[given.ports.n++] = (struct define_port){
+            .name = port.name, .port = port.port, .is_default = port.is_default};
+    }
+    struct reg_service service = {.port = 0};
+    struct define_error error;
+    if (define_ports_take(&memory, &given, &service, 0, "", &error) != 0) {
+        fields_reject(f, field->name);
+    }
+    return service.ports;
+}
+
+/* ---- the mesh settings ---- */
+
+static bool fields_is_empty(const struct msgpack_value *value)
+{
+    const struct msgpack_value *content = NULL;
+    switch (value->type) {
+        case MSGPACK_NIL:
+            return true;
+        case MSGPACK_BOOL:
+        case MSGPACK_UINT:
+            return value->uint == 0;
+        case MSGPACK_BYTES:
+            return value->bytes.len == 0;
+        case MSGPACK_ARRAY:
+            return value->parts == 1;
+        case MSGPACK_MAP:
+            for (const struct msgpack_value *key; (key = msgpack_next(value, content)) != NULL;) {
+                content = key + key->parts;
+                if (!fields_is_empty(content)) {
+                    return false;
+                }
+            }
+            return true;
+        case MSGPACK_NEGATIVE:
+        case MSGPACK_FLOAT:
+            break;
+    }
+    return false;
+}
+
+/* Writes a Go struct as Consul's API shows it: without most of its empty fields. */
+static void fields_write_struct(struct json *out, const struct msgpack_value *value)
+{
+    const struct msgpack_value *item = NULL;
+    if (value->type == MSGPACK_ARRAY) {
+        json_arr(out);
+        while ((item = msgpack_next(value, item)) != NULL) {
+            fields_write_struct(out, item);
+        }
+        json_arr_end(out);
+        return;
+    }
+    if (value->type != MSGPACK_MAP) {
+        msgpack_to_json(out, value);
+        return;
+    }
+    json_obj(out);
+    for (const struct msgpack_value *key; (key = msgpack_next(value, item)) != NULL;) {
+        item = key + key->parts;
+        const struct slice name = key->type == MSGPACK_BYTES ? key->bytes : slice_of(NULL, 0);
+        const bool is_user_map = slice_is(name, "Config") || slice_is(name, "Arguments");
+        if (is_user_map && item->parts > 1) {
+            json_key_slice(out, name);
+            msgpack_to_json(out, item);
+        } else if (slice_is(name, "MeshGateway") || slice_is(name, "Datacenter") ||
+                   (name.len > 0 && !fields_is_empty(item))) {
+            json_key_slice(out, name);
+            fields_write_struct(out, item);
+        }
+    }
+    json_obj_end(out);
+}
+
+/* Returns the struct as JSON text, which is empty if the struct is. */
+static struct slice fields_read_mesh(struct fields *f,
+                                     const struct msgpack_value *map,
+                                     const struct schema_field *field)
+{
+    const struct msgpack_value *value = field_map(f, map, field->name);
+    struct buf text = BUF_INIT;
+    struct mesh_error error = {.value = NULL};
+    if (value == NULL || fields_is_empty(value)) {
+        return slice_of(NULL, 0);
+    }
+    fields_write_struct(&(struct json){.b = &text}, value);
+    json_t *parsed = buf_ok(&text) ? json_loadb(text.p, text.len, JSON_ALLOW_NUL, NULL) : NULL;
+    if (parsed != NULL) {
+        json_decref(mesh_convert(field->mesh, parsed, MESH_FROM_REQUEST, &error));
+    }
+    if (error.value != NULL) {
+        const struct decode_memory memory = fields_memory(f);
+        fields_reject(f, define_printf(&memory, "%s%s", field->name, error.path).p);
+    }
+    json_decref(parsed);
+    return fields_keep(f, &text);
+}
+
+/* ---- objects ---- */
+
+static void fields_read_row(struct fields *f,
+                            const struct msgpack_value *map,
+                            const struct schema_field *field,
+                            void *record)
+{
+    const char *name = field->name;
+    void *to = (char *)record + field->offset;
+    switch ((enum schema_type)field->type) {
+        case SCHEMA_TEXT:
+        case SCHEMA_BYTES:
+            *(struct slice *)to = field_bytes(f, map, name);
+            break;
+        case SCHEMA_NAMES:
+            *(struct slice *)to = fields_read_names(f, map, name);
+            break;
+        case SCHEMA_PORTS:
+            *(struct slice *)to = fields_read_ports(f, map, field);
+            break;
+        case SCHEMA_JSON:
+            *(struct slice *)to =
+                field->nested == NULL ? field_json(f, map, name) : slice_of(NULL, 0);
+            break;
+        case SCHEMA_MESH:
+            *(struct slice *)to = fields_read_mesh(f, map, field);
+            break;
+        case SCHEMA_STRINGS:
+            *(struct reg_list *)to = field_strings(f, map, name);
+            break;
+        case SCHEMA_MAP:
+            *(struct reg_list *)to = fields_sorted_map(f, map, name, fields_add_string);
+            break;
+        case SCHEMA_HEADERS:
+            *(struct reg_list *)to = fields_sorted_map(f, map, name, fields_add_header);
+            break;
+        case SCHEMA_ADDRESSES:
+            *(struct reg_list *)to = fields_sorted_map(f, map, name, fields_add_address);
+            break;
+        case SCHEMA_TUPLES:
+            *(struct reg_list *)to = fields_read_tuples(f, map, field);
+            break;
+        case SCHEMA_BOOL:
+            *(bool *)to = field_bool(f, map, name);
+            break;
+        case SCHEMA_SWITCH:
+            *(int8_t *)to = field_bool(f, map, name) ? 1 : -1;
+            break;
+        case SCHEMA_I32:
+            *(int32_t *)to = field_i32(f, map, name);
+            break;
+        case SCHEMA_I64:
+        case SCHEMA_DURATION:
+            *(int64_t *)to = field_duration_ns(f, map, name);
+            break;
+        case SCHEMA_U64:
+            *(uint64_t *)to = field_u64(f, map, name);
+            break;
+        case SCHEMA_TIME:
+            *(int64_t *)to = field_time_ns(f, map, name);
+            break;
+        case SCHEMA_OBJECT:
+            fields_read(f, field_map(f, map, name), field->nested, record);
+            break;
+        case SCHEMA_OPAQUE:
+            break;
+    }
+}
+
+void fields_read(struct fields *f,
+                 const struct msgpack_value *map,
+                 const struct schema_field *table,
+                 void *record)
+{
+    for (const struct schema_field *field = table; field->name != NULL; field++) {
+        if ((field->flags & SCHEMA_NOT_MOVED) == 0 && field->since != SCHEMA_ROLLCALL_ONLY) {
+            fields_read_row(f, map, field, record);
+        }
+        if ((field->flags & SCHEMA_REQUIRED) != 0 && schema_is_empty(field, record)) {
+            fields_reject(f, field->name);
+        }
+    }
 }

@@ -7,6 +7,7 @@
 #define API_MIGRATION_CONSUL_FIELDS_H_
 
 #include "api/json/decode.h"
+#include "api/json/schema.h"
 #include "api/migration/msgpack.h"
 
 /* Zeroed at first. */
@@ -28,36 +29,20 @@ struct reg_list fields_keep_list(struct fields *f, struct reg_list_builder *list
 /* Notes that the field @name has an invalid value. */
 void fields_reject(struct fields *f, const char *name);
 
-/* These return NULL for a missing field. */
+/* Sets the members of @record for which @table has a row, and leaves the others unchanged. The
+ * caller reads a SCHEMA_JSON row that has a table of its own. */
+void fields_read(struct fields *f,
+                 const struct msgpack_value *map,
+                 const struct schema_field *table,
+                 void *record);
+
+/* These read a single field. field_map() returns NULL for a missing one. */
 const struct msgpack_value *field_map(struct fields *f,
                                       const struct msgpack_value *map,
                                       const char *name);
-const struct msgpack_value *field_array(struct fields *f,
-                                        const struct msgpack_value *map,
-                                        const char *name);
-
 struct slice field_bytes(struct fields *f, const struct msgpack_value *map, const char *name);
-/* As field_bytes(), but an empty value is invalid. */
-struct slice field_required(struct fields *f, const struct msgpack_value *map, const char *name);
-bool field_bool(struct fields *f, const struct msgpack_value *map, const char *name);
 uint64_t field_u64(struct fields *f, const struct msgpack_value *map, const char *name);
 int64_t field_i64(struct fields *f, const struct msgpack_value *map, const char *name);
-int32_t field_i32(struct fields *f, const struct msgpack_value *map, const char *name);
-/* These two also accept the text that Consul's HTTP API has in place of the binary value. */
-int64_t field_duration_ns(struct fields *f, const struct msgpack_value *map, const char *name);
-/* Returns a timestamp as Unix time, or 0 for Go's zero time. */
-int64_t field_time_ns(struct fields *f, const struct msgpack_value *map, const char *name);
-/* Returns any value as JSON text. */
-struct slice field_json(struct fields *f, const struct msgpack_value *map, const char *name);
-
-/* These return the forms of DECODE_STRS, DECODE_MAP, DECODE_HEADERS and DECODE_ADDRS. */
 struct reg_list field_strings(struct fields *f, const struct msgpack_value *map, const char *name);
-struct reg_list field_string_map(struct fields *f,
-                                 const struct msgpack_value *map,
-                                 const char *name);
-struct reg_list field_headers(struct fields *f, const struct msgpack_value *map, const char *name);
-struct reg_list field_addresses(struct fields *f,
-                                const struct msgpack_value *map,
-                                const char *name);
 
 #endif

@@ -1,4 +1,5 @@
 /* Converts KV entries, tombstones, sessions, prepared queries and the indexes of tables. */
+#include "api/json/objects.h"
 #include "api/migration/consul_import_private.h"
 #include "base/duration.h"
 #include "base/rand.h"
@@ -7,19 +8,11 @@
 
 int import_kv(struct consul_import *import, const struct msgpack_value *record)
 {
-    struct fields *f = &import->fields;
-    const struct reg_kv entry = {
-        .key = field_required(f, record, "Key"),
-        .value = field_bytes(f, record, "Value"),
-        .flags = field_u64(f, record, "Flags"),
-        .session = field_bytes(f, record, "Session"),
-        .lock_index = field_u64(f, record, "LockIndex"),
-        .create_index = field_u64(f, record, "CreateIndex"),
-        .modify_index = field_u64(f, record, "ModifyIndex"),
-    };
-    import->pass.record_name = entry.key;
+    struct kv_object entry = {.is_purged = false};
+    fields_read(&import->fields, record, kv_schema, &entry);
+    import->pass.record_name = entry.stored.key;
     const int rc = import_check_fields(import);
-    return rc != 0 ? rc : snapshot_builder_kv(import->pass.builder, &entry);
+    return rc != 0 ? rc : snapshot_builder_kv(import->pass.builder, &entry.stored);
 }
 
 int import_tombstone(struct consul_import *import, const struct msgpack_value *record)
@@ -35,11 +28,11 @@ int import_tombstone(struct consul_import *import, const struct msgpack_value *r
 
 /* ---- sessions ---- */
 
-/* Returns the union of NodeChecks and the older field Checks. */
+/* Returns the union of the @current NodeChecks and the older field Checks. */
 static struct reg_list session_read_node_checks(struct fields *f,
-                                                const struct msgpack_value *record)
+                                                const struct msgpack_value *record,
+                                                struct reg_list current)
 {
-    const struct reg_list current = field_strings(f, record, "NodeChecks");
     const struct reg_list older = field_strings(f, record, "Checks");
     if (reg_list_count(current) + reg_list_count(older) > REG_SESSION_CHECKS_MAX) {
         fields_reject(f, "NodeChecks");
@@ -63,41 +56,16 @@ static struct reg_list session_read_node_checks(struct fields *f,
     return fields_keep_list(f, &list);
 }
 
-/* Returns the fields @first and @second of each item of the array @name, as one list. */
-static struct reg_list import_read_pairs(struct fields *f,
-                                         const struct msgpack_value *parent,
-                                         const char *name,
-                                         const char *first,
-                                         const char *second)
-{
-    const struct msgpack_value *array = field_array(f, parent, name);
-    struct buf storage = BUF_INIT;
-    struct reg_list_builder list;
-    reg_list_begin(&list, &storage);
-    for (const struct msgpack_value *item = NULL; (item = msgpack_next(array, item)) != NULL;) {
-        reg_list_add(&list, field_bytes(f, item, first));
-        reg_list_add(&list, field_bytes(f, item, second));
-    }
-    return fields_keep_list(f, &list);
-}
-
 int import_session(struct consul_import *import, const struct msgpack_value *record)
 {
     struct fields *f = &import->fields;
-    const bool deletes = slice_is(field_bytes(f, record, "Behavior"), "delete");
-    const int64_t lock_delay_ns = field_i64(f, record, "LockDelay");
-    struct reg_session session = {
-        .id = field_bytes(f, record, "ID"),
-        .name = field_bytes(f, record, "Name"),
-        .node = field_required(f, record, "Node"),
-        .behavior = deletes ? REG_SESSION_DELETE : REG_SESSION_RELEASE,
-        .lock_delay_ns = lock_delay_ns > 0 ? lock_delay_ns : 0,
-        .ttl = field_bytes(f, record, "TTL"),
-        .node_checks = session_read_node_checks(f, record),
-        .service_checks = import_read_pairs(f, record, "ServiceChecks", "ID", "Namespace"),
-        .create_index = field_u64(f, record, "CreateIndex"),
-        .modify_index = field_u64(f, record, "ModifyIndex"),
-    };
+    struct session_object object = {.behavior = {NULL, 0}};
+    fields_read(f, record, session_schema, &object);
+    struct reg_session session = object.stored;
+    session.behavior =
+        slice_is(object.behavior, "delete") ? REG_SESSION_DELETE : REG_SESSION_RELEASE;
+    session.lock_delay_ns = session.lock_delay_ns > 0 ? session.lock_delay_ns : 0;
+    session.node_checks = session_read_node_checks(f, record, session.node_checks);
     import->pass.record_name = session.name;
     if (!uuid_valid(session.id)) {
         fields_reject(f, "ID");
@@ -130,50 +98,20 @@ static struct slice query_stored_token(struct consul_import *import,
     return has_key ? stored : SLICE_LIT("unknown");
 }
 
-static void query_read_service(struct fields *f,
-                               const struct msgpack_value *service,
-                               struct reg_prepared *query)
-{
-    const struct msgpack_value *failover = field_map(f, service, "Failover");
-    query->service = field_bytes(f, service, "Service");
-    query->only_passing = field_bool(f, service, "OnlyPassing");
-    query->ignore_checks = field_strings(f, service, "IgnoreCheckIDs");
-    query->near = field_bytes(f, service, "Near");
-    query->tags = field_strings(f, service, "Tags");
-    query->node_meta = field_string_map(f, service, "NodeMeta");
-    query->service_meta = field_string_map(f, service, "ServiceMeta");
-    query->connect = field_bool(f, service, "Connect");
-    query->failover_nearest = REG_PREPARED_TARGETS;
-    query->failover_dcs = import_read_pairs(f, failover, "Targets", "Peer", "Datacenter");
-    if (reg_list_absent(query->failover_dcs)) {
-        query->failover_nearest = field_i32(f, failover, "NearestN");
-        query->failover_dcs = field_strings(f, failover, "Datacenters");
-        if (query->failover_nearest < 0) {
-            fields_reject(f, "NearestN");
-        }
-    }
-}
-
 int import_query(struct consul_import *import, const struct msgpack_value *record)
 {
-    struct fields *f = &import->fields;
-    const struct msgpack_value *template = field_map(f, record, "Template");
-    const struct msgpack_value *service = field_map(f, record, "Service");
-    struct reg_prepared query = {
-        .id = field_required(f, record, "ID"),
-        .name = field_bytes(f, record, "Name"),
-        .session = field_bytes(f, record, "Session"),
-        .template_type = field_bytes(f, template, "Type"),
-        .template_regexp = field_bytes(f, template, "Regexp"),
-        .remove_empty_tags = field_bool(f, template, "RemoveEmptyTags"),
-        .ttl = field_bytes(f, field_map(f, record, "DNS"), "TTL"),
-        .create_index = field_u64(f, record, "CreateIndex"),
-        .modify_index = field_u64(f, record, "ModifyIndex"),
-    };
+    struct query_object object = {.peer = {NULL, 0}};
+    fields_read(&import->fields, record, query_schema, &object);
+    struct reg_prepared query = object.stored;
     import->pass.record_name = query.name;
-    query.token = query_stored_token(import, query.id, field_bytes(f, record, "Token"));
-    query_read_service(f, service, &query);
-    if (field_bytes(f, service, "Peer").len > 0) {
+    query.token = query_stored_token(import, query.id, query.token);
+    if (!reg_list_absent(object.targets)) {
+        query.failover_nearest = REG_PREPARED_TARGETS;
+        query.failover_dcs = object.targets;
+    } else if (query.failover_nearest < 0) {
+        fields_reject(&import->fields, "NearestN");
+    }
+    if (object.peer.len > 0) {
         consul_report_warn(&import->pass.report,
                            "The prepared query \"%.*s\" selects a peer's service. It now returns "
                            "the local instances of that service",

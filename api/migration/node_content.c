@@ -2,6 +2,8 @@
  * when the buffer is complete, because it moves while it grows. */
 #include "api/migration/node_content.h"
 
+#include "api/json/mesh_types.h"
+#include "api/json/objects.h"
 #include "api/migration/consul_json.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
@@ -14,52 +16,84 @@ enum record_kind { RECORD_NODE, RECORD_SERVICE, RECORD_CHECK };
 
 /* ---- loading ---- */
 
-/* Consul does not keep the difference between an empty and an absent list. */
-static struct reg_list content_list(struct reg_list list)
-{
-    return reg_list_count(list) > 0 ? list : (struct reg_list){NO_TEXT};
-}
-
 /* Moves content->scratch into the records. */
 static void content_keep(struct node_content *content, enum record_kind kind)
 {
     buf_put_u8(&content->records, (uint8_t)kind);
     buf_put_bytes(&content->records, buf_slice(&content->scratch));
-    content->records.failed = content->records.failed || !buf_ok(&content->scratch);
+    content->records.failed =
+        content->records.failed || !buf_ok(&content->scratch) || content->memory.out_of_memory;
     buf_reset(&content->scratch);
+    fields_reset(&content->memory);
 }
 
-/* Consul's endpoint adds the key consul-version to a node that shares an address with an agent. */
-static struct reg_list content_exported_meta(struct reg_list meta, struct buf *storage)
+/* Consul adds keys of its own: consul-version to a node that shares an address with an agent, and
+ * virtual addresses to the instances of the mesh. */
+static struct reg_list content_without_consul_keys(struct fields *memory, struct reg_list map)
 {
+    struct buf storage = BUF_INIT;
     struct reg_list_builder list;
-    struct slice key;
-    struct slice value;
-    reg_list_begin(&list, storage);
-    for (struct rd all = reg_list_iter(meta);
-         reg_list_next(&all, &key) && reg_list_next(&all, &value);) {
-        if (!slice_is(key, "consul-version")) {
-            reg_list_add(&list, key);
-            reg_list_add(&list, value);
+    struct schema_tuple entry;
+    reg_list_begin(&list, &storage);
+    for (struct rd all = reg_list_iter(map); schema_next_tuple(&all, 2, &entry);) {
+        if (!slice_is(entry.item[0], "consul-version") &&
+            !slice_starts(entry.item[0], SLICE_LIT("consul-virtual"))) {
+            reg_list_add(&list, entry.item[0]);
+            reg_list_add(&list, entry.item[1]);
         }
     }
-    const struct reg_list kept = reg_list_end(&list);
-    return buf_ok(storage) ? content_list(kept) : meta;
+    return fields_keep_list(memory, &list);
+}
+
+static int on_content_json(const char *bytes, size_t size, void *text)
+{
+    buf_add(text, bytes, size);
+    return 0;
+}
+
+static struct slice content_exported_mesh(struct fields *memory,
+                                          const struct mesh_type *type,
+                                          struct slice text)
+{
+    struct buf sorted = BUF_INIT;
+    bool is_complete;
+    json_t *value = mesh_export(type, text, &is_complete);
+    sorted.failed = value != NULL && json_dump_callback(value, on_content_json, &sorted,
+                                                        JSON_COMPACT | JSON_SORT_KEYS) != 0;
+    json_decref(value);
+    return fields_keep(memory, &sorted);
+}
+
+/* In the exported view, reduces @record to the values that Consul gets, and gives them one form
+ * whether they come from Rollcall or from Consul. They are valid until content_keep(). */
+static void content_apply_view(struct node_content *content,
+                               const struct schema_field *table,
+                               void *record)
+{
+    if (content->view != NODE_VIEW_EXPORTED) {
+        return;
+    }
+    for (const struct schema_field *field = table; field->name != NULL; field++) {
+        void *value = (char *)record + field->offset;
+        if ((field->flags & SCHEMA_NOT_EXPORTED) != 0 || schema_is_empty(field, record)) {
+            memset(value, 0, field->size);
+        } else if (field->type == SCHEMA_MESH) {
+            *(struct slice *)value =
+                content_exported_mesh(&content->memory, field->mesh, *(struct slice *)value);
+        } else if (field->type == SCHEMA_MAP || field->type == SCHEMA_ADDRESSES) {
+            *(struct reg_list *)value =
+                content_without_consul_keys(&content->memory, *(struct reg_list *)value);
+        }
+    }
 }
 
 static void content_add_node(struct node_content *content, struct reg_node node)
 {
-    struct buf meta = BUF_INIT;
-    node.create_index = node.modify_index = 0;
-    if (content->view == NODE_VIEW_EXPORTED) {
-        node = (struct reg_node){.name = node.name,
-                                 .address = node.address,
-                                 .tagged = content_list(node.tagged),
-                                 .meta = content_exported_meta(node.meta, &meta)};
-    }
-    reg_node_encode(&content->scratch, &node);
+    struct node_object object = {.stored = node};
+    object.stored.create_index = object.stored.modify_index = 0;
+    content_apply_view(content, node_schema, &object);
+    reg_node_encode(&content->scratch, &object.stored);
     content_keep(content, RECORD_NODE);
-    buf_fini(&meta);
 }
 
 static void content_add_service(struct node_content *content, struct reg_service service)
@@ -69,19 +103,7 @@ static void content_add_service(struct node_content *content, struct reg_service
     if (content->view == NODE_VIEW_EXPORTED && service.origin == REG_ORIGIN_SYSTEM) {
         return; /* `consul` must resolve to one cluster only */
     }
-    if (content->view == NODE_VIEW_EXPORTED) {
-        service = (struct reg_service){.id = service.id,
-                                       .name = service.name,
-                                       .tags = content_list(service.tags),
-                                       .address = service.address,
-                                       .tagged = content_list(service.tagged),
-                                       .meta = content_list(service.meta),
-                                       .port = service.port,
-                                       .socket_path = service.socket_path,
-                                       .weight_passing = service.weight_passing,
-                                       .weight_warning = service.weight_warning,
-                                       .enable_tag_override = service.enable_tag_override};
-    }
+    content_apply_view(content, service_schema, &service);
     reg_service_encode(&content->scratch, &service);
     content_keep(content, RECORD_SERVICE);
 }
@@ -93,19 +115,19 @@ static void content_add_check(struct node_content *content, struct reg_check che
         content->has_agent = true;
         content->is_alive = reg_status_of(check.status) == REG_PASSING;
     }
-    check.node = check.service_name = check.service_tags.raw = check.since = NO_TEXT;
+    if (check.service_id.len > 0) { /* both catalogs copy these from the instance */
+        check.service_name = check.service_tags.raw = NO_TEXT;
+    }
+    check.node = check.since = NO_TEXT;
     check.create_index = check.modify_index = 0;
     if (content->view == NODE_VIEW_MIRRORED) {
         check.probe = (struct reg_probe){.kind = REG_PROBE_NONE};
-    } else if (content->view == NODE_VIEW_EXPORTED) {
-        check = (struct reg_check){
-            .check_id = is_node_health ? SLICE_LIT(MIGRATION_HEALTH_CHECK) : check.check_id,
-            .name = check.name,
-            .status = check.status,
-            .notes = check.notes,
-            .output = check.output,
-            .service_id = check.service_id};
+    } else if (content->view == NODE_VIEW_EXPORTED && slice_is(check.service_id, "consul")) {
+        return; /* Consul cannot store a check without its instance */
+    } else if (content->view == NODE_VIEW_EXPORTED && is_node_health) {
+        check.check_id = SLICE_LIT(MIGRATION_HEALTH_CHECK);
     }
+    content_apply_view(content, check_schema, &check);
     reg_check_encode(&content->scratch, &check);
     content_keep(content, RECORD_CHECK);
 }

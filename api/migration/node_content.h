@@ -5,6 +5,7 @@
 #ifndef API_MIGRATION_NODE_CONTENT_H_
 #define API_MIGRATION_NODE_CONTENT_H_
 
+#include "api/migration/consul_fields.h"
 #include "api/migration/consul_import.h"
 #include "base/vector.h"
 #include "registry/query.h"
@@ -29,6 +30,7 @@ struct node_content {
     enum node_view view;
     struct buf records;
     struct buf scratch;
+    struct fields memory; /* for the record that is being added */
 };
 
 /* Loads the node @name, which may not exist. Call it inside a read transaction. Returns 0 or
