@@ -8,7 +8,7 @@
  * alone. A node that still differs after a few passes is reported, and is then written only rarely
  * until it changes in Rollcall. */
 #include "agent/migration/migrator_private.h"
-#include "api/json/render.h"
+#include "api/migration/consul_request.h"
 #include "base/clock.h"
 #include "base/hash.h"
 
@@ -38,63 +38,13 @@ static void export_put_node_name(struct json *j, struct slice node)
     buf_fini(&name);
 }
 
-static void export_write_check(struct json *j, struct slice node, const struct reg_check *check)
-{
-    json_obj(j);
-    export_put_node_name(j, node);
-    json_put_str(j, "CheckID", check->check_id);
-    json_put_optional_str(j, "Name", check->name);
-    json_put_optional_str(j, "Status", check->status);
-    json_put_optional_str(j, "Notes", check->notes);
-    json_put_optional_str(j, "Output", check->output);
-    json_put_optional_str(j, "ServiceID", check->service_id);
-    json_obj_end(j);
-}
-
-static void export_write_service(struct json *j, const struct reg_service *service)
-{
-    json_obj_member(j, "Service");
-    json_put_str(j, "ID", service->id);
-    json_put_str(j, "Service", service->name);
-    json_key(j, "Tags");
-    render_strings(j, service->tags);
-    json_put_str(j, "Address", service->address);
-    json_key(j, "TaggedAddresses");
-    render_addresses(j, service->tagged);
-    json_key(j, "Meta");
-    render_map_or_null(j, service->meta);
-    json_put_i64(j, "Port", service->port);
-    json_put_optional_str(j, "SocketPath", service->socket_path);
-    json_obj_member(j, "Weights");
-    json_put_i64(j, "Passing", service->weight_passing);
-    json_put_i64(j, "Warning", service->weight_warning);
-    json_obj_end(j);
-    json_put_bool(j, "EnableTagOverride", service->enable_tag_override);
-    json_obj_end(j);
-}
-
 static int export_register(struct mirror_pass *pass,
                            const struct reg_register *change,
                            struct errmsg *e)
 {
     struct buf body = BUF_INIT;
     struct json j = json_to(&body);
-    json_obj(&j);
-    export_put_node_name(&j, change->node.name);
-    json_put_str(&j, "Address", change->node.address);
-    json_key(&j, "TaggedAddresses");
-    render_map_or_null(&j, change->node.tagged);
-    json_key(&j, "NodeMeta");
-    render_map_or_null(&j, change->node.meta);
-    if ((change->flags & REG_REG_SERVICE) != 0) {
-        export_write_service(&j, &change->service);
-    }
-    json_arr_member(&j, "Checks");
-    for (unsigned i = 0; i < change->n_checks; i++) {
-        export_write_check(&j, change->node.name, &change->checks[i]);
-    }
-    json_arr_end(&j);
-    json_obj_end(&j);
+    consul_request_register(&j, change);
     const int rc = consul_api_put(pass->migrator, "/v1/catalog/register", &body, e);
     buf_fini(&body);
     return rc;
@@ -182,7 +132,7 @@ static void export_check_operation(struct export_pass *x,
     struct buf text = BUF_INIT;
     struct json j = export_begin_operation(&text, "Check", verb);
     json_key(&j, "Check");
-    export_write_check(&j, node, check);
+    consul_request_check(&j, node, check);
     export_end_operation(x, &j);
 }
 

@@ -112,7 +112,7 @@ static void schema_render_headers(struct json *j, struct reg_list headers)
     json_obj_end(j);
 }
 
-void render_addresses(struct json *j, struct reg_list addresses)
+static void schema_render_addresses(struct json *j, struct reg_list addresses)
 {
     struct schema_tuple entry;
     json_obj(j);
@@ -200,7 +200,7 @@ static inline void schema_render_value(struct json *j,
             schema_render_headers(j, SCHEMA_VALUE(struct reg_list, field, record));
             break;
         case SCHEMA_ADDRESSES:
-            render_addresses(j, SCHEMA_VALUE(struct reg_list, field, record));
+            schema_render_addresses(j, SCHEMA_VALUE(struct reg_list, field, record));
             break;
         case SCHEMA_BOOL:
         case SCHEMA_SWITCH:

@@ -119,6 +119,5 @@ void schema_render_members(struct json *j,
 void render_strings(struct json *j, struct reg_list l);
 void render_map(struct json *j, struct reg_list l);
 void render_map_or_null(struct json *j, struct reg_list l);
-void render_addresses(struct json *j, struct reg_list addresses);
 
 #endif

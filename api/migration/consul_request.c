@@ -1,0 +1,41 @@
+#include "api/migration/consul_request.h"
+
+#include "api/json/objects.h"
+#include "registry/migration.h"
+
+/* The records have no node name, so their tables omit this member. */
+static void request_begin(struct json *j, struct slice node)
+{
+    struct buf name = BUF_INIT;
+    buf_add_slice(&name, node);
+    buf_add_str(&name, MIGRATION_NODE_SUFFIX);
+    json_obj(j);
+    json_put_str(j, "Node", buf_slice(&name));
+    j->b->failed = j->b->failed || !buf_ok(&name);
+    buf_fini(&name);
+}
+
+void consul_request_check(struct json *j, struct slice node, const struct reg_check *check)
+{
+    request_begin(j, node);
+    schema_render_members(j, check_schema, check, SCHEMA_FOR_REQUEST);
+    json_obj_end(j);
+}
+
+void consul_request_register(struct json *j, const struct reg_register *change)
+{
+    struct node_object node = {.stored = change->node};
+    node.stored.name = slice_of(NULL, 0);
+    request_begin(j, change->node.name);
+    schema_render_members(j, node_schema, &node, SCHEMA_FOR_REQUEST);
+    if ((change->flags & REG_REG_SERVICE) != 0) {
+        json_key(j, "Service");
+        schema_render(j, service_schema, &change->service, SCHEMA_FOR_REQUEST);
+    }
+    json_arr_member(j, "Checks");
+    for (unsigned i = 0; i < change->n_checks; i++) {
+        consul_request_check(j, change->node.name, &change->checks[i]);
+    }
+    json_arr_end(j);
+    json_obj_end(j);
+}

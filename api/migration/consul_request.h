@@ -1,0 +1,16 @@
+/* The bodies of the requests that export a Rollcall member to Consul's catalog.
+ *
+ * The records come from a node_content in the exported view. Their node gets the name that Consul
+ * has for it. Each function writes one JSON value, and is pure. */
+#ifndef API_MIGRATION_CONSUL_REQUEST_H_
+#define API_MIGRATION_CONSUL_REQUEST_H_
+
+#include "base/text/json.h"
+#include "registry/command.h"
+
+/* Writes the body of /v1/catalog/register. */
+void consul_request_register(struct json *j, const struct reg_register *change);
+/* Writes a check of @node, as that body and a transaction have it. */
+void consul_request_check(struct json *j, struct slice node, const struct reg_check *check);
+
+#endif
