@@ -113,13 +113,14 @@ static int catalog_apply(struct catalog_pass *c)
 static bool catalog_has_definitions(const struct rj_value *node)
 {
     struct rj_value check;
+    struct slice name;
     struct rj_value field;
     for (struct rj_iter checks = mirror_member_items(node, "Checks");
          rj_next(&checks, NULL, &check);) {
         const struct rj_value definition = mirror_member(&check, "Definition");
         if (definition.type == RJ_OBJECT) {
             struct rj_iter fields = rj_iter(&definition);
-            if (rj_next(&fields, NULL, &field)) {
+            if (rj_next(&fields, &name, &field)) {
                 return true;
             }
         }
