@@ -20,9 +20,10 @@ struct dir_reader {
     const char *path;
     int64_t now_s;
     size_t total_size;
-    json_t *services; /* by ID: the body, or false if the service is omitted */
-    json_t *checks;   /* the IDs that were seen */
-    json_t *updated;  /* the IDs of the checks that have a state file */
+    json_t *services;       /* by ID: the body, or false if the service is omitted */
+    json_t *checks;         /* the IDs that were seen */
+    json_t *updated;        /* the IDs of the checks that have a state file */
+    bool has_damaged_state; /* so `updated` is incomplete */
     struct errmsg *e;
 };
 
@@ -156,7 +157,8 @@ static const char *dir_ttl_status(const struct dir_reader *reader, const char *n
     const json_t *ttl_ns = json_object_get(json_object_get(file, "ChkType"), "TTL");
     const int64_t valid_from_s = reader->now_s - json_integer_value(ttl_ns) / 1000000000;
     const char *initial = consul_record_text(check, "Status");
-    return dir_is_status(initial) && consul_files_modified_s(reader->path, name) > valid_from_s
+    return !reader->has_damaged_state && dir_is_status(initial) &&
+                   consul_files_modified_s(reader->path, name) > valid_from_s
                ? initial
                : "";
 }
@@ -177,16 +179,28 @@ static json_t *dir_define_check(const struct dir_reader *reader,
     return definition;
 }
 
+/* Adds @definition, which may be NULL, to the body of @service or as a registration of its own. */
+static int dir_add_check(struct dir_reader *reader,
+                         json_t *service,
+                         json_t *definition,
+                         const json_t *file)
+{
+    if (service == NULL) {
+        return dir_add(reader, false, definition, file);
+    }
+    return json_array_append_new(json_object_get(service, "Checks"), definition) == 0
+               ? 0
+               : dir_out_of_memory(reader);
+}
+
 static int dir_read_check(struct dir_reader *reader, const char *name, json_t *file)
 {
     const json_t *check = json_object_get(file, "Check");
     const char *id = consul_record_text(check, "CheckID");
-    const int rc = dir_verify(reader, file, "check", id);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!json_is_object(json_object_get(file, "ChkType")) && !consul_record_is_maintenance(id)) {
-        return err_set(reader->e, E_CORRUPT, "it has no check definition");
+    const char *service_id = consul_record_text(check, "ServiceID");
+    int damage = dir_verify(reader, file, "check", id);
+    if (id[0] == '\0') {
+        return damage;
     }
     if (json_object_get(reader->checks, id) != NULL) {
         return dir_omit(reader, false, "file", name, "another file has the same check ID");
@@ -194,19 +208,28 @@ static int dir_read_check(struct dir_reader *reader, const char *name, json_t *f
     if (json_object_set_new(reader->checks, id, json_true()) != 0) {
         return dir_out_of_memory(reader);
     }
-    json_t *service = json_object_get(reader->services, consul_record_text(check, "ServiceID"));
+    json_t *service = json_object_get(reader->services, service_id);
     const char *omission =
         json_is_false(service) ? "its service is skipped" : consul_record_check_omission(file);
     if (omission != NULL) {
         return dir_omit(reader, false, "check", id, omission);
     }
-    json_t *definition = dir_define_check(reader, name, file, service != NULL);
-    if (service == NULL) {
-        return dir_add(reader, false, definition, file);
+    if (!json_is_object(json_object_get(file, "ChkType")) && !consul_record_is_maintenance(id)) {
+        damage = err_set(reader->e, E_CORRUPT, "it has no check definition");
     }
-    return json_array_append_new(json_object_get(service, "Checks"), definition) == 0
-               ? 0
-               : dir_out_of_memory(reader);
+    if (damage == 0 && !consul_record_is_docker_check(file)) {
+        return dir_add_check(reader, service, dir_define_check(reader, name, file, service != NULL),
+                             file);
+    }
+    const int rc =
+        dir_add_check(reader, service, consul_record_placeholder(id, service_id, service != NULL),
+                      damage == 0 ? file : NULL);
+    if (rc != 0 || damage != 0) {
+        return rc != 0 ? rc : damage;
+    }
+    return dir_omit(reader, false, "check", id,
+                    "Docker checks are not supported. It is critical until you register a script "
+                    "check with this ID that runs `docker exec`");
 }
 
 static int dir_read_tokens(struct dir_reader *reader, const char *name, json_t *file)
@@ -229,8 +252,11 @@ static int dir_tolerate(struct dir_reader *reader, const char *name, int rc)
     if (rc == E_NOTFOUND) {
         return 0;
     }
-    return rc == E_CORRUPT || rc == E_IO ? dir_omit(reader, true, "file", name, reader->e->text)
-                                         : rc;
+    if (rc != E_CORRUPT && rc != E_IO) {
+        return rc;
+    }
+    reader->has_damaged_state |= slice_starts(slice_str(name), SLICE_LIT("checks/state/"));
+    return dir_omit(reader, true, "file", name, reader->e->text);
 }
 
 static int dir_parse(struct dir_reader *reader, const char *name, struct slice text, dir_file_fn fn)
@@ -364,6 +390,18 @@ void consul_dir_fini(struct consul_dir *dir)
     json_decref(dir->statuses);
     json_decref(dir->tokens);
     *dir = (struct consul_dir){0};
+}
+
+struct consul_registration consul_registration_placeholder(
+    const struct consul_registration *rejected)
+{
+    struct consul_registration placeholder = *rejected;
+    placeholder.body =
+        rejected->is_service
+            ? NULL
+            : consul_record_placeholder(rejected->id,
+                                        consul_record_text(rejected->body, "ServiceID"), false);
+    return placeholder;
 }
 
 const json_t *consul_registration_check(const struct consul_registration *registration,

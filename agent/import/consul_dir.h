@@ -41,6 +41,12 @@ struct consul_dir {
 int consul_dir_read(struct consul_dir *dir, const char *path, int64_t now_s, struct errmsg *e);
 void consul_dir_fini(struct consul_dir *dir);
 
+/* Returns the critical check that replaces a check that the agent has @rejected. The caller frees
+ * its body. That is NULL for a service, which is rejected together with its checks, and without
+ * memory. */
+struct consul_registration consul_registration_placeholder(
+    const struct consul_registration *rejected);
+
 /* Returns the check definition number @index of @registration, or NULL after the last one. */
 const json_t *consul_registration_check(const struct consul_registration *registration,
                                         size_t index);

@@ -113,9 +113,12 @@ const char *consul_record_service_omission(const json_t *file)
 
 const char *consul_record_check_omission(const json_t *file)
 {
-    return record_has(json_object_get(file, "ChkType"), "DockerContainerID")
-               ? "Docker checks are not supported; use a script check that runs `docker exec`"
-               : record_enterprise_omission(json_object_get(file, "Check"));
+    return record_enterprise_omission(json_object_get(file, "Check"));
+}
+
+bool consul_record_is_docker_check(const json_t *file)
+{
+    return record_has(json_object_get(file, "ChkType"), "DockerContainerID");
 }
 
 json_t *consul_record_service(const json_t *file)
@@ -145,6 +148,18 @@ json_t *consul_record_check(const json_t *file, bool embedded)
              ? record_set_text(body, "TTL", "24h")
              : record_copy_probe(body, json_object_get(file, "ChkType")));
     if (!complete) {
+        json_decref(body);
+        return NULL;
+    }
+    return body;
+}
+
+/* The short TTL also ends a passing status that the catalog still has for the check. */
+json_t *consul_record_placeholder(const char *id, const char *service_id, bool embedded)
+{
+    json_t *body = json_pack("{s:s, s:s, s:s, s:s}", embedded ? "CheckID" : "ID", id, "Name", id,
+                             "Notes", CONSUL_PLACEHOLDER_NOTES, "TTL", "1s");
+    if (body != NULL && !embedded && !record_set_text(body, "ServiceID", service_id)) {
         json_decref(body);
         return NULL;
     }

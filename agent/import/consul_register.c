@@ -1,6 +1,7 @@
 /* A body is decoded and validated by the functions that serve the HTTP API. */
 #include "agent/import/consul_register.h"
 
+#include "agent/import/consul_record.h"
 #include "agent/reconciler/propose.h"
 #include "api/json/registration.h"
 #include "base/log/log.h"
@@ -70,7 +71,8 @@ static bool register_exists(const struct consul_target *target,
     const bool exists = registration->is_service
                             ? register_has_service(target, id)
                             : reg_check_find(target->reader, target->node, id, &check) &&
-                                  check.probe.kind != REG_PROBE_NONE;
+                                  check.probe.kind != REG_PROBE_NONE &&
+                                  !slice_is(check.notes, CONSUL_PLACEHOLDER_NOTES);
     reg_read_end(target->reader);
     return exists;
 }
@@ -105,7 +107,7 @@ static int register_define(struct register_job *job,
 static const json_t *register_saved_status(const struct consul_dir *dir,
                                            const struct reg_check *check)
 {
-    return check->probe.kind == REG_PROBE_TTL
+    return check->probe.kind == REG_PROBE_TTL && !slice_is(check->notes, CONSUL_PLACEHOLDER_NOTES)
                ? json_object_getn(dir->statuses, check->check_id.p, check->check_id.len)
                : NULL;
 }
@@ -169,7 +171,16 @@ static int register_write(struct register_job *job,
         job->command.service.ports = slice_of(NULL, 0);
     }
     job->command.checks = job->checks;
+    struct reg_service *service = &job->command.service;
+    struct reg_service stored;
+    reg_read_begin(target->reader);
+    if (service->enable_tag_override &&
+        reg_service_find(target->reader, target->node, service->id, &stored) &&
+        stored.enable_tag_override) {
+        service->tags = stored.tags; /* the file has the tags of the registration */
+    }
     reg_command_register(&command, &job->command);
+    reg_read_end(target->reader);
     int rc = register_propose(target, &command, token, e);
     for (unsigned i = 0; rc == 0 && i < job->command.n_checks; i++) {
         const json_t *saved = register_saved_status(dir, &job->checks[i]);

@@ -155,6 +155,20 @@ const char *from_consul_node_id(const struct from_consul *import)
 
 /* ---- registrations ---- */
 
+/* Returns E_INVAL with @e unchanged, or another error if the registration must be repeated. */
+static int import_placeholder(const struct from_consul *import,
+                              const struct consul_target *target,
+                              const struct consul_registration *rejected,
+                              struct errmsg *e)
+{
+    const struct consul_registration placeholder = consul_registration_placeholder(rejected);
+    struct errmsg cause;
+    const int rc =
+        placeholder.body != NULL ? consul_register(target, &import->dir, &placeholder, &cause) : 0;
+    json_decref(placeholder.body);
+    return rc == 0 || rc == E_INVAL || rc == E_EXISTS ? E_INVAL : err_set(e, rc, "%s", cause.text);
+}
+
 /* Registers the next registration. Returns an error if that must be repeated. */
 static int import_next(struct from_consul *import,
                        const struct consul_target *target,
@@ -162,7 +176,8 @@ static int import_next(struct from_consul *import,
 {
     const struct consul_registration *registration = &import->dir.registrations.items[import->next];
     const char *noun = consul_registration_noun(registration);
-    const int rc = consul_register(target, &import->dir, registration, e);
+    int rc = consul_register(target, &import->dir, registration, e);
+    rc = rc == E_INVAL ? import_placeholder(import, target, registration, e) : rc;
     if (rc == 0) {
         import->imported++;
         log_info(IMPORT_LOG, "Imported a %s: %s=%s", noun, noun, registration->id);

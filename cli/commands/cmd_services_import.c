@@ -70,9 +70,15 @@ static struct buf services_import_path(const char *prefix, const char *id)
     return path;
 }
 
+static bool services_import_is_placeholder(const json_t *check)
+{
+    return strcmp(answer_str(check, "Notes"), CONSUL_PLACEHOLDER_NOTES) == 0;
+}
+
 /* The next functions return 0 if the agent lacks a record, E_EXISTS if it has it, or an error. */
 
-/* Looks for a check whose @field is @id. With @needs_probe, maintenance does not count. */
+/* Looks for a check whose @field is @id. With @needs_probe, maintenance does not count. Without it,
+ * a placeholder does not, so that a later import can replace it. */
 static int services_import_find_check(struct services_import *import,
                                       const char *field,
                                       const char *id,
@@ -90,8 +96,10 @@ static int services_import_find_check(struct services_import *import,
     buf_fini(&filter);
     int rc = services_import_call(import, "GET", &path, NULL, &checks, e);
     for (void *at = json_object_iter(checks); at != NULL; at = json_object_iter_next(checks, at)) {
-        if (strcmp(answer_str(json_object_iter_value(at), field), id) == 0 &&
-            !(needs_probe && consul_record_is_maintenance(json_object_iter_key(at)))) {
+        const json_t *check = json_object_iter_value(at);
+        const bool is_ignored = needs_probe ? consul_record_is_maintenance(json_object_iter_key(at))
+                                            : services_import_is_placeholder(check);
+        if (strcmp(answer_str(check, field), id) == 0 && !is_ignored) {
             rc = E_EXISTS;
         }
     }
@@ -110,7 +118,8 @@ static bool services_import_has_probe(const struct consul_registration *registra
     return false;
 }
 
-/* A service that a Consul snapshot has restored counts as missing, because no check runs for it. */
+/* A service that a Consul snapshot has restored counts as missing, because no check runs for it.
+ * Its overridden tags are copied to the body of @service. */
 static int services_import_find_service(struct services_import *import,
                                         const struct consul_registration *service,
                                         struct errmsg *e)
@@ -125,7 +134,15 @@ static int services_import_find_service(struct services_import *import,
     /* A server also finds an instance of another host that has the same ID. */
     const bool same_host =
         strcmp(answer_str(found, "Address"), answer_str(service->body, "Address")) == 0;
+    const bool keeps_tags = same_host &&
+                            json_is_true(json_object_get(found, "EnableTagOverride")) &&
+                            json_is_true(json_object_get(service->body, "EnableTagOverride"));
+    const bool failed =
+        keeps_tags && json_object_set(service->body, "Tags", json_object_get(found, "Tags")) != 0;
     json_decref(found);
+    if (failed) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
     if (!same_host) {
         return 0;
     }
@@ -160,7 +177,8 @@ static int services_import_state(struct services_import *import,
         return services_import_maintenance(import, service_id, answer_str(check, "Notes"), e);
     }
     const json_t *status = json_object_get(import->dir.statuses, id);
-    if (status == NULL || json_object_get(check, "TTL") == NULL) {
+    if (status == NULL || json_object_get(check, "TTL") == NULL ||
+        services_import_is_placeholder(check)) {
         return 0;
     }
     struct buf path = services_import_path("/v1/agent/check/update/", id);
@@ -281,6 +299,15 @@ static int services_import_all(struct services_import *import, char *own_token)
             return cli_error("The import is incomplete, and can be repeated: %s", e.text);
         }
         services_import_report(import, registration, rc, &e);
+        if (rc != 0 && rc != E_EXISTS) {
+            const struct consul_registration placeholder =
+                consul_registration_placeholder(registration);
+            import->client.token = import->http_status == 403 ? own_token : import->client.token;
+            if (placeholder.body != NULL) {
+                (void)services_import_send(import, &placeholder, &e); /* the failure is reported */
+            }
+            json_decref(placeholder.body);
+        }
     }
     for (size_t i = 0; i < import->dir.omissions.len; i++) {
         services_import_report_omission(import, &import->dir.omissions.items[i]);
@@ -310,8 +337,9 @@ const struct cli_command cli_services_import = {
         "Registers the services and checks that a Consul agent stored in its data directory DIR. "
         "Maintenance mode and the status of TTL checks are kept. Stop the old agent first, and "
         "send the registrations to the agent that replaces it. DIR is never modified.\n\n"
-        "The command skips mesh proxies, Docker checks, and registrations that the agent already "
-        "has, so it can be repeated. It exits with 1 if a file is damaged or the agent rejects a "
+        "The command skips mesh proxies and registrations that the agent already has, so it can be "
+        "repeated. A check that cannot be imported, such as a Docker check, is critical until you "
+        "register it again. The command exits with 1 if a file is damaged or the agent rejects a "
         "registration. To adopt the node ID and the agent's tokens too, use `rollcall agent "
         "-from-consul` instead.",
     .example =

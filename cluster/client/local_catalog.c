@@ -98,6 +98,27 @@ static void catalog_note_index(struct local_node *node, struct local_entry *entr
     entry->remote_modify_index = index;
 }
 
+/* An instance that this agent has never sent, such as an imported one, was in the catalog before
+ * the agent. Like Consul's agent at its start, the agent keeps the tags that may have been
+ * overridden. */
+static void catalog_inherit_tags(struct local_node *node,
+                                 struct local_entry *entry,
+                                 const struct reg_service *remote)
+{
+    if (node->has_view || entry->record.len == 0 || entry->synced_epoch.node_index != 0 ||
+        entry->late_definition) {
+        return;
+    }
+    struct reg_service local = local_service_of(entry->record);
+    struct buf record = BUF_INIT;
+    if (local.enable_tag_override && remote->enable_tag_override) {
+        local.tags = remote->tags;
+        local_service_encode(&record, &local);
+        local_records_replace(node, entry, local_buf_content(&record));
+    }
+    buf_fini(&record);
+}
+
 static void catalog_apply_record(struct local_node *node, const struct reg_update_item *item)
 {
     const bool is_service = item->type == REG_ITEM_SERVICE;
@@ -111,6 +132,7 @@ static void catalog_apply_record(struct local_node *node, const struct reg_updat
     if (!item->removed && is_service) {
         local_service_encode(&record, &item->service);
         entry->remote_create_index = item->service.create_index;
+        catalog_inherit_tags(node, entry, &item->service);
         catalog_note_index(node, entry, item->service.modify_index);
     } else if (!item->removed) {
         local_check_encode(&record, &item->check);

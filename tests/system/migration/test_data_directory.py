@@ -257,6 +257,33 @@ def test_bad_files_are_named_and_do_not_hide_the_others(host, consul, way):
     assert "\nline" not in output
 
 
+@BOTH_ROLES
+@BOTH_WAYS
+def test_a_check_that_cannot_be_imported_fails_its_instance(host, consul, role, way):
+    script = {"ScriptArgs": ["true"], "Interval": HOUR}
+    for service_id in ("docker", "undefined", "damaged-state", "healthy"):
+        consul.service(service_id)
+    consul.check("docker", "docker", DockerContainerID="c1", **script)
+    consul.check("undefined", "undefined")
+    consul.check("ttl", "damaged-state", status="passing", TTL=HOUR)
+    consul.write("checks/state", "ttl", "{")
+    consul.check("script", "from-file", **script)
+    agent, leader = host(role, {"service": {"id": "from-file", "name": "web"}})
+    migrate(agent, consul, way, status=1)
+
+    failing = dict.fromkeys(("docker", "undefined", "ttl", "script"), "critical")
+    until("the checks", lambda: failing.items() <= statuses(catalog_checks(leader)).items())
+    until("the instances", lambda: len(catalog_services(leader)) == 5)
+    [instance] = leader.get("/v1/health/service/web?passing")
+    assert instance["Service"]["ID"] == "healthy"
+    assert "could not be imported" in agent.get("/v1/agent/checks")["script"]["Notes"]
+
+    consul.check("script", "from-file", TTL=HOUR)
+    consul.state("script", "passing")
+    assert 'Imported check "script"' in agent.output("services", "import", consul.path, status=1)
+    until("the real check", lambda: catalog_checks(leader)["script"]["Status"] == "passing")
+
+
 def test_command_has_a_dry_run_and_keeps_newer_registrations(host, consul):
     consul.service("web-1")
     consul.check("ttl", "web-1", TTL=HOUR)
@@ -441,6 +468,37 @@ def test_restored_node_keeps_its_statuses_and_sessions(server, host, consul, tar
     # The session would have ended if one of its checks had been critical for a moment.
     assert leader.get(f"/v1/session/info/{session_id}")
     assert len(leader.get("/v1/health/service/web?passing")) == 2
+
+
+@BOTH_ROLES
+def test_the_catalog_keeps_overridden_tags_and_failing_statuses(server, host, consul, role):
+    optimistic = {"id": "ttl", "name": "file", "ttl": "1h", "status": "passing"}
+    agent, leader = host(role, {"check": optimistic})
+    if role == "server":
+        leader = server()
+        agent.config.update(bootstrap_expect=None, retry_join=[leader.server_address])
+    restore_node(leader, consul, {"ttl": ("", "critical"), "docker": ("", "passing")})
+    consul.check("docker", DockerContainerID="c1", ScriptArgs=["true"], Interval=HOUR)
+    for name, may_override in (("overridden", True), ("fixed", False)):
+        service = {"ID": name, "Service": name, "EnableTagOverride": may_override}
+        consul.write("services", name, {"Service": service | {"Tags": ["standby"], "Port": 81}})
+        body = {"Node": "host-a", "SkipNodeUpdate": True, "Service": service | {"Tags": ["active"]}}
+        leader.put("/v1/catalog/register", body)
+    migrate(agent, consul)
+
+    def services():
+        return leader.get("/v1/catalog/node/host-a")["Services"]
+
+    until(
+        "the import", lambda: services()["overridden"]["Port"] == services()["fixed"]["Port"] == 81
+    )
+    assert (services()["overridden"]["Tags"], services()["fixed"]["Tags"]) == (
+        ["active"],
+        ["standby"],
+    )
+    until("the Docker check", lambda: catalog_checks(leader)["docker"]["Status"] == "critical")
+    until("the file's check", lambda: catalog_checks(leader)["ttl"]["Name"] == "file")
+    assert catalog_checks(leader)["ttl"]["Status"] == "critical"
 
 
 def test_host_moves_after_a_real_snapshot_and_keeps_its_sessions(host, consul, target):
