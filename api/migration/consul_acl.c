@@ -61,7 +61,9 @@ static void acl_import_filter(struct consul_import *import,
     reg_list_begin(&kept, &storage);
     for (struct rd all = reg_list_iter(*links); schema_next_tuple(&all, width, &link);) {
         if (!accept(&link)) {
-            import->pass.report.dropped[CONSUL_DROP_ACL_LINKS]++;
+            consul_report_drop(&import->pass.report, CONSUL_DROP_ACL_LINKS,
+                               "\"%.*s\" in the token or role %.*s", SLICE_ARGS(link.item[0]),
+                               SLICE_ARGS(import->pass.record_name));
             continue;
         }
         for (unsigned i = 0; i < width; i++) {
@@ -124,7 +126,9 @@ int import_token(struct consul_import *import, const struct msgpack_value *recor
     struct reg_acl token = object.stored;
     unsigned char hash[REG_ACL_HASH];
     if (field_bytes(f, record, "Rules").len > 0 || token.id.len == 0) {
-        pass->report.dropped[CONSUL_DROP_LEGACY_ACL]++;
+        consul_report_drop(&pass->report, CONSUL_DROP_LEGACY_ACL, "\"%.*s\" (accessor: %.*s)",
+                           SLICE_ARGS(token.description),
+                           SLICE_ARGS(token.id.len > 0 ? token.id : SLICE_LIT("none")));
         return import_check_fields(import);
     }
     if (secret.len == 0) {

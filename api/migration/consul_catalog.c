@@ -127,8 +127,13 @@ int import_registration(struct consul_import *import, const struct msgpack_value
     if (node.len == 0) {
         fields_reject(f, "Node");
     }
-    if (field_bytes(f, record, "PeerName").len > 0) {
-        import->pass.report.dropped[CONSUL_DROP_PEERING]++;
+    const struct slice peer = field_bytes(f, record, "PeerName");
+    if (peer.len > 0) {
+        const struct slice id =
+            service != NULL ? field_bytes(f, service, "ID") : field_bytes(f, check, "CheckID");
+        consul_report_drop(&import->pass.report, CONSUL_DROP_PEERING, "%.*s%s%.*s of the peer %.*s",
+                           SLICE_ARGS(node), id.len > 0 ? "/" : "", SLICE_ARGS(id),
+                           SLICE_ARGS(peer));
         return 0;
     }
     if (service != NULL) {

@@ -3,6 +3,7 @@
 #include "api/migration/consul_import.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "api/migration/consul_import_private.h"
@@ -14,26 +15,53 @@ struct record_type {
     const char *name;
     int (*convert)(struct consul_import *import, const struct msgpack_value *record);
     enum consul_drop drop; /* without a converter */
+    const char *fields[2]; /* these name a dropped object; they must not hold a secret */
 };
+
+/* The record is a string with two values: the kind, and the request that writes the entry. */
+static int import_drop_config_entry(struct consul_import *import,
+                                    const struct msgpack_value *record)
+{
+    struct slice rest = record->type == MSGPACK_BYTES ? record->bytes : slice_of(NULL, 0);
+    struct msgpack_reader *reader = msgpack_reader_new();
+    const struct msgpack_value *value = NULL;
+    struct fields f = {.invalid = NULL};
+    char kind[NAME_SHOWN_MAX] = "unknown";
+    if (reader == NULL) {
+        return E_NOMEM;
+    }
+    msgpack_reader_begin(reader, true);
+    if (msgpack_reader_feed(reader, &rest, &value) == 0 && value->type == MSGPACK_BYTES) {
+        (void)snprintf(kind, sizeof kind, "%.*s", SLICE_ARGS(value->bytes)); /* it may be cut */
+    }
+    msgpack_reader_begin(reader, true);
+    value = msgpack_reader_feed(reader, &rest, &value) == 0 ? value : NULL;
+    const struct slice name = field_bytes(&f, field_map(&f, value, "Entry"), "Name");
+    consul_report_drop(&import->pass.report, CONSUL_DROP_CONFIG_ENTRIES, "%s%s%.*s", kind,
+                       name.len > 0 ? "/" : "", SLICE_ARGS(name));
+    msgpack_reader_free(reader);
+    return 0;
+}
 
 static const struct record_type TYPES[] = {
     [CONSUL_REGISTER] = {"Register", .convert = import_registration},
     [CONSUL_KV] = {"KVS", .convert = import_kv},
     [CONSUL_SESSION] = {"Session", .convert = import_session},
-    [4] = {"ACL", .drop = CONSUL_DROP_LEGACY_ACL},
+    [4] = {"ACL", .drop = CONSUL_DROP_LEGACY_ACL, .fields = {"Type", "Name"}},
     [CONSUL_TOMBSTONE] = {"Tombstone", .convert = import_tombstone},
     [6] = {"CoordinateBatchUpdate", .drop = CONSUL_DROP_COORDINATES},
     [CONSUL_QUERY] = {"PreparedQuery", .convert = import_query},
     [9] = {"Autopilot", .drop = CONSUL_DROP_AUTOPILOT},
     [11] = {"ACLBootstrap", .drop = CONSUL_DROP_INTERNAL},
-    [12] = {"Intention", .drop = CONSUL_DROP_CONFIG_ENTRIES},
+    [12] = {"Intention", .drop = CONSUL_DROP_CONFIG_ENTRIES,
+            .fields = {"SourceName", "DestinationName"}},
     [13] = {"ConnectCA", .drop = CONSUL_DROP_MESH},
     [14] = {"ConnectCAProviderState", .drop = CONSUL_DROP_MESH},
     [15] = {"ConnectCAConfig", .drop = CONSUL_DROP_MESH},
     [CONSUL_INDEX] = {"Index", .convert = import_index},
     [CONSUL_TOKEN] = {"ACLToken", .convert = import_token},
     [CONSUL_POLICY] = {"ACLPolicy", .convert = import_policy},
-    [22] = {"ConfigEntry", .drop = CONSUL_DROP_CONFIG_ENTRIES},
+    [CONSUL_CONFIG_ENTRY] = {"ConfigEntry", .convert = import_drop_config_entry},
     [CONSUL_ROLE] = {"ACLRole", .convert = import_role},
     [CONSUL_BINDING_RULE] = {"ACLBindingRule", .convert = import_binding_rule},
     [CONSUL_AUTH_METHOD] = {"ACLAuthMethod", .convert = import_auth_method},
@@ -43,7 +71,7 @@ static const struct record_type TYPES[] = {
     [32] = {"ServiceVirtualIP", .drop = CONSUL_DROP_MESH},
     [33] = {"FreeVirtualIP", .drop = CONSUL_DROP_MESH},
     [34] = {"KindServiceName", .drop = CONSUL_DROP_INTERNAL},
-    [35] = {"Peering", .drop = CONSUL_DROP_PEERING},
+    [35] = {"Peering", .drop = CONSUL_DROP_PEERING, .fields = {"Name", "ID"}},
     [38] = {"PeeringTrustBundle", .drop = CONSUL_DROP_PEERING},
     [40] = {"PeeringSecret", .drop = CONSUL_DROP_PEERING},
     [42] = {"Resource", .drop = CONSUL_DROP_RESOURCES},
@@ -84,7 +112,7 @@ static int import_begin_record(struct consul_import *import, uint8_t number)
                        number >= FIRST_ENTERPRISE_TYPE ? "Consul Enterprise"
                                                        : "an unsupported version of Consul");
     }
-    msgpack_reader_begin(import->reader, type->convert != NULL);
+    msgpack_reader_begin(import->reader, type->convert != NULL || type->fields[0] != NULL);
     return 0;
 }
 
@@ -92,11 +120,18 @@ static int import_convert(struct consul_import *import, const struct msgpack_val
 {
     struct import_pass *pass = &import->pass;
     const struct record_type *type = import_type_of(pass->type);
+    if (type->fields[0] != NULL) {
+        const struct slice first = field_bytes(&import->fields, record, type->fields[0]);
+        const struct slice second = field_bytes(&import->fields, record, type->fields[1]);
+        consul_report_drop(&pass->report, type->drop, "%s: %s=%.*s %s=%.*s", type->name,
+                           type->fields[0], SLICE_ARGS(first), type->fields[1], SLICE_ARGS(second));
+        return 0;
+    }
     if (type->convert == NULL) {
         pass->report.dropped[type->drop] += pass->type != CONSUL_CHUNKS;
         return 0;
     }
-    if (record->type != MSGPACK_MAP) {
+    if (record->type != MSGPACK_MAP && pass->type != CONSUL_CONFIG_ENTRY) {
         return err_set(&pass->error, E_CORRUPT, "the record is not a map");
     }
     return type->convert(import, record);

@@ -35,6 +35,7 @@ struct consul_import {
     struct fields fields;
     char salt[REG_ACL_SALT];
     struct hash_map agent_nodes; /* the hashes of the names of nodes that have serfHealth */
+    bool is_mirror; /* nobody reads the report, so a query whose results would change is an error */
     struct import_pass pass;
 };
 

@@ -102,6 +102,7 @@ int consul_json_convert(const struct consul_import_options *options,
     if (import == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
+    import->is_mirror = true;
     int rc = json_pack_state(type, text, &state, e);
     if (rc == 0) {
         const struct archive_consul_state *input = consul_import_begin(import, &visitor);

@@ -4,6 +4,7 @@
 #include "base/duration.h"
 #include "base/rand.h"
 #include "registry/command.h"
+#include "registry/prepared/prepared_run.h"
 #include "registry/prepared/prepared_token.h"
 
 int import_kv(struct consul_import *import, const struct msgpack_value *record)
@@ -98,6 +99,21 @@ static struct slice query_stored_token(struct consul_import *import,
     return has_key ? stored : SLICE_LIT("unknown");
 }
 
+/* Reports that @query cannot have the results that it has in Consul. */
+static int query_report_change(struct consul_import *import,
+                               const struct reg_prepared *query,
+                               const char *effect,
+                               const char *cause)
+{
+    const struct slice name = query->name.len > 0 ? query->name : query->id;
+    consul_report_warn(&import->pass.report, "The prepared query \"%.*s\" %s: %s", SLICE_ARGS(name),
+                       effect, cause);
+    return import->is_mirror ? err_set(&import->pass.error, E_UNSUPPORTED,
+                                       "change or delete the query %.*s in Consul: %s",
+                                       SLICE_ARGS(query->id), cause)
+                             : 0;
+}
+
 int import_query(struct consul_import *import, const struct msgpack_value *record)
 {
     struct query_object object = {.peer = {NULL, 0}};
@@ -111,13 +127,15 @@ int import_query(struct consul_import *import, const struct msgpack_value *recor
     } else if (query.failover_nearest < 0) {
         fields_reject(&import->fields, "NearestN");
     }
-    if (object.peer.len > 0) {
-        consul_report_warn(&import->pass.report,
-                           "The prepared query \"%.*s\" selects a peer's service. It now returns "
-                           "the local instances of that service",
-                           SLICE_ARGS(query.name));
+    struct errmsg cause;
+    int rc = import_check_fields(import);
+    if (rc == 0 && object.peer.len > 0) {
+        rc = query_report_change(import, &query, "now returns local instances",
+                                 "it selects a peer's service, and Rollcall has no peers");
     }
-    const int rc = import_check_fields(import);
+    if (rc == 0 && reg_prepared_check(&query, &cause) != 0) {
+        rc = query_report_change(import, &query, "fails until its template is changed", cause.text);
+    }
     return rc != 0 ? rc : snapshot_builder_query(import->pass.builder, &query);
 }
 

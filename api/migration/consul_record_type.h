@@ -11,6 +11,7 @@ enum consul_record_type {
     CONSUL_INDEX = 16,
     CONSUL_TOKEN = 17,
     CONSUL_POLICY = 19,
+    CONSUL_CONFIG_ENTRY = 22,
     CONSUL_ROLE = 23,
     CONSUL_BINDING_RULE = 25,
     CONSUL_AUTH_METHOD = 27,

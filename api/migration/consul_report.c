@@ -27,19 +27,42 @@ static const struct {
 void consul_report_fini(struct consul_report *report)
 {
     buf_fini(&report->warnings);
+    for (unsigned i = 0; i < CONSUL_DROPS; i++) {
+        buf_fini(&report->names[i]);
+    }
+}
+
+__attribute__((format(printf, 2, 0))) static void report_add(struct buf *texts,
+                                                             const char *format,
+                                                             va_list args)
+{
+    char text[CONSUL_WARNING_SIZE];
+    (void)vsnprintf(text, sizeof text, format, args); /* a long text is cut */
+    buf_put_bytes(texts, slice_str(text));
 }
 
 void consul_report_warn(struct consul_report *report, const char *format, ...)
 {
-    if (report->n_warnings++ >= CONSUL_WARNINGS_MAX) {
-        return;
-    }
-    char text[CONSUL_WARNING_SIZE];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(text, sizeof text, format, args); /* a long text is cut */
+    if (report->n_warnings++ < CONSUL_WARNINGS_MAX) {
+        report_add(&report->warnings, format, args);
+    }
     va_end(args);
-    buf_put_bytes(&report->warnings, slice_str(text));
+}
+
+void consul_report_drop(struct consul_report *report,
+                        enum consul_drop kind,
+                        const char *format,
+                        ...)
+{
+    va_list args;
+    va_start(args, format);
+    report->dropped[kind]++;
+    if (report->n_names[kind]++ < CONSUL_NAMES_MAX) {
+        report_add(&report->names[kind], format, args);
+    }
+    va_end(args);
 }
 
 bool consul_report_needs_attention(const struct consul_report *report)
@@ -54,6 +77,23 @@ bool consul_report_needs_attention(const struct consul_report *report)
     return count > 0;
 }
 
+static void report_render_texts(struct json *out,
+                                const char *key,
+                                const struct buf *texts,
+                                uint64_t count)
+{
+    json_arr_member(out, key);
+    for (struct rd all = rd_of(buf_slice(texts)); rd_left(&all) > 0; count--) {
+        json_str(out, rd_bytes(&all));
+    }
+    if (count > 0) {
+        char text[64];
+        (void)snprintf(text, sizeof text, "%" PRIu64 " more are not shown", count); /* it fits */
+        json_cstr(out, text);
+    }
+    json_arr_end(out);
+}
+
 void consul_report_render(const struct consul_report *report, struct json *out)
 {
     json_obj(out);
@@ -64,21 +104,12 @@ void consul_report_render(const struct consul_report *report, struct json *out)
             json_put_cstr(out, "Kind", DROPS[i].kind);
             json_put_cstr(out, "Description", DROPS[i].description);
             json_put_u64(out, "Count", report->dropped[i]);
+            report_render_texts(out, "Names", &report->names[i], report->n_names[i]);
             json_obj_end(out);
         }
     }
     json_arr_end(out);
-    json_arr_member(out, "Warnings");
-    for (struct rd all = rd_of(buf_slice(&report->warnings)); rd_left(&all) > 0;) {
-        json_str(out, rd_bytes(&all));
-    }
-    if (report->n_warnings > CONSUL_WARNINGS_MAX) {
-        char text[64];
-        (void)snprintf(text, sizeof text, "%" PRIu64 " more warnings are not shown",
-                       report->n_warnings - CONSUL_WARNINGS_MAX); /* a number fits */
-        json_cstr(out, text);
-    }
-    json_arr_end(out);
+    report_render_texts(out, "Warnings", &report->warnings, report->n_warnings);
     json_obj_end(out);
 }
 
@@ -88,6 +119,11 @@ void consul_report_log(const struct consul_report *report)
         if (report->dropped[i] > 0) {
             log_info("snapshot", "Dropped records of the Consul snapshot: kind=%s count=%" PRIu64,
                      DROPS[i].kind, report->dropped[i]);
+        }
+        for (struct rd all = rd_of(buf_slice(&report->names[i])); rd_left(&all) > 0;) {
+            const struct slice name = rd_bytes(&all);
+            log_info("snapshot", "Dropped an object of the Consul snapshot: kind=%s name=%.*s",
+                     DROPS[i].kind, SLICE_ARGS(name));
         }
     }
     for (struct rd all = rd_of(buf_slice(&report->warnings)); rd_left(&all) > 0;) {

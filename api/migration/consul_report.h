@@ -5,7 +5,7 @@
 
 #include "base/text/json.h"
 
-enum { CONSUL_WARNINGS_MAX = 100, CONSUL_WARNING_SIZE = 768 };
+enum { CONSUL_WARNINGS_MAX = 100, CONSUL_WARNING_SIZE = 768, CONSUL_NAMES_MAX = 1000 };
 
 enum consul_drop {
     CONSUL_DROP_SERVERS,
@@ -26,6 +26,8 @@ enum consul_drop {
 /* Zeroed at first. */
 struct consul_report {
     uint64_t dropped[CONSUL_DROPS]; /* records */
+    uint64_t n_names[CONSUL_DROPS];
+    struct buf names[CONSUL_DROPS]; /* the first CONSUL_NAMES_MAX, in the form of `warnings` */
     uint64_t n_warnings;
     struct buf warnings; /* the first CONSUL_WARNINGS_MAX, as buf_put_bytes() writes them */
 };
@@ -33,11 +35,16 @@ struct consul_report {
 void consul_report_fini(struct consul_report *report);
 void consul_report_warn(struct consul_report *report, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Counts a dropped object, and notes its name. */
+void consul_report_drop(struct consul_report *report,
+                        enum consul_drop kind,
+                        const char *format,
+                        ...) __attribute__((format(printf, 3, 4)));
 /* Returns true if there is a warning, or if data that a user has written is dropped. */
 bool consul_report_needs_attention(const struct consul_report *report);
-/* Writes {"Dropped": [{"Kind", "Description", "Count"}], "Warnings": [text]}. */
+/* Writes {"Dropped": [{"Kind", "Description", "Count", "Names"}], "Warnings": [text]}. */
 void consul_report_render(const struct consul_report *report, struct json *out);
-/* Logs one line for each kind of dropped data and for each warning. */
+/* Logs one line for each kind of dropped data, for each name and for each warning. */
 void consul_report_log(const struct consul_report *report);
 
 #endif

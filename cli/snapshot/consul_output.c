@@ -16,6 +16,11 @@ void cli_consul_report_add(struct buf *out, const json_t *report)
         const long long count = answer_int(kind, "Count");
         escape_line(out, "  %s: %lld record%s", answer_str(kind, "Description"), count,
                     count == 1 ? "" : "s");
+        const json_t *names = json_object_get(kind, "Names");
+        for (size_t k = 0; k < json_array_size(names); k++) {
+            const char *name = json_string_value(json_array_get(names, k));
+            escape_line(out, "    - %s", name == NULL ? "" : name);
+        }
     }
     if (json_array_size(warnings) > 0) {
         buf_add_str(out, "Warnings:\n");

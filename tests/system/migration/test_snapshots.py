@@ -222,6 +222,40 @@ def test_fields_of_newer_versions(server):
     assert node.get("/v1/query/q/execute")["Nodes"] == []  # it does not run as its caller
 
 
+def test_the_report_names_each_object_that_cannot_be_carried(module_node):
+    legacy = {"SecretID": "secret-1", "Description": "billing", "Rules": 'key "" {}'}
+    role = {"ID": UUID, "Name": "ops", "ServiceIdentities": [{"ServiceName": "Not valid"}]}
+    template = {"Type": "name_prefix_match"}
+    queries = {"choice": {"Service": '${name.suffix == "" ? "a" : "b"}'}, "far": {"Peer": "east"}}
+    archive = extended(
+        "acl",
+        record(TOKEN, legacy),
+        record(4, {"ID": "secret-2", "Name": "older", "Type": "client"}),
+        record(23, role),
+        record(12, {"SourceName": "shop", "DestinationName": "bank"}),
+        record(35, {"Name": "east"}),
+        record(REGISTER, {"Node": "remote", "PeerName": "east", "Service": {"ID": "pay"}}),
+        *(
+            record(QUERY, {"ID": name, "Name": name, "Template": template, "Service": service})
+            for name, service in queries.items()
+        ),
+    )
+    output = module_node.output("snapshot", "inspect", "-", stdin=archive)
+    for words in (
+        '- "billing" (accessor: none)',
+        "- ACL: Type=client Name=older",
+        '- "Not valid" in the token or role ops',
+        "- Intention: SourceName=shop DestinationName=bank",
+        "- service-defaults/",
+        "- Peering: Name=east",
+        "- remote/pay of the peer east",
+        'query "choice" fails until its template is changed: Bad format',
+        'query "far" now returns local instances',
+    ):
+        assert words in output
+    assert "secret-" not in output
+
+
 def test_an_unsupported_auth_method_refuses_logins_and_keeps_its_tokens(server):
     config = answers_of("acl")["/v1/acl/auth-method/ci"]["body"]["Config"]
     method = {"Name": "sso\x1b[2J", "Type": "oidc", "Config": config}
