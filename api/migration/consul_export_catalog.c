@@ -46,10 +46,13 @@ static void export_check(const struct exported_node *n, struct reg_check check)
 {
     struct exporter *x = n->x;
     struct reg_check stored;
-    const bool is_renamed =
-        !reg_check_find(x->reader, n->content.node.name, check.check_id, &stored);
-    check.create_index = is_renamed ? x->options->index : stored.create_index;
-    check.modify_index = is_renamed ? x->options->index : stored.modify_index;
+    check.create_index = check.modify_index = x->options->index; /* for a renamed check */
+    if (reg_check_find(x->reader, n->content.node.name, check.check_id, &stored)) {
+        check.create_index = stored.create_index;
+        check.modify_index = stored.modify_index;
+        check.service_name = stored.service_name;
+        check.service_tags = stored.service_tags;
+    }
     check.node = n->name;
     x->subject = (struct export_subject){"check", check.check_id, n->content.node.name};
     export_entry(n, "Check", check_schema, &check);
