@@ -23,6 +23,8 @@ struct catalog_pass {
     struct node_content want;
     struct node_content have;
     struct export_pass export;
+    struct hash_map locality_offsets; /* in `localities`, by catalog_key() */
+    struct buf localities;            /* as buf_put_bytes() writes them */
 };
 
 static uint64_t catalog_key(enum direction direction, struct slice name)
@@ -128,6 +130,45 @@ static bool catalog_has_definitions(const struct rj_value *node)
     return false;
 }
 
+/* Neither CATALOG_PATH nor a snapshot of Consul 1.16 has the Locality of a node. The take-over
+ * reads it, so that a hand-back can return it. */
+static int catalog_read_localities(struct catalog_pass *c)
+{
+    struct http_answer response;
+    struct buf name = BUF_INIT;
+    struct rj_iter nodes;
+    struct rj_value node;
+    int rc = consul_api_get(c->m, "/v1/catalog/nodes", &response, c->e);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = mirror_open_list(buf_slice(&response.body), &nodes, c->e);
+    while (rc == 0 && rj_next(&nodes, NULL, &node)) {
+        const struct rj_value locality = mirror_member(&node, "Locality");
+        if (locality.type == RJ_OBJECT) {
+            const uint64_t key = catalog_key(FROM_CONSUL, mirror_member_text(&node, "Node", &name));
+            (void)hash_map_put(&c->locality_offsets, key, c->localities.len); /* see `failed` */
+            buf_put_bytes(&c->localities, locality.raw);
+            rc = !c->locality_offsets.failed && buf_ok(&c->localities)
+                     ? 0
+                     : err_set(c->e, E_NOMEM, "%s", err_text(E_NOMEM));
+        }
+    }
+    buf_fini(&name);
+    buf_fini(&response.body);
+    return rc;
+}
+
+static struct slice catalog_locality(const struct catalog_pass *c, uint64_t key)
+{
+    const uint64_t *offset = hash_map_find(&c->locality_offsets, key);
+    if (offset == NULL) {
+        return slice_of(NULL, 0);
+    }
+    struct rd text = rd_of(slice_from(buf_slice(&c->localities), *offset));
+    return rd_bytes(&text);
+}
+
 static int catalog_mirror_node(struct catalog_pass *c,
                                struct slice name,
                                const struct rj_value *node)
@@ -137,7 +178,7 @@ static int catalog_mirror_node(struct catalog_pass *c,
     const struct slice text = node->raw;
     const struct local_node local = catalog_examine(c, name);
     /* Only the mirror writes this node, so Rollcall's indexes do not matter. */
-    const uint64_t signature = hash64(HASH64_INIT, text) +
+    const uint64_t signature = hash64(hash64(HASH64_INIT, text), catalog_locality(c, key)) +
                                (is_final && catalog_has_definitions(node)) +
                                (local.is_moving ? 2 : 0);
     if (local.is_member || c->pass->mode == MIRROR_REMOVE) {
@@ -153,6 +194,7 @@ static int catalog_mirror_node(struct catalog_pass *c,
         mirror_note_difference(c->pass, c->e);
         return 0;
     }
+    c->want.node.locality = catalog_locality(c, key);
     /* A peer's node has no content. A moving host fails only because its agent has stopped. */
     if (c->want.exists && (!local.is_moving || c->want.is_alive)) {
         int rc = catalog_load(c, &c->have, NODE_VIEW_STORED, name);
@@ -355,7 +397,8 @@ int mirror_catalog(struct mirror_pass *pass, struct errmsg *e)
     }
     const unsigned differences = pass->differences;
     const unsigned rejections = pass->rejections;
-    rc = catalog_compare(&c, FROM_CONSUL);
+    rc = pass->mode == MIRROR_FINAL ? catalog_read_localities(&c) : 0;
+    rc = rc == 0 ? catalog_compare(&c, FROM_CONSUL) : rc;
     if (rc != 0 || pass->rejections > rejections) {
         hash_map_clear(&c.settled); /* a batch has failed after its nodes were noted */
     }
@@ -371,6 +414,8 @@ int mirror_catalog(struct mirror_pass *pass, struct errmsg *e)
     hash_map_fini(&mirror->settled_nodes);
     mirror->settled_nodes = c.settled;
     hash_map_fini(&c.seen);
+    hash_map_fini(&c.locality_offsets);
+    buf_fini(&c.localities);
     node_content_fini(&c.want);
     node_content_fini(&c.have);
     return rc;

@@ -45,7 +45,7 @@ UNFILLED = (
         "session.Checks",
         ".ExpirationTTL",
     ),  # of requests
-    "node.Locality",  # Consul 1.16.4 omits it from snapshots
+    "node.Locality",  # Consul 1.16.4 omits it from snapshots, so only the take-over has it
     "token.AuthMethod",  # the sample "acl" has a token from a login
 )
 RECORDS = {0: "node", 2: "key", 3: "session", 7: "query", 17: "token", 19: "policy", 23: "role"}
@@ -149,7 +149,10 @@ def test_objects_of_consul_are_equal_after_each_move(real_consul, server, seed):
 
     node = server(acl=True, config=NO_PROBES)
     follow([node], consul)
+    # Until the take-over, the mirror has no link from a query to its session.
     assert_responses(node, "old", {k: v for k, v in before.items() if k != "/v1/query"})
+    consul.put("/v1/catalog/register", external(Node="old-located", Locality={"Zone": "a"}))
+    before = responses(consul, "old")
     take_over(node, consul)
     assert_responses(node, "old", before)
 
