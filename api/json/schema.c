@@ -277,8 +277,8 @@ void schema_render_members(struct json *j,
                            const void *record,
                            enum schema_purpose purpose)
 {
-    const bool omits_all = (purpose & SCHEMA_OMIT_EMPTY) != 0;
-    const unsigned special = purpose | SCHEMA_OMIT_EMPTY | SCHEMA_NULL_IF_ABSENT;
+    const bool omits_all = ((unsigned)purpose & SCHEMA_OMIT_EMPTY) != 0;
+    const unsigned special = (unsigned)purpose | SCHEMA_OMIT_EMPTY | SCHEMA_NULL_IF_ABSENT;
     for (const struct schema_field *field = table; field->name != NULL; field++) {
         const bool is_plain = (field->flags & special) == 0 && field->empty == NULL && !omits_all;
         if (is_plain || !schema_render_special(j, field, record, purpose)) {
