@@ -1,5 +1,5 @@
-/* Selectors are parsed against a type (api/json/filter/filter.h) whose fields are made up here from the
- * names in the method's mappings. */
+/* Selectors are parsed against a type (api/json/filter/filter.h) whose fields are made up here from
+ * the names in the method's mappings. */
 #include "api/acl/acl_claims.h"
 
 #include <stdio.h>
@@ -13,7 +13,7 @@ static const struct filter_field account_fields[] = {
     {"name", FILTER_STR, offsetof(struct acl_claims, account[1]), NULL},
     {"uid", FILTER_STR, offsetof(struct acl_claims, account[2]), NULL},
 };
-static const struct filter_type account_type = {account_fields, 3, sizeof(struct acl_claims)};
+static const struct filter_type account_type = {account_fields, 3, sizeof(struct acl_claims), NULL};
 static const struct filter_field kubernetes_fields[] = {
     {"serviceaccount", FILTER_OBJECT, 0, &account_type},
 };
@@ -181,8 +181,7 @@ static int take_jwt(const struct decode_memory *m,
     json_object_foreach((json_t *)(uintptr_t)mappings, path, name)
     {
         if (!json_is_string(name)) {
-            return err_set(e, E_INVAL, "ListClaimMappings: \"%.64s\" must map to a string",
-                           path);
+            return err_set(e, E_INVAL, "ListClaimMappings: \"%.64s\" must map to a string", path);
         }
         fields[i] = (struct filter_field){
             copy(m, slice_str(json_string_value(name))).p, FILTER_STRS,
@@ -191,10 +190,10 @@ static int take_jwt(const struct decode_memory *m,
         i++;
     }
     OBJECT(m, lists);
-    *lists = (struct filter_type){fields, i, sizeof *out};
+    *lists = (struct filter_type){fields, i, sizeof *out, NULL};
     top[0] = (struct filter_field){"value", FILTER_MAP, offsetof(struct acl_claims, value), NULL};
     top[1] = (struct filter_field){"list", FILTER_OBJECT, 0, lists};
-    out->type = (struct filter_type){top, 2, sizeof *out};
+    out->type = (struct filter_type){top, 2, sizeof *out, NULL};
     out->value = values_of(m, json_object_get(config, "ClaimMappings"), claims);
     return 0;
 }
@@ -213,7 +212,7 @@ static int take_kubernetes(const struct decode_memory *m,
     const json_t *now[] = {json_object_get(k8s, "namespace"), json_object_get(account, "name"),
                            json_object_get(account, "uid")};
     char room[32];
-    out->type = (struct filter_type){kubernetes_fields, 1, sizeof *out};
+    out->type = (struct filter_type){kubernetes_fields, 1, sizeof *out, NULL};
     for (size_t i = 0; claims != NULL && i < 3; i++) {
         struct slice text;
         if (!as_text(now[i] != NULL ? now[i] : json_object_get(claims, old[i]), room, &text)) {

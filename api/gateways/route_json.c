@@ -69,10 +69,7 @@ void route_json(struct json *j, const struct reg_route *r)
     json_obj_end(j);
 }
 
-#define FIELD(name, kind, m)                               \
-    {                                                      \
-        name, kind, offsetof(struct filter_route, m), NULL \
-    }
+#define FIELD(name, kind, m) {name, kind, offsetof(struct filter_route, m), NULL}
 static const struct filter_field fields[] = {
     FIELD("ID", FILTER_STR, r.id),
     FIELD("Service", FILTER_STR, r.service),
@@ -94,7 +91,7 @@ static const struct filter_field fields[] = {
     FIELD("Source", FILTER_STR, source),
 };
 const struct filter_type filter_type_route = {fields, sizeof fields / sizeof fields[0],
-                                              sizeof(struct filter_route)};
+                                              sizeof(struct filter_route), NULL};
 
 bool route_filter_match(const struct filter *f, const struct reg_route *r)
 {

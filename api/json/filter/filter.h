@@ -8,6 +8,7 @@
 #define API_JSON_FILTER_H_
 
 #include "api/json/decode.h"
+#include "api/json/schema.h"
 
 enum {
     FILTER_TEXT_MAX = 16384,
@@ -40,10 +41,17 @@ struct filter_field {
     const struct filter_type *type; /* OBJECT, OBJECTS */
 };
 
+/* The texts, lists, 32-bit numbers and booleans that @rows show of the struct at @offset. */
+struct filter_table {
+    const struct schema_field *rows;
+    size_t offset;
+};
+
 struct filter_type {
     const struct filter_field *fields;
     unsigned n_fields;
-    size_t size; /* of the C struct, for arrays of it */
+    size_t size;                       /* of the C struct, for arrays of it */
+    const struct filter_table *tables; /* further selectors, up to NULL rows; it may be NULL */
 };
 
 struct filter;

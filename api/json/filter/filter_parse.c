@@ -315,14 +315,43 @@ static bool next_part(struct parser *sel, struct slice *part)
     return true;
 }
 
-static const struct filter_field *find_field(const struct filter_type *t, struct slice name)
+static const struct filter_field *filter_find_row(const struct parser *p,
+                                                  const struct filter_table *table,
+                                                  struct slice name)
+{
+    static const struct {
+        bool is_selectable;
+        enum filter_kind kind;
+    } types[SCHEMA_OPAQUE + 1] = {
+        [SCHEMA_TEXT] = {true, FILTER_STR},  [SCHEMA_I32] = {true, FILTER_INT},
+        [SCHEMA_BOOL] = {true, FILTER_BOOL}, [SCHEMA_STRINGS] = {true, FILTER_STRS},
+        [SCHEMA_MAP] = {true, FILTER_MAP},   [SCHEMA_ADDRESSES] = {true, FILTER_ADDRS}};
+    for (const struct schema_field *row = table->rows; row->name != NULL; row++) {
+        if (types[row->type].is_selectable && (row->flags & SCHEMA_NOT_SHOWN) == 0 &&
+            slice_is(name, row->name)) {
+            struct filter_field *field = p->m->alloc(p->m->arg, sizeof *field);
+            *field = (struct filter_field){row->name, types[row->type].kind,
+                                           table->offset + row->offset, NULL};
+            return field;
+        }
+    }
+    return NULL;
+}
+
+static const struct filter_field *find_field(const struct parser *p,
+                                             const struct filter_type *t,
+                                             struct slice name)
 {
     for (unsigned i = 0; i < t->n_fields; i++) {
         if (slice_is(name, t->fields[i].name)) {
             return &t->fields[i];
         }
     }
-    return NULL;
+    const struct filter_field *field = NULL;
+    for (size_t i = 0; field == NULL && t->tables != NULL && t->tables[i].rows != NULL; i++) {
+        field = filter_find_row(p, &t->tables[i], name);
+    }
+    return field;
 }
 
 /* What follows the name of a map: a key, and for addresses a field. */
@@ -352,7 +381,7 @@ static bool resolve(struct parser *p, struct slice text, struct filter_test *m)
     const struct filter_type *t = p->type;
     struct slice part;
     while (t != NULL && next_part(&sel, &part)) {
-        const struct filter_field *f = find_field(t, part);
+        const struct filter_field *f = find_field(p, t, part);
         if (f == NULL || m->n_steps == FILTER_STEPS_MAX) {
             return false;
         }

@@ -11,8 +11,8 @@ struct filter_node {
 
 struct filter_service_node {
     struct reg_node node;
-    struct reg_service service;
     struct slice datacenter;
+    struct reg_service service;
 };
 
 struct filter_health {
