@@ -7,7 +7,8 @@
 #include "api/migration/consul_export.h"
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "registry/acl/acl_book.h"
+#include "registry/acl/acl_mode.h"
+#include "registry/acl/acl_replica.h"
 
 enum {
     RESTORE_TIMEOUT_S = 60,
@@ -31,14 +32,9 @@ static int hand_back_read_base(struct migrator *m, struct errmsg *e)
 /* Call it inside a read transaction. */
 static bool hand_back_keeps_own_token(const struct migrator *m)
 {
-    struct reg_acl object;
-    unsigned char hash[REG_ACL_HASH];
-    if (m->options.acl == NULL || !acl_mode(m->reader, m->options.acl).on ||
-        !reg_acl_find(m->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &object)) {
-        return true;
-    }
-    acl_secret_hash(object.secret, buf_slice(&m->access.token), hash);
-    return reg_acl_find_secret(m->reader, hash, &object);
+    struct reg_acl token;
+    return m->options.acl == NULL || !acl_mode(m->reader, m->options.acl).on ||
+           acl_find_by_secret(m->reader, buf_slice(&m->access.token), &token);
 }
 
 /* Logs the fields in @report, and frees it. */

@@ -3,6 +3,7 @@
 #include "api/acl/acl_render.h"
 #include "api/migration/consul_export_private.h"
 #include "registry/acl/acl_builtin.h"
+#include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_rules_translate.h"
 
 bool export_token_secret(const struct exporter *x, struct slice accessor, struct buf *out)
@@ -22,13 +23,9 @@ bool export_token_secret(const struct exporter *x, struct slice accessor, struct
     }
     /* The token may have been created again with another secret since the take-over. */
     const struct slice secret = consul_base_secret(x->options->base, accessor);
-    struct reg_acl system;
-    unsigned char hash[REG_ACL_HASH];
-    if (secret.len == 0 || !reg_acl_find(x->reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system)) {
-        return false;
-    }
-    acl_secret_hash(system.secret, secret, hash);
-    const bool matches = slice_eq(token.secret, slice_of((const char *)hash, sizeof hash));
+    struct reg_acl holder;
+    const bool matches =
+        acl_find_by_secret(x->reader, secret, &holder) && slice_eq(holder.id, token.id);
     buf_add(out, secret.p, matches ? secret.len : 0);
     return matches;
 }
