@@ -8,6 +8,7 @@
 #include "api/json/registration_parts.h"
 #include "api/migration/consul_import_private.h"
 #include "base/hash.h"
+#include "base/vector.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/catalog/ports.h"
 #include "registry/members.h"
@@ -47,6 +48,9 @@ static int catalog_import_node(struct consul_import *import, const struct msgpac
     struct node_object node = {.datacenter = {NULL, 0}};
     fields_read(&import->fields, record, node_schema, &node);
     catalog_check_datacenter(import, node.datacenter);
+    /* Consul 1.7 saves no indexes of a node, and 0 means "does not exist" in a check-and-set. */
+    node.stored.create_index = MAX(node.stored.create_index, 1);
+    node.stored.modify_index = MAX(node.stored.modify_index, 1);
     const int rc = import_check_fields(import);
     return rc != 0 ? rc : snapshot_builder_node(import->pass.builder, &node.stored);
 }
