@@ -345,7 +345,7 @@ def test_a_server_without_an_address_prevents_the_take_over(start_consul, server
 
 @pytest.mark.consuls(CURRENT)
 def test_every_real_server_needs_the_fence(real_consul, server):
-    consul = real_consul(3, acl=True)
+    consul = real_consul(3, acl=True, config={"autopilot": {"cleanup_dead_servers": False}})
     node = server(acl=True)
     follow([node], consul)
     limits = {"limits": {"request_limits": {"mode": "enforcing", "write_rate": 0}}}
