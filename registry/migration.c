@@ -187,8 +187,9 @@ static void migration_report_encode(struct buf *out, const struct reg_migration_
     buf_put_u32(out, report->differences);
     buf_put_u8(out, report->consul_index_ahead);
     buf_put_bytes(out, report->error);
-    if (report->topology.len > 0) {
+    if (report->topology.len + report->omitted.len > 0) {
         buf_put_bytes(out, report->topology);
+        buf_put_bytes(out, report->omitted);
     }
 }
 
@@ -202,6 +203,7 @@ static int migration_report_decode(struct rd in, struct reg_migration_report *re
     report->consul_index_ahead = rd_u8(&in) != 0;
     report->error = rd_bytes(&in);
     report->topology = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
+    report->omitted = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
     return format == MIGRATION_FORMAT && report->synced_ms >= 0 && rd_done(&in) ? 0 : E_CORRUPT;
 }
 

@@ -94,7 +94,9 @@ struct reg_migration_report {
     uint32_t differences;    /* nodes and objects that it could not make equal */
     bool consul_index_ahead;
     struct slice error;
-    struct slice topology; /* see migration_topology_of(); empty before FEATURE_CONSUL_TOPOLOGY */
+    /* These two are empty before FEATURE_CONSUL_TOPOLOGY. */
+    struct slice topology; /* see migration_topology_of() */
+    struct slice omitted;  /* names the settings that the last hand-back has left out */
 };
 
 /* The servers and datacenters of the followed Consul. */

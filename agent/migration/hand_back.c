@@ -71,6 +71,10 @@ static int hand_back_export(struct migrator *m,
                                  "Rollcall lacks the token with which it reaches Consul, so "
                                  "the hand-back would delete it there. Create it in Rollcall");
     reg_read_end(m->reader);
+    struct rd warnings = rd_of(buf_slice(&rollcall_only.warnings));
+    const struct slice first = rd_bytes(&warnings);
+    (void)err_set(&m->omitted, 0, "%.*s%s", SLICE_ARGS(first),
+                  rollcall_only.n_warnings > 1 ? ", and others that the leader has logged" : "");
     hand_back_log_fields(&lost, "Consul cannot store a field");
     hand_back_log_fields(&rollcall_only, "Consul does not get a setting that only Rollcall uses");
     return rc;

@@ -42,9 +42,9 @@ int migrator_confirm_leadership(struct migrator *m, struct errmsg *e)
     struct reg_migration_op op = {.verb = MIGRATION_REPORT, .report = m->report};
     struct buf command = BUF_INIT;
     op.report.error = slice_str(m->error.text);
-    op.report.topology = reg_rules(m->options.store) >= FEATURE_CONSUL_TOPOLOGY
-                             ? buf_slice(&m->topology)
-                             : slice_of(NULL, 0);
+    const bool is_extended = reg_rules(m->options.store) >= FEATURE_CONSUL_TOPOLOGY;
+    op.report.topology = is_extended ? buf_slice(&m->topology) : slice_of(NULL, 0);
+    op.report.omitted = slice_str(is_extended ? m->omitted.text : "");
     reg_command_migration(&command, &op);
     m->reported_ms = clock_mono_ms();
     return migrator_propose(m, &command, e);
@@ -267,6 +267,7 @@ static void migrator_watch_fence(struct migrator *m)
     mirror_fini(&m->mirror);
     m->last_pass_ms = 0;
     m->report = (struct reg_migration_report){.synced_ms = 0};
+    m->omitted.text[0] = '\0';
     if (fence == FENCE_OPEN) {
         err_prefix(&e,
                    "Consul accepts writes, which Rollcall does not see. Enable the write fence "
@@ -311,6 +312,7 @@ static void migrator_take_office(struct migrator *m, uint64_t term)
     reg_read_begin(m->reader);
     reg_migration_get_report(m->reader, &m->report);
     (void)err_set(&m->error, 0, "%.*s", SLICE_ARGS(m->report.error));
+    (void)err_set(&m->omitted, 0, "%.*s", SLICE_ARGS(m->report.omitted));
     buf_reset(&m->topology);
     buf_add_slice(&m->topology, m->report.topology);
     reg_read_end(m->reader);

@@ -124,8 +124,9 @@ static void status_render(struct api_req *r, struct buf *out)
     status_render_mirror(&state, &report, &j);
     status_render_hosts(r, &state, &j);
     if (state.phase == MIGRATION_OFF) {
-        report.topology.len = 0;
+        report.topology.len = report.omitted.len = 0;
     }
+    json_put_str(&j, "Omitted", report.omitted);
     status_render_federation(r, &report, &j);
     json_obj_end(&j);
     (void)reg_read_as(r->reader, filter);

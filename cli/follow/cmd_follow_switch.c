@@ -123,14 +123,18 @@ static int switch_report(struct switch_run *run)
             "Keep Consul's write fence. `rollcall follow hand-back` returns to Consul.",
             pause_s);
     }
-    if (follow_await_mirror(watch, FENCE_REPORT_WAIT_MS, &e) != 0 &&
-        answer_str(watch->status, "Error")[0] != '\0') {
-        return cli_error(
-            "Consul has all data again, and Rollcall follows it. This needs attention: %s", e.text);
+    const int rc = follow_await_mirror(watch, FENCE_REPORT_WAIT_MS, &e);
+    const char *omitted = answer_str(watch->status, "Omitted");
+    const char *result = "Consul has all data again, and Rollcall follows it";
+    if (omitted[0] != '\0') {
+        (void)cli_error("Warning: Consul did not get settings that only Rollcall uses: %s.",
+                        omitted); /* the result follows */
+        result = "Consul has the other data again, and Rollcall follows it";
     }
-    return follow_say(
-        "Consul has all data again, and Rollcall follows it. Writes were paused for %.1f s.",
-        pause_s);
+    if (rc != 0 && answer_str(watch->status, "Error")[0] != '\0') {
+        return cli_error("%s. This needs attention: %s", result, e.text);
+    }
+    return follow_say("%s. Writes were paused for %.1f s.", result, pause_s);
 }
 
 /* Takes ownership of @body. */

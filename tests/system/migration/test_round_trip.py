@@ -274,8 +274,8 @@ def test_a_hand_back_that_would_lose_a_field_is_refused(node, consul):
     node.put("/v1/catalog/deregister", {"Node": "db"})
     node.delete(f"/v1/acl/role/{created[3]['ID']}")
     node.delete("/v1/acl/auth-method/m")
-    hand_back(node, consul)
-    node.wait_logged("a setting that only Rollcall uses", 'Ports of the instance "own"')
+    output = hand_back(node, consul)
+    assert 'Ports of the instance "own"' in output and "all data" not in output
     assert node.get("/v1/health/service/own")[0]["Service"]["Ports"] == PORTS
 
 
