@@ -215,7 +215,8 @@ static int follow_stop_run(struct cli_call *call)
         return 1;
     }
     int status;
-    if (follow_act(&watch, "stop", json_pack("{s:b}", "Force", values->force), &e) != 0) {
+    if ((!values->force && follow_check_order(&call->client, FOLLOW_STOP, &e) != 0) ||
+        follow_act(&watch, "stop", json_pack("{s:b}", "Force", values->force), &e) != 0) {
         status = cli_error("Cannot stop the migration: %s", e.text);
     } else if (follow_await_step(&watch, "stopping", &e) != 0) {
         status = cli_error("The migration is stopping, but needs attention: %s", e.text);
@@ -229,7 +230,7 @@ static int follow_stop_run(struct cli_call *call)
 static const struct flag stop_flags[] = {
     {"force", FLAG_BOOL, FOLLOW_AT(force), NULL,
      "Stop before the take-over even if Consul then loses the services of Rollcall's client "
-     "agents."},
+     "agents, and do not check the order of federated datacenters."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 

@@ -70,21 +70,30 @@ static const char *status_writer(const json_t *status)
     return strcmp(writer, "consul") == 0 ? "go to Consul" : "go to Rollcall";
 }
 
-static const char *status_next_step(const json_t *status)
+/* The result may point into @other, which receives the step that another datacenter needs first. */
+static const char *status_next_step(const struct http_client *client,
+                                    const json_t *status,
+                                    struct errmsg *other)
 {
     const char *phase = answer_str(status, "Phase");
+    const json_t *hosts = json_object_get(status, "Hosts");
     if (strcmp(phase, "taken-over") == 0) {
-        return "rollcall follow stop, when you no longer need Consul";
+        return follow_check_step(client, status, FOLLOW_STOP, other) != 0
+                   ? other->text
+                   : "rollcall follow stop, when you no longer need Consul";
     }
     if (strcmp(phase, "following") != 0) {
         return "";
     }
-    const json_t *hosts = json_object_get(status, "Hosts");
     if (answer_str(hosts, "RemainingServer")[0] != '\0') {
         return "move the services of Consul's servers to Rollcall, and keep the servers running";
     }
-    return answer_int(hosts, "Remaining") > 0 ? "rollcall follow move-host NODE"
-                                              : "rollcall follow take-over -exec=COMMAND";
+    if (answer_int(hosts, "Remaining") > 0) {
+        return "rollcall follow move-host NODE";
+    }
+    return follow_check_step(client, status, FOLLOW_TAKE_OVER, other) != 0
+               ? other->text
+               : "rollcall follow take-over -exec=COMMAND";
 }
 
 static void status_write_text(struct buf *out,
@@ -92,6 +101,7 @@ static void status_write_text(struct buf *out,
                               const json_t *status)
 {
     struct buf datacenters = BUF_INIT;
+    struct errmsg other = {""};
     struct table table;
     table_init(&table, 2, 2);
     status_add_text(&table, "Phase:", answer_str(status, "Phase"));
@@ -105,7 +115,7 @@ static void status_write_text(struct buf *out,
     }
     status_add_text(&table, "Last failure:", answer_str(status, "Failure"));
     status_add_text(&table, "Error:", answer_str(status, "Error"));
-    status_add_text(&table, "Next step:", status_next_step(status));
+    status_add_text(&table, "Next step:", status_next_step(client, status, &other));
     table_print(&table, out);
     table_fini(&table);
     buf_fini(&datacenters);
@@ -126,6 +136,10 @@ static int follow_status_run(struct cli_call *call)
     answer_allow_stale_without_leader(&call->client);
     if (answer_get(&call->client, FOLLOW_PATH, &status, &e) != 0) {
         return cli_error("Error reading the status of the migration: %s", e.text);
+    }
+    if (answer_str(status, "Error")[0] == '\0' &&
+        follow_check_primary(&call->client, status, &e) != 0) {
+        (void)json_object_set_new(status, "Error", json_string(e.text)); /* it is valid UTF-8 */
     }
     struct buf out = BUF_INIT;
     if (as_json) {

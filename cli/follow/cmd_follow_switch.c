@@ -155,13 +155,10 @@ static int switch_perform(struct cli_call *call, const struct switch_plan *plan,
         json_decref(body);
         return 1;
     }
-    const int rc =
-        run.values->force ? 0 : follow_check_order(&call->client, plan == &TAKE_OVER, &e);
-    if (rc != 0) {
+    const enum follow_step step = plan == &TAKE_OVER ? FOLLOW_TAKE_OVER : FOLLOW_HAND_BACK;
+    if (!run.values->force && follow_check_order(&call->client, step, &e) != 0) {
         json_decref(body);
-        return cli_error(
-            "Cannot start the %s: %s%s", plan->action, e.text,
-            rc == E_BUSY ? ". If the datacenters no longer share tokens, use -force" : "");
+        return cli_error("Cannot start the %s: %s", plan->action, e.text);
     }
     const int status = switch_await_end(&run, body, &e) == 0
                            ? switch_report(&run)

@@ -62,9 +62,19 @@ void follow_list_datacenters(const struct http_client *client,
                              const json_t *status,
                              bool only_missing,
                              struct buf *out);
-/* Returns E_BUSY if another datacenter must take over or hand back first, so that no cluster keeps
- * outdated global tokens. */
-int follow_check_order(const struct http_client *client, bool is_take_over, struct errmsg *e);
+/* Returns E_BUSY if @status is that of a following secondary whose primary lacks Consul's ACLs. */
+int follow_check_primary(const struct http_client *client, const json_t *status, struct errmsg *e);
+
+enum follow_step { FOLLOW_TAKE_OVER, FOLLOW_HAND_BACK, FOLLOW_STOP };
+
+/* Returns E_BUSY if another datacenter must act before @step, so that no cluster serves outdated
+ * tokens or instances. */
+int follow_check_step(const struct http_client *client,
+                      const json_t *status,
+                      enum follow_step step,
+                      struct errmsg *e);
+/* Reads the status, and then works like follow_check_step(). */
+int follow_check_order(const struct http_client *client, enum follow_step step, struct errmsg *e);
 
 /* ---- follow_request.c ---- */
 

@@ -11,9 +11,10 @@
 
 enum { PHASE_SIZE = 32, PHASE_TIMEOUT_S = 10 };
 
-static void federation_read_phase(const struct http_client *client,
-                                  const char *datacenter,
-                                  char phase[PHASE_SIZE])
+/* Returns the number of hosts that have not moved in @datacenter. */
+static long long federation_read_phase(const struct http_client *client,
+                                       const char *datacenter,
+                                       char phase[PHASE_SIZE])
 {
     struct http_client remote = *client;
     struct errmsg e = {""};
@@ -27,7 +28,9 @@ static void federation_read_phase(const struct http_client *client,
         text = "token refused";
     }
     (void)snprintf(phase, PHASE_SIZE, "%s", text); /* the names are short */
+    const long long remaining = answer_int(json_object_get(status, "Hosts"), "Remaining");
     json_decref(status);
+    return remaining;
 }
 
 static bool federation_has_data(const char *phase)
@@ -51,63 +54,88 @@ void follow_list_datacenters(const struct http_client *client,
     const char *name;
     char phase[PHASE_SIZE];
     for (size_t i = 0; (name = federation_other(federation, i)) != NULL; i++) {
-        federation_read_phase(client, name, phase);
+        (void)federation_read_phase(client, name, phase); /* only the phase is listed */
         if (!only_missing || !federation_has_data(phase)) {
             buf_printf(out, "%s%s (%s)", out->len > 0 ? ", " : "", name, phase);
         }
     }
 }
 
+/* Returns the primary from which Rollcall replicates, and reads its phase; otherwise NULL. */
+static const char *federation_read_primary(const struct http_client *client,
+                                           const json_t *federation,
+                                           char phase[PHASE_SIZE])
+{
+    const char *primary = answer_str(federation, "Primary");
+    if (primary[0] == '\0' || strcasecmp(primary, answer_str(federation, "Datacenter")) == 0) {
+        return NULL;
+    }
+    (void)federation_read_phase(client, primary, phase); /* its hosts do not matter */
+    return primary;
+}
+
+static bool federation_is_primary(const json_t *federation)
+{
+    return strcasecmp(answer_str(federation, "ConsulPrimary"),
+                      answer_str(federation, "Datacenter")) == 0;
+}
+
+int follow_check_primary(const struct http_client *client, const json_t *status, struct errmsg *e)
+{
+    char phase[PHASE_SIZE];
+    const char *primary =
+        strcmp(answer_str(status, "Phase"), "following") == 0
+            ? federation_read_primary(client, json_object_get(status, "Federation"), phase)
+            : NULL;
+    if (primary == NULL || federation_has_data(phase)) {
+        return 0;
+    }
+    return err_set(e, E_BUSY,
+                   "changes of Consul's global tokens do not arrive from the primary datacenter %s "
+                   "(%s). Connect its Rollcall cluster, and run `rollcall follow` there",
+                   primary, phase);
+}
+
 static int federation_check_take_over(const struct http_client *client,
-                                      const json_t *federation,
+                                      const json_t *status,
                                       struct errmsg *e)
 {
+    const json_t *federation = json_object_get(status, "Federation");
     const char *primary = answer_str(federation, "ConsulPrimary");
     const char *name;
     char phase[PHASE_SIZE];
-    if (primary[0] == '\0') {
-        return 0;
-    }
-    if (strcasecmp(primary, answer_str(federation, "Primary")) != 0) {
+    if (primary[0] != '\0' && strcasecmp(primary, answer_str(federation, "Primary")) != 0) {
         return err_set(e, E_BUSY,
                        "Consul's primary datacenter is %s, but Rollcall's is %s, so changes of "
                        "global tokens would no longer arrive. Set primary_datacenter on "
                        "Rollcall's servers",
                        primary, answer_str(federation, "Primary"));
     }
-    if (strcasecmp(primary, answer_str(federation, "Datacenter")) != 0) {
-        federation_read_phase(client, primary, phase);
-        return federation_has_data(phase)
-                   ? 0
-                   : err_set(e, E_BUSY,
-                             "changes of global tokens would no longer arrive from the primary "
-                             "datacenter %s (%s). Connect its Rollcall cluster, and run `rollcall "
-                             "follow` there first",
-                             primary, phase);
-    }
     for (size_t i = 0; (name = federation_other(federation, i)) != NULL; i++) {
-        federation_read_phase(client, name, phase);
-        if (strcmp(phase, "taken-over") != 0) {
+        const long long remaining = federation_read_phase(client, name, phase);
+        if (federation_is_primary(federation) && strcmp(phase, "taken-over") != 0) {
             return err_set(e, E_BUSY,
                            "Consul's datacenter %s (%s) would keep accepting revoked tokens. Run "
                            "the take-over in each secondary datacenter first",
                            name, phase);
         }
+        if (remaining > 0) {
+            return err_set(e, E_BUSY,
+                           "Consul agents in %s would get outdated results for this datacenter. "
+                           "Move the hosts there first",
+                           name);
+        }
     }
-    return 0;
+    return follow_check_primary(client, status, e);
 }
 
 static int federation_check_hand_back(const struct http_client *client,
                                       const json_t *federation,
                                       struct errmsg *e)
 {
-    const char *primary = answer_str(federation, "Primary");
     char phase[PHASE_SIZE];
-    if (primary[0] == '\0' || strcasecmp(primary, answer_str(federation, "Datacenter")) == 0) {
-        return 0;
-    }
-    federation_read_phase(client, primary, phase);
-    return strcmp(phase, "following") == 0
+    const char *primary = federation_read_primary(client, federation, phase);
+    return primary == NULL || strcmp(phase, "following") == 0
                ? 0
                : err_set(e, E_BUSY,
                          "Consul would replicate outdated tokens from the primary datacenter %s "
@@ -115,7 +143,58 @@ static int federation_check_hand_back(const struct http_client *client,
                          primary, phase);
 }
 
-int follow_check_order(const struct http_client *client, bool is_take_over, struct errmsg *e)
+static int federation_check_stop(const struct http_client *client,
+                                 const json_t *federation,
+                                 bool is_following,
+                                 struct errmsg *e)
+{
+    const char *name;
+    char phase[PHASE_SIZE];
+    if (!is_following) {
+        name = federation_read_primary(client, federation, phase);
+        return name == NULL || strcmp(phase, "following") != 0
+                   ? 0
+                   : err_set(e, E_BUSY,
+                             "the primary datacenter %s still follows Consul. Run the take-over "
+                             "there first",
+                             name);
+    }
+    for (size_t i = 0;
+         federation_is_primary(federation) && (name = federation_other(federation, i)) != NULL;
+         i++) {
+        (void)federation_read_phase(client, name, phase); /* its hosts do not matter */
+        if (federation_has_data(phase)) {
+            return err_set(e, E_BUSY,
+                           "Rollcall's datacenter %s (%s) would keep accepting revoked tokens. End "
+                           "the migration in each secondary datacenter first",
+                           name, phase);
+        }
+    }
+    return 0;
+}
+
+int follow_check_step(const struct http_client *client,
+                      const json_t *status,
+                      enum follow_step step,
+                      struct errmsg *e)
+{
+    const json_t *federation = json_object_get(status, "Federation");
+    const char *phase = answer_str(status, "Phase");
+    const bool is_following = strcmp(phase, "following") == 0;
+    switch (step) {
+        case FOLLOW_TAKE_OVER:
+            return is_following ? federation_check_take_over(client, status, e) : 0;
+        case FOLLOW_HAND_BACK:
+            return is_following ? 0 : federation_check_hand_back(client, federation, e);
+        case FOLLOW_STOP:
+            return strcmp(phase, "off") == 0
+                       ? 0
+                       : federation_check_stop(client, federation, is_following, e);
+    }
+    return 0;
+}
+
+int follow_check_order(const struct http_client *client, enum follow_step step, struct errmsg *e)
 {
     struct follow_watch watch = {.client = client};
     struct http_answer response;
@@ -126,12 +205,10 @@ int follow_check_order(const struct http_client *client, bool is_take_over, stru
     if (response.status != 200 && response.status < 500) {
         return 0; /* the action reports the error */
     }
+    struct errmsg why = {""};
     int rc = follow_poll(&watch, e);
-    const json_t *federation = json_object_get(watch.status, "Federation");
-    if (rc == 0 && is_take_over && follow_is_in(&watch, "following")) {
-        rc = federation_check_take_over(client, federation, e);
-    } else if (rc == 0 && !is_take_over && !follow_is_in(&watch, "following")) {
-        rc = federation_check_hand_back(client, federation, e);
+    if (rc == 0 && follow_check_step(client, watch.status, step, &why) != 0) {
+        rc = err_set(e, E_BUSY, "%s. -force skips this check", why.text);
     }
     json_decref(watch.status);
     return rc;

@@ -82,12 +82,28 @@ def test_tokens_work_in_every_step_of_the_documented_order(nodes, consuls):
     assert_global_tokens_arrive(nodes, consuls[0])
 
     assert "in each secondary datacenter first" in take_over(nodes[0], consuls[0], status=1)
+    assert "each secondary datacenter first" in nodes[0].output("follow", "stop", status=1)
     for step, number in [(take_over, 1), (take_over, 0), (hand_back, 0), (hand_back, 1)]:
+        if (step, number) == (take_over, 0):
+            assert "Run the take-over there first" in nodes[1].output("follow", "status")
+            assert "dc1 still follows Consul" in nodes[1].output("follow", "stop", status=1)
         if (step, number) == (hand_back, 0):
             assert "Run the hand-back there first" in hand_back(nodes[1], consuls[1], status=1)
         step(nodes[number], consuls[number])
         assert_global_tokens_arrive(nodes, nodes[1])
         assert works(nodes[1], local) and not works(nodes[1], revoked)
+
+
+def test_a_secondary_reports_a_primary_that_has_stopped_following(nodes, consuls):
+    follow_both(nodes, consuls)
+    nodes[0].output("follow", "stop", "-force")
+    assert "primary datacenter dc1 (off)" in nodes[1].output("follow", "status", status=2)
+
+
+def test_hosts_of_another_datacenter_prevent_the_take_over(nodes, consuls):
+    register(consuls[0], "web-1", "web", Checks=[{"CheckID": "serfHealth", "Status": "passing"}])
+    follow_both(nodes, consuls)
+    assert "Consul agents in dc1" in take_over(nodes[1], consuls[1], status=1)
 
 
 def test_a_secondary_reports_an_unreachable_primary_and_does_not_take_over(nodes, consuls):
