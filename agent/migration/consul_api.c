@@ -157,7 +157,11 @@ static int consul_api_call(struct migrator *m,
                 : consul_connection_call(m->access.connection, position, INSPECT_TIMEOUT_S, method,
                                          path, body, response, e);
         if (rc != 0) {
-            err_prefix(e, "cannot reach Consul");
+            err_prefix(e, "%s",
+                       rc == E_EOF
+                           ? "Consul has closed the connection. If this repeats, its log may "
+                             "name a record that it cannot encode, such as a nested Proxy.Config"
+                           : "cannot reach Consul");
             return E_CONN;
         }
         if (response->status != 429 || strcmp(method, "GET") != 0 || attempt == READ_ATTEMPTS_MAX) {

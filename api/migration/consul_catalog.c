@@ -13,7 +13,8 @@
 #include "registry/catalog/ports.h"
 #include "registry/members.h"
 
-static uint64_t catalog_node_hash(struct slice name)
+/* Consul ignores the case of node names and IDs. */
+static uint64_t catalog_name_hash(struct slice name)
 {
     uint64_t hash = HASH64_INIT;
     for (size_t i = 0; i < name.len; i++) {
@@ -24,7 +25,7 @@ static uint64_t catalog_node_hash(struct slice name)
 
 static bool catalog_had_agent(const struct consul_import *import, struct slice node)
 {
-    return hash_map_find(&import->agent_nodes, catalog_node_hash(node)) != NULL;
+    return hash_map_find(&import->agent_nodes, catalog_name_hash(node)) != NULL;
 }
 
 /* ---- nodes ---- */
@@ -48,6 +49,8 @@ static int catalog_import_node(struct consul_import *import, const struct msgpac
     struct node_object node = {.datacenter = {NULL, 0}};
     fields_read(&import->fields, record, node_schema, &node);
     catalog_check_datacenter(import, node.datacenter);
+    hash_map_clear(&import->pass.services);
+    buf_reset(&import->pass.service_ids);
     /* Consul 1.7 saves no indexes of a node, and 0 means "does not exist" in a check-and-set. */
     node.stored.create_index = MAX(node.stored.create_index, 1);
     node.stored.modify_index = MAX(node.stored.modify_index, 1);
@@ -76,18 +79,36 @@ static int catalog_import_service(struct consul_import *import,
         import->pass.report.dropped[CONSUL_DROP_SERVERS]++;
         return 0;
     }
-    const int rc = import_check_fields(import);
-    return rc != 0 ? rc : snapshot_builder_service(import->pass.builder, &service);
+    struct import_pass *pass = &import->pass;
+    (void)hash_map_put(&pass->services, catalog_name_hash(service.id), pass->service_ids.len);
+    buf_put_bytes(&pass->service_ids, service.id);
+    const int rc = pass->services.failed || !buf_ok(&pass->service_ids)
+                       ? E_NOMEM
+                       : import_check_fields(import);
+    return rc != 0 ? rc : snapshot_builder_service(pass->builder, &service);
 }
 
 /* ---- checks ---- */
+
+/* Returns @id in the case of letters that its instance has. Otherwise the instance would lose the
+ * check. */
+static struct slice catalog_service_id(const struct import_pass *pass, struct slice id)
+{
+    const uint64_t *offset = hash_map_find(&pass->services, catalog_name_hash(id));
+    if (offset == NULL || id.len == 0) {
+        return id;
+    }
+    struct rd ids = rd_of(slice_from(buf_slice(&pass->service_ids), *offset));
+    const struct slice known = rd_bytes(&ids);
+    return slice_ieq(known, id) ? known : id;
+}
 
 /* The serfHealth check keeps the catalog origin, because its node is not a member yet. */
 static void catalog_mark_agent_check(struct consul_import *import, struct reg_check *check)
 {
     const bool is_node_health = slice_is(check->check_id, REG_SERF_HEALTH);
     if (is_node_health) {
-        (void)hash_map_put(&import->agent_nodes, catalog_node_hash(check->node), 0);
+        (void)hash_map_put(&import->agent_nodes, catalog_name_hash(check->node), 0);
     } else if (catalog_had_agent(import, check->node)) {
         check->origin = REG_ORIGIN_AGENT;
     } else {
@@ -114,6 +135,7 @@ static int catalog_import_check(struct consul_import *import,
     }
     define_check_definition(&memory, &definition, &check);
     check.node = node;
+    check.service_id = catalog_service_id(&import->pass, check.service_id);
     check.status = check.status.len > 0 ? check.status : SLICE_LIT("critical");
     check.service_tags = reg_check_tags(check.service_tags);
     catalog_mark_agent_check(import, &check);

@@ -58,9 +58,14 @@ static int export_object(struct exporter *x,
                          struct errmsg *e)
 {
     unsigned char hash[REG_ACL_HASH];
-    acl_content_hash(stored, hash);
-    struct acl_object object = {.stored = *stored,
-                                .hash = slice_of((const char *)hash, sizeof hash)};
+    struct acl_object object = {.stored = *stored};
+    /* A login generates this name, and an older Consul has none for its own logins. */
+    if (type == CONSUL_TOKEN && stored->method.len > 0 &&
+        x->options->base->version < CONSUL_VERSION(2, 0)) {
+        object.stored.name = slice_of(NULL, 0);
+    }
+    acl_content_hash(&object.stored, hash);
+    object.hash = slice_of((const char *)hash, sizeof hash);
     struct buf text = BUF_INIT;
     bool has_secret = true;
     if (type == CONSUL_TOKEN) {

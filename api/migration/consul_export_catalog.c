@@ -1,6 +1,7 @@
 /* Writes the nodes, instances and checks of an export. A member is written in its exported view. */
 #include "api/migration/consul_export_private.h"
 #include "api/migration/node_content.h"
+#include "base/hash_map.h"
 #include "registry/migration.h"
 
 struct exported_node {
@@ -8,7 +9,16 @@ struct exported_node {
     struct node_content content;
     struct slice name; /* in Consul */
     bool is_exported;
+    struct hash_map ids; /* of its instances or its checks, without regard to case */
 };
+
+/* Consul would keep only one of two entries whose IDs differ in case. Rollcall keeps a member's. */
+static void export_require_unique(struct exported_node *n, struct slice id)
+{
+    if (!n->is_exported && !hash_map_put(&n->ids, reg_watch_key(REG_W_NODE, id), 0)) {
+        export_note(n->x, n->x->options->lost, "The case of the ID");
+    }
+}
 
 /* Writes the record of an instance or a check, which is the member @field. */
 static void export_entry(const struct exported_node *n,
@@ -67,11 +77,15 @@ static void export_node(struct exported_node *n, uint64_t create_index, uint64_t
     node.stored.modify_index = modify_index;
     n->x->subject = (struct export_subject){.noun = "node", .name = content->node.name};
     export_record(n->x, CONSUL_REGISTER, node_schema, &node);
+    hash_map_clear(&n->ids);
     for (size_t i = 0; i < content->services.len; i++) {
         export_service(n, content->services.items[i]);
+        export_require_unique(n, content->services.items[i].id);
     }
+    hash_map_clear(&n->ids);
     for (size_t i = 0; i < content->checks.len; i++) {
         export_check(n, content->checks.items[i]);
+        export_require_unique(n, content->checks.items[i].check_id);
     }
 }
 
@@ -95,5 +109,6 @@ int export_catalog(struct exporter *x)
     }
     reg_iter_end(&all);
     node_content_fini(&n.content);
+    hash_map_fini(&n.ids);
     return rc;
 }

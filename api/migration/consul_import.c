@@ -244,6 +244,8 @@ static void import_pass_fini(struct consul_import *import)
     consul_report_fini(&pass->report);
     hash_map_fini(&pass->tokens);
     buf_fini(&pass->accessors);
+    hash_map_fini(&pass->services);
+    buf_fini(&pass->service_ids);
 }
 
 struct consul_import *consul_import_new(const struct consul_import_options *options)

@@ -24,8 +24,10 @@ struct import_pass {
     /* Facts that later records need. */
     bool warned_of_datacenter;
     uint64_t bootstrap_index;
-    struct hash_map tokens; /* the hash of a secret, and the offset of its accessor */
-    struct buf accessors;   /* as buf_put_bytes() writes them */
+    struct hash_map tokens;   /* the hash of a secret, and the offset of its accessor */
+    struct buf accessors;     /* as buf_put_bytes() writes them */
+    struct hash_map services; /* of the current node: the hash of an ID, and its offset */
+    struct buf service_ids;   /* as buf_put_bytes() writes them */
 };
 
 struct consul_import {

@@ -216,6 +216,16 @@ def test_a_write_without_effect_is_reported(node, consul):
     wait_status(node, Error="")
 
 
+@pytest.mark.consuls(*RECENT)
+def test_a_check_belongs_to_an_instance_whose_id_has_another_case(node, consul):
+    check = {"CheckID": "c", "Name": "c", "ServiceID": "mail", "Status": "critical"}
+    register(consul, "db", "mail", Checks=[check])
+    register(consul, "db", "mail", Service={"ID": "Mail", "Service": "mail"})
+    path = "/v1/health/service/mail"
+    until("the new ID", lambda: [row["Service"]["ID"] for row in node.get(path)] == ["Mail"])
+    assert nodes_with(node, "mail", "?passing") == []
+
+
 def test_indented_responses_do_not_duplicate_instances(node, consul, monkeypatch):
     respond = consul.respond
 

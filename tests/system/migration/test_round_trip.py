@@ -1,10 +1,12 @@
 """Random objects keep every field on the way from Consul and back, or the move names them."""
 
+import gzip
 import json
 
 import pytest
 
 from tests.support.harness import until
+from tests.system.acl.jwt_login import bind_service, create_method, generate_key, public_key, sign
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN, records_of
 from tests.system.migration.following import (
     CURRENT,
@@ -330,3 +332,19 @@ def test_a_kubernetes_method_returns_without_the_keys_that_consul_rejects(node, 
         config
     ]
     node.wait_logged("a setting that only Rollcall uses", 'auth method "pods"')
+
+
+@pytest.mark.ci
+@pytest.mark.consuls(*RECENT)
+def test_a_hand_back_keeps_logins_and_refuses_ids_that_differ_in_case(node, consul, tmp_path):
+    key = generate_key(tmp_path / "key")
+    create_method(node, "logins", {"JWTValidationPubKeys": [public_key(key)]})
+    bind_service(node, "logins", "web")
+    login = {"AuthMethod": "logins", "BearerToken": sign(key, {})}
+    token = node.call("POST", "/v1/acl/login", login, token=None)
+    for service_id in ("Job", "job"):
+        node.put("/v1/catalog/register", external(Service={"ID": service_id, "Service": "job"}))
+    assert '1 field: The case of the ID of the instance "job"' in hand_back(node, consul, status=1)
+    node.put("/v1/catalog/deregister", {"Node": "db", "ServiceID": "job"})
+    assert "Consul has all data again" in hand_back(node, consul)
+    assert token["SecretID"].encode() in gzip.decompress(consul.request("GET", "/v1/snapshot").body)
