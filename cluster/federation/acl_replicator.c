@@ -238,6 +238,22 @@ static void replicator_fail_unreachable(struct federation *federation)
     federation->replicator.awaits_link = true;
 }
 
+/* Fails the round and returns true if a server of this datacenter refuses @primary. */
+static bool replicator_fail_if_disputed(struct federation *federation,
+                                        const struct wan_member *primary)
+{
+    const struct wan_member *dissenter = directory_find_dissenter(&federation->directory, primary);
+    struct errmsg e;
+    if (dissenter != NULL) {
+        (void)err_set(&e, E_EXISTS,
+                      "the server %.64s knows another cluster as the primary datacenter; stop the "
+                      "wrong cluster, and remove its servers with `rollcall force-leave -wan`",
+                      dissenter->server.name);
+        replicator_fail(federation, e.text);
+    }
+    return dissenter != NULL;
+}
+
 static void replicator_begin_round(struct federation *federation, const struct wan_member *primary)
 {
     const struct federation_state *state = &federation->options.state;
@@ -337,6 +353,10 @@ void replicator_update(struct federation *federation)
     const struct wan_member *primary =
         directory_target(&federation->directory, federation->options.settings.primary_datacenter);
     const bool is_waiting = replicator->state == REPLICATOR_WAITING;
+    const bool is_active = is_waiting || replicator->is_due || replicator->awaits_link;
+    if (is_active && primary != NULL && replicator_fail_if_disputed(federation, primary)) {
+        return;
+    }
     if (is_waiting && primary != NULL && primary->generation == replicator->generation) {
         if (replicator->is_due) {
             replicator_fail(federation, "the primary datacenter did not respond in time");

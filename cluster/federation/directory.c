@@ -7,6 +7,8 @@
 
 enum { NS_PER_MS = 1000000 };
 
+static const uint8_t unknown_cluster[AGENT_CLUSTER_ID];
+
 void directory_fini(struct directory *directory)
 {
     for (size_t i = 0; i < directory->members.len; i++) {
@@ -115,19 +117,33 @@ static void member_set_address(struct wan_member *member, const char *host, uint
     (void)server_address_format(host, port, member->address); /* an IP address fits */
 }
 
+static bool member_is_identified(const struct wan_member *member)
+{
+    return !member->removed && memcmp(member->cluster, unknown_cluster, AGENT_CLUSTER_ID) != 0;
+}
+
+/* Returns the evidence for the cluster ID of @datacenter, which all its identified members share.
+ */
+static enum wan_evidence directory_evidence(const struct directory *directory,
+                                            const char *datacenter)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (member_is_in(member, datacenter) && member_is_identified(member)) {
+            return member->evidence;
+        }
+    }
+    return WAN_CLAIMED;
+}
+
 /* Returns true if @member is known to belong to another cluster of the datacenter in @hello. */
 static bool member_conflicts(const struct wan_member *member, const struct wan_hello *hello)
 {
-    static const uint8_t unknown[AGENT_CLUSTER_ID];
-    return !member->removed && member_is_in(member, hello->server.datacenter) &&
-           memcmp(member->cluster, unknown, AGENT_CLUSTER_ID) != 0 &&
+    return member_is_in(member, hello->server.datacenter) && member_is_identified(member) &&
            memcmp(member->cluster, hello->cluster, AGENT_CLUSTER_ID) != 0;
 }
 
-/* Returns true if another cluster than that of @hello has the name of its datacenter. A failed
- * cluster keeps its name, unless @hello has the name and the address of one of its servers: then it
- * was rebuilt in place. */
-static bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello)
+bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello)
 {
     const struct reg_wan_server *server = &hello->server;
     if (strcmp(server->datacenter, directory->self.server.datacenter) == 0) {
@@ -165,6 +181,9 @@ struct wan_member *directory_admit(struct directory *directory,
                       REG_WAN_MEMBERS_MAX, REG_DATACENTERS_MAX);
         return NULL;
     }
+    member->evidence = directory_is_local(directory, member)
+                           ? WAN_CONFIRMED
+                           : directory_evidence(directory, hello->server.datacenter);
     member->server = hello->server;
     member->removed = false;
     for (size_t i = 0; i < directory->members.len; i++) {
@@ -188,10 +207,122 @@ void directory_learn(struct directory *directory, struct slice servers)
         }
         struct wan_member *member = directory_add(directory, &server);
         if (member != NULL && !member->alive) {
-            member->server = server;
+            member->server = member_is_identified(member) ? member->server : server;
             member_set_address(member, server.host, server.port);
         }
     }
+}
+
+/* ---- cluster IDs ---- */
+
+/* Gives the datacenter of @identity its cluster ID, and removes the servers of another cluster. */
+static void directory_adopt(struct directory *directory,
+                            const struct wan_hello *identity,
+                            enum wan_evidence evidence)
+{
+    struct wan_member *member = directory_add(directory, &identity->server);
+    if (member == NULL) {
+        return;
+    }
+    if (!member->alive || memcmp(member->cluster, identity->cluster, AGENT_CLUSTER_ID) != 0) {
+        member->server = identity->server;
+        member->since_ms = 0; /* the report may be older than a removal */
+        member->removed = false;
+        member_set_address(member, identity->server.host, identity->server.port);
+        memcpy(member->cluster, identity->cluster, AGENT_CLUSTER_ID);
+    }
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *each = directory->members.items[i];
+        each->removed = each->removed || member_conflicts(each, identity);
+        if (member_is_in(each, identity->server.datacenter) && member_is_identified(each)) {
+            each->evidence = evidence;
+        }
+    }
+}
+
+/* The list includes failed servers, so that a datacenter keeps its name during an outage. */
+static void directory_learn_identities(struct directory *directory,
+                                       struct wan_member *reporter,
+                                       struct slice identities)
+{
+    const enum wan_evidence evidence =
+        directory_is_local(directory, reporter) ? WAN_CONFIRMED : WAN_REPORTED;
+    const char *primary = directory->primary_datacenter;
+    struct wan_hello identity;
+    char adopted[sizeof identity.server.datacenter] = "";
+    struct rd in = rd_of(identities);
+    memset(reporter->primary, 0, AGENT_CLUSTER_ID);
+    for (unsigned i = 0; i < REG_WAN_MEMBERS_MAX && wan_hello_next(&in, &identity); i++) {
+        const char *datacenter = identity.server.datacenter;
+        if (strcmp(datacenter, directory->self.server.datacenter) == 0 ||
+            member_is_in(reporter, datacenter) ||
+            wan_removals_contain(&directory->removals, wan_server_key(&identity.server))) {
+            continue;
+        }
+        if (primary != NULL && strcmp(datacenter, primary) == 0) {
+            memcpy(reporter->primary, identity.cluster, AGENT_CLUSTER_ID);
+        }
+        if (strcmp(datacenter, adopted) == 0 ||
+            directory_evidence(directory, datacenter) < evidence) {
+            memcpy(adopted, datacenter, sizeof adopted);
+            directory_adopt(directory, &identity, evidence);
+        }
+    }
+}
+
+void directory_encode_identities(const struct directory *directory, struct buf *out)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (member->evidence == WAN_CONFIRMED && member_is_identified(member) &&
+            !directory_is_local(directory, member)) {
+            struct wan_hello identity = {.server = member->server};
+            memcpy(identity.cluster, member->cluster, AGENT_CLUSTER_ID);
+            wan_hello_encode(out, &identity);
+        }
+    }
+}
+
+/* Returns true if a server outside @datacenter has neither responded nor failed yet. */
+static bool directory_expects_report(const struct directory *directory, const char *datacenter)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (!member->alive && member->failures == 0 && !member_is_in(member, datacenter)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void directory_confirm(struct directory *directory, bool awaits_reports)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        struct wan_member *member = directory->members.items[i];
+        if (member->evidence != WAN_CONFIRMED && member_is_identified(member) &&
+            !(awaits_reports && directory_expects_report(directory, member->server.datacenter))) {
+            member->evidence = WAN_CONFIRMED;
+        }
+    }
+}
+
+bool wan_member_is_usable(const struct wan_member *member)
+{
+    return member->alive && member->evidence == WAN_CONFIRMED;
+}
+
+const struct wan_member *directory_find_dissenter(const struct directory *directory,
+                                                  const struct wan_member *primary)
+{
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (member->alive && directory_is_local(directory, member) &&
+            memcmp(member->primary, unknown_cluster, AGENT_CLUSTER_ID) != 0 &&
+            memcmp(member->primary, primary->cluster, AGENT_CLUSTER_ID) != 0) {
+            return member;
+        }
+    }
+    return NULL;
 }
 
 /* ---- removing ---- */
@@ -251,6 +382,7 @@ void directory_hear(struct directory *directory,
     }
     directory_learn(directory, status->servers);
     directory_learn_removals(directory, status->removals);
+    directory_learn_identities(directory, member, status->identities);
     /* A server without a leader may not know all servers of its cluster. */
     if (!status->has_leader || directory_is_local(directory, member)) {
         return;
@@ -341,7 +473,9 @@ void directory_encode(const struct directory *directory, bool has_identities, st
             wan_server_encode(out, &member->server);
             buf_put_u64(&identities, wan_server_key(&member->server));
             buf_put_u64(&identities, member->since_ms);
-            buf_add(&identities, member->cluster, sizeof member->cluster);
+            buf_add(&identities,
+                    member->evidence == WAN_CONFIRMED ? member->cluster : unknown_cluster,
+                    AGENT_CLUSTER_ID);
         }
     }
     if (has_identities && identities.len + directory->removals.count > 0) {
@@ -371,6 +505,7 @@ bool directory_decode(struct directory *directory, struct slice encoded)
         if (member != NULL && rd_ok(&in)) {
             member->since_ms = since_ms;
             memcpy(member->cluster, cluster.p, cluster.len);
+            member->evidence = member_is_identified(member) ? WAN_CONFIRMED : WAN_CLAIMED;
         }
     }
     directory_learn_removals(directory, rd_raw(&rest, rd_left(&rest)));
@@ -395,7 +530,7 @@ static void directory_choose_among(struct directory *directory, size_t first, si
     struct wan_member *best = NULL;
     for (size_t i = first; i < end; i++) {
         struct wan_member *member = directory->members.items[i];
-        if (member->alive &&
+        if (wan_member_is_usable(member) &&
             (best == NULL || directory_rank(directory, member) > directory_rank(directory, best))) {
             best = member;
         }
@@ -463,7 +598,7 @@ static void directory_describe(struct wan_member *const *members,
     memcpy(out->name, members[0]->server.datacenter, sizeof out->name);
     for (size_t i = 0; i < count; i++) {
         out->generation = MAX(out->generation, members[i]->generation);
-        out->n_reachable += members[i]->alive;
+        out->n_reachable += wan_member_is_usable(members[i]);
         if (members[i]->n_samples > 0) {
             rtts[n_rtts++] = wan_member_rtt_ns(members[i]);
         }

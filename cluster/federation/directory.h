@@ -3,7 +3,8 @@
  * A server is added when it announces itself, or when another server reports that it reaches it.
  * It is removed when its own cluster no longer lists it, or by an operator, but never while it is
  * alive and never by a timeout. A datacenter's name belongs to one cluster while any of its
- * servers is listed. The directory makes no system calls. */
+ * servers is listed. A report changes neither a confirmed cluster ID, nor the address that
+ * identifies a rebuild in place. The directory makes no system calls. */
 #ifndef CLUSTER_FEDERATION_DIRECTORY_H_
 #define CLUSTER_FEDERATION_DIRECTORY_H_
 
@@ -16,10 +17,19 @@ enum { WAN_RTT_SAMPLES = 5 };
 
 struct wan_link;
 
+/* The evidence for the cluster ID of a datacenter. A report replaces an ID with weaker evidence. */
+enum wan_evidence {
+    WAN_CLAIMED,  /* by the cluster itself */
+    WAN_REPORTED, /* by a third datacenter */
+    WAN_CONFIRMED /* by a local server, or by directory_confirm(); only then is it used */
+};
+
 struct wan_member {
     struct reg_wan_server server;
     char address[SERVER_ADDRESS_SIZE]; /* to dial: the LAN address of a local server */
-    uint8_t cluster[AGENT_CLUSTER_ID]; /* zeros until it has announced itself */
+    uint8_t cluster[AGENT_CLUSTER_ID]; /* zeros while it is unknown */
+    enum wan_evidence evidence;        /* for `cluster` */
+    uint8_t primary[AGENT_CLUSTER_ID]; /* the primary datacenter's ID that it reports, or zeros */
     uint64_t since_ms;                 /* Unix time at which it was added or last became alive */
     bool alive;
     bool has_leader;
@@ -37,6 +47,7 @@ struct wan_member {
 
 struct directory {
     struct wan_hello self;
+    const char *primary_datacenter;      /* NULL: this one */
     VECTOR(struct wan_member *) members; /* by datacenter and name; without this server */
     uint64_t last_generation;
     struct wan_removals removals; /* a removal applies to a member that is older */
@@ -56,8 +67,22 @@ bool directory_is_federated(const struct directory *directory);
 struct wan_member *directory_admit(struct directory *directory,
                                    const struct wan_hello *hello,
                                    struct errmsg *e);
+/* Returns true if another cluster than that of @hello has the name of its datacenter. A failed
+ * cluster keeps its name, unless @hello has the name and the address of one of its servers: then it
+ * was rebuilt in place. */
+bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello);
+/* Confirms the cluster ID of each datacenter. With @awaits_reports, it first waits until each
+ * server outside that datacenter has responded or failed. */
+void directory_confirm(struct directory *directory, bool awaits_reports);
+/* Returns true if @member is alive, and its cluster ID is confirmed. */
+bool wan_member_is_usable(const struct wan_member *member);
+/* Returns a live local server that knows another primary cluster than that of @primary, or NULL. */
+const struct wan_member *directory_find_dissenter(const struct directory *directory,
+                                                  const struct wan_member *primary);
+/* Appends the `identities` of struct wan_status. */
+void directory_encode_identities(const struct directory *directory, struct buf *out);
 /* Adds the unknown servers of other datacenters in a list of wan_server_encode(), and updates the
- * addresses of those that are not alive. */
+ * addresses at which those that are not alive are dialed. */
 void directory_learn(struct directory *directory, struct slice servers);
 /* Records a heartbeat of @member, which is alive from now on. */
 void directory_hear(struct directory *directory,

@@ -90,10 +90,12 @@ struct federation {
     struct buf cluster_names;                   /* as in struct wan_status */
     struct buf servers;                         /* likewise */
     struct buf removals;                        /* likewise */
+    struct buf identities;                      /* likewise */
     bool has_identities;                        /* the cluster has reached FEATURE_WAN_IDENTITY */
-    uint64_t lists_hash;                        /* of the three lists and has_leader */
+    uint64_t lists_hash;                        /* of the four lists and has_leader */
     struct reg_acl_replication acl_replication; /* a follower copies it from the leader */
     /* known_servers_uv.c */
+    bool has_loaded; /* it knew other datacenters at its start */
     uint64_t saved_hash;
     bool saving;
 };
@@ -131,8 +133,9 @@ void snapshot_fini(struct federation *federation);
 
 /* ---- outbound.c ---- */
 
-/* Receives the outcome of a probe: NULL after a WELCOME, or else the reason for its failure. */
-typedef void wan_probe_fn(void *arg, const char *failure);
+/* Receives the outcome of a probe: NULL after a WELCOME, or else the reason for its failure.
+ * @is_authenticated is true if the address belongs to a server with the right credentials. */
+typedef void wan_probe_fn(void *arg, const char *failure, bool is_authenticated);
 
 /* Exchanges HELLO and WELCOME with the server at "ip:port", which adds it to the directory. The
  * link is closed before @done runs. Returns NULL without memory. */
@@ -168,6 +171,8 @@ void inbound_close_all(struct federation *federation);
 void seeds_add(struct federation *federation, struct slice text, struct reg_cluster_req *request);
 /* Starts the attempts that are due. */
 void seeds_update(struct federation *federation);
+/* Returns true if the first attempt for a configured address has not ended. */
+bool seeds_are_pending(const struct federation *federation);
 void seeds_tick(struct federation *federation);
 void seeds_close_all(struct federation *federation);
 

@@ -59,18 +59,36 @@ static void federation_list_servers(struct federation *federation,
     buf_reset(&federation->servers);
     for (size_t i = 0; i < federation->directory.members.len; i++) {
         const struct wan_member *member = federation->directory.members.items[i];
-        if (member->alive) {
+        if (wan_member_is_usable(member)) {
             wan_server_encode(&federation->servers, &member->server);
         }
     }
     buf_reset(&federation->removals);
+    buf_reset(&federation->identities);
     if (federation->has_identities) {
+        directory_encode_identities(&federation->directory, &federation->identities);
         wan_removals_encode(&federation->removals, &federation->directory.removals);
     }
     const uint64_t names = hash64(HASH64_INIT, buf_slice(&federation->cluster_names));
     const uint64_t servers =
         hash64(names + federation->has_leader, buf_slice(&federation->servers));
-    federation->lists_hash = hash64(servers, buf_slice(&federation->removals)) | 1;
+    const uint64_t removals = hash64(servers, buf_slice(&federation->removals));
+    federation->lists_hash = hash64(removals, buf_slice(&federation->identities)) | 1;
+}
+
+/* Confirms the claims of unknown clusters after the servers that may know better have reported. */
+static void federation_confirm(struct federation *federation)
+{
+    struct directory *directory = &federation->directory;
+    bool knows_own_cluster = federation->is_leader || federation->has_loaded;
+    for (size_t i = 0; i < directory->members.len; i++) {
+        knows_own_cluster |= directory_is_local(directory, directory->members.items[i]);
+    }
+    if (federation->has_loaded && !federation->has_identities) {
+        directory_confirm(directory, false); /* this cluster neither stores nor reports IDs */
+    } else if (knows_own_cluster && !seeds_are_pending(federation)) {
+        directory_confirm(directory, true);
+    }
 }
 
 void federation_refresh(struct federation *federation)
@@ -92,6 +110,7 @@ void federation_refresh(struct federation *federation)
     }
     memcpy(federation->directory.self.cluster, view.cluster_id, sizeof no_cluster);
     directory_follow_cluster(&federation->directory, &view);
+    federation_confirm(federation);
     federation_list_servers(federation, &view);
 }
 
@@ -266,6 +285,7 @@ struct federation *federation_new(const struct federation_options *options)
         return NULL;
     }
     federation->directory.self.server = options->settings.self;
+    federation->directory.primary_datacenter = options->settings.primary_datacenter;
     federation->port.open_tunnel = federation_open_tunnel;
     federation->port.submit = federation_submit;
     federation->port.shares_keyring =
@@ -333,6 +353,7 @@ void federation_free(struct federation *federation)
     buf_fini(&federation->cluster_names);
     buf_fini(&federation->servers);
     buf_fini(&federation->removals);
+    buf_fini(&federation->identities);
     free(federation);
 }
 

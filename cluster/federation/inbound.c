@@ -14,6 +14,7 @@ struct inbound {
     struct federation *federation;
     struct cluster_conn *conn;
     enum cluster_purpose purpose;
+    struct wan_hello hello;
     bool welcomed;
     unsigned silent_ticks;
     uint64_t lists_hash; /* of the lists that the peer has */
@@ -111,6 +112,7 @@ static void inbound_on_hello(struct inbound *inbound, struct slice payload)
         inbound_refuse(inbound, why.text);
         return;
     }
+    inbound->hello = hello;
     inbound->welcomed = true;
     const uint8_t version = reg_rules(inbound->federation->options.state.store);
     const int rc = is_tunnel
@@ -132,18 +134,24 @@ static void inbound_on_heartbeat(struct inbound *inbound)
     struct wan_status status = {.has_leader = federation->has_leader,
                                 .is_leader = federation->is_leader};
     struct buf payload = BUF_INIT;
+    if (directory_has_namesake(&federation->directory, &inbound->hello)) {
+        inbound_close(inbound); /* a report has refuted its claim; the next HELLO gets the reason */
+        return;
+    }
     if (federation->replicator.term != 0) {
         status.acl_replication = federation->acl_replication;
     }
     if (inbound->n_heartbeats++ % REPEAT_LISTS_EVERY == 0 ||
         inbound->lists_hash != federation->lists_hash) {
         inbound->lists_hash = federation->lists_hash;
-        status.has_lists = buf_ok(&federation->cluster_names) && buf_ok(&federation->servers);
+        status.has_lists = buf_ok(&federation->cluster_names) && buf_ok(&federation->servers) &&
+                           buf_ok(&federation->identities);
     }
     if (status.has_lists) {
         status.cluster_names = buf_slice(&federation->cluster_names);
         status.servers = buf_slice(&federation->servers);
         status.removals = buf_slice(&federation->removals);
+        status.identities = buf_slice(&federation->identities);
     }
     wan_status_encode(&payload, &status);
     if (!buf_ok(&payload) ||

@@ -44,6 +44,7 @@ void known_servers_load(struct federation *federation)
         slice_of(bytes, bytes == NULL ? 0 : fread(bytes, 1, FILE_SIZE_MAX, in));
     (void)fclose(in); /* only read from */
     federation->has_identities = directory_decode(&federation->directory, content);
+    federation->has_loaded = federation->directory.members.len > 0;
     federation->saved_hash = known_servers_hash(content);
     free(bytes);
 }

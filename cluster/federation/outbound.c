@@ -24,8 +24,10 @@ struct wan_link {
     struct wan_member *member; /* NULL in a probe */
     wan_probe_fn *done;
     void *arg;
+    bool is_open;
     bool welcomed;
-    uint64_t sent_ns; /* of the heartbeat without a response, or 0 */
+    uint8_t cluster[AGENT_CLUSTER_ID]; /* of the WELCOME */
+    uint64_t sent_ns;                  /* of the heartbeat without a response, or 0 */
     unsigned waited_ticks;
 };
 
@@ -73,7 +75,7 @@ static void link_finish(struct wan_link *link, const char *failure)
     }
     wan_link_close(link);
     if (ended.member == NULL) {
-        ended.done(ended.arg, failure);
+        ended.done(ended.arg, failure, ended.is_open);
     }
 }
 
@@ -103,6 +105,7 @@ static void link_on_welcome(struct wan_link *link, struct slice payload)
         link_finish(link, why.text);
     } else {
         link->welcomed = true;
+        memcpy(link->cluster, hello.cluster, sizeof link->cluster);
         link_send_heartbeat(link);
     }
 }
@@ -180,6 +183,7 @@ static void link_on_frame(void *owner, uint8_t type, struct slice payload)
 static void link_on_open(void *owner)
 {
     struct wan_link *link = owner;
+    link->is_open = true;
     const int rc = federation_send_hello(link->federation, link->conn, AGENT_HELLO);
     if (rc != 0) {
         link_finish(link, err_text(rc));
@@ -233,6 +237,9 @@ void outbound_update(struct federation *federation)
             log_info(WAN_LOG, "A server was removed from the WAN members: server=%s.%s",
                      member->server.name, member->server.datacenter);
             wan_link_close(member->link);
+        } else if (member->link != NULL && member->link->welcomed &&
+                   memcmp(member->link->cluster, member->cluster, AGENT_CLUSTER_ID) != 0) {
+            link_finish(member->link, "another cluster has the name of its datacenter");
         } else if (member->link == NULL && member->wait_ticks == 0 && federation->has_cluster) {
             member->link = link_dial(federation, member->address);
             if (member->link != NULL) {

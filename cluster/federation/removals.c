@@ -27,6 +27,16 @@ void wan_removals_add(struct wan_removals *removals, struct wan_removal removal)
     }
 }
 
+bool wan_removals_contain(const struct wan_removals *removals, uint64_t server)
+{
+    for (unsigned i = 0; i < removals->count; i++) {
+        if (removals->items[i].server == server) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t wan_removals_take(struct wan_removals *removals, uint64_t server)
 {
     for (unsigned i = 0; i < removals->count; i++) {

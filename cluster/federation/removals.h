@@ -27,6 +27,7 @@ uint64_t wan_server_key(const struct reg_wan_server *server);
 void wan_removals_add(struct wan_removals *removals, struct wan_removal removal);
 /* Deletes the removal of @server. Returns its time, or 0 if there was none. */
 uint64_t wan_removals_take(struct wan_removals *removals, uint64_t server);
+bool wan_removals_contain(const struct wan_removals *removals, uint64_t server);
 void wan_removals_encode(struct buf *out, const struct wan_removals *removals);
 /* Decodes the next removal of an encoded list. Returns false at its end. */
 bool wan_removal_next(struct rd *in, struct wan_removal *out);

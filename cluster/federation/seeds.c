@@ -23,7 +23,7 @@ struct seed {
     /* The attempt: */
     struct join_lookup *lookup;
     struct wan_link *probe;
-    struct join_result result; /* `why` has the last failure */
+    struct join_result result; /* `why` has the first failure, or the last refusal by a server */
     unsigned n_probed;
 };
 
@@ -66,7 +66,7 @@ static void seed_finish(struct seed *seed, const char *failure)
 
 static void seed_probe_next(struct seed *seed);
 
-static void seed_on_probed(void *arg, const char *failure)
+static void seed_on_probed(void *arg, const char *failure, bool is_authenticated)
 {
     struct seed *seed = arg;
     seed->probe = NULL;
@@ -74,7 +74,9 @@ static void seed_on_probed(void *arg, const char *failure)
         seed_finish(seed, NULL);
         return;
     }
-    (void)err_set(&seed->result.why, E_CONN, "%s", failure);
+    if (is_authenticated || seed->result.why.text[0] == '\0') {
+        (void)err_set(&seed->result.why, E_CONN, "%s", failure);
+    }
     seed_probe_next(seed);
 }
 
@@ -175,6 +177,18 @@ void seeds_update(struct federation *federation)
     }
 }
 
+bool seeds_are_pending(const struct federation *federation)
+{
+    const struct list *seeds = &federation->seeds;
+    for (struct list *link = seeds->next; link != seeds; link = link->next) {
+        const struct seed *seed = container_of(link, struct seed, link);
+        if (seed->request == NULL && !seed->joined && seed->failures == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void seeds_tick(struct federation *federation)
 {
     struct list *next;
@@ -184,7 +198,7 @@ void seeds_tick(struct federation *federation)
         seed->wait_ticks -= seed->wait_ticks > 0;
         if (seed->probe != NULL && seed->wait_ticks == 0) {
             wan_link_close(seed->probe);
-            seed_on_probed(seed, "the server does not respond");
+            seed_on_probed(seed, "the server does not respond", false);
         }
     }
 }

@@ -89,7 +89,7 @@ void snapshot_publish(struct federation *federation)
     }
     for (size_t i = 0; count > 0 && i < directory->members.len; i++) {
         const struct wan_member *member = directory->members.items[i];
-        const struct reg_wan_member copy = {member->server, member->alive,
+        const struct reg_wan_member copy = {member->server, wan_member_is_usable(member),
                                             wan_member_rtt_ns(member)};
         (void)vector_push(&snapshot->members, &copy);
     }

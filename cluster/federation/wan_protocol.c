@@ -60,15 +60,20 @@ void wan_hello_encode(struct buf *out, const struct wan_hello *hello)
     wan_server_encode(out, &hello->server);
 }
 
+bool wan_hello_next(struct rd *in, struct wan_hello *out)
+{
+    const struct slice cluster = rd_raw(in, sizeof out->cluster);
+    if (!rd_ok(in) || !wan_server_next(in, &out->server)) {
+        return false;
+    }
+    memcpy(out->cluster, cluster.p, sizeof out->cluster);
+    return true;
+}
+
 int wan_hello_decode(struct slice payload, struct wan_hello *out)
 {
     struct rd in = rd_of(payload);
-    const struct slice cluster = rd_raw(&in, sizeof out->cluster);
-    if (!rd_ok(&in) || !wan_server_next(&in, &out->server)) {
-        return E_PROTO;
-    }
-    memcpy(out->cluster, cluster.p, sizeof out->cluster);
-    return 0;
+    return wan_hello_next(&in, out) ? 0 : E_PROTO;
 }
 
 void wan_status_encode(struct buf *out, const struct wan_status *status)
@@ -86,8 +91,11 @@ void wan_status_encode(struct buf *out, const struct wan_status *status)
         buf_put_bytes(out, slice_str(replication->last_error));
     }
     buf_put_u8(out, status->is_leader);
-    if (status->removals.len > 0) {
+    if (status->removals.len + status->identities.len > 0) {
         buf_put_bytes(out, status->removals);
+    }
+    if (status->identities.len > 0) {
+        buf_put_bytes(out, status->identities);
     }
 }
 
@@ -127,6 +135,7 @@ int wan_status_decode(struct slice payload, struct wan_status *out)
     }
     out->is_leader = rd_left(&in) > 0 && rd_u8(&in) != 0;
     out->removals = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
+    out->identities = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
     return rd_ok(&in) && wan_status_has_valid_lists(out) ? 0 : E_PROTO;
 }
 

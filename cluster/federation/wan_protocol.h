@@ -24,6 +24,8 @@ struct wan_hello {
 };
 void wan_hello_encode(struct buf *out, const struct wan_hello *hello);
 int wan_hello_decode(struct slice payload, struct wan_hello *out);
+/* Decodes the next item of a list. Returns false at its end, or if it is malformed. */
+bool wan_hello_next(struct rd *in, struct wan_hello *out);
 
 /* The lists are omitted if they have not changed on this connection. */
 struct wan_status {
@@ -32,7 +34,9 @@ struct wan_status {
     bool has_lists;
     struct slice cluster_names; /* the servers of the sender's datacenter, by buf_put_bytes() */
     struct slice servers;       /* those that the sender reaches, by wan_server_encode() */
-    struct slice removals; /* by wan_removals_encode(); the last field, omitted if it is empty */
+    /* The last two fields are omitted if they are empty: */
+    struct slice removals;   /* by wan_removals_encode() */
+    struct slice identities; /* the servers with a confirmed cluster ID, by wan_hello_encode() */
     struct reg_acl_replication acl_replication; /* `running` only if the sender replicates */
 };
 void wan_status_encode(struct buf *out, const struct wan_status *status);

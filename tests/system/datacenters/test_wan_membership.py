@@ -4,6 +4,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.pki import Pki
+from tests.support.ports import free_subnet
 from tests.system.datacenters.federation import (
     KEY,
     UNKNOWN,
@@ -23,6 +24,10 @@ VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
 
 def join_error(node, peer):
     return node.output("join", "-wan", peer.server_address, status=1)
+
+
+def join_output(node, peer):
+    return node.request("PUT", f"/v1/agent/join/{peer.server_address}?wan=1").text
 
 
 def test_one_join_connects_all_servers_and_survives_a_restart_of_all(cluster, server):
@@ -101,6 +106,16 @@ def test_a_datacenter_name_belongs_to_one_cluster(server):
     assert 'two clusters have the datacenter name "dc1"' in join_error(namesake, second)
 
 
+def test_a_join_reports_a_refusal_instead_of_a_closed_port(server):
+    subnet = free_subnet()
+    first = server(host=f"{subnet}1", config=settings("dc1"))
+    namesake = server(host=f"{subnet}2", start=False, config=settings("dc1"))
+    # A join without a port tries the server port of the caller, and then its serf port.
+    namesake.config["ports"]["server"] = first.config["ports"]["server"]
+    namesake.start()
+    assert "two clusters" in namesake.output("join", "-wan", f"{subnet}1", status=1)
+
+
 def test_a_failed_datacenter_keeps_its_name_until_it_is_removed(server):
     first = server(config=settings("dc1"))
     second, namesake = server(config=settings("dc2", first)), server(config=settings("dc2"))
@@ -113,6 +128,33 @@ def test_a_failed_datacenter_keeps_its_name_until_it_is_removed(server):
     first.output("force-leave", "-wan", f"{second.name}.dc2")
     namesake.output("join", "-wan", first.server_address)
     wait_federated(first, namesake)
+
+
+@pytest.mark.parametrize("has_same_name", [False, True])
+def test_a_new_server_learns_which_cluster_has_a_name(cluster, server, has_same_name):
+    real = server(config=settings("dc1"))
+    second = cluster(config=settings("dc2", real))
+    third = server(config=settings("dc3", second[0]))
+    others = [*second, third]
+    wait_federated(real, *others)
+    real.put("/v1/kv/cluster", b"real")
+    real.stop()
+    duplicate = server(start=False, config=settings("dc1", *others))
+    if has_same_name:
+        duplicate.name = duplicate.config["node_name"] = real.name
+    duplicate.start()
+    for replaced in (second[2], third):
+        replaced.kill()
+        replaced.wipe()
+        replaced.config["retry_join_wan"].append(duplicate.server_address)
+        replaced.start()
+        until("the refusal", lambda node=replaced: "two clusters" in join_output(duplicate, node))
+    for each in others:
+        wait_unreachable(each, "dc1")
+    real.start()
+    wait_federated(real, *others)
+    for each in others:
+        assert each.request("GET", "/v1/kv/cluster?raw&dc=dc1").text == "real"
 
 
 def test_a_removal_reaches_a_server_that_was_down(server):

@@ -26,7 +26,9 @@ static struct wan_hello hello_of(const char *datacenter, const char *name)
 static struct wan_member *admit(const char *datacenter, const char *name)
 {
     const struct wan_hello hello = hello_of(datacenter, name);
-    return directory_admit(&directory, &hello, NULL);
+    struct wan_member *member = directory_admit(&directory, &hello, NULL);
+    directory_confirm(&directory, false);
+    return member;
 }
 
 static struct wan_member *connect_to(const char *datacenter, const char *name, uint64_t rtt_ms)
@@ -192,6 +194,71 @@ static void test_a_failed_cluster_keeps_its_name_unless_it_is_rebuilt_in_place(v
     assert_non_null(directory_admit(&directory, &others[0], NULL));
 }
 
+/* Returns a server of a second cluster named dc2. */
+static struct wan_hello duplicate_of(const char *name)
+{
+    struct wan_hello hello = hello_of("dc2", name);
+    hello.cluster[1] = 1;
+    hello.server.port = 9000;
+    return hello;
+}
+
+static void hear_identity(struct wan_member *reporter, struct wan_hello identity, bool is_alive)
+{
+    struct buf identities = BUF_INIT;
+    struct buf servers = BUF_INIT;
+    wan_hello_encode(&identities, &identity);
+    if (is_alive) {
+        wan_server_encode(&servers, &identity.server);
+    }
+    directory_hear(&directory, reporter,
+                   &(struct wan_status){.has_lists = true,
+                                        .servers = buf_slice(&servers),
+                                        .identities = buf_slice(&identities)},
+                   1);
+    directory_sweep(&directory);
+    buf_fini(&identities);
+    buf_fini(&servers);
+}
+
+static void test_a_report_does_not_pass_a_name_to_another_cluster(void **state)
+{
+    (void)state;
+    const struct wan_hello duplicate = duplicate_of("a");
+    directory.primary_datacenter = "dc2";
+    const struct wan_member *real = admit("dc2", "a");
+    struct wan_member *peer = admit("dc1", "peer");
+    hear_identity(admit("dc3", "c"), duplicate, true);
+    assert_null(directory_find_dissenter(&directory, real));
+    hear_identity(peer, duplicate, true);
+    assert_null(directory_admit(&directory, &duplicate, NULL));
+    assert_ptr_equal(directory_find_dissenter(&directory, real), peer);
+    hear_identity(peer, hello_of("dc2", "a"), false);
+    assert_null(directory_find_dissenter(&directory, real));
+}
+
+static void test_a_claim_waits_for_reports_and_the_own_cluster_takes_precedence(void **state)
+{
+    (void)state;
+    const struct wan_hello duplicate = duplicate_of("other");
+    struct wan_member *peer = admit("dc1", "peer");
+    struct wan_member *third = admit("dc3", "c");
+    directory_hear(&directory, directory_admit(&directory, &duplicate, NULL),
+                   &(struct wan_status){.has_leader = true}, 1);
+    hear_identity(third, duplicate, true);
+    directory_confirm(&directory, true);
+    directory_choose_targets(&directory);
+    assert_null(directory_target(&directory, "dc2"));
+
+    hear_identity(peer, hello_of("dc2", "a"), false);
+    assert_null(directory_find(&directory, "dc2", "other"));
+    restart();
+    assert_null(directory_admit(&directory, &duplicate, NULL));
+    assert_int_equal(directory_forget(&directory, SLICE_LIT("a.dc2")), 0);
+    hear_identity(admit("dc1", "peer"), hello_of("dc2", "a"), false); /* an outdated report */
+    assert_non_null(directory_admit(&directory, &duplicate, NULL));
+}
+
 static void hear_removal(const char *name, uint64_t at_ms)
 {
     const struct wan_hello removed = hello_of("dc2", name);
@@ -274,6 +341,8 @@ int main(void)
         TEST(test_only_a_cluster_with_a_leader_removes_its_failed_servers),
         TEST(test_a_report_does_not_change_the_address_of_a_live_server),
         TEST(test_a_failed_cluster_keeps_its_name_unless_it_is_rebuilt_in_place),
+        TEST(test_a_report_does_not_pass_a_name_to_another_cluster),
+        TEST(test_a_claim_waits_for_reports_and_the_own_cluster_takes_precedence),
         TEST(test_a_removal_does_not_apply_to_a_server_that_has_returned),
         TEST(test_a_full_list_of_removals_keeps_the_latest),
         TEST(test_datacenters_and_servers_have_limits),
