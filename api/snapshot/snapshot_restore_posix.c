@@ -389,8 +389,9 @@ static int check_fits(struct restoring *w)
         snapshot_secondary_is_behind(w->server)) {
         return err_set(
             &w->e, E_BUSY,
-            "the snapshot may have tokens that the primary datacenter has deleted, and ACL "
-            "replication fails: correct the error in /v1/acl/replication first");
+            "the snapshot may have tokens that the primary datacenter has deleted: wait for the "
+            "first ACL replication, and try again. If it keeps failing, correct the error in "
+            "/v1/acl/replication first");
     }
     if (w->bytes - w->past > reg_restore_max(w->server->state_max)) {
         return err_set(&w->e, E_TOOBIG,

@@ -19,7 +19,9 @@ from tests.system.datacenters.federation import (
     settings,
     start_unready,
     wait_error,
+    wait_federated,
     wait_known,
+    wait_unreachable,
 )
 from tests.system.migration.consul_snapshots import (
     CONSUL_TOKEN,
@@ -158,7 +160,9 @@ def test_a_rebuilt_secondary_replicates_before_its_restore_if_the_primary_is_rea
     node.config["acl"]["tokens"]["replication"] = str(uuid.uuid4())
     node.start(wait=False)
     wait_error(node, "does not know the replication token")
-    assert "/v1/acl/replication first" in node.request("PUT", "/v1/snapshot", snapshot).text
+    refusal = node.request("PUT", "/v1/snapshot", snapshot).text
+    assert "wait for the first ACL replication" in refusal
+    assert "/v1/acl/replication first" in refusal
     assert not is_known(node, revoked["SecretID"])
 
 
@@ -175,3 +179,34 @@ def test_a_rebuilt_primary_revokes_nothing_before_its_restore(server, is_dedicat
     assert is_known(node, token)
     primary.put("/v1/snapshot", snapshot)
     wait_known(node, primary.put("/v1/acl/token", {})["SecretID"])
+
+
+def test_a_secondary_does_not_replicate_from_a_cluster_that_one_of_its_servers_refuses(
+    server, cluster
+):
+    lost = server(acl=True, config=settings("dc1"))
+    *running, outdated = cluster(**secondary("dc2", lost))
+    wait_federated(lost, *running, outdated)
+    rebuilt = server(acl=True, start=False, config=settings("dc1"))
+    rebuilt.name = rebuilt.config["node_name"] = lost.name
+    rebuilt.start()
+    rebuilt.put("/v1/snapshot", lost.request("GET", "/v1/snapshot").body)
+    outdated.stop()
+    lost.stop()
+    for each in running:
+        wait_unreachable(each, "dc1")
+    running[0].output("force-leave", "-wan", f"{lost.name}.dc1")
+    until("the removal", lambda: running[1].get("/v1/catalog/datacenters") == ["dc2"])
+    for each in running:
+        rebuilt.output("join", "-wan", each.server_address)
+    wait_known(running[0], rebuilt.put("/v1/acl/token", {})["SecretID"])
+    for each in running:
+        path = "/v1/status/leader?dc=dc1"
+        until("the link", lambda each=each, path=path: each.request("GET", path).status == 200)
+
+    outdated.start()
+    wait_error(running[0], f"{outdated.name} knows another cluster")
+    secret = rebuilt.put("/v1/acl/token", {})["SecretID"]
+    assert not is_known(running[0], secret)
+    outdated.output("force-leave", "-wan", f"{lost.name}.dc1")
+    wait_known(outdated, secret)
