@@ -77,11 +77,18 @@ static void refuse_keyring(struct api_req *r,
                            const char *why)
 {
     const char *dc = r->server->datacenter;
+    struct buf *changed = api_buf(r);
+    if (r->method != API_GET && failed < asked) {
+        buf_printf(changed,
+                   "The change was applied on %u of %u servers of %s, and in no other datacenter. "
+                   "Correct the error, and repeat the command",
+                   asked - failed, asked, dc);
+    }
     api_reply_error(
         r, 500,
         "4 errors occurred:\n\t* WAN error: %u/%u nodes reported failure\n\t* %s.%s: %s\n"
-        "\t* %s (LAN) error: %u/%u nodes reported failure\n\t* %s: %s\n\n",
-        failed, asked, node, dc, why, dc, failed, asked, node, why);
+        "\t* %s (LAN) error: %u/%u nodes reported failure\n\t* %s: %s\n\n%.*s",
+        failed, asked, node, dc, why, dc, failed, asked, node, why, SLICE_ARGS(buf_slice(changed)));
 }
 
 static void add_pool(struct json *j, const char *datacenter, const struct reg_keyring *k, bool wan)

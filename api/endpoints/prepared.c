@@ -52,8 +52,8 @@ unsigned prepared_methods(const struct api_req *r)
 
 /* ---- reading definitions ---- */
 
-/* Who may write ACLs is shown the token. What cannot be told is "<hidden>", which is refused when
- * it is sent back: without it the query would lose its token. */
+/* Who may write ACLs is shown the token. What cannot be told is "<hidden>", which keeps the
+ * token when such a caller sends it back, and is refused from any other. */
 static void show(struct api_req *r, struct json *j, const struct reg_prepared *q, struct buf *room)
 {
     struct reg_acl a;
@@ -624,6 +624,24 @@ static bool exists(struct api_req *r)
     return found;
 }
 
+/* Replaces the Token "<hidden>" of @q with the stored token, and returns true if it did. This needs
+ * acl:write, because the caller could otherwise run another query with that token. */
+static bool query_keep_hidden_token(struct api_req *r, struct reg_prepared *q)
+{
+    struct reg_prepared stored;
+    if (!slice_eq(q->token, ACL_HIDDEN) || r->acl == NULL ||
+        !acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
+        return false;
+    }
+    reg_read_begin(r->reader);
+    const bool found = reg_prepared_find(r->reader, q->id, &stored) && stored.token.len > 0;
+    if (found) {
+        q->token = api_copy(r, stored.token);
+    }
+    reg_read_end(r->reader);
+    return found;
+}
+
 static void update(struct api_req *r)
 {
     struct reg_prepared_op op = {.verb = REG_PREPARED_UPDATE};
@@ -633,6 +651,7 @@ static void update(struct api_req *r)
         return;
     }
     op.q.id = r->tail; /* the path's id counts, not the body's */
+    const bool keeps_token = query_keep_hidden_token(r, &op.q);
     if (prepared_check(body, &op.q, &e) != 0) {
         api_reply_error(r, 500, "%s", e.text);
         return;
@@ -640,7 +659,7 @@ static void update(struct api_req *r)
     const char *denied = query_denial(r, &op.q, ACL_WRITE, false); /* by its new name, too */
     if (denied != NULL) {
         api_reply_denied(r, denied);
-    } else if (take_token(r, &op.q)) {
+    } else if (keeps_token || take_token(r, &op.q)) {
         propose(r, &op, handler_on_empty);
     }
 }

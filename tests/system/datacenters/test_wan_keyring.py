@@ -5,6 +5,7 @@ import pytest
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.system.datacenters.federation import (
     KEY,
+    register,
     secondary,
     settings,
     wait_federated,
@@ -53,6 +54,52 @@ def test_no_key_changes_while_a_datacenter_is_unreachable(server):
     for step in [("-install", SERVER_KEY), ("-use", NEW_KEY), ("-remove", NEW_KEY), ("-list",)]:
         assert "dc3: it is unreachable" in first.output("keyring", *step, status=1)
     assert own_keys(first) == own_keys(second) == {KEY, NEW_KEY}
+
+
+def test_a_step_skips_a_failed_server_and_reports_a_partial_change(server, cluster):
+    first = server(config=settings("dc1", encrypt=KEY))
+    others = cluster(config=settings("dc2", first, encrypt=KEY))
+    wait_federated(first, *others)
+    others[2].kill()
+
+    def has_alive(node, count):
+        return sum(member["Status"] == 1 for member in node.get("/v1/agent/members")) == count
+
+    for each in (others[0], others[1]):
+        until("the failure", lambda each=each: has_alive(each, 2))
+    first.output("keyring", *ROTATION[0])
+    others[2].start()
+    until("the return", lambda: has_alive(others[0], 3))
+    assert "applied on 2 of 3 servers of dc2" in others[0].output("keyring", *ROTATION[1], status=1)
+    assert set(first.get("/v1/operator/keyring?local-only=true")[0]["PrimaryKeys"]) == {KEY}
+    until("the return", lambda: has_alive(others[2], 3))
+    for step in ROTATION:
+        others[2].output("keyring", *step)
+    assert own_keys(first) == own_keys(others[2]) == {NEW_KEY}
+
+
+def test_a_token_stays_readable_if_it_is_updated_before_the_old_key_is_removed(server):
+    node = server(acl=True, config=settings("dc1", encrypt=KEY))
+    register(node, "web", "10.1.0.1")
+    reader = {"ServiceIdentities": [{"ServiceName": "web"}]}
+    updated, other = (node.put("/v1/acl/token", reader) for _ in range(2))
+    paths = []
+    for number, token in enumerate([updated, other]):
+        query = {"Name": f"q{number}", "Service": {"Service": "web"}, "Token": token["SecretID"]}
+        paths.append("/v1/query/" + node.call("POST", "/v1/query", query)["ID"])
+    for step in ROTATION[:2]:
+        node.output("keyring", *step)
+    node.output("acl", "token", "update", f"-id={updated['AccessorID']}")
+    node.output("keyring", *ROTATION[2])
+    node.restart()
+    assert node.get(paths[0])[0]["Token"] == updated["SecretID"]
+
+    [hidden] = node.get(paths[1])
+    assert hidden["Token"] == "<hidden>"
+    writer = node.create_token('query_prefix "" { policy = "write" }')
+    assert "Bad Token" in node.request("PUT", paths[1], hidden, token=writer).text
+    node.put(paths[1], {**hidden, "Name": "renamed"})
+    assert node.get("/v1/query/renamed/execute", token=None)["Nodes"]
 
 
 def test_a_local_token_rotates_one_datacenter_at_a_time(server):
