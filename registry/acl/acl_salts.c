@@ -9,9 +9,9 @@ struct slice acl_salts_get(const struct acl_salts *salts, unsigned position)
 
 static void acl_salts_add_each(struct acl_salts *salts, struct slice bytes)
 {
-    for (struct rd in = rd_of(bytes);
-         rd_left(&in) >= REG_ACL_SALT && salts->count < ACL_SALTS_MAX;) {
-        const struct slice salt = rd_raw(&in, REG_ACL_SALT);
+    for (size_t at = 0; at + REG_ACL_SALT <= bytes.len && salts->count < ACL_SALTS_MAX;
+         at += REG_ACL_SALT) {
+        const struct slice salt = slice_of(bytes.p + at, REG_ACL_SALT);
         unsigned position = 0;
         while (position < salts->count && !slice_eq(acl_salts_get(salts, position), salt)) {
             position++;
