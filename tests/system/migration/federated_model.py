@@ -163,7 +163,8 @@ class Model:
 
     def deregister(self, datacenter, host, sides, instance):
         if host.agent:
-            self.write(host.agent, "PUT", f"/v1/agent/service/deregister/{instance['ID']}")
+            path = f"/v1/agent/service/deregister/{instance['ID']}"
+            self.write(host.agent, "PUT", path, done=(404,))
         else:
             body = {"Node": host.name, "ServiceID": instance["ID"]}
             self.write(self.any_agent(datacenter, sides), "PUT", "/v1/catalog/deregister", body)
