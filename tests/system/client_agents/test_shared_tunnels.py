@@ -1,6 +1,7 @@
 """Forwarded requests share connections, and no request holds up another."""
 
 import contextlib
+import os
 import random
 import signal
 import subprocess
@@ -138,6 +139,7 @@ def test_a_resumed_server_applies_no_write_that_has_already_failed(server, clien
     host = client_agent(node)
     host.put("/v1/kv/first", "old")
     node.signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)  # until then, a thread can accept the write
     with ThreadPoolExecutor(100) as pool:
         first = pool.submit(host.request, "PUT", "/v1/kv/first", "new")
 
