@@ -202,9 +202,12 @@ static int migration_report_decode(struct rd in, struct reg_migration_report *re
     report->differences = rd_u32(&in);
     report->consul_index_ahead = rd_u8(&in) != 0;
     report->error = rd_bytes(&in);
-    report->topology = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
-    report->omitted = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
-    return format == MIGRATION_FORMAT && report->synced_ms >= 0 && rd_done(&in) ? 0 : E_CORRUPT;
+    const bool is_extended = rd_left(&in) > 0;
+    report->topology = is_extended ? rd_bytes(&in) : slice_of(NULL, 0);
+    report->omitted = is_extended ? rd_bytes(&in) : slice_of(NULL, 0);
+    const bool valid = format == MIGRATION_FORMAT && report->synced_ms >= 0 &&
+                       is_extended == (report->topology.len + report->omitted.len > 0);
+    return valid && rd_done(&in) ? 0 : E_CORRUPT;
 }
 
 void migration_topology_encode(struct buf *out, const struct migration_topology *topology)
