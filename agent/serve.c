@@ -140,7 +140,7 @@ static int serve_adopt(struct loop *l, struct reg_tunnel *tunnel, struct errmsg 
 static void serve_discard_tunnel(struct reg_tunnel *tunnel)
 {
     (void)close(tunnel->fd);
-    tls_free(tunnel->tls);
+    tls_conn_free(tunnel->tls);
     explicit_bzero(tunnel->dns_token, sizeof tunnel->dns_token);
     free(tunnel);
 }

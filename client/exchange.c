@@ -53,7 +53,7 @@ static int open_socket(int family)
 void connection_close(struct connection *c)
 {
     if (c->tls != NULL && openssl_hold()) {
-        tls_free(c->tls);
+        tls_conn_free(c->tls);
         openssl_release();
     }
     if (c->fd >= 0) {

@@ -354,7 +354,7 @@ int cluster_conn_detach(struct cluster_conn *conn, int *fd, struct tls **tls)
     conn->state = CLUSTER_CONN_FINISHED;
     if (fcntl(*fd, F_SETFL, O_NONBLOCK) != 0) {
         close(*fd);
-        tls_free(*tls);
+        tls_conn_free(*tls);
         return E_IO;
     }
     return 0;

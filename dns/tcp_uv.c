@@ -113,7 +113,7 @@ static void on_connection_closed(uv_handle_t *handle)
 {
     struct connection *c = container_of((uv_tcp_t *)handle, struct connection, tcp);
     struct dns_tcp *tcp = c->owner;
-    tls_free(c->tls);
+    tls_conn_free(c->tls);
     buf_fini(&c->raw);
     if (c->tunnel != NULL) {
         explicit_bzero(c->tunnel->dns_token, sizeof c->tunnel->dns_token);
@@ -552,7 +552,7 @@ static struct connection *connection_new(struct dns_tcp *tcp)
     struct connection *c = calloc(1, sizeof(*c));
     if (c == NULL || (tcp->tls != NULL && tls_new(&c->tls, tcp->tls, TLS_SERVER, NULL) != 0) ||
         uv_tcp_init(tcp->listener.loop, &c->tcp) != 0) {
-        tls_free(c == NULL ? NULL : c->tls);
+        tls_conn_free(c == NULL ? NULL : c->tls);
         free(c);
         return NULL;
     }

@@ -385,7 +385,7 @@ static void on_closed(uv_handle_t *handle)
     buf_fini(&l->sending);
     buf_fini(&l->raw);
     buf_fini(&l->sealed);
-    tls_free(l->tls);
+    tls_conn_free(l->tls);
     l->state = LINK_CLOSED;
     l->closed(l); /* our last touch */
 }

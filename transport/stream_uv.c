@@ -146,7 +146,7 @@ bool stream_is_quiet(const struct stream *stream)
 static void stream_on_closed(uv_handle_t *handle)
 {
     struct stream *stream = handle->data;
-    tls_free(stream->tls);
+    tls_conn_free(stream->tls);
     stream->events->closed(stream);
 }
 

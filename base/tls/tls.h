@@ -39,7 +39,7 @@ int tls_new(struct tls **out, struct tls_identity *i, enum tls_side side, const 
 /* One without certificates, with whoever knows @secret: TLS 1.3 with a pre-shared key (RFC 8446
  * 2.2), so what was said stays secret when @secret does not. E_NOMEM. */
 int tls_new_shared(struct tls **out, enum tls_side side, const uint8_t secret[TLS_SECRET]);
-void tls_free(struct tls *t); /* NULL is fine */
+void tls_conn_free(struct tls *t); /* NULL is fine */
 
 /* For a client, before the first tls_read(): believe whoever answers; offer to speak one of
  * @protocols, names of RFC 7301 with commas between, the best first ("http/1.1,h2"; E_NOMEM). */

@@ -72,7 +72,7 @@ int tls_pipe_receive(struct tls_pipe *p, char *to, size_t size, struct errmsg *e
 
 void tls_pipe_fini(struct tls_pipe *p)
 {
-    tls_free(p->tls);
+    tls_conn_free(p->tls);
     p->tls = NULL;
     buf_fini(&p->in);
     buf_fini(&p->out);

@@ -136,7 +136,7 @@ int tls_new(struct tls **out, struct tls_identity *i, enum tls_side side, const 
     }
     int rc = name == NULL || name[0] == '\0' ? 0 : set_name(t->ssl, name);
     if (rc != 0) {
-        tls_free(t);
+        tls_conn_free(t);
         return rc;
     }
     *out = t;
@@ -204,14 +204,14 @@ int tls_new_shared(struct tls **out, enum tls_side side, const uint8_t secret[TL
         SSL_set_verify(t->ssl, SSL_VERIFY_PEER, NULL);
     }
     if (SSL_set_app_data(t->ssl, t) != 1) {
-        tls_free(t);
+        tls_conn_free(t);
         return E_NOMEM;
     }
     *out = t;
     return 0;
 }
 
-void tls_free(struct tls *t)
+void tls_conn_free(struct tls *t)
 {
     if (t != NULL) {
         SSL_free(t->ssl);

@@ -62,7 +62,7 @@ static void inbound_pass_tunnel(const struct inbound *inbound, int fd, struct tl
     }
     if (tunnel == NULL || options->adopt_tunnel(options->adopt_arg, tunnel) != 0) {
         free(tunnel);
-        tls_free(tls);
+        tls_conn_free(tls);
         (void)close(fd); /* the peer sees a closed tunnel */
     }
 }

@@ -116,7 +116,7 @@ void agent_tunnel_detach(struct agent_conn *tunnel)
         return;
     }
     if (rc == 0 && !agent_tunnel_pass(tunnel, fd, tls)) {
-        tls_free(tls);
+        tls_conn_free(tls);
         (void)close(fd); /* the agent sees a closed tunnel */
     }
     agent_conn_close(tunnel, MEMBER_CLOSED);

@@ -87,7 +87,7 @@ struct dns_tunnel *dns_tunnel_open(uv_loop_t *loop,
     struct dns_tunnel *tunnel = calloc(1, sizeof *tunnel);
     if (tunnel == NULL) {
         close(fd);
-        tls_free(tls);
+        tls_conn_free(tls);
         return NULL;
     }
     tunnel->events = events;

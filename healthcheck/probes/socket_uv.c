@@ -123,7 +123,7 @@ void hc_socket_close(struct hc_socket *sock)
     if (sock->rests) {
         (void)hc_socket_wake(sock); /* it goes in either case */
     }
-    tls_free(sock->tls);
+    tls_conn_free(sock->tls);
     /* Stop the poll handle first, then close: libuv then takes the descriptor's number out of
      * epoll, and after close() that number may already be another socket's. */
     uv_close((uv_handle_t *)&sock->poll, on_closed);

@@ -184,7 +184,7 @@ static void asker_leave(struct stream_sender *me, struct stream_asker *a)
     int fd = a->fd;
     a->fd = -1;
     pthread_mutex_unlock(&me->all->lock);
-    tls_free(a->tls);
+    tls_conn_free(a->tls);
     a->tls = NULL;
     if (fd >= 0) {
         (void)close(fd); /* what was sent is still delivered */
@@ -349,7 +349,7 @@ void stream_send(struct stream_senders *s, int fd, struct tls *tls, const struct
     pthread_mutex_unlock(&s->lock);
     if (!started) {
         refuse(fd, tls, WIRE_BUSY, "too many state transfers are in progress");
-        tls_free(tls);
+        tls_conn_free(tls);
         (void)close(fd); /* ours, see the header */
     }
 }

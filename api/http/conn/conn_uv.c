@@ -110,7 +110,7 @@ static void on_closed(uv_handle_t *handle)
     if (c->counted != NULL) {
         clients_leave(a->server->clients, c->counted);
     }
-    tls_free(c->tls);
+    tls_conn_free(c->tls);
     free(c->x.agent_node);
     free(c);
     loop_check_stopped(a);
@@ -642,7 +642,7 @@ void conn_speak_h2(struct conn *c)
 static void end_sealed(struct conn *c)
 {
     if (c->state == CONN_HEAD && c->n_writes == 0 && !c->loop->stopping) {
-        tls_free(c->tls);
+        tls_conn_free(c->tls);
         c->tls = NULL; /* what comes is thrown away as it is */
         linger(c);
     } else {
@@ -656,7 +656,7 @@ static void receive_sealed(struct conn *c, struct slice in)
     bool fresh = !tls_ready(c->tls);
     int rc = conn_unseal(c, in, &plain);
     if (rc == E_UNSUPPORTED) {
-        tls_free(c->tls);
+        tls_conn_free(c->tls);
         c->tls = NULL; /* so it can read this, in Go's words */
         refuse(c, 400, "Client sent an HTTP request to an HTTPS server.\n");
         return;
@@ -764,7 +764,7 @@ static int conn_open(struct conn **out, struct api_loop *a, int fd, struct tls *
 {
     struct conn *c = calloc(1, sizeof *c);
     if (c == NULL || uv_tcp_init(a->uv, &c->tcp) != 0) {
-        tls_free(tls);
+        tls_conn_free(tls);
         free(c);
         (void)close(fd); /* nothing was written to it */
         return E_NOMEM;

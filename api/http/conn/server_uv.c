@@ -355,7 +355,7 @@ void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
 {
     assert(a->opts.tunnels && !a->stopping);
     if (a->stats.connections >= a->opts.connections_max) {
-        tls_free(tunnel->tls);
+        tls_conn_free(tunnel->tls);
         (void)close(tunnel->fd);
     } else {
         loop_tune_tunnel(tunnel->fd);

@@ -127,7 +127,7 @@ struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunn
                                                 .closed = on_tunnel_closed};
     struct tunnel *t = calloc(1, sizeof *t);
     if (t == NULL) {
-        tls_free(tls);
+        tls_conn_free(tls);
         (void)close(fd);
         return NULL;
     }

@@ -343,7 +343,7 @@ static void the_kernel_does_not_time_out_a_slow_reader(void **state)
     assert_int_equal(user_timeout_ms(fd), 0);
     assert_true(tls != NULL && (fcntl(fd, F_GETFL) & O_NONBLOCK) != 0);
     close(fd);
-    tls_free(tls);
+    tls_conn_free(tls);
     end();
 }
 

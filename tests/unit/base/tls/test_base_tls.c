@@ -106,7 +106,7 @@ static void open_sides(struct side s[2],
 static void close_sides(struct side s[2])
 {
     for (int i = 0; i < 2; i++) {
-        tls_free(s[i].tls);
+        tls_conn_free(s[i].tls);
         buf_fini(&s[i].out);
         buf_fini(&s[i].plain);
     }
