@@ -141,7 +141,7 @@ spec:
                     app.kubernetes.io/name: rollcall
       containers:
         - name: rollcall
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - agent
