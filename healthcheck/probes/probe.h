@@ -106,7 +106,7 @@ struct hc_script {
 
 struct hc_systemd {
     uv_poll_t poll;
-    struct sd_bus *bus;
+    int fd;    /* the connection to the bus, or -1 */
     bool live; /* poll is initialised and not yet closed */
 };
 

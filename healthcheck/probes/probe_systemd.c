@@ -5,61 +5,40 @@
  * watch between them. Any user may ask. Without systemd, in a container say, the check is critical
  * and says why.
  *
- * Its library is loaded by the first such check: it brings six others along, a MiB of memory that
- * most agents have no use for. */
-#include <dlfcn.h>
-#include <poll.h>
+ * The request is sent in one piece. The response is collected in probe->scratch, and decoded again
+ * after each read until it is complete. */
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <systemd/sd-bus.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/list.h"
+#include "healthcheck/probes/dbus_message.h"
 #include "healthcheck/probes/probe.h"
 
-enum { TURN_MESSAGES = 16 }; /* handled in one turn of the loop */
+#define SYSTEM_BUS_ADDRESS "unix:path=/run/dbus/system_bus_socket"
 
-#define FUNCTIONS(X)                  \
-    X(sd_bus_open_system)             \
-    X(sd_bus_call_method_async)       \
-    X(sd_bus_get_fd)                  \
-    X(sd_bus_get_events)              \
-    X(sd_bus_process)                 \
-    X(sd_bus_close_unref)             \
-    X(sd_bus_message_get_error)       \
-    X(sd_bus_message_get_errno)       \
-    X(sd_bus_message_enter_container) \
-    X(sd_bus_message_read)
-
-#define POINTER(name) __typeof__(name) *name;
-static struct {
-    FUNCTIONS(POINTER)
-    bool loaded;
-} lib; /* written once, by the one thread that probes */
-
-static bool systemd_load_library(void)
+/* Returns the precision with which printf() prints at most 200 bytes of @text. */
+static int systemd_precision(struct slice text)
 {
-    void *so = lib.loaded ? NULL : dlopen("libsystemd.so.0", RTLD_NOW | RTLD_LOCAL);
-    if (so == NULL) {
-        return lib.loaded;
-    }
-    lib.loaded = true;
-#define LOOK_UP(name)                                \
-    do {                                             \
-        void *at = dlsym(so, #name);                 \
-        memcpy(&lib.name, &at, sizeof at);           \
-        lib.loaded = lib.loaded && lib.name != NULL; \
-    } while (0);
-    FUNCTIONS(LOOK_UP)
-    return lib.loaded;
+    return text.len < 200 ? (int)text.len : 200;
+}
+
+static void systemd_fail_with(struct hc_probe *probe, struct slice what, struct slice why)
+{
+    char text[768];
+    const struct slice unit = probe->def->target;
+    (void)snprintf(text, sizeof text, "Cannot query systemd for \"%.*s\": %.*s: %.*s",
+                   systemd_precision(unit), unit.p, systemd_precision(what), what.p,
+                   systemd_precision(why), why.len > 0 ? why.p : "");
+    hc_probe_fail(probe, text);
 }
 
 static void systemd_fail(struct hc_probe *probe, const char *what, int error)
 {
-    char text[256];
-    (void)snprintf(text, sizeof text, "Cannot query systemd for \"%.*s\": %s: %s",
-                   (int)(probe->def->target.len < 100 ? probe->def->target.len : 100),
-                   probe->def->target.p, what, strerrordesc_np(error));
-    hc_probe_fail(probe, text);
+    systemd_fail_with(probe, slice_str(what), slice_str(strerrordesc_np(error)));
 }
 
 /* "nginx" means "nginx.service", as for systemctl. */
@@ -75,78 +54,65 @@ static void systemd_add_unit_name(struct buf *out, struct slice s)
     }
     buf_add_slice(out, s);
     buf_add_str(out, whole ? "" : ".service");
-    buf_add_char(out, '\0');
 }
 
-/* The one entry of the list that ListUnitsByNames() gives. */
-static int on_units(sd_bus_message *m, void *arg, sd_bus_error *unused)
+static void systemd_report(struct hc_probe *probe, const struct hc_dbus_unit *unit)
 {
-    (void)unused;
-    struct hc_probe *probe = arg;
-    const char *load;
-    const char *active;
-    const char *sub;
-    const sd_bus_error *refused = lib.sd_bus_message_get_error(m);
-    if (refused != NULL) {
-        systemd_fail(probe, refused->name, lib.sd_bus_message_get_errno(m));
-        return 0;
-    }
-    int rc = lib.sd_bus_message_enter_container(m, 'a', "(ssssssouso)");
-    if (rc >= 0) {
-        rc = lib.sd_bus_message_enter_container(m, 'r', "ssssssouso");
-    }
-    if (rc > 0) {
-        rc = lib.sd_bus_message_read(m, "sssss", NULL, NULL, &load, &active, &sub);
-    }
-    if (rc <= 0) {
-        systemd_fail(probe, "invalid response", EBADMSG);
-        return 0;
-    }
-    hc_probe_note(probe, "the unit is %s", active);
+    const struct slice active = unit->active_state;
+    hc_probe_note(probe, "the unit is %.*s", systemd_precision(active), active.p);
     buf_add_str(&probe->output, "Service \"");
     buf_add_slice(&probe->output, probe->def->target);
-    if (strcmp(active, "active") == 0 || strcmp(active, "reloading") == 0 ||
-        strcmp(active, "refreshing") == 0) {
+    if (slice_is(active, "active") || slice_is(active, "reloading") ||
+        slice_is(active, "refreshing")) {
         buf_add_str(&probe->output, "\" is healthy");
         hc_probe_finish(probe, REG_PASSING);
-    } else {
-        bool known = strcmp(load, "loaded") == 0;
-        buf_printf(&probe->output, "\" is unhealthy: %s (%s)", known ? active : load,
-                   known ? sub : active);
-        hc_probe_finish(probe, REG_CRITICAL);
+        return;
     }
-    return 0;
+    const bool loaded = slice_is(unit->load_state, "loaded");
+    const struct slice state = loaded ? active : unit->load_state;
+    const struct slice detail = loaded ? unit->sub_state : active;
+    buf_printf(&probe->output, "\" is unhealthy: %.*s (%.*s)", systemd_precision(state), state.p,
+               systemd_precision(detail), detail.p);
+    hc_probe_finish(probe, REG_CRITICAL);
 }
 
-static void on_bus(uv_poll_t *handle, int status, int events);
-
-/* Let the bus do what it can, then wait for what it wants. */
-static void systemd_process(struct hc_probe *probe)
+/* Finishes the probe, unless the response is incomplete. */
+static void systemd_decode(struct hc_probe *probe)
 {
-    struct hc_systemd *systemd = &probe->systemd;
-    int rc = 1;
-    for (int i = 0; i < TURN_MESSAGES && rc > 0 && probe->state == HC_PROBE_RUNNING; i++) {
-        rc = lib.sd_bus_process(systemd->bus, NULL);
+    struct hc_dbus_unit unit;
+    const int rc = hc_dbus_response_decode(buf_slice(&probe->scratch), &unit);
+    if (rc == 0 && unit.error_name.len > 0) {
+        systemd_fail_with(probe, unit.error_name, unit.error_text);
+    } else if (rc == 0) {
+        systemd_report(probe, &unit);
+    } else if (rc == E_DENIED) {
+        systemd_fail(probe, "D-Bus authentication", EACCES);
+    } else if (rc == E_NOTFOUND) {
+        systemd_fail(probe, "unit name", EINVAL);
+    } else if (rc != E_AGAIN) {
+        systemd_fail(probe, "invalid response", rc == E_TOOBIG ? EMSGSIZE : EBADMSG);
     }
-    if (probe->state != HC_PROBE_RUNNING) {
-        return;
-    }
-    int want = rc < 0 ? rc : lib.sd_bus_get_events(systemd->bus);
-    if (want < 0) {
-        systemd_fail(probe, "D-Bus", -want);
-        return;
-    }
-    /* More may wait in its memory, where the loop does not see it: then a writable socket calls. */
-    bool more = rc > 0 || (want & POLLOUT) != 0;
-    /* Fails only for a closing handle. */
-    (void)uv_poll_start(&systemd->poll, UV_READABLE | (more ? UV_WRITABLE : 0), on_bus);
 }
 
 static void on_bus(uv_poll_t *handle, int status, int events)
 {
-    (void)status; /* the bus finds errors itself */
     (void)events;
-    systemd_process(container_of(handle, struct hc_probe, systemd.poll));
+    struct hc_probe *probe = container_of(handle, struct hc_probe, systemd.poll);
+    const ssize_t n = read(probe->systemd.fd, probe->loop->read, HC_READ_SIZE);
+    if (n > 0) {
+        buf_add(&probe->scratch, probe->loop->read, (size_t)n);
+        if (buf_ok(&probe->scratch)) {
+            systemd_decode(probe);
+        } else {
+            systemd_fail(probe, "D-Bus", ENOMEM);
+        }
+    } else if (n < 0 && errno != EAGAIN && errno != EINTR) {
+        systemd_fail(probe, "D-Bus", errno);
+    }
+    /* libuv stops polling after an error. */
+    if (probe->state == HC_PROBE_RUNNING && (n == 0 || status < 0)) {
+        systemd_fail(probe, "D-Bus", ECONNRESET);
+    }
 }
 
 static void on_silence(struct hc_timer *timer, uint64_t now_ns)
@@ -155,37 +121,53 @@ static void on_silence(struct hc_timer *timer, uint64_t now_ns)
     systemd_fail(container_of(timer, struct hc_probe, timer), "D-Bus", ETIMEDOUT);
 }
 
-static void systemd_start(struct hc_probe *probe)
+/* Connects to @bus, sends @request and waits for the response. Returns 0 or an errno value. */
+static int systemd_send(struct hc_probe *probe,
+                        const struct sockaddr_un *bus,
+                        size_t bus_size,
+                        struct slice request)
 {
     struct hc_systemd *systemd = &probe->systemd;
-    *systemd = (struct hc_systemd){0};
+    /* A Unix socket connects at once or fails, and its empty buffer holds the whole request. */
+    systemd->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (systemd->fd < 0 ||
+        connect(systemd->fd, (const struct sockaddr *)bus, (socklen_t)bus_size) != 0) {
+        return errno;
+    }
+    const ssize_t sent = send(systemd->fd, request.p, request.len, MSG_NOSIGNAL);
+    if (sent != (ssize_t)request.len) {
+        return sent < 0 ? errno : ENOBUFS;
+    }
+    const int rc = uv_poll_init(&probe->loop->uv, &systemd->poll, systemd->fd);
+    systemd->live = rc == 0;
+    return rc != 0 ? -rc : -uv_poll_start(&systemd->poll, UV_READABLE, on_bus);
+}
+
+static void systemd_start(struct hc_probe *probe)
+{
+    probe->systemd = (struct hc_systemd){.fd = -1};
     hc_timer_init(&probe->timer, on_silence);
     hc_schedule_set(&probe->loop->schedule, &probe->timer, probe->deadline_ns);
-    systemd_add_unit_name(&probe->scratch, probe->def->target);
-    if (!buf_ok(&probe->scratch)) {
+    const char *address = secure_getenv("DBUS_SYSTEM_BUS_ADDRESS");
+    address = address != NULL && address[0] != '\0' ? address : SYSTEM_BUS_ADDRESS;
+    struct sockaddr_un bus;
+    const size_t bus_size = hc_dbus_address_parse(slice_str(address), &bus);
+    systemd_add_unit_name(&probe->text, probe->def->target);
+    const bool valid = hc_dbus_request_encode(&probe->scratch, buf_slice(&probe->text));
+    if (!buf_ok(&probe->text) || !buf_ok(&probe->scratch)) {
         systemd_fail(probe, "D-Bus", ENOMEM);
-        return;
+    } else if (!valid) {
+        systemd_fail(probe, "unit name", EINVAL);
+    } else if (bus_size == 0) {
+        systemd_fail_with(probe, SLICE_LIT("DBUS_SYSTEM_BUS_ADDRESS"),
+                          SLICE_LIT("expected unix:path=PATH or unix:abstract=NAME"));
+    } else {
+        const int error = systemd_send(probe, &bus, bus_size, buf_slice(&probe->scratch));
+        buf_reset(&probe->scratch);
+        if (error != 0) {
+            systemd_fail(probe, "D-Bus", error);
+        }
     }
-    if (!systemd_load_library()) {
-        systemd_fail(probe, "libsystemd.so.0", ENOENT);
-        return;
-    }
-    int rc = lib.sd_bus_open_system(&systemd->bus);
-    if (rc >= 0) {
-        rc = lib.sd_bus_call_method_async(systemd->bus, NULL, "org.freedesktop.systemd1",
-                                          "/org/freedesktop/systemd1",
-                                          "org.freedesktop.systemd1.Manager", "ListUnitsByNames",
-                                          on_units, probe, "as", 1, probe->scratch.p);
-    }
-    if (rc >= 0) {
-        rc = uv_poll_init(&probe->loop->uv, &systemd->poll, lib.sd_bus_get_fd(systemd->bus));
-        systemd->live = rc == 0;
-    }
-    if (rc < 0) {
-        systemd_fail(probe, "D-Bus", -rc);
-        return;
-    }
-    systemd_process(probe);
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -202,11 +184,10 @@ static void systemd_stop(struct hc_probe *probe)
     }
 }
 
-/* Here, not in systemd_stop(): that may run inside of lib.sd_bus_process(). */
 static void systemd_release(struct hc_probe *probe)
 {
-    if (probe->systemd.bus != NULL) {
-        probe->systemd.bus = lib.sd_bus_close_unref(probe->systemd.bus); /* NULL */
+    if (probe->systemd.fd >= 0) {
+        (void)close(probe->systemd.fd); /* no written data is pending */
     }
 }
 
