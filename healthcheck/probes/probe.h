@@ -94,8 +94,10 @@ struct hc_udp {
 struct hc_script {
     uv_poll_t exit; /* the process's pidfd */
     uv_poll_t out;  /* the pipe that it writes to */
+    struct hc_timer exit_timer; /* polls for the exit if there is no pidfd */
+    uint64_t exit_delay_ns;     /* until the next poll */
     int pid;
-    int pid_fd;
+    int pid_fd; /* -1: there is none, and `exit` is unused */
     int out_fd;
     unsigned live;    /* handles that are not closed */
     uint64_t written; /* bytes of output, also those that were not kept */

@@ -8,7 +8,11 @@
  *
  * The end of the process is seen by polling its pidfd, not by a signal: this thread has all signals
  * blocked. A run ends only when its process has ended, so a check has one process at a time. What a
- * script leaves in the background keeps running, and nobody waits for its output. */
+ * script leaves in the background keeps running, and nobody waits for its output.
+ *
+ * Linux before 5.3 has no pidfd, and some container runtimes forbid it. A timer then calls
+ * waitpid() at growing intervals. They start again when the pipe closes, which usually means that
+ * the process is exiting. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -28,6 +32,7 @@
 /* Reads of HC_READ_SIZE once the process has ended. A pipe holds 64 KiB; what a process in the
  * background still writes is cut off. */
 enum { DRAIN_READS = 16 };
+enum { EXIT_DELAY_MIN_NS = 1000000, EXIT_DELAY_MAX_NS = 100000000 };
 
 /* ---- starting ---- */
 
@@ -80,18 +85,19 @@ static void on_closed(uv_handle_t *handle)
     struct hc_probe *probe = handle->data;
     struct hc_script *script = &probe->script;
     if (--script->live == 0) {
-        (void)close(script->pid_fd); /* nothing was written to them */
-        (void)close(script->out_fd);
+        (void)close(script->out_fd); /* nothing was written to them */
+        if (script->pid_fd >= 0) {
+            (void)close(script->pid_fd);
+        }
         hc_probe_stopped(probe);
     }
 }
 
 static void script_close_handles(struct hc_script *script)
 {
-    bool both = script->live == 2;
-    uv_close((uv_handle_t *)&script->exit, on_closed);
-    if (both) {
-        uv_close((uv_handle_t *)&script->out, on_closed);
+    uv_close((uv_handle_t *)&script->out, on_closed);
+    if (script->pid_fd >= 0) {
+        uv_close((uv_handle_t *)&script->exit, on_closed);
     }
 }
 
@@ -109,6 +115,14 @@ static void script_stop(struct hc_probe *probe)
 
 /* ---- running ---- */
 
+static void script_poll_exit_after(struct hc_probe *probe, uint64_t delay_ns)
+{
+    struct hc_script *script = &probe->script;
+    script->exit_delay_ns = delay_ns < EXIT_DELAY_MAX_NS ? delay_ns : EXIT_DELAY_MAX_NS;
+    hc_schedule_set(&probe->loop->schedule, &script->exit_timer,
+                    hc_loop_now() + script->exit_delay_ns);
+}
+
 /* False: nothing more is there, now or ever. */
 static bool script_read_output(struct hc_probe *probe)
 {
@@ -119,6 +133,9 @@ static bool script_read_output(struct hc_probe *probe)
         script->written += (uint64_t)n;
     } else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
         (void)uv_poll_stop(&script->out); /* always succeeds */
+        if (script->pid_fd < 0 && !script->exited) {
+            script_poll_exit_after(probe, EXIT_DELAY_MIN_NS);
+        }
     }
     return n > 0;
 }
@@ -155,25 +172,39 @@ static void script_finish(struct hc_probe *probe)
                                              : REG_CRITICAL);
 }
 
-static void on_exit_seen(uv_poll_t *handle, int status, int events)
+/* Finishes the run if the process has exited. Returns false if it is still running. */
+static bool script_reap(struct hc_probe *probe)
 {
-    struct hc_probe *probe = handle->data;
     struct hc_script *script = &probe->script;
-    (void)status;
-    (void)events;
     pid_t got = waitpid(script->pid, &script->wait_status, WNOHANG);
-    if (script->exited || got == 0 || (got < 0 && errno == EINTR)) {
-        return;
+    if (got == 0 || (got < 0 && errno == EINTR)) {
+        return false;
     }
     script->exited = true; /* also when somebody else reaped it, which nobody here does */
-    (void)uv_poll_stop(&script->exit);
     if (probe->state == HC_PROBE_STOPPING) {
         script_close_handles(script);
-        return;
+        return true;
     }
     for (int i = 0; i < DRAIN_READS && script_read_output(probe); i++) {
     }
     script_finish(probe);
+    return true;
+}
+
+static void on_exit_seen(uv_poll_t *handle, int status, int events)
+{
+    (void)status;
+    (void)events;
+    (void)script_reap(handle->data); /* it closes the handle, or this callback runs again */
+}
+
+static void on_exit_timer(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    struct hc_probe *probe = container_of(timer, struct hc_probe, script.exit_timer);
+    if (!script_reap(probe)) {
+        script_poll_exit_after(probe, 2 * probe->script.exit_delay_ns);
+    }
 }
 
 static void on_timeout(struct hc_timer *timer, uint64_t now_ns)
@@ -189,28 +220,32 @@ static void on_timeout(struct hc_timer *timer, uint64_t now_ns)
 static int script_watch(struct hc_probe *probe)
 {
     struct hc_script *script = &probe->script;
-    script->pid_fd = (int)syscall(SYS_pidfd_open, script->pid, 0);
-    if (script->pid_fd < 0) {
-        return -errno;
-    }
-    int rc = uv_poll_init(&probe->loop->uv, &script->exit, script->pid_fd);
+    script->pid_fd = -1;
+    int rc = uv_poll_init(&probe->loop->uv, &script->out, script->out_fd);
     if (rc != 0) {
-        (void)close(script->pid_fd);
         return rc;
     }
     script->live = 1;
-    script->exit.data = probe;
-    rc = uv_poll_init(&probe->loop->uv, &script->out, script->out_fd);
-    if (rc != 0) {
-        return rc;
-    }
-    script->live = 2;
     script->out.data = probe;
-    rc = uv_poll_start(&script->exit, UV_READABLE, on_exit_seen);
+    rc = uv_poll_start(&script->out, UV_READABLE, on_output);
     if (rc != 0) {
         return rc;
     }
-    return uv_poll_start(&script->out, UV_READABLE, on_output);
+    const int pid_fd = (int)syscall(SYS_pidfd_open, script->pid, 0);
+    if (pid_fd < 0) {
+        hc_timer_init(&script->exit_timer, on_exit_timer);
+        script_poll_exit_after(probe, EXIT_DELAY_MIN_NS);
+        return 0;
+    }
+    rc = uv_poll_init(&probe->loop->uv, &script->exit, pid_fd);
+    if (rc != 0) {
+        (void)close(pid_fd);
+        return rc;
+    }
+    script->pid_fd = pid_fd;
+    script->live = 2;
+    script->exit.data = probe;
+    return uv_poll_start(&script->exit, UV_READABLE, on_exit_seen);
 }
 
 /* The process runs, and cannot be watched: end it here, which takes no time after SIGKILL. */
