@@ -64,5 +64,7 @@ int64_t tls_identity_ends_s(struct tls_identity *i);
 /* For base/tls/tls_ssl.c: a session of OpenSSL's, the caller's; NULL without memory, or where the
  * settings have neither certificate nor authorities. */
 struct ssl_st *tls_identity_begin(struct tls_identity *i, enum tls_side side);
+/* Returns true if the session @ssl relies on the CAs of the system, and none were found. */
+bool tls_identity_lacks_system_cas(const struct ssl_st *ssl);
 
 #endif

@@ -144,6 +144,65 @@ static int add_directory(SSL_CTX *ctx, const char *path, struct errmsg *e)
     return rc == 0 && n == 0 ? err_set(e, E_NOTFOUND, "%s: no certificates found", path) : rc;
 }
 
+/* Returns true if a directory of the colon-separated list @paths has an entry. */
+static bool ca_directories_have_files(const char *paths)
+{
+    bool found = false;
+    while (!found && paths[0] != '\0') {
+        char path[4096];
+        const size_t len = strcspn(paths, ":");
+        (void)snprintf(path, sizeof path, "%.*s", (int)len, paths); /* a longer one is invalid */
+        paths += len + (paths[len] == ':' ? 1 : 0);
+        DIR *dir = opendir(path);
+        if (dir != NULL) {
+            const struct dirent *entry;
+            while (!found && (entry = readdir(dir)) != NULL) {
+                found = entry->d_name[0] != '.';
+            }
+            (void)closedir(dir); /* only read from */
+        }
+    }
+    return found;
+}
+
+static bool ca_store_is_empty(SSL_CTX *ctx)
+{
+    return sk_X509_OBJECT_num(X509_STORE_get0_objects(SSL_CTX_get_cert_store(ctx))) <= 0;
+}
+
+/* The address of this variable is the application data of a context that found no system CA. */
+static char no_system_cas;
+
+/* Trusts the CAs of the system. OpenSSL knows only the paths of the distribution that built it, so
+ * the bundles of other distributions are tried too, unless SSL_CERT_FILE names the bundle. */
+static void add_system_cas(SSL_CTX *ctx)
+{
+    static const char *const bundles[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Ubuntu, Alpine */
+        "/etc/pki/tls/certs/ca-bundle.crt",                  /* RHEL, Amazon Linux */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* RHEL, Fedora */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+        "/etc/ssl/cert.pem",                                 /* Alpine */
+    };
+    (void)SSL_CTX_set_default_verify_paths(ctx); /* a failure leaves the store empty */
+    const bool search = secure_getenv(X509_get_default_cert_file_env()) == NULL;
+    for (size_t i = 0; search && ca_store_is_empty(ctx) && i < sizeof bundles / sizeof *bundles;
+         i++) {
+        (void)SSL_CTX_load_verify_file(ctx, bundles[i]); /* most of them do not exist */
+    }
+    ERR_clear_error();
+    const char *directories = secure_getenv(X509_get_default_cert_dir_env());
+    directories = directories != NULL ? directories : X509_get_default_cert_dir();
+    if (ca_store_is_empty(ctx) && !ca_directories_have_files(directories)) {
+        (void)SSL_CTX_set_app_data(ctx, &no_system_cas); /* it only improves an error message */
+    }
+}
+
+bool tls_identity_lacks_system_cas(const SSL *ssl)
+{
+    return SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl)) == &no_system_cas;
+}
+
 /* OpenSSL would ask whoever sits at the terminal, and wait for him. */
 static int refuse_password(char *to, int size, int writing, void *arg)
 {
@@ -348,7 +407,7 @@ static int fill(SSL_CTX *ctx, const struct tls_settings *s, struct errmsg *e)
         rc = add_directory(ctx, s->ca_path, e);
     }
     if (!given(s->ca_file) && !given(s->ca_path) && s->verify_outgoing) {
-        (void)SSL_CTX_set_default_verify_paths(ctx); /* without them nobody is believed */
+        add_system_cas(ctx);
     }
     if (rc == 0 && given(s->peer_name) &&
         (X509_VERIFY_PARAM_set1_host(SSL_CTX_get0_param(ctx), s->peer_name, 0) != 1 ||

@@ -276,7 +276,11 @@ static int certificate_error(SSL *ssl, long why, struct errmsg *e)
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
         case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
-            return err_set(e, E_DENIED, "%s certificate signed by unknown authority", intro);
+            return err_set(e, E_DENIED, "%s certificate signed by unknown authority%s", intro,
+                           tls_identity_lacks_system_cas(ssl)
+                               ? " (no system CA certificates were found: install the package "
+                                 "ca-certificates, or set SSL_CERT_FILE to a CA bundle)"
+                               : "");
         case X509_V_ERR_CERT_HAS_EXPIRED:
         case X509_V_ERR_CERT_NOT_YET_VALID:
             return err_set(e, E_DENIED, "%s certificate has expired or is not yet valid", intro);

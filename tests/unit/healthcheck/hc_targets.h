@@ -509,6 +509,8 @@ static int set_up(void **state)
     (void)state;
     struct errmsg e;
     (void)signal(SIGPIPE, SIG_IGN);
+    /* With a CA directory that is not empty, errors are the same on a host without system CAs. */
+    assert_int_equal(setenv("SSL_CERT_DIR", "/", 1), 0);
     n_servers = 0;
     assert_int_equal(hc_loop_init(&loop, 1, &e), 0);
     hc_probe_init(&probe, &loop, on_done);
