@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/net/http_environment.h"
+#include "base/net/localhost.h"
 #include "base/thread.h"
 #include "client/fail.h"
 
@@ -123,7 +124,7 @@ static bool look_up(struct servers *s, unsigned i, int flags)
         (void)pthread_mutex_unlock(&s->lock);
         return true;
     }
-    if (getaddrinfo(s->names[i].host, s->names[i].port, &hints, &found) != 0) {
+    if (getaddrinfo(localhost_fallback(s->names[i].host), s->names[i].port, &hints, &found) != 0) {
         return false;
     }
     (void)pthread_mutex_lock(&s->lock);

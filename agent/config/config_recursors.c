@@ -11,6 +11,7 @@
 
 #include "agent/config/address_template.h"
 #include "agent/config/config_load.h"
+#include "base/net/localhost.h"
 #include "dns/dns.h"
 
 enum { HOST_SIZE = 254 };
@@ -19,7 +20,7 @@ static bool look_up(const char *host, char address[INET6_ADDRSTRLEN])
 {
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_DGRAM};
     struct addrinfo *list = NULL;
-    if (getaddrinfo(host, NULL, &hints, &list) != 0) {
+    if (getaddrinfo(localhost_fallback(host), NULL, &hints, &list) != 0) {
         return false;
     }
     bool found = getnameinfo(list->ai_addr, list->ai_addrlen, address, INET6_ADDRSTRLEN, NULL, 0,

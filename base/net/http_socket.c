@@ -16,6 +16,7 @@
 #include "base/list.h"
 #include "base/net/http_address.h"
 #include "base/net/keepalive.h"
+#include "base/net/localhost.h"
 
 enum { CONNECT_MS = 10000, HEAD_MAX = 16384, IDLE_MS = 1000 };
 
@@ -89,7 +90,7 @@ unsigned http_socket_resolve(const char *host, char (*ips)[HTTP_IP_SIZE], unsign
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
     unsigned n = 0;
-    if (host[0] == '/' || getaddrinfo(host, NULL, &hints, &list) != 0) {
+    if (host[0] == '/' || getaddrinfo(localhost_fallback(host), NULL, &hints, &list) != 0) {
         return 0;
     }
     for (const struct addrinfo *a = list; a != NULL && n < max; a = a->ai_next) {
@@ -126,7 +127,7 @@ static int dial(struct http_socket *s,
 {
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
-    int rc = getaddrinfo(host, port, &hints, &list);
+    int rc = getaddrinfo(localhost_fallback(host), port, &hints, &list);
     if (rc != 0 && strcasecmp(host, "localhost") == 0) { /* RFC 6761 6.3: whoever knows it or not */
         rc = getaddrinfo("127.0.0.1", port, &hints, &list);
     }

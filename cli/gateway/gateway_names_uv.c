@@ -5,6 +5,7 @@
 #include <string.h>
 #include <uv.h>
 
+#include "base/net/localhost.h"
 #include "cli/gateway/gateway_names.h"
 
 enum { PATIENCE_MS = 10000 };
@@ -73,7 +74,8 @@ static void ask_for(uv_loop_t *loop,
     }
     *q = (struct question){.name = name, .round = round, .place = place};
     q->req.data = q;
-    if (uv_getaddrinfo(loop, &q->req, on_addresses, name->name, NULL, &hints) != 0) {
+    const char *host = localhost_fallback(name->name);
+    if (uv_getaddrinfo(loop, &q->req, on_addresses, host, NULL, &hints) != 0) {
         free(q);
         return;
     }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/net/localhost.h"
 #include "raft/net/peers_parts.h"
 
 enum { CENSUS_PAUSE_MS = 500 };
@@ -125,7 +126,8 @@ static void census_go_on(struct peers *p)
         return;
     }
     if (address_parse(p, census->names[census->next], &a) == 0 &&
-        uv_getaddrinfo(p->loop, &census->req, on_census_resolved, a.host, NULL, &hints) == 0) {
+        uv_getaddrinfo(p->loop, &census->req, on_census_resolved, localhost_fallback(a.host), NULL,
+                       &hints) == 0) {
         census->resolving = true;
         p->pending++;
     } else { /* without memory: the next round tries again */

@@ -22,6 +22,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/net/localhost.h"
 #include "raft/net/peers_parts.h"
 
 static void wait_again(struct peers *p, struct row *r, uint64_t now_ms)
@@ -276,8 +277,9 @@ static void resolve(struct peers *p, struct row *r, const char *host)
 {
     struct lookup *l = calloc(1, sizeof *l);
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    const char *name = localhost_fallback(host);
     int rc =
-        l == NULL ? UV_ENOMEM : uv_getaddrinfo(p->loop, &l->req, on_resolved, host, NULL, &hints);
+        l == NULL ? UV_ENOMEM : uv_getaddrinfo(p->loop, &l->req, on_resolved, name, NULL, &hints);
     if (rc != 0) {
         free(l);
         struct errmsg e;

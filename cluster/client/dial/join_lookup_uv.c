@@ -1,5 +1,6 @@
 /* Consul's join addresses name the serf port. The default one, 8301, means the server port. A
  * server also listens on any other serf port, so that port is tried as well as the server port. */
+#include "base/net/localhost.h"
 #include "cluster/client/dial/join_lookup.h"
 
 #include <stdlib.h>
@@ -95,8 +96,8 @@ struct join_lookup *join_lookup_start(uv_loop_t *loop,
     }
     *lookup = (struct join_lookup){.address = address, .ports = ports, .done = done, .arg = arg};
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    const int rc =
-        uv_getaddrinfo(loop, &lookup->request, join_lookup_on_resolved, address.host, NULL, &hints);
+    const int rc = uv_getaddrinfo(loop, &lookup->request, join_lookup_on_resolved,
+                                  localhost_fallback(address.host), NULL, &hints);
     if (rc != 0) {
         free(lookup);
         now->status =
