@@ -239,7 +239,22 @@ int confine(bool programs, struct errmsg *e)
                : err_set(e, E_UNSUPPORTED, "seccomp: %s", strerror(errno));
 }
 
+void confine_hide_forbidden_clone3(void)
+{
+    /* A kernel that has the call rejects these arguments with EINVAL. Of two filters that return an
+     * error, the newer one decides. */
+    if (syscall(SYS_clone3, NULL, (size_t)0) < 0 && errno == EPERM &&
+        prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) {
+        (void)install_missing(); /* after a failure, the first thread reports the error */
+    }
+}
+
 #else
+
+void confine_hide_forbidden_clone3(void)
+{
+    /* There is no filter for this CPU architecture. */
+}
 
 int confine(bool programs, struct errmsg *e)
 {

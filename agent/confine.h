@@ -14,4 +14,9 @@
  * the kernel has no filter; what it has holds. */
 int confine(bool programs, struct errmsg *e);
 
+/* Lets threads and programs start under a container runtime that fails clone3 with EPERM. glibc
+ * falls back to clone only after ENOSYS, so this function installs a filter that returns ENOSYS,
+ * and sets no_new_privs. It changes nothing elsewhere. Call it before any thread starts. */
+void confine_hide_forbidden_clone3(void);
+
 #endif

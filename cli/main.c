@@ -2,6 +2,8 @@
 #include <openssl/crypto.h>
 #include <signal.h>
 
+#include "agent/confine.h"
+#include "base/process/static_link.h"
 #include "base/text/json_memory.h"
 #include "cli/args.h"
 #include "cli/command.h"
@@ -15,6 +17,11 @@ int main(int argc, char **argv)
     /* Memory for keys and tokens, which core files leave out; without it they are where everything
      * is. */
     (void)CRYPTO_secure_malloc_init(SECRETS_SIZE, SECRET_MIN);
+    struct errmsg e;
+    if (static_link_isolate(&e) != 0) {
+        return cli_error("Error starting: %s", e.text);
+    }
+    confine_hide_forbidden_clone3();
     json_memory_install();
     (void)signal(SIGPIPE, SIG_IGN); /* a closed pipe is an error of write(), not the end */
     return cli_run(argc, args_take(argc, argv));

@@ -8,6 +8,7 @@
 #include <wchar.h>
 
 #include "base/escape.h"
+#include "base/utf8.h"
 
 enum { TABLE_NARROW = 14 /* columns are not made narrower than that */ };
 
@@ -39,10 +40,16 @@ static size_t char_width(const char *text, size_t *len)
         (utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0)) == (locale_t)0) {
         return 1;
     }
+    if (utf8_len((const unsigned char *)text, *len) != *len) {
+        return 1;
+    }
+    /* mbrtowc() is avoided, because it can load a conversion module of the host. */
+    unsigned code = (unsigned char)text[0] & (0x7fu >> *len);
+    for (size_t i = 1; i < *len; i++) {
+        code = code << 6 | ((unsigned char)text[i] & 0x3fu);
+    }
     const locale_t previous = uselocale(utf8);
-    mbstate_t state = {0};
-    wchar_t c;
-    const int width = mbrtowc(&c, text, *len, &state) == *len ? wcwidth(c) : -1;
+    const int width = wcwidth((wchar_t)code);
     (void)uselocale(previous);
     return width < 0 ? 1 : (size_t)width;
 }

@@ -192,7 +192,8 @@ int consul_files_verify(const char *dir, struct errmsg *e)
                        "such as /opt/consul",
                        dir, found ? "is not a directory" : "does not exist");
     }
-    if (faccessat(AT_FDCWD, dir, R_OK | X_OK, AT_EACCESS) != 0) {
+    /* AT_EACCESS would need faccessat2, which old container runtimes fail with EPERM. */
+    if (access(dir, R_OK | X_OK) != 0) {
         return files_fail(e, dir, "");
     }
     struct consul_listing top;

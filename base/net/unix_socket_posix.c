@@ -1,6 +1,7 @@
 /* The file is made with the mode that the umask leaves, then given away: nobody connects between.
  */
 #include "base/net/unix_socket.h"
+#include "base/process/static_link.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -60,11 +61,19 @@ static int give_away(const char *path, const struct unix_socket_owner *o, struct
     char *end = NULL;
     bool has_mode = o->mode != NULL && o->mode[0] != '\0';
     unsigned long mode = has_mode ? strtoul(o->mode, &end, 8) : 0;
-    if (!find_id(o->user, false, &user) || !find_id(o->group, true, &group) ||
-        (has_mode && (*end != '\0' || mode > 0777))) {
-        return err_set(
-            e, E_INVAL,
-            "unix_sockets: unknown user or group, or mode is not an octal value such as \"0770\"");
+    const bool has_user = find_id(o->user, false, &user);
+    if (!has_user || !find_id(o->group, true, &group)) {
+        return err_set(e, E_INVAL, "unix_sockets: unknown %s \"%.64s\"; %s",
+                       has_user ? "group" : "user", has_user ? o->group : o->user,
+                       static_link_detected()
+                           ? "a static build reads only /etc/passwd and /etc/group, so use the "
+                             "numeric ID for an account of a directory service"
+                           : "correct the name or use the numeric ID");
+    }
+    if (has_mode && (*end != '\0' || mode > 0777)) {
+        return err_set(e, E_INVAL,
+                       "unix_sockets: mode \"%.16s\" is not an octal value such as \"0770\"",
+                       o->mode);
     }
     return chown(path, user, group) == 0 && (!has_mode || chmod(path, (mode_t)mode) == 0)
                ? 0
