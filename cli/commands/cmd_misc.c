@@ -1,10 +1,9 @@
-/* The small commands: info, keygen, leave, version. */
+/* The small commands: info, keygen, leave. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/encoding.h"
 #include "base/rand.h"
-#include "base/version.h"
 #include "cli/api_call.h"
 #include "cli/command.h"
 
@@ -100,52 +99,4 @@ const struct cli_command cli_leave = {
     .example = "rollcall leave",
     .http = true,
     .run = cli_leave_run,
-};
-
-struct version_values {
-    const char *format;
-};
-
-static const struct flag version_flags[] = {
-    {"format", FLAG_STRING, offsetof(struct version_values, format), "pretty|json",
-     "Output format: pretty (default) or json."},
-    {NULL, FLAG_BOOL, 0, NULL, NULL},
-};
-
-static int version_run(struct cli_call *call)
-{
-    const struct version_values *v = call->values;
-    const char *format = v->format == NULL ? "pretty" : v->format;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
-    if (strcmp(format, "json") == 0) {
-        return cli_print_text(
-            "{\n    \"Version\": \"" CONSUL_VERSION "\",\n    \"Revision\": \"" ROLLCALL_REVISION
-            "\",\n    \"Prerelease\": \"\",\n    \"BuildDate\": \"" ROLLCALL_BUILD_DATE
-            "\",\n    \"RPC\": {\n        \"Default\": 2,\n        \"Min\": 2,\n"
-            "        \"Max\": 3\n    },\n    \"Rollcall\": \"" ROLLCALL_VERSION "\"\n}\n");
-    }
-    if (strcmp(format, "pretty") != 0) {
-        return cli_error("Unknown format: %s (use pretty or json)", format);
-    }
-    /* Scripts that call a binary named consul read its version from the first line. */
-    bool consul = strcmp(call->program, "consul") == 0;
-    return cli_print_text(consul ? "Consul v" CONSUL_VERSION "\nRollcall v" ROLLCALL_VERSION
-                                   "\nRevision " ROLLCALL_REVISION
-                                   "\nBuild Date " ROLLCALL_BUILD_DATE "\n"
-                                 : "Rollcall v" ROLLCALL_VERSION "\nRevision " ROLLCALL_REVISION
-                                   "\nBuild Date " ROLLCALL_BUILD_DATE
-                                   "\nSpeaks the HTTP API and DNS of Consul v" CONSUL_VERSION "\n");
-}
-
-const struct cli_command cli_version = {
-    .name = "version",
-    .args = "[options]",
-    .synopsis = "Print the version",
-    .help = "Prints the version of Rollcall and the version of Consul with which it is compatible.",
-    .example = "rollcall version -format=json",
-    .flags = version_flags,
-    .values_size = sizeof(struct version_values),
-    .run = version_run,
 };
