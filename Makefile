@@ -12,19 +12,19 @@ CLANG    ?= clang
 
 # What building needs; what running the tests needs on top. Installed when missing.
 LIBRARIES     := libuv1-dev libhttp-parser-dev libjansson-dev libraft-dev liblmdb-dev libssl-dev \
-                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libsystemd-dev libmpack-dev libyaml-dev
+                 libnghttp2-dev zlib1g-dev liblz4-dev libpcre2-dev libmpack-dev libyaml-dev
 PACKAGES      := gcc make pkg-config libc6-dev $(LIBRARIES)
 # The programs of the README's tour.
 TOUR_PACKAGES := python3 curl bind9-dnsutils
 # Each level of tests also needs the packages of the levels before it. `make test` installs no server.
 TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspython python3-h2 python3-jwt \
                  python3-cryptography python3-msgpack python3-yaml python3-jsonschema curl openssl iproute2 procps \
-                 xz-utils
+                 xz-utils libsystemd-dev
 # A test that lacks one of these fails, unless tests/expected-skips.txt lists it.
 CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
                  lua-cjson knot-dnsutils ldnsutils haproxy prometheus caddy xfsprogs clang mmdebstrap
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
-                 knot chromium buildah
+                 knot chromium buildah rpm qemu-user
 
 WARN := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
         -Wold-style-definition -Wimplicit-fallthrough -Wformat=2 -Wcast-qual -Wwrite-strings \
@@ -124,7 +124,7 @@ $(patsubst %.c,$(B)/$(1)/%,$(TESTS)): %: %.o $(B)/$(1)/tests/support/select_case
 		$(B)/$(1)/libsupport.a $(B)/$(1)/librollcall.a $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) $$(FAST_LINK) $$(WRAP) -o $$@ $$^ $$(LIBS) -lcmocka -Wl,--as-needed -lsystemd
 $(B)/$(1)/rollcall: $(B)/$(1)/cli/main.o $(B)/$(1)/libserver.a
-	$$(Q)$(2) $(3) -Wl,-z,relro,-z,now -o $$@ $$^ $$(LIBS)
+	$$(Q)$(2) $(3) -Wl,-z,relro,-z,now -o $$@ $$^ $$(LIBS) $$(LAST_LDFLAGS)
 # In the simulation, a fatal error ends one simulated server instead of the process.
 $(B)/$(1)/sim: $(patsubst %.c,$(B)/$(1)/%.o,$(sort $(wildcard tests/sim/*.c))) $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) -Wl,--wrap=log_fatal -o $$@ $$^ $$(LIBS)
@@ -177,7 +177,7 @@ $(B)/fuzz/tests/fuzz/fuzz_%: $(B)/fuzz/tests/fuzz/fuzz_%.o \
 CLIENT_SO   := librollcall.so.0
 VERSION     := $(shell sed -n 's/^.define ROLLCALL_VERSION "\(.*\)"/\1/p' base/version.h)
 CLIENT_OBJS := $(CLIENT_SRCS:%.c=$(B)/client/%.o)
-$(B)/client/%.o: %.c | deps
+$(B)/client/%.o: %.c | client-deps
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(BASE_CFLAGS) -O2 -D_FORTIFY_SOURCE=2 -fPIC -fvisibility=hidden -c $< -o $@
 $(B)/$(CLIENT_SO): $(CLIENT_OBJS)
@@ -216,14 +216,18 @@ test-long: quick-deps
 
 # The previous release, from the git history, for the test of a mixed cluster. A source archive has no history.
 PREVIOUS_RELEASE := 8d10c126
-.PHONY: previous-release
+release_arguments = -C $(B)/releases/$(1) B=build WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
+                    REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $(1))"
+.PHONY: previous-release previous-deb
 previous-release: $(if $(wildcard .git),$(B)/releases/$(PREVIOUS_RELEASE)/build/rollcall)
 	$(if $<,$(Q)cp -f $< $(B)/releases/previous)
 $(B)/releases/%/build/rollcall:
 	@mkdir -p $(@D)
 	$(Q)git archive $* | tar -x -C $(@D)/.. --exclude=tests/*/*
-	$(Q)$(MAKE) -C $(@D)/.. B=build WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
-		REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $*)"
+	$(Q)$(MAKE) $(call release_arguments,$*)
+previous-deb: previous-release
+	$(Q)$(MAKE) $(call release_arguments,$(PREVIOUS_RELEASE)) deb LINTIAN=
+	$(Q)cp -f $(B)/releases/$(PREVIOUS_RELEASE)/build/deb/rollcall_*.deb $(B)/releases/previous.deb
 
 ## make coverage        report line and branch coverage of `make test` by directory; ARGS="quick ci" selects suites
 .PHONY: coverage
@@ -284,7 +288,7 @@ test-docs: ci-deps
 	@$(MAKE) $(B)/rollcall client
 	@$(PYTEST) -n 4 tests/system/docs/test_pages.py -m 'not long' $(ARGS)
 
-## make test-all        run test-ci and test-long, then packaging, arm64, the Go and Spring clients, and other gateway versions
+## make test-all        run test-ci and test-long, then packaging, the Go and Spring clients, and other gateway versions
 .PHONY: test-all
 test-all: quick-deps
 	@tests/run quick ci long extra
@@ -322,8 +326,9 @@ fuzz: quick-deps
 PREFIX ?= /usr/local
 UNITS  ?= $(PREFIX)/lib/systemd/system
 LIBDIR ?= $(PREFIX)/lib
-.PHONY: install install-client install-consul
-install: $(B)/rollcall install-client
+.PHONY: install install-program install-client install-consul
+install: install-program install-client
+install-program: $(B)/rollcall
 	install -D -m 755 $(B)/rollcall "$(DESTDIR)$(PREFIX)/bin/rollcall"
 	install -d "$(DESTDIR)$(PREFIX)/share/man/man1"
 	deploy/man/commands $(B)/rollcall <deploy/man/rollcall.1 >"$(DESTDIR)$(PREFIX)/share/man/man1/rollcall.1"
@@ -368,6 +373,20 @@ deb:
 	$(Q)cd $(B)/deb/tree && B=../.. dpkg-buildpackage -b -us -uc
 	$(if $(LINTIAN),$(LINTIAN) --fail-on error$(comma)warning $(B)/deb/*.changes)
 
+## make dist            build the static program and its packages for ARCHES="amd64 arm64" into build/dist; needs root
+ARCHES ?= amd64 arm64
+.PHONY: dist
+dist:
+	@echo 'Preparing a clean Debian 13 in build/debian/dist'
+	$(Q)SYSTEM=dist deploy/on-debian trixie env 'REVISION=$(REVISION)' sh -c \
+		'deploy/dist/prepare $(ARCHES) && deploy/dist/build $(ARCHES)'
+	$(Q)rm -rf $(B)/dist && mkdir -p $(B)/dist
+	$(Q)cp 'build/debian/dist/home/newcomer/Rollcall source/build/dist/'* $(B)/dist
+	@ls -1 $(B)/dist/*
+# For `tests/run --tree=static`.
+$(B)/static/rollcall: FORCE
+	$(Q)install -D $(B)/dist/rollcall_$(VERSION)_linux_$$(dpkg --print-architecture) $@
+
 ## make packages        build packages for each Debian release in a clean system, into build/packages; needs root
 RELEASES := bookworm trixie
 .PHONY: packages
@@ -399,14 +418,20 @@ format:
 clean:
 	rm -rf $(B)
 
-.PHONY: print-libraries
+.PHONY: print-libraries print-version
+print-version:
+	@echo $(VERSION)
 print-libraries:
 	@echo $(LIBRARIES)
 
 # Installing is skipped, and silent, when nothing is missing.
-.PHONY: deps quick-deps ci-deps test-deps
-deps:
-	@deploy/install-packages $(PACKAGES)
+.PHONY: build-packages deps client-deps quick-deps ci-deps test-deps
+build-packages:
+	@! command -v apt-get >/dev/null || deploy/install-packages $(PACKAGES)
+deps: build-packages
+	@deploy/check-libraries '$(CC)'
+client-deps: build-packages
+	@deploy/check-libraries '$(CC)' http-parser jansson OpenSSL nghttp2
 quick-deps:
 	@deploy/install-packages $(PACKAGES) $(TEST_PACKAGES)
 ci-deps:

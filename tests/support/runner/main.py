@@ -20,7 +20,7 @@ from tests.support.runner.suites import (
 )
 
 SUMMARY_LINES = 20
-TREES = ("asan", "debug", "clang", "coverage")
+TREES = ("asan", "debug", "clang", "coverage", "static")
 # The CPU time of `make test` and `make test-ci` from a clean checkout, by their arguments.
 BUDGETS_S = {(QUICK,): 400, (QUICK, CI): 2000}
 
@@ -43,6 +43,8 @@ def parse_arguments():
     args = parser.parse_args()
     args.names = args.names or ([QUICK, CI, LONG, EXTRA] if args.list else [QUICK])
     suites = all_suites()
+    if args.tree == "static":  # the program of `make dist`, which has no unit tests
+        suites = [suite for suite in suites if suite.group in ("system", "interop")]
     for name in args.names:
         if not any(suite.selected_by(name) for suite in suites):
             parts = ", ".join(sorted({suite.part for suite in suites if suite.part}))

@@ -29,6 +29,7 @@ PARTS = {
     "migration": "migration-*",
     "limits": "abuse-* thresholds-* dns-* bench-*",
     "deploy": "deploy-* docs-*",
+    "dist": "dist-*",
     "debian-ci": "debian-ci_level",
     "debian": "debian-*",
     "servers": "*",

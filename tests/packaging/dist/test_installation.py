@@ -1,0 +1,155 @@
+"""Installing, upgrading and removing the packages under systemd, on a throwaway machine."""
+
+import json
+import platform
+import shutil
+
+import pytest
+
+from tests.packaging.debian.systems import run_on, system_root
+from tests.packaging.deploy.shipped import run
+from tests.packaging.dist.files import VERSION, file_names
+from tests.support.harness import ROOT, until
+from tests.support.machine import Machine, can_boot_systemd
+
+pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.exclusive]
+
+SERVER, AGENT = "rollcall", "rollcall-agent"
+OFF = ("disabled", "inactive")
+# The Debian machine has no rpm database in which rpm could find useradd.
+INSTALL = {
+    "deb": "dpkg -i /opt/static.deb",
+    "rpm": "rpm -U --nodeps /opt/static.rpm",
+    "tar": "tar -xf /opt/static.tar -C /usr/local --strip-components=1; systemctl daemon-reload\n"
+    "install -D /opt/server.json /etc/rollcall.d/rollcall.json",
+}
+REINSTALL = {"deb": INSTALL["deb"], "rpm": "rpm --reinstall --nodeps /opt/static.rpm"}
+REMOVE = {"deb": "dpkg --purge rollcall", "rpm": "rpm -e rollcall"}
+INSTALL_PREVIOUS = "dpkg -i /opt/previous.deb"
+AGENT_CONFIG = {
+    "node_name": "host",
+    "bind_addr": "127.0.0.1",
+    "retry_join": ["localhost"],
+    "ports": {"http": 9500, "dns": 9600, "server": 9300},
+}
+
+
+@pytest.fixture(scope="module")
+def disk(dist):
+    """A system of this machine's release, with the packages in /opt."""
+    if not can_boot_systemd():
+        pytest.skip("cannot create a machine: it needs root and systemd")
+    release = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    libraries = run("make", "-s", "print-libraries", cwd=ROOT).split()  # for the previous release
+    packages = ["systemd", "dbus", "rpm", "bind9-dnsutils", "libnss-myhostname", *libraries]
+    run_on(release, "deploy/install-packages", *packages, system=f"{release}-systemd")
+    root = system_root(f"{release}-systemd")
+    for kind in INSTALL:
+        shutil.copy(dist / file_names()[kind], root / f"opt/static.{kind}")
+    shutil.copy(ROOT / "deploy/debian/rollcall.json", root / "opt/server.json")
+    return root
+
+
+@pytest.fixture(scope="module")
+def previous_deb(disk, previous_binary):
+    """Put the package that `make deb` built in the previous release in /opt."""
+    run("make", "-s", "previous-deb", cwd=ROOT)
+    shutil.copy(previous_binary.with_suffix(".deb"), disk / "opt")
+
+
+@pytest.fixture
+def machine(disk):
+    with Machine("registry", disk) as created:
+        created.output("rm -f /usr/sbin/policy-rc.d")
+        yield created
+
+
+def wait_output(machine, script, text=""):
+    def matches():
+        result = machine.run(script)
+        return result.returncode == 0 and text in result.stdout
+
+    until(f"`{script}` to print {text!r}", matches, interval_s=0.2)
+
+
+def state(machine, unit):
+    show = f"systemctl show -P UnitFileState {unit}; systemctl show -P ActiveState {unit}"
+    return tuple(machine.output(show).split())
+
+
+def running_program(machine, unit):
+    """Return the version of the unit's process, whose file must be the installed one."""
+    program = f"/proc/$(systemctl show -P MainPID {unit})/exe"
+    assert machine.output(f"readlink {program}") == "/usr/bin/rollcall\n"
+    return machine.output(f"{program} version").split()[1].removeprefix("v")
+
+
+def start_both_units(machine):
+    machine.output("mkdir -p /etc/rollcall-agent.d")
+    machine.output("cat >/etc/rollcall-agent.d/agent.json", json.dumps(AGENT_CONFIG))
+    machine.output(f"systemctl enable --now {SERVER}; systemctl start {AGENT}")
+    wait_output(machine, "rollcall kv put -http-addr=127.0.0.1:9500 color red")
+
+
+@pytest.mark.parametrize("kind", INSTALL)
+def test_first_installation_starts_nothing_and_the_units_work(machine, kind):
+    machine.output(INSTALL[kind])
+    assert state(machine, SERVER) == state(machine, AGENT) == OFF
+    machine.output("systemctl start dbus")
+    start_both_units(machine)
+    checks = [{"os_service": "rollcall.service"}, {"tcp": "localhost:8500"}]
+    checks = [{**check, "interval": "1s"} for check in checks]
+    service = json.dumps({"service": {"name": "web", "port": 8080, "checks": checks}})
+    machine.output(
+        "cat >/etc/rollcall-agent.d/web.json; chmod 644 /etc/rollcall-agent.d/*", service
+    )
+    machine.output(f"systemctl restart {SERVER} {AGENT}")
+    wait_output(machine, "dig @127.0.0.1 -p 8600 +short web.service.consul SRV", " 8080 ")
+    wait_output(machine, "rollcall kv get color", "red")
+
+
+@pytest.mark.parametrize("kind", REINSTALL)
+def test_upgrade_keeps_the_state_of_each_unit(machine, kind):
+    machine.output(f"{INSTALL[kind]}; {REINSTALL[kind]}")
+    assert state(machine, SERVER) == state(machine, AGENT) == OFF
+    start_both_units(machine)
+    machine.output(f"systemctl stop {SERVER}; {REINSTALL[kind]}")
+    assert state(machine, SERVER) == ("enabled", "inactive")
+    assert state(machine, AGENT) == ("disabled", "active")
+    assert running_program(machine, AGENT) == VERSION
+
+
+@pytest.mark.parametrize("kind", REMOVE)
+def test_removal_stops_the_units_and_keeps_the_data(machine, kind):
+    machine.output(INSTALL[kind])
+    start_both_units(machine)
+    machine.output(REMOVE[kind])
+    assert not machine.listeners()
+    machine.output(INSTALL[kind])
+    assert state(machine, SERVER) == OFF
+    machine.output(f"systemctl start {SERVER}")
+    wait_output(machine, "rollcall kv get color", "red")
+
+
+@pytest.mark.usefixtures("previous_deb")
+def test_upgrade_from_the_previous_package_and_rollback(machine):
+    machine.output(INSTALL_PREVIOUS)
+    assert state(machine, SERVER) == ("enabled", "active")
+    machine.output("""sed -i 's/"server"/"ui": true, &/' /etc/rollcall.d/rollcall.json""")
+    start_both_units(machine)
+    previous = running_program(machine, SERVER)
+    steps = [(INSTALL["deb"], VERSION), (INSTALL_PREVIOUS, previous), (INSTALL["deb"], VERSION)]
+    for number, (install, version) in enumerate(steps):
+        wait_output(machine, f"rollcall kv put -http-addr=127.0.0.1:9500 step {number}")
+        machine.output(install)
+        assert state(machine, SERVER) == ("enabled", "active")
+        assert state(machine, AGENT) == ("disabled", "active")
+        assert running_program(machine, SERVER) == running_program(machine, AGENT) == version
+        machine.output("""grep '"ui": true' /etc/rollcall.d/rollcall.json""")
+        wait_output(machine, "rollcall kv get color; rollcall kv get step", f"red\n{number}\n")
+
+
+@pytest.mark.usefixtures("previous_deb")
+def test_previous_package_starts_no_server_when_it_replaces_this_one(machine):
+    machine.output(f"{INSTALL['deb']}; {INSTALL_PREVIOUS}")
+    assert state(machine, SERVER) == state(machine, AGENT) == OFF
