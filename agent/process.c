@@ -18,6 +18,7 @@
 
 #include "agent/banner.h"
 #include "agent/config/config.h"
+#include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
 #include "agent/confine.h"
 #include "agent/daemon.h"
@@ -133,9 +134,10 @@ static void process_confine(const struct config *c)
     if (c->confine == CONFIG_OFF) {
         return;
     }
-    may_start_programs =
+    const bool may_need_privileges =
         c->enable_script_checks || c->enable_local_script_checks || watches_need_programs(c);
-    if (c->confine == CONFIG_UNSET && may_start_programs && geteuid() != 0) {
+    may_start_programs = may_need_privileges || config_join_runs_programs(c);
+    if (c->confine == CONFIG_UNSET && may_need_privileges && geteuid() != 0) {
         /* ping and sudo would start without the privileges that they live by. */
         log_info("agent",
                  "Process confinement is off, because script checks and watch handlers may need "

@@ -15,7 +15,7 @@ static const char *const secret_flags[] = {"encrypt", "hcl",    "http-addr", "in
 
 /* "-token", "--token=x": the name of a flag that takes a secret? *@value: behind its "=", or NULL.
  */
-static bool is_secret(char *arg, char **value)
+static bool is_secret(char *arg, const char *next, char **value)
 {
     if (arg[0] != '-') {
         return false;
@@ -28,7 +28,10 @@ static bool is_secret(char *arg, char **value)
             return true;
         }
     }
-    return false;
+    /* A join entry with provider= or exec= may contain a credential. A plain address does not. */
+    const char *entry = *value != NULL ? *value : next;
+    const bool is_join = strncmp(name, "retry-join", 10) == 0 || strncmp(name, "join", 4) == 0;
+    return is_join && entry != NULL && strchr(entry, '=') != NULL;
 }
 
 /* Move a copy to where core files do not look, if there is room. */
@@ -61,7 +64,7 @@ char **args_take(int argc, char **argv)
     }
     for (int i = 1; i < argc; i++) {
         char *value = NULL;
-        if (is_secret(argv[i], &value)) {
+        if (is_secret(argv[i], i + 1 < argc ? argv[i + 1] : NULL, &value)) {
             value = value == NULL && i + 1 < argc ? argv[++i] : value;
             copy[i] = move(copy[i]);
             memset(value == NULL ? argv[i] + strlen(argv[i]) : value, 'x',

@@ -13,9 +13,11 @@
 #include "agent/config/address_template.h"
 #include "agent/config/config_addresses.h"
 #include "agent/config/config_load.h"
+#include "transport/discovery/entry.h"
 #include "transport/keyring.h"
 
 enum { JOIN_SIZE = 128, JOIN_MAX = 64 }; /* bytes of an address; addresses in all */
+enum { DISCOVERY_ENTRIES_MAX = 8 };      /* for the LAN, and again for the WAN */
 
 /* ---- whom to join ---- */
 
@@ -57,13 +59,62 @@ static bool is_bracketed(const char *s)
     return is_v6(host) && (end[1] == '\0' || (end[1] == ':' && is_port(end + 2)));
 }
 
+/* Returns what to write in place of a provider of go-discover. The same examples are in
+ * docs/reference/configuration.md. */
+static const char *join_provider_advice(const char *provider)
+{
+    static const struct {
+        const char *provider;
+        const char *advice;
+    } rows[] = {
+        {"aws",
+         "\"exec=aws ec2 describe-instances --filters Name=tag:KEY,Values=VALUE "
+         "Name=instance-state-name,Values=running --query "
+         "Reservations[].Instances[].PrivateIpAddress --output text\""},
+        {"gce",
+         "\"exec=gcloud compute instances list --filter=tags.items=TAG "
+         "--format=value(networkInterfaces[0].networkIP)\""},
+        {"azure",
+         "\"exec=az vm list --show-details --query [?tags.KEY=='VALUE'].privateIps --output tsv\""},
+        {"digitalocean",
+         "\"exec=doctl compute droplet list --tag-name TAG --format PrivateIPv4 --no-header\""},
+        {"k8s",
+         "the DNS name of a headless Service that selects the server pods, such as "
+         "\"rollcall-servers.NAMESPACE.svc.cluster.local\""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (strcmp(provider, rows[i].provider) == 0) {
+            return rows[i].advice;
+        }
+    }
+    return "\"exec=PROGRAM ARGUMENTS\" with a program that prints the servers' IP addresses, or "
+           "\"provider=srv service=NAME domain=DOMAIN\"";
+}
+
+static int join_check_discovery(const char *key, const char *text, struct errmsg *e)
+{
+    struct discovery_entry entry;
+    struct errmsg why = {""};
+    const int rc = discovery_entry_parse(&entry, text, &why);
+    if (rc == E_UNSUPPORTED) {
+        return err_set(e, rc,
+                       "%s: %s. Write %s instead, or list the server addresses, or use a DNS name "
+                       "that resolves to all of them",
+                       key, why.text, join_provider_advice(entry.provider));
+    }
+    return rc == 0 ? 0 : err_set(e, rc, "%s: %s", key, why.text);
+}
+
 int config_check_join(const char *key, const char *address, struct errmsg *e)
 {
-    if (strncmp(address, "exec=", 5) == 0 || strstr(address, "provider=") != NULL) {
-        return err_set(e, E_UNSUPPORTED,
-                       "%s: \"%.64s\": cloud auto-join and exec= are not supported; list the "
-                       "server addresses, or use a DNS name that resolves to all of them",
-                       key, address);
+    if (discovery_kind_of(address) != DISCOVERY_NONE) {
+        return join_check_discovery(key, address, e);
+    }
+    if (strpbrk(address, "=@") != NULL) { /* it may contain a credential */
+        return err_set(e, E_INVAL,
+                       "%s: an entry with \"=\" or \"@\" is not a valid address (expected a host "
+                       "name, an IP address, \"provider=srv ...\" or \"exec=...\")",
+                       key);
     }
     const char *colon = strchr(address, ':');
     bool fits = strlen(address) < JOIN_SIZE;
@@ -86,6 +137,22 @@ static void warn_of_join(struct config *c, const struct errmsg *why)
     (void)config_list_add(c, &c->warnings, text); /* past the bound it is left out */
 }
 
+static size_t join_count(const struct config_list *list, enum discovery_kind kind)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < list->n; i++) {
+        count += discovery_kind_of(list->items[i]) == kind;
+    }
+    return count;
+}
+
+bool config_join_runs_programs(const struct config *c)
+{
+    const bool federates = c->server && c->port_serf_wan > 0;
+    return join_count(&c->join, DISCOVERY_COMMAND) > 0 ||
+           (federates && join_count(&c->join_wan, DISCOVERY_COMMAND) > 0);
+}
+
 static int add_join(struct config *c, const char *key, const char *address, struct errmsg *e)
 {
     struct config_list *list = strstr(key, "_wan") != NULL ? &c->join_wan : &c->join;
@@ -97,7 +164,15 @@ static int add_join(struct config *c, const char *key, const char *address, stru
         warn_of_join(c, &why);
         return 0;
     }
-    return list->n >= JOIN_MAX
+    const size_t n_addresses = join_count(list, DISCOVERY_NONE);
+    const bool is_address = discovery_kind_of(address) == DISCOVERY_NONE;
+    if (!is_address && list->n - n_addresses >= DISCOVERY_ENTRIES_MAX) {
+        (void)err_set(&why, E_TOOBIG, "%s: more than %d entries with provider=srv or exec=", key,
+                      (int)DISCOVERY_ENTRIES_MAX);
+        warn_of_join(c, &why);
+        return 0;
+    }
+    return is_address && n_addresses >= JOIN_MAX
                ? err_set(e, E_TOOBIG, "%s: more than %d addresses to join", key, (int)JOIN_MAX)
                : config_list_add(c, list, address);
 }
@@ -109,7 +184,13 @@ static int add_joins(struct config *c,
 {
     for (size_t i = 0; i < from->n; i++) {
         struct buf text = BUF_INIT;
-        int rc = address_template(&text, key, from->items[i], e);
+        int rc = 0;
+        /* Braces belong to the command, and an error of a template would quote credentials. */
+        if (discovery_kind_of(from->items[i]) != DISCOVERY_NONE) {
+            buf_add_str(&text, from->items[i]);
+        } else {
+            rc = address_template(&text, key, from->items[i], e);
+        }
         buf_add_char(&text, '\0');
         rc = rc == 0 && !buf_ok(&text) ? err_set(e, E_NOMEM, "%s: %s", key, err_text(E_NOMEM)) : rc;
         char *rest = text.p;

@@ -11,9 +11,12 @@
 int config_finish_cluster(struct config *c, struct errmsg *e);
 
 /* Is @address, an item of @key, something that a server can be reached at: a name, "name:port", an
- * IPv4 or IPv6 address, "[v6]:port"? E_INVAL; E_UNSUPPORTED: one of the ways to find servers that
- * are not built (providers of clouds, exec=, templates). */
+ * IPv4 or IPv6 address, "[v6]:port", or a valid entry of transport/discovery/entry.h? E_INVAL;
+ * E_UNSUPPORTED: a provider other than srv. @e contains no credential. */
 int config_check_join(const char *key, const char *address, struct errmsg *e);
+
+/* Returns true if the agent will run the command of an `exec=` join entry. */
+bool config_join_runs_programs(const struct config *c);
 
 /* Returns the IP address for other datacenters: advertise_addr_wan, or else @advertised. */
 const char *config_wan_address(const struct config *c, const char *advertised);

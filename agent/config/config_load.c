@@ -267,7 +267,8 @@ int config_set_text(struct config *c,
     }
     if (v == NULL || (k->type == CONFIG_MAP && json_object_size(v) == 0)) {
         json_decref(v);
-        return err_set(e, E_INVAL, "%s: \"%s\" is not valid UTF-8", origin, text);
+        return err_set(e, E_INVAL, "%s: \"%s\" is not valid UTF-8", origin,
+                       strchr(text, '=') != NULL ? "[hidden]" : text); /* as in a join entry */
     }
     int rc = place_value(&p, k->path, v, 0);
     json_decref(v);

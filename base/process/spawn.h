@@ -15,6 +15,7 @@ struct spawn_options {
     const char *variable;
     int input_fd;  /* standard input; -1: /dev/null */
     int output_fd; /* standard output and standard error; -1: both are inherited */
+    int error_fd;  /* if above 0, standard error in place of output_fd */
     /* The signals that the child must not ignore, then 0; NULL: all signals. A child of a command
      * keeps ignoring the others, so that `nohup` applies to it. */
     const int *default_signals;

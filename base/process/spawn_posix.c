@@ -45,6 +45,9 @@ static int add_file_actions(posix_spawn_file_actions_t *actions,
     for (int fd = STDOUT_FILENO; rc == 0 && options->output_fd >= 0 && fd <= STDERR_FILENO; fd++) {
         rc = posix_spawn_file_actions_adddup2(actions, options->output_fd, fd);
     }
+    if (rc == 0 && options->error_fd > 0) {
+        rc = posix_spawn_file_actions_adddup2(actions, options->error_fd, STDERR_FILENO);
+    }
     if (rc == 0 && options->close_other_fds) {
         rc = posix_spawn_file_actions_addclosefrom_np(actions, STDERR_FILENO + 1);
     }

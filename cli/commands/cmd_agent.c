@@ -92,9 +92,10 @@
     X("retry-interval-wan", "retry_interval_wan", NOTE, "duration",                                \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("retry-join", "retry_join", NOTE, "address",                                                 \
-      "Address of a server to join; may be repeated. The agent retries until it succeeds.")        \
+      "Address of a server to join, \"provider=srv service=NAME domain=DOMAIN\" or "               \
+      "\"exec=COMMAND\"; may be repeated. The agent retries until it succeeds.")                   \
     X("retry-join-wan", "retry_join_wan", NOTE, "address",                                         \
-      "Address of a server in another datacenter; may be repeated.")                               \
+      "Address of a server in another datacenter, as in -retry-join; may be repeated.")            \
     X("retry-max", "retry_max", NOTE, "number",                                                    \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("retry-max-wan", "retry_max_wan", NOTE, "number",                                            \

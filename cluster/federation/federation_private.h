@@ -169,6 +169,8 @@ void inbound_close_all(struct federation *federation);
 
 /* Adds a join address. With a @request it is tried once, and the request gets the result. */
 void seeds_add(struct federation *federation, struct slice text, struct reg_cluster_req *request);
+/* Adds an entry of retry_join_wan. Only such an entry can be `provider=srv` or `exec=`. */
+void seeds_add_configured(struct federation *federation, const char *entry);
 /* Starts the attempts that are due. */
 void seeds_update(struct federation *federation);
 /* Returns true if the first attempt for a configured address has not ended. */

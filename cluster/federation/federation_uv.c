@@ -308,7 +308,7 @@ struct federation *federation_new(const struct federation_options *options)
     list_init(&federation->keyring_tasks);
     (void)uv_timer_init(options->loop, &federation->timer); /* it cannot fail */
     for (size_t i = 0; i < options->settings.n_join; i++) {
-        seeds_add(federation, slice_str(options->settings.join[i]), NULL);
+        seeds_add_configured(federation, options->settings.join[i]);
     }
     known_servers_load(federation);
     snapshot_publish(federation);

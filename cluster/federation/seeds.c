@@ -2,13 +2,15 @@
  *
  * An attempt resolves the address, and probes its IP addresses in turn until one responds. A
  * configured address is tried until it has succeeded, and again while a datacenter is unreachable,
- * because its servers may have moved. */
+ * because its servers may have moved. All addresses of a `provider=srv` or `exec=` entry are
+ * probed, because they can belong to several datacenters, including this one. */
 #include "cluster/federation/federation_private.h"
 
 #include <stdio.h>
 
 #include "base/log/log.h"
 #include "cluster/client/dial/join_lookup.h"
+#include "transport/discovery/discovery.h"
 
 enum { SEEDS_MAX = 512, RETRY_TICKS_MAX = 10, PROBE_TIMEOUT_TICKS = 8 };
 
@@ -17,6 +19,8 @@ struct seed {
     struct federation *federation;
     struct reg_cluster_req *request; /* NULL for a configured address */
     char text[SERVER_ADDRESS_SIZE];
+    struct discovery *discovery; /* NULL: @text is the address; otherwise it is a label */
+    bool discovery_failed;
     bool joined;
     unsigned failures;   /* in a row */
     unsigned wait_ticks; /* until the next attempt, or until a probe has timed out */
@@ -25,6 +29,7 @@ struct seed {
     struct wan_link *probe;
     struct join_result result; /* `why` has the first failure, or the last refusal by a server */
     unsigned n_probed;
+    bool has_response;
 };
 
 static void seed_reply(struct reg_cluster_req *request, int code, const char *why)
@@ -36,6 +41,7 @@ static void seed_reply(struct reg_cluster_req *request, int code, const char *wh
 static void seed_free(struct seed *seed)
 {
     join_lookup_cancel(seed->lookup);
+    discovery_close(seed->discovery);
     wan_link_close(seed->probe);
     list_remove(&seed->link);
     seed->federation->n_seeds--;
@@ -70,11 +76,13 @@ static void seed_on_probed(void *arg, const char *failure, bool is_authenticated
 {
     struct seed *seed = arg;
     seed->probe = NULL;
-    if (failure == NULL) {
+    if (failure == NULL && seed->discovery == NULL) {
         seed_finish(seed, NULL);
         return;
     }
-    if (is_authenticated || seed->result.why.text[0] == '\0') {
+    if (failure == NULL) {
+        seed->has_response = true;
+    } else if (is_authenticated || seed->result.why.text[0] == '\0') {
         (void)err_set(&seed->result.why, E_CONN, "%s", failure);
     }
     seed_probe_next(seed);
@@ -102,7 +110,7 @@ static void seed_probe_next(struct seed *seed)
         }
         (void)err_set(&seed->result.why, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    seed_finish(seed, seed->result.why.text);
+    seed_finish(seed, seed->has_response ? NULL : seed->result.why.text);
 }
 
 static void seed_on_resolved(void *arg, const struct join_result *result)
@@ -111,17 +119,39 @@ static void seed_on_resolved(void *arg, const struct join_result *result)
     seed->lookup = NULL;
     seed->result = *result;
     seed->n_probed = 0;
+    seed->has_response = false;
     seed_probe_next(seed);
+}
+
+static struct join_ports seed_ports(const struct seed *seed)
+{
+    const struct reg_wan_server *self = &seed->federation->directory.self.server;
+    return (struct join_ports){self->port, self->serf_port};
+}
+
+static void seed_on_discovered(void *arg, const struct discovery_result *found)
+{
+    struct seed *seed = arg;
+    struct join_result result;
+    join_result_from_discovery(&result, found, seed_ports(seed));
+    if (result.status == 0) {
+        seed_on_resolved(seed, &result);
+    } else { /* the failure has been logged */
+        seed->discovery_failed = true;
+        seed->federation->dirty = true;
+    }
 }
 
 static void seed_start(struct seed *seed)
 {
-    const struct federation *federation = seed->federation;
-    const struct reg_wan_server *self = &federation->directory.self.server;
+    if (seed->discovery != NULL) {
+        discovery_start(seed->discovery);
+        return;
+    }
     struct join_result known;
-    struct join_lookup *lookup = join_lookup_start(federation->options.loop, seed->text,
-                                                   (struct join_ports){self->port, self->serf_port},
-                                                   &known, seed_on_resolved, seed);
+    struct join_lookup *lookup =
+        join_lookup_start(seed->federation->options.loop, seed->text, seed_ports(seed), &known,
+                          seed_on_resolved, seed);
     if (lookup == NULL) {
         seed_on_resolved(seed, &known);
     } else {
@@ -129,27 +159,57 @@ static void seed_start(struct seed *seed)
     }
 }
 
-void seeds_add(struct federation *federation, struct slice text, struct reg_cluster_req *request)
+static struct seed *seed_new(struct federation *federation)
 {
     struct seed *seed = federation->n_seeds < SEEDS_MAX ? calloc(1, sizeof *seed) : NULL;
+    if (seed != NULL) {
+        seed->federation = federation;
+        list_push(&federation->seeds, &seed->link);
+        federation->n_seeds++;
+    }
+    return seed;
+}
+
+void seeds_add(struct federation *federation, struct slice text, struct reg_cluster_req *request)
+{
+    struct seed *seed = seed_new(federation);
     if (seed == NULL) {
         if (request != NULL) {
             seed_reply(request, E_BUSY, "too many joins are in progress; try again later");
         }
         return;
     }
-    seed->federation = federation;
     seed->request = request;
     /* A truncated address fails to resolve. */
     (void)snprintf(seed->text, sizeof seed->text, "%.*s", SLICE_ARGS(text));
-    list_push(&federation->seeds, &seed->link);
-    federation->n_seeds++;
 }
 
-static bool seeds_are_needed_again(struct federation *federation)
+void seeds_add_configured(struct federation *federation, const char *entry)
+{
+    if (discovery_kind_of(entry) == DISCOVERY_NONE) {
+        seeds_add(federation, slice_str(entry), NULL);
+        return;
+    }
+    struct seed *seed = seed_new(federation);
+    if (seed == NULL) {
+        return;
+    }
+    seed->discovery =
+        discovery_new(federation->options.loop, entry, AF_UNSPEC, seed_on_discovered, seed);
+    if (seed->discovery == NULL) {
+        log_error(WAN_LOG, "Cannot set up the discovery of WAN join addresses");
+        seed_free(seed);
+        return;
+    }
+    (void)snprintf(seed->text, sizeof seed->text, "%s", discovery_label(seed->discovery));
+}
+
+/* Sets *@is_alone if no other datacenter is known. */
+static bool seeds_are_needed_again(struct federation *federation, bool *is_alone)
 {
     struct reg_datacenter datacenters[REG_DATACENTERS_MAX];
     const unsigned count = federation->port.datacenters(&federation->port, datacenters);
+    *is_alone = count == 0;
     for (unsigned i = 0; i < count; i++) {
         if (datacenters[i].generation == 0) {
             return true;
@@ -160,13 +220,15 @@ static bool seeds_are_needed_again(struct federation *federation)
 
 void seeds_update(struct federation *federation)
 {
-    const bool again = seeds_are_needed_again(federation);
+    bool is_alone;
+    const bool again = seeds_are_needed_again(federation, &is_alone);
     struct list *next;
     for (struct list *link = federation->seeds.next; link != &federation->seeds; link = next) {
         struct seed *seed = container_of(link, struct seed, link);
         next = link->next;
-        if (seed->lookup != NULL || seed->probe != NULL || seed->wait_ticks > 0 ||
-            (seed->joined && !again)) {
+        /* A lookup may have found only the servers of this datacenter so far. */
+        const bool is_done = seed->joined && !again && !(is_alone && seed->discovery != NULL);
+        if (seed->lookup != NULL || seed->probe != NULL || seed->wait_ticks > 0 || is_done) {
             continue;
         }
         if (federation->has_cluster) {
@@ -182,7 +244,8 @@ bool seeds_are_pending(const struct federation *federation)
     const struct list *seeds = &federation->seeds;
     for (struct list *link = seeds->next; link != seeds; link = link->next) {
         const struct seed *seed = container_of(link, struct seed, link);
-        if (seed->request == NULL && !seed->joined && seed->failures == 0) {
+        if (seed->request == NULL && !seed->joined && seed->failures == 0 &&
+            !seed->discovery_failed) {
             return true;
         }
     }

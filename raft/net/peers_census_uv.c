@@ -39,6 +39,12 @@ static void on_asked(void *arg, int status, const char *text)
     }
 }
 
+static void census_ask_address(struct peers *p, const char *address)
+{
+    p->census.asked++;
+    peers_join(p, address, on_asked, p);
+}
+
 static void census_set_port(struct sockaddr *a, uint16_t port)
 {
     if (a->sa_family == AF_INET) {
@@ -75,8 +81,7 @@ static void census_ask(struct peers *p, struct addrinfo *all, uint16_t port)
         }
         census_set_port(a->ai_addr, port);
         link_sockaddr_text(a->ai_addr, at, sizeof at);
-        p->census.asked++;
-        peers_join(p, at, on_asked, p);
+        census_ask_address(p, at);
     }
 }
 
@@ -108,6 +113,7 @@ static void census_end_round(struct census *census)
         census->since_ms[i] = census->since_ms[i] == 0 ? now_ms : census->since_ms[i];
     }
     census->next = 0;
+    census->sources_asked = false;
     census->worst = PEERS_RESPONDED;
     census->due_ms = now_ms + CENSUS_PAUSE_MS;
 }
@@ -120,6 +126,13 @@ static void census_go_on(struct peers *p)
     struct address a;
     if (p->closing || census->resolving || census->asked > 0) {
         return;
+    }
+    if (!census->sources_asked) {
+        census->sources_asked = true;
+        sources_ask(p, census_ask_address);
+        if (census->asked > 0) {
+            return;
+        }
     }
     if (census->next == census->n) {
         census_end_round(census);

@@ -5,6 +5,7 @@
  *   peers_table.c      who is there and how they are (no I/O; the time is an argument)
  *   peers_dial_uv.c    names, connecting, back-off, joins
  *   peers_census_uv.c  has everybody to join been asked?
+ *   peers_discovery.c  the join entries provider=srv and exec=
  *   peers_conn_uv.c    one connection: its states, its frames, its end
  *   peers_greet.c      introductions: who may talk to whom
  *   peers_call.c       calls, answers, Raft messages
@@ -57,6 +58,7 @@ struct row {
     uint64_t broke_ms;  /* when it was tried at once last, after its connection had broken */
     bool suspect;       /* ... and that try is still under way */
     bool wanted;        /* an address that the options name: tried until it was reached */
+    bool discovered;    /* wanted only because a lookup has returned its address */
     bool derived;       /* a further address of a name: tried a few times */
     bool ourselves;     /* the address is our own */
     bool rumour;        /* known by what others tell only */
@@ -121,6 +123,7 @@ struct census {
     unsigned n;
     unsigned next;                     /* in this round */
     unsigned asked;                    /* joins that have no answer yet */
+    bool sources_asked;                /* in this round */
     bool resolving;                    /* a name is being looked up */
     enum peers_outcome worst;          /* in this round so far */
     uint64_t since_ms[PEERS_OCCUPIED]; /* the results of peers_asked_all() */
@@ -162,6 +165,7 @@ struct peers {
     bool changed_waits;
 
     struct census census;
+    struct join_source *sources;
     struct rng rng;
     struct buf frame; /* one encoded status */
     struct logged logged[PEERS_LOGGED];
@@ -254,6 +258,17 @@ void dial_joins_end(struct peers *p, struct row *r, int status, const char *text
 void census_add(struct peers *p, const char *name);
 /* Records the outcome of an address in the current round. */
 void census_note(struct census *census, enum peers_outcome outcome);
+
+/* ---- peers_discovery.c ---- */
+
+/* Adds a join entry of transport/discovery/entry.h. Returns 0 or E_NOMEM. */
+int sources_add(struct peers *p, const char *entry, struct errmsg *e);
+/* Starts the lookups that are needed and due. */
+void sources_step(struct peers *p);
+/* Notes the outcome of each entry's last lookup in the census, and calls @ask for its addresses. */
+void sources_ask(struct peers *p, void (*ask)(struct peers *p, const char *address));
+/* Cancels all lookups and frees the entries. */
+void sources_close(struct peers *p);
 
 /* ---- peers_conn_uv.c ---- */
 

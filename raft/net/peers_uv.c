@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "raft/net/peers_parts.h"
+#include "transport/discovery/entry.h"
 
 enum { STATUS_MS = 250, FAIL_MS = 2000, STALL_MS = 5000, ACCEPTS_MAX = 64 };
 
@@ -197,6 +198,7 @@ static void on_timer(uv_timer_t *timer)
     }
     if (!p->closing) {
         table_judge(p, now_ms);
+        sources_step(p);
         dial_step(p, now_ms);
     }
 }
@@ -245,6 +247,13 @@ static int add_joins(struct peers *p, const struct peers_options *o, struct errm
     for (unsigned i = 0; i < o->n_join; i++) {
         struct address a;
         char text[WIRE_ADDRESS];
+        if (discovery_kind_of(o->join[i]) != DISCOVERY_NONE) {
+            const int rc = sources_add(p, o->join[i], e);
+            if (rc != 0) {
+                return rc;
+            }
+            continue;
+        }
         if (address_parse(p, o->join[i], &a) != 0 || !address_text(a.host, a.port, text)) {
             return err_set(e, E_INVAL, "%s: invalid address", o->join[i]);
         }
@@ -452,6 +461,7 @@ void peers_close(struct peers *p, void (*closed)(void *arg), void *arg)
             r->lookup = NULL;
         }
     }
+    sources_close(p);
     uv_close((uv_handle_t *)&p->timer, on_timer_closed);
     uv_close((uv_handle_t *)&p->idle, on_idle_closed);
     for (unsigned i = 0; i < p->n_doors; i++) {

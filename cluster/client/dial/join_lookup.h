@@ -7,6 +7,7 @@
 
 #include "base/err.h"
 #include "transport/address.h"
+#include "transport/discovery/lookup.h"
 
 enum { JOIN_RESULTS_MAX = 16 };
 
@@ -34,6 +35,11 @@ struct join_lookup *join_lookup_start(uv_loop_t *loop,
                                       struct join_result *now,
                                       join_lookup_fn *done,
                                       void *arg);
+/* Converts the result of a `provider=srv` or `exec=` entry, with the port rules of a join address.
+ * The status of @out is 0 if it has an address. */
+void join_result_from_discovery(struct join_result *out,
+                                const struct discovery_result *found,
+                                struct join_ports ports);
 /* Prevents the call of `done`. The memory is freed while the loop runs. NULL is allowed. */
 void join_lookup_cancel(struct join_lookup *lookup);
 

@@ -40,6 +40,23 @@ static void join_lookup_add_ports(struct join_result *result,
     }
 }
 
+static uint16_t join_lookup_default_port(struct join_ports ports)
+{
+    return ports.serf != 0 ? ports.serf : (uint16_t)DEFAULT_SERF_PORT;
+}
+
+void join_result_from_discovery(struct join_result *out,
+                                const struct discovery_result *found,
+                                struct join_ports ports)
+{
+    *out = (struct join_result){.status = found->count > 0 ? 0 : E_NOTFOUND};
+    for (unsigned i = 0; i < found->count; i++) {
+        const uint16_t port = found->addresses[i].port;
+        join_lookup_add_ports(out, found->addresses[i].ip,
+                              port != 0 ? port : join_lookup_default_port(ports), ports);
+    }
+}
+
 static void join_lookup_on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *list)
 {
     struct join_lookup *lookup = container_of(request, struct join_lookup, request);
@@ -80,8 +97,7 @@ struct join_lookup *join_lookup_start(uv_loop_t *loop,
     struct server_address address;
     char ip[INET6_ADDRSTRLEN];
     *now = (struct join_result){.status = 0};
-    const uint16_t default_port = ports.serf != 0 ? ports.serf : (uint16_t)DEFAULT_SERF_PORT;
-    if (server_address_parse(text, default_port, 0, &address) != 0) {
+    if (server_address_parse(text, join_lookup_default_port(ports), 0, &address) != 0) {
         now->status = err_set(&now->why, E_INVAL, "\"%.64s\" is not a valid address", text);
         return NULL;
     }

@@ -3,14 +3,16 @@
 #include "cluster/client/dial/retry_join.h"
 
 #include "base/log/log.h"
+#include "transport/discovery/discovery.h"
 
 enum { RESOLVE_MS = 2000, RESOLVE_LOG_MS = 60000 };
 
 struct join_name {
     struct retry_join *join;
     const char *text;
-    struct join_lookup *lookup; /* NULL: none is in progress */
-    struct buf resolved;        /* the addresses of the last result, each followed by a NUL */
+    struct discovery *discovery; /* NULL: @text is an address or a host name */
+    struct join_lookup *lookup;  /* NULL: none is in progress */
+    struct buf resolved;         /* the addresses of the last result, each followed by a NUL */
     uint64_t next_log_ms;
 };
 
@@ -70,12 +72,26 @@ static void retry_join_on_result(void *arg, const struct join_result *result)
     buf_fini(&before.resolved);
 }
 
+static void retry_join_on_discovered(void *arg, const struct discovery_result *found)
+{
+    const struct join_name *name = arg;
+    struct join_result result;
+    join_result_from_discovery(&result, found, name->join->options.ports);
+    if (result.status == 0) { /* a failure has been logged */
+        retry_join_on_result(arg, &result);
+    }
+}
+
 static void retry_join_resolve(uv_timer_t *timer)
 {
     struct retry_join *join = container_of(timer, struct retry_join, timer);
     for (size_t i = 0; i < join->options.count; i++) {
         struct join_name *name = &join->names[i];
         struct join_result now;
+        if (name->discovery != NULL) {
+            discovery_start(name->discovery);
+            continue;
+        }
         if (name->lookup != NULL) {
             continue;
         }
@@ -94,10 +110,20 @@ struct retry_join *retry_join_new(const struct retry_join_options *options)
         return NULL;
     }
     join->options = *options;
-    for (size_t i = 0; i < options->count; i++) {
-        join->names[i] = (struct join_name){.join = join, .text = options->addresses[i]};
-    }
     (void)uv_timer_init(options->loop, &join->timer); /* cannot fail */
+    for (size_t i = 0; i < options->count; i++) {
+        struct join_name *name = &join->names[i];
+        *name = (struct join_name){.join = join, .text = options->addresses[i]};
+        if (discovery_kind_of(name->text) == DISCOVERY_NONE) {
+            continue;
+        }
+        name->discovery =
+            discovery_new(options->loop, name->text, AF_UNSPEC, retry_join_on_discovered, name);
+        if (name->discovery == NULL) {
+            retry_join_close(join);
+            return NULL;
+        }
+    }
     return join;
 }
 
@@ -118,7 +144,7 @@ void retry_join_enable(struct retry_join *join, bool enable)
 bool retry_join_is_resolving(const struct retry_join *join)
 {
     for (size_t i = 0; i < join->options.count; i++) {
-        if (join->names[i].lookup != NULL) {
+        if (join->names[i].lookup != NULL || discovery_is_pending(join->names[i].discovery)) {
             return true;
         }
     }
@@ -137,6 +163,7 @@ void retry_join_close(struct retry_join *join)
     }
     for (size_t i = 0; i < join->options.count; i++) {
         join_lookup_cancel(join->names[i].lookup);
+        discovery_close(join->names[i].discovery);
         buf_fini(&join->names[i].resolved);
     }
     uv_close((uv_handle_t *)&join->timer, retry_join_on_closed);

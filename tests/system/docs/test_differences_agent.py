@@ -216,7 +216,7 @@ def test_unimplemented_setting_is_logged(server):
     server(config={"auto_reload_config": True}).wait_logged(f"{UNSUPPORTED}auto_reload_config")
 
 
-@row("`retry_join` with `provider=` or `exec=`")
+@row("`retry_join` with a provider other than `srv`")
 def test_cloud_auto_join_is_ignored(server):
     node = server(start=False)
     node.config["retry_join"] = ["provider=aws tag_key=a tag_value=b", node.server_address]

@@ -19,6 +19,7 @@ LAYERS = [
     ["client"],
     ["registry", *(f"registry/{name}" for name in REGISTRY.split())],
     ["transport"],
+    ["transport/discovery"],
     ["raft/log"],
     ["raft/net"],
     ["raft/guard"],

@@ -300,7 +300,10 @@ static void servers_to_join_are_names_or_addresses(void **state)
         {"[::1]8300", E_INVAL},
         {"::1::", E_INVAL},
         {"provider=k8s", E_UNSUPPORTED},
-        {"exec=x", E_UNSUPPORTED},
+        {"exec=x", 0},
+        {"exec=", E_INVAL},
+        {"provider=srv service=a domain=b", 0},
+        {"user:secret@a", E_INVAL},
         {"{{ a }}", E_INVAL},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -344,8 +347,8 @@ static void a_cluster_may_begin_in_several_ways(void **state)
          0, 1,
          "list the server addresses, or use a DNS name that resolves to all of them. Ignoring this "
          "address"},
-        {"{\"bootstrap\": false, \"start_join\": [\"exec=/bin/servers\", \"\", \"a\"]}", 0, 1,
-         "Ignoring this address"},
+        {"{\"bootstrap\": false, \"start_join\": [\"exec=/bin/servers\", \"\", \"a\"]}", 0, 2,
+         NULL},
         {"{\"bootstrap\": false, \"retry_join\": [\"<server>\", \"a\"]}", 0, 1,
          "is not a valid address"},
     };
