@@ -5,10 +5,11 @@
 
 #include <netdb.h>
 #include <resolv.h>
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
+#include "base/net/localhost.h"
 
 enum { SRV_PORT_OFFSET = 4, SRV_TARGET_OFFSET = 6 }; /* in the data of a record (RFC 2782) */
 
@@ -17,12 +18,22 @@ static unsigned srv_u16(const uint8_t *at)
     return ((unsigned)at[0] << 8) | at[1];
 }
 
+/* A target is an absolute name, so it is first resolved without the search domains. /etc/hosts
+ * matches only the name without the final dot. Returns the result of getaddrinfo(). */
+static int srv_resolve(const char *target, struct addrinfo **list)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    char absolute[NS_MAXDNAME + 1];
+    (void)snprintf(absolute, sizeof absolute, "%s.", target); /* it fits */
+    const int rc = getaddrinfo(absolute, NULL, &hints, list);
+    return rc == EAI_NONAME ? getaddrinfo(localhost_fallback(target), NULL, &hints, list) : rc;
+}
+
 static void srv_add_target(struct discovery_lookup *lookup, const char *target, uint16_t port)
 {
     struct discovery_result *result = &lookup->result;
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
-    const int rc = getaddrinfo(target, NULL, &hints, &list);
+    const int rc = srv_resolve(target, &list);
     if (rc != 0) {
         const bool is_absent = rc == EAI_NONAME || rc == EAI_NODATA;
         if (result->status == 0 || result->status == E_NOTFOUND) { /* keep the worse error */
@@ -73,7 +84,7 @@ static bool srv_read_response(struct discovery_lookup *lookup,
         if (srv_u16(data - NS_RRFIXEDSZ) != ns_t_srv) {
             continue; /* a CNAME record */
         }
-        char target[NS_MAXDNAME + 1];
+        char target[NS_MAXDNAME];
         if (at - data <= SRV_TARGET_OFFSET ||
             dn_expand(start, end, data + SRV_TARGET_OFFSET, target, NS_MAXDNAME) < 0) {
             return false;
@@ -86,7 +97,6 @@ static bool srv_read_response(struct discovery_lookup *lookup,
         /* The target "." means that the service is not available. */
         const uint16_t port = (uint16_t)srv_u16(data + SRV_PORT_OFFSET);
         if (target[0] != '\0' && port != 0) {
-            memcpy(target + strlen(target), ".", 2); /* the search domains must not apply */
             srv_add_target(lookup, target, port);
         }
     }

@@ -15,6 +15,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.network import CLIENT
+from tests.support.ports import free_ports
 from tests.system.datacenters.federation import wait_federated
 from tests.system.health.name_servers import serving
 
@@ -42,23 +43,28 @@ def is_gone(pid):
         return True
 
 
-def test_agent_finds_a_replaced_server_with_a_command(server, client_agent, tmp_path):
+def test_server_waits_for_the_command_instead_of_bootstrapping(server, tmp_path):
     listing = tmp_path / "servers"
-    entry = f"exec=cat {listing}"
+    listing.touch()
     first = server()
+    flags = [f"-retry-join=exec=cat {listing}", "-bootstrap-strict"]
+    second = server(args=flags, start=False)
+    second.start(wait=False)
+    second.wait_logged(FAILED, "printed no address")
     listing.write_text(first.server_address)
-    agent = client_agent([], config={"retry_join": [entry]})
-    # With bootstrap_expect = 1, this server must find the cluster instead of creating one.
-    second = server(args=[f"-retry-join={entry}"], config={"bootstrap_strict": True})
-    assert not second.logged("bootstrapping the cluster")
-    until("all members", lambda: members(first) == {first.name, second.name, agent.name})
-    second.kill()
-    first.stop()
-    moved = server(start=False, config={"node_name": first.name, "data_dir": str(first.data_dir)})
-    moved.name = first.name
-    moved.start(wait=False)
-    listing.write_text(f'"{moved.server_address}"\n')
-    agent.wait_logged(moved.server_address)
+    until("both members", lambda: members(first) == {first.name, second.name})
+
+
+def test_agent_finds_a_server_that_has_moved(server, client_agent, tmp_path):
+    listing = tmp_path / "servers"
+    node = server()
+    listing.write_text(node.server_address)
+    agent = client_agent([], config={"retry_join": [f"exec=cat {listing}"]})
+    node.stop()
+    [node.config["ports"]["server"]] = free_ports(1)
+    node.start()
+    listing.write_text(f'"{node.server_address}"\n')
+    until("a write", lambda: agent.request("PUT", "/v1/kv/key", "value").status == 200)
 
 
 def test_command_finds_other_datacenters(server, tmp_path):
