@@ -113,10 +113,15 @@ void banner_print_hints(const struct config *c, const struct daemon_identity *id
     buf_fini(&b);
 }
 
-void banner_log_warnings(const struct config *c)
+void banner_log_warnings(const struct config *c, bool with_notes)
 {
-    for (size_t i = 0; i < c->notes.n; i++) {
-        log_warn("agent", "Setting is not supported and has no effect: key=%s", c->notes.items[i]);
+    for (size_t i = 0; i < c->given.n; i++) {
+        const struct config_setting *setting = &c->given.items[i];
+        if (setting->warn || (with_notes && setting->reason != NULL)) {
+            LOG_IF(setting->warn ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "agent",
+                   "Setting has no effect: key=%s source=\"%s\" reason=\"%s\"", setting->path,
+                   setting->origin, setting->reason);
+        }
     }
     for (size_t i = 0; i < c->warnings.n; i++) {
         log_warn("agent", "%s", c->warnings.items[i]);

@@ -11,7 +11,8 @@ void banner_print(const struct config *c, const struct daemon_identity *id);
 void banner_print_hints(const struct config *c, const struct daemon_identity *id);
 /* Logs the address of each listener, and that the agent is running. */
 void banner_log_started(const struct config *c, const struct daemon_identity *id);
-/* Logs the unsupported settings and the other warnings about the configuration. */
-void banner_log_warnings(const struct config *c);
+/* Logs the warnings about the configuration. @with_notes adds the harmless settings that have no
+ * effect. */
+void banner_log_warnings(const struct config *c, bool with_notes);
 
 #endif

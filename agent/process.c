@@ -193,7 +193,7 @@ static void process_reload(const struct config_sources *from, struct daemon *d)
     } else {
         size_t n = c.definitions.n;
         log_set_level(level);
-        banner_log_warnings(&c);
+        banner_log_warnings(&c, false);
         rc = daemon_reload(d, &c, &e); /* takes what is in it */
         if (rc == 0) {
             log_info("agent", "Configuration reloaded: definitions=%zu", n);
@@ -343,7 +343,7 @@ static int process_serve(const struct config_sources *from,
     (void)sigaddset(&set, SIGHUP);
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     banner_print(c, &run.id);
-    banner_log_warnings(c); /* before the start, because a warning can explain its failure */
+    banner_log_warnings(c, true); /* before the start, because a warning can explain its failure */
     warn_of_exposure(c);
     if (from->from_consul == NULL) {
         from_consul_warn_if_needed(dir->path);

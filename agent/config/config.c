@@ -17,6 +17,7 @@
 #include "agent/config/config_load.h"
 #include "agent/config/config_recursors.h"
 #include "agent/config/config_tls.h"
+#include "agent/config/config_unused.h"
 #include "agent/config/config_zones.h"
 #include "agent/config/http_access.h"
 #include "base/log/log_copy.h"
@@ -485,25 +486,6 @@ static int finish_audit(struct config *c, struct errmsg *e)
     return 0;
 }
 
-/* Notes for keys that are kept but not acted on. They may not fail the start: past the bound they
- * are left out. */
-static void finish_notes(struct config *c)
-{
-    const struct {
-        bool set;
-        const char *key;
-    } rows[] = {
-        {c->port_grpc > 0, "ports.grpc"},
-        {c->port_grpc_tls > 0, "ports.grpc_tls"},
-        {c->ui_dir != NULL && c->ui_dir[0] != '\0', "ui_dir"},
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        if (rows[i].set) {
-            (void)config_list_add(c, &c->notes, rows[i].key);
-        }
-    }
-}
-
 static int finish_syslog(struct config *c, struct errmsg *e)
 {
     return !c->syslog || log_facility(c->syslog_facility) >= 0
@@ -603,7 +585,7 @@ int config_finish(struct config *c, struct errmsg *e)
         rc = finishers[i](c, e);
     }
     if (rc == 0) {
-        finish_notes(c);
+        config_find_unused(c);
     }
     return rc;
 }

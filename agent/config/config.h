@@ -4,7 +4,7 @@
  * unknown key or a wrong type stops the start and is named together with its file); config_finish()
  * then fills in what depends on other keys and checks that the whole makes sense. What a user asks
  * for and this version cannot do is refused when ignoring it would change what is safe or who is a
- * member; other such keys are listed as notes, one log line each. Reads files; opens no socket.
+ * member; other such keys get a reason in `given`. Reads files; opens no socket.
  *
  * Keys and texts: docs/internals/consul.md 7. */
 #ifndef AGENT_CONFIG_CONFIG_H_
@@ -47,6 +47,21 @@ struct config_ttl {
 
 struct config_ttls {
     struct config_ttl *items;
+    size_t n;
+};
+
+/* A setting as one file or flag gives it. */
+struct config_setting {
+    const char *path;
+    const char *origin; /* the file or flag */
+    bool is_on;         /* its value does not switch a feature off */
+    /* After config_finish(): */
+    const char *reason; /* why it has no effect; NULL: it has one */
+    bool warn;          /* it has no effect, and the user probably expects one */
+};
+
+struct config_settings {
+    struct config_setting *items;
     size_t n;
 };
 
@@ -251,8 +266,7 @@ struct config {
     struct definitions definitions; /* services and checks */
     struct watch_definitions watches;
 
-    /* What was set but does nothing yet: one entry for each key, for the log. */
-    struct config_list notes;
+    struct config_settings given; /* each setting once for each of its sources */
     /* What works, but hardly as meant: one sentence each, for the log. */
     struct config_list warnings;
 

@@ -287,14 +287,6 @@ static void add_client_warnings(struct config *c)
                               "agent waits for `rollcall join ADDRESS`. To run a server instead, "
                               "use -server");
     }
-    if (c->non_voter) {
-        (void)config_list_add(c, &c->warnings, "read_replica has no effect on a client agent");
-    }
-    if (c->backup_path != NULL && c->backup_path[0] != '\0') {
-        (void)config_list_add(c, &c->warnings,
-                              "snapshot_agent has no effect on a client agent; set it on the "
-                              "servers");
-    }
 }
 
 static void add_warnings(struct config *c)
@@ -302,11 +294,6 @@ static void add_warnings(struct config *c)
     if (!c->server) {
         add_client_warnings(c);
         return;
-    }
-    if (c->advertise_reconnect_ns != 0) {
-        (void)config_list_add(c, &c->warnings,
-                              "advertise_reconnect_timeout has no effect on a server; servers use "
-                              "reconnect_timeout for client agents that do not set it");
     }
     if (c->expect == 2) {
         (void)config_list_add(c, &c->warnings,
@@ -378,15 +365,7 @@ static int finish_wan(struct config *c, struct errmsg *e)
     int rc = add_joins(c, "retry_join_wan", &c->retry_join_wan, e);
     rc = rc == 0 ? add_joins(c, "start_join_wan", &c->start_join_wan, e) : rc;
     rc = rc == 0 ? finish_primary(c, e) : rc;
-    rc = rc == 0 ? finish_wan_address(c, e) : rc;
-    if (c->join_wan.n > 0 && (!c->server || c->port_serf_wan < 0)) {
-        (void)config_list_add(c, &c->warnings,
-                              c->server
-                                  ? "retry_join_wan has no effect, because ports.serf_wan is -1"
-                                  : "retry_join_wan has no effect on a client agent; set it "
-                                    "on the servers");
-    }
-    return rc;
+    return rc == 0 ? finish_wan_address(c, e) : rc;
 }
 
 const char *config_wan_address(const struct config *c, const char *advertised)

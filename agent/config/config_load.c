@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/config_unused.h"
 #include "base/text/flags.h"
 #include "base/text/hcl.h"
 #include "base/text/suggest.h"
@@ -87,18 +88,14 @@ static int place_value(const struct place *p, const char *path, json_t *v, unsig
     if (k->type == CONFIG_OBJECT) {
         return place_objects(p, k->path, v, depth);
     }
-    if (k->effect == CONFIG_LATER && config_is_set(v)) {
-        int rc = place_count(p, k->path, config_list_add(p->c, &p->c->notes, k->path));
-        if (rc != 0) {
-            return rc;
-        }
-    }
     if (k->type == CONFIG_SERVICES || k->type == CONFIG_CHECKS) {
         return definitions_add(p, k->path, v, k->type == CONFIG_SERVICES);
     }
     if (k->type == CONFIG_WATCHES) {
         return watch_definitions_add(p, k->path, v);
     }
+    const bool is_closed_port = json_number_value(v) < 0 && strncmp(k->path, "ports.", 6) == 0;
+    config_record_setting(p, k->path, config_is_set(v) && !is_closed_port);
     if (k->type == CONFIG_SINK) {
         return place_sink(p, k->path, v, depth);
     }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/config/config_unused.h"
 #include "agent/config/mesh_keys.h"
 #include "api/json/mesh_types.h"
 #include "api/json/registration.h"
@@ -388,6 +389,20 @@ static json_t *value_of(const struct place *p,
     return NULL;
 }
 
+/* Records the fields of a definition that can be without effect (config_unused.c). */
+static void definition_record_field(const struct place *p,
+                                    const struct decode_object *o,
+                                    const struct decode_field *f,
+                                    const json_t *value)
+{
+    if (strcmp(f->name, "Token") == 0) {
+        config_record_setting(p, o == &define_service_body ? "service.token" : "check.token", true);
+    } else if (strcmp(f->name, "Connect") == 0 &&
+               json_is_object(json_object_get(value, "SidecarService"))) {
+        config_record_setting(p, "service.connect.sidecar_service", true);
+    }
+}
+
 json_t *definition_json(const struct place *p,
                         const char *path,
                         json_t *from,
@@ -407,12 +422,14 @@ json_t *definition_json(const struct place *p,
         within(inner, path, key);
         json_t *value = NULL;
         if (f == NULL && o != &define_service_body && definition_same_name(key, "token")) {
+            config_record_setting(p, "service.check.token", true);
             continue; /* of a service's check: a server writes its own entries without one */
         }
         if (f == NULL) {
             (void)definition_unknown_key(p, inner, o);
         } else if (!json_is_null(v)) {
             value = value_of(p, inner, v, f);
+            definition_record_field(p, o, f, value);
         } else {
             continue;
         }

@@ -301,6 +301,13 @@ static void validate_warn(const struct config *c, const struct config_sources *f
     for (size_t i = 0; i < c->warnings.n; i++) {
         (void)cli_error("Warning: %s", c->warnings.items[i]);
     }
+    for (size_t i = 0; i < c->given.n; i++) {
+        const struct config_setting *setting = &c->given.items[i];
+        if (setting->reason != NULL) {
+            (void)cli_error("%s: %s: %s has no effect: %s", setting->warn ? "Warning" : "Note",
+                            setting->origin, setting->path, setting->reason);
+        }
+    }
     if (from->data_dir != NULL && c->data_dir == from->data_dir) {
         (void)cli_error(
             "Warning: these files do not set data_dir, so the agent must be started with "
@@ -357,7 +364,8 @@ const struct cli_command cli_validate = {
     .help =
         "Loads configuration files in the same way as the agent and reports whether the agent "
         "could start with them. If you start the agent with flags, pass the same flags here, so "
-        "that files and flags are checked together.",
+        "that files and flags are checked together. It also names each setting that has no effect, "
+        "which does not change the exit status.",
     .example = "rollcall validate -data-dir=/var/lib/rollcall server.json",
     .flags = validate_flags,
     .values_size = sizeof(struct validate_values),

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.ci
 
 REGISTER = "/v1/agent/service/register"
 UNKNOWN_TOKEN = "0a1b2c3d-0000-4000-8000-00000000dead"
-UNSUPPORTED = "Setting is not supported and has no effect: key="
+UNSUPPORTED = "Setting has no effect: key="
 
 
 @pytest.fixture(scope="module")

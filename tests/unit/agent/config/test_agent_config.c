@@ -30,6 +30,19 @@ static int load(struct config *c, const char *text, struct errmsg *e)
     return rc == 0 ? config_finish(c, e) : rc;
 }
 
+/* Asserts that @path is the only setting with a warning that it has no effect. NULL: none is. */
+static void assert_only_unused(const struct config *c, const char *path)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < c->given.n; i++) {
+        if (c->given.items[i].warn) {
+            assert_string_equal(c->given.items[i].path, path != NULL ? path : "");
+            count++;
+        }
+    }
+    assert_int_equal(count, path != NULL);
+}
+
 static void mistakes_are_named_with_file_and_key(void **state)
 {
     (void)state;
@@ -386,8 +399,7 @@ static void servers_have_defaults_of_their_own(void **state)
     assert_int_equal(c.autopilot.last_contact_threshold_ns, 200000000);
     assert_int_equal(c.autopilot.server_stabilization_ns, INT64_C(10000000000));
     assert_int_equal(c.autopilot.max_trailing_logs, 250);
-    assert_int_equal(c.notes.n, 1); /* attempts are not counted */
-    assert_string_equal(c.notes.items[0], "retry_max");
+    assert_only_unused(&c, "retry_max"); /* attempts are not counted */
     config_fini(&c);
     assert_int_equal(load(&c,
                           "{\"bootstrap\": false, \"retry_join\": [\"a\"], \"retry_max\": 0,"
@@ -401,7 +413,7 @@ static void servers_have_defaults_of_their_own(void **state)
     assert_int_equal(c.raft_multiplier, 5);
     assert_int_equal(c.autopilot.min_quorum, 3);
     assert_int_equal(c.autopilot.server_stabilization_ns, 1000000000);
-    assert_int_equal(c.notes.n, 0);
+    assert_only_unused(&c, NULL);
     config_fini(&c);
 }
 
@@ -424,9 +436,7 @@ static void consul_files_are_accepted_as_they_are(void **state)
     assert_int_equal(c.port_http, 2);
     assert_int_equal(c.raft_multiplier, 1);
     assert_string_equal(c.domain, "consul.");
-    assert_int_equal(c.notes.n,
-                     1); /* what it asks for in vain, and ports.https without certificate */
-    assert_string_equal(c.notes.items[0], "connect.ca_config");
+    assert_only_unused(&c, "connect.ca_config");
     assert_true(c.connect_enabled);
     assert_int_equal(c.warnings.n, 1);
     assert_int_equal(c.port_https, -1);

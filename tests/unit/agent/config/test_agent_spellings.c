@@ -135,9 +135,11 @@ static void documented_keys_are_taken(void **state)
     assert_int_equal(c.http_read_header_ns, INT64_C(5000000000));
     assert_int_equal(c.http_idle_ns, INT64_C(60000000000));
     unsigned told = 0;
-    for (size_t i = 0; i < c.notes.n; i++) {
-        assert_string_not_equal(c.notes.items[i], "auto_encrypt.allow_tls"); /* it has an effect */
-        told += strcmp(c.notes.items[i], "raft_prevote_disabled") == 0;
+    for (size_t i = 0; i < c.given.n; i++) {
+        const struct config_setting *setting = &c.given.items[i];
+        assert_true(setting->reason == NULL ||
+                    strcmp(setting->path, "auto_encrypt.allow_tls") != 0); /* it has an effect */
+        told += setting->warn && strcmp(setting->path, "raft_prevote_disabled") == 0;
     }
     assert_int_equal(told, 1);
     config_fini(&c);
