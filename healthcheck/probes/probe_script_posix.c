@@ -61,7 +61,11 @@ static void script_fail_start(struct hc_probe *probe, const char *program, int e
 {
     char why[128];
     hc_probe_note(probe, "cannot be started: %s", strerrordesc_np(error));
-    if (error == ENOENT && strchr(program, '/') == NULL) {
+    /* Without close_range, posix_spawn() reads /proc to find the descriptors that it must close. */
+    if (error == ENOENT && access("/proc/self/fd", F_OK) != 0 && close_range(~0U, ~0U, 0) != 0) {
+        buf_printf(&probe->output, "fork/exec %s: mount /proc to run scripts before Linux 5.9",
+                   program);
+    } else if (error == ENOENT && strchr(program, '/') == NULL) {
         buf_add_str(&probe->output, "exec: ");
         hc_text_quote(&probe->output, slice_str(program));
         buf_add_str(&probe->output, ": executable file not found in $PATH");
