@@ -126,7 +126,11 @@ static int make_temporary(struct datadir *d, struct errmsg *e)
         return err_set(e, E_INVAL, "TMPDIR: path too long");
     }
     if (mkdtemp(d->path) == NULL) {
-        return datadir_fail(e, "create", d->path);
+        const int sys = errno;
+        return err_set(e, err_from_errno(sys),
+                       "data directory: cannot create a temporary directory in %s: %s; set TMPDIR "
+                       "or -data-dir to a writable directory",
+                       base, strerror(sys));
     }
     d->temporary = true;
     return 0;
