@@ -37,7 +37,7 @@ LAYERS = [
     ["api/json/filter"],
     ["api/http", "api/http/audit", "api/http/conn", "api/http/forward", "api/http/read"],
     ["api/endpoints"],
-    ["api/steps"],
+    ["api/operator", "api/steps"],
     ["api/acl"],
     ["api/migration"],
     ["api/snapshot"],
