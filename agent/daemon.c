@@ -561,6 +561,9 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
     if (d->hc != NULL) {
         hc_reload_system_cas(d->hc);
     }
+    if (d->repl != NULL) {
+        repl_set_auto_finalize(d->repl, d->fresh.auto_finalize_s);
+    }
     /* The tokens come first, because a client agent registers the definitions with them. */
     steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->fresh, &steps[3].why);
     steps[1].rc = d->config->server ? reconciler_reload(d->reconciler, &merged, &steps[1].why)

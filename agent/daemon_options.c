@@ -56,6 +56,7 @@ struct repl_options daemon_repl_options(const struct daemon *d)
         .n_join = (unsigned)c->join.n,
         .dead_ms = (unsigned)(c->dead_server_ns / 1000000),
         .departs = c->leave_after_terminate,
+        .auto_finalize_s = c->auto_finalize_s,
         .trust = agent_trust_for_raft(d->trust),
         .own_keys = (d->acl != NULL && c->acl_readable) || c->connect_enabled || c->auto_encrypt_allow
                         ? d->server_keys.own
@@ -158,6 +159,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .http_port = daemon_port(c->port_http),
         .version = c->consul_version,
         .revision = ROLLCALL_REVISION,
+        .release = ROLLCALL_VERSION,
         .build_date = ROLLCALL_BUILD_DATE,
         .domain = c->domain,
         .alt_domain = c->alt_domain,

@@ -61,6 +61,10 @@
       "1 if all servers of the cluster are healthy, otherwise 0.", NULL)                           \
     X(TOLERANCE, "consul.autopilot.failure_tolerance",                                             \
       "Number of servers that can fail without loss of quorum.", NULL)                             \
+    X(FEATURES, "rollcall.upgrade.active_feature_version",                                         \
+      "The feature version that the cluster uses.", NULL)                                          \
+    X(UNFINALIZED, "rollcall.upgrade.pending",                                                     \
+      "1 while this server's release waits for the upgrade to be finalized, otherwise 0.", NULL)   \
     /* Both roles have the gauges from here on. */                                                 \
     X(VERSION, "consul.version", "Always 1. The label holds the version.", "version")              \
     X(ALLOC, "consul.runtime.alloc_bytes", "Bytes in use by the allocator.", NULL)                 \
@@ -193,6 +197,9 @@ static void set_raft(const struct stats *s)
     gauges_set_one(s, GAUGE_LEADER, info.leader ? 1 : 0);
     gauges_set_one(s, GAUGE_HEALTHY, view.healthy ? 1 : 0);
     gauges_set_one(s, GAUGE_TOLERANCE, view.failure_tolerance);
+    const uint8_t active = reg_rules(s->store);
+    gauges_set_one(s, GAUGE_FEATURES, active);
+    gauges_set_one(s, GAUGE_UNFINALIZED, feature_upgrade_is_pending(active));
 }
 
 /* Descriptors listed below /proc; their number is bounded by the limit of the process. */

@@ -60,9 +60,9 @@ int answer_get_list(const struct http_client *c,
     return *root == NULL ? err_set(e, E_PROTO, "the agent's response is not valid JSON") : 0;
 }
 
-static int answer_print(const char *format,
-                        const json_t *root,
-                        void (*pretty)(struct buf *out, const json_t *root))
+int answer_print(const char *format,
+                 const json_t *root,
+                 void (*pretty)(struct buf *out, const json_t *root))
 {
     struct buf out = BUF_INIT;
     if (format != NULL && strcmp(format, "json") == 0) {

@@ -25,6 +25,10 @@ int answer_tell_hidden(const struct http_client *c,
                        const struct http_rights *rights,
                        const char *what);
 
+/* Prints @root as JSON if @format is "json", and otherwise with @pretty. Returns the exit status. */
+int answer_print(const char *format,
+                 const json_t *root,
+                 void (*pretty)(struct buf *out, const json_t *root));
 /* Ask for @path and print it: with @format "json" as it is, with "pretty" or NULL by @pretty.
  * @what: what errors are about. Returns the exit status. */
 int answer_show(const struct http_client *c,

@@ -159,6 +159,8 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_operator_raft_remove_peer)     \
     X(cli_operator_raft_transfer_leader) \
     X(cli_operator_recover)              \
+    X(cli_operator_upgrade_finalize)     \
+    X(cli_operator_upgrade_status)       \
     X(cli_operator_usage_instances)      \
     X(cli_ready)                         \
     X(cli_reload)                        \

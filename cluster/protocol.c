@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/version.h"
+
 /* No error code is this large. The limit keeps a received number within an int. */
 enum { ERROR_CODE_MAX = 1000 };
 
@@ -51,9 +53,8 @@ void agent_hello_encode(struct buf *out, const struct agent_hello *hello)
     buf_put_bytes(out, hello->tokens.agent);
     buf_put_bytes(out, hello->tokens.fallback);
     buf_put_bytes(out, hello->tokens.dns);
-    if (hello->flags != 0) {
-        buf_put_u8(out, hello->flags);
-    }
+    buf_put_u8(out, hello->flags);
+    buf_put_bytes(out, hello->release);
     buf_fini(&node);
 }
 
@@ -73,6 +74,7 @@ int agent_hello_decode(struct slice payload, struct agent_hello *out)
     out->tokens.fallback = rd_bytes(&in);
     out->tokens.dns = rd_bytes(&in);
     out->flags = rd_left(&in) > 0 ? rd_u8(&in) : 0;
+    out->release = rd_left(&in) > 0 ? rd_bytes(&in) : SLICE_LIT(ROLLCALL_FIRST_VERSION);
     return rd_ok(&in) && reg_node_decode(node, &out->node) == 0 ? 0 : E_PROTO;
 }
 

@@ -65,7 +65,8 @@ struct agent_hello {
     struct slice version; /* the Consul version that agent/members shows */
     struct reg_node node;
     struct agent_tokens tokens;
-    uint8_t flags; /* enum agent_hello_flag; omitted if it is 0 */
+    uint8_t flags;        /* enum agent_hello_flag */
+    struct slice release; /* ROLLCALL_VERSION; 0.1.0 omits and ignores these two fields */
 };
 void agent_hello_encode(struct buf *out, const struct agent_hello *hello);
 int agent_hello_decode(struct slice payload, struct agent_hello *out);

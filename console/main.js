@@ -18,6 +18,7 @@ import { service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
 import { dialogs, messages } from './talk.js';
 import { full, past, SECOND } from './time.js';
+import { upgradeBanner } from './upgrade.js';
 import { afterDraw, draw, html, show } from './view.js';
 
 /** What draws a screen, and the one in the menu that it belongs to. @type {Record<string, [() => unknown, string]>} */
@@ -43,7 +44,7 @@ function person() {
 function banners() {
   const t = past();
   const old = html`<div class="banner old" role="status"><p>You are viewing the state on <b>${full(t)}</b>. History is read-only.</p></div>`;
-  return html`${datacenterBanner() || outageBanner()}${migrationBanner()}${t > 0 && old}`;
+  return html`${datacenterBanner() || outageBanner()}${migrationBanner()}${upgradeBanner()}${t > 0 && old}`;
 }
 /** A fault in one screen leaves the others and the frame. */
 function screen() {

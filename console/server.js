@@ -20,11 +20,11 @@ import { discardOwned, draw, drawing } from './view.js';
  * undoIndex identifies a change in the request that undoes it.
  * @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean, ageMs?: number, undoIndex?: string }} Answer
  */
-/** @typedef {{ Name: string, Address: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
+/** @typedef {{ Name: string, Address: string, Release?: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
 /**
  * The response of /v1/status/cluster.
  * @typedef {{ Contact: string, Reason?: string, Quorum: boolean, Readable: boolean, DataAgeMs?: number, Migration?: string,
- *             MissingVoters?: number, Servers: Member[] }} Cluster
+ *             UpgradePending?: boolean, MissingVoters?: number, Servers: Member[] }} Cluster
  */
 
 export const NO_LEADER = 'This action requires a cluster leader';
@@ -329,8 +329,9 @@ async function followChanges() {
 // ---- the cluster status ----
 
 const STATUS_TIMEOUT_MS = 4 * SECOND;
-/** No blocking query reports changes of this read, so it is reloaded with the cluster status. */
+/** No blocking query reports changes of these reads, so they are reloaded with the cluster status. */
 export const MIGRATION_PATH = 'operator/migration';
+export const UPGRADE_PATH = 'operator/upgrade';
 
 /** Loads the cluster status. A frozen server keeps its connections open, so only this timeout detects it. */
 async function loadStatus() {
@@ -348,8 +349,9 @@ async function loadStatus() {
   const withoutAge = (status) => JSON.stringify({ ...status, DataAgeMs: 0 });
   cluster = answer.body;
   dataCurrentAt = Date.now() - (answer.body.DataAgeMs ?? Infinity);
-  const migration = reads.get(MIGRATION_PATH);
-  if (migration && migration.used >= drawing() - 1) void load(migration);
+  for (const entry of [reads.get(MIGRATION_PATH), reads.get(UPGRADE_PATH)]) {
+    if (entry && entry.used >= drawing() - 1) void load(entry);
+  }
   if (before && withoutAge(before) === withoutAge(answer.body)) return;
   if (before) {
     blockingQuery.abort(); // Its next response carries the new age of the data.

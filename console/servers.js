@@ -7,6 +7,7 @@ import { cluster, leaderMissing, permissionMissing, request, stir, writeBlocked 
 import { age } from './signs.js';
 import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
 import { amount, count, iso } from './time.js';
+import { upgradeSection } from './upgrade.js';
 import { each, html, own } from './view.js';
 
 /** @typedef {import('./cluster.js').ServerRow} ServerRow */
@@ -138,7 +139,7 @@ export function serversScreen() {
     <td>${serverName(server)}</td>
     <td>${serverStatus(server)}</td>
     <td class="not-s">${copy(server.Address)}</td>
-    <td class="not-m">${server.health?.Version || unknown}</td>
+    <td class="not-m">${server.Release || unknown}</td>
     <td class="not-s">${server.Voter ? 'yes' : html`<span class="dim">no</span>`}</td>
     <td class="number not-s">${lastContact(server)}</td>
     <td class="number not-m">${server.health?.LastIndex ? amount(server.health.LastIndex) : unknown}</td>
@@ -149,12 +150,12 @@ export function serversScreen() {
   return html`<div class="head"><h1>Servers</h1><p class="lead">${quorumSummary(rows)}</p></div>
     <table class="servers" aria-label="Servers">
       <thead><tr><th scope="col">Server</th><th scope="col">Status</th><th scope="col" class="not-s">Address</th>
-        <th scope="col" class="not-m">Version</th><th scope="col" class="not-s">Voter</th>
+        <th scope="col" class="not-m">Release</th><th scope="col" class="not-s">Voter</th>
         <th scope="col" class="number not-s">Last contact</th><th scope="col" class="number not-m">Last log index</th>
         <th scope="col" class="number not-m">Status since</th><th scope="col"><span class="unseen">Actions</span></th></tr></thead>
       <tbody>${each(rows, (server) => server.Address, row)}</tbody>
     </table>
     ${trouble(error)}
     <div class="acts below">${!datacenter() && button('Join a cluster…', join, permissionMissing('agent', ownName))}</div>
-    ${migrationSection()}${snapshots()}`;
+    ${migrationSection()}${upgradeSection()}${snapshots()}`;
 }

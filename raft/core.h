@@ -41,6 +41,7 @@
 #include "raft/lookup_merge.h"
 #include "raft/machine.h"
 #include "raft/membership/forming.h"
+#include "raft/membership/upgrade.h"
 #include "raft/net/peers_uv.h"
 #include "raft/net/state_stream.h"
 #include "raft/passing.h"
@@ -312,6 +313,7 @@ struct repl {
     struct members members;
     struct install install;
     struct own_keys own_keys;
+    struct upgrade upgrade;
     uint64_t server_key_warn_ms; /* server_key.c: the time of the next warning */
     /* Shared, under the lock. */
     pthread_mutex_t lock;

@@ -182,6 +182,7 @@ void core_step(struct repl *repl)
         core_step_stopping(repl);
     } else {
         install_step(repl);
+        upgrade_step(repl);
         propose_step(repl);
         reads_step(repl);
         ping_step(repl);
@@ -266,7 +267,7 @@ void core_on_message(void *arg, struct raft_message *message)
         begin_adopt_cluster(repl, message->server_id);
     }
     if (!repl->running || repl->closed || atomic_load(&repl->stopping) ||
-        !vetting_message(repl, message)) {
+        !vetting_message(repl, message) || !upgrade_admits(repl, message)) {
         wire_message_free(message);
     } else if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
         install_message(repl, message);

@@ -158,32 +158,17 @@ static void on_apply(struct raft_apply *req, int status, void *result)
     assert(list_empty(&flight->batch.proposals));
 }
 
-/* The feature version that all servers know. One that was not heard of since the start knows those
- * that were common before: a server that is down for long must not take them away from the others.
- */
-static uint8_t propose_common_rules(const struct repl *repl)
-{
-    const struct raft_configuration *conf = &repl->raft.configuration;
-    uint8_t common = FEATURE_VERSION;
-    for (unsigned i = 0; i < conf->n; i++) {
-        const struct peer *peer =
-            repl->peers == NULL ? NULL : peers_find(repl->peers, conf->servers[i].id);
-        uint8_t known = conf->servers[i].id == repl->options.id ? (uint8_t)FEATURE_VERSION
-                        : peer != NULL && peer->has_hello       ? peer->hello.rules
-                                                                : reg_rules(repl->options.store);
-        common = known < common ? known : common;
-    }
-    return common;
-}
-
 /* Join the oldest proposals into an entry and give it to the library. False: it takes none now. */
 static bool propose_next_entry(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
     struct flight *flight = &propose->flight;
     assert(!flight->busy); /* L1, C1 */
-    if (proposer_join(&propose->waiting, clock_wall_ns(), propose_common_rules(repl),
-                      &flight->batch) != 0) {
+    const uint8_t version = upgrade_entry_version(repl);
+    if (upgrade_record(repl, version, NULL) != 0) {
+        return false;
+    }
+    if (proposer_join(&propose->waiting, clock_wall_ns(), version, &flight->batch) != 0) {
         log_fatal("raft", "Out of memory for a log entry, exiting");
     }
     reg_batch_set_passed(flight->batch.entry,
@@ -259,14 +244,14 @@ static void on_sweep_proposed(struct reg_reply *reply)
 
 /* A large deletion leaves rows, of which each entry takes some out. When no other entry comes the
  * leader makes one, and the next when that is applied. While an instance is warming up it makes one
- * each second. It also makes one when the last server has been upgraded. */
+ * each second. It also makes one when an upgrade is finalized. */
 static void propose_sweep(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
     struct buf cmd = BUF_INIT;
     if (propose->sweep_busy || propose->waiting.count > 0 ||
         (!reg_gc_due(repl->options.store, &cmd) && !reg_history_due(repl->options.store, &cmd) &&
-         !reg_upgrade_due(repl->options.store, propose_common_rules(repl), &cmd) &&
+         !reg_upgrade_due(repl->options.store, upgrade_entry_version(repl), &cmd) &&
          !reg_warmup_due(repl->options.store, clock_mono_ns() - propose->flight.began_ns, &cmd))) {
         return;
     }
@@ -307,7 +292,7 @@ static void propose_election_report(struct repl *repl)
     if (!election_watch_report(&propose->elections, now_ms, &cmd)) {
         return;
     }
-    if (!buf_ok(&cmd) || propose_common_rules(repl) < FEATURE_CLUSTER_EVENTS) {
+    if (!buf_ok(&cmd) || upgrade_entry_version(repl) < FEATURE_CLUSTER_EVENTS) {
         election_watch_done(&propose->elections, !buf_ok(&cmd), now_ms);
         buf_fini(&cmd);
         return;

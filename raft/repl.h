@@ -68,6 +68,7 @@ struct repl_options {
     /* Nobody tells this server whether it is stopped for good: so it is when it is not back after
      * dead_ms, and the others may take its vote if they need to (forming.h). */
     bool departs;
+    uint32_t auto_finalize_s; /* upgrade.auto_finalize, or REG_FINALIZE_NEVER */
 };
 
 /* Load the log, start the threads, replay what the store lacks. A single voter leads, and its first
@@ -91,6 +92,9 @@ bool repl_await_spare(struct repl *repl, unsigned ms);
 /* Leadership handed over, and out of the configuration for good (a server that leaves). E_TIMEOUT,
  * E_NOTLEADER: the others still count it. The last voter stays. */
 int repl_leave(struct repl *repl, unsigned ms, struct errmsg *e);
+
+/* Replaces repl_options.auto_finalize_s. Any thread. */
+void repl_set_auto_finalize(struct repl *repl, uint32_t delay_s);
 
 /* Refuse new proposals, finish those in the log, cancel the rest, stop the threads, free. Any
  * thread but the core. */

@@ -20,6 +20,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/thread.h"
+#include "base/version.h"
 #include "raft/installing.h"
 #include "raft/membership/identity.h"
 
@@ -269,6 +270,7 @@ static void repl_fill_hello(struct repl *repl)
     repl_copy_text(hello->datacenter, sizeof hello->datacenter, options->datacenter);
     repl_copy_text(hello->host, sizeof hello->host, options->host);
     repl_copy_text(hello->version, sizeof hello->version, options->version);
+    repl_copy_text(hello->release, sizeof hello->release, ROLLCALL_VERSION);
     repl_copy_text(hello->shared, sizeof hello->shared, options->shared);
 }
 
@@ -383,6 +385,7 @@ static int repl_start_threads(struct repl *repl, uint64_t applied, struct errmsg
     if (rc != 0) {
         goto err_after_fsm;
     }
+    upgrade_init(repl);
     if (!thread_start(&repl->core, "raft-core", core_thread, repl)) {
         rc = err_set(e, E_NOMEM, "cannot start a thread");
         goto err_after_fsm;

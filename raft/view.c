@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/version.h"
 #include "raft/core.h"
 #include "raft/membership/identity.h"
 #include "raft/membership/ready.h"
@@ -84,6 +85,9 @@ static void view_fill_hello(struct reg_server *server, const struct wire_hello *
     view_copy_text(server->host, sizeof server->host, hello->host);
     view_copy_text(server->datacenter, sizeof server->datacenter, hello->datacenter);
     view_copy_text(server->version, sizeof server->version, hello->version);
+    view_copy_text(server->release, sizeof server->release,
+                   hello->release[0] != '\0' ? hello->release : ROLLCALL_FIRST_VERSION);
+    server->feature_version = hello->rules;
     server->port = hello->port;
     server->serf_port = hello->serf_port;
     server->http_port = hello->http_port;
@@ -129,6 +133,7 @@ static void view_fill_server(struct repl *repl,
         server->status =
             atomic_load(&repl->members.leaving) ? REG_SERVER_LEAVING : REG_SERVER_ALIVE;
         server->unavailable = repl->ping.unavailable;
+        server->finalize_wait_s = upgrade_wait_s(repl);
     } else if (peer != NULL) {
         if (peer->has_hello) {
             view_fill_hello(server, &peer->hello);
@@ -144,6 +149,7 @@ static void view_fill_server(struct repl *repl,
             peer->heard_ms == 0 || peer->heard_ms > now ? 0 : now - peer->heard_ms;
         server->unavailable = peer->has_status && peer->status.unavailable;
         server->has_leader = peer->has_status && peer->status.leader != 0;
+        server->finalize_wait_s = peer->status.finalize_wait_s;
         server->indirect = peer->indirect;
         server->refuses = peer->refuses;
         server->dial_failed = peer->dial_failed;
@@ -231,6 +237,7 @@ void view_rebuild(struct repl *repl)
                                                 .serves = repl->members.serves});
     disk_judge(view);
     certificates_judge(repl, view);
+    upgrade_judge(view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;
     pthread_mutex_unlock(&repl->lock);

@@ -11,6 +11,7 @@
 #include "registry/port.h"
 
 enum { REG_SERVERS_MAX = 64, REG_WHY = 256 };
+#define REG_FINALIZE_NEVER UINT32_MAX
 
 /* Consul's numbers (agent/members). */
 enum reg_server_status {
@@ -57,6 +58,10 @@ struct reg_server {
     bool dial_failed; /* the last TCP connect failed; a frozen server still accepts connections */
     bool knows_unmet; /* it lists a server that this server has not met since its start */
     struct reg_erasure_status erasure;
+    char release[32];        /* its version of Rollcall */
+    uint8_t feature_version; /* the highest that it supports; 0: unknown */
+    /* The time until it permits an automatic finalization, or REG_FINALIZE_NEVER. */
+    uint32_t finalize_wait_s;
 };
 
 struct reg_cluster_view {
@@ -75,6 +80,10 @@ struct reg_cluster_view {
     bool leader_elsewhere;  /* a server that this one reaches is ready and has a leader */
     bool quorum_elsewhere;  /* the same, or the servers that it cannot reach may have a quorum */
     uint8_t cluster_id[16]; /* zeros until this server is a member of a cluster */
+    /* Names the servers that prevent the finalization of an upgrade; "" if there are none. */
+    char not_finalizable[REG_WHY];
+    uint32_t finalize_wait_s; /* the longest of all servers */
+    uint8_t feature_version;  /* the highest of all servers */
 };
 
 /* Is @x an earlier life of another server, one of the same name that is alive, or that was there
@@ -95,7 +104,8 @@ enum reg_cluster_op {
     REG_CLUSTER_REMOVE_ADDRESS, /* @target: "host:port"; the same */
     REG_CLUSTER_TRANSFER,       /* @target: a node id, or "" for any: it is to lead */
     REG_CLUSTER_AWAIT_ERASURE,  /* @index: a purge; wait until no server is still erasing it */
-    REG_CLUSTER_KEYRING         /* @keyring: what the join secrets of all servers are to be */
+    REG_CLUSTER_KEYRING,        /* @keyring: what the join secrets of all servers are to be */
+    REG_CLUSTER_FINALIZE        /* finalize the upgrade; E_INVAL: a server prevents it */
 };
 
 /* The keys by which servers know each other. */

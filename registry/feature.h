@@ -1,15 +1,19 @@
 /* Cluster features, and the feature version that introduced each.
  *
- * Servers of different releases must apply every log entry identically. Each server therefore
- * announces FEATURE_VERSION in the handshake (raft/net/wire_hello.c). The leader writes the lowest
- * version of all members into each entry, and a feature is enabled if that version is at least the
- * feature's value. The state machine reads the version from `rules` in struct reg. Other threads
- * call reg_rules().
+ * Servers of different releases must apply every log entry identically. The leader therefore writes
+ * the cluster's feature version into each entry, and a feature is enabled if that version is at
+ * least the feature's value. The state machine reads the version from `rules` in struct reg. Other
+ * threads call reg_rules(). The version rises when an upgrade is finalized
+ * (raft/membership/upgrade.h). Until then, the previous release must be able to read all files.
  *
  * The values are stored in the log, so they never change. To add a feature, give it the next
- * version, raise FEATURE_VERSION, and describe it in docs/guides/upgrades.md. */
+ * version, raise FEATURE_VERSION, and describe it in api/operator/operator_upgrade.c and
+ * docs/guides/upgrades.md. */
 #ifndef REGISTRY_FEATURE_H_
 #define REGISTRY_FEATURE_H_
+
+#include <stdbool.h>
+#include <stdint.h>
 
 enum {
     FEATURE_TXN_WORK_LIMIT = 1,      /* the work of a transaction is limited */
@@ -85,7 +89,38 @@ enum {
     FEATURE_CONSUL_TOPOLOGY = 13,   /* the report of a migration has a migration_topology */
     FEATURE_FOLLOWING_REPLICA = 13, /* ACL replication continues while Rollcall follows Consul */
 
+    FEATURE_FILE_VERSIONS = 13, /* a data directory records the version, and excludes older ones */
+
     FEATURE_VERSION = 13 /* of this program: the highest value above */
 };
+
+/* Returns true if a cluster with the version @active waits for a finalization. A new cluster has no
+ * version. Releases before FEATURE_HISTORY have a data format that the first start converts, so
+ * they have no rollback to wait for. */
+static inline bool feature_upgrade_is_pending(uint8_t active)
+{
+    return active >= FEATURE_HISTORY && active < FEATURE_VERSION;
+}
+
+/* Ends the message of an operation that needs a higher feature version. */
+#define FEATURE_HINT "upgrade all servers, then run `rollcall operator upgrade finalize`"
+
+/* The file state/checkpoint of a server and the file local-state.bin of a client agent have a
+ * format version, which every release checks before it reads them. From FEATURE_FILE_VERSIONS on,
+ * that number is the feature version that a program needs for the data directory. */
+enum { FILE_VERSION_FIRST = 1 };
+
+/* Returns the format version of these files under @feature_version. */
+static inline uint8_t feature_file_version(uint8_t feature_version)
+{
+    return feature_version >= FEATURE_FILE_VERSIONS ? feature_version : FILE_VERSION_FIRST;
+}
+
+/* Returns true if this program can read a file of the format @version. */
+static inline bool feature_reads_file(uint32_t version)
+{
+    return version == FILE_VERSION_FIRST ||
+           (version >= FEATURE_FILE_VERSIONS && version <= FEATURE_VERSION);
+}
 
 #endif

@@ -1,6 +1,8 @@
-/* The settings are a map with one key, whose value is u64 timeout, u16 port, the version and an
- * optional u8 feature version. */
+/* The settings are a map with one key, whose value is u64 timeout, u16 port, the version, u8
+ * feature version and the release. 0.1.0 omits and ignores the last two. */
 #include "registry/members.h"
+
+#include "registry/feature.h"
 
 #define SETTINGS_KEY "member"
 
@@ -47,6 +49,19 @@ bool reg_member_read(struct reg_reader *rd, const struct reg_node *node, struct 
     out->settings.port = rd_u16(&settings);
     out->settings.version = rd_bytes(&settings);
     out->settings.feature_version = rd_u8(&settings);
+    out->settings.release = rd_bytes(&settings);
+    return true;
+}
+
+bool reg_member_releases_are_known(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        if (server->status == REG_SERVER_ALIVE && server->feature_version != 0 &&
+            server->feature_version < FEATURE_FILE_VERSIONS) {
+            return false;
+        }
+    }
     return true;
 }
 
@@ -59,9 +74,8 @@ struct reg_check reg_member_health(struct slice node,
     buf_put_u64(&value, settings->reconnect_timeout_ms);
     buf_put_u16(&value, settings->port);
     buf_put_bytes(&value, settings->version);
-    if (settings->feature_version != 0) {
-        buf_put_u8(&value, settings->feature_version);
-    }
+    buf_put_u8(&value, settings->feature_version);
+    buf_put_bytes(&value, settings->release);
     storage->failed = storage->failed || !buf_ok(&value);
     reg_list_begin(&map, storage);
     reg_list_add(&map, SLICE_LIT(SETTINGS_KEY));

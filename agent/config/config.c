@@ -20,10 +20,12 @@
 #include "agent/config/config_unused.h"
 #include "agent/config/config_zones.h"
 #include "agent/config/http_access.h"
+#include "base/duration.h"
 #include "base/log/log_copy.h"
 #include "base/rand.h"
 #include "base/version.h"
 #include "dns/dns.h"
+#include "registry/cluster.h"
 #include "registry/command.h"
 
 #define SECOND INT64_C(1000000000)
@@ -140,6 +142,7 @@ void config_init(struct config *c, bool dev)
         .audit_format = "json",
         .audit_guarantee = "best-effort",
         .dead_server_ns = 60 * SECOND,
+        .auto_finalize = "72h",
         .autopilot =
             {
                 .cleanup_dead_servers = true,
@@ -544,6 +547,26 @@ static int finish_down_policy(struct config *c, struct errmsg *e)
                    c->acl_down_policy);
 }
 
+/* The delay is at least 1 s, within which the leader learns the other servers' delays. */
+static int finish_auto_finalize(struct config *c, struct errmsg *e)
+{
+    enum { DELAY_MAX_H = 365 * 24 };
+    int64_t ns;
+    if (slice_ieq(slice_str(c->auto_finalize), SLICE_LIT("never"))) {
+        c->auto_finalize_s = REG_FINALIZE_NEVER;
+        return 0;
+    }
+    if (duration_parse(slice_str(c->auto_finalize), &ns) != 0 || ns < 0 ||
+        ns > SECOND * 3600 * DELAY_MAX_H) {
+        return err_set(e, E_INVAL,
+                       "upgrade.auto_finalize: must be \"never\" or a duration from \"0s\" to "
+                       "\"%dh\", not \"%.64s\"",
+                       DELAY_MAX_H, c->auto_finalize);
+    }
+    c->auto_finalize_s = ns < SECOND ? 1 : (uint32_t)(ns / SECOND);
+    return 0;
+}
+
 /* In this order: a configuration with several mistakes is told the first. */
 static int (*const finishers[])(struct config *c, struct errmsg *e) = {
     finish_role_defaults,
@@ -553,6 +576,7 @@ static int (*const finishers[])(struct config *c, struct errmsg *e) = {
     finish_audit,
     finish_syslog,
     config_finish_cluster,
+    finish_auto_finalize,
     finish_names,
     finish_version,
     finish_domains,

@@ -139,6 +139,8 @@ struct config {
     int64_t rpc_hold_ns;
     int64_t dead_server_ns;
     struct config_autopilot autopilot;
+    const char *auto_finalize;
+    uint32_t auto_finalize_s; /* the same in seconds, or REG_FINALIZE_NEVER */
 
     const char *bind_addr;
     const char *advertise_addr;

@@ -125,6 +125,8 @@ const struct config_key config_keys[] = {
     LATER("primary_gateways", STRINGS),
     QUIET("primary_gateways_interval", DURATION),
     QUIET("protocol", INT),
+    OBJECT("upgrade"),
+    LIVE("upgrade.auto_finalize", STRING, auto_finalize),
     OBJECT("autopilot"),
     USED("autopilot.cleanup_dead_servers", BOOL, autopilot.cleanup_dead_servers),
     USED("autopilot.last_contact_threshold", DURATION, autopilot.last_contact_threshold_ns),

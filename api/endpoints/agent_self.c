@@ -252,7 +252,9 @@ static void self_client_member(struct json *j, struct api_req *r)
         .name = slice_str(s->node),
         .id = slice_str(s->node_id),
         .address = found ? node.address : slice_str(s->address), /* it can change */
-        .settings = {.port = s->serf_lan_port, .version = slice_str(s->version)},
+        .settings = {.port = s->serf_lan_port,
+                     .version = slice_str(s->version),
+                     .release = slice_str(s->release)},
         .status = REG_SERVER_ALIVE};
     render_client_member(j, r, &member);
 }

@@ -174,6 +174,9 @@ void operator_autopilot_state(struct api_req *r);
 void operator_features_find(struct api_req *r, struct api_resource *res);
 void operator_features_render(struct api_req *r, struct buf *out);
 void operator_feature(struct api_req *r);
+/* GET /v1/operator/upgrade, POST /v1/operator/upgrade/finalize */
+void operator_upgrade_get(struct api_req *r);
+void operator_upgrade_finalize(struct api_req *r);
 void operator_utilization(struct api_req *r);
 void internal_rpc_methods(struct api_req *r);
 void operator_usage_find(struct api_req *r, struct api_resource *res);

@@ -46,6 +46,9 @@ static struct reg_list member_tags(struct api_req *r, const struct reg_server *s
     add_number(&lb, "port", s->port);
     add_tag(&lb, "raft_vsn", "3");
     add_tag(&lb, "role", "consul");
+    if (s->release[0] != '\0') {
+        add_tag(&lb, "rollcall", s->release);
+    }
     add_tag(&lb, "segment", "");
     add_tag(&lb, "vsn", "2");
     add_tag(&lb, "vsn_max", "3");
@@ -104,6 +107,7 @@ struct member_list {
     const struct reg_cluster_view *view;
     const struct filter *filter; /* may be NULL */
     bool wan;
+    bool hides_releases; /* of client agents, because they may be outdated */
     struct buf *text; /* reused for each client agent */
     struct buf *tags;
     struct json *json;
@@ -186,6 +190,10 @@ static struct reg_list members_client_tags(struct member_list *list, const struc
         reg_list_add(&lb, buf_slice(list->text));
     }
     add_tag(&lb, "role", "node");
+    if (agent->settings.release.len > 0 && !list->hides_releases) {
+        reg_list_add(&lb, SLICE_LIT("rollcall"));
+        reg_list_add(&lb, agent->settings.release);
+    }
     add_tag(&lb, "segment", "");
     add_tag(&lb, "vsn", "2");
     add_tag(&lb, "vsn_max", "3");
@@ -255,7 +263,8 @@ static void members_add_known(struct member_list *list)
     struct reg_node node;
     if (reg_node_find(r->reader, slice_str(own->node), &node)) {
         const struct reg_member_settings settings = {.port = own->serf_lan_port,
-                                                     .version = slice_str(own->version)};
+                                                     .version = slice_str(own->version),
+                                                     .release = slice_str(own->release)};
         members_add_client(list, &(struct reg_member){.name = node.name,
                                                       .id = node.id,
                                                       .address = node.address,
@@ -308,6 +317,7 @@ void agent_members(struct api_req *r)
                                  .wan = is_wan,
                                  .text = api_buf(r),
                                  .tags = api_buf(r)};
+    list->hides_releases = !reg_member_releases_are_known(list->view);
     r->user = list;
     api_reply_render(r, members_render);
 }

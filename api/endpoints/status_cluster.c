@@ -84,6 +84,7 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
         json_obj(j);
         json_put_str(j, "Name", visible ? name : SLICE_LIT(""));
         json_put_cstr(j, "Address", server->address);
+        json_put_optional_str(j, "Release", slice_str(visible ? server->release : ""));
         json_put_bool(j, "Self", server->self);
         json_put_bool(j, "Voter", server->voter);
         json_put_bool(j, "Reachable", is_reachable(server));
@@ -132,6 +133,8 @@ void status_cluster(struct api_req *r)
         json_put_u64(&j, "MissingVoters", view->missing_voters);
     }
     put_migration(r, &j);
+    json_put_optional_bool(&j, "UpgradePending",
+                           feature_upgrade_is_pending(reg_rules(r->server->store)));
     put_servers(r, &j, view);
     json_obj_end(&j);
     api_reply_json(r, buf_slice(j.b));

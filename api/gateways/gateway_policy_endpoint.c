@@ -36,7 +36,7 @@ void routes_policy_put(struct api_req *r)
         return;
     }
     if (reg_rules(r->server->store) < FEATURE_GATEWAY_POLICY) {
-        api_reply_error(r, 503, "A gateway policy cannot be set until all servers are upgraded");
+        api_reply_error(r, 503, "A gateway policy cannot be set yet: " FEATURE_HINT);
         return;
     }
     struct buf *text = api_buf(r);

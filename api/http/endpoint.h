@@ -121,6 +121,7 @@ struct api_server {
     const char *client_addrs[API_CLIENT_ADDRS_MAX];
     const char *version; /* Consul version we speak for: "2.1.0" */
     const char *revision;
+    const char *release; /* ROLLCALL_VERSION */
     const char *build_date; /* RFC 3339 */
     const char *domain;
     const char *alt_domain; /* may be NULL */

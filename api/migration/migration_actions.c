@@ -230,7 +230,7 @@ static void action_propose(struct api_req *r)
     struct reg_migration_op op = {.verb = MIGRATION_SET};
     struct buf *command = api_buf(r);
     if (reg_rules(r->server->store) < FEATURE_MIGRATION) {
-        api_reply_error(r, 409, "Some servers cannot follow Consul; finish the upgrade first");
+        api_reply_error(r, 409, "The cluster cannot follow Consul yet: " FEATURE_HINT);
         return;
     }
     reg_read_begin(r->reader);

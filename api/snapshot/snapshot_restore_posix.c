@@ -378,7 +378,7 @@ static int check_fits(struct restoring *w)
 {
     if (consul_import_is_active(w->consul) && reg_rules(w->server->store) < FEATURE_CLIENT_AGENTS) {
         return err_set(&w->e, E_UNSUPPORTED,
-                       "some servers cannot restore a Consul snapshot: finish the upgrade first");
+                       "the cluster cannot restore a Consul snapshot yet: " FEATURE_HINT);
     }
     if (w->past_from != 0 && reg_rules(w->server->store) < FEATURE_HISTORY) {
         return err_set(&w->e, E_UNSUPPORTED,
@@ -667,8 +667,8 @@ static void start_restore(struct api_req *r, uint8_t options)
     }
     if (options != 0 && reg_rules(r->server->store) < FEATURE_RESTORE_MERGE) {
         api_reply_error(r, 400,
-                        "a restore of only the KV store, or with ?trust-health, needs this version "
-                        "on all servers; finish the upgrade first");
+                        "a restore of only the KV store, or with ?trust-health, is not available "
+                        "yet: " FEATURE_HINT);
     } else if (read_undo(r, w) && snapshot_consul_options(r, &w->salts, &w->consul_options)) {
         api_work(r, restore, w, on_restored);
     }

@@ -43,7 +43,7 @@ static int by_name(const void *a, const void *b)
     return c != 0 ? c : strcmp(answer_str(*x, "Addr"), answer_str(*y, "Addr"));
 }
 
-static void add_member(struct table *t, const json_t *m, bool detailed)
+static void add_member(struct table *t, const json_t *m, bool detailed, bool with_release)
 {
     const json_t *tags = json_object_get(m, "Tags");
     const char *address = answer_str(m, "Addr");
@@ -71,9 +71,13 @@ static void add_member(struct table *t, const json_t *m, bool detailed)
     table_add_str(t, answer_str(tags, "dc"));
     table_add_str(t, partition[0] == '\0' ? "default" : partition);
     table_add_str(t, segment[0] != '\0' ? segment : server ? "<all>" : "<default>");
+    if (with_release) {
+        const char *release = answer_str(tags, "rollcall");
+        table_add_str(t, release[0] != '\0' ? release : "unknown");
+    }
 }
 
-static void add_head(struct table *t, bool detailed)
+static void add_head(struct table *t, bool detailed, bool with_release)
 {
     static const char *const head[] = {"Node",     "Address", "Status",    "Type",   "Build",
                                        "Protocol", "DC",      "Partition", "Segment"};
@@ -82,13 +86,16 @@ static void add_head(struct table *t, bool detailed)
     }
     if (detailed) {
         table_add_str(t, "Tags");
+    } else if (with_release) {
+        table_add_str(t, "Rollcall");
     }
 }
 
 /* Print the members of @root whose status matches. */
 static int print_members(const json_t *root,
                          const struct members_values *v,
-                         const struct regex *status)
+                         const struct regex *status,
+                         bool with_release)
 {
     size_t max = json_array_size(root);
     const json_t **list = calloc(max + 1, sizeof *list);
@@ -108,10 +115,10 @@ static int print_members(const json_t *root,
         struct table t;
         struct buf out = BUF_INIT;
         qsort(list, n, sizeof *list, by_name);
-        table_init(&t, v->detailed ? 4 : 9, 2);
-        add_head(&t, v->detailed);
+        table_init(&t, v->detailed ? 4 : with_release ? 10 : 9, 2);
+        add_head(&t, v->detailed, with_release);
         for (size_t i = 0; i < n; i++) {
-            add_member(&t, list[i], v->detailed);
+            add_member(&t, list[i], v->detailed, with_release);
         }
         table_print(&t, &out);
         rc = cli_print(&out);
@@ -150,7 +157,9 @@ static int members_run(struct cli_call *call)
         (void)answer_tell_hidden(&call->client, &rights,
                                  "nodes"); /* the status is that of nobody */
     }
-    rc = rc == 0 ? print_members(root, v, status)
+    /* Scripts that call a program named consul get Consul's columns. */
+    const bool with_release = !v->wan && strcmp(call->program, "consul") != 0;
+    rc = rc == 0 ? print_members(root, v, status, with_release)
                  : cli_error("Error retrieving members: %s", e.text);
     json_decref(root);
     buf_fini(&path);
@@ -163,8 +172,9 @@ const struct cli_command cli_members = {
     .args = "[options]",
     .synopsis = "List the servers and client agents",
     .help =
-        "Lists the cluster members that the agent knows, with their status. Exits with 2 if no "
-        "member matches.",
+        "Lists the cluster members that the agent knows, with their status. The column "
+        "Build has the Consul version of the API, and the column Rollcall has the release. Exits "
+        "with 2 if no member matches.",
     .example = "rollcall members -status=alive",
     .flags = members_flags,
     .values_size = sizeof(struct members_values),

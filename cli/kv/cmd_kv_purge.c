@@ -122,7 +122,8 @@ static int report_incomplete(const json_t *erasure)
         }
     }
     if (index == 0) {
-        return cli_error("Upgrade all servers, then run this command again.");
+        return cli_error(
+            "Upgrade all servers and finalize the upgrade, then run this command again.");
     }
     return cli_error(
         "Run this command again to confirm the erasure, or check GET /v1/x/erasure/%lld.", index);

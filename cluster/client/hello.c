@@ -3,6 +3,7 @@
 
 #include <openssl/crypto.h>
 
+#include "base/version.h"
 #include "registry/cache/cache.h"
 #include "registry/feature.h"
 
@@ -61,7 +62,8 @@ void client_hello_encode(struct client_hello *hello,
                                   .reconnect_timeout_ms = options->reconnect_timeout_ms,
                                   .serf_port = options->serf_port,
                                   .datacenter = slice_str(options->datacenter),
-                                  .version = slice_str(options->version)};
+                                  .version = slice_str(options->version),
+                                  .release = SLICE_LIT(ROLLCALL_VERSION)};
     client_hello_refresh_node(hello);
     (void)reg_node_decode(buf_slice(&hello->node), &message.node); /* it has been decoded before */
     const struct reg_cache_position cached = reg_cache_position(options->store);

@@ -101,6 +101,7 @@ static int node_load(struct local_node *node, struct slice file, struct errmsg *
     if (rc != 0) {
         return err_set(e, rc, "%s", err_text(rc));
     }
+    node->journal.feature_version = header.feature_version;
     if (ignored > 0) {
         log_warn(LOCAL_LOG, "Ignored an incomplete write at the end of the local state: bytes=%zu",
                  ignored);
@@ -218,6 +219,7 @@ static void journal_encode(struct local_node *node, struct local_write *out)
     const struct local_state_header header = {.boot_id = node->options.boot_id,
                                               .node_id = node->options.node_id,
                                               .node = node->options.node,
+                                              .feature_version = journal->feature_version,
                                               .clean = node->stopping};
     local_state_encode_snapshot(&out->bytes, &header, &node->table);
     out->replace = true;
@@ -299,6 +301,17 @@ static uint64_t journal_deadline(const struct local_node *node)
 
 /* ---- steps ---- */
 
+/* Rewrites the file when the cluster has finalized an upgrade. An empty cache has no version. */
+static void journal_follow_version(struct local_journal *journal, uint8_t version)
+{
+    if (version != 0 &&
+        feature_file_version(version) != feature_file_version(journal->feature_version)) {
+        journal->feature_version = version;
+        journal->needs_snapshot = true;
+        journal->needs_sync = true;
+    }
+}
+
 uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
 {
     node->now_ms = now_ms;
@@ -306,6 +319,7 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     if (journal_is_slow(node)) {
         list_splice(&node->queue, &node->unwritten);
     }
+    journal_follow_version(&node->journal, reg_rules(node->options.store));
     const uint64_t late_ms = local_catalog_step(node);
     local_undo_restore(node);
     const uint64_t retry_ms = local_exchange_step(node);

@@ -26,9 +26,10 @@ struct local_journal {
     uint64_t finished;   /* ... that has also been synced, or has failed */
     bool busy;           /* a write is in progress */
     uint64_t started_ms;
-    bool needs_sync;     /* the next write must be synced */
-    bool needs_snapshot; /* the next write must replace the file */
-    bool failing;        /* the last write has failed */
+    bool needs_sync;         /* the next write must be synced */
+    bool needs_snapshot;     /* the next write must replace the file */
+    bool failing;            /* the last write has failed */
+    uint8_t feature_version; /* see local_state_header */
     size_t snapshot_size;
     size_t appended_size;
 };

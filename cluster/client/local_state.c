@@ -2,11 +2,11 @@
 #include "cluster/client/local_state.h"
 
 #include "base/hash.h"
+#include "registry/feature.h"
 
 #define STATE_MAGIC "RLCLOCAL"
 
 enum {
-    STATE_VERSION = 1,
     FRAME_HEADER = 12,
     OUTPUTS_UNTIL = 2 * LOCAL_STATE_MAX /* check outputs are left out after so many bytes */
 };
@@ -95,7 +95,7 @@ void local_state_encode_snapshot(struct buf *out,
                                  const struct local_table *table)
 {
     buf_add_str(out, STATE_MAGIC);
-    buf_put_u8(out, STATE_VERSION);
+    buf_put_u8(out, feature_file_version(header->feature_version));
     const size_t start = state_frame_begin(out);
     buf_put_bytes(out, header->boot_id);
     buf_put_bytes(out, header->node_id);
@@ -222,7 +222,8 @@ static int state_read_snapshot(struct rd *in,
     if (!rd_ok(in) || !slice_is(magic, STATE_MAGIC)) {
         return E_CORRUPT;
     }
-    if (version != STATE_VERSION) {
+    header->feature_version = version;
+    if (!feature_reads_file(version)) {
         return E_UNSUPPORTED;
     }
     if (state_next_frame(in, &payload) != 0) {

@@ -22,7 +22,8 @@ struct local_state_header {
     struct slice boot_id; /* empty if the kernel has none */
     struct slice node_id;
     struct slice node;
-    bool clean; /* the agent wrote the file when it stopped */
+    uint8_t feature_version; /* of the cluster; it determines the file's (registry/feature.h) */
+    bool clean;              /* the agent wrote the file when it stopped */
 };
 
 /* Appends the start of a file, with all entries of @table. */

@@ -60,7 +60,7 @@ static const char *adoption_salt_conflict(const struct acl_salts *salts,
                                           struct slice salt)
 {
     if (version < FEATURE_EARLIER_SALTS) {
-        return "upgrade all servers of this datacenter";
+        return "in this datacenter, " FEATURE_HINT;
     }
     for (unsigned i = 0; i < salts->count; i++) {
         if (slice_eq(acl_salts_get(salts, i), salt)) {

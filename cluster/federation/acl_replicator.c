@@ -267,7 +267,7 @@ static void replicator_begin_round(struct federation *federation, const struct w
     } else if (!is_supported && is_new_leader) {
         replicator_enter(&federation->replicator, REPLICATOR_PAUSED, STARTUP_RETRY_MS);
     } else if (!is_supported) {
-        replicator_fail(federation, "some servers of this datacenter have not been upgraded yet");
+        replicator_fail(federation, "in this datacenter, " FEATURE_HINT);
     } else if (primary == NULL) {
         replicator_fail_unreachable(federation);
     } else if (replicator_send(federation, primary->link, token) != 0) {

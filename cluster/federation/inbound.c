@@ -209,10 +209,9 @@ static int inbound_take_call(struct inbound *inbound, struct slice payload)
         reg_rules(inbound->federation->options.state.store) >= FEATURE_WAN_KEYRING) {
         return keyring_tasks_add(inbound->federation, inbound->conn, &call);
     }
-    return wan_respond(
-        inbound->conn,
-        &(struct agent_response){call.id, E_UNSUPPORTED,
-                                 SLICE_LIT("the other datacenter must be upgraded first")});
+    return wan_respond(inbound->conn, &(struct agent_response){
+                                          call.id, E_UNSUPPORTED,
+                                          SLICE_LIT("in the other datacenter, " FEATURE_HINT)});
 }
 
 /* Unknown frames are ignored, so that a later version can add some. */

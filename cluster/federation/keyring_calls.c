@@ -85,8 +85,7 @@ void keyring_calls_add(struct federation *federation, struct reg_cluster_req *re
     }
     const struct wan_member *target = directory_target(&federation->directory, datacenter);
     if (reg_rules(federation->options.state.store) < FEATURE_WAN_KEYRING) {
-        keyring_reply(request, E_UNSUPPORTED,
-                      SLICE_LIT("all servers of this datacenter must be upgraded first"));
+        keyring_reply(request, E_UNSUPPORTED, SLICE_LIT("in this datacenter, " FEATURE_HINT));
         return;
     }
     if (target == NULL || !target->alive) {

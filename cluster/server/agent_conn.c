@@ -241,10 +241,10 @@ static void agent_conn_poll_sync(struct agent_conn *agent)
         agent->feature_version = version;
         agent_conn_join(agent);
     } else if (expired && ready && version > 0) {
-        agent_conn_refuse(agent, AGENT_REFUSED_OTHER,
-                          "the cluster's feature version is %u, but client agents need %u: finish "
-                          "the upgrade of all servers",
-                          version, FEATURE_CLIENT_AGENTS);
+        agent_conn_refuse(
+            agent, AGENT_REFUSED_OTHER,
+            "the cluster's feature version is %u, but client agents need %u: " FEATURE_HINT,
+            version, FEATURE_CLIENT_AGENTS);
     } else if (expired) {
         agent_conn_refuse(agent, AGENT_REFUSED_BUSY,
                           "the server has not caught up with the cluster, or has not joined one");

@@ -226,7 +226,8 @@ static int member_report_claim(struct member *member,
     struct member_claim claim = {
         .incarnation = hello->incarnation,
         .may_write_node = may_write_node,
-        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version, 0},
+        .settings = {hello->reconnect_timeout_ms, hello->serf_port, hello->version, 0,
+                     hello->release},
         .node = hello->node,
     };
     if (reg_rules(member->membership->options.store) >= FEATURE_AGENT_REMOVALS) {

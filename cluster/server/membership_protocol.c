@@ -24,9 +24,8 @@ void member_claim_encode(struct buf *out, const struct member_claim *claim)
     buf_put_u16(out, claim->settings.port);
     buf_put_bytes(out, claim->settings.version);
     buf_put_bytes(out, buf_slice(&node));
-    if (claim->settings.feature_version != 0) {
-        buf_put_u8(out, claim->settings.feature_version);
-    }
+    buf_put_u8(out, claim->settings.feature_version);
+    buf_put_bytes(out, claim->settings.release);
     buf_fini(&node);
 }
 
@@ -42,10 +41,12 @@ int member_claim_decode(struct slice in, struct member_claim *out)
         return E_PROTO;
     }
     out->settings.feature_version = rd_left(&fields) > 0 ? rd_u8(&fields) : 0;
+    out->settings.release = rd_left(&fields) > 0 ? rd_bytes(&fields) : SLICE_LIT("");
     const bool valid = membership_text_is_valid(out->node.name, REG_MEMBER_NAME_MAX) &&
                        membership_text_is_valid(out->node.address, REG_MEMBER_ADDRESS_MAX) &&
                        uuid_valid(out->node.id) &&
-                       out->settings.version.len <= REG_MEMBER_VERSION_MAX;
+                       out->settings.version.len <= REG_MEMBER_VERSION_MAX &&
+                       out->settings.release.len <= REG_MEMBER_VERSION_MAX;
     return valid ? membership_decoded(&fields) : E_PROTO;
 }
 

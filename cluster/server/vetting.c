@@ -142,7 +142,8 @@ static const char *vet_invalid_setting(const struct agent_hello *hello)
     if (node->locality.len > LOCALITY_MAX || !vet_is_json(node->locality)) {
         return "locality";
     }
-    if (!vet_is_text(hello->version, VERSION_TEXT_MAX)) {
+    if (!vet_is_text(hello->version, VERSION_TEXT_MAX) ||
+        !vet_is_text(hello->release, VERSION_TEXT_MAX)) {
         return "version";
     }
     if (tokens->agent.len > ACL_SECRET_MAX || tokens->fallback.len > ACL_SECRET_MAX ||

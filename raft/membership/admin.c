@@ -129,6 +129,9 @@ static void admin_perform(struct repl *repl,
         case REG_CLUSTER_TRANSFER:
             admin_transfer(repl, target, q, call);
             return;
+        case REG_CLUSTER_FINALIZE:
+            upgrade_finalize(repl, q, call);
+            return;
         default:
             members_reply(q, call, E_INVAL, "the leader does not support this operation");
     }
@@ -290,6 +293,7 @@ void admin_refuse(struct repl *repl, int status)
     struct list taken;
     struct list *link;
     erasure_release_waiters(repl);
+    upgrade_release_waiter(repl);
     list_init(&taken);
     (void)queue_take(&repl->members.in, &taken); /* how many does not matter */
     while ((link = list_pop(&taken)) != NULL) {

@@ -443,6 +443,7 @@ static void members_tell_status(struct repl *repl)
                                  .stopping = now.stopping,
                                  .disk_low = repl->disk.low,
                                  .erasure = repl->erasure.status,
+                                 .finalize_wait_s = upgrade_wait_s(repl),
                                  .tls_expired = repl->certificates.expired,
                                  .departs = repl->options.departs,
                                  .idle = now.idle,

@@ -136,6 +136,7 @@ enum { PEERS_DOORS = 2 };
 struct peers {
     struct owner owner;
     uv_loop_t *loop;
+    uint8_t required_version; /* peers_require_version() */
     struct wire_hello self;
     struct wire_status status;
     unsigned status_ms, fail_ms, stall_ms;

@@ -130,13 +130,9 @@ void peers_set_status(struct peers *p, const struct wire_status *s)
     }
 }
 
-void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID])
+/* Closes the connections of servers that are no longer accepted, and greets the others again. */
+static void peers_review(struct peers *p)
 {
-    if (memcmp(p->self.cluster, cluster, WIRE_CLUSTER_ID) == 0 || p->closing) {
-        return;
-    }
-    memcpy(p->self.cluster, cluster, WIRE_CLUSTER_ID);
-    /* Those of other clusters go; the others must know whom they have to do with. */
     for (struct list *l = p->conns.next; l != &p->conns; l = l->next) {
         struct conn *c = container_of(l, struct conn, node);
         if (c->state != CONN_OPEN) {
@@ -150,6 +146,22 @@ void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID])
         } else if (c->outgoing) {
             greet_again(c);
         }
+    }
+}
+
+void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID])
+{
+    if (memcmp(p->self.cluster, cluster, WIRE_CLUSTER_ID) != 0 && !p->closing) {
+        memcpy(p->self.cluster, cluster, WIRE_CLUSTER_ID);
+        peers_review(p);
+    }
+}
+
+void peers_require_version(struct peers *p, uint8_t version)
+{
+    if (version > p->required_version && !p->closing) {
+        p->required_version = version;
+        peers_review(p);
     }
 }
 

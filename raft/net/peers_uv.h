@@ -166,6 +166,8 @@ void peers_enforce_server_key(struct peers *p);
 
 /* We are a member of this cluster now: servers of others are refused from here on. */
 void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID]);
+/* Refuses servers with a lower feature version than @version from now on. */
+void peers_require_version(struct peers *p, uint8_t version);
 /* What the next statuses say; n_known is filled in here. Sent at once when `leader`, `forming` or a
  * truth value changed. */
 void peers_set_status(struct peers *p, const struct wire_status *s);

@@ -47,7 +47,8 @@ enum wire_refusal {
     WIRE_WRONG_VERSION, /* of this protocol */
     WIRE_NO_TLS,        /* it does not encrypt, and must */
     WIRE_NO_SECRET,     /* it does not know the join secret */
-    WIRE_SOLE           /* one of the two keeps to itself (-dev) */
+    WIRE_SOLE,          /* one of the two keeps to itself (-dev) */
+    WIRE_OLD_RELEASE    /* its feature version is below that of a finalized upgrade */
 };
 
 /* HELLO and WELCOME: who a server is. All texts NUL-terminated. */
@@ -76,6 +77,7 @@ struct wire_hello {
     bool resumes;
     uint64_t copy_id;
     uint64_t copy_at;
+    char release[WIRE_VERSION]; /* ROLLCALL_VERSION; "" from 0.1.0, which ignores it */
 };
 
 /* Another server that the sender knows. */
@@ -101,6 +103,7 @@ struct wire_status {
     uint64_t forming; /* see forming.h; 0: nothing to propose */
     bool unavailable; /* see struct reg_server; older servers neither send nor read this */
     struct reg_erasure_status erasure; /* older servers neither send nor read this */
+    uint32_t finalize_wait_s;          /* see struct reg_server; likewise */
     unsigned n_known;
     struct wire_known known[WIRE_KNOWN_MAX];
 };

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "raft/net/wire.h"
+#include "registry/feature.h"
 
 enum {
     HELLO_NON_VOTER = 1,
@@ -97,6 +98,9 @@ void wire_hello_encode(struct buf *out, const struct wire_hello *h)
     if (has_rules) {
         buf_put_u8(out, h->rules);
     }
+    if (has_rules && h->release[0] != '\0') {
+        put_text(out, h->release, sizeof h->release);
+    }
 }
 
 int wire_hello_decode(struct slice in, struct wire_hello *h)
@@ -144,6 +148,9 @@ int wire_hello_decode(struct slice in, struct wire_hello *h)
         const uint8_t rules = rd_u8(&rd);
         h->rules = rules > h->rules ? rules : h->rules;
     }
+    if (rd_ok(&rd) && rd_left(&rd) > 0 && h->rules >= FEATURE_FILE_VERSIONS) {
+        get_text(&rd, h->release, sizeof h->release);
+    }
     return rd_ok(&rd) && h->purpose <= WIRE_STREAM ? 0 : E_PROTO;
 }
 
@@ -167,9 +174,12 @@ void wire_status_encode(struct buf *out, const struct wire_status *s)
         buf_put_u64(out, s->known[i].raft_id);
         put_text(out, s->known[i].address, sizeof s->known[i].address);
     }
-    if (s->erasure.state != REG_ERASURE_UNSUPPORTED) {
+    if (s->erasure.state != REG_ERASURE_UNSUPPORTED || s->finalize_wait_s != 0) {
         buf_put_u64(out, s->erasure.erased_index);
         buf_put_u8(out, s->erasure.state);
+    }
+    if (s->finalize_wait_s != 0) {
+        buf_put_u32(out, s->finalize_wait_s);
     }
 }
 
@@ -204,6 +214,9 @@ int wire_status_decode(struct slice in, struct wire_status *s)
     if (rd_left(&rd) >= sizeof(uint64_t) + sizeof(uint8_t)) {
         s->erasure.erased_index = rd_u64(&rd);
         s->erasure.state = rd_u8(&rd);
+    }
+    if (rd_left(&rd) >= sizeof(uint32_t)) {
+        s->finalize_wait_s = rd_u32(&rd);
     }
     return rd_ok(&rd) ? 0 : E_PROTO;
 }

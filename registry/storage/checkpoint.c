@@ -74,7 +74,8 @@ static void on_freed_page(void *arg, uint64_t page)
 
 int checkpoint_make(struct reg *r, struct errmsg *e)
 {
-    struct checkpoint c = {.number = r->storage->number};
+    struct checkpoint c = {.number = r->storage->number,
+                           .required_version = r->storage->durable.required_version};
     const uint64_t before = r->storage->durable.number;
     struct tx *pin;
     int rc = pin_new(r, &pin, &c, e);

@@ -28,6 +28,7 @@ struct checkpoint {
     struct file_id id;
     uint32_t tables; /* that the writer knew: with fewer than now, derived ones are made anew */
     struct tables_root root;
+    uint8_t required_version; /* see reg_require_version(); 0: none */
 };
 
 /* A state that another server sends; what an earlier run left of it goes at the next start. */

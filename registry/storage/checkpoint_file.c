@@ -2,7 +2,9 @@
  *
  *     "RLCSTATE" | u32 crc of the rest | u32 version | u64 raft index | u64 raft term |
  *     u64 number, u64 inode, u64 birth of the data file | u32 tables | u32 page size |
- *     u64 transaction | u64 pages | root page */
+ *     u64 transaction | u64 pages | root page
+ *
+ * registry/feature.h describes the version. */
 #include "registry/storage/checkpoint.h"
 
 #include <inttypes.h>
@@ -12,8 +14,9 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "registry/feature.h"
 
-enum { VERSION = 1, MAGIC = 8, HEAD = MAGIC + 4, FILE_MAX = 1024 };
+enum { MAGIC = 8, HEAD = MAGIC + 4, FILE_MAX = 1024 };
 
 static const char NAME[] = "checkpoint";
 static const char magic[] = "RLCSTATE";
@@ -55,7 +58,7 @@ int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg 
 {
     struct buf body = BUF_INIT;
     struct buf all = BUF_INIT;
-    buf_put_u32(&body, VERSION);
+    buf_put_u32(&body, feature_file_version(c->required_version));
     buf_put_u64(&body, c->raft_index);
     buf_put_u64(&body, c->raft_term);
     buf_put_u64(&body, c->number);
@@ -89,7 +92,9 @@ static int checkpoint_decode(struct slice in, struct checkpoint *c)
         crc != crc32c(0, in.p + HEAD, in.len - HEAD)) {
         return E_CORRUPT;
     }
-    if (rd_u32(&r) != VERSION) {
+    const uint32_t version = rd_u32(&r);
+    c->required_version = version == FILE_VERSION_FIRST ? 0 : (uint8_t)version;
+    if (!feature_reads_file(version)) {
         return E_UNSUPPORTED;
     }
     c->raft_index = rd_u64(&r);
@@ -120,8 +125,10 @@ int checkpoint_load(const char *dir, struct checkpoint *c, struct errmsg *e)
     }
     rc = checkpoint_decode(slice_of(bytes, n), c);
     if (rc == E_UNSUPPORTED) {
-        return err_set(e, rc, "the state in \"%s\" was written by a newer version of Rollcall",
-                       dir);
+        return err_set(e, rc,
+                       "the state in \"%s\" was written by a newer version of Rollcall: it needs "
+                       "feature version %u, and this program has %u. Install the newer release",
+                       dir, c->required_version, FEATURE_VERSION);
     }
     return rc == 0 ? 0 : err_set(e, rc, "\"%s/%s\" is corrupt. " DATA_CURE, dir, NAME);
 }

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/log/log.h"
@@ -114,6 +115,7 @@ static void switch_over(struct reg *r, struct fresh *f, const struct state *s)
     data_forget(r->dir, old_numbers[0]);
     data_forget(r->dir, old_numbers[1]); /* another one only if a checkpoint has failed */
     r->state = *s;
+    rules_load(r, f->pin);
     snapshot_on_new_tables(r);
     history_on_new_tables(r);
     erasure_on_new_tables(r);
@@ -139,6 +141,11 @@ static int install_settle(struct reg *r, struct fresh *f, const struct state *s,
 {
     pthread_mutex_lock(&r->storage->durable_lock); /* no checkpoint is under way */
     turn_take(&r->turn);
+    const uint8_t received = rules_stored(f->pin);
+    f->c.required_version = MAX(r->storage->durable.required_version, received);
+    if (f->c.required_version < FEATURE_FILE_VERSIONS) {
+        f->c.required_version = 0;
+    }
     int rc = checkpoint_store(r->dir, &f->c, e);
     if (rc == 0) {
         store_reset_recent(r);

@@ -134,6 +134,7 @@ void test_api_init(struct test_api *t)
         .bind = "0.0.0.0",
         .version = "2.1.0",
         .revision = "0123456789",
+        .release = "9.8.7",
         .build_date = "2025-01-01T00:00:00Z",
         .domain = "consul.",
         .kv_value_max = 512 * 1024,

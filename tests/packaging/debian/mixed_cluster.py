@@ -7,6 +7,7 @@ directory. A version that cannot read newer data must say so, and then starts wi
 import functools
 
 from tests.support.harness import until
+from tests.support.releases import finalize
 
 LARGE_VALUE = "x" * 400_000
 HASH_INTERVAL = 1024  # log entries between two comparisons of the state hash
@@ -164,10 +165,9 @@ def check_snapshot_transfer(servers, leader, receiver):
 
 def check_mixed_cluster(cluster, this, other):
     """cluster is the fixture. this and other are the paths of the programs."""
-    servers = cluster(own_addresses=True, binary=this)
+    servers = cluster(own_addresses=True, binary=other)
     first, second, _ = servers
-    for node in servers[1:]:
-        restart_as(servers, node, other)
+    restart_as(servers, first, this)
     check_each_server_leads(servers)
     check_shared_ids(servers)
     check_state_hashes(servers)
@@ -183,6 +183,7 @@ def check_mixed_cluster(cluster, this, other):
 
     # After the upgrade, all routes apply, and deregistered IDs are remembered across restarts.
     restart_as(servers, first, this)
+    finalize(first)
     wait_same_routes(servers, [6])
     assert share_service_id(first, "upgraded"), "the upgraded cluster does not distinguish hosts"
     for node in servers:

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.harness import until
+from tests.support.releases import finalize
 from tests.system.client_agents.watches import Requests, assert_woken, watch_paths
 
 pytestmark = pytest.mark.ci
@@ -10,7 +11,7 @@ pytestmark = pytest.mark.ci
 
 def test_consumers_are_incomplete_with_an_old_agent(cluster, client_agent, binary, previous_binary):
     servers = cluster()
-    agent = client_agent(servers)
+    agent = client_agent(servers, binary=previous_binary)
 
     def completeness():
         return {each.get("/v1/x/list/readers")["Lookups"]["Complete"] for each in servers}
@@ -57,6 +58,7 @@ def test_connected_agent_gets_the_new_features_after_the_upgrade(
 
     old.binary = str(binary)
     old.restart()
+    finalize(new)
     until("the new version", lambda: new.get("/v1/x/list/readers")["Lookups"]["Complete"])
     until("the new connection", lambda: len(agent.logged("Connected to a server")) > 1)
     with Requests(agent, watch_paths(agent, 300)) as watches:

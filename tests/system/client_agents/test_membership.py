@@ -33,6 +33,7 @@ def test_members_lists_an_agent_as_consul_does(server, client_agent):
     member = next(each for each in agent.get("/v1/agent/members") if each["Name"] == "host")
     assert (member["Addr"], member["Port"], member["Status"]) == ("127.0.0.1", 8301, ALIVE)
     assert member["Tags"].pop("build")
+    assert f"Rollcall v{member['Tags'].pop('rollcall')}" in agent.output("version")
     assert member["Tags"] == {
         "dc": "dc1",
         "id": node_id(agent),

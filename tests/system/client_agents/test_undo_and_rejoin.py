@@ -131,14 +131,15 @@ def test_move_is_no_deregistration(leader, client_agent):
 
 
 @pytest.mark.ci
-def test_previous_release_reads_the_state_and_has_no_undo(leader, agent, previous_binary):
+def test_agent_of_the_previous_release_has_no_undo(leader, agent, previous_binary):
+    agent.stop()
+    (agent.data_dir / "local-state.bin").unlink()
+    agent.binary = previous_binary
+    start(agent)
     for name in ("web", "old"):
         register(agent, name)
     agent.put("/v1/agent/service/deregister/old")
     wait_synced(agent)
-    agent.stop()
-    agent.binary = previous_binary
-    start(agent)
     assert set(agent.get("/v1/agent/services")) == {"web"}
     leader.put("/v1/x/deregister", {"Service": "web"})
     until("the removal", lambda: not agent.get("/v1/agent/services"))

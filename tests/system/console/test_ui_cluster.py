@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.browser import TIMEOUT_S, element
 from tests.support.harness import MANAGEMENT_TOKEN, until
+from tests.support.releases import start_upgraded
 from tests.system.console.helpers import timestamp
 from tests.system.console.ui import NO_LEADER, UI_ENABLED, Console, register
 from tests.system.migration.consul_stand_in import ConsulStandIn
@@ -266,9 +267,11 @@ def test_login_uses_the_local_tokens(acl_ui, browser):
 
 def test_login_is_remembered_for_the_tab_on_request(acl_ui, browser):
     def stored():
-        return browser.run("""[location.href, document.cookie, JSON.stringify(localStorage),
+        return browser.run(
+            """[location.href, document.cookie, JSON.stringify(localStorage),
             document.documentElement.outerHTML].join().includes(SECRET) ? 'elsewhere'
-            : JSON.stringify(sessionStorage).includes(SECRET)""".replace("SECRET", repr(secret)))
+            : JSON.stringify(sessionStorage).includes(SECRET)""".replace("SECRET", repr(secret))
+        )
 
     def log_in_and_reload(remember):
         if remember:
@@ -319,3 +322,21 @@ def test_a_migration_shows_its_progress_and_errors(acl_ui, browser, tmp_path):
         ui.wait_text("Consul accepts writes", ".banner.migration")
         ui.server.output("follow", "stop")
     browser.wait(f"!{element('.banner.migration')} && !{element('#migration')}")
+
+
+def test_an_upgrade_is_finalized(server, client_agent, module_browser):
+    browser = module_browser
+    node = start_upgraded(server, config=UI_ENABLED)
+    client_agent(node, name="agent")
+    release = node.get("/v1/status/cluster")["Servers"][0]["Release"]
+    ui = Console(browser, node)
+    ui.load("#/servers")
+    ui.wait_text("The upgrade is not finalized", ".banner.upgrade")
+    ui.wait_text(release, "table.servers")
+    for text in ("Possible", "In 71 h 59 min", f"1 on {release}", "blocking queries"):
+        ui.wait_text(text, "#upgrade")
+    ui.open_dialog("Finalize", "#upgrade")
+    confirm(ui, "finalize", "Finalize")
+    ui.wait_text("Not possible", "#upgrade")
+    browser.wait(f"!{element('.banner.upgrade')}")
+    ui.assert_no_errors()

@@ -1,17 +1,16 @@
 """The server opens the data directories of earlier versions without losing data.
 
-data/ has two archives for each format in docs/guides/upgrades.md: one after a graceful shutdown,
+data/ has two archives for each earlier format in docs/guides/upgrades.md: one after a graceful shutdown,
 and one after SIGKILL. Each has the service w1, and the keys kept/0 to kept/149 except kept/7.
 The archives come from another machine, so the server must discard the state that was not synced
 and replay it from the Raft log.
 """
 
-import subprocess
-from pathlib import Path
-
 import pytest
 
-ARCHIVES = sorted(Path(__file__).with_name("data").glob("*.tar.xz"))
+from tests.support import releases
+
+ARCHIVES = sorted(releases.ARCHIVES.glob("*.tar.xz"))
 assert ARCHIVES
 
 
@@ -26,10 +25,11 @@ def assert_has_archived_data(node):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: path.name.removesuffix(".tar.xz"))
 def test_earlier_data_format_opens_and_accepts_writes(disk_path, server, archive):
     data_dir = disk_path / archive.name
-    data_dir.mkdir(mode=0o700)
-    subprocess.run(["tar", "-C", data_dir, "-xJf", archive], check=True)
+    releases.unpack(archive, data_dir)
     node = server(config={"data_dir": str(data_dir)})
     assert_has_archived_data(node)
+    assert node.get(releases.STATUS)["RollbackPossible"] == ("format-3" in archive.name)
+    releases.finalize(node)
     node.put("/v1/kv/new", b"1")
     node.kill()
     node.start()

@@ -74,18 +74,21 @@ static void the_messages_of_an_agent_survive_encoding(void **state)
         .reconnect_timeout_ms = 6,
         .serf_port = 8301,
         .flags = AGENT_HELLO_SAME_CLUSTER,
+        .release = SLICE_LIT("9.8.7"),
         .datacenter = SLICE_LIT("dc1"),
         .version = SLICE_LIT("1.16.4"),
         .node = {.name = SLICE_LIT("host"), .address = SLICE_LIT("10.0.0.7")},
         .tokens = {SLICE_LIT("agent"), SLICE_LIT("default"), SLICE_LIT("dns")}};
     agent_hello_encode(&payload, &hello);
     struct agent_hello decoded;
-    for (size_t cut = 0; cut < payload.len - 1; cut++) {
+    const size_t before_flags = payload.len - hello.release.len - sizeof(uint32_t) - 1;
+    for (size_t cut = 0; cut < before_flags; cut++) {
         assert_int_equal(agent_hello_decode(slice_of(payload.p, cut), &decoded), E_PROTO);
     }
-    /* An older agent sends no flags. */
-    assert_int_equal(agent_hello_decode(slice_of(payload.p, payload.len - 1), &decoded), 0);
+    /* An older agent sends no flags and no release. */
+    assert_int_equal(agent_hello_decode(slice_of(payload.p, before_flags), &decoded), 0);
     assert_int_equal(decoded.flags, 0);
+    assert_true(slice_is(decoded.release, "0.1.0"));
     assert_round_trip(&payload, recode_hello);
     agent_tunnel_hello_encode(&payload, &(struct agent_tunnel_hello){.ticket = {1, 2, 3}});
     assert_codec(&payload, recode_tunnel_hello);

@@ -187,6 +187,7 @@ static struct wire_hello some_hello(void)
     h.expect = 3;
     h.non_voter = true;
     h.rules = FEATURE_VERSION;
+    strcpy(h.release, "9.8.7");
     h.sole = true;
     h.stream_index = 1234567890123;
     strcpy(h.shared, "domain=consul.\n");
@@ -204,6 +205,7 @@ static void assert_hello_equal(const struct wire_hello *a, const struct wire_hel
     assert_memory_equal(a->cluster, b->cluster, sizeof a->cluster);
     assert_string_equal(a->node_id, b->node_id);
     assert_string_equal(a->name, b->name);
+    assert_string_equal(a->release, b->release);
     assert_string_equal(a->datacenter, b->datacenter);
     assert_string_equal(a->host, b->host);
     assert_int_equal(a->port, b->port);
@@ -231,13 +233,14 @@ static void a_hello_comes_back_and_every_part_of_it_is_refused(void **state)
     assert_true(b.len <= FRAME_FIRST_MAX);
     assert_int_equal(decode_hello(buf_slice(&b), &got), 0);
     assert_hello_equal(&got, &h);
-    /* Older versions end before the rules, the copy, the settings, or the random number. */
-    const size_t without_rules = b.len - 1;
+    /* Older versions end before the release, the rules, the copy, the settings or the nonce. */
+    const size_t without_release = b.len - strlen(h.release) - 4;
+    const size_t without_rules = without_release - 1;
     const size_t without_copy = without_rules - 2 * sizeof(uint64_t);
     const size_t without_shared = without_copy - strlen(h.shared) - 4;
     for (size_t n = 0; n < b.len; n++) {
-        bool older = n == without_rules || n == without_copy || n == without_shared ||
-                     n == without_shared - KEYRING_NONCE;
+        bool older = n == without_release || n == without_rules || n == without_copy ||
+                     n == without_shared || n == without_shared - KEYRING_NONCE;
         assert_int_equal(decode_hello(slice_of(b.p, n), &got), older ? 0 : E_PROTO);
     }
     buf_add_str(&b, "what a later version says more");
@@ -275,6 +278,7 @@ static void the_largest_hello_opens_a_connection(void **state)
     memset(h.datacenter, 'd', sizeof h.datacenter - 1);
     memset(h.host, 'h', sizeof h.host - 1);
     memset(h.version, 'v', sizeof h.version - 1);
+    memset(h.release, 'r', sizeof h.release - 1);
     memset(h.shared, 's', sizeof h.shared - 1);
     struct wire_hello got;
     struct buf b = BUF_INIT;

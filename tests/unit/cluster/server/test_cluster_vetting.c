@@ -284,6 +284,7 @@ static struct agent_hello valid_hello(void)
         .feature_version = FEATURE_VERSION,
         .datacenter = SLICE_LIT("dc1"),
         .version = SLICE_LIT("1.16.4"),
+        .release = SLICE_LIT("9.8.7"),
         .node = {
             .id = SLICE_LIT(ACCESSOR), .name = SLICE_LIT("host"), .address = SLICE_LIT("fd00::7")}};
 }
@@ -307,6 +308,7 @@ static void a_refused_hello_names_the_setting(void **state)
     ASSERT_REFUSED(hello.node.address = SLICE_LIT("0.0.0.0"), "advertise_addr");
     ASSERT_REFUSED(hello.node.meta.raw = SLICE_LIT("\1\0\0\0\0\0"), "node_meta");
     ASSERT_REFUSED(hello.node.locality = SLICE_LIT("{"), "locality");
+    ASSERT_REFUSED(hello.release = SLICE_LIT("\033[2J"), "version");
     ASSERT_REFUSED(hello.datacenter = SLICE_LIT("dc2"), "datacenter");
     ASSERT_REFUSED(hello.node.name = SLICE_LIT("other"), "certificate");
 }

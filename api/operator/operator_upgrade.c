@@ -1,0 +1,172 @@
+/* /v1/operator/upgrade: the state of an upgrade, and its finalization.
+ *
+ * The status uses only this server's view, so it is also available without a leader.
+ * raft/membership/upgrade.h has the rules. */
+#include <sys/param.h>
+
+#include "api/endpoints/common.h"
+#include "api/endpoints/handlers.h"
+#include "base/text/json.h"
+#include "registry/feature.h"
+#include "registry/members.h"
+
+enum { RELEASES_MAX = 16 }; /* agents of further releases are counted as unknown */
+
+/* The features that a finalization enables. docs/guides/upgrades.md has the details. */
+static const struct {
+    uint8_t version;
+    const char *text;
+} features[] = {
+    {FEATURE_CLUSTER_SESSIONS, "Failure confirmation, cluster-owned sessions and merging restores"},
+    {FEATURE_ERASING_PURGE, "Erasure of purged data, and cluster events"},
+    {FEATURE_GATEWAY_POLICY, "The gateway policy, and routes from base paths"},
+    {FEATURE_CLIENT_AGENTS, "Client agents"},
+    {FEATURE_MIGRATION, "Following Consul, ACL replication and the gateway fallback"},
+    {FEATURE_WRITE_SCOPE, "Authorization of writes whose target changes its owner meanwhile"},
+    {FEATURE_SHARED_TUNNELS, "More than 256 forwarded blocking queries for each client agent"},
+    {FEATURE_AGENT_REMOVALS, "Undo, zones and lookup statistics through client agents"},
+    {FEATURE_RESTORE_RECOVERY, "Restores into an empty cluster or a secondary datacenter"},
+    {FEATURE_WAN_KEYRING, "Key changes and identity checks across datacenters"},
+    {FEATURE_CONSUL_TOPOLOGY, "Safety checks for a migration from Consul"},
+};
+
+static void upgrade_put_features(struct json *j, uint8_t active)
+{
+    json_key(j, "WaitingFeatures");
+    json_arr(j);
+    for (size_t i = 0; active != 0 && i < sizeof features / sizeof features[0]; i++) {
+        if (features[i].version > active) {
+            json_str(j, slice_str(features[i].text));
+        }
+    }
+    json_arr_end(j);
+}
+
+static void upgrade_put_servers(struct json *j, const struct reg_cluster_view *view)
+{
+    json_key(j, "Servers");
+    json_arr(j);
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        if (server->configured || server->status == REG_SERVER_ALIVE) {
+            json_obj(j);
+            json_put_cstr(j, "Name", server->name);
+            json_put_cstr(j, "Address", server->address);
+            json_put_cstr(j, "Release", server->release);
+            json_put_u64(j, "FeatureVersion", server->feature_version);
+            json_put_bool(j, "Reachable", server->status == REG_SERVER_ALIVE && !server->refuses);
+            json_obj_end(j);
+        }
+    }
+    json_arr_end(j);
+}
+
+struct release_counts {
+    struct slice releases[RELEASES_MAX]; /* the first is empty, for an unknown release */
+    uint64_t agents[RELEASES_MAX];
+    unsigned n;
+};
+
+static void upgrade_count_agent(struct release_counts *counts, struct slice release)
+{
+    unsigned i = 0;
+    while (i < counts->n && !slice_eq(counts->releases[i], release)) {
+        i++;
+    }
+    if (i == counts->n && i < RELEASES_MAX) {
+        counts->releases[counts->n++] = release;
+    }
+    counts->agents[i < RELEASES_MAX ? i : 0]++;
+}
+
+static void upgrade_put_agents(struct api_req *r, struct json *j, bool knows_releases)
+{
+    struct release_counts counts = {.releases = {SLICE_LIT("")}, .n = 1};
+    struct reg_iter nodes;
+    struct reg_node node;
+    struct reg_member agent;
+    reg_read_begin(r->reader);
+    const struct acl *filter = reg_read_as(r->reader, NULL); /* the counts name no node */
+    reg_nodes(r->reader, &nodes);
+    while (reg_nodes_next(&nodes, &node)) {
+        if (reg_member_read(r->reader, &node, &agent)) {
+            upgrade_count_agent(&counts, knows_releases ? agent.settings.release : SLICE_LIT(""));
+        }
+    }
+    reg_iter_end(&nodes);
+    json_key(j, "ClientAgents");
+    json_arr(j);
+    for (unsigned i = 0; i < counts.n; i++) {
+        if (counts.agents[i] > 0) {
+            json_obj(j);
+            json_put_str(j, "Release", counts.releases[i]);
+            json_put_u64(j, "Count", counts.agents[i]);
+            json_obj_end(j);
+        }
+    }
+    json_arr_end(j);
+    (void)reg_read_as(r->reader, filter); /* returns the NULL from above */
+    reg_read_end(r->reader);
+}
+
+/* Returns the version that a finalization enables. Another server may run a newer release. */
+static uint8_t upgrade_newest_version(const struct reg_cluster_view *view)
+{
+    return MAX(view->feature_version, (uint8_t)FEATURE_VERSION);
+}
+
+void operator_upgrade_get(struct api_req *r)
+{
+    const struct reg_cluster_view *view = handler_cluster(r);
+    const uint8_t active = reg_rules(r->server->store);
+    const uint8_t newest = upgrade_newest_version(view);
+    const bool is_pending = active >= FEATURE_HISTORY && active < newest;
+    struct json j = json_to(api_buf(r));
+    json_obj(&j);
+    json_put_u64(&j, "ActiveFeatureVersion", active);
+    json_put_u64(&j, "SupportedFeatureVersion", newest);
+    json_put_bool(&j, "Finalized", active == newest);
+    json_put_bool(&j, "RollbackPossible", is_pending);
+    json_put_cstr(&j, "BlockedBy", active == newest ? "" : view->not_finalizable);
+    if (is_pending && view->finalize_wait_s == REG_FINALIZE_NEVER) {
+        json_put_cstr(&j, "AutoFinalize", "never");
+    } else if (is_pending) {
+        json_put_duration(&j, "AutoFinalize", (int64_t)view->finalize_wait_s * 1000000000);
+    }
+    upgrade_put_features(&j, active);
+    upgrade_put_servers(&j, view);
+    upgrade_put_agents(r, &j, reg_member_releases_are_known(view));
+    json_obj_end(&j);
+    api_reply_json(r, buf_slice(j.b));
+}
+
+static void upgrade_reply_blocked(struct api_req *r, const char *servers)
+{
+    api_reply_error(r, 409,
+                    "Cannot finalize the upgrade: %s. Upgrade and start every server, or remove a "
+                    "lost one with `rollcall force-leave`",
+                    servers);
+}
+
+static void on_finalized(struct api_req *r, const struct reg_cluster_req *q)
+{
+    if (q->code == 0) {
+        operator_upgrade_get(r);
+    } else if (q->code == E_INVAL) {
+        upgrade_reply_blocked(r, q->why.text);
+    } else {
+        handler_cluster_failed(r, q);
+    }
+}
+
+void operator_upgrade_finalize(struct api_req *r)
+{
+    const struct reg_cluster_view *view = handler_cluster(r);
+    if (r->server->cluster == NULL || reg_rules(r->server->store) == upgrade_newest_version(view)) {
+        operator_upgrade_get(r);
+    } else if (view->not_finalizable[0] != '\0') { /* an older leader would not name the servers */
+        upgrade_reply_blocked(r, view->not_finalizable);
+    } else {
+        api_cluster(r, &(struct reg_cluster_req){.op = REG_CLUSTER_FINALIZE}, on_finalized);
+    }
+}

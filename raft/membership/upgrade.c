@@ -1,0 +1,284 @@
+/* Finalization has three steps. The leader records its own feature version, which raises the
+ * version of its entries. An idle leader then proposes an empty entry (propose_sweep()). Each
+ * follower records the version when that entry arrives.
+ *
+ * The delay of the automatic finalization is not stored, because the previous release would keep an
+ * outdated time through a rollback. Each server counts its own delay and reports the rest in its
+ * status. The leader waits for all of them. */
+#include "raft/membership/upgrade.h"
+
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "base/log/log.h"
+#include "raft/core.h"
+#include "registry/storage/upgrade.h"
+
+enum {
+    RECORD_RETRY_MS = 1000,
+    FOLLOWERS_WAIT_MS = 3000, /* for slow followers, before the operator gets the response */
+    SILENCE_MAX_MS = 1000     /* a server that has been silent for longer is unreachable */
+};
+
+void upgrade_init(struct repl *repl)
+{
+    repl->upgrade.recorded = reg_required_version(repl->options.store);
+    repl->upgrade.since_ms = core_now_ms(repl);
+    repl_set_auto_finalize(repl, repl->options.auto_finalize_s);
+    if (repl->peers != NULL) {
+        peers_require_version(repl->peers, repl->upgrade.recorded);
+    }
+}
+
+void repl_set_auto_finalize(struct repl *repl, uint32_t delay_s)
+{
+    atomic_store(&repl->upgrade.delay_s, delay_s);
+}
+
+/* ---- the version of entries ---- */
+
+/* Returns the version that all members support. A member that has not connected since this server
+ * started supports the active version. */
+static uint8_t upgrade_common_version(const struct repl *repl)
+{
+    const struct raft_configuration *members = &repl->raft.configuration;
+    uint8_t common = FEATURE_VERSION;
+    for (unsigned i = 0; i < members->n && repl->peers != NULL; i++) {
+        if (members->servers[i].id != repl->options.id) {
+            const struct peer *peer = peers_find(repl->peers, members->servers[i].id);
+            const bool is_known = peer != NULL && peer->has_hello;
+            common = MIN(common, is_known ? peer->hello.rules : reg_rules(repl->options.store));
+        }
+    }
+    return common;
+}
+
+uint8_t upgrade_entry_version(const struct repl *repl)
+{
+    const uint8_t active = reg_rules(repl->options.store);
+    const uint8_t common = upgrade_common_version(repl);
+    const uint8_t version = feature_upgrade_is_pending(active) ? MIN(active, common) : common;
+    return MAX(version, repl->upgrade.recorded);
+}
+
+int upgrade_record(struct repl *repl, uint8_t version, struct errmsg *e)
+{
+    struct upgrade *upgrade = &repl->upgrade;
+    if (version < FEATURE_FILE_VERSIONS || version <= upgrade->recorded) {
+        return 0;
+    }
+    if (core_now_ms(repl) < upgrade->retry_ms) {
+        return err_set(e, E_IO, "the leader cannot write to its data directory; see its log");
+    }
+    struct errmsg why;
+    const int rc = repl->options.sync ? reg_require_version(repl->options.store, version, &why) : 0;
+    if (rc != 0) {
+        upgrade->retry_ms = core_now_ms(repl) + RECORD_RETRY_MS;
+        log_error("raft", "Cannot record the feature version, will retry: version=%u error=\"%s\"",
+                  version, why.text);
+        return err_set(e, rc, "%s", why.text);
+    }
+    upgrade->recorded = version;
+    if (repl->peers != NULL) {
+        peers_require_version(repl->peers, version);
+    }
+    return 0;
+}
+
+bool upgrade_admits(struct repl *repl, const struct raft_message *message)
+{
+    const struct raft_append_entries *append = &message->append_entries;
+    uint8_t version = 0;
+    for (unsigned i = 0; message->type == RAFT_IO_APPEND_ENTRIES && i < append->n_entries; i++) {
+        const struct raft_entry *entry = &append->entries[i];
+        struct reg_batch batch;
+        if (entry->type == RAFT_COMMAND &&
+            reg_batch_open(slice_of(entry->buf.base, entry->buf.len), &batch) == 0) {
+            version = MAX(version, batch.rules);
+        }
+    }
+    if (version > FEATURE_VERSION) {
+        vetting_refuse(repl, message->server_id, "a log entry needs a newer release of Rollcall");
+        return false;
+    }
+    return upgrade_record(repl, version, NULL) == 0;
+}
+
+/* ---- the conditions of a finalization ---- */
+
+uint32_t upgrade_wait_s(const struct repl *repl)
+{
+    const uint32_t delay_s = atomic_load(&repl->upgrade.delay_s);
+    const uint64_t passed_s = (core_now_ms(repl) - repl->upgrade.since_ms) / 1000;
+    return delay_s == REG_FINALIZE_NEVER ? delay_s : delay_s - (uint32_t)MIN(passed_s, delay_s);
+}
+
+/* Returns true for a member, and for a server that waits to become one. */
+static bool upgrade_concerns(const struct reg_server *server)
+{
+    return server->configured || server->status == REG_SERVER_ALIVE;
+}
+
+static bool upgrade_is_older(const struct reg_cluster_view *view, const struct reg_server *server)
+{
+    return server->feature_version != 0 && server->feature_version < view->feature_version;
+}
+
+/* Returns the reason why @server prevents a finalization, or NULL. An unreachable server may be in
+ * the middle of a rollback. */
+static const char *upgrade_obstacle(const struct reg_cluster_view *view,
+                                    const struct reg_server *server)
+{
+    if (server->status != REG_SERVER_ALIVE || server->stopping || server->refuses ||
+        server->last_contact_ms > SILENCE_MAX_MS) {
+        return server->self ? "is stopping" : "is unreachable";
+    }
+    return upgrade_is_older(view, server) ? "runs an earlier release" : NULL;
+}
+
+void upgrade_judge(struct reg_cluster_view *view)
+{
+    char *text = view->not_finalizable;
+    size_t length = 0;
+    text[0] = '\0';
+    view->finalize_wait_s = 0;
+    view->feature_version = 0;
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        if (upgrade_concerns(server)) {
+            view->finalize_wait_s = MAX(view->finalize_wait_s, server->finalize_wait_s);
+            view->feature_version = MAX(view->feature_version, server->feature_version);
+        }
+    }
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        const char *obstacle = upgrade_concerns(server) ? upgrade_obstacle(view, server) : NULL;
+        if (obstacle != NULL && length < REG_WHY) {
+            length += (size_t)snprintf(
+                text + length, REG_WHY - length, "%s%s %s", length == 0 ? "" : ", ",
+                server->name[0] != '\0' ? server->name : server->address, obstacle);
+        }
+    }
+}
+
+/* ---- finalization ---- */
+
+static int upgrade_begin(struct repl *repl, const char *cause, struct errmsg *e)
+{
+    view_rebuild(repl); /* a server may have changed since the last beat */
+    if (repl->view.not_finalizable[0] != '\0') {
+        return err_set(e, E_INVAL, "%s", repl->view.not_finalizable);
+    }
+    const int rc = upgrade_record(repl, FEATURE_VERSION, e);
+    if (rc == 0) {
+        log_info("raft", "Finalizing the upgrade: cause=%s", cause);
+    }
+    return rc;
+}
+
+static void upgrade_respond(struct upgrade *upgrade, int code, const char *why)
+{
+    members_reply(upgrade->request, upgrade->call, code, why);
+    upgrade->request = NULL;
+    upgrade->call = NULL;
+    upgrade->applied_index = 0;
+}
+
+void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request, struct peer_call *call)
+{
+    struct upgrade *upgrade = &repl->upgrade;
+    struct errmsg why = {"another request is finalizing the upgrade"};
+    int rc = upgrade->request != NULL || upgrade->call != NULL ? E_BUSY : 0;
+    if (rc == 0 && upgrade->recorded < FEATURE_VERSION) {
+        rc = upgrade_begin(repl, "operator", &why);
+    }
+    if (rc != 0) {
+        members_reply(request, call, rc, why.text);
+        return;
+    }
+    upgrade->request = request;
+    upgrade->call = call;
+}
+
+void upgrade_release_waiter(struct repl *repl)
+{
+    upgrade_respond(
+        &repl->upgrade, E_UNKNOWN,
+        "the leader changed during the finalization; repeat it, and roll no server back");
+}
+
+static bool upgrade_followers_have(const struct repl *repl, uint64_t index)
+{
+    const struct peer *peer;
+    for (unsigned i = 0; repl->peers != NULL && (peer = peers_at(repl->peers, i)) != NULL; i++) {
+        if (peer->state == PEER_ALIVE && peer->status.applied_index < index) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void upgrade_step_waiter(struct repl *repl, uint8_t active)
+{
+    struct upgrade *upgrade = &repl->upgrade;
+    if (active < FEATURE_VERSION) {
+        if (!core_leads(repl)) {
+            upgrade_release_waiter(repl);
+        }
+        return;
+    }
+    if (upgrade->applied_index == 0) {
+        upgrade->applied_index = repl->raft.last_applied;
+        upgrade->applied_ms = core_now_ms(repl);
+    }
+    if (core_now_ms(repl) >= upgrade->applied_ms + FOLLOWERS_WAIT_MS ||
+        (fsm_committed(&repl->machine.fsm) >= upgrade->applied_index &&
+         upgrade_followers_have(repl, upgrade->applied_index))) {
+        upgrade_respond(upgrade, 0, "");
+    }
+}
+
+static void upgrade_step_delay(struct repl *repl)
+{
+    const struct reg_cluster_view *view = &repl->view;
+    for (unsigned i = 0; i < view->n; i++) {
+        if (upgrade_concerns(&view->servers[i]) && upgrade_is_older(view, &view->servers[i])) {
+            repl->upgrade.since_ms = core_now_ms(repl);
+        }
+    }
+    if (repl->upgrade.recorded < FEATURE_VERSION && status_leads_with_store(repl) &&
+        view->not_finalizable[0] == '\0' && view->finalize_wait_s == 0 &&
+        upgrade_wait_s(repl) == 0) {
+        (void)upgrade_begin(repl, "auto_finalize", NULL); /* the next step tries again */
+    }
+}
+
+static void upgrade_log(struct upgrade *upgrade, uint8_t active)
+{
+    if (feature_upgrade_is_pending(active) && upgrade->recorded < FEATURE_VERSION) {
+        log_info("raft",
+                 "The upgrade is not finalized, so a rollback is possible and new features are "
+                 "off. See `rollcall operator upgrade status`: active_version=%u "
+                 "supported_version=%u",
+                 active, FEATURE_VERSION);
+    } else if (active == FEATURE_VERSION && feature_upgrade_is_pending(upgrade->logged)) {
+        log_info("raft", "The upgrade is finalized: active_version=%u", active);
+    }
+    upgrade->logged = active;
+}
+
+void upgrade_step(struct repl *repl)
+{
+    struct upgrade *upgrade = &repl->upgrade;
+    const uint8_t active = reg_rules(repl->options.store);
+    (void)upgrade_record(repl, active, NULL); /* after a state transfer; a failure is logged */
+    if (active != upgrade->logged) {
+        upgrade_log(upgrade, active);
+    }
+    if (feature_upgrade_is_pending(active)) {
+        upgrade_step_delay(repl);
+    }
+    if (upgrade->request != NULL || upgrade->call != NULL) {
+        upgrade_step_waiter(repl, active);
+    }
+}

@@ -1,0 +1,140 @@
+"""An upgraded cluster keeps its feature version until the upgrade is finalized.
+
+tests/packaging/debian/test_rollback.py runs the previous release itself.
+"""
+
+import json
+import re
+import struct
+
+import pytest
+
+from tests.support.harness import MANAGEMENT_TOKEN, until
+from tests.support.releases import (
+    FINALIZE,
+    PREVIOUS_VERSION,
+    STATUS,
+    finalize,
+    start_upgraded,
+    wait_finalizable,
+)
+from tests.system.tls.peer_protocol import crc32c
+
+FILE_VERSION_OFFSET = 12  # in state/checkpoint
+
+
+def gauges(node):
+    text = node.request("GET", "/v1/agent/metrics?format=prometheus").text
+    return {
+        name: int(value) for name, value in re.findall(r"(?m)^rollcall_upgrade_(\w+) (\d+)", text)
+    }
+
+
+def checkpoint_version(node):
+    content = (node.data_dir / "state/checkpoint").read_bytes()
+    return struct.unpack_from("<I", content, FILE_VERSION_OFFSET)[0]
+
+
+def release_of(node):
+    return json.loads(node.output("version", "-format=json"))["Rollcall"]
+
+
+def join(server, first, name, **config):
+    config = {"bootstrap_expect": None, "retry_join": [first.server_address], **config}
+    return server(name=name, config=config)
+
+
+def test_new_cluster_is_finalized(server, client_agent):
+    node = server()
+    agent = client_agent(node)
+    status = agent.get(STATUS)
+    assert status["Finalized"] and not status["RollbackPossible"] and not status["WaitingFeatures"]
+    assert checkpoint_version(node) == status["ActiveFeatureVersion"] > PREVIOUS_VERSION
+    assert status["ClientAgents"] == [{"Release": release_of(node), "Count": 1}]
+    assert "is finalized" in agent.output("operator", "upgrade", "finalize")
+    assert not node.logged("upgrade is")
+
+    header, *rows = (line.split() for line in agent.output("members").splitlines())
+    assert [dict(zip(header, row, strict=True))["Rollcall"] for row in rows] == [
+        release_of(node)
+    ] * 2
+    assert {row[header.index("Build")] for row in rows} == {"2.1.0"}
+
+
+def test_upgrade_waits_for_the_operator(server):
+    node = start_upgraded(server, acl=True)
+    node.put("/v1/kv/key", "value")
+    node.restart()
+    status = node.get(STATUS)
+    assert (status["ActiveFeatureVersion"], status["RollbackPossible"]) == (PREVIOUS_VERSION, True)
+    assert status["AutoFinalize"].startswith(("72h", "71h")) and status["WaitingFeatures"]
+    assert gauges(node) == {"active_feature_version": PREVIOUS_VERSION, "pending": 1}
+    assert checkpoint_version(node) == 1
+    assert node.get("/v1/status/cluster")["UpgradePending"]
+    assert node.logged("The upgrade is not finalized")
+    text = node.output("operator", "upgrade", "status")
+    assert re.search(r"Rollback: +possible", text) and release_of(node) in text
+    assert json.loads(node.output("operator", "upgrade", "status", "-format=json"))["Servers"]
+
+    reader = node.create_token('operator = "read"')
+    assert "403" in node.output("operator", "upgrade", "finalize", token=reader, status=1)
+    assert not node.get(STATUS, token=reader)["Finalized"]
+    assert "is finalized" in node.output("operator", "upgrade", "finalize", token=MANAGEMENT_TOKEN)
+    supported = status["SupportedFeatureVersion"]
+    assert gauges(node) == {"active_feature_version": supported, "pending": 0}
+    assert checkpoint_version(node) == supported
+    node.wait_logged("The upgrade is finalized")
+    node.kill()
+    node.start()
+    assert node.get(STATUS)["Finalized"] and checkpoint_version(node) == supported
+
+
+def test_data_of_a_later_release_is_refused_unchanged(server):
+    node = server()
+    supported = node.get(STATUS)["SupportedFeatureVersion"]
+    node.stop()
+    path = node.data_dir / "state/checkpoint"
+    content = path.read_bytes()
+    body = struct.pack("<I", supported + 1) + content[FILE_VERSION_OFFSET + 4 :]
+    later = content[: FILE_VERSION_OFFSET - 4] + struct.pack("<I", crc32c(body)) + body
+    path.write_bytes(later)
+    node.start(wait=False)
+    assert node.wait_exit() == 1
+    assert node.logged(f"needs feature version {supported + 1}, and this program has {supported}")
+    assert path.read_bytes() == later
+
+
+def test_unreachable_server_prevents_the_finalization(server):
+    first = start_upgraded(server)
+    second, third = (join(server, first, name) for name in ("second", "third"))
+    third.kill()
+    until("the failure", lambda: second.get(STATUS)["BlockedBy"] == "third is unreachable")
+    response = second.request("POST", FINALIZE)
+    assert response.status == 409 and "third is unreachable" in response.text
+    third.start()
+    assert checkpoint_version(first) == 1
+    finalize(second)
+    for node in (first, second, third):
+        until(f"the version of {node.name}", lambda node=node: checkpoint_version(node) > 1)
+
+
+def test_every_server_must_permit_the_automatic_finalization(server):
+    first = start_upgraded(server, config={"upgrade": {"auto_finalize": "never"}})
+    second = join(server, first, "second", upgrade={"auto_finalize": "never"})
+    wait_finalizable(first)
+    first.config["upgrade"]["auto_finalize"] = "0s"
+    first.reload()
+    for number in range(20):
+        first.put("/v1/kv/key", str(number))
+    assert first.get(STATUS)["AutoFinalize"] == "never"
+    second.config["upgrade"]["auto_finalize"] = "1s"
+    second.reload()
+    until("the finalization", lambda: second.get(STATUS)["Finalized"])
+    assert first.logged("Finalizing the upgrade", "auto_finalize")
+
+
+@pytest.mark.parametrize("delay", ["3d", "-1h", "", "9000h"])
+def test_invalid_delay_is_named(server, delay):
+    node = server(start=False, config={"upgrade": {"auto_finalize": delay}})
+    node.write_config()
+    assert "upgrade.auto_finalize: must be" in node.output("validate", node.config_path, status=1)
