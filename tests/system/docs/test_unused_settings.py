@@ -41,6 +41,7 @@ REQUIRED = {
     "log_level": "info",
     "ports.server": 8300,
     "registration_scope": "node",
+    "upgrade.auto_finalize": "never",
 }
 
 
