@@ -24,10 +24,11 @@ void config_record_setting(const struct place *p, const char *path, bool is_on)
 {
     struct config_settings *given = &p->c->given;
     const char *origin = NULL;
-    for (size_t i = given->n; i-- > 0 && strcmp(given->items[i].origin, p->origin) == 0;) {
-        origin = given->items[i].origin;
-        if (strcmp(given->items[i].path, path) == 0) {
-            given->items[i].is_on = given->items[i].is_on || is_on;
+    for (size_t n = given->n; n > 0 && strcmp(given->items[n - 1].origin, p->origin) == 0; n--) {
+        struct config_setting *earlier = &given->items[n - 1];
+        origin = earlier->origin;
+        if (strcmp(earlier->path, path) == 0) {
+            earlier->is_on = earlier->is_on || is_on;
             return;
         }
     }

@@ -43,8 +43,9 @@ static void source_add_address(struct join_source *source, const struct discover
     }
     source->count++;
     struct row *row = row_find_address(peers, text);
-    if (row == NULL && (row = row_add(peers, 0, text)) != NULL) {
-        dial_now(peers, row);
+    if (row == NULL) {
+        row = row_add(peers, 0, text);
+        peers_due(peers, 0);
     }
     if (row != NULL && row->pub.raft_id == 0 && !row->wanted) {
         row->discovered = true;
