@@ -21,7 +21,7 @@ INSTALL = {
     "deb": "dpkg -i /opt/static.deb",
     "rpm": "rpm -U --nodeps /opt/static.rpm",
     "tar": "tar -xf /opt/static.tar -C /usr/local --strip-components=1; systemctl daemon-reload\n"
-    "install -D /opt/server.json /etc/rollcall.d/rollcall.json",
+    "install -D /opt/server.json /etc/rollcall.d/rollcall.json; useradd --system rollcall",
 }
 REINSTALL = {"deb": INSTALL["deb"], "rpm": "rpm --reinstall --nodeps /opt/static.rpm"}
 REMOVE = {"deb": "dpkg --purge rollcall", "rpm": "rpm -e rollcall"}
@@ -29,7 +29,7 @@ INSTALL_PREVIOUS = "dpkg -i /opt/previous.deb"
 AGENT_CONFIG = {
     "node_name": "host",
     "bind_addr": "127.0.0.1",
-    "retry_join": ["localhost"],
+    "retry_join": ["localhost:8300"],
     "ports": {"http": 9500, "dns": 9600, "server": 9300},
 }
 

@@ -4,7 +4,6 @@ import json
 import os
 import shutil
 import ssl
-import tempfile
 from pathlib import Path
 
 import pytest
@@ -66,6 +65,7 @@ def in_root(root, directory):
     # With this link, the paths in the configuration are the same inside and outside.
     link = root / directory.relative_to("/")
     link.parent.mkdir(parents=True, exist_ok=True)
+    link.unlink(missing_ok=True)
     link.symlink_to(Path("/", directory.relative_to(root)))
     # Each server creates its data directory here.
     script = 'chown "$1" "$2"/*/ && shift 2 && exec chroot "$@"'
@@ -174,20 +174,20 @@ def test_main_job_on_debian_12_with_nss_modules_and_libsystemd(dist, main_job):
         root / "etc/nsswitch.conf", "hosts: myhostname files\npasswd: sss files\ngroup: sss files\n"
     )
     run("chroot", root, "sh", "-c", f"id web || useradd --uid={USER} web")
-    with tempfile.TemporaryDirectory(dir=root / "var/tmp") as name:
-        directory = Path(name)
-        os.chown(directory, USER, USER)
-        node = main_job(
-            in_root(root, directory),
-            host="localhost",
-            addresses={"http": f"127.0.0.1 unix:///{directory.relative_to(root)}/http.sock"},
-            unix_sockets={"user": "web"},
-        )
-        assert (directory / "http.sock").is_socket()
-        unit = {"Name": "unit", "OSService": "cron.service", "Interval": "1s"}
-        node.put("/v1/agent/check/register", unit)
-        wait_status(node, "unit", "critical")  # no systemd runs in this root
-        node.stop()
+    directory = root / "work"
+    shutil.rmtree(directory, ignore_errors=True)
+    run("install", "-d", "-o", str(USER), directory)
+    node = main_job(
+        in_root(root, directory),
+        host="localhost",
+        addresses={"http": "127.0.0.1 unix:///work/http.sock"},
+        unix_sockets={"user": "web"},
+    )
+    assert (directory / "http.sock").is_socket()
+    unit = {"Name": "unit", "OSService": "cron.service", "Interval": "1s"}
+    node.put("/v1/agent/check/register", unit)
+    wait_status(node, "unit", "critical")  # no systemd runs in this root
+    node.stop()
 
 
 @pytest.mark.parametrize("path", [*CA_PATHS, None])
