@@ -33,9 +33,12 @@ enum {
 /* Removes the text up to the next @separator from *@rest, and returns it. */
 static struct slice dbus_address_next(struct slice *rest, char separator)
 {
-    const char *end = memchr(rest->p, separator, rest->len);
-    const struct slice item = slice_of(rest->p, end == NULL ? rest->len : (size_t)(end - rest->p));
-    *rest = slice_from(*rest, item.len + (end == NULL ? 0 : 1));
+    size_t length = 0;
+    while (length < rest->len && rest->p[length] != separator) {
+        length++;
+    }
+    const struct slice item = slice_of(rest->p, length);
+    *rest = slice_from(*rest, length < rest->len ? length + 1 : length);
     return item;
 }
 
