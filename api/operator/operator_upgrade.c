@@ -25,7 +25,7 @@ static const struct {
     {FEATURE_WRITE_SCOPE, "Authorization of writes whose target changes its owner meanwhile"},
     {FEATURE_SHARED_TUNNELS, "More than 256 forwarded blocking queries for each client agent"},
     {FEATURE_AGENT_REMOVALS, "Undo, zones and lookup statistics through client agents"},
-    {FEATURE_RESTORE_RECOVERY, "Restores into an empty cluster or a secondary datacenter"},
+    {FEATURE_RESTORE_RECOVERY, "Corrections to snapshot restores"},
     {FEATURE_WAN_KEYRING, "Key changes and identity checks across datacenters"},
     {FEATURE_CONSUL_TOPOLOGY, "Safety checks for a migration from Consul"},
 };
