@@ -144,7 +144,7 @@ def assert_refuses_to_start(node, program):
 
 
 @pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.long)])
-def test_rollback_in_any_order(  # noqa: PLR0913
+def test_rollback_in_any_order(
     cluster, client_agent, binary, previous_binary, release_binary, tmp_path, seed, rounds
 ):
     generator = random.Random(seed)
