@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.gauges import blocked_queries
 from tests.support.harness import client_options, until
+from tests.support.releases import finalize
 from tests.system.client_agents.watches import Requests, assert_woken, watch_paths
 from tests.system.datacenters.federation import KEY, settings, wait_federated
 
@@ -127,6 +128,10 @@ def test_the_previous_release_uses_a_connection_for_each_query(
     upgraded = node if older == "server" else host
     upgraded.binary = str(binary)
     upgraded.restart()
+    if older == "server":
+        until("the reconnection", lambda: len(host.logged("Connected to a server")) > 1)
+        finalize(node)
+        until("the new connection", lambda: len(host.logged("Connected to a server")) > 2)
     with Requests(host, watch_paths(host, OLD_LIMIT + 1)) as watches:
         wait_blocked(node, len(watches))
         assert_woken(host, watches)
