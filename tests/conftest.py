@@ -39,6 +39,7 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     # Like Ctrl-C, a time limit must let the fixtures clean up.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    os.environ["PROGRAM_UNDER_TEST"] = config.option.rollcall or ""  # for support/shims.py
 
 
 def markers_of(node):

@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.ports import free_ports
-from tests.support.shims import skip_if_shim_is_ignored
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGEMENT_TOKEN = "11111111-2222-3333-4444-555555555555"
@@ -182,7 +181,6 @@ class Server(HttpClient):
         self.config_path.write_text(json.dumps(settings))
 
     def start(self, wait=True):
-        skip_if_shim_is_ignored(self.binary, self.env)
         self.write_config()
         with self.log_path.open("ab") as log:
             self.process = subprocess.Popen(

@@ -8,14 +8,13 @@ import http.client
 import os
 import signal
 import struct
-import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
 from tests.support.harness import TIMEOUT_S, until
+from tests.support.shims import compile_shim
 
 pytestmark = pytest.mark.ci
 
@@ -28,12 +27,7 @@ SHORT_HOLD = {**CONFIG, "performance": {"rpc_hold_timeout": "2s"}}
 @pytest.fixture(scope="module")
 def shim(tmp_path_factory):
     """The library of the chaos tests that can block a server's syncs."""
-    library = tmp_path_factory.mktemp("shim") / "shim.so"
-    source = Path(__file__).resolve().parents[2] / "support/fault_shim.c"
-    subprocess.run(
-        ["gcc", "-shared", "-fPIC", "-D_GNU_SOURCE", "-o", library, source, "-ldl"], check=True
-    )
-    return library
+    return compile_shim("fault_shim", tmp_path_factory.mktemp("shim"))
 
 
 def preload(node, shim):

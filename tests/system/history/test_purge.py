@@ -6,7 +6,6 @@ import itertools
 import json
 import os
 import random
-import subprocess
 import threading
 import time
 from pathlib import Path
@@ -14,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness import until
+from tests.support.shims import compile_shim
 
 pytestmark = pytest.mark.ci
 
@@ -184,9 +184,7 @@ def test_crashes_during_an_erasure_lose_no_write(cluster, secret, rng):
 
 
 def test_full_disk_is_reported_and_the_erasure_resumes(server, secret, tmp_path):
-    library, marker = tmp_path / "free_space.so", tmp_path / "disk-full"
-    source = Path(__file__).parents[2] / "support/free_space_shim.c"
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source], check=True)
+    library, marker = compile_shim("free_space_shim", tmp_path), tmp_path / "disk-full"
     sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
     node = server(
         env={"LD_PRELOAD": str(library), "SHIM_DISK_FULL": str(marker), "ASAN_OPTIONS": sanitizer}

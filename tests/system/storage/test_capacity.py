@@ -3,12 +3,11 @@
 import base64
 import itertools
 import os
-import subprocess
-from pathlib import Path
 
 import pytest
 
 from tests.support.harness import Cluster, until
+from tests.support.shims import compile_shim
 
 pytestmark = pytest.mark.ci
 
@@ -187,9 +186,7 @@ def test_the_limit_on_checks_allows_maintenance_and_repeated_registrations(serve
 @pytest.fixture
 def small_disk(server, tmp_path):
     """A function that creates a server whose disk is nearly full while server.disk_low exists."""
-    library = tmp_path / "free_space.so"
-    source = Path(__file__).parents[2] / "support/free_space_shim.c"
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source], check=True)
+    library = compile_shim("free_space_shim", tmp_path)
 
     def create():
         created = server(start=False, config={"serving_threads": 1})

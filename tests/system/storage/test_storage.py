@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness import TIMEOUT_S, until
+from tests.support.shims import compile_shim
 
 ROOT = Path(__file__).resolve().parents[3]
 MIB = 1 << 20
@@ -24,10 +25,7 @@ KEYS = [base64.b64encode(bytes([n]) * 32).decode() for n in range(2)]
 
 @pytest.fixture(scope="module")
 def shim(tmp_path_factory):
-    library = tmp_path_factory.mktemp("shim") / "shim.so"
-    source = Path(__file__).parents[2] / "support/storage_shim.c"
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source], check=True)
-    return library
+    return compile_shim("storage_shim", tmp_path_factory.mktemp("shim"))
 
 
 class Disk:

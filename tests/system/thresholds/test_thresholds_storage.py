@@ -2,13 +2,12 @@
 
 import os
 import re
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
 from tests.support.harness import until
+from tests.support.shims import compile_shim
 from tests.system.thresholds.threshold_workload import (
     BACKGROUND,
     BLOB_BYTES,
@@ -33,8 +32,7 @@ SLOW_S = 300
 @pytest.fixture
 def shim_env(tmp_path):
     """The environment that preloads storage_shim.c, which skips or stalls syncs."""
-    shim, source = tmp_path / "shim.so", Path(__file__).parents[2] / "support/storage_shim.c"
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", shim, source], check=True)
+    shim = compile_shim("storage_shim", tmp_path)
     options = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
     return {"LD_PRELOAD": str(shim), "ASAN_OPTIONS": options}
 
