@@ -68,7 +68,7 @@ static const char *join_provider_advice(const char *provider)
         const char *advice;
     } rows[] = {
         {"aws",
-         "\"exec=aws ec2 describe-instances --filters Name=tag:KEY,Values=VALUE "
+         "\"exec=aws ec2 describe-instances --region REGION --filters Name=tag:KEY,Values=VALUE "
          "Name=instance-state-name,Values=running --query "
          "Reservations[].Instances[].PrivateIpAddress --output text\""},
         {"gce",

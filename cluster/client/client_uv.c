@@ -512,6 +512,10 @@ static int client_open_dialer(struct cluster_client *client, struct errmsg *e)
         client_state_set_reason(&client->state,
                                 "the agent knows no server; set retry_join, or run "
                                 "`rollcall join ADDRESS`");
+    } else if (client->servers.all.len == 0) {
+        client_state_set_reason(&client->state,
+                                "the agent has not contacted a server yet; its log shows whether "
+                                "retry_join fails to find an address");
     }
     client->retry_join = retry_join_new(&(struct retry_join_options){
         .loop = &client->loop,

@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #define ENTRY_SPACE " \t\r\n\v\f"
 #define ENTRY_COMMAND "exec="
@@ -89,7 +90,7 @@ static int entry_parse_provider(struct discovery_entry *out, const char *text, s
         return rc != 0 ? rc : err_set(e, E_INVAL, "the provider has no valid name");
     }
     memcpy(out->provider, provider, sizeof out->provider);
-    if (strcmp(provider, "srv") != 0) { /* correcting its syntax would not help */
+    if (strcasecmp(provider, "srv") != 0) { /* correcting its syntax would not help */
         return err_set(e, E_UNSUPPORTED, "provider=%.32s is not supported", provider);
     }
     if (rc != 0) {
@@ -125,9 +126,10 @@ static int entry_parse_command(struct discovery_entry *out, const char *text, st
         out->n_words++;
     }
     /* A variable assignment, as in a shell, would put its value into the label. */
-    if (out->n_words == 0 || strchr(out->words, '=') != NULL) {
+    if (out->n_words == 0 || strpbrk(out->words, "=\"'") != NULL) {
         return err_set(e, E_INVAL,
-                       "exec= must be followed by a program, which is run without a shell");
+                       "exec= must be followed by a program, which is run without a shell. Quotes "
+                       "are not interpreted; put such a command into a script");
     }
     (void)snprintf(out->label, sizeof out->label, "exec:%.120s", out->words); /* it fits */
     return 0;

@@ -111,6 +111,9 @@ static int command_wait(struct command *command, struct discovery_lookup *lookup
         (void)kill(command->pid, SIGKILL); /* it may have left its group */
     }
     (void)TEMP_FAILURE_RETRY(waitpid(command->pid, NULL, 0));
+    while (TEMP_FAILURE_RETRY(waitpid(-command->pid, NULL, 0)) > 0) {
+        /* As PID 1 of a container, this process has adopted the command's children. */
+    }
     while (command_read(command, 0)) {
     }
     struct errmsg *why = &lookup->result.why;
