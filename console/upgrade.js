@@ -38,7 +38,7 @@ function statusRows(status) {
   const agents = status.ClientAgents.map((/** @type {any} */ { Release, Count }) => `${amount(Count)} on ${Release || 'an unknown release'}`);
   return [
     ['Finalized', status.Finalized ? 'Yes' : 'No'],
-    ['Rollback', status.RollbackPossible ? 'Possible' : 'Not possible'],
+    ['Rollback', status.RollbackPossible ? `Possible${status.RollbackTo ? `, to ${status.RollbackTo}` : ''}` : 'Not possible'],
     ['Feature version', `${status.ActiveFeatureVersion} active, ${status.SupportedFeatureVersion} supported`],
     ['Client agents', agents.join(', ')],
     ['Finalization blocked', status.BlockedBy],

@@ -151,7 +151,7 @@ static void update_status(struct repl *repl, const struct reg_erasure *store)
 static bool any_server_is_erasing(const struct reg_cluster_view *view, uint64_t index)
 {
     for (unsigned i = 0; i < view->n; i++) {
-        if (reg_server_must_erase(view, &view->servers[i]) &&
+        if (reg_server_is_expected(view, &view->servers[i]) &&
             reg_server_erasure(&view->servers[i], index) == REG_ERASURE_RUNNING) {
             return true;
         }

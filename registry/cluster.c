@@ -50,7 +50,7 @@ enum reg_erasure_state reg_server_erasure(const struct reg_server *server, uint6
                : REG_ERASURE_FAILED;
 }
 
-bool reg_server_must_erase(const struct reg_cluster_view *view, const struct reg_server *server)
+bool reg_server_is_expected(const struct reg_cluster_view *view, const struct reg_server *server)
 {
     return server->configured ||
            (server->status != REG_SERVER_LEFT && !reg_server_replaced(view, server));

@@ -92,9 +92,9 @@ bool reg_server_replaced(const struct reg_cluster_view *v, const struct reg_serv
 
 /* Return the state of erasing the purge at registry index @index from the files of @server. */
 enum reg_erasure_state reg_server_erasure(const struct reg_server *server, uint64_t index);
-/* Return whether the erasure of a purge must wait for @server. It does not wait for a server that
- * has left the cluster or was replaced. */
-bool reg_server_must_erase(const struct reg_cluster_view *view, const struct reg_server *server);
+/* Return whether an erasure or a finalization must wait for @server. That includes a failed server
+ * that autopilot has removed, but not one that has left the cluster or was replaced. */
+bool reg_server_is_expected(const struct reg_cluster_view *view, const struct reg_server *server);
 
 enum reg_cluster_op {
     REG_CLUSTER_JOIN = 1,       /* @target: an address; reach the server there */

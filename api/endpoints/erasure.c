@@ -22,7 +22,7 @@ static const struct reg_cluster_view *load_view(struct api_req *r)
 static bool is_complete(const struct reg_cluster_view *view, uint64_t index)
 {
     for (unsigned i = 0; i < view->n; i++) {
-        if (reg_server_must_erase(view, &view->servers[i]) &&
+        if (reg_server_is_expected(view, &view->servers[i]) &&
             reg_server_erasure(&view->servers[i], index) != REG_ERASURE_COMPLETE) {
             return false;
         }
@@ -52,7 +52,7 @@ void erasure_write(struct api_req *r, uint64_t index, struct json *json)
     json_arr(json);
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
-        if (reg_server_must_erase(view, server)) {
+        if (reg_server_is_expected(view, server)) {
             json_obj(json);
             json_put_cstr(json, "Name", visible_name(r, server));
             json_put_cstr(json, "State", state_names[reg_server_erasure(server, index)]);

@@ -30,6 +30,15 @@ static const struct {
     {FEATURE_CONSUL_TOPOLOGY, "Safety checks for a migration from Consul"},
 };
 
+/* Returns the release whose feature version is @version, or "". */
+static const char *upgrade_release_of(uint8_t version)
+{
+    if (version == FEATURE_MOVED_INSTANCES) {
+        return "0.1.0, revision 316b969";
+    }
+    return version == FEATURE_MIGRATION ? "0.1.0, revision 8d10c126" : "";
+}
+
 static void upgrade_put_features(struct json *j, uint8_t active)
 {
     json_key(j, "WaitingFeatures");
@@ -48,7 +57,7 @@ static void upgrade_put_servers(struct json *j, const struct reg_cluster_view *v
     json_arr(j);
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
-        if (server->configured || server->status == REG_SERVER_ALIVE) {
+        if (reg_server_is_expected(view, server)) {
             json_obj(j);
             json_put_cstr(j, "Name", server->name);
             json_put_cstr(j, "Address", server->address);
@@ -127,6 +136,9 @@ void operator_upgrade_get(struct api_req *r)
     json_put_u64(&j, "SupportedFeatureVersion", newest);
     json_put_bool(&j, "Finalized", active == newest);
     json_put_bool(&j, "RollbackPossible", is_pending);
+    json_put_optional_str(&j, "RollbackTo",
+                          slice_str(is_pending ? upgrade_release_of(active) : ""));
+    json_put_bool(&j, "KnownLeader", view->leader_id != 0);
     json_put_cstr(&j, "BlockedBy", active == newest ? "" : view->not_finalizable);
     if (is_pending && view->finalize_wait_s == REG_FINALIZE_NEVER) {
         json_put_cstr(&j, "AutoFinalize", "never");
@@ -142,10 +154,11 @@ void operator_upgrade_get(struct api_req *r)
 
 static void upgrade_reply_blocked(struct api_req *r, const char *servers)
 {
-    api_reply_error(r, 409,
-                    "Cannot finalize the upgrade: %s. Upgrade and start every server, or remove a "
-                    "lost one with `rollcall force-leave`",
-                    servers);
+    api_reply_error(
+        r, 409,
+        "Cannot finalize the upgrade: %s. Every server must be upgraded and working. Remove a "
+        "lost one with `rollcall force-leave`",
+        servers);
 }
 
 static void on_finalized(struct api_req *r, const struct reg_cluster_req *q)
@@ -164,7 +177,8 @@ void operator_upgrade_finalize(struct api_req *r)
     const struct reg_cluster_view *view = handler_cluster(r);
     if (r->server->cluster == NULL || reg_rules(r->server->store) == upgrade_newest_version(view)) {
         operator_upgrade_get(r);
-    } else if (view->not_finalizable[0] != '\0') { /* an older leader would not name the servers */
+    } else if (view->leader_id != 0 && view->not_finalizable[0] != '\0') {
+        /* A leader of 0.1.0 would not name the servers. */
         upgrade_reply_blocked(r, view->not_finalizable);
     } else {
         api_cluster(r, &(struct reg_cluster_req){.op = REG_CLUSTER_FINALIZE}, on_finalized);

@@ -37,15 +37,21 @@ static void upgrade_add_row(struct table *table, const char *label, const char *
 static void upgrade_add_summary(struct buf *out, const json_t *status)
 {
     const bool is_finalized = json_is_true(json_object_get(status, "Finalized"));
+    const bool can_roll_back = json_is_true(json_object_get(status, "RollbackPossible"));
+    const char *release = answer_str(status, "RollbackTo");
     const char *blocked_by = answer_str(status, "BlockedBy");
     const char *delay = answer_str(status, "AutoFinalize");
     char text[128];
     struct table table;
     table_init(&table, 2, 2);
+    if (!json_is_true(json_object_get(status, "KnownLeader"))) {
+        upgrade_add_row(
+            &table, "Warning:", "this server has no leader, so it may have missed a finalization");
+    }
     upgrade_add_row(&table, "Finalized:", is_finalized ? "yes" : "no");
-    upgrade_add_row(
-        &table, "Rollback:",
-        json_is_true(json_object_get(status, "RollbackPossible")) ? "possible" : "not possible");
+    (void)snprintf(text, sizeof text, release[0] != '\0' ? "possible, to %.64s" : "possible",
+                   release);
+    upgrade_add_row(&table, "Rollback:", can_roll_back ? text : "not possible");
     (void)snprintf(text, sizeof text, "%lld active, %lld supported",
                    answer_int(status, "ActiveFeatureVersion"),
                    answer_int(status, "SupportedFeatureVersion"));
@@ -197,6 +203,15 @@ static int upgrade_finalize_run(struct cli_call *call)
     struct buf out = BUF_INIT;
     buf_printf(&out, "The upgrade is finalized. The cluster has feature version %lld.\n",
                answer_int(status, "SupportedFeatureVersion"));
+    const json_t *servers = json_object_get(status, "Servers");
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        if (!json_is_true(json_object_get(json_array_get(servers, i), "Reachable"))) {
+            buf_add_str(&out,
+                        "A server is unreachable, and must not return to the previous release:\n");
+            upgrade_add_servers(&out, servers);
+            break;
+        }
+    }
     const int exit_status = cli_print(&out);
     buf_fini(&out);
     json_decref(status);
@@ -210,7 +225,8 @@ const struct cli_command cli_operator_upgrade_finalize = {
     .help =
         "Finalizes an upgrade in one datacenter. This cannot be undone: afterwards, the previous "
         "release refuses the data directories of the servers and of the upgraded client agents. "
-        "The command fails if a server is unreachable or runs an earlier release. It succeeds if "
+        "The command fails if a server is unreachable, runs an earlier release or has a nearly "
+        "full disk. It succeeds if "
         "the upgrade is already finalized. Requires operator:write.",
     .example = "rollcall operator upgrade finalize",
     .http = true,

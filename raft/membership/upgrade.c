@@ -24,7 +24,8 @@ void upgrade_init(struct repl *repl)
 {
     repl->upgrade.recorded = reg_required_version(repl->options.store);
     repl->upgrade.since_ms = core_now_ms(repl);
-    repl_set_auto_finalize(repl, repl->options.auto_finalize_s);
+    repl->upgrade.delay_s = repl->options.auto_finalize_s;
+    repl_set_auto_finalize(repl, repl->upgrade.delay_s);
     if (repl->peers != NULL) {
         peers_require_version(repl->peers, repl->upgrade.recorded);
     }
@@ -32,7 +33,7 @@ void upgrade_init(struct repl *repl)
 
 void repl_set_auto_finalize(struct repl *repl, uint32_t delay_s)
 {
-    atomic_store(&repl->upgrade.delay_s, delay_s);
+    atomic_store(&repl->upgrade.setting_s, delay_s);
 }
 
 /* ---- the version of entries ---- */
@@ -56,8 +57,8 @@ static uint8_t upgrade_common_version(const struct repl *repl)
 uint8_t upgrade_entry_version(const struct repl *repl)
 {
     const uint8_t active = reg_rules(repl->options.store);
-    const uint8_t common = upgrade_common_version(repl);
-    const uint8_t version = feature_upgrade_is_pending(active) ? MIN(active, common) : common;
+    const uint8_t version =
+        feature_upgrade_is_pending(active) ? active : upgrade_common_version(repl);
     return MAX(version, repl->upgrade.recorded);
 }
 
@@ -108,15 +109,9 @@ bool upgrade_admits(struct repl *repl, const struct raft_message *message)
 
 uint32_t upgrade_wait_s(const struct repl *repl)
 {
-    const uint32_t delay_s = atomic_load(&repl->upgrade.delay_s);
+    const uint32_t delay_s = repl->upgrade.delay_s;
     const uint64_t passed_s = (core_now_ms(repl) - repl->upgrade.since_ms) / 1000;
     return delay_s == REG_FINALIZE_NEVER ? delay_s : delay_s - (uint32_t)MIN(passed_s, delay_s);
-}
-
-/* Returns true for a member, and for a server that waits to become one. */
-static bool upgrade_concerns(const struct reg_server *server)
-{
-    return server->configured || server->status == REG_SERVER_ALIVE;
 }
 
 static bool upgrade_is_older(const struct reg_cluster_view *view, const struct reg_server *server)
@@ -133,6 +128,9 @@ static const char *upgrade_obstacle(const struct reg_cluster_view *view,
         server->last_contact_ms > SILENCE_MAX_MS) {
         return server->self ? "is stopping" : "is unreachable";
     }
+    if (server->disk_low) {
+        return "has a nearly full disk"; /* it could not record the version */
+    }
     return upgrade_is_older(view, server) ? "runs an earlier release" : NULL;
 }
 
@@ -145,14 +143,15 @@ void upgrade_judge(struct reg_cluster_view *view)
     view->feature_version = 0;
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
-        if (upgrade_concerns(server)) {
+        if (reg_server_is_expected(view, server)) {
             view->finalize_wait_s = MAX(view->finalize_wait_s, server->finalize_wait_s);
             view->feature_version = MAX(view->feature_version, server->feature_version);
         }
     }
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
-        const char *obstacle = upgrade_concerns(server) ? upgrade_obstacle(view, server) : NULL;
+        const char *obstacle =
+            reg_server_is_expected(view, server) ? upgrade_obstacle(view, server) : NULL;
         if (obstacle != NULL && length < REG_WHY) {
             length += (size_t)snprintf(
                 text + length, REG_WHY - length, "%s%s %s", length == 0 ? "" : ", ",
@@ -187,7 +186,7 @@ static void upgrade_respond(struct upgrade *upgrade, int code, const char *why)
 void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request, struct peer_call *call)
 {
     struct upgrade *upgrade = &repl->upgrade;
-    struct errmsg why = {"another request is finalizing the upgrade"};
+    struct errmsg why = {"another request is finalizing the upgrade; check the status"};
     int rc = upgrade->request != NULL || upgrade->call != NULL ? E_BUSY : 0;
     if (rc == 0 && upgrade->recorded < FEATURE_VERSION) {
         rc = upgrade_begin(repl, "operator", &why);
@@ -242,7 +241,8 @@ static void upgrade_step_delay(struct repl *repl)
 {
     const struct reg_cluster_view *view = &repl->view;
     for (unsigned i = 0; i < view->n; i++) {
-        if (upgrade_concerns(&view->servers[i]) && upgrade_is_older(view, &view->servers[i])) {
+        if (reg_server_is_expected(view, &view->servers[i]) &&
+            upgrade_is_older(view, &view->servers[i])) {
             repl->upgrade.since_ms = core_now_ms(repl);
         }
     }
@@ -267,6 +267,17 @@ static void upgrade_log(struct upgrade *upgrade, uint8_t active)
     upgrade->logged = active;
 }
 
+/* An earlier release lowers the version for an older server that it admits. The leader is therefore
+ * never refused, or this server could not apply the entries that lower it. */
+static void upgrade_refuse_older_servers(struct repl *repl, uint8_t active)
+{
+    const uint64_t leader_id = core_leader(repl);
+    const struct peer *leader = leader_id == 0 ? NULL : peers_find(repl->peers, leader_id);
+    if (core_leads(repl) || (leader != NULL && leader->hello.rules >= active)) {
+        peers_require_version(repl->peers, MAX(active, repl->upgrade.recorded));
+    }
+}
+
 void upgrade_step(struct repl *repl)
 {
     struct upgrade *upgrade = &repl->upgrade;
@@ -274,6 +285,14 @@ void upgrade_step(struct repl *repl)
     (void)upgrade_record(repl, active, NULL); /* after a state transfer; a failure is logged */
     if (active != upgrade->logged) {
         upgrade_log(upgrade, active);
+    }
+    const uint32_t setting_s = atomic_load(&upgrade->setting_s);
+    if (setting_s != upgrade->delay_s) { /* otherwise removing "never" could finalize at once */
+        upgrade->delay_s = setting_s;
+        upgrade->since_ms = core_now_ms(repl);
+    }
+    if (feature_upgrade_is_pending(active) && repl->peers != NULL) {
+        upgrade_refuse_older_servers(repl, active);
     }
     if (feature_upgrade_is_pending(active)) {
         upgrade_step_delay(repl);

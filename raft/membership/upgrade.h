@@ -6,7 +6,8 @@
  *
  * Invariant: a server records a version of at least FEATURE_FILE_VERSIONS in its data directory
  * before it stores an entry of that version. From then on, earlier releases cannot open the
- * directory, the server refuses their connections, and all its own entries have that version.
+ * directory, and all entries that the server writes have that version. A server refuses the
+ * connections of servers below the recorded or the active version.
  *
  * The functions run on the core thread. */
 #ifndef RAFT_MEMBERSHIP_UPGRADE_H_
@@ -20,11 +21,12 @@
 struct repl;
 
 struct upgrade {
-    uint8_t recorded;              /* in the data directory; 0: none */
-    uint8_t logged;                /* the active version that was last logged */
-    uint64_t since_ms;             /* since when this server has seen no older server */
-    uint64_t retry_ms;             /* the earliest attempt to record, after a failure */
-    atomic_uint_least32_t delay_s; /* shared: repl_options.auto_finalize_s */
+    uint8_t recorded;                /* in the data directory; 0: none */
+    uint8_t logged;                  /* the active version that was last logged */
+    uint64_t since_ms;               /* since when the delay runs on this server */
+    uint64_t retry_ms;               /* the earliest attempt to record, after a failure */
+    uint32_t delay_s;                /* the setting that @since_ms belongs to */
+    atomic_uint_least32_t setting_s; /* shared: repl_options.auto_finalize_s */
     /* The request of an operator, from this server or from another. At most one is not NULL. */
     struct reg_cluster_req *request;
     struct peer_call *call;

@@ -63,8 +63,8 @@ int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errm
     }
     if (h->rules < p->required_version) {
         (void)err_set(text, E_DENIED,
-                      "%s runs an earlier release with feature version %u, but the cluster has "
-                      "finalized version %u; install Rollcall %s on it",
+                      "%s runs an earlier release with feature version %u, but the cluster "
+                      "uses version %u; install Rollcall %s on it",
                       h->name, h->rules, p->required_version, p->self.release);
         return WIRE_OLD_RELEASE;
     }

@@ -159,7 +159,7 @@ void peers_set_cluster(struct peers *p, const uint8_t cluster[WIRE_CLUSTER_ID])
 
 void peers_require_version(struct peers *p, uint8_t version)
 {
-    if (version > p->required_version && !p->closing) {
+    if (version != p->required_version && !p->closing) {
         p->required_version = version;
         peers_review(p);
     }

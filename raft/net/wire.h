@@ -48,7 +48,7 @@ enum wire_refusal {
     WIRE_NO_TLS,        /* it does not encrypt, and must */
     WIRE_NO_SECRET,     /* it does not know the join secret */
     WIRE_SOLE,          /* one of the two keeps to itself (-dev) */
-    WIRE_OLD_RELEASE    /* its feature version is below that of a finalized upgrade */
+    WIRE_OLD_RELEASE    /* its feature version is below that of the cluster */
 };
 
 /* HELLO and WELCOME: who a server is. All texts NUL-terminated. */

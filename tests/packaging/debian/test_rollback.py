@@ -246,7 +246,7 @@ def test_previous_release_before_and_after_the_finalization(
     old.wipe()
     old.binary = str(previous_binary)
     old.start(wait=False)
-    old.wait_logged("the cluster has finalized version", "install Rollcall")
+    old.wait_logged("but the cluster uses version", "install Rollcall")
     assert old.get("/v1/status/leader") == ""
     assert servers.leader(among=upgraded).get(STATUS)["Finalized"]
 

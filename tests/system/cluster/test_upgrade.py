@@ -6,6 +6,7 @@ tests/packaging/debian/test_rollback.py runs the previous release itself.
 import json
 import re
 import struct
+import time
 
 import pytest
 
@@ -18,7 +19,7 @@ from tests.support.releases import (
     start_upgraded,
     wait_finalizable,
 )
-from tests.system.tls.peer_protocol import crc32c
+from tests.system.tls import peer_protocol as peer
 
 FILE_VERSION_OFFSET = 12  # in state/checkpoint
 
@@ -73,7 +74,7 @@ def test_upgrade_waits_for_the_operator(server):
     assert node.get("/v1/status/cluster")["UpgradePending"]
     assert node.logged("The upgrade is not finalized")
     text = node.output("operator", "upgrade", "status")
-    assert re.search(r"Rollback: +possible", text) and release_of(node) in text
+    assert re.search(r"Rollback: +possible, to .*8d10c126", text) and release_of(node) in text
     assert json.loads(node.output("operator", "upgrade", "status", "-format=json"))["Servers"]
 
     reader = node.create_token('operator = "read"')
@@ -96,7 +97,7 @@ def test_data_of_a_later_release_is_refused_unchanged(server):
     path = node.data_dir / "state/checkpoint"
     content = path.read_bytes()
     body = struct.pack("<I", supported + 1) + content[FILE_VERSION_OFFSET + 4 :]
-    later = content[: FILE_VERSION_OFFSET - 4] + struct.pack("<I", crc32c(body)) + body
+    later = content[: FILE_VERSION_OFFSET - 4] + struct.pack("<I", peer.crc32c(body)) + body
     path.write_bytes(later)
     node.start(wait=False)
     assert node.wait_exit() == 1
@@ -104,18 +105,49 @@ def test_data_of_a_later_release_is_refused_unchanged(server):
     assert path.read_bytes() == later
 
 
-def test_unreachable_server_prevents_the_finalization(server):
-    first = start_upgraded(server)
+def test_failed_server_prevents_the_finalization_until_it_has_left(server):
+    first = start_upgraded(server, config={"dead_server_timeout": "1s"})
     second, third = (join(server, first, name) for name in ("second", "third"))
     third.kill()
-    until("the failure", lambda: second.get(STATUS)["BlockedBy"] == "third is unreachable")
+    peers = "/v1/operator/raft/configuration"
+    until("the removal", lambda: len(first.get(peers)["Servers"]) == 2)
+    for node in (first, second):
+        until(
+            "the failure", lambda node=node: node.get(STATUS)["BlockedBy"] == "third is unreachable"
+        )
     response = second.request("POST", FINALIZE)
     assert response.status == 409 and "third is unreachable" in response.text
-    third.start()
     assert checkpoint_version(first) == 1
+    first.output("force-leave", "third")
     finalize(second)
-    for node in (first, second, third):
-        until(f"the version of {node.name}", lambda node=node: checkpoint_version(node) > 1)
+    until("the follower's version", lambda: second.get(STATUS)["Finalized"])
+    assert checkpoint_version(second) == checkpoint_version(first) > 1
+
+
+def test_server_below_the_active_version_is_refused(server):
+    node = start_upgraded(server)
+
+    def response(version):
+        with peer.Connection.to(node) as connection:
+            return connection.exchange(peer.hello(peer.STREAM, feature_version=version))
+
+    kind, reason = response(PREVIOUS_VERSION - 1)
+    assert kind == peer.REFUSED and b"runs an earlier release" in reason
+    assert response(PREVIOUS_VERSION)[0] == peer.WELCOME
+    finalize(node)
+    assert response(PREVIOUS_VERSION)[0] == peer.REFUSED
+
+
+def test_changed_delay_starts_again(server):
+    node = start_upgraded(server, config={"upgrade": {"auto_finalize": "1h"}})
+    until(
+        "a part of the delay", lambda: node.get(STATUS)["AutoFinalize"] not in ("1h0m0s", "59m59s")
+    )
+    changed = time.monotonic()
+    node.config["upgrade"]["auto_finalize"] = "2s"
+    node.reload()
+    until("the finalization", lambda: node.get(STATUS)["Finalized"])
+    assert time.monotonic() - changed >= 2  # a busy machine only makes it longer
 
 
 def test_every_server_must_permit_the_automatic_finalization(server):

@@ -11,6 +11,7 @@ HELLO, WELCOME, REFUSED, STATUS, RAFT, CALL, ANSWER, DATA, END, CHALLENGE, PROOF
 PEER, STREAM = 1, 2  # the purpose of a connection
 MAGIC = b"RLCF"
 HEADER_SIZE = 16
+VERSION_FLAGS = 0xFA  # the feature version is at least 6
 CLOSED = (None, b"")
 
 
@@ -37,7 +38,7 @@ def unused_port():
     return free_ports(1)[0]
 
 
-def hello(purpose, nonce=b"", datacenter="dc1"):
+def hello(purpose, nonce=b"", datacenter="dc1", feature_version=255):
     """Return the HELLO frame of a server named "stranger", which listens nowhere."""
     identity = ["00000000-0000-0000-0000-000000000077", "stranger", datacenter, "127.0.0.1"]
     fields = [
@@ -45,8 +46,10 @@ def hello(purpose, nonce=b"", datacenter="dc1"):
         *map(string, identity),
         struct.pack("<H", unused_port()) * 3,
         string("1.21.4"),
-        struct.pack("<IBQ", 0, 0, 0),
-        nonce,
+        struct.pack("<IBQ", 0, VERSION_FLAGS, 0),
+        nonce or bytes(32),
+        string(""),
+        struct.pack("<16xB", feature_version),
     ]
     return frame(HELLO, b"".join(fields))
 
