@@ -173,7 +173,7 @@ const struct cli_command cli_members = {
     .synopsis = "List the servers and client agents",
     .help =
         "Lists the cluster members that the agent knows, with their status. The column "
-        "Build has the Consul version of the API, and the column Rollcall has the release. Exits "
+        "Rollcall has the release, and Build the compatible Consul version. Exits "
         "with 2 if no member matches.",
     .example = "rollcall members -status=alive",
     .flags = members_flags,

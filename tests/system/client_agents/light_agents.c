@@ -434,6 +434,7 @@ static void on_open(void *owner)
                                       .incarnation = agent->incarnation,
                                       .datacenter = SLICE_LIT("dc1"),
                                       .version = SLICE_LIT("1.16.4"),
+                                      .release = SLICE_LIT("0.0.0"),
                                       .node = {.id = slice_str(agent->id),
                                                .name = slice_str(agent->name),
                                                .address = SLICE_LIT("127.0.0.9")},
