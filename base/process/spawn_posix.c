@@ -99,7 +99,7 @@ static int spawn_with_actions(const struct spawn_options *options,
     return rc;
 }
 
-int spawn_process(const struct spawn_options *options, pid_t *pid)
+static int spawn_with_options(const struct spawn_options *options, pid_t *pid)
 {
     posix_spawn_file_actions_t actions;
     int rc = posix_spawn_file_actions_init(&actions);
@@ -111,5 +111,22 @@ int spawn_process(const struct spawn_options *options, pid_t *pid)
         rc = spawn_with_actions(options, &actions, pid);
     }
     (void)posix_spawn_file_actions_destroy(&actions); /* cannot fail */
+    return rc;
+}
+
+int spawn_process(const struct spawn_options *options, pid_t *pid)
+{
+    if (options->input_fd >= 0 || access("/dev/null", R_OK) == 0) {
+        return spawn_with_options(options, pid);
+    }
+    int empty[2]; /* replaces /dev/null in a root without devices */
+    if (pipe2(empty, O_CLOEXEC) != 0) {
+        return errno;
+    }
+    (void)close(empty[1]); /* nothing was written */
+    struct spawn_options with_pipe = *options;
+    with_pipe.input_fd = empty[0];
+    const int rc = spawn_with_options(&with_pipe, pid);
+    (void)close(empty[0]); /* only read from */
     return rc;
 }

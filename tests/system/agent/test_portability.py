@@ -183,6 +183,15 @@ def test_only_a_dynamic_program_loads_modules_of_the_host(binary, server, host, 
         assert f'unknown {kind} "ldap-account"' in output and "numeric ID" in output
 
 
+def test_programs_start_without_dev_null(binary, server, host):
+    script = 'mount -nB "$0" /dev && exec "$@"'
+    lock = [binary, "lock", f"-http-addr={server().http_address}", "-child-exit-code", "job"]
+    status, text = run(
+        *host.prefix, "sh", "-c", script, host.root / "empty", *lock, "cat; echo ran"
+    )
+    assert (status, text) == (0, "ran\n")
+
+
 def test_verbose_version_lists_the_libraries(binary):
     brief = json.loads(run(binary, "version", "-format=json")[1])
     verbose = json.loads(run(binary, "version", "-verbose", "-format=json")[1])
