@@ -47,6 +47,7 @@ fi
 /usr/lib/systemd/system/*.service
 /usr/share/bash-completion/completions/rollcall
 /usr/share/man/man1/rollcall.1.gz
+/usr/share/rollcall
 %dir /usr/share/doc/rollcall
 %license /usr/share/doc/rollcall/*
 %dir /etc/rollcall.d

@@ -262,6 +262,7 @@ def test_package_contains_the_program_and_its_notices(dist, tmp_path, kind, arch
     unpack(dist, kind, root, arch)
     run("cmp", dist / names["program"], f"{root}{PROGRAM}")
     run("cmp", dist / names["notices"], root / "usr/share/doc/rollcall/THIRD-PARTY-NOTICES")
+    assert (root / "usr/share/rollcall/deploy/examples/server.json").exists() == (kind != "image")
 
 
 @pytest.mark.parametrize("arch", CPUS)

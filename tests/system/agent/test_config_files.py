@@ -155,6 +155,13 @@ def test_validate_accepts_the_flags_of_the_agent(binary, tmp_path, args, error, 
     assert ("the agent must be started with -server" in result.stderr) == warns
 
 
+def test_validate_warns_of_a_directory_without_settings(binary, tmp_path):
+    (tmp_path / "web.conf").write_text('{"service": {"name": "web"}}')
+    assert "no setting was found" in validate(binary, tmp_path).stderr
+    (tmp_path / "web.conf").rename(tmp_path / "web.json")
+    assert "no setting was found" not in validate(binary, tmp_path).stderr
+
+
 @pytest.mark.parametrize("text", ['{"server": false}', '{"auto_encrypt": {"tls": false}}'])
 def test_validate_accepts_a_client_agent(binary, tmp_path, text):
     file = tmp_path / "client.json"
