@@ -83,8 +83,8 @@ static void library_list_fill(struct library_list *list)
     library_add_number(list, "http-parser", (unsigned)http_parser_version(), 256);
     library_add(list, "jansson", jansson_version_str());
     library_add(list, "libmpack", "unknown");
-#ifdef RAFT_VERSION_NUMBER
-    library_add_number(list, "libraft", (unsigned)raft_version_number(), 100);
+#ifdef RAFT_VERSION_NUMBER /* the shared library does not export raft_version_number() */
+    library_add_number(list, "libraft", RAFT_VERSION_NUMBER, 100);
 #else
     library_add(list, "libraft", "unknown");
 #endif
