@@ -295,7 +295,7 @@ static void validate_warn(const struct config *c, const struct config_sources *f
 {
     const char *exposed[EXPOSED_MAX];
     unsigned n = config_exposed(c, exposed);
-    if (c->given.n == 0) {
+    if (c->given.n + c->definitions.n + c->watches.n == 0) {
         (void)cli_error("Warning: no setting was found; only files named *.json or *.hcl are read "
                         "from a directory");
     }
