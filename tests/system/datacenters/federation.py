@@ -33,6 +33,13 @@ def wait_federated(*servers):
         until(f"the WAN members of {each.name}", lambda each=each: wan_members(each) == expected)
 
 
+def wait_saved(node, other):
+    """Wait until node has saved the cluster ID of other, which takes a moment in a new cluster."""
+    cluster_id = bytes.fromhex((other.data_dir / "raft/cluster").read_text())
+    path = node.data_dir / "wan-servers.bin"
+    until("the saved cluster ID", lambda: cluster_id in path.read_bytes())
+
+
 def wait_unreachable(node, datacenter):
     """Wait until node has noticed an outage. Return its error message."""
 

@@ -21,6 +21,7 @@ from tests.system.datacenters.federation import (
     wait_error,
     wait_federated,
     wait_known,
+    wait_saved,
     wait_unreachable,
 )
 from tests.system.migration.consul_snapshots import (
@@ -191,6 +192,7 @@ def test_a_secondary_does_not_replicate_from_a_cluster_that_one_of_its_servers_r
     rebuilt.name = rebuilt.config["node_name"] = lost.name
     rebuilt.start()
     rebuilt.put("/v1/snapshot", lost.request("GET", "/v1/snapshot").body)
+    wait_saved(outdated, lost)
     outdated.stop()
     lost.stop()
     for each in running:
