@@ -185,9 +185,9 @@ def test_pods_form_a_cluster_and_pass_their_probes(cluster):
 
 
 def test_configuration_files_are_valid(binary):
-    paths = [
-        path for path in DEPLOY.rglob("*.json") if not {"helm", "monitoring"} & set(path.parts)
-    ]
+    for_other_programs = {"dist", "helm", "monitoring"}
+    files = DEPLOY.rglob("*.json")
+    paths = [path for path in files if path.relative_to(DEPLOY).parts[0] not in for_other_programs]
     assert len(paths) >= 4
     for path in paths:
         run(binary, "validate", path)
