@@ -201,9 +201,8 @@ void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request, struct
 
 void upgrade_release_waiter(struct repl *repl)
 {
-    upgrade_respond(
-        &repl->upgrade, E_UNKNOWN,
-        "the leader changed during the finalization; repeat it, and roll no server back");
+    upgrade_respond(&repl->upgrade, E_UNKNOWN,
+                    "the leader changed during the finalization; repeat it, and do not roll back");
 }
 
 static bool upgrade_followers_have(const struct repl *repl, uint64_t index)
