@@ -1,8 +1,9 @@
-/* Tests that an idle cluster raises its feature version with exactly one log entry. */
+/* Tests how a store gets its feature version: from one log entry, or from a received state. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -37,8 +38,30 @@ static void one_entry_raises_the_feature_version(void **state)
     test_store_close(&store);
 }
 
+/* A leader without a version would treat its cluster as new, and finalize the upgrade. */
+static void a_received_state_brings_its_feature_version(void **state)
+{
+    (void)state;
+    struct test_store sender = {0};
+    struct test_store receiver = {0};
+    test_store_open(&sender);
+    test_store_open(&receiver);
+    assert_true(test_put(&sender, "key", "value").ok);
+    char *path = test_store_send(&sender, &receiver);
+    assert_int_equal(reg_install(receiver.reg, path, NULL), 0);
+    free(path);
+    assert_int_equal(reg_rules(receiver.reg), FEATURE_VERSION);
+    test_store_reopen(&receiver, true);
+    assert_int_equal(reg_required_version(receiver.reg), FEATURE_VERSION);
+    test_store_close(&receiver);
+    test_store_close(&sender);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(one_entry_raises_the_feature_version)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(one_entry_raises_the_feature_version),
+        cmocka_unit_test(a_received_state_brings_its_feature_version),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
