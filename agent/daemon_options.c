@@ -173,6 +173,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .cluster_owned = c->server && strcmp(c->registration_scope, "node") != 0,
         .lists_by_host = c->server && strcmp(c->registration_scope, "host") == 0,
         .unique_service_ids = c->unique_service_ids,
+        .use_client_address = c->use_client_address,
         .txn_body_max = (uint64_t)c->txn_body_max,
         .session_ttl_min_ns = c->session_ttl_min_ns,
         .reap_min_ns = c->check_deregister_min_ns,

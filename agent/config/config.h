@@ -212,6 +212,7 @@ struct config {
     struct config_list fallback_datacenters, fallback_services; /* route_fallback */
     const char *registration_scope; /* "cluster", "host" or "node", after config_finish() */
     bool unique_service_ids;
+    bool use_client_address;
     bool enable_script_checks;
     bool enable_local_script_checks;
     bool agent_tls_for_checks;

@@ -211,6 +211,7 @@ const struct config_key config_keys[] = {
     COMMON("external_probe", BOOL, external_probe),
     COMMON("registration_scope", STRING, registration_scope),
     COMMON("unique_service_ids", BOOL, unique_service_ids),
+    COMMON("use_client_address", BOOL, use_client_address),
     OBJECT("route_fallback"),
     USED("route_fallback.datacenters", STRINGS, fallback_datacenters),
     USED("route_fallback.services", STRINGS, fallback_services),

@@ -134,6 +134,7 @@ struct api_server {
     bool cluster_owned;              /* registration_scope is not "node": registry/catalog/owned.h */
     bool lists_by_host;              /* it is "host": own_lists.c */
     bool unique_service_ids;         /* a registration replaces its ID at other addresses */
+    bool use_client_address;         /* api/endpoints/client_address.h */
     struct zone_map zones;           /* for api_caller_zone() */
     uint64_t kv_value_max;           /* 524288 */
     uint64_t body_max;               /* other bodies: 1 MiB and more */
