@@ -1,5 +1,6 @@
 """Fixtures and options of all pytest suites. tests/system/README.md describes them."""
 
+import contextlib
 import os
 import random
 import shutil
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness import ROOT, Cluster, Server, client_options
+from tests.support.kubernetes import ControlPlane, kubernetes_programs
 from tests.support.network import Network, enter_network_namespace, enter_user_namespace
 from tests.support.ports import free_subnet
 from tests.support.runner.suites import (
@@ -224,3 +226,18 @@ def network(server):
     created = Network(server)
     yield created
     created.close()
+
+
+@pytest.fixture(scope="session")
+def kubernetes_bin():
+    """The directory of the Kubernetes programs. They are downloaded before `network` is set up."""
+    return kubernetes_programs()
+
+
+@pytest.fixture
+def control_plane(kubernetes_bin, network, tmp_path):
+    """A function that starts the test's only ControlPlane, with its options, on `network`."""
+    with contextlib.ExitStack() as stack:
+        yield lambda **options: stack.enter_context(
+            ControlPlane(kubernetes_bin, tmp_path / "control-plane", **options)
+        )

@@ -1,8 +1,5 @@
-"""Access to the files in deploy/, and to the programs that check them."""
+"""Access to the files in deploy/."""
 
-import fcntl
-import os
-import shutil
 import subprocess
 
 import pytest
@@ -15,12 +12,6 @@ DEFAULT_PORTS = {"http": 8500, "dns": 8600, "server": 8300}
 BARE_CONFIG = {
     **dict.fromkeys(["server", "bootstrap_expect", "data_dir", "client_addr"]),
     "ports": {**DEFAULT_PORTS, "grpc": -1},
-}
-CONDA_PACKAGES = {
-    "helm": "kubernetes-helm",
-    "coredns": "coredns",
-    "prometheus": "prometheus",
-    "consul_1_7": "consul=1.7.3",
 }
 
 
@@ -50,28 +41,3 @@ def run(*command, **options):
     result = subprocess.run(command, capture_output=True, text=True, check=False, **options)
     assert result.returncode == 0, f"{command}: {result.stdout[-3000:]}{result.stderr[-3000:]}"
     return result.stdout
-
-
-def require(program):
-    return shutil.which(program) or pytest.skip(f"not installed: {program}")
-
-
-def conda_program(name):
-    """Return the path of a program that Debian lacks or builds without a feature, or skip the test.
-
-    A variable such as HELM takes precedence. Otherwise micromamba installs the program from
-    conda-forge into build/programs. The last choice is the program in the PATH.
-    """
-    if named := os.environ.get(name.upper()):
-        return require(named)
-    prefix = ROOT / "build/programs" / name
-    installed = prefix / "bin" / name.partition("_")[0]  # without the version
-    if shutil.which("micromamba"):
-        prefix.parent.mkdir(parents=True, exist_ok=True)
-        with prefix.with_suffix(".lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if not installed.exists():
-                command = ["micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge"]
-                command.append(CONDA_PACKAGES[name])
-                subprocess.run(command, stdin=subprocess.DEVNULL, timeout=120, check=False)
-    return str(installed) if installed.exists() else require(name)

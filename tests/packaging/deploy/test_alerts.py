@@ -15,10 +15,11 @@ import dns.message
 import pytest
 
 from tests.packaging.deploy.alert_check import RULES, Recording
-from tests.packaging.deploy.shipped import require, run
+from tests.packaging.deploy.shipped import run
 from tests.support.harness import until
 from tests.support.machine import IS_ROOT
 from tests.support.ports import free_ports
+from tests.support.programs import require
 from tests.system.datacenters.federation import secondary, settings
 from tests.system.migration.consul_stand_in import ConsulStandIn
 from tests.system.migration.following import follow

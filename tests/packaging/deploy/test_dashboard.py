@@ -16,9 +16,10 @@ from urllib.parse import parse_qs, urlencode, urlparse
 import dns.message
 import pytest
 
-from tests.packaging.deploy.shipped import DEFAULT_PORTS, DEPLOY, conda_program
+from tests.packaging.deploy.shipped import DEFAULT_PORTS, DEPLOY
 from tests.support.harness import until
 from tests.support.ports import free_ports
+from tests.support.programs import conda_program
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 

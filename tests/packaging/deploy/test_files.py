@@ -20,14 +20,13 @@ from tests.packaging.deploy.shipped import (
     BARE_CONFIG,
     DEPLOY,
     by_kind,
-    conda_program,
     load_yaml,
     manifests,
-    require,
     run,
 )
 from tests.support.harness import ROOT, until
 from tests.support.ports import free_subnet
+from tests.support.programs import conda_program, require
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 

@@ -9,10 +9,11 @@ import subprocess
 
 import pytest
 
-from tests.packaging.deploy.shipped import DEPLOY, require, run
+from tests.packaging.deploy.shipped import DEPLOY, run
 from tests.support.harness import ROOT, until
 from tests.support.machine import IS_ROOT
 from tests.support.ports import free_ports
+from tests.support.programs import require
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 

@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.debian.systems import run_on, system_root
-from tests.packaging.deploy.shipped import require, run
+from tests.packaging.deploy.shipped import run
 from tests.packaging.dist.files import CPUS, NATIVE, VERSION, file_names
 from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.support.ports import free_ports
 from tests.support.probe_target import Target
+from tests.support.programs import require
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 

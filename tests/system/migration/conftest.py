@@ -7,7 +7,7 @@ import ssl
 
 import pytest
 
-from tests.packaging.deploy.shipped import conda_program
+from tests.support.programs import conda_program
 from tests.system.migration.consul_snapshots import answers_of
 from tests.system.migration.consul_stand_in import ConsulStandIn, recorded_nodes
 from tests.system.migration.following import CURRENT, OLD, STAND_IN
