@@ -149,6 +149,8 @@ static const char *unused_feature_reason(const struct config *c, const char *pat
          "this is the primary datacenter"},
         {c->server && c->fallback_datacenters.n == 0, "acl.tokens.agent acl_agent_token",
          "a server uses it only for route_fallback"},
+        {strcmp(c->registration_scope, "node") == 0, "use_client_address",
+         "registration_scope is node"},
         {!c->audit, "audit.*", "audit.enabled is false"},
         {unused_is_empty(c->audit_path), "audit.mode audit.rotate_*", "audit.path is not set"},
         {c->expect != 1 || c->founds, "bootstrap_strict",

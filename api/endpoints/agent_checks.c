@@ -192,8 +192,8 @@ void agent_check_register(struct api_req *r)
         handler_refuse(r, &e);
         return;
     }
-    handler_advise(r, &(struct reg_register){.checks = check, .n_checks = 1});
-    if (check->service_id.len == 0) {
+    if (check->service_id.len == 0) { /* otherwise owned_tell_check_apart() reports the warnings */
+        handler_advise(r, &(struct reg_register){.checks = check, .n_checks = 1});
         owned_tell_host(r);
     }
     r->user = check;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "api/endpoints/authorize_catalog.h"
+#include "api/endpoints/client_address.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/identity.h"
@@ -122,7 +123,9 @@ static void on_registered(struct api_req *r, int status, const struct reg_result
 void agent_service_register(struct api_req *r)
 {
     struct define_service *d = api_alloc(r, sizeof *d);
-    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_body, d)) {
+    struct advice a = {.reap_min_ns = r->server->reap_min_ns};
+    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_body, d) ||
+        !client_address_fill(r, d, &a)) {
         return;
     }
     struct decode_memory m = handler_memory(r);
@@ -147,7 +150,7 @@ void agent_service_register(struct api_req *r)
     c.flags |= wants_replaced(r) ? REG_REG_REPLACE_CHECKS : 0;
     c.flags |= identity_is_unique(r, &c.service) ? REG_REG_UNIQUE_ID : 0;
     c.checks = checks;
-    struct advice a = {.reap_min_ns = r->server->reap_min_ns};
+    client_address_rewrite_checks(r, &c.service, checks, c.n_checks, &a);
     owned_tell_apart(r, &c, checks, &a);
     struct slice replaced;
     if (!authorize_change(r, authorize_agent_register(r, &c)) ||

@@ -15,6 +15,7 @@
  * there. */
 #include <string.h>
 
+#include "api/endpoints/client_address.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/identity.h"
 #include "base/net/url.h"
@@ -35,6 +36,13 @@ bool owned_is(const struct api_req *r, struct slice address)
                  slice_ieq(address, SLICE_LIT("localhost")) ||
                  (url_is_loopback(address) && !url_is_loopback(own));
     return r->server->cluster_owned && address.len > 0 && !local;
+}
+
+/* 127.0.0.1 is local even if the servers use other loopback addresses, because the kernel chooses
+ * it as the source of every connection to them. */
+bool owned_is_remote(const struct api_req *r, struct slice client)
+{
+    return owned_is(r, client) && !slice_is(client, "127.0.0.1");
 }
 
 /* Another's on this node does not hide the caller's own elsewhere. */
@@ -247,7 +255,7 @@ void owned_tell_apart(struct api_req *r,
             checks[i].service_id = c->service.id;
         }
     } else if (c->service.origin != REG_ORIGIN_CLUSTER) {
-        if (address.len == 0 && owned_is(r, api_client(r))) {
+        if (address.len == 0 && !r->server->use_client_address && owned_is(r, api_client(r))) {
             advise_no_address(a, handler_node(r), api_client(r));
         }
     } else if (unique) {
@@ -269,15 +277,17 @@ void owned_tell_apart(struct api_req *r,
 void owned_tell_check_apart(struct api_req *r, struct slice host, struct reg_check *c)
 {
     struct reg_service s;
-    struct advice a = {.reap_min_ns = 0};
+    struct advice a = {.reap_min_ns = r->server->reap_min_ns};
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
     if (reg_service_find(r->reader, host, c->service_id, &s) && s.origin == REG_ORIGIN_CLUSTER) {
-        advise_far_target(&a, c, &s, host);
         if (is_of_client(r, &s)) {
             c->check_id = check_id_for(r, host, c->service_id, c->check_id, false);
         }
+        client_address_rewrite_added_check(r, &s, c, &a);
+        advise_far_target(&a, c, &s, host);
     }
+    advise_check(&a, c);
     if (reg_service_find(r->reader, host, c->service_id, &s)) {
         identity_advise_endpoint(r, &s, c, 1, &a);
     }

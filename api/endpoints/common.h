@@ -167,6 +167,8 @@ void render_client_member(struct json *j, struct api_req *r, const struct reg_me
 
 /* Does an instance with this address belong to the cluster? Else it follows this server's node. */
 bool owned_is(const struct api_req *r, struct slice address);
+/* Returns true if the address @client is on another machine, and its instances are cluster-owned. */
+bool owned_is_remote(const struct api_req *r, struct slice client);
 /* Does the instance live on the caller's host, and belong to the cluster? */
 bool owned_is_of_client(struct api_req *r, const struct reg_service *s);
 /* The agent's service, or check, that the caller means by this id, which may have another one

@@ -168,13 +168,10 @@ static struct reg_list listed(struct api_req *r, struct reg_list list, bool pair
 
 /* Returns true if the client does not depend on this server's machine. That includes every client
  * behind an HTTP proxy: the header may name a loopback address of another machine, and the proxy
- * can send the renewals to any server. 127.0.0.1 is local even if the servers use other loopback
- * addresses, because the kernel chooses it as the source of every connection to them. */
+ * can send the renewals to any server. */
 static bool is_remote_client(struct api_req *r)
 {
-    const struct slice client = api_client(r);
-    return api_header(r, "X-Forwarded-For").len > 0 ||
-           (owned_is(r, client) && !slice_is(client, "127.0.0.1"));
+    return api_header(r, "X-Forwarded-For").len > 0 || owned_is_remote(r, api_client(r));
 }
 
 /* Returns true if every service check of @s belongs to a cluster-owned instance on its node. */

@@ -271,6 +271,8 @@ struct slice api_header(const struct api_req *r, const char *name);
 struct rng *api_rng(struct api_req *r);
 /* Where the request came from, also when the client has gone. False: that is not known. */
 bool api_peer(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
+/* Reads the first address of X-Forwarded-For. Returns false if that is missing or invalid. */
+bool api_forwarded_for(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
 /* Returns true if the client of @r has closed its connection. */
 bool api_is_abandoned(const struct api_req *r);
 /* Returns the token, client address, server and ?note of @r, for a handler that proposes commands

@@ -35,9 +35,8 @@ static struct slice without_port(struct slice address)
                                                                             : address;
 }
 
-struct slice api_client(struct api_req *pub)
+bool api_forwarded_for(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
 {
-    unsigned char host[ACCESS_ADDRESS];
     char first[ACCESS_TEXT];
     struct slice from = api_header(pub, "X-Forwarded-For");
     const char *comma = from.len == 0 ? NULL : memchr(from.p, ',', from.len);
@@ -48,7 +47,13 @@ struct slice api_client(struct api_req *pub)
     from = without_port(from);
     (void)snprintf(first, sizeof first, "%.*s", (int)(from.len < sizeof first ? from.len : 0),
                    from.len == 0 ? "" : from.p);
-    if (!access_address_parse(first, host) && !api_peer(pub, host)) {
+    return access_address_parse(first, address);
+}
+
+struct slice api_client(struct api_req *pub)
+{
+    unsigned char host[ACCESS_ADDRESS];
+    if (!api_forwarded_for(pub, host) && !api_peer(pub, host)) {
         return slice_of(NULL, 0);
     }
     char *text = api_alloc(pub, ACCESS_TEXT);

@@ -348,23 +348,35 @@ void advise_no_address(struct advice *a, struct slice node, struct slice client)
 {
     say(a,
         "the service has no Address, so clients connect to the server \"%s\": if the service runs "
-        "on the host that sent this request, set \"Address\": \"%s\"",
+        "on the host that sent this request, set \"Address\": \"%s\", or enable "
+        "use_client_address on the servers",
         show(node).text, show(client).text);
 }
 
-/* Empty: it has none. */
-static struct slice target_host(const struct reg_check *c)
+void advise_client_address(struct advice *a, struct slice client, bool is_forwarded)
 {
-    struct slice host;
-    struct slice target = c->probe.target;
-    const char *slash = target.len == 0 ? NULL : memchr(target.p, '/', target.len);
-    struct url u;
-    uint16_t port;
-    if (c->probe.kind == REG_PROBE_HTTP) {
-        return url_parse(target, &u, NULL) == 0 ? u.host : slice_of(NULL, 0);
-    }
-    target.len = slash == NULL ? target.len : (size_t)(slash - target.p); /* of GRPC */
-    return url_hostport_split(target, &host, &port, NULL) == 0 ? host : slice_of(NULL, 0);
+    say(a,
+        "the service has no Address, so use_client_address set it to \"%s\", %s: if that is a proxy "
+        "or a NAT gateway, set Address",
+        show(client).text, is_forwarded ? "from X-Forwarded-For" : "the source of the connection");
+}
+
+void advise_local_client(struct advice *a, struct slice node)
+{
+    say(a,
+        "the service has no Address, so clients connect to the server \"%s\": use_client_address "
+        "does not apply to a local request, so set Address if it came through a sidecar or a "
+        "forwarded port",
+        show(node).text);
+}
+
+void advise_rewritten_target(struct advice *a,
+                             const struct reg_check *c,
+                             struct slice host,
+                             struct slice address)
+{
+    say(a, "check \"%s\" probes \"%s\" instead of \"%s\" because of use_client_address",
+        show(c->check_id).text, show(address).text, show(host).text);
 }
 
 void advise_far_target(struct advice *a,
@@ -372,13 +384,14 @@ void advise_far_target(struct advice *a,
                        const struct reg_service *s,
                        struct slice node)
 {
-    const struct slice host = target_host(c);
-    if (c->probe.kind != REG_PROBE_SCRIPT && url_is_loopback(host) &&
+    struct define_target target;
+    if (define_check_target(c, &target) && url_is_loopback(target.host) &&
         !url_is_loopback(s->address)) {
         say(a,
             "check \"%s\" targets \"%s\", which refers to the server \"%s\" because that server "
             "runs the check: use \"%s\" instead",
-            show(c->check_id).text, show(host).text, show(node).text, show(s->address).text);
+            show(c->check_id).text, show(target.host).text, show(node).text,
+            show(s->address).text);
     }
 }
 

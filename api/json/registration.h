@@ -141,6 +141,17 @@ int define_agent_check(const struct decode_memory *m,
                        struct reg_check *c,
                        struct define_error *e);
 
+/* The parts of a network check's target. The slices point into that target. */
+struct define_target {
+    struct slice host; /* without brackets; empty in ":80" */
+    struct slice before_host, after_host;
+    uint16_t port;
+    bool tls;
+};
+
+/* Splits the target of @c. Returns false if it is invalid, or if @c is not a network check. */
+bool define_check_target(const struct reg_check *c, struct define_target *out);
+
 /* The service of a catalog registration. Returns 0, or E_INVAL with @e set. */
 int define_catalog_service(const struct decode_memory *m,
                            const struct define_service *d,

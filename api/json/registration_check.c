@@ -1,6 +1,7 @@
 /* Checks of agents: a definition may name several ways of checking; exactly one is chosen, by
  * Consul's priority (docs/internals/consul.md 3.1). Bounds such as the least interval are the prober's. */
 #include "api/json/registration_parts.h"
+#include "base/net/url.h"
 #include "base/text/json.h"
 
 static struct slice duration_text(const struct decode_memory *m, int64_t ns)
@@ -159,4 +160,35 @@ int define_agent_check(const struct decode_memory *m,
     c->name = d->name;
     c->service_id = d->service_id;
     return 0;
+}
+
+bool define_check_target(const struct reg_check *c, struct define_target *out)
+{
+    const uint8_t kind = c->probe.kind;
+    const struct slice target = c->probe.target;
+    struct slice hostport = target;
+    *out = (struct define_target){.tls = c->probe.use_tls};
+    if (kind == REG_PROBE_HTTP) {
+        struct url u;
+        /* url_parse() rejects "http://:80/", but has found its port by then. */
+        if (url_parse(target, &u, NULL) != 0 && !slice_starts(u.hostport, SLICE_LIT(":"))) {
+            return false;
+        }
+        *out = (struct define_target){.host = u.host, .port = u.port, .tls = u.tls};
+        hostport = u.hostport;
+    } else if (kind == REG_PROBE_TCP || kind == REG_PROBE_UDP || kind == REG_PROBE_GRPC ||
+               kind == REG_PROBE_H2PING) {
+        const char *service = target.len == 0 ? NULL : memchr(target.p, '/', target.len);
+        hostport.len = service == NULL ? target.len : (size_t)(service - target.p);
+        if (url_hostport_split(hostport, &out->host, &out->port, NULL) != 0) {
+            return false;
+        }
+    } else {
+        return false;
+    }
+    const char *bracket = hostport.p[0] == '[' ? memchr(hostport.p, ']', hostport.len) : NULL;
+    const char *end = bracket != NULL ? bracket + 1 : hostport.p + out->host.len;
+    out->before_host = slice_of(target.p, (size_t)(hostport.p - target.p));
+    out->after_host = slice_from(target, (size_t)(end - target.p));
+    return true;
 }

@@ -1,0 +1,240 @@
+/* The rules depend only on the definition, never on a DNS lookup. Every server thus stores the same
+ * target for the same request, and a DNS outage cannot redirect the check of a third host. */
+#include "api/endpoints/client_address.h"
+
+#include <ctype.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "registry/catalog/owned.h"
+
+/* ---- addresses ---- */
+
+enum address_class {
+    ADDRESS_IS_NAME,
+    ADDRESS_IS_LOOPBACK,
+    ADDRESS_IS_UNSPECIFIED,
+    ADDRESS_IS_LINK_LOCAL, /* IPv6, which needs the name of an interface */
+    ADDRESS_IS_ROUTABLE
+};
+
+static enum address_class classify_address(struct slice host)
+{
+    char text[ACCESS_TEXT];
+    struct in6_addr ip;
+    if (host.len == 0) {
+        return ADDRESS_IS_UNSPECIFIED;
+    }
+    if (host.len >= sizeof text) {
+        return ADDRESS_IS_NAME;
+    }
+    (void)snprintf(text, sizeof text, "%.*s", (int)host.len, host.p);
+    if (!access_address_parse(text, ip.s6_addr)) {
+        return ADDRESS_IS_NAME;
+    }
+    const uint8_t *v4 = IN6_IS_ADDR_V4MAPPED(&ip) ? &ip.s6_addr[12] : NULL;
+    if (v4 != NULL ? v4[0] == 127 : IN6_IS_ADDR_LOOPBACK(&ip)) {
+        return ADDRESS_IS_LOOPBACK;
+    }
+    if (v4 != NULL ? memcmp(v4, "\0\0\0\0", 4) == 0 : IN6_IS_ADDR_UNSPECIFIED(&ip)) {
+        return ADDRESS_IS_UNSPECIFIED;
+    }
+    return IN6_IS_ADDR_LINKLOCAL(&ip) ? ADDRESS_IS_LINK_LOCAL : ADDRESS_IS_ROUTABLE;
+}
+
+static bool client_address_is_enabled(const struct api_req *r)
+{
+    return r->server->use_client_address && r->server->cluster_owned;
+}
+
+/* Returns the name of a header that shows a proxy which has not passed on the client's address, or
+ * NULL. */
+static const char *opaque_proxy_header(const struct api_req *r)
+{
+    static const char *const names[] = {"X-Forwarded-For",   "Forwarded",        "X-Real-IP",
+                                        "X-Forwarded-Proto", "X-Forwarded-Host", "Via"};
+    unsigned char address[ACCESS_ADDRESS];
+    if (api_forwarded_for(r, address)) {
+        return NULL;
+    }
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (api_header(r, names[i]).len > 0) {
+            return names[i];
+        }
+    }
+    return NULL;
+}
+
+bool client_address_fill(struct api_req *r, struct define_service *d, struct advice *a)
+{
+    if (!client_address_is_enabled(r) || d->address.len > 0 || d->socket_path.len > 0) {
+        return true;
+    }
+    const char *header = opaque_proxy_header(r);
+    if (header != NULL) {
+        api_reply_error(r, 400,
+                        "The service has no Address, and use_client_address cannot supply it: the "
+                        "header %s shows a proxy, but X-Forwarded-For does not start with an IP "
+                        "address. Set Address, or configure the proxy to send X-Forwarded-For",
+                        header);
+        return false;
+    }
+    const struct slice client = api_client(r);
+    if (!owned_is_remote(r, client)) {
+        advise_local_client(a, handler_node(r));
+        return true;
+    }
+    const enum address_class kind = classify_address(client);
+    if (kind == ADDRESS_IS_UNSPECIFIED || kind == ADDRESS_IS_LINK_LOCAL) {
+        api_reply_error(r, 400,
+                        "The service has no Address, and use_client_address cannot supply it: "
+                        "other hosts cannot connect to the client's address %.*s. Set Address",
+                        (int)client.len, client.p);
+        return false;
+    }
+    d->address = client;
+    advise_client_address(a, client, api_header(r, "X-Forwarded-For").len > 0);
+    return true;
+}
+
+/* ---- local targets ---- */
+
+/* Returns true if @text is @word, or ends with a punctuation mark and @word. Ignores case. */
+static bool ends_with_word(struct slice text, struct slice word)
+{
+    if (text.len < word.len) {
+        return false;
+    }
+    const size_t start = text.len - word.len;
+    return slice_ieq(slice_from(text, start), word) &&
+           (start == 0 || ispunct((unsigned char)text.p[start - 1]));
+}
+
+/* Returns true if @host refers to whichever machine runs the check. */
+static bool means_this_machine(struct slice host)
+{
+    const enum address_class kind = classify_address(host);
+    if (kind != ADDRESS_IS_NAME) {
+        return kind == ADDRESS_IS_LOOPBACK || kind == ADDRESS_IS_UNSPECIFIED;
+    }
+    host.len -= host.p[host.len - 1] == '.';
+    return slice_ieq(host, SLICE_LIT("localhost")) || slice_ieq(host, SLICE_LIT("ip6-localhost")) ||
+           slice_ieq(host, SLICE_LIT("localhost.localdomain"));
+}
+
+static bool is_short_name(struct slice host)
+{
+    return host.len > 0 && memchr(host.p, '.', host.len) == NULL &&
+           memchr(host.p, ':', host.len) == NULL;
+}
+
+/* Returns true if the ID of @s ends with @host, or with @host and the port. An ID that equals the
+ * service's name is not specific to a host. */
+static bool id_names_host(const struct reg_service *s, struct slice host)
+{
+    char text[16];
+    (void)snprintf(text, sizeof text, "%d", (int)s->port);
+    const struct slice port = slice_str(text);
+    const struct slice id = reg_owned_said(s->id, s->address);
+    if (slice_ieq(id, s->name)) {
+        return false;
+    }
+    return ends_with_word(id, host) ||
+           (id.len > port.len && ends_with_word(id, port) &&
+            ends_with_word(slice_of(id.p, id.len - port.len - 1), host));
+}
+
+/* Returns the host that all @count checks name, if one of them uses the port of @s. Otherwise
+ * returns an empty slice. Such checks can only be meant to probe the service itself. */
+static struct slice sole_check_host(const struct reg_service *s,
+                                    const struct reg_check *checks,
+                                    unsigned count)
+{
+    const struct slice none = {NULL, 0};
+    struct define_target first = {.host = none};
+    bool has_service_port = false;
+    for (unsigned i = 0; i < count; i++) {
+        struct define_target target;
+        if (!define_check_target(&checks[i], &target) ||
+            (i > 0 && !slice_ieq(target.host, first.host))) {
+            return none;
+        }
+        first = i == 0 ? target : first;
+        has_service_port = has_service_port || target.port == s->port;
+    }
+    return has_service_port ? first.host : none;
+}
+
+/* Replaces the host of the target of @check with the address of @s, if that host is local. */
+static void rewrite_local_target(struct api_req *r,
+                                 const struct reg_service *s,
+                                 struct reg_check *check,
+                                 struct slice sole_host,
+                                 struct advice *a)
+{
+    struct define_target target;
+    if (!define_check_target(check, &target) || reg_same_ip(target.host, s->address)) {
+        return;
+    }
+    const bool is_own_name = is_short_name(target.host) &&
+                             (slice_ieq(target.host, sole_host) || id_names_host(s, target.host));
+    if (!is_own_name && !means_this_machine(target.host)) {
+        return;
+    }
+    const bool is_ipv6 = define_address_family(s->address) == 6;
+    struct buf *text = api_buf(r);
+    buf_add_slice(text, target.before_host);
+    buf_printf(text, is_ipv6 ? "[%.*s]" : "%.*s", (int)s->address.len, s->address.p);
+    buf_add_slice(text, target.after_host);
+    if (!buf_ok(text)) {
+        return; /* the warning about a local target applies */
+    }
+    check->probe.target = buf_slice(text);
+    if (target.tls && check->probe.tls_server_name.len == 0) {
+        /* The certificate was issued for the original host. */
+        check->probe.tls_server_name = target.host.len > 0 ? target.host : SLICE_LIT("localhost");
+    }
+    advise_rewritten_target(a, check, target.host, s->address);
+}
+
+static bool is_at_remote_client(struct api_req *r, const struct reg_service *s)
+{
+    return client_address_is_enabled(r) && owned_is_of_client(r, s) &&
+           owned_is_remote(r, s->address);
+}
+
+void client_address_rewrite_checks(struct api_req *r,
+                                   const struct reg_service *s,
+                                   struct reg_check *checks,
+                                   unsigned count,
+                                   struct advice *a)
+{
+    if (!is_at_remote_client(r, s)) {
+        return;
+    }
+    const struct slice sole_host = sole_check_host(s, checks, count);
+    for (unsigned i = 0; i < count; i++) {
+        rewrite_local_target(r, s, &checks[i], sole_host, a);
+    }
+}
+
+void client_address_rewrite_added_check(struct api_req *r,
+                                        const struct reg_service *s,
+                                        struct reg_check *check,
+                                        struct advice *a)
+{
+    struct reg_iter it;
+    struct reg_check stored;
+    bool has_other_check = false;
+    if (!is_at_remote_client(r, s)) {
+        return;
+    }
+    reg_instance_checks(r->reader, &it, s->node, s->id);
+    while (!has_other_check && reg_checks_next(&it, &stored)) {
+        has_other_check =
+            stored.probe.kind != REG_PROBE_NONE && !slice_eq(stored.check_id, check->check_id);
+    }
+    reg_iter_end(&it);
+    rewrite_local_target(r, s, check, sole_check_host(s, check, has_other_check ? 0 : 1), a);
+}

@@ -1,0 +1,30 @@
+/* The setting use_client_address: a remote registration without an address gets the client's
+ * address, and its local checks probe that address. docs/concepts/ownership.md has the rules.
+ *
+ * The definition is rewritten before it is proposed. The stored instance is therefore an ordinary
+ * cluster-owned one, and no other server needs the setting to check it. Serving threads only. */
+#ifndef API_ENDPOINTS_CLIENT_ADDRESS_H_
+#define API_ENDPOINTS_CLIENT_ADDRESS_H_
+
+#include "api/endpoints/common.h"
+
+/* Sets the missing address of @d, and reports that in @a. Returns false after responding with 400
+ * if a proxy hides the client's address, or if other hosts cannot use that address. */
+bool client_address_fill(struct api_req *r, struct define_service *d, struct advice *a);
+
+/* Rewrites the local targets among the @count checks that are registered with @s, if @s is at the
+ * client's address. Reports the changes in @a. The new targets are in the request's memory. */
+void client_address_rewrite_checks(struct api_req *r,
+                                   const struct reg_service *s,
+                                   struct reg_check *checks,
+                                   unsigned count,
+                                   struct advice *a);
+
+/* Does the same for a @check that is added to the stored instance @s. Call it in a read
+ * transaction. */
+void client_address_rewrite_added_check(struct api_req *r,
+                                        const struct reg_service *s,
+                                        struct reg_check *check,
+                                        struct advice *a);
+
+#endif

@@ -1,0 +1,148 @@
+"""With use_client_address, the registrations of pods work without an Address.
+
+The rules for single targets and headers are in test_api_client_address.c.
+"""
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.health.probe_helpers import SERVING, create_certificate, grpc, http1, targets
+
+REGISTER = "/v1/agent/service/register"
+ENABLED = {"use_client_address": True}
+POD, OTHER_POD, PROXY = "127.0.0.71", "127.0.0.72", "127.0.0.73"
+HOST_NAME = "redis-7d9f8b6c5-x2k4p"
+HEALTHY = http1({"/health": b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"})
+HEARTBEAT = {"Name": "job", "Check": {"TTL": "1h"}}
+
+
+@pytest.fixture
+def target():
+    with targets() as start:
+        yield start
+
+
+def http_body(port, scheme="http", **fields):
+    """Return a registration as python-consul sends it."""
+    check = {"http": f"{scheme}://localhost:{port}/health", "interval": "1s", **fields}
+    return {"name": "auth", "port": port, "check": check}
+
+
+def grpc_body(port):
+    """Return a registration as Consul's Go client sends it."""
+    check = {"Interval": "1s", "Timeout": "5s", "GRPC": f"{HOST_NAME}:{port}"}
+    return {"ID": f"redis-{HOST_NAME}", "Name": "redis", "Port": port, "Check": check}
+
+
+def instances(node, name, query=""):
+    found = node.get(f"/v1/health/service/{name}{query}")
+    return sorted((entry["Service"]["ID"], entry["Service"]["Address"]) for entry in found)
+
+
+def wait_passing(node, name, *expected):
+    until(f"passing {expected}", lambda: instances(node, name, "?passing") == list(expected))
+
+
+def test_pods_register_through_a_follower_with_acls(cluster, target):
+    servers = cluster(config=ENABLED, acl=True)
+    leader, (follower, other) = servers.leader(), servers.followers()
+    token = leader.create_token('service_prefix "" { policy = "write" }')
+    pod = {"source": POD, "token": token}
+    web, redis = target(HEALTHY, host=POD), target(grpc(SERVING), host=POD)
+    assert follower.request("PUT", REGISTER, HEARTBEAT, source=POD, token=None).status == 403
+    for body in (http_body(web.port), grpc_body(redis.port), HEARTBEAT):
+        follower.put(REGISTER, body, **pod)
+    other.put("/v1/agent/check/pass/service:job", **pod)
+    for name, service_id in (("auth", "auth"), ("redis", f"redis-{HOST_NAME}"), ("job", "job")):
+        wait_passing(leader, name, (service_id, POD))
+    assert web.requests[0]["Host"] == web.address
+
+    before = follower.get("/v1/health/service/auth")
+    follower.put(REGISTER, http_body(web.port), **pod)
+    assert follower.get("/v1/health/service/auth") == before, "a repetition changes no index"
+
+    added = {"Name": "port", "ServiceID": "job", "TCP": f"localhost:{web.port}", "Interval": "1s"}
+    other.put("/v1/agent/check/register", added, **pod)
+    wait_passing(leader, "job", ("job", POD))
+    other.put("/v1/agent/service/deregister/auth", **pod)
+    assert instances(leader, "auth") == []
+
+
+def test_each_outcome_is_reported(server):
+    node = server()
+
+    def warning(**options):
+        response = node.request("PUT", REGISTER, HEARTBEAT, **options)
+        assert response.status == 200
+        return response.headers["X-Definition-Warnings"]
+
+    assert "enable use_client_address" in warning(source=POD)
+    assert instances(node, "job") == [("job", "")]
+    node.config.update(ENABLED)
+    node.restart()
+    assert f'"{POD}", the source of the connection: if that is a proxy' in warning(source=POD)
+    assert node.wait_logged("use_client_address set it to", POD)
+    assert instances(node, "job") == [("job", POD)]
+
+    hidden = node.request("PUT", REGISTER, HEARTBEAT, source=PROXY, headers={"Via": "1.1 proxy"})
+    assert hidden.status == 400 and "X-Forwarded-For" in hidden.text
+    assert "from X-Forwarded-For" in warning(source=PROXY, headers={"X-Forwarded-For": OTHER_POD})
+    assert instances(node, "job") == [("job", POD), (f"job@{OTHER_POD}", OTHER_POD)]
+    node.put("/v1/agent/service/deregister/job", source=OTHER_POD)
+    assert instances(node, "job") == [("job", POD)]
+    assert "does not apply to a local request" in warning()
+
+
+@pytest.mark.parametrize(
+    ("config", "reason"),
+    [
+        ({"registration_scope": "node"}, "registration_scope is node"),
+        ({"server": False, "bootstrap_expect": 0}, "only servers use it"),
+    ],
+)
+def test_validate_reports_an_unused_setting(server, config, reason):
+    node = server(start=False, config={**ENABLED, **config})
+    node.write_config()
+    done = node.cli("validate", str(node.config_path))
+    assert f"use_client_address has no effect: {reason}".encode() in done.stdout + done.stderr
+
+
+def test_certificate_of_the_original_host_is_accepted(server, target, tmp_path):
+    certificate = create_certificate(tmp_path)
+    config = {**ENABLED, "unique_service_ids": True}
+    node = server(config=config, env={"SSL_CERT_FILE": str(certificate)})
+    for address in (POD, OTHER_POD):  # the second pod replaces the first
+        web = target(HEALTHY, certificate, alpn=["http/1.1"], host=address)
+        body = http_body(web.port, "https", header={"Host": ["a.test"]})
+        node.put(REGISTER, body, source=address)
+        wait_passing(node, "auth", ("auth", address))
+        assert (web.server_names[0], web.requests[0]["Host"]) == ("localhost", "a.test")
+
+
+@pytest.mark.long
+def test_server_without_the_setting_takes_over_the_checks(network, target):
+    servers = network.cluster()
+    first, second, _ = servers
+    first.config.update(ENABLED)
+    first.restart()
+    assert second.wait_logged("A setting differs between servers", "use_client_address")
+    pod = network.add_host()
+    redis = target(grpc(SERVING), host=pod)
+    first.put(REGISTER, grpc_body(redis.port), source=pod)
+    wait_passing(first, "redis", (f"redis-{HOST_NAME}", pod))
+    first.kill()
+    probes = len(redis.requests)
+    until("probes by another server", lambda: len(redis.requests) > probes + 2)
+    wait_passing(second, "redis", (f"redis-{HOST_NAME}", pod))
+
+
+@pytest.mark.long
+def test_entry_of_a_replaced_pod_is_removed(network, target):
+    node = network.server(config=ENABLED)
+    old, new = network.add_host(), network.add_host()
+    with targets() as start:
+        node.put(REGISTER, http_body(start(HEALTHY, host=old).port), source=old)
+        wait_passing(node, "auth", ("auth", old))
+    node.put(REGISTER, http_body(target(HEALTHY, host=new).port), source=new)
+    until("the removal", lambda: instances(node, "auth") == [(f"auth@{new}", new)])
+    wait_passing(node, "auth", (f"auth@{new}", new))
