@@ -288,7 +288,10 @@ static int on_complete(http_parser *p)
     return 0;
 }
 
-static int receive(struct http_socket *from, struct http_answer *a, struct errmsg *e)
+static int receive(struct http_socket *from,
+                   uint64_t deadline_ms,
+                   struct http_answer *a,
+                   struct errmsg *e)
 {
     http_parser parser;
     http_parser_settings settings;
@@ -312,11 +315,14 @@ static int receive(struct http_socket *from, struct http_answer *a, struct errms
         if (n > 0 && used != (size_t)n && !a->complete) {
             return buf_ok(&a->body) ? err_set(e, E_PROTO, "malformed HTTP response: %s",
                                               http_errno_description(HTTP_PARSER_ERRNO(&parser)))
-                                    : err_set(e, E_TOOBIG, "the response is larger than %d bytes",
-                                              (int)HTTP_ANSWER_MAX);
+                                    : err_set(e, E_TOOBIG, "the response is larger than %zu bytes",
+                                              a->body.max);
         }
         if (n == 0 && !a->complete) {
             return err_set(e, E_EOF, "EOF");
+        }
+        if (!a->complete && deadline_ms != 0 && clock_mono_ms() > deadline_ms) {
+            return err_set(e, E_TIMEOUT, "%s", err_text(E_TIMEOUT));
         }
     }
     return 0;
@@ -496,7 +502,7 @@ enum http_health http_probe(const struct http_client *client,
     int rc = buf_ok(&request) ? http_socket_open(&to, &where, &unused) : E_NOMEM;
     if (rc == 0) {
         rc = tls_pipe_send(&to.pipe, buf_slice(&request), &unused);
-        rc = rc == 0 ? receive(&to, &a, &unused) : rc;
+        rc = rc == 0 ? receive(&to, 0, &a, &unused) : rc;
         http_socket_close(&to);
     }
     if (repeat_ms != NULL) {
@@ -591,7 +597,7 @@ static int ask(struct http_exchange *x,
         }
         x->receiving = true;
         /* Whose own next() fails need not wait for an answer. */
-        rc = failed != 0 && failed != E_CONN ? failed : receive(to, a, e);
+        rc = failed != 0 && failed != E_CONN ? failed : receive(to, c->deadline_ms, a, e);
         if (rc != 0 && failed != 0) {
             rc = err_set(e, failed, "%s", sending.text);
         }
@@ -665,6 +671,7 @@ static int ask_all(const struct http_client *c,
                    struct http_answer *a,
                    struct errmsg *e)
 {
+    a->body.max = c->response_max > 0 ? c->response_max : HTTP_ANSWER_MAX;
     const struct http_answer empty = *a;
     if (c->at != NULL && strcmp(method, "GET") != 0) {
         return err_set(e, E_INVAL, "-at cannot be used with a write: history is read-only");
@@ -712,7 +719,6 @@ int http_call(const struct http_client *c,
               struct errmsg *e)
 {
     *a = (struct http_answer){.body = BUF_INIT};
-    a->body.max = HTTP_ANSWER_MAX;
     return ask_all(c, method, path, body, a, e);
 }
 
@@ -799,7 +805,6 @@ int http_transfer(const struct http_client *c,
                   struct errmsg *e)
 {
     *a = (struct http_answer){.body = BUF_INIT, .transfer = t};
-    a->body.max = HTTP_ANSWER_MAX;
     int rc = ask_all(c, method, path, slice_of(NULL, 0), a, e);
     return rc == 0 ? must_be_ok(a, e) : rc;
 }

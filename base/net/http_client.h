@@ -61,6 +61,8 @@ struct http_client {
     const char *at;      /* borrowed; NULL = now */
     const char *headers; /* more lines, each with CR LF; borrowed; NULL = none */
     int progress_s;      /* without progress; 0 = 120 */
+    size_t response_max; /* bytes of a body that is kept; 0 = HTTP_ANSWER_MAX */
+    uint64_t deadline_ms; /* monotonic; a response that is still incomplete then fails; 0 = none */
     const char *hint;    /* what to do when nobody answers; borrowed; NULL = nothing */
     /* Prints a line about a failed server. NULL disables the probes of http_failover.h. */
     int (*warn)(const char *format, ...) __attribute__((format(printf, 1, 2)));
