@@ -10,13 +10,15 @@
 #include "api/acl/handlers.h"
 #include "api/acl/jwks.h"
 #include "api/acl/jwt.h"
+#include "api/acl/review_queue.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/text/json_member.h"
 #include "registry/acl/acl_builtin.h"
 
 #define SECOND_NS INT64_C(1000000000)
 enum {
-    WAITS_MAX = 3,  /* fetches that one login waits for */
+    WAITS_MAX = 3,  /* fetches or reviews that one login waits for */
     META_MAX = 4096 /* bytes; it stays with a token that anybody with a bearer token may make */
 };
 
@@ -27,7 +29,9 @@ struct login_body {
     struct slice bearer;
     struct reg_list meta;
     uint64_t arrived_ns; /* monotonic */
-    unsigned waits;      /* fetches of the issuer's keys that this login has waited for */
+    unsigned waits;      /* fetches or reviews that this login has waited for */
+    const struct review_result *review; /* NULL before the first review */
+    struct slice reviewed_config;       /* the method's Config for that review */
 };
 
 /* Returns a leeway of the method in nanoseconds. Zero or no value selects @otherwise, and a
@@ -167,6 +171,8 @@ struct gifts {
     struct buf b[5];
     struct reg_list_builder lists[5];
     unsigned n;
+    const char *invalid_type; /* the BindType of a rule that computed an invalid identity name */
+    struct slice invalid_name;
 };
 enum { GIFT_SERVICE, GIFT_NODE, GIFT_ROLE, GIFT_POLICY, GIFT_TEMPLATE };
 
@@ -203,9 +209,13 @@ static bool apply(struct api_req *r,
         give(g, GIFT_TEMPLATE, n);
         give(g, GIFT_TEMPLATE, buf_slice(variable));
         give(g, GIFT_TEMPLATE, slice_of(NULL, 0));
-    } else if ((slice_is(b->type, "service") || slice_is(b->type, "node")) &&
-               acl_identity_name_ok(n)) {
+    } else if (slice_is(b->type, "service") || slice_is(b->type, "node")) {
         bool node = slice_is(b->type, "node");
+        if (!acl_identity_name_ok(n)) {
+            g->invalid_type = node ? "node" : "service";
+            g->invalid_name = n;
+            return true;
+        }
         give(g, node ? GIFT_NODE : GIFT_SERVICE, n);
         give(g, node ? GIFT_NODE : GIFT_SERVICE, node ? handler_datacenter(r) : slice_of(NULL, 0));
     } else {
@@ -364,8 +374,49 @@ static int verify_bearer(struct api_req *r,
     return err_set(e, E_BUSY, "the issuer's signing keys are being fetched; try again");
 }
 
+/* Like verify_bearer(), but asks the Kubernetes API server. Returns the errors of token_review(),
+ * or E_AGAIN. A review is repeated if the method's Config has changed in the meantime. */
+static int review_bearer(struct api_req *r,
+                         const struct reg_acl *method,
+                         const json_t *config,
+                         struct acl_claims *c,
+                         struct errmsg *e)
+{
+    struct login_body *in = r->user;
+    if (in->review != NULL && slice_eq(in->reviewed_config, method->config)) {
+        const struct decode_memory m = handler_memory(r);
+        *e = in->review->error;
+        return in->review->status != 0
+                   ? in->review->status
+                   : acl_claims_take(&m, method, config, in->review->claims, c, e);
+    }
+    if (json_member_text(config, "Host")[0] == '\0') {
+        return err_set(e, E_UNSUPPORTED,
+                       "the auth method has no signing keys and no Kubernetes API server; update "
+                       "it with Host, CACert and ServiceAccountJWT, or with JWKSURL");
+    }
+    const struct slice token = jwt_trim(in->bearer);
+    const char *issuer = json_member_text(config, "BoundIssuer");
+    json_t *claims = jwt_unverified_claims(token);
+    const char *why = claims == NULL ? "failed to parse and validate JWT"
+                      : issuer[0] != '\0' && !has_issuer(claims, issuer)
+                          ? "its issuer (iss) does not match BoundIssuer"
+                          : NULL;
+    json_decref(claims);
+    if (why != NULL) {
+        return err_set(e, E_DENIED, "%s", why);
+    }
+    in->reviewed_config = method->config;
+    in->review = in->waits++ < WAITS_MAX ? review_queue_submit(r, method, token, login) : NULL;
+    return in->review != NULL ? E_AGAIN : err_set(e, E_BUSY, REVIEW_QUEUE_BUSY);
+}
+
 static void refuse_bearer(struct api_req *r, int rc, const struct errmsg *e)
 {
+    if (rc == E_UNSUPPORTED) {
+        api_reply_error(r, 500, "%s", e->text);
+        return;
+    }
     if (rc == E_BUSY) {
         api_set_header(r, "Retry-After", SLICE_LIT("1"));
         api_reply_error(r, 503, "%s", e->text);
@@ -402,7 +453,9 @@ static void login(struct api_req *r)
     }
     json_t *config = acl_method_config(&method);
     struct errmsg e;
-    int rc = verify_bearer(r, &method, config, &c, &e);
+    const bool reviews = slice_is(method.type, "kubernetes") && acl_method_key_sources(config) == 0;
+    int rc = reviews ? review_bearer(r, &method, config, &c, &e)
+                     : verify_bearer(r, &method, config, &c, &e);
     if (rc != 0 && rc != E_AGAIN) {
         refuse_bearer(r, rc, &e);
     }
@@ -416,7 +469,10 @@ static void login(struct api_req *r)
     reg_read_begin(r->reader);
     apply_all(r, method.id, &c, &g);
     reg_read_end(r->reader);
-    if (g.n > 0) {
+    if (reviews && g.invalid_type != NULL) { /* as in Consul; other methods skip the rule */
+        api_reply_error(r, 500, "computed \"%s\" bind name for bind target is invalid: \"%.*s\"",
+                        g.invalid_type, SLICE_ARGS(g.invalid_name));
+    } else if (g.n > 0) {
         make_token(r, in, &method, &c, &g);
     } else {
         api_reply_denied(

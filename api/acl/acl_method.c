@@ -10,6 +10,7 @@
 
 #include "api/acl/acl_claims.h"
 #include "api/acl/jwks.h"
+#include "api/acl/token_review.h"
 #include "api/json/weak_decode.h"
 #include "base/duration.h"
 #include "registry/acl/acl_builtin.h"
@@ -49,7 +50,7 @@ static const struct member {
     {"ClockSkewLeeway", JSON_STRING, duration_noun},
     {"OIDCDiscoveryURL", JSON_STRING, "a string"},
     {"OIDCDiscoveryCACert", JSON_STRING, "a string"},
-    {"Host", JSON_STRING, "a string"}, /* these three of Consul's "kubernetes" are only kept */
+    {"Host", JSON_STRING, "a string"},
     {"CACert", JSON_STRING, "a string"},
     {"ServiceAccountJWT", JSON_STRING, "a string"},
 };
@@ -257,16 +258,25 @@ static int check_members(const json_t *config, struct errmsg *e)
     return 0;
 }
 
-/* Where the keys come from. */
-static int check_source(const struct reg_acl *m, const json_t *config, struct errmsg *e)
+unsigned acl_method_key_sources(const json_t *config)
 {
-    struct jwks_source source;
     const char *url = json_string_value(json_object_get(config, "JWKSURL"));
     const char *issuer = json_string_value(json_object_get(config, "OIDCDiscoveryURL"));
     unsigned n = json_array_size(json_object_get(config, "JWTValidationPubKeys")) > 0 ? 1 : 0;
     n += url != NULL && url[0] != '\0' ? 1 : 0;
     n += issuer != NULL && issuer[0] != '\0' ? 1 : 0;
+    return n;
+}
+
+/* Where the keys come from. */
+static int check_source(const struct reg_acl *m, const json_t *config, struct errmsg *e)
+{
+    struct jwks_source source;
+    const unsigned n = acl_method_key_sources(config);
     bool jwt = slice_is(m->type, "jwt");
+    if (!jwt && n == 0) {
+        return token_review_check(config, e);
+    }
     if (jwt ? n != 1 : n > 1) {
         return err_set(e, E_INVAL,
                        "%s one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be "

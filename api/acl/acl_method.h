@@ -1,6 +1,6 @@
 /* Auth methods, by which somebody with a token of another issuer gets one of ours, and binding
- * rules, which say what that one may do (docs/internals/consul.md 9.1). Types: jwt; kubernetes, whose tokens
- * are checked with its signing keys and not by asking its API. */
+ * rules, which say what that one may do (docs/internals/consul.md 9.1). The types are jwt and
+ * kubernetes. A kubernetes method without signing keys uses TokenReview (token_review.h). */
 #ifndef API_ACL_ACL_METHOD_H_
 #define API_ACL_ACL_METHOD_H_
 
@@ -25,6 +25,8 @@ void acl_method_show_config(struct json *j, const struct reg_acl *method);
 
 /* The Config of a method, the BindVars of a rule; the caller decrefs it. */
 json_t *acl_method_config(const struct reg_acl *m);
+/* Returns the number of fields in @config that name signing keys. */
+unsigned acl_method_key_sources(const json_t *config);
 /* The keys that the method knows; the caller frees them. @all: also those of a file or a URL, which
  * must have been fetched (jwks.h). E_INVAL, E_NOTFOUND; E_BUSY: try again. */
 int acl_method_keys(struct jwt_keys **out, const json_t *config, bool all, struct errmsg *e);

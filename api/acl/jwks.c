@@ -1,19 +1,17 @@
 #include "api/acl/jwks.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/mman.h>
 #include <time.h>
-#include <unistd.h>
 
+#include "api/acl/issuer_client.h"
+#include "api/acl/token_review.h"
 #include "api/http/endpoint.h"
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "base/net/http_client.h"
-#include "base/net/url.h"
+#include "base/text/json_member.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 enum {
@@ -24,7 +22,6 @@ enum {
     WARNING_INTERVAL_MS = 10 * 1000,
     WAITERS_MAX = 4096, /* logins that wait for one fetch */
     REDIRECTS_MAX = 10,
-    PROGRESS_S = 5,
     DOWNLOAD_MS = 30 * 1000 /* for one document, including its redirects */
 };
 
@@ -52,12 +49,6 @@ static struct {
     struct kept items[SETS_MAX];
 } all = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static const char *text_of(const json_t *config, const char *name)
-{
-    const char *text = json_string_value(json_object_get(config, name));
-    return text == NULL ? "" : text;
-}
-
 static bool is_http(const char *url)
 {
     return strncasecmp(url, "http://", 7) == 0 || strncasecmp(url, "https://", 8) == 0;
@@ -65,10 +56,12 @@ static bool is_http(const char *url)
 
 bool jwks_source_of(const json_t *config, struct jwks_source *s)
 {
-    const char *issuer = text_of(config, "OIDCDiscoveryURL");
+    const char *issuer = json_member_text(config, "OIDCDiscoveryURL");
     s->discovery = issuer[0] != '\0';
-    s->url = s->discovery ? issuer : text_of(config, "JWKSURL");
-    s->ca = text_of(config, s->discovery ? "OIDCDiscoveryCACert" : "JWKSCACert");
+    s->url = s->discovery ? issuer : json_member_text(config, "JWKSURL");
+    s->ca = json_member_text(config, s->discovery ? "OIDCDiscoveryCACert" : "JWKSCACert");
+    s->host = json_member_text(config, "Host");
+    s->bearer = json_member_text(config, "ServiceAccountJWT");
     return is_http(s->url);
 }
 
@@ -79,6 +72,8 @@ static char *name_of(const struct jwks_source *s)
     struct buf b = BUF_INIT;
     buf_printf(&b, "%d %s ", s->discovery, s->url);
     buf_add_str(&b, s->ca);
+    buf_printf(&b, " %s ", s->host);
+    buf_add_str(&b, s->bearer);
     buf_add_char(&b, '\0');
     if (!buf_ok(&b)) {
         log_fatal("acl", "Out of memory for the name of a JWKS source");
@@ -148,16 +143,14 @@ int jwks_add(const struct jwks_source *s, struct jwt_keys *keys, struct errmsg *
 struct download {
     struct buf *body;
     struct buf location; /* the target of a redirect; empty for any other response */
-    uint64_t deadline_ms;
+    struct issuer_options options;
+    int status; /* of the last response */
 };
 
 static int take(void *arg, struct slice piece)
 {
     struct download *d = arg;
     buf_add_slice(d->body, piece);
-    if (clock_mono_ms() > d->deadline_ms) {
-        return E_TIMEOUT;
-    }
     return !buf_ok(d->body) ? E_NOMEM : d->body->len > SET_MAX ? E_TOOBIG : 0;
 }
 
@@ -166,79 +159,51 @@ static bool is_redirect(int status)
     return status == 301 || status == 302 || status == 303 || status == 307 || status == 308;
 }
 
-/* Authorities are read from files: a text gets one that lives in memory only. */
-static int authorities(const char *pem, char path[64], struct errmsg *e)
+/* Sends one request. Returns 0 for a document or a redirect. */
+static int get_once(const struct url *u, struct download *d, struct errmsg *e)
 {
-    path[0] = '\0';
-    if (pem[0] == '\0') {
-        return -1;
-    }
-    int fd = memfd_create("authorities", MFD_CLOEXEC);
-    size_t n = strlen(pem);
-    if (fd < 0 || write(fd, pem, n) != (ssize_t)n) {
-        err_set(e, E_IO, "out of memory for the CA certificates");
-    }
-    (void)snprintf(path, 64, "/proc/self/fd/%d", fd); /* it fits */
-    return fd;
-}
-
-static int get_from(const struct http_flag_values *to,
-                    const char *target,
-                    struct download *d,
-                    struct errmsg *e)
-{
-    struct http_client client;
+    struct issuer_client client;
+    struct buf target = BUF_INIT;
     struct http_answer a = {.status = 0};
     const struct http_transfer t = {.take = take, .arg = d, .location = &d->location};
-    int rc = http_client_init(&client, to, e);
-    if (rc != 0) {
-        return rc;
-    }
-    client.progress_s = PROGRESS_S;
-    rc = http_transfer(&client, "GET", target, &t, &a, e);
+    url_target(&target, u);
+    buf_add_char(&target, '\0');
+    int rc = issuer_client_init(&client, u, &d->options, e);
+    rc = rc == 0 && !buf_ok(&target) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : rc;
+    rc = rc == 0 ? http_transfer(&client.http, "GET", target.p, &t, &a, e) : rc;
+    d->status = a.status;
     if (is_redirect(a.status) && d->location.len > 0) {
         rc = 0;
     } else {
         buf_reset(&d->location);
     }
     buf_fini(&a.body);
-    http_client_fini(&client);
+    buf_fini(&target);
+    issuer_client_fini(&client);
     return rc;
 }
 
-/* Sends one request. Returns 0 for a document or a redirect. */
-static int get_once(const struct url *u, const char *ca, struct download *d, struct errmsg *e)
+/* Repeats a request that was refused, with the bearer token if @u is on the API server. The first
+ * request is anonymous, so that public keys stay available after that token has expired. */
+static int get_with_bearer(const struct jwks_source *s,
+                           const struct url *u,
+                           struct download *d,
+                           struct errmsg *e)
 {
-    struct buf address = BUF_INIT;
-    struct buf target = BUF_INIT;
-    char path[64];
-    int fd = authorities(ca, path, e);
-    const struct tls_settings tls = {.ca_file = path, .verify_outgoing = true, .any_cipher = true};
-    struct tls_identity *identity = NULL;
-    buf_add_str(&address, u->tls ? "https://" : "http://");
-    if (u->userinfo.len > 0) {
-        buf_add_slice(&address, u->userinfo);
-        buf_add_char(&address, '@');
+    d->options.bearer = jwt_trim(slice_str(s->bearer));
+    if (d->options.bearer.len == 0 || !token_review_is_host(s->host, u)) {
+        return err_set(e, E_DENIED,
+                       "Unexpected response code: %d; if %.*s is a Kubernetes API server, set the "
+                       "auth method's Host to it, and ServiceAccountJWT to a token",
+                       d->status, SLICE_ARGS(u->hostport));
     }
-    buf_printf(&address, u->ipv6 ? "[%.*s]:%u" : "%.*s:%u", (int)u->host.len, u->host.p,
-               (unsigned)u->port);
-    buf_add_char(&address, '\0');
-    url_target(&target, u);
-    buf_add_char(&target, '\0');
-    int rc = !buf_ok(&address) || !buf_ok(&target) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-             : u->tls                              ? tls_identity_new(&identity, &tls, e)
-                                                   : 0;
-    if (rc == 0) {
-        const struct http_flag_values to = {
-            .address = address.p, .token = "", .plain = true, .tls = identity};
-        rc = get_from(&to, target.p, d, e);
+    int rc = get_once(u, d, e);
+    if (d->status != 0 && d->status != 200) { /* its body or Location might quote the token */
+        rc = err_set(e, E_DENIED,
+                     "Unexpected response code: %d; check that the auth method's ServiceAccountJWT "
+                     "is valid and has the ClusterRole system:service-account-issuer-discovery",
+                     d->status);
     }
-    tls_identity_free(identity);
-    if (fd >= 0) {
-        (void)close(fd); /* it goes with that */
-    }
-    buf_fini(&address);
-    buf_fini(&target);
     return rc;
 }
 
@@ -264,20 +229,24 @@ static int follow(struct buf *url, struct url *u, const struct buf *location, st
 }
 
 /* Appends the document at @url to @body, following redirects. */
-static int get(const char *url, const char *ca, struct buf *body, struct errmsg *e)
+static int get(const struct jwks_source *s, const char *url, struct buf *body, struct errmsg *e)
 {
-    struct download d = {
-        .body = body, .location = BUF_INIT, .deadline_ms = clock_mono_ms() + DOWNLOAD_MS};
+    struct download d = {.body = body,
+                         .location = BUF_INIT,
+                         .options = {.ca = s->ca, .deadline_ms = clock_mono_ms() + DOWNLOAD_MS}};
     struct buf redirected = BUF_INIT;
     struct url u;
     int rc = url_parse(slice_str(url), &u, e);
     for (unsigned redirects = 0; rc == 0; redirects++) {
         buf_reset(&d.location);
-        rc = get_once(&u, ca, &d, e);
+        rc = get_once(&u, &d, e);
+        if (redirects == 0 && (d.status == 401 || d.status == 403)) {
+            rc = get_with_bearer(s, &u, &d, e);
+        }
         if (rc != 0 || d.location.len == 0) {
             break;
         }
-        rc = redirects == REDIRECTS_MAX || clock_mono_ms() > d.deadline_ms
+        rc = redirects == REDIRECTS_MAX || clock_mono_ms() > d.options.deadline_ms
                  ? err_set(e, E_INVAL, "stopped after %u redirects", redirects)
                  : follow(&redirected, &u, &d.location, e);
     }
@@ -297,16 +266,16 @@ static int find_set(const struct jwks_source *s, struct buf *url, struct errmsg 
                s->url);
     buf_add_char(&at, '\0');
     int rc =
-        buf_ok(&at) ? get(at.p, s->ca, &document, e) : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+        buf_ok(&at) ? get(s, at.p, &document, e) : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     json_t *root =
         rc == 0 ? json_loadb(document.p == NULL ? "" : document.p, document.len, 0, NULL) : NULL;
-    if (rc == 0 && strcmp(text_of(root, "issuer"), s->url) != 0) {
+    if (rc == 0 && strcmp(json_member_text(root, "issuer"), s->url) != 0) {
         rc = err_set(e, E_INVAL, "the OIDC discovery document names a different issuer, \"%.100s\"",
-                     text_of(root, "issuer"));
-    } else if (rc == 0 && !is_http(text_of(root, "jwks_uri"))) {
+                     json_member_text(root, "issuer"));
+    } else if (rc == 0 && !is_http(json_member_text(root, "jwks_uri"))) {
         rc = err_set(e, E_INVAL, "the OIDC discovery document has no jwks_uri");
     }
-    buf_add_str(url, text_of(root, "jwks_uri"));
+    buf_add_str(url, json_member_text(root, "jwks_uri"));
     json_decref(root);
     buf_fini(&at);
     buf_fini(&document);
@@ -320,7 +289,7 @@ static int fetch(const struct jwks_source *s, struct buf *set, struct errmsg *e)
     buf_add_str(&url, s->discovery ? "" : s->url);
     buf_add_char(&url, '\0');
     rc = rc == 0 && !buf_ok(&url) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : rc;
-    rc = rc == 0 ? get(url.p, s->ca, set, e) : rc;
+    rc = rc == 0 ? get(s, url.p, set, e) : rc;
     buf_add_char(set, '\0');
     struct jwt_keys *keys = jwt_keys_new();
     if (rc == 0 && (keys == NULL || !buf_ok(set))) {
@@ -419,7 +388,8 @@ static bool start_fetch(struct api_req *r,
 {
     struct fetch_job *job = api_alloc(r, sizeof *job);
     *job = (struct fetch_job){
-        .source = {copy_text(r, s->url), copy_text(r, s->ca), s->discovery},
+        .source = {copy_text(r, s->url), copy_text(r, s->ca), s->discovery,
+                   copy_text(r, s->host), copy_text(r, s->bearer)},
         .entry = entry,
         .not_before_ns = previous_ns == 0 ? 0 : previous_ns + INTERVAL_MS * MILLISECOND_NS};
     if (api_suspend_for_thread(r, run_fetch, job, done)) {

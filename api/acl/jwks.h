@@ -13,6 +13,8 @@ struct jwks_source {
     const char *url;
     const char *ca; /* authorities in PEM; "": the system's */
     bool discovery; /* @url is the issuer's; its document names the set */
+    const char *host;   /* the method's Host, or "" */
+    const char *bearer; /* its ServiceAccountJWT, which is sent only to @host; or "" */
 };
 
 /* Where does the Config of an auth method have its keys from? False: not from a URL of HTTP. @s

@@ -32,4 +32,11 @@ int jwt_verify(const struct jwt_keys *keys,
                json_t **claims,
                struct errmsg *e);
 
+/* Returns the claims of @token without verifying it, or NULL if it is not a JWT. The caller
+ * releases them. */
+json_t *jwt_unverified_claims(struct slice token);
+
+/* Returns @token without surrounding white space, such as the line break at the end of a file. */
+struct slice jwt_trim(struct slice token);
+
 #endif

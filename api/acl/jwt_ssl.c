@@ -304,24 +304,64 @@ static json_t *part(struct slice text)
     return v;
 }
 
+struct jwt_parts {
+    json_t *header;
+    json_t *body;
+    struct slice text; /* the bytes that are signed */
+    struct buf signature;
+};
+
+/* Decodes @token. Returns false if it is malformed. Call jwt_parts_fini() in either case. */
+static bool jwt_parts_decode(struct slice token, struct jwt_parts *out)
+{
+    const char *first = token.len == 0 ? NULL : memchr(token.p, '.', token.len);
+    const char *last = token.len == 0 ? NULL : memrchr(token.p, '.', token.len);
+    *out = (struct jwt_parts){.signature = BUF_INIT};
+    if (token.len > JWT_MAX || first == NULL || first == last) {
+        return false;
+    }
+    out->text = slice_of(token.p, (size_t)(last - token.p));
+    out->header = part(slice_of(token.p, (size_t)(first - token.p)));
+    out->body = part(slice_of(first + 1, (size_t)(last - first) - 1));
+    return out->header != NULL && out->body != NULL &&
+           base64url_decode(slice_from(token, out->text.len + 1), &out->signature);
+}
+
+static void jwt_parts_fini(struct jwt_parts *parts)
+{
+    json_decref(parts->header);
+    json_decref(parts->body);
+    buf_fini(&parts->signature);
+}
+
+json_t *jwt_unverified_claims(struct slice token)
+{
+    struct jwt_parts parts;
+    json_t *claims = jwt_parts_decode(token, &parts) ? json_incref(parts.body) : NULL;
+    jwt_parts_fini(&parts);
+    return claims;
+}
+
+struct slice jwt_trim(struct slice token)
+{
+    while (token.len > 0 && (unsigned char)token.p[0] <= ' ') {
+        token = slice_from(token, 1);
+    }
+    while (token.len > 0 && (unsigned char)token.p[token.len - 1] <= ' ') {
+        token.len--;
+    }
+    return token;
+}
+
 int jwt_verify(const struct jwt_keys *keys,
                struct slice token,
                const json_t *allowed,
                json_t **claims,
                struct errmsg *e)
 {
-    const char *first = token.len == 0 ? NULL : memchr(token.p, '.', token.len);
-    const char *last = token.len == 0 ? NULL : memrchr(token.p, '.', token.len);
-    *claims = NULL;
-    if (token.len > JWT_MAX || first == NULL || first == last) {
-        return err_set(e, E_INVAL, "the bearer token is not a valid JSON Web Token");
-    }
-    struct slice text = slice_of(token.p, (size_t)(last - token.p));
-    struct buf sig = BUF_INIT;
-    json_t *header = part(slice_of(token.p, (size_t)(first - token.p)));
-    json_t *body = part(slice_of(first + 1, (size_t)(last - first) - 1));
-    bool good = header != NULL && body != NULL &&
-                base64url_decode(slice_of(last + 1, token.len - text.len - 1), &sig);
+    struct jwt_parts parts;
+    const bool good = jwt_parts_decode(token, &parts);
+    const json_t *header = parts.header;
     const struct algorithm *a = good ? algorithm_of(header, allowed) : NULL;
     int rc = 0;
     if (!good) {
@@ -330,16 +370,11 @@ int jwt_verify(const struct jwt_keys *keys,
         rc = err_set(e, E_DENIED, "its signature algorithm is not in JWTSupportedAlgs");
     } else if (json_object_get(header, "crit") != NULL) { /* RFC 7515 4.1.11 */
         rc = err_set(e, E_INVAL, "it has a \"crit\" header, which is not supported");
-    } else if (!signed_by_any(keys, a, json_string_value(json_object_get(header, "kid")), text,
-                              buf_slice(&sig))) {
+    } else if (!signed_by_any(keys, a, json_string_value(json_object_get(header, "kid")),
+                              parts.text, buf_slice(&parts.signature))) {
         rc = err_set(e, E_DENIED, "its signature does not match any known signing key");
     }
-    json_decref(header);
-    buf_fini(&sig);
-    if (rc != 0) {
-        json_decref(body);
-        return rc;
-    }
-    *claims = body;
-    return 0;
+    *claims = rc == 0 ? json_incref(parts.body) : NULL;
+    jwt_parts_fini(&parts);
+    return rc;
 }

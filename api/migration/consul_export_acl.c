@@ -31,7 +31,7 @@ bool export_token_secret(const struct exporter *x, struct slice accessor, struct
 }
 
 /* Consul refuses all logins with a method of the type kubernetes if its Config has another member
- * than these, or lacks one. The others are the keys with which Rollcall verifies a login. */
+ * than these, or lacks one. Only Rollcall uses the others, such as signing keys. */
 static void export_kubernetes_config(const struct exporter *x,
                                      const struct reg_acl *method,
                                      struct json *out)
@@ -48,7 +48,9 @@ static void export_kubernetes_config(const struct exporter *x,
         json_put_cstr(out, names[i], value);
     }
     json_obj_end(out);
-    export_note(x, x->options->rollcall_only, "the keys in the Config");
+    if (json_object_size(config) > sizeof names / sizeof names[0]) {
+        export_note(x, x->options->rollcall_only, "the additional fields in the Config");
+    }
     json_decref(config);
 }
 

@@ -20,4 +20,11 @@ static inline json_t *json_member(const json_t *o, const char *name)
     return found;
 }
 
+/* Returns the string member of @o with exactly this name, or "" if there is none. Borrowed. */
+static inline const char *json_member_text(const json_t *o, const char *name)
+{
+    const char *text = json_string_value(json_object_get(o, name));
+    return text == NULL ? "" : text;
+}
+
 #endif

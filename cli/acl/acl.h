@@ -9,7 +9,8 @@
 struct acl_values {
     const char *id, *name, *description, *rules, *format, *secret, *ttl, *type, *config, *max_ttl,
         *locality, *name_format, *display_name, *method, *selector, *bind_type, *bind_name, *file,
-        *variable, *template_file, *new_template_file, *add_template_file;
+        *variable, *template_file, *new_template_file, *add_template_file, *kubernetes_host,
+        *kubernetes_ca, *kubernetes_jwt;
     struct flag_list datacenters, policy_ids, policy_names, role_ids, role_names, services, nodes,
         templates, new_templates, bind_vars;
     struct flag_list add_policy_ids, add_policy_names, add_role_ids, add_role_names, add_services,

@@ -13,8 +13,9 @@
 
 enum how {
     TEXT,
-    FILE_TEXT, /* "-" reads standard input, "@path" a file */
-    JSON,      /* the same, as JSON */
+    FILE_TEXT,   /* "-" reads standard input, "@path" a file */
+    JSON,        /* the same, as JSON */
+    CONFIG_TEXT, /* like FILE_TEXT, for a field of Config */
     BOOLEAN,
     STRINGS,
     LINK_ID, /* [{"ID": ...}] */
@@ -62,6 +63,9 @@ static const struct member {
     {AT(type), "Type", TEXT, false},
     {AT(display_name), "DisplayName", TEXT, false},
     {AT(config), "Config", JSON, false},
+    {AT(kubernetes_host), "Host", CONFIG_TEXT, false},
+    {AT(kubernetes_ca), "CACert", CONFIG_TEXT, false},
+    {AT(kubernetes_jwt), "ServiceAccountJWT", CONFIG_TEXT, false},
     {AT(max_ttl), "MaxTokenTTL", TEXT, false},
     {AT(locality), "TokenLocality", TEXT, false},
     {AT(name_format), "TokenNameFormat", TEXT, false},
@@ -79,6 +83,7 @@ static bool is_list(const struct member *m)
         case TEXT:
         case FILE_TEXT:
         case JSON:
+        case CONFIG_TEXT:
         case BOOLEAN:
             return false;
         case STRINGS:
@@ -256,6 +261,25 @@ static int set_list(const struct cli_call *call, json_t *o, const struct member 
 
 /* ---- all members ---- */
 
+/* Returns the Config of @o, which is created if necessary, without any spelling of @key. */
+static json_t *config_without(json_t *o, const char *key)
+{
+    if (!json_is_object(json_object_get(o, "Config"))) {
+        (void)json_object_set_new(o, "Config", json_object()); /* the caller's write then fails */
+    }
+    json_t *config = json_object_get(o, "Config");
+    const char *name;
+    json_t *value;
+    void *next;
+    json_object_foreach_safe(config, next, name, value)
+    {
+        if (strcasecmp(name, key) == 0) {
+            (void)json_object_del(config, name); /* it exists */
+        }
+    }
+    return config;
+}
+
 static int set_single(const struct acl_values *v, json_t *o, const struct member *m)
 {
     const void *at = (const char *)v + m->at;
@@ -276,7 +300,8 @@ static int set_single(const struct acl_values *v, json_t *o, const struct member
         (void)cli_error("%s is not %s", m->key, m->how == JSON ? "JSON" : "valid UTF-8");
     }
     free(text);
-    return item == NULL || json_object_set_new(o, m->key, item) != 0 ? 1 : 0;
+    json_t *parent = m->how == CONFIG_TEXT ? config_without(o, m->key) : o;
+    return item == NULL || json_object_set_new(parent, m->key, item) != 0 ? 1 : 0;
 }
 
 /* Are new items of the list added to those that it has, without a flag -append-...? */

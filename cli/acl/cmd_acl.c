@@ -281,22 +281,10 @@ static int run_set_agent_token(struct cli_call *call)
 
 /* ---- the commands ---- */
 
-#define S(name, m, value, help)               \
-    {                                         \
-        name, FLAG_STRING, AT(m), value, help \
-    }
-#define L(name, m, value, help)             \
-    {                                       \
-        name, FLAG_LIST, AT(m), value, help \
-    }
-#define B(name, m, help)                   \
-    {                                      \
-        name, FLAG_BOOL, AT(m), NULL, help \
-    }
-#define END                            \
-    {                                  \
-        NULL, FLAG_BOOL, 0, NULL, NULL \
-    }
+#define S(name, m, value, help) {name, FLAG_STRING, AT(m), value, help}
+#define L(name, m, value, help) {name, FLAG_LIST, AT(m), value, help}
+#define B(name, m, help) {name, FLAG_BOOL, AT(m), NULL, help}
+#define END {NULL, FLAG_BOOL, 0, NULL, NULL}
 #define FORMAT S("format", format, "pretty|json", "Output format: pretty (default) or json.")
 #define MERGE               \
     B("no-merge", no_merge, \
@@ -414,6 +402,15 @@ static const struct flag method_flags[] = {
       "json|@file|-",
       "Configuration in JSON (public keys, audiences, claim mappings): inline text, @file, or - "
       "for standard input."),
+    S("kubernetes-host", kubernetes_host, "url", "Address of the Kubernetes API server."),
+    S("kubernetes-ca-cert",
+      kubernetes_ca,
+      "pem|@file|-",
+      "CA certificate of the Kubernetes API server, in PEM format."),
+    S("kubernetes-service-account-jwt",
+      kubernetes_jwt,
+      "jwt|@file|-",
+      "Service account token with which the servers call the TokenReview API."),
     S("max-token-ttl", max_ttl, "duration", "Lifetime of the tokens that the auth method issues."),
     S("token-locality",
       locality,

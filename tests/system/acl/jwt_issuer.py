@@ -12,19 +12,21 @@ from tests.support.harness import TIMEOUT_S
 class IssuerHandler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         web = self.server
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        web.bodies.append(self.rfile.read(int(self.headers.get("Content-Length", 0))))
         body = json.dumps(web.pages.get(self.path)).encode()
         web.headers.append(self.headers)
         web.requested.append(self.path)
         web.responding.wait(TIMEOUT_S)
         if web.failures:
             self.send_response(web.failures.pop())
+        elif web.bearer and self.headers["Authorization"] != f"Bearer {web.bearer}":
+            self.send_response(401 if self.headers["Authorization"] else 403)
         elif self.path in web.redirects:
             status, location = web.redirects[self.path]
             self.send_response(status)
             self.send_header("Location", location)
         else:
-            self.send_response(200 if self.path in web.pages else 404)
+            self.send_response(web.statuses.get(self.path, 200) if self.path in web.pages else 404)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -37,12 +39,16 @@ class IssuerHandler(http.server.BaseHTTPRequestHandler):
 
 
 class Issuer(http.server.ThreadingHTTPServer):
+    request_queue_size = 64
+
     def __init__(self, certificate=None):
         super().__init__(("127.0.0.1", 0), IssuerHandler)
         self.pages = {}  # the document of each path
+        self.statuses = {}  # the status of a document, if it is not 200
+        self.bearer = None  # the token that each request needs
         self.redirects = {}  # the status and Location of each path
         self.failures = []  # statuses for the next requests
-        self.requested, self.headers = [], []
+        self.requested, self.headers, self.bodies = [], [], []
         self.responding = threading.Event()  # while it is clear, responses are delayed
         self.responding.set()
         self.url = f"http://127.0.0.1:{self.server_port}"

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from tests.support.clock_shim import Clocks
 from tests.support.harness import ROOT, Response
+from tests.system.migration.random_state import JWT_CONFIG
 
 TABLE = Path(__file__).with_name("matrix.txt")
 RECOVERY_TOKEN = "11111111-2222-4333-8444-000000000002"
@@ -169,7 +170,7 @@ def populate(server, sent):
     ids["token"] = put("/v1/acl/token", {})["AccessorID"]
     for name in ("m", "m2"):
         send(server, sent, "DELETE", f"/v1/acl/auth-method/{name}")
-    put("/v1/acl/auth-method", {"Name": "m", "Type": "kubernetes", "Config": {}})
+    put("/v1/acl/auth-method", {"Name": "m", "Type": "jwt", "Config": JWT_CONFIG})
     rule = {"AuthMethod": "m", "BindType": "service", "BindName": "x"}
     ids["binding"] = put("/v1/acl/binding-rule", rule)["ID"]
     return ids

@@ -22,6 +22,14 @@ static int take(struct test_memory *t, const char *config, struct reg_acl *a, st
     return rc != 0 ? rc : acl_method_check(&m, a, e);
 }
 
+/* Like take(), for a Config that is incomplete. */
+static int convert(struct test_memory *t, const char *config, struct reg_acl *a, struct errmsg *e)
+{
+    struct decode_memory m = test_memory(t);
+    *a = (struct reg_acl){.kind = REG_ACL_METHOD, .config = slice_str(config)};
+    return acl_method_take_config(&m, a, e);
+}
+
 /* Ansible writes JwtValidationPubkeys, and compares with what it reads. */
 static void names_count_in_any_case_and_are_shown_as_they_came(void **state)
 {
@@ -37,7 +45,7 @@ static void names_count_in_any_case_and_are_shown_as_they_came(void **state)
         struct reg_acl a;
         struct buf b = BUF_INIT;
         struct json j = json_to(&b);
-        assert_int_equal(take(&t, configs[i], &a, &e), 0);
+        assert_int_equal(convert(&t, configs[i], &a, &e), 0);
         json_t *config = acl_method_config(&a);
         assert_string_equal(json_string_value(json_object_get(config, "BoundIssuer")), "a");
         json_decref(config);
@@ -63,7 +71,7 @@ static void values_are_converted_as_in_consul(void **state)
         struct test_memory t = {NULL};
         struct errmsg e;
         struct reg_acl a;
-        assert_int_equal(take(&t, rows[i][0], &a, &e), 0);
+        assert_int_equal(convert(&t, rows[i][0], &a, &e), 0);
         assert_string_equal(a.config.p, rows[i][1]);
         test_memory_fini(&t);
     }
@@ -75,7 +83,7 @@ static void no_config_is_an_empty_one(void **state)
     struct test_memory t = {NULL};
     struct errmsg e;
     struct reg_acl a;
-    assert_int_equal(take(&t, "", &a, &e), 0);
+    assert_int_equal(convert(&t, "", &a, &e), 0);
     assert_true(slice_is(a.config, "{}"));
     test_memory_fini(&t);
 }
@@ -144,7 +152,7 @@ static void names_of_tokens_are_made_of_claims(void **state)
             .bind_name = slice_str(rows[i].format),
             .config = i < 7 ? SLICE_LIT("{\"ClaimMappings\":{\"sub\":\"who\"},\"JWKSURL\":"
                                         "\"file:///none\"}")
-                            : SLICE_LIT("{}")};
+                            : SLICE_LIT("{\"JWKSURL\":\"file:///none\"}")};
         json_t *config = acl_method_config(&a);
         json_t *claims =
             json_pack("{s:s,s:{s:s,s:{s:s,s:s}}}", "sub", "Ann", "kubernetes.io", "namespace",
